@@ -14,13 +14,14 @@ import (
 
 const module = "github.com/raftsentinel/raftsentinel/"
 
-// allowed is the table of layers: what each package may import of ours. DESIGN.md draws them.
+// allowed is the table of layers: what each package may import of ours, beside internal/text. DESIGN.md draws them.
 var allowed = map[string][]string{
 	"proto/sentinel/v1":   {},
 	"proto/raftlog/v1":    {},
 	"proto/peer/v1":       {"proto/raftlog/v1"},
 	"internal/atomicfile": {},
 	"internal/text":       {},
+	"internal/lostwrites": {},
 	"internal/watchdog":   {},
 	"proxy":               {},
 	"raftfsm":             {"proto/raftlog/v1", "internal/text"},
@@ -63,7 +64,7 @@ var allowed = map[string][]string{
 	"internal/terminal":   {},
 	"internal/version":    {},
 	"cmd/sentineld/daemon": {
-		"internal/atomicfile", "internal/text",
+		"internal/atomicfile", "internal/lostwrites", "internal/text",
 		"proto/sentinel/v1", "proto/raftlog/v1", "proto/peer/v1", "raftfsm", "raftfsm/node", "detector", "detector/instance",
 		"detector/probe", "failover", "failover/executor", "failover/observed", "failover/history", "doctor", "api", "api/access", "api/diagnosis", "api/resp", "api/web", "api/notify", "internal/certs", "internal/conf",
 		"internal/version", "proxy", "api/client",
@@ -83,7 +84,7 @@ var allowed = map[string][]string{
 
 // pure packages decide and do nothing else: nothing that has effects may be imported there.
 var (
-	pure        = []string{"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/history", "failover/candidates", "failover/topology", "failover/fence", "doctor", "internal/acl", "internal/conf", "internal/options", "internal/plan"}
+	pure        = []string{"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/history", "failover/candidates", "failover/topology", "failover/fence", "doctor", "internal/acl", "internal/conf", "internal/options", "internal/plan", "internal/text"}
 	withEffects = []string{
 		"context", "crypto/rand", "io/ioutil", "math/rand", "math/rand/v2", "net/http", "os", "os/exec", "runtime", "sync",
 		"sync/atomic", "syscall", "github.com/hashicorp/raft",
@@ -122,6 +123,7 @@ func TestImports(t *testing.T) {
 			ours, own := strings.CutPrefix(name, module)
 			switch {
 			case own && test && (strings.HasPrefix(ours, "test/") || ours == pkg):
+			case own && ours == "internal/text": // which imports nothing of ours, and is pure
 			case own && !slices.Contains(may, ours) && !test:
 				t.Errorf("%s imports %s; %s may import %v of ours", p, ours, pkg, may)
 			case !own && !test && slices.Contains(pure, pkg) && slices.Contains(withEffects, name):

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/raftsentinel/raftsentinel/internal/atomicfile"
+	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
 )
 
 const (
@@ -29,7 +30,7 @@ func lostWritesIn(dataDir string) lostWrites {
 	if dataDir == "" {
 		return lostWrites{}
 	}
-	return lostWrites{filepath.Join(dataDir, "lost-writes")}
+	return lostWrites{filepath.Join(dataDir, lostwrites.Dir)}
 }
 
 // keep makes the file name of what write gives it, whole or not at all, and returns its path. Then the oldest files go that are too many.
@@ -49,6 +50,15 @@ func (l lostWrites) keep(name string, write func(io.Writer) error) (path string,
 		return "", errors.Join(err, os.RemoveAll(tmp))
 	}
 	return path, l.prune()
+}
+
+// waiting returns an absolute path for each failover whose writes nobody has dealt with.
+func (l lostWrites) waiting() []string {
+	if l.dir == "" {
+		return nil
+	}
+	paths, _ := lostwrites.Waiting(l.dir) // keep reports a directory that cannot be read
+	return paths
 }
 
 // prune removes the oldest files until the rest is within bounds. What an interrupted write left behind counts as well.

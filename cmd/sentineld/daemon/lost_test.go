@@ -6,8 +6,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
 )
 
 func TestLostWritesAreFiles(t *testing.T) {
@@ -77,4 +80,32 @@ func TestLostWritesAreBounded(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestLostWritesWait(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	l := lostWritesIn(".")
+	waits := func(want ...string) {
+		t.Helper()
+		for i, name := range want {
+			want[i] = filepath.Join(dir, "lost-writes", name)
+		}
+		if got := l.waiting(); !slices.Equal(got, want) {
+			t.Errorf("got %v; want %v", got, want)
+		}
+	}
+	waits()
+	for _, name := range []string{"a.resp", "a-deletions.resp", "b-deletions.resp", "c.resp.done", "d.resp.tmp"} {
+		if _, err := l.keep(name, func(io.Writer) error { return nil }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	waits("a.resp", "b-deletions.resp")
+	for name, ok := range map[string]bool{"a.resp": true, "c.resp": true, "c.resp.done": true, "b.resp": false, "d.resp.tmp": false} {
+		if _, err := lostwrites.Done(filepath.Join(l.dir, name)); (err == nil) != ok {
+			t.Errorf("done %s: %v", name, err)
+		}
+	}
+	waits("b-deletions.resp")
 }
