@@ -1,8 +1,10 @@
-// Package text writes what people read: cut to a length, and counted.
+// Package text writes what people read: cut to a length, counted, and quoted for a shell.
 package text
 
 import (
 	"fmt"
+	"strings"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -31,4 +33,24 @@ func Count[N int | int32 | uint32 | int64 | uint64](n N, word string) string {
 		return "1 " + word
 	}
 	return fmt.Sprintf("%d %ss", n, word)
+}
+
+// Few joins the first three items, and says how many more there are: "a, b, c and 197 more".
+func Few(items []string, between string) string {
+	const named = 3
+	if len(items) <= named {
+		return strings.Join(items, between)
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(items[:named], between), len(items)-named)
+}
+
+// Shell returns a word as a POSIX shell reads it back. It is quoted only where it has to be.
+func Shell(word string) string {
+	special := func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_.:/@,+", r)
+	}
+	if word != "" && !strings.ContainsFunc(word, special) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }

@@ -91,7 +91,11 @@ func (NodeRole) EnumDescriptor() ([]byte, []int) {
 type GetStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// LOCAL: nobody else is asked.
-	Consistency   Consistency `protobuf:"varint,1,opt,name=consistency,proto3,enum=sentinel.v1.Consistency" json:"consistency,omitempty"`
+	Consistency Consistency `protobuf:"varint,1,opt,name=consistency,proto3,enum=sentinel.v1.Consistency" json:"consistency,omitempty"`
+	// The masters to judge and to count; none: all. Nodes are judged in any case. A name that no master has is passed over.
+	Names []string `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`
+	// The verdict omits no finding. With thousands of masters the answer may be larger than a gRPC client takes by default.
+	AllFindings   bool `protobuf:"varint,3,opt,name=all_findings,json=allFindings,proto3" json:"all_findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -131,6 +135,20 @@ func (x *GetStatusRequest) GetConsistency() Consistency {
 		return x.Consistency
 	}
 	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
+func (x *GetStatusRequest) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *GetStatusRequest) GetAllFindings() bool {
+	if x != nil {
+		return x.AllFindings
+	}
+	return false
 }
 
 // GetStatusResponse is the status of the asked node.
@@ -193,8 +211,10 @@ type GetStatusResponse struct {
 	MastersWithoutReplica uint32 `protobuf:"varint,38,opt,name=masters_without_replica,json=mastersWithoutReplica,proto3" json:"masters_without_replica,omitempty"`
 	// What problems has in words, in the same order, with whom each concerns.
 	ProblemDetails []*Problem `protobuf:"bytes,39,rep,name=problem_details,json=problemDetails,proto3" json:"problem_details,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// All that is wrong, also what has no bearing on healthy, with the next commands. Unset from nodes of v0.10.0 and older.
+	Verdict       *Verdict `protobuf:"bytes,40,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
@@ -496,6 +516,13 @@ func (x *GetStatusResponse) GetMastersWithoutReplica() uint32 {
 func (x *GetStatusResponse) GetProblemDetails() []*Problem {
 	if x != nil {
 		return x.ProblemDetails
+	}
+	return nil
+}
+
+func (x *GetStatusResponse) GetVerdict() *Verdict {
+	if x != nil {
+		return x.Verdict
 	}
 	return nil
 }
@@ -1478,9 +1505,11 @@ var File_proto_sentinel_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x1fproto/sentinel/v1/cluster.proto\x12\vsentinel.v1\x1a\x1eproto/sentinel/v1/backup.proto\x1a\x1eproto/sentinel/v1/common.proto\"N\n" +
+	"\x1fproto/sentinel/v1/cluster.proto\x12\vsentinel.v1\x1a\x1eproto/sentinel/v1/backup.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a\x1fproto/sentinel/v1/finding.proto\"\x87\x01\n" +
 	"\x10GetStatusRequest\x12:\n" +
-	"\vconsistency\x18\x01 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\"\xb1\n" +
+	"\vconsistency\x18\x01 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\x12\x14\n" +
+	"\x05names\x18\x02 \x03(\tR\x05names\x12!\n" +
+	"\fall_findings\x18\x03 \x01(\bR\vallFindings\"\xe1\n" +
 	"\n" +
 	"\x11GetStatusResponse\x12\x1d\n" +
 	"\n" +
@@ -1525,7 +1554,8 @@ const file_proto_sentinel_v1_cluster_proto_rawDesc = "" +
 	"\bversions\x18$ \x03(\v2\x1b.sentinel.v1.RunningVersionR\bversions\x12\x1a\n" +
 	"\bwarnings\x18% \x03(\tR\bwarnings\x126\n" +
 	"\x17masters_without_replica\x18& \x01(\rR\x15mastersWithoutReplica\x12=\n" +
-	"\x0fproblem_details\x18' \x03(\v2\x14.sentinel.v1.ProblemR\x0eproblemDetails\"y\n" +
+	"\x0fproblem_details\x18' \x03(\v2\x14.sentinel.v1.ProblemR\x0eproblemDetails\x12.\n" +
+	"\averdict\x18( \x01(\v2\x14.sentinel.v1.VerdictR\averdict\"y\n" +
 	"\aProblem\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x12\n" +
@@ -1668,47 +1698,49 @@ var file_proto_sentinel_v1_cluster_proto_goTypes = []any{
 	(*UndrainNodeRequest)(nil),         // 14: sentinel.v1.UndrainNodeRequest
 	(*UndrainNodeResponse)(nil),        // 15: sentinel.v1.UndrainNodeResponse
 	(Consistency)(0),                   // 16: sentinel.v1.Consistency
-	(*Address)(nil),                    // 17: sentinel.v1.Address
-	(*Pause)(nil),                      // 18: sentinel.v1.Pause
-	(*CreateBackupRequest)(nil),        // 19: sentinel.v1.CreateBackupRequest
-	(*RestoreBackupRequest)(nil),       // 20: sentinel.v1.RestoreBackupRequest
-	(*CreateBackupResponse)(nil),       // 21: sentinel.v1.CreateBackupResponse
-	(*RestoreBackupResponse)(nil),      // 22: sentinel.v1.RestoreBackupResponse
+	(*Verdict)(nil),                    // 17: sentinel.v1.Verdict
+	(*Address)(nil),                    // 18: sentinel.v1.Address
+	(*Pause)(nil),                      // 19: sentinel.v1.Pause
+	(*CreateBackupRequest)(nil),        // 20: sentinel.v1.CreateBackupRequest
+	(*RestoreBackupRequest)(nil),       // 21: sentinel.v1.RestoreBackupRequest
+	(*CreateBackupResponse)(nil),       // 22: sentinel.v1.CreateBackupResponse
+	(*RestoreBackupResponse)(nil),      // 23: sentinel.v1.RestoreBackupResponse
 }
 var file_proto_sentinel_v1_cluster_proto_depIdxs = []int32{
 	16, // 0: sentinel.v1.GetStatusRequest.consistency:type_name -> sentinel.v1.Consistency
 	0,  // 1: sentinel.v1.GetStatusResponse.role:type_name -> sentinel.v1.NodeRole
 	4,  // 2: sentinel.v1.GetStatusResponse.versions:type_name -> sentinel.v1.RunningVersion
 	3,  // 3: sentinel.v1.GetStatusResponse.problem_details:type_name -> sentinel.v1.Problem
-	16, // 4: sentinel.v1.ListNodesRequest.consistency:type_name -> sentinel.v1.Consistency
-	7,  // 5: sentinel.v1.ListNodesResponse.nodes:type_name -> sentinel.v1.Node
-	17, // 6: sentinel.v1.Node.raft:type_name -> sentinel.v1.Address
-	17, // 7: sentinel.v1.Node.grpc:type_name -> sentinel.v1.Address
-	17, // 8: sentinel.v1.Node.resp:type_name -> sentinel.v1.Address
-	17, // 9: sentinel.v1.Node.http:type_name -> sentinel.v1.Address
-	0,  // 10: sentinel.v1.Node.role:type_name -> sentinel.v1.NodeRole
-	18, // 11: sentinel.v1.Node.drain:type_name -> sentinel.v1.Pause
-	1,  // 12: sentinel.v1.ClusterService.GetStatus:input_type -> sentinel.v1.GetStatusRequest
-	5,  // 13: sentinel.v1.ClusterService.ListNodes:input_type -> sentinel.v1.ListNodesRequest
-	8,  // 14: sentinel.v1.ClusterService.RemoveNode:input_type -> sentinel.v1.RemoveNodeRequest
-	10, // 15: sentinel.v1.ClusterService.TransferLeadership:input_type -> sentinel.v1.TransferLeadershipRequest
-	12, // 16: sentinel.v1.ClusterService.DrainNode:input_type -> sentinel.v1.DrainNodeRequest
-	14, // 17: sentinel.v1.ClusterService.UndrainNode:input_type -> sentinel.v1.UndrainNodeRequest
-	19, // 18: sentinel.v1.ClusterService.CreateBackup:input_type -> sentinel.v1.CreateBackupRequest
-	20, // 19: sentinel.v1.ClusterService.RestoreBackup:input_type -> sentinel.v1.RestoreBackupRequest
-	2,  // 20: sentinel.v1.ClusterService.GetStatus:output_type -> sentinel.v1.GetStatusResponse
-	6,  // 21: sentinel.v1.ClusterService.ListNodes:output_type -> sentinel.v1.ListNodesResponse
-	9,  // 22: sentinel.v1.ClusterService.RemoveNode:output_type -> sentinel.v1.RemoveNodeResponse
-	11, // 23: sentinel.v1.ClusterService.TransferLeadership:output_type -> sentinel.v1.TransferLeadershipResponse
-	13, // 24: sentinel.v1.ClusterService.DrainNode:output_type -> sentinel.v1.DrainNodeResponse
-	15, // 25: sentinel.v1.ClusterService.UndrainNode:output_type -> sentinel.v1.UndrainNodeResponse
-	21, // 26: sentinel.v1.ClusterService.CreateBackup:output_type -> sentinel.v1.CreateBackupResponse
-	22, // 27: sentinel.v1.ClusterService.RestoreBackup:output_type -> sentinel.v1.RestoreBackupResponse
-	20, // [20:28] is the sub-list for method output_type
-	12, // [12:20] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	17, // 4: sentinel.v1.GetStatusResponse.verdict:type_name -> sentinel.v1.Verdict
+	16, // 5: sentinel.v1.ListNodesRequest.consistency:type_name -> sentinel.v1.Consistency
+	7,  // 6: sentinel.v1.ListNodesResponse.nodes:type_name -> sentinel.v1.Node
+	18, // 7: sentinel.v1.Node.raft:type_name -> sentinel.v1.Address
+	18, // 8: sentinel.v1.Node.grpc:type_name -> sentinel.v1.Address
+	18, // 9: sentinel.v1.Node.resp:type_name -> sentinel.v1.Address
+	18, // 10: sentinel.v1.Node.http:type_name -> sentinel.v1.Address
+	0,  // 11: sentinel.v1.Node.role:type_name -> sentinel.v1.NodeRole
+	19, // 12: sentinel.v1.Node.drain:type_name -> sentinel.v1.Pause
+	1,  // 13: sentinel.v1.ClusterService.GetStatus:input_type -> sentinel.v1.GetStatusRequest
+	5,  // 14: sentinel.v1.ClusterService.ListNodes:input_type -> sentinel.v1.ListNodesRequest
+	8,  // 15: sentinel.v1.ClusterService.RemoveNode:input_type -> sentinel.v1.RemoveNodeRequest
+	10, // 16: sentinel.v1.ClusterService.TransferLeadership:input_type -> sentinel.v1.TransferLeadershipRequest
+	12, // 17: sentinel.v1.ClusterService.DrainNode:input_type -> sentinel.v1.DrainNodeRequest
+	14, // 18: sentinel.v1.ClusterService.UndrainNode:input_type -> sentinel.v1.UndrainNodeRequest
+	20, // 19: sentinel.v1.ClusterService.CreateBackup:input_type -> sentinel.v1.CreateBackupRequest
+	21, // 20: sentinel.v1.ClusterService.RestoreBackup:input_type -> sentinel.v1.RestoreBackupRequest
+	2,  // 21: sentinel.v1.ClusterService.GetStatus:output_type -> sentinel.v1.GetStatusResponse
+	6,  // 22: sentinel.v1.ClusterService.ListNodes:output_type -> sentinel.v1.ListNodesResponse
+	9,  // 23: sentinel.v1.ClusterService.RemoveNode:output_type -> sentinel.v1.RemoveNodeResponse
+	11, // 24: sentinel.v1.ClusterService.TransferLeadership:output_type -> sentinel.v1.TransferLeadershipResponse
+	13, // 25: sentinel.v1.ClusterService.DrainNode:output_type -> sentinel.v1.DrainNodeResponse
+	15, // 26: sentinel.v1.ClusterService.UndrainNode:output_type -> sentinel.v1.UndrainNodeResponse
+	22, // 27: sentinel.v1.ClusterService.CreateBackup:output_type -> sentinel.v1.CreateBackupResponse
+	23, // 28: sentinel.v1.ClusterService.RestoreBackup:output_type -> sentinel.v1.RestoreBackupResponse
+	21, // [21:29] is the sub-list for method output_type
+	13, // [13:21] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_cluster_proto_init() }
@@ -1718,6 +1750,7 @@ func file_proto_sentinel_v1_cluster_proto_init() {
 	}
 	file_proto_sentinel_v1_backup_proto_init()
 	file_proto_sentinel_v1_common_proto_init()
+	file_proto_sentinel_v1_finding_proto_init()
 	file_proto_sentinel_v1_cluster_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -22,62 +22,6 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Severity of a finding.
-type Severity int32
-
-const (
-	Severity_SEVERITY_UNSPECIFIED Severity = 0
-	// The check passed.
-	Severity_SEVERITY_OK Severity = 1
-	// It works now, and less well than it should, or not in every case that may come.
-	Severity_SEVERITY_WARNING Severity = 2
-	// Something does not work, or will not when it is needed.
-	Severity_SEVERITY_PROBLEM Severity = 3
-)
-
-// Enum value maps for Severity.
-var (
-	Severity_name = map[int32]string{
-		0: "SEVERITY_UNSPECIFIED",
-		1: "SEVERITY_OK",
-		2: "SEVERITY_WARNING",
-		3: "SEVERITY_PROBLEM",
-	}
-	Severity_value = map[string]int32{
-		"SEVERITY_UNSPECIFIED": 0,
-		"SEVERITY_OK":          1,
-		"SEVERITY_WARNING":     2,
-		"SEVERITY_PROBLEM":     3,
-	}
-)
-
-func (x Severity) Enum() *Severity {
-	p := new(Severity)
-	*p = x
-	return p
-}
-
-func (x Severity) String() string {
-	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
-}
-
-func (Severity) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_sentinel_v1_diagnose_proto_enumTypes[0].Descriptor()
-}
-
-func (Severity) Type() protoreflect.EnumType {
-	return &file_proto_sentinel_v1_diagnose_proto_enumTypes[0]
-}
-
-func (x Severity) Number() protoreflect.EnumNumber {
-	return protoreflect.EnumNumber(x)
-}
-
-// Deprecated: Use Severity.Descriptor instead.
-func (Severity) EnumDescriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{0}
-}
-
 // PortKind is what a port is for.
 type PortKind int32
 
@@ -118,11 +62,11 @@ func (x PortKind) String() string {
 }
 
 func (PortKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_sentinel_v1_diagnose_proto_enumTypes[1].Descriptor()
+	return file_proto_sentinel_v1_diagnose_proto_enumTypes[0].Descriptor()
 }
 
 func (PortKind) Type() protoreflect.EnumType {
-	return &file_proto_sentinel_v1_diagnose_proto_enumTypes[1]
+	return &file_proto_sentinel_v1_diagnose_proto_enumTypes[0]
 }
 
 func (x PortKind) Number() protoreflect.EnumNumber {
@@ -131,7 +75,7 @@ func (x PortKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PortKind.Descriptor instead.
 func (PortKind) EnumDescriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{1}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{0}
 }
 
 // DiagnoseRequest asks for findings.
@@ -296,121 +240,6 @@ func (x *DiagnoseResponse) GetSummary() *DiagnosisSummary {
 	return nil
 }
 
-// Finding is the outcome of one check of one subject.
-type Finding struct {
-	state    protoimpl.MessageState `protogen:"open.v1"`
-	Severity Severity               `protobuf:"varint,1,opt,name=severity,proto3,enum=sentinel.v1.Severity" json:"severity,omitempty"`
-	// Stable name of what was found, such as quorum_unreachable.
-	Code string `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
-	// What it is about, in words: "cluster", "node n1", "master cache", "instance 10.0.0.1:6379 of cache".
-	Subject string `protobuf:"bytes,3,opt,name=subject,proto3" json:"subject,omitempty"`
-	// The node, master and instance that it is about; empty where it is about none.
-	NodeId   string   `protobuf:"bytes,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	Master   string   `protobuf:"bytes,5,opt,name=master,proto3" json:"master,omitempty"`
-	Instance *Address `protobuf:"bytes,6,opt,name=instance,proto3" json:"instance,omitempty"`
-	// What was found.
-	What string `protobuf:"bytes,7,opt,name=what,proto3" json:"what,omitempty"`
-	// Why it matters; empty where the check passed.
-	Why string `protobuf:"bytes,8,opt,name=why,proto3" json:"why,omitempty"`
-	// What to do; empty where the check passed.
-	Advice        string `protobuf:"bytes,9,opt,name=advice,proto3" json:"advice,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Finding) Reset() {
-	*x = Finding{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Finding) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Finding) ProtoMessage() {}
-
-func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[2]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Finding.ProtoReflect.Descriptor instead.
-func (*Finding) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *Finding) GetSeverity() Severity {
-	if x != nil {
-		return x.Severity
-	}
-	return Severity_SEVERITY_UNSPECIFIED
-}
-
-func (x *Finding) GetCode() string {
-	if x != nil {
-		return x.Code
-	}
-	return ""
-}
-
-func (x *Finding) GetSubject() string {
-	if x != nil {
-		return x.Subject
-	}
-	return ""
-}
-
-func (x *Finding) GetNodeId() string {
-	if x != nil {
-		return x.NodeId
-	}
-	return ""
-}
-
-func (x *Finding) GetMaster() string {
-	if x != nil {
-		return x.Master
-	}
-	return ""
-}
-
-func (x *Finding) GetInstance() *Address {
-	if x != nil {
-		return x.Instance
-	}
-	return nil
-}
-
-func (x *Finding) GetWhat() string {
-	if x != nil {
-		return x.What
-	}
-	return ""
-}
-
-func (x *Finding) GetWhy() string {
-	if x != nil {
-		return x.Why
-	}
-	return ""
-}
-
-func (x *Finding) GetAdvice() string {
-	if x != nil {
-		return x.Advice
-	}
-	return ""
-}
-
 // DiagnosisSummary counts findings.
 type DiagnosisSummary struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -422,13 +251,15 @@ type DiagnosisSummary struct {
 	Nodes            uint32 `protobuf:"varint,5,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	InstancesVisited uint32 `protobuf:"varint,6,opt,name=instances_visited,json=instancesVisited,proto3" json:"instances_visited,omitempty"`
 	Instances        uint32 `protobuf:"varint,7,opt,name=instances,proto3" json:"instances,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The first line for people, as a status has it.
+	Headline      string `protobuf:"bytes,8,opt,name=headline,proto3" json:"headline,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DiagnosisSummary) Reset() {
 	*x = DiagnosisSummary{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[3]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -440,7 +271,7 @@ func (x *DiagnosisSummary) String() string {
 func (*DiagnosisSummary) ProtoMessage() {}
 
 func (x *DiagnosisSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[3]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -453,7 +284,7 @@ func (x *DiagnosisSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosisSummary.ProtoReflect.Descriptor instead.
 func (*DiagnosisSummary) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{3}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *DiagnosisSummary) GetProblems() uint32 {
@@ -505,6 +336,13 @@ func (x *DiagnosisSummary) GetInstances() uint32 {
 	return 0
 }
 
+func (x *DiagnosisSummary) GetHeadline() string {
+	if x != nil {
+		return x.Headline
+	}
+	return ""
+}
+
 // ExamineNodeRequest asks a node for an examination.
 type ExamineNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -516,7 +354,7 @@ type ExamineNodeRequest struct {
 
 func (x *ExamineNodeRequest) Reset() {
 	*x = ExamineNodeRequest{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[4]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -528,7 +366,7 @@ func (x *ExamineNodeRequest) String() string {
 func (*ExamineNodeRequest) ProtoMessage() {}
 
 func (x *ExamineNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[4]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -541,7 +379,7 @@ func (x *ExamineNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExamineNodeRequest.ProtoReflect.Descriptor instead.
 func (*ExamineNodeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{4}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ExamineNodeRequest) GetNames() []string {
@@ -591,7 +429,7 @@ type ExamineNodeResponse struct {
 
 func (x *ExamineNodeResponse) Reset() {
 	*x = ExamineNodeResponse{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[5]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -603,7 +441,7 @@ func (x *ExamineNodeResponse) String() string {
 func (*ExamineNodeResponse) ProtoMessage() {}
 
 func (x *ExamineNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[5]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -616,7 +454,7 @@ func (x *ExamineNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExamineNodeResponse.ProtoReflect.Descriptor instead.
 func (*ExamineNodeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{5}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ExamineNodeResponse) GetNodeId() string {
@@ -778,7 +616,7 @@ type ConfigExamination struct {
 
 func (x *ConfigExamination) Reset() {
 	*x = ConfigExamination{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[6]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -790,7 +628,7 @@ func (x *ConfigExamination) String() string {
 func (*ConfigExamination) ProtoMessage() {}
 
 func (x *ConfigExamination) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[6]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -803,7 +641,7 @@ func (x *ConfigExamination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigExamination.ProtoReflect.Descriptor instead.
 func (*ConfigExamination) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{6}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ConfigExamination) GetFile() string {
@@ -899,7 +737,7 @@ type ProxyExamination struct {
 
 func (x *ProxyExamination) Reset() {
 	*x = ProxyExamination{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[7]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -911,7 +749,7 @@ func (x *ProxyExamination) String() string {
 func (*ProxyExamination) ProtoMessage() {}
 
 func (x *ProxyExamination) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[7]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -924,7 +762,7 @@ func (x *ProxyExamination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyExamination.ProtoReflect.Descriptor instead.
 func (*ProxyExamination) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{7}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ProxyExamination) GetMaster() string {
@@ -977,7 +815,7 @@ type DiskExamination struct {
 
 func (x *DiskExamination) Reset() {
 	*x = DiskExamination{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[8]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -989,7 +827,7 @@ func (x *DiskExamination) String() string {
 func (*DiskExamination) ProtoMessage() {}
 
 func (x *DiskExamination) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[8]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1002,7 +840,7 @@ func (x *DiskExamination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskExamination.ProtoReflect.Descriptor instead.
 func (*DiskExamination) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{8}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DiskExamination) GetDir() string {
@@ -1075,7 +913,7 @@ type PortExamination struct {
 
 func (x *PortExamination) Reset() {
 	*x = PortExamination{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[9]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1087,7 +925,7 @@ func (x *PortExamination) String() string {
 func (*PortExamination) ProtoMessage() {}
 
 func (x *PortExamination) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[9]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1100,7 +938,7 @@ func (x *PortExamination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortExamination.ProtoReflect.Descriptor instead.
 func (*PortExamination) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{9}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PortExamination) GetRaftId() string {
@@ -1144,7 +982,7 @@ type NameExamination struct {
 
 func (x *NameExamination) Reset() {
 	*x = NameExamination{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[10]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1156,7 +994,7 @@ func (x *NameExamination) String() string {
 func (*NameExamination) ProtoMessage() {}
 
 func (x *NameExamination) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[10]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1169,7 +1007,7 @@ func (x *NameExamination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameExamination.ProtoReflect.Descriptor instead.
 func (*NameExamination) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{10}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *NameExamination) GetHost() string {
@@ -1208,7 +1046,7 @@ type InstanceExamination struct {
 
 func (x *InstanceExamination) Reset() {
 	*x = InstanceExamination{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[11]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1220,7 +1058,7 @@ func (x *InstanceExamination) String() string {
 func (*InstanceExamination) ProtoMessage() {}
 
 func (x *InstanceExamination) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[11]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1233,7 +1071,7 @@ func (x *InstanceExamination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceExamination.ProtoReflect.Descriptor instead.
 func (*InstanceExamination) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{11}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *InstanceExamination) GetMaster() string {
@@ -1275,7 +1113,7 @@ type CollectBundleRequest struct {
 
 func (x *CollectBundleRequest) Reset() {
 	*x = CollectBundleRequest{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[12]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1287,7 +1125,7 @@ func (x *CollectBundleRequest) String() string {
 func (*CollectBundleRequest) ProtoMessage() {}
 
 func (x *CollectBundleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[12]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1300,7 +1138,7 @@ func (x *CollectBundleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectBundleRequest.ProtoReflect.Descriptor instead.
 func (*CollectBundleRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{12}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CollectBundleRequest) GetOwnOnly() bool {
@@ -1325,7 +1163,7 @@ type CollectBundleResponse struct {
 
 func (x *CollectBundleResponse) Reset() {
 	*x = CollectBundleResponse{}
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[13]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1337,7 +1175,7 @@ func (x *CollectBundleResponse) String() string {
 func (*CollectBundleResponse) ProtoMessage() {}
 
 func (x *CollectBundleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[13]
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1350,7 +1188,7 @@ func (x *CollectBundleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectBundleResponse.ProtoReflect.Descriptor instead.
 func (*CollectBundleResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{13}
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CollectBundleResponse) GetNodeId() string {
@@ -1385,7 +1223,7 @@ var File_proto_sentinel_v1_diagnose_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\n" +
-	" proto/sentinel/v1/diagnose.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fproto/sentinel/v1/cluster.proto\x1a\x1eproto/sentinel/v1/common.proto\"\x8a\x01\n" +
+	" proto/sentinel/v1/diagnose.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fproto/sentinel/v1/cluster.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a\x1fproto/sentinel/v1/finding.proto\"\x8a\x01\n" +
 	"\x0fDiagnoseRequest\x12:\n" +
 	"\vconsistency\x18\x01 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\tR\x05names\x12%\n" +
@@ -1398,17 +1236,7 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\x05local\x18\x04 \x01(\bR\x05local\x12\x17\n" +
 	"\anode_id\x18\x05 \x01(\tR\x06nodeId\x120\n" +
 	"\bfindings\x18\x06 \x03(\v2\x14.sentinel.v1.FindingR\bfindings\x127\n" +
-	"\asummary\x18\a \x01(\v2\x1d.sentinel.v1.DiagnosisSummaryR\asummary\"\x8b\x02\n" +
-	"\aFinding\x121\n" +
-	"\bseverity\x18\x01 \x01(\x0e2\x15.sentinel.v1.SeverityR\bseverity\x12\x12\n" +
-	"\x04code\x18\x02 \x01(\tR\x04code\x12\x18\n" +
-	"\asubject\x18\x03 \x01(\tR\asubject\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId\x12\x16\n" +
-	"\x06master\x18\x05 \x01(\tR\x06master\x120\n" +
-	"\binstance\x18\x06 \x01(\v2\x14.sentinel.v1.AddressR\binstance\x12\x12\n" +
-	"\x04what\x18\a \x01(\tR\x04what\x12\x10\n" +
-	"\x03why\x18\b \x01(\tR\x03why\x12\x16\n" +
-	"\x06advice\x18\t \x01(\tR\x06advice\"\xea\x01\n" +
+	"\asummary\x18\a \x01(\v2\x1d.sentinel.v1.DiagnosisSummaryR\asummary\"\x86\x02\n" +
 	"\x10DiagnosisSummary\x12\x1a\n" +
 	"\bproblems\x18\x01 \x01(\rR\bproblems\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x01(\rR\bwarnings\x12\x16\n" +
@@ -1416,7 +1244,8 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\x0enodes_answered\x18\x04 \x01(\rR\rnodesAnswered\x12\x14\n" +
 	"\x05nodes\x18\x05 \x01(\rR\x05nodes\x12+\n" +
 	"\x11instances_visited\x18\x06 \x01(\rR\x10instancesVisited\x12\x1c\n" +
-	"\tinstances\x18\a \x01(\rR\tinstances\"*\n" +
+	"\tinstances\x18\a \x01(\rR\tinstances\x12\x1a\n" +
+	"\bheadline\x18\b \x01(\tR\bheadline\"*\n" +
 	"\x12ExamineNodeRequest\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\"\x95\x06\n" +
 	"\x13ExamineNodeResponse\x12\x17\n" +
@@ -1495,12 +1324,7 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04data\x18\x03 \x01(\fR\x04data\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error*a\n" +
-	"\bSeverity\x12\x18\n" +
-	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x0f\n" +
-	"\vSEVERITY_OK\x10\x01\x12\x14\n" +
-	"\x10SEVERITY_WARNING\x10\x02\x12\x14\n" +
-	"\x10SEVERITY_PROBLEM\x10\x03*y\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error*y\n" +
 	"\bPortKind\x12\x19\n" +
 	"\x15PORT_KIND_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12PORT_KIND_SENTINEL\x10\x01\x12\x12\n" +
@@ -1524,60 +1348,57 @@ func file_proto_sentinel_v1_diagnose_proto_rawDescGZIP() []byte {
 	return file_proto_sentinel_v1_diagnose_proto_rawDescData
 }
 
-var file_proto_sentinel_v1_diagnose_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_proto_sentinel_v1_diagnose_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_proto_sentinel_v1_diagnose_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_proto_sentinel_v1_diagnose_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_proto_sentinel_v1_diagnose_proto_goTypes = []any{
-	(Severity)(0),                 // 0: sentinel.v1.Severity
-	(PortKind)(0),                 // 1: sentinel.v1.PortKind
-	(*DiagnoseRequest)(nil),       // 2: sentinel.v1.DiagnoseRequest
-	(*DiagnoseResponse)(nil),      // 3: sentinel.v1.DiagnoseResponse
-	(*Finding)(nil),               // 4: sentinel.v1.Finding
-	(*DiagnosisSummary)(nil),      // 5: sentinel.v1.DiagnosisSummary
-	(*ExamineNodeRequest)(nil),    // 6: sentinel.v1.ExamineNodeRequest
-	(*ExamineNodeResponse)(nil),   // 7: sentinel.v1.ExamineNodeResponse
-	(*ConfigExamination)(nil),     // 8: sentinel.v1.ConfigExamination
-	(*ProxyExamination)(nil),      // 9: sentinel.v1.ProxyExamination
-	(*DiskExamination)(nil),       // 10: sentinel.v1.DiskExamination
-	(*PortExamination)(nil),       // 11: sentinel.v1.PortExamination
-	(*NameExamination)(nil),       // 12: sentinel.v1.NameExamination
-	(*InstanceExamination)(nil),   // 13: sentinel.v1.InstanceExamination
-	(*CollectBundleRequest)(nil),  // 14: sentinel.v1.CollectBundleRequest
-	(*CollectBundleResponse)(nil), // 15: sentinel.v1.CollectBundleResponse
-	(Consistency)(0),              // 16: sentinel.v1.Consistency
-	(*Address)(nil),               // 17: sentinel.v1.Address
-	(NodeRole)(0),                 // 18: sentinel.v1.NodeRole
-	(*timestamppb.Timestamp)(nil), // 19: google.protobuf.Timestamp
+	(PortKind)(0),                 // 0: sentinel.v1.PortKind
+	(*DiagnoseRequest)(nil),       // 1: sentinel.v1.DiagnoseRequest
+	(*DiagnoseResponse)(nil),      // 2: sentinel.v1.DiagnoseResponse
+	(*DiagnosisSummary)(nil),      // 3: sentinel.v1.DiagnosisSummary
+	(*ExamineNodeRequest)(nil),    // 4: sentinel.v1.ExamineNodeRequest
+	(*ExamineNodeResponse)(nil),   // 5: sentinel.v1.ExamineNodeResponse
+	(*ConfigExamination)(nil),     // 6: sentinel.v1.ConfigExamination
+	(*ProxyExamination)(nil),      // 7: sentinel.v1.ProxyExamination
+	(*DiskExamination)(nil),       // 8: sentinel.v1.DiskExamination
+	(*PortExamination)(nil),       // 9: sentinel.v1.PortExamination
+	(*NameExamination)(nil),       // 10: sentinel.v1.NameExamination
+	(*InstanceExamination)(nil),   // 11: sentinel.v1.InstanceExamination
+	(*CollectBundleRequest)(nil),  // 12: sentinel.v1.CollectBundleRequest
+	(*CollectBundleResponse)(nil), // 13: sentinel.v1.CollectBundleResponse
+	(Consistency)(0),              // 14: sentinel.v1.Consistency
+	(*Finding)(nil),               // 15: sentinel.v1.Finding
+	(NodeRole)(0),                 // 16: sentinel.v1.NodeRole
+	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
+	(*Address)(nil),               // 18: sentinel.v1.Address
 }
 var file_proto_sentinel_v1_diagnose_proto_depIdxs = []int32{
-	16, // 0: sentinel.v1.DiagnoseRequest.consistency:type_name -> sentinel.v1.Consistency
-	4,  // 1: sentinel.v1.DiagnoseResponse.findings:type_name -> sentinel.v1.Finding
-	5,  // 2: sentinel.v1.DiagnoseResponse.summary:type_name -> sentinel.v1.DiagnosisSummary
-	0,  // 3: sentinel.v1.Finding.severity:type_name -> sentinel.v1.Severity
-	17, // 4: sentinel.v1.Finding.instance:type_name -> sentinel.v1.Address
-	18, // 5: sentinel.v1.ExamineNodeResponse.role:type_name -> sentinel.v1.NodeRole
-	19, // 6: sentinel.v1.ExamineNodeResponse.asked_at:type_name -> google.protobuf.Timestamp
-	19, // 7: sentinel.v1.ExamineNodeResponse.answered_at:type_name -> google.protobuf.Timestamp
-	8,  // 8: sentinel.v1.ExamineNodeResponse.config:type_name -> sentinel.v1.ConfigExamination
-	10, // 9: sentinel.v1.ExamineNodeResponse.disk:type_name -> sentinel.v1.DiskExamination
-	11, // 10: sentinel.v1.ExamineNodeResponse.ports:type_name -> sentinel.v1.PortExamination
-	12, // 11: sentinel.v1.ExamineNodeResponse.unresolved:type_name -> sentinel.v1.NameExamination
-	13, // 12: sentinel.v1.ExamineNodeResponse.unreached:type_name -> sentinel.v1.InstanceExamination
-	19, // 13: sentinel.v1.ConfigExamination.certificate_end:type_name -> google.protobuf.Timestamp
-	9,  // 14: sentinel.v1.ConfigExamination.proxies:type_name -> sentinel.v1.ProxyExamination
-	1,  // 15: sentinel.v1.PortExamination.kind:type_name -> sentinel.v1.PortKind
-	17, // 16: sentinel.v1.PortExamination.address:type_name -> sentinel.v1.Address
-	17, // 17: sentinel.v1.InstanceExamination.address:type_name -> sentinel.v1.Address
-	2,  // 18: sentinel.v1.DiagnoseService.Diagnose:input_type -> sentinel.v1.DiagnoseRequest
-	6,  // 19: sentinel.v1.DiagnoseService.ExamineNode:input_type -> sentinel.v1.ExamineNodeRequest
-	14, // 20: sentinel.v1.DiagnoseService.CollectBundle:input_type -> sentinel.v1.CollectBundleRequest
-	3,  // 21: sentinel.v1.DiagnoseService.Diagnose:output_type -> sentinel.v1.DiagnoseResponse
-	7,  // 22: sentinel.v1.DiagnoseService.ExamineNode:output_type -> sentinel.v1.ExamineNodeResponse
-	15, // 23: sentinel.v1.DiagnoseService.CollectBundle:output_type -> sentinel.v1.CollectBundleResponse
-	21, // [21:24] is the sub-list for method output_type
-	18, // [18:21] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	14, // 0: sentinel.v1.DiagnoseRequest.consistency:type_name -> sentinel.v1.Consistency
+	15, // 1: sentinel.v1.DiagnoseResponse.findings:type_name -> sentinel.v1.Finding
+	3,  // 2: sentinel.v1.DiagnoseResponse.summary:type_name -> sentinel.v1.DiagnosisSummary
+	16, // 3: sentinel.v1.ExamineNodeResponse.role:type_name -> sentinel.v1.NodeRole
+	17, // 4: sentinel.v1.ExamineNodeResponse.asked_at:type_name -> google.protobuf.Timestamp
+	17, // 5: sentinel.v1.ExamineNodeResponse.answered_at:type_name -> google.protobuf.Timestamp
+	6,  // 6: sentinel.v1.ExamineNodeResponse.config:type_name -> sentinel.v1.ConfigExamination
+	8,  // 7: sentinel.v1.ExamineNodeResponse.disk:type_name -> sentinel.v1.DiskExamination
+	9,  // 8: sentinel.v1.ExamineNodeResponse.ports:type_name -> sentinel.v1.PortExamination
+	10, // 9: sentinel.v1.ExamineNodeResponse.unresolved:type_name -> sentinel.v1.NameExamination
+	11, // 10: sentinel.v1.ExamineNodeResponse.unreached:type_name -> sentinel.v1.InstanceExamination
+	17, // 11: sentinel.v1.ConfigExamination.certificate_end:type_name -> google.protobuf.Timestamp
+	7,  // 12: sentinel.v1.ConfigExamination.proxies:type_name -> sentinel.v1.ProxyExamination
+	0,  // 13: sentinel.v1.PortExamination.kind:type_name -> sentinel.v1.PortKind
+	18, // 14: sentinel.v1.PortExamination.address:type_name -> sentinel.v1.Address
+	18, // 15: sentinel.v1.InstanceExamination.address:type_name -> sentinel.v1.Address
+	1,  // 16: sentinel.v1.DiagnoseService.Diagnose:input_type -> sentinel.v1.DiagnoseRequest
+	4,  // 17: sentinel.v1.DiagnoseService.ExamineNode:input_type -> sentinel.v1.ExamineNodeRequest
+	12, // 18: sentinel.v1.DiagnoseService.CollectBundle:input_type -> sentinel.v1.CollectBundleRequest
+	2,  // 19: sentinel.v1.DiagnoseService.Diagnose:output_type -> sentinel.v1.DiagnoseResponse
+	5,  // 20: sentinel.v1.DiagnoseService.ExamineNode:output_type -> sentinel.v1.ExamineNodeResponse
+	13, // 21: sentinel.v1.DiagnoseService.CollectBundle:output_type -> sentinel.v1.CollectBundleResponse
+	19, // [19:22] is the sub-list for method output_type
+	16, // [16:19] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_diagnose_proto_init() }
@@ -1587,13 +1408,14 @@ func file_proto_sentinel_v1_diagnose_proto_init() {
 	}
 	file_proto_sentinel_v1_cluster_proto_init()
 	file_proto_sentinel_v1_common_proto_init()
+	file_proto_sentinel_v1_finding_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sentinel_v1_diagnose_proto_rawDesc), len(file_proto_sentinel_v1_diagnose_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   14,
+			NumEnums:      1,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,5 +1,7 @@
 package sentinelv1
 
+import "strconv"
+
 // ProblemsOf returns the problems of a status. A node of v0.8.0 or older has their words alone.
 func ProblemsOf(s *GetStatusResponse) []*Problem {
 	if len(s.GetProblemDetails()) > 0 {
@@ -10,4 +12,28 @@ func ProblemsOf(s *GetStatusResponse) []*Problem {
 		out = append(out, &Problem{Text: text})
 	}
 	return out
+}
+
+// VerdictOf returns the verdict of a status. That of a node of v0.10.0 or older is made of its problems and warnings.
+func VerdictOf(s *GetStatusResponse) *Verdict {
+	if s.GetVerdict() != nil || s == nil {
+		return s.GetVerdict()
+	}
+	v := &Verdict{}
+	for _, p := range ProblemsOf(s) {
+		v.Findings = append(v.Findings, &Finding{
+			Severity: Severity_SEVERITY_PROBLEM, Code: p.GetCode(), Master: p.GetMaster(), NodeId: p.GetNode(), What: p.GetText(), Text: p.GetText(),
+			Settling: p.GetSettling(),
+		})
+		v.Problems++
+		if !p.GetSettling() {
+			v.NeedOperator++
+		}
+	}
+	for _, text := range s.GetWarnings() {
+		v.Findings = append(v.Findings, &Finding{Severity: Severity_SEVERITY_WARNING, What: text, Text: text})
+		v.Warnings++
+	}
+	v.Headline = "Problems known to this node's older version: " + strconv.Itoa(int(v.GetProblems()))
+	return v
 }
