@@ -43,7 +43,7 @@ var allowed = map[string][]string{
 		"detector/instance", "internal/watchdog", "proto/raftlog/v1",
 	},
 	"internal/acl":        {},
-	"internal/certs":      {},
+	"internal/certs":      {"internal/atomicfile"},
 	"api/access":          {"internal/acl"},
 	"api":                 {"proxy", "raftfsm", "detector", "failover", "failover/observed", "failover/candidates", "internal/acl", "api/access", "proto/sentinel/v1", "proto/raftlog/v1", "internal/options", "internal/text"},
 	"api/diagnosis":       {"api", "doctor", "raftfsm", "detector", "proto/sentinel/v1"},
@@ -70,7 +70,9 @@ var allowed = map[string][]string{
 		"internal/version", "proxy", "api/client",
 	},
 	"cmd/sentineld":   {"cmd/sentineld/daemon", "internal/conf", "internal/conf/files", "internal/terminal", "internal/text", "internal/version"},
-	"cmd/sentinelctl": {"api/client", "proto/sentinel/v1", "raftfsm", "internal/acl", "internal/certs", "internal/conf", "internal/conf/files", "internal/demo", "internal/options", "internal/plan", "internal/render", "internal/terminal", "internal/top", "internal/version", "internal/atomicfile", "internal/text"},
+	"cmd/sentinelctl": {"api/client", "proto/sentinel/v1", "raftfsm", "internal/acl", "internal/certs", "internal/conf", "internal/conf/files", "internal/demo", "internal/lostwrites", "internal/lostwrites/replay", "internal/options", "internal/plan", "internal/render", "internal/terminal", "internal/top", "internal/version", "internal/atomicfile", "internal/text"},
+
+	"internal/lostwrites/replay": {"internal/lostwrites"},
 
 	"raftfsm/node": {
 		"raftfsm", "raftfsm/node/formation", "raftfsm/node/identity", "raftfsm/node/link", "raftfsm/node/sparselog", "internal/watchdog",

@@ -2,7 +2,6 @@
 package terminal
 
 import (
-	"bufio"
 	"fmt"
 	"io"
 	"os"
@@ -11,14 +10,21 @@ import (
 
 // Confirm says what will be done and reports whether the person agrees.
 func Confirm(in io.Reader, out io.Writer, what string) (bool, error) {
-	if _, err := fmt.Fprintf(out, "This will %s.\nGo on? [y/N] ", what); err != nil {
+	return Ask(in, out, "This will "+what+".\nGo on?")
+}
+
+// Ask reports whether the person answers yes. It reads one line and no more, for another question may follow.
+func Ask(in io.Reader, out io.Writer, question string) (bool, error) {
+	if _, err := fmt.Fprintf(out, "%s [y/N] ", question); err != nil {
 		return false, fmt.Errorf("ask for confirmation: %w", err)
 	}
-	answer, err := bufio.NewReader(in).ReadString('\n')
-	if err != nil && answer == "" {
-		return false, nil
+	var answer []byte
+	for b := make([]byte, 1); b[0] != '\n'; answer = append(answer, b[0]) {
+		if _, err := io.ReadFull(in, b); err != nil {
+			break
+		}
 	}
-	switch strings.ToLower(strings.TrimSpace(answer)) {
+	switch strings.ToLower(strings.TrimSpace(string(answer))) {
 	case "y", "yes":
 		return true, nil
 	}

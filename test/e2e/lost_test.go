@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"reflect"
 	"regexp"
 	"strconv"
@@ -114,6 +115,25 @@ func (l *lab) keepsLost(name string, databases []int) {
 	}
 	if events := s.events(s.name); !strings.Contains(listed(events), told) {
 		l.t.Errorf("no event says %q:%s", told, listed(events))
+	}
+	s.playsBack(kept[3], to, want)
+}
+
+// playsBack has sentinelctl bring the writes of a file to the master.
+func (s *group) playsBack(file string, master *server, want map[string]bool) {
+	n := s.nodes[0]
+	waits := func() bool {
+		return strings.Contains(s.ctl(n, 0, "lost-writes", "list", "--dir", filepath.Dir(filepath.Dir(file))), file)
+	}
+	if !waits() {
+		s.t.Errorf("%s is not listed", file)
+	}
+	for key := range s.keys(master) {
+		want[key] = true
+	}
+	s.ctl(n, 0, "lost-writes", "play", file, "--yes", "--missing", "play", "--limit", "3")
+	if got := s.keys(master); !reflect.DeepEqual(got, want) || waits() {
+		s.t.Errorf("after play the master has %q, and the file is listed: %t", differing(got, want), waits())
 	}
 }
 

@@ -1,0 +1,218 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
+	"github.com/raftsentinel/raftsentinel/internal/lostwrites/replay"
+	"github.com/raftsentinel/raftsentinel/internal/render"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+func (a *app) lostWritesCmd() *cobra.Command {
+	cmd := &cobra.Command{Use: "lost-writes", Short: "Bring writes to the master that it never got", Args: cobra.ArbitraryArgs, RunE: group}
+	var dir string
+	list := &cobra.Command{
+		Use:   "list",
+		Short: "List the files of lost writes on this host that nobody has dealt with",
+		Args:  args(0, 0),
+		RunE:  func(*cobra.Command, []string) error { return onItsNode(a.listLost(dir)) },
+	}
+	list.Flags().StringVar(&dir, "dir", "/var/lib/sentineld", "the node's data directory, a `DIR`")
+	cmd.AddCommand(list, a.playCmd(), a.copyCmd(), &cobra.Command{
+		Use:   "show FILE",
+		Short: "Print the writes of a file; long values are cut, but not with -o json",
+		Args:  args(1, 1),
+		RunE:  func(_ *cobra.Command, args []string) error { return onItsNode(a.showLost(args[0])) },
+	}, &cobra.Command{
+		Use:   "done FILE",
+		Short: "Mark a file as dealt with: it is renamed to FILE.done",
+		Args:  args(1, 1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			path, err := lostwrites.Done(args[0])
+			if err != nil {
+				return onItsNode(err)
+			}
+			return a.printLines(map[string]any{"file": path}, "dealt with, and kept as "+path)
+		},
+	})
+	return cmd
+}
+
+// onItsNode says where and as whom a file of lost writes can be read.
+func onItsNode(err error) error {
+	if absent, is := errors.AsType[*fs.PathError](err); is && errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(absent.Path + ".done"); err == nil {
+			return failedf("%s was dealt with, and is kept as %[1]s.done", absent.Path)
+		}
+	}
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
+		return failedf("%w; run this on the node that sentinelctl history --steps names, as root or as the user of sentineld", err)
+	}
+	return err
+}
+
+// printLines writes the lines, or the document where JSON is asked for.
+func (a *app) printLines(document any, lines ...string) error {
+	t := render.NewTable()
+	for _, line := range lines {
+		t.Add(line)
+	}
+	return a.printTable(document, t)
+}
+
+func (a *app) printTable(document any, t *render.Table) error {
+	if !a.set.json() {
+		return t.Write(a.stdout)
+	}
+	b, err := json.Marshal(document)
+	if err != nil {
+		return err
+	}
+	return a.writeJSON(b)
+}
+
+func (a *app) listLost(dir string) error {
+	if _, err := os.Stat(dir); err != nil {
+		return fmt.Errorf("--dir: %w", err)
+	}
+	if filepath.Base(dir) != lostwrites.Dir {
+		dir = filepath.Join(dir, lostwrites.Dir)
+	}
+	paths, err := lostwrites.Waiting(dir)
+	if err != nil {
+		return err
+	}
+	files, t := []any{}, render.NewTable("WRITTEN", "SIZE", "FILE")
+	for _, path := range paths {
+		info, err := os.Stat(path)
+		if err != nil {
+			return err
+		}
+		files = append(files, map[string]any{"file": path, "bytes": info.Size(), "written_at": info.ModTime().UTC().Format(time.RFC3339)})
+		t.Add(render.Time(timestamppb.New(info.ModTime())), render.Bytes(info.Size()), path)
+	}
+	if len(files) == 0 {
+		return a.printLines(map[string]any{"files": files}, "no lost writes wait in "+dir)
+	}
+	return a.printTable(map[string]any{"files": files}, t)
+}
+
+func (a *app) showLost(path string) error {
+	writes, err := lostwrites.Read(path, -1)
+	if err != nil {
+		return err
+	}
+	type row struct {
+		Number   int      `json:"number"`
+		Database int      `json:"database"`
+		Command  []string `json:"command"`
+	}
+	rows, t := []row{}, render.NewTable("WRITE", "DATABASE", "COMMAND")
+	for _, w := range writes {
+		rows = append(rows, row{w.Number, w.Database, w.Args})
+		t.Add(w.Number, w.Database, w)
+	}
+	defer a.sayDeletions(path)
+	return a.printTable(map[string]any{"writes": rows}, t)
+}
+
+func (a *app) sayDeletions(path string) {
+	if second := lostwrites.Deletions(path); second != "" {
+		a.say("keys that the old master deleted in the end are in a file of their own: sentinelctl lost-writes show %s", text.Shell(second))
+	}
+}
+
+// committed returns a master as the leader knows it: one node's own copy may name a former master.
+func (a *app) committed(ctx context.Context, name string) (*sentinelv1.Master, error) {
+	r := a.linearizable()
+	answer, err := r.master(ctx, name)
+	switch f := answer.GetMaster().GetFailover(); {
+	case err != nil:
+		return nil, err
+	case r.local():
+		return nil, &exitError{exitUnreachable, errors.New("no leader is known; nothing changed")}
+	case f != nil && f.GetSwitchedAt() == nil:
+		return nil, &exitError{exitRefused, fmt.Errorf("a failover of %s is under way: repeat the command after it; nothing changed", name)}
+	}
+	return answer.GetMaster(), nil
+}
+
+func (a *app) copyCmd() *cobra.Command {
+	var login redisLogin
+	cmd := &cobra.Command{
+		Use:   "copy NAME HOST:PORT",
+		Short: "Copy the keys that only a writable replica has to its master",
+		Long: `Copy the keys that only the replica at HOST:PORT has to the master, from all databases and with their expiry. No key of the master is
+overwritten, and none comes back because the replica lags. Then the values on both are compared, and keys that differ are named.`,
+		Args:              args(2, 2),
+		ValidArgsFunction: a.completeMaster,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			at, err := parseAddress(args[1])
+			if err != nil {
+				return err
+			}
+			return a.copyKeys(cmd.Context(), login, args[0], at)
+		},
+	}
+	login.register(cmd)
+	return cmd
+}
+
+func (a *app) copyKeys(ctx context.Context, login redisLogin, name string, at *sentinelv1.Address) error {
+	m, err := a.committed(ctx, name)
+	if err != nil {
+		return err
+	}
+	from := client.HostPort(at)
+	if from == client.HostPort(m.GetAddress()) || !slices.ContainsFunc(m.GetInstances(), func(in *sentinelv1.Instance) bool { return client.HostPort(in.GetAddress()) == from }) {
+		return &exitError{exitRefused, fmt.Errorf("%s is no replica of %s: see sentinelctl replicas %s", from, name, text.Shell(name))}
+	}
+	c := replay.Copy{Wait: a.set.timeout}
+	if c.Master, err = a.dialRedis(ctx, login, m, m.GetAddress(), "master"); err != nil {
+		return err
+	}
+	defer c.Master.Close()
+	if c.Replica, err = a.dialRedis(ctx, login, m, at, "slave"); err != nil {
+		return err
+	}
+	defer c.Replica.Close()
+	err = c.Run(ctx)
+	save := fmt.Sprintf("redis-cli -h %s -p %d", text.Shell(at.GetHost()), at.GetPort())
+	if errors.Is(err, replay.ErrNotInSync) {
+		err = fmt.Errorf("%w; give it more time by --timeout, or have it save its data and copy that file: %s BGSAVE", err, save)
+	}
+	lines := []string{fmt.Sprintf("copied %s from %s to the master %s", text.Count(c.Copied, "key"), from, c.Master.Addr)}
+	for _, k := range c.Differ {
+		lines = append(lines, "differs, and is left as it is on both: "+k.String())
+	}
+	if len(c.NotCompared) > 0 {
+		lines = append(lines, "not compared, because they are above 1 MiB or were being written: "+text.Few(named(c.NotCompared), ", "))
+	}
+	if len(c.Differ)+len(c.NotCompared) > 0 {
+		lines = append(lines, "the replica loses its own values at its next full copy; to save them: "+save+" --rdb replica.rdb")
+	}
+	return cmp.Or(redisError(err), a.printLines(map[string]any{"copied": c.Copied, "differ": named(c.Differ), "not_compared": named(c.NotCompared)}, lines...))
+}
+
+func named[T fmt.Stringer](items []T) []string {
+	out := make([]string, len(items))
+	for i, item := range items {
+		out[i] = item.String()
+	}
+	return out
+}

@@ -1,0 +1,203 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/internal/harness"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// realGroup is the master cache of real servers, with a node that names them.
+type realGroup struct {
+	t        *testing.T
+	endpoint string
+	servers  []*harness.Redis
+}
+
+func newRealGroup(t *testing.T, replicas int) *realGroup {
+	t.Helper()
+	if _, err := harness.FindRedis(t.TempDir()); err != nil {
+		t.Skipf("%v; make test brings one", err)
+	}
+	t.Setenv("REDISCLI_AUTH", "secret")
+	g, node := &realGroup{t: t}, sample()
+	stage, err := harness.New(t.TempDir())
+	g.must(err)
+	t.Cleanup(func() { g.must(stage.Close()) })
+	m := &sentinelv1.Master{Name: "cache"}
+	o := harness.RedisOptions{Config: []string{"requirepass secret", "masterauth secret", "replica-read-only no"}}
+	for range 1 + replicas {
+		r, err := stage.Redis(o)
+		g.must(err)
+		g.must(r.Start(t.Context()))
+		g.servers, m.Instances = append(g.servers, r), append(m.Instances, &sentinelv1.Instance{Address: addr("127.0.0.1", uint32(r.Port()))})
+		o.ReplicaOf = g.servers[0].Addr()
+	}
+	m.Address, node.masters = m.Instances[0].GetAddress(), []*sentinelv1.Master{m}
+	g.endpoint = serveNode(t, node)
+	return g
+}
+
+func (g *realGroup) must(err error) {
+	g.t.Helper()
+	if err != nil {
+		g.t.Fatal(err)
+	}
+}
+
+func (g *realGroup) client(server int) *redis.Client {
+	return redis.NewClient(&redis.Options{Addr: g.servers[server].Addr(), Password: "secret", Protocol: 2, PoolSize: 1, ReadTimeout: time.Minute})
+}
+
+// do sends commands to a server, and compares the reply of those that are followed by " = " and one.
+func (g *realGroup) do(server int, commands ...string) {
+	g.t.Helper()
+	c := g.client(server)
+	defer func() { _ = c.Close() }()
+	for _, line := range commands {
+		command, want, compared := strings.Cut(line, " = ")
+		var args []any
+		for word := range strings.FieldsSeq(command) {
+			args = append(args, word)
+		}
+		if got, err := c.Do(g.t.Context(), args...).Result(); err != nil || compared && fmt.Sprint(got) != want {
+			g.t.Fatalf("%s: got %v, %v", line, got, err)
+		}
+	}
+}
+
+// file writes a file of lost writes.
+func (g *realGroup) file(commands ...string) string {
+	var data []byte
+	for _, command := range commands {
+		data = fmt.Appendf(data, "*%d\r\n", len(strings.Fields(command)))
+		for word := range strings.FieldsSeq(command) {
+			data = fmt.Appendf(data, "$%d\r\n%s\r\n", len(word), word)
+		}
+	}
+	path := filepath.Join(g.t.TempDir(), fmt.Sprintf("cache-1-127.0.0.1-%d-7.resp", g.servers[0].Port()))
+	g.must(os.WriteFile(path, data, 0o600))
+	return path
+}
+
+// lost runs sentinelctl lost-writes. What follows " < " is typed at a terminal.
+func (g *realGroup) lost(line string, status int, says ...string) string {
+	g.t.Helper()
+	line, typed, asked := strings.Cut(line, " < ")
+	var out strings.Builder
+	a := &app{stdin: strings.NewReader(typed), stdout: &out, stderr: &out, isTerminal: func(any) bool { return asked }}
+	defer a.close()
+	root := a.root()
+	root.SetArgs(strings.Fields("--timeout 30s --endpoints " + g.endpoint + " lost-writes " + line))
+	cmd, err := root.ExecuteContextC(g.t.Context())
+	got := a.report(g.t.Context(), cmd, err)
+	for _, want := range says {
+		if got != status || !strings.Contains(out.String(), want) {
+			g.t.Fatalf("%s: exit %d:\n%swant %d and %q", line, got, &out, status, want)
+		}
+	}
+	return out.String()
+}
+
+func TestPlay(t *testing.T) {
+	g := newRealGroup(t, 0)
+	g.do(0, "SET n 10", "HSET h a 1 b 2 c 3 d 4", "SET session new", "SET a old")
+	file := g.file("SELECT 0", "MULTI", "incrby n 5", "HSET h b 7", "EXEC", "MSET a 1 \xff\x1b 2", "PEXPIREAT session 1", "SELECT 3", "RPUSH l x y")
+	play := "play " + file
+	g.lost("show "+file, exitDone, "INCRBY n 5", `SET "\xff\x1b" 2`, "3         RPUSH l x y")
+	g.lost(play+" --dry-run", exitDone, "n\n  now       string 10\n  would be  string 15\n", "hash of 4 with b 2\n  would be  hash of 4 with b 7\n",
+		"string new\n  would be  missing\n", "l (database 3)\n  now       missing\n  would be  list of 2: x, y\n")
+	g.lost(play+" --yes", exitUsage, "lacks 2 keys", "--missing skip")
+	g.lost(play+" --missing play", exitUsage, "confirm by --yes")
+	g.lost(play+" < y\nn\n", exitFailed, "write 6 keys", "not confirmed")
+	g.lost(play+" n nobody --yes", exitUsage, "no write to nobody")
+	g.do(0, "GET n = 10", "DBSIZE = 4", "SELECT 3", "DBSIZE = 0")
+
+	g.lost(play+" n a --yes -o json", exitDone, `"played": 2`, `"left": 4`)
+	g.lost(play+" < n\ny\n", exitDone, "played 2 writes", "2 left", "lost-writes done "+file)
+	g.do(0, "GET n = 15", "HGET h b = 7", "DBSIZE = 3")
+	g.lost(play+` "\xff\x1b" < `+"y\ny\n", exitDone, "1 left")
+	g.lost(play+" --yes --missing play", exitDone, "played 1 write", "dealt with")
+	g.lost(play, exitFailed, "was dealt with")
+	g.lost(play+".done", exitDone, "played 0 writes")
+	g.do(0, "GET n = 15", "GET \xff\x1b = 2", "SELECT 3", "LRANGE l 0 -1 = [x y]")
+}
+
+func TestPlayRefused(t *testing.T) {
+	g := newRealGroup(t, 0)
+	g.do(0, "SET s text", "SET to old")
+	const all = " --yes --missing play"
+	play := "play " + g.file("FLUSHALL", "INCR s", "INCR n") + all
+	for _, password := range []string{"", "wrong"} {
+		t.Setenv("REDISCLI_AUTH", password)
+		g.lost(play, exitForbidden, "REDISCLI_AUTH")
+	}
+	t.Setenv("REDISCLI_AUTH", "secret")
+	g.do(0, "ACL SETUSER alone on >secret ~* +@all -multi")
+	g.lost(play+" --redis-user alone", exitForbidden, "refuses MULTI")
+	g.do(0, "CONFIG SET min-replicas-to-write 1")
+	g.lost(play, exitFailed, "NOREPLICAS", "played 0 writes")
+	g.do(0, "DBSIZE = 2", "CONFIG SET min-replicas-to-write 0")
+	g.lost(play, exitFailed, "no key of them: FLUSHALL", "refused INCR s", "played 1 write")
+	g.do(0, "SET s 1")
+	g.lost(play, exitDone, "played 1 write", "1 left")
+	g.lost("play "+g.file("SELECT 99", "INCR n")+all, exitFailed, "refuses SELECT")
+	g.lost("play "+g.file("SELECT 99", "INCR n")+all+" --database 2", exitDone, "n (database 2)")
+	g.lost("play "+g.file("INCR n", "MULTI", "INCR n")+all, exitFailed, "is damaged")
+
+	play = "play " + g.file("SET from new", "RENAME from to")
+	g.lost(play+" to --yes", exitUsage, "together with other keys")
+	g.lost(play+" --yes --missing skip", exitDone, "changed by RENAME from to", "played 0 writes")
+	g.lost(play+all, exitDone, "played 2 writes")
+	g.do(0, "MGET s n to = [2 1 new]", "DBSIZE = 3")
+
+	other := filepath.Join(t.TempDir(), "cache-1-1-127.0.0.1-1-7.resp")
+	g.must(os.Rename(g.file("INCR n"), other))
+	g.lost("play "+other+all, exitUsage, "--master NAME")
+}
+
+func TestCopy(t *testing.T) {
+	g := newRealGroup(t, 1)
+	var members strings.Builder // so many that each server has them in its own order
+	for i := range 600 {
+		fmt.Fprint(&members, " m", i)
+	}
+	g.do(0, "SET both master", "SET deleted 1", "SADD same"+members.String(), "WAIT 1 30000 = 1")
+	g.do(1, "SET both replica", "MSET"+members.String(), "SELECT 5", "HSET h a 1", "EXPIRE h 1000")
+	line := "copy cache " + g.servers[1].Addr()
+	g.lost("copy cache "+g.servers[0].Addr(), exitRefused, "is no replica")
+
+	// A client takes and frees locks meanwhile: none may come back.
+	ctx, stop := context.WithCancel(t.Context())
+	var locks sync.WaitGroup
+	defer locks.Wait()
+	defer stop()
+	locks.Go(func() {
+		c := g.client(0)
+		defer func() { _ = c.Close() }()
+		for i := 0; ctx.Err() == nil; i++ {
+			c.Set(ctx, fmt.Sprint("lock", i%20), i, 0)
+			c.Del(ctx, fmt.Sprint("lock", (i+10)%20))
+		}
+	})
+	if out := g.lost(line, exitDone, "copied 301 keys", "on both: both\n"); strings.Count(out, "differs") != 1 {
+		t.Errorf("one key differs:\n%s", out)
+	}
+	stop()
+	g.lost(line, exitDone, "copied 0 keys")
+	g.do(0, "GET both = master", "GET m598 = m599", "TTL m598 = -1", "SELECT 5", "HGET h a = 1", "PERSIST h = 1")
+
+	g.do(1, "CONFIG SET masterauth wrong", "CLIENT KILL TYPE master")
+	g.do(0, "DEL deleted")
+	g.lost(line+" --timeout 2s", exitFailed, "has not caught up", "copied 0 keys")
+	g.do(0, "EXISTS deleted = 0")
+}

@@ -1,0 +1,260 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
+	"github.com/raftsentinel/raftsentinel/internal/lostwrites/replay"
+	"github.com/raftsentinel/raftsentinel/internal/terminal"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// player is one run of lost-writes play.
+type player struct {
+	*app
+	path, name, missing string
+	limit, database     int
+	yes, dryRun         bool
+	redis               redisLogin
+
+	server  *replay.Server
+	journal *lostwrites.Journal
+	plan    *replay.Plan
+	// out is the outcome as JSON. Left counts the writes of the file that were never played.
+	out struct {
+		Keys   []map[string]string `json:"keys"`
+		Played int                 `json:"played"`
+		Left   int                 `json:"left"`
+	}
+}
+
+func (a *app) playCmd() *cobra.Command {
+	p := &player{app: a}
+	cmd := &cobra.Command{
+		Use:   "play FILE [KEY...]",
+		Short: "Play the writes of a file to the present master, all or those of some keys",
+		Long: `Show each key as it is on the present master and as it would be, ask, and play its writes. A key that is missing there may be new, or may have
+been deleted since: those keys are asked about apart. Without a terminal --yes and --missing give the answers.
+
+No write is played twice, so the command may be repeated with other keys. Commands without a key, such as FLUSHALL, are never played.
+Once all writes are played, the file is renamed to FILE.done.`,
+		Args: args(1, -1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !slices.Contains([]string{"ask", "play", "skip"}, p.missing) {
+				return usagef("--missing %q: want ask, play or skip", p.missing)
+			}
+			if p.limit < 0 || p.database < -1 {
+				return usagef("--limit and --database: want 0 or more")
+			}
+			p.path, p.out.Keys = args[0], []map[string]string{}
+			return p.run(cmd.Context(), args[1:])
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&p.missing, "missing", "ask", "keys that the master lacks: `ask`, play or skip")
+	f.StringVar(&p.name, "master", "", "the master's `NAME`, where it does not follow from the file's")
+	f.IntVar(&p.limit, "limit", 100, "show so many keys that the master has, and so many that it lacks; 0 = all")
+	f.IntVar(&p.database, "database", -1, "the database of the first writes, where history says that it is not known; -1 = as the file says")
+	f.BoolVar(&p.dryRun, "dry-run", false, "show the keys and play nothing")
+	yesFlag(cmd, &p.yes)
+	p.redis.register(cmd)
+	return cmd
+}
+
+func (p *player) run(ctx context.Context, keys []string) error {
+	writes, err := lostwrites.Read(p.path, p.database)
+	if err != nil {
+		return onItsNode(err)
+	}
+	if p.journal, err = lostwrites.OpenJournal(p.path); err != nil {
+		return onItsNode(err)
+	}
+	defer func() { _ = p.journal.Close() }()
+	writes = slices.DeleteFunc(writes, p.journal.Played)
+	p.out.Left = len(writes)
+	if p.name == "" {
+		if p.name, err = p.owner(ctx); err != nil {
+			return err
+		}
+	}
+	if p.server, err = p.dial(ctx); err != nil {
+		return err
+	}
+	defer p.server.Close()
+	if p.plan, err = p.server.Plan(ctx, writes); err != nil {
+		return redisError(err)
+	}
+	if err := p.choose(keys); err != nil {
+		return err
+	}
+	missing, err := p.preview(ctx)
+	if err != nil {
+		return redisError(err)
+	}
+	if p.dryRun {
+		return p.printLines(p.out, "dry run: nothing was played")
+	}
+	if err := p.agree(missing); err != nil {
+		return err
+	}
+	return p.play(ctx)
+}
+
+func (p *player) dial(ctx context.Context) (*replay.Server, error) {
+	m, err := p.committed(ctx, p.name)
+	if err != nil {
+		return nil, err
+	}
+	return p.dialRedis(ctx, p.redis, m, m.GetAddress(), "master")
+}
+
+// owner finds the master of the file: the one whose history names it, or else whose name and instance are in the file's name.
+func (p *player) owner(ctx context.Context) (string, error) {
+	file := filepath.Base(lostwrites.Written(p.path))
+	history, err := p.linearizable().failovers(ctx, &sentinelv1.ListFailoversRequest{}, 0)
+	if err != nil {
+		return "", err
+	}
+	for _, f := range history.GetFailovers() {
+		if kept := f.GetKeptWrites(); strings.Contains(kept+";", "/"+file+";") {
+			if strings.Contains(kept, "the database of the first") && p.database < 0 {
+				p.say("warning: the database of the first writes is not known; where they are shown in the wrong one, give --database N")
+			}
+			return f.GetMaster(), nil
+		}
+	}
+	masters, err := p.present(ctx)
+	if err != nil {
+		return "", err
+	}
+	replaced := regexp.MustCompile(`[^\pL\pM\pN._-]`) // in the names of files
+	for name, m := range masters {
+		rest, is := strings.CutPrefix(file, replaced.ReplaceAllString(name, "_")+"-")
+		_, rest, _ = strings.Cut(rest, "-") // the epoch
+		for _, in := range m.GetInstances() {
+			if at := in.GetAddress(); is && strings.HasPrefix(rest, fmt.Sprintf("%s-%d-", replaced.ReplaceAllString(at.GetHost(), "_"), at.GetPort())) {
+				return name, nil
+			}
+		}
+	}
+	return "", usagef("the cluster does not know which master %s belongs to: give --master NAME", file)
+}
+
+// choose leaves in the plan the keys that are named, as they are or as they are printed; all where none is.
+func (p *player) choose(names []string) error {
+	if len(names) == 0 {
+		if len(p.plan.Keyless) > 0 {
+			p.say("never played, because Redis names no key of them: %s", text.Few(named(p.plan.Keyless), "; "))
+		}
+		return nil
+	}
+	found := map[string]bool{}
+	for _, name := range names {
+		found[name] = false
+	}
+	others := slices.DeleteFunc(slices.Clone(p.plan.Keys), func(k replay.Key) (chosen bool) {
+		for _, name := range []string{k.Name, k.String()} {
+			if _, is := found[name]; is {
+				found[name], chosen = true, true
+			}
+		}
+		return chosen
+	})
+	if unknown := slices.DeleteFunc(names, func(name string) bool { return found[name] }); len(unknown) > 0 {
+		return usagef("the file has no write to %s that is not played yet; nothing changed", text.Few(unknown, ", "))
+	}
+	if also := p.plan.Skip(others); len(also) > 0 {
+		return usagef("a command has %s together with other keys: name those too; nothing changed; see sentinelctl lost-writes show %s", text.Few(named(also), ", "), text.Shell(p.path))
+	}
+	return nil
+}
+
+// preview shows the keys, and returns those that the master lacks.
+func (p *player) preview(ctx context.Context) ([]replay.Key, error) {
+	present, missing, err := p.server.Has(ctx, p.plan.Keys)
+	if err != nil {
+		return nil, err
+	}
+	for _, keys := range [][]replay.Key{present, missing} {
+		shown := min(len(keys), cmp.Or(p.limit, len(keys)))
+		for _, k := range keys[:shown] {
+			now, then, err := p.server.Preview(ctx, p.plan, k)
+			if err != nil {
+				return nil, err
+			}
+			if p.set.json() {
+				p.out.Keys = append(p.out.Keys, map[string]string{"key": k.String(), "now": now, "would_be": then})
+			} else if err := p.printLines(nil, k.String(), "  now       "+now, "  would be  "+then); err != nil {
+				return nil, err
+			}
+		}
+		if shown < len(keys) {
+			p.say("and %d more: --limit 0 shows all", len(keys)-shown)
+		}
+	}
+	return missing, nil
+}
+
+// agree asks about the missing keys, and then about all that is left in the plan.
+func (p *player) agree(missing []replay.Key) (err error) {
+	wanted := p.missing == "play"
+	if len(missing) > 0 && p.missing == "ask" {
+		what := fmt.Sprintf("master %s lacks %s: %s; such a key is new, or was deleted since", p.name, text.Count(len(missing), "key"), text.Few(named(missing), ", "))
+		if p.yes || !p.isTerminal(p.stdin) {
+			return usagef("%s; nothing changed: give --yes with --missing play or --missing skip", what)
+		}
+		p.say("%s", what)
+		if wanted, err = terminal.Ask(p.stdin, p.stderr, "Play the missing keys too?"); err != nil {
+			return err
+		}
+	}
+	if !wanted {
+		if also := p.plan.Skip(missing); len(also) > 0 {
+			p.say("skipped too, because a command has them together with a missing key: %s", text.Few(named(also), ", "))
+		}
+	}
+	if len(p.plan.Keys) == 0 {
+		return nil
+	}
+	return p.confirm(p.yes, "write %s on %s, the master of %s, over what is there now", text.Count(len(p.plan.Keys), "key"), p.server.Addr, p.name)
+}
+
+func (p *player) play(ctx context.Context) error {
+	server, err := p.dial(ctx) // anew: the answers may have taken long
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	if server.Addr != p.server.Addr {
+		return &exitError{exitRefused, fmt.Errorf("the master of %s is %s by now: repeat the command; nothing changed", p.name, server.Addr)}
+	}
+	played, refusals, err := server.Play(ctx, p.plan, p.journal)
+	p.out.Played, p.out.Left = played, p.out.Left-played
+	line := fmt.Sprintf("played %s to %s", text.Count(played, "write"), server.Addr)
+	switch {
+	case errors.Is(err, replay.ErrUnknownOutcome):
+		err = &exitError{exitUnknown, err}
+	case err != nil:
+	case p.out.Left > 0:
+		line += fmt.Sprintf("; %d left. If the rest is not wanted: sentinelctl lost-writes done %s", p.out.Left, text.Shell(p.path))
+	case strings.HasSuffix(p.path, ".resp"):
+		if p.path, err = lostwrites.Done(p.path); err == nil {
+			line += "; the file is dealt with, and kept as " + p.path
+			defer p.sayDeletions(p.path)
+		}
+	}
+	if len(refusals) > 0 {
+		err = errors.Join(err, fmt.Errorf("%s refused %s", server.Addr, text.Few(refusals, "; ")))
+	}
+	return cmp.Or(redisError(err), p.printLines(p.out, line))
+}

@@ -1,0 +1,77 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/spf13/cobra"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/certs"
+	"github.com/raftsentinel/raftsentinel/internal/lostwrites/replay"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// redisLogin is how a command reaches Redis itself. The cluster hands out no password, and its user need not have a right to any key.
+type redisLogin struct {
+	user, passwordFile string
+	tls                bool
+	caFile             string
+	pair               certs.Pair
+}
+
+func (l *redisLogin) register(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVar(&l.user, "redis-user", "", "the ACL user of Redis")
+	f.StringVar(&l.passwordFile, "redis-password-file", "", "a `FILE` with the password of Redis; default is the value of REDISCLI_AUTH")
+	f.BoolVar(&l.tls, "redis-tls", false, "dial Redis by TLS; --redis-cacert and --redis-cert do so too")
+	f.StringVar(&l.caFile, "redis-cacert", "", "a `FILE` with the authorities that Redis is checked by")
+	f.StringVar(&l.pair.Cert, "redis-cert", "", "a `FILE` with the certificate to present to Redis")
+	f.StringVar(&l.pair.Key, "redis-key", "", "a `FILE` with its key")
+}
+
+// dialRedis connects to an instance of a master, which must have a role.
+func (a *app) dialRedis(ctx context.Context, l redisLogin, m *sentinelv1.Master, at *sentinelv1.Address, role string) (s *replay.Server, err error) {
+	redis.SetLogger(silence{})
+	o := redis.Options{Addr: client.HostPort(at), Username: l.user, Password: os.Getenv("REDISCLI_AUTH"), DialTimeout: a.set.timeout, ReadTimeout: a.set.timeout}
+	if l.passwordFile != "" {
+		if o.Password, err = a.value("@" + l.passwordFile); err != nil {
+			return nil, usagef("--redis-password-file: %w", err)
+		}
+	}
+	if l.user != "" && o.Password == "" {
+		return nil, usagef("--redis-user %s: give the password too, by REDISCLI_AUTH or --redis-password-file FILE", l.user)
+	}
+	if (l.pair.Cert == "") != (l.pair.Key == "") {
+		return nil, usagef("--redis-cert and --redis-key belong together")
+	}
+	if l.tls || cmp.Or(l.caFile, l.pair.Cert) != "" || m.GetOptions().GetTls() == sentinelv1.TlsMode_TLS_MODE_YES {
+		store, err := certs.New(certs.Files{Server: l.pair, CAFile: l.caFile})
+		if err != nil {
+			return nil, usagef("%w", err)
+		}
+		o.TLSConfig = store.Client(at.GetHost())
+	}
+	s, err = replay.Dial(ctx, o, m.GetOptions().GetRenameCommand(), role)
+	var broken net.Error
+	if errors.As(err, &broken) || errors.Is(err, io.EOF) || errors.As(err, new(*tls.CertificateVerificationError)) {
+		return nil, failedf("%w; if Redis runs there and speaks TLS, give --redis-cacert FILE, --redis-cert FILE and --redis-key FILE", err)
+	}
+	return s, redisError(err)
+}
+
+// redisError says how to log in where Redis asks for that.
+func redisError(err error) error {
+	if redis.HasErrorPrefix(err, "NOAUTH") || redis.HasErrorPrefix(err, "WRONGPASS") || redis.HasErrorPrefix(err, "NOPERM") {
+		return &exitError{exitForbidden, fmt.Errorf("%w\nlog in to Redis as a user that may read and write the keys: "+
+			"set REDISCLI_AUTH or give --redis-password-file FILE, and --redis-user NAME", err)}
+	}
+	return err
+}

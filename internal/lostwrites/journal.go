@@ -1,0 +1,72 @@
+package lostwrites
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+// Journal records which writes of a file were played, so that no INCR counts twice. It is FILE.played, with a write's number on each line.
+// A negative number takes an earlier line back.
+type Journal struct {
+	file   *os.File
+	played map[int]bool
+}
+
+// OpenJournal opens the journal of a file. One process can have it open.
+func OpenJournal(path string) (*Journal, error) {
+	f, err := os.OpenFile(Written(path)+".played", os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		return nil, errors.Join(fmt.Errorf("another sentinelctl plays %s: %w", path, err), f.Close())
+	}
+	lines, err := io.ReadAll(f)
+	j := &Journal{f, map[int]bool{}}
+	for line := range strings.Lines(string(lines)) {
+		n, bad := strconv.Atoi(strings.TrimSuffix(line, "\n"))
+		if bad != nil || !strings.HasSuffix(line, "\n") {
+			err = fmt.Errorf("%s is damaged: remove its line %.20q", f.Name(), line)
+		}
+		j.played[max(n, -n)] = n > 0
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return j, nil
+}
+
+// Played reports whether a write was sent and not refused.
+func (j *Journal) Played(w Write) bool { return j.played[w.Number] }
+
+// Record puts on the disk that writes count as played, or no longer.
+func (j *Journal) Record(writes []Write, played bool) error {
+	if len(writes) == 0 {
+		return nil
+	}
+	var lines []byte
+	for _, w := range writes {
+		if j.played[w.Number] = played; !played {
+			lines = append(lines, '-')
+		}
+		lines = fmt.Appendln(lines, w.Number)
+	}
+	end, err := j.file.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	_, err = j.file.Write(lines)
+	if err = cmp.Or(err, j.file.Sync()); err != nil {
+		return errors.Join(err, j.file.Truncate(end))
+	}
+	return nil
+}
+
+// Close lets another process open the journal.
+func (j *Journal) Close() error { return j.file.Close() }

@@ -1,0 +1,116 @@
+package lostwrites
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/raftsentinel/raftsentinel/internal/text"
+)
+
+// Write is one command of a file. An MSET is read as a transaction with a SET for each key.
+type Write struct {
+	// Number counts the writes of the file from 1. Transaction is the number of the first write that was carried out together with this one.
+	Number, Transaction int
+	Database            int
+	// Args begin with the command's name in upper case.
+	Args []string
+}
+
+// String is the command on one short line.
+func (w Write) String() string { return Words(w.Args) }
+
+// Words writes keys or values on one short line.
+func Words(words []string) string {
+	const most, width = 12, 80
+	var out []string
+	for _, word := range words[:min(len(words), most)] {
+		out = append(out, Quote(text.Shorten(word, width)))
+	}
+	if len(words) > most {
+		out = append(out, fmt.Sprintf("... (%d more)", len(words)-most))
+	}
+	return strings.Join(out, " ")
+}
+
+// Quote returns a key or value as one printable word.
+func Quote(s string) string {
+	if s == "" || !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool { return r == ' ' || r == '"' || !unicode.IsPrint(r) }) {
+		return strconv.Quote(s)
+	}
+	return s
+}
+
+// Read returns the writes of a file. first is the database of its first writes, in place of what the file begins with; -1 leaves that.
+func Read(path string, first int) ([]Write, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	var out []Write
+	database, transaction, multi := max(first, 0), 0, false
+	for rest := data; len(rest) > 0 || multi; {
+		at := len(data) - len(rest)
+		var args []string
+		if args, rest, err = command(rest); err == nil && args[0] == "SELECT" && (at > 0 || first < 0) {
+			database, err = strconv.Atoi(strings.Join(args[1:], " "))
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s is damaged, or no file of lost writes: at byte %d: %w", path, at, err)
+		}
+		if !multi {
+			transaction = len(out) + 1
+		}
+		switch args[0] {
+		case "SELECT":
+		case "MULTI", "EXEC":
+			multi = args[0] == "MULTI"
+		case "MSET":
+			for pair := range slices.Chunk(args[1:], 2) {
+				out = append(out, Write{len(out) + 1, transaction, database, append([]string{"SET"}, pair...)})
+			}
+		default:
+			out = append(out, Write{len(out) + 1, transaction, database, args})
+		}
+	}
+	return out, nil
+}
+
+var (
+	errNoCommand = errors.New("a whole command is expected")
+	lineEnd      = []byte("\r\n")
+)
+
+// command reads an array of bulk strings.
+func command(in []byte) (args []string, rest []byte, err error) {
+	n, rest := length(in, "*")
+	if n < 1 {
+		return nil, nil, errNoCommand
+	}
+	for range n {
+		size, value := length(rest, "$")
+		if size < 0 || size > len(value) || !bytes.HasPrefix(value[size:], lineEnd) {
+			return nil, nil, errNoCommand
+		}
+		args, rest = append(args, string(value[:size])), value[size+len(lineEnd):]
+	}
+	args[0] = strings.ToUpper(args[0])
+	return args, rest, nil
+}
+
+// length reads a line that announces one; it is negative for any other line.
+func length(in []byte, kind string) (n int, rest []byte) {
+	line, rest, _ := bytes.Cut(in, lineEnd)
+	digits, is := strings.CutPrefix(string(line), kind)
+	n, err := strconv.Atoi(digits)
+	if !is || err != nil {
+		return -1, nil
+	}
+	return n, rest
+}

@@ -1,0 +1,191 @@
+package replay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// ErrNotInSync is for a replica that does not get what its master writes.
+var ErrNotInSync = errors.New("a key that only it has may be one that the master has deleted")
+
+// Copy brings to a master the keys that only its replica has.
+type Copy struct {
+	Master, Replica *Server
+	// Wait is how long the replica may take to catch up.
+	Wait time.Duration
+
+	// Copied counts the keys that the master has got.
+	Copied int
+	// Differ are keys that have another value on the replica. NotCompared are too large for it, or changed meanwhile.
+	Differ, NotCompared []Key
+}
+
+// Run copies, and then compares the keys that both have.
+func (c *Copy) Run(ctx context.Context) error {
+	if err := c.catchUp(ctx); err != nil {
+		return err
+	}
+	err := c.scan(ctx, func(keys []Key) error {
+		_, missing, err := c.Master.Has(ctx, keys)
+		if err != nil {
+			return err
+		}
+		return c.restore(ctx, missing)
+	})
+	if err != nil {
+		return err
+	}
+	return c.scan(ctx, func(keys []Key) error { return c.compare(ctx, keys) })
+}
+
+// scan visits all keys of the replica, a few of one database at a time.
+func (c *Copy) scan(ctx context.Context, visit func([]Key) error) error {
+	databases, err := c.Replica.info(ctx, "keyspace")
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(databases)) {
+		database, err := strconv.Atoi(strings.TrimPrefix(name, "db"))
+		if err != nil {
+			continue
+		}
+		for cursor := ""; cursor != "0"; {
+			replies, err := c.Replica.do(ctx, selecting(database), []string{"SCAN", cmp.Or(cursor, "0"), "COUNT", strconv.Itoa(batch)})
+			if err != nil {
+				return err
+			}
+			page := flat(replies[1])
+			cursor = page[0]
+			var keys []Key
+			for _, name := range page[1:] {
+				keys = append(keys, Key{database, name})
+			}
+			if err := visit(keys); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// catchUp waits until the replica has all that the master has written by now.
+func (c *Copy) catchUp(ctx context.Context) error {
+	master, err := c.Master.info(ctx, "replication")
+	if err != nil {
+		return err
+	}
+	want, err := strconv.ParseInt(master["master_repl_offset"], 10, 64)
+	if err != nil || master["role"] != "master" {
+		return fmt.Errorf("%s is no master any more: repeat the command", c.Master.Addr)
+	}
+	for end := time.Now().Add(c.Wait); time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
+		replica, err := c.Replica.info(ctx, "replication")
+		if err != nil {
+			return err
+		}
+		if has, err := strconv.ParseInt(replica["slave_repl_offset"], 10, 64); err == nil && has >= want && replica["master_replid"] == master["master_replid"] {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s has not caught up with %s within %v, so %w", c.Replica.Addr, c.Master.Addr, c.Wait, ErrNotInSync)
+}
+
+// restore copies keys that the master lacks from before the replica catches up until they are written. So no deletion of them is on its way.
+func (c *Copy) restore(ctx context.Context, keys []Key) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	if _, err := c.Master.each(ctx, keys, "WATCH"); err != nil {
+		return err
+	}
+	_, missing, err := c.Master.Has(ctx, keys)
+	if err != nil {
+		return err
+	}
+	commands, err := c.dump(ctx, missing)
+	if err != nil {
+		return err
+	}
+	replies, err := c.Master.transact(ctx, commands)
+	if err != nil {
+		return err
+	}
+	if half := len(keys) / 2; len(replies) < len(commands) && half > 0 { // a client of the master has written one of them, which is left out in the end
+		return cmp.Or(c.restore(ctx, keys[:half]), c.restore(ctx, keys[half:]))
+	}
+	c.Copied += len(flat(replies))
+	return c.Master.refusal(commands, replies)
+}
+
+// dump returns the commands that make keys as the replica has them once it has caught up.
+func (c *Copy) dump(ctx context.Context, keys []Key) (commands [][]string, err error) {
+	if err := c.catchUp(ctx); err != nil {
+		return nil, err
+	}
+	dumps, dumpErr := c.Replica.each(ctx, keys, "DUMP")
+	ttls, err := c.Replica.each(ctx, keys, "PTTL")
+	if err = cmp.Or(dumpErr, err); err != nil {
+		return nil, err
+	}
+	for i, k := range keys {
+		payload, exists := dumps[i].(string)
+		if ttl, _ := ttls[i].(int64); exists && (ttl > 0 || ttl == -1) {
+			// WATCH guards the master. REPLACE is for the replica, which gets this command too, and may be set to crash where it must refuse one.
+			commands = append(commands, []string{"RESTORE", k.Name, fmt.Sprint(max(ttl, 0)), payload, "REPLACE"})
+		}
+	}
+	return commands, nil
+}
+
+// compare finds the keys whose values differ.
+func (c *Copy) compare(ctx context.Context, keys []Key) error {
+	sizes, err := c.Master.each(ctx, keys, "MEMORY", "USAGE")
+	if err != nil {
+		return err
+	}
+	var small []Key
+	for i, k := range keys {
+		if size, exists := sizes[i].(int64); size > maxValue {
+			c.NotCompared = append(c.NotCompared, k)
+		} else if exists {
+			small = append(small, k)
+		}
+	}
+	ours, masterErr := c.Master.each(ctx, small, "DUMP")
+	theirs, err := c.Replica.each(ctx, small, "DUMP")
+	err = cmp.Or(masterErr, err)
+	for i := 0; err == nil && i < len(small); i++ {
+		if ours[i] != theirs[i] { // which lag causes too, and the order of a hash table
+			err = c.compareValues(ctx, small[i])
+		}
+	}
+	return err
+}
+
+// compareValues compares a key of the database that both have selected.
+func (c *Copy) compareValues(ctx context.Context, k Key) error {
+	if _, err := c.Master.do(ctx, []string{"WATCH", k.Name}); err != nil {
+		return err
+	}
+	if err := c.catchUp(ctx); err != nil {
+		return err
+	}
+	ours, masterErr := c.Master.value(ctx, k.Name)
+	theirs, replicaErr := c.Replica.value(ctx, k.Name)
+	unchanged, err := c.Master.transact(ctx, [][]string{{"PING"}})
+	if err == nil && len(unchanged) == 0 {
+		c.NotCompared = append(c.NotCompared, k)
+		return nil
+	}
+	if err = cmp.Or(masterErr, replicaErr, err); err == nil && !ours.equal(theirs) {
+		c.Differ = append(c.Differ, k)
+	}
+	return err
+}

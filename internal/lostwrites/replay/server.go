@@ -1,0 +1,205 @@
+// Package replay brings lost writes to a master: from a file, or from a replica that clients wrote to.
+package replay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
+)
+
+// batch is how many keys or commands go to a server at once.
+const batch = 250
+
+// Key is a key in a database.
+type Key struct {
+	Database int
+	Name     string
+}
+
+func (k Key) String() string {
+	if k.Database == 0 {
+		return lostwrites.Quote(k.Name)
+	}
+	return fmt.Sprintf("%s (database %d)", lostwrites.Quote(k.Name), k.Database)
+}
+
+// Server is one connection to a Redis. No command is ever sent again.
+type Server struct {
+	Addr    string
+	client  *redis.Client
+	conn    *redis.Conn
+	renamed map[string]string
+}
+
+// Dial connects to a server that must have a role, as INFO names it. renamed is the option rename-command.
+func Dial(ctx context.Context, o redis.Options, renamed map[string]string, role string) (*Server, error) {
+	o.Protocol, o.MaxRetries, o.DisableIdentity = 2, -1, true
+	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
+	client := redis.NewClient(&o)
+	s := &Server{o.Addr, client, client.Conn(), renamed}
+	info, err := s.info(ctx, "replication")
+	if err == nil && info["role"] != role {
+		err = fmt.Errorf("%s has the role %s, not %s: see sentinelctl status", s.Addr, info["role"], role)
+	}
+	if err != nil {
+		s.Close()
+		return nil, err
+	}
+	return s, nil
+}
+
+// Close ends the connection.
+func (s *Server) Close() { _, _ = s.conn.Close(), s.client.Close() }
+
+// send returns the reply to each command. A refusal is a reply that is an error.
+func (s *Server) send(ctx context.Context, commands ...[]string) ([]any, error) {
+	replies := make([]any, 0, len(commands))
+	for part := range slices.Chunk(commands, 4*batch) {
+		pipe := s.conn.Pipeline()
+		for _, c := range part {
+			args := []any{cmp.Or(s.renamed[strings.ToLower(c[0])], c[0])}
+			for _, arg := range c[1:] {
+				args = append(args, arg)
+			}
+			pipe.Do(ctx, args...)
+		}
+		sent, failed := pipe.Exec(ctx)
+		if failed != nil && !slices.ContainsFunc(sent, func(c redis.Cmder) bool { return c.Err() != nil }) { // the login
+			return nil, fmt.Errorf("%s: %w", s.Addr, failed)
+		}
+		for _, c := range sent {
+			reply, err := c.(*redis.Cmd).Result()
+			switch {
+			case err == nil, errors.Is(err, redis.Nil):
+			case isRefusal(err):
+				reply = err
+			default:
+				return nil, fmt.Errorf("%s: %w", s.Addr, err)
+			}
+			replies = append(replies, reply)
+		}
+	}
+	return replies, nil
+}
+
+func isRefusal(err error) bool {
+	var refusal redis.Error
+	return errors.As(err, &refusal)
+}
+
+// do is send for commands of which none may be refused.
+func (s *Server) do(ctx context.Context, commands ...[]string) ([]any, error) {
+	replies, err := s.send(ctx, commands...)
+	return replies, cmp.Or(err, s.refusal(commands, replies))
+}
+
+// refusal returns the first one among replies.
+func (s *Server) refusal(commands [][]string, replies []any) error {
+	for i, reply := range replies {
+		if err, refused := reply.(error); refused {
+			return fmt.Errorf("%s refuses %s: %w", s.Addr, commands[i][0], err)
+		}
+	}
+	return nil
+}
+
+// queue opens a transaction of commands. MULTI goes alone: what followed a refused one would be carried out.
+func (s *Server) queue(ctx context.Context, commands [][]string) error {
+	if _, err := s.do(ctx, []string{"MULTI"}); err != nil {
+		return err
+	}
+	_, err := s.do(ctx, commands...)
+	if err != nil {
+		_, _ = s.send(ctx, []string{"DISCARD"}) // else the connection is broken, which discards it too
+	}
+	return err
+}
+
+// exec carries the open transaction out. It has no replies where a watched key has changed.
+func (s *Server) exec(ctx context.Context) ([]any, error) {
+	reply, err := s.do(ctx, []string{"EXEC"})
+	if err != nil {
+		return nil, err
+	}
+	replies, _ := reply[0].([]any)
+	return replies, nil
+}
+
+func (s *Server) transact(ctx context.Context, commands [][]string) ([]any, error) {
+	if err := s.queue(ctx, commands); err != nil {
+		return nil, err
+	}
+	return s.exec(ctx)
+}
+
+func selecting(database int) []string { return []string{"SELECT", strconv.Itoa(database)} }
+
+// each sends a command for each key, in its database, and returns the replies.
+func (s *Server) each(ctx context.Context, keys []Key, command ...string) ([]any, error) {
+	var commands [][]string
+	at := make([]int, len(keys))
+	for i, k := range keys {
+		if i == 0 || k.Database != keys[i-1].Database {
+			commands = append(commands, selecting(k.Database))
+		}
+		at[i] = len(commands)
+		commands = append(commands, append(slices.Clone(command), k.Name))
+	}
+	replies, err := s.do(ctx, commands...)
+	if err != nil {
+		return nil, err
+	}
+	for i := range keys {
+		replies[i] = replies[at[i]]
+	}
+	return replies[:len(keys)], nil
+}
+
+// Has tells the keys that the server has from those that it lacks.
+func (s *Server) Has(ctx context.Context, keys []Key) (present, missing []Key, err error) {
+	replies, err := s.each(ctx, keys, "EXISTS")
+	for i, n := range replies {
+		if n == int64(0) {
+			missing = append(missing, keys[i])
+		} else {
+			present = append(present, keys[i])
+		}
+	}
+	return present, missing, err
+}
+
+func (s *Server) info(ctx context.Context, section string) (map[string]string, error) {
+	replies, err := s.do(ctx, []string{"INFO", section})
+	if err != nil {
+		return nil, err
+	}
+	fields := map[string]string{}
+	for line := range strings.Lines(fmt.Sprint(replies[0])) {
+		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
+			fields[name] = value
+		}
+	}
+	return fields, nil
+}
+
+// flat returns the strings of a reply, however they are nested.
+func flat(reply any) (out []string) {
+	switch r := reply.(type) {
+	case string:
+		return []string{r}
+	case []any:
+		for _, member := range r {
+			out = append(out, flat(member)...)
+		}
+	}
+	return out
+}
