@@ -32,8 +32,9 @@ func (a *app) secure() ([]grpc.DialOption, error) {
 func (a *app) tlsCmd() *cobra.Command {
 	cmd := &cobra.Command{Use: "tls", Short: "Certificates for a cluster", Args: cobra.ArbitraryArgs, RunE: group}
 	var dir string
+	var renew bool
 	begin := &cobra.Command{
-		Use:   "init HOST...",
+		Use:   "init HOST... | --renew",
 		Short: "Make an authority and a certificate for each node",
 		Long: `Make a small authority and a certificate for each HOST, an address or a name, and one for clients. Nothing is sent anywhere. In --dir are then
 
@@ -42,14 +43,23 @@ func (a *app) tlsCmd() *cobra.Command {
   client/             client.crt, client.key and ca.crt, for sentinelctl and applications
 
 Called again, it makes what is missing by the same authority. A HOST with several names or addresses is written with commas between them: the first names
-the directory.`,
+the directory.
+
+--renew replaces the certificates in --dir that have ended or end within 30 days, the authority's too, and says what to copy where. Names and keys stay.`,
 		Example: "  sentinelctl tls init 10.0.0.1 10.0.0.2 10.0.0.3",
-		Args:    args(1, -1),
-		RunE: func(_ *cobra.Command, hosts []string) error {
+		Args:    cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, hosts []string) error {
+			if renew == (len(hosts) > 0) {
+				return usagef("usage: %s", usage(cmd))
+			}
+			if renew {
+				return a.renewCertificates(dir)
+			}
 			return a.makeCertificates(dir, hosts)
 		},
 	}
 	begin.Flags().StringVar(&dir, "dir", "sentineld-tls", "where to write, a `DIR`")
+	begin.Flags().BoolVar(&renew, "renew", false, "replace the certificates that have ended or end within 30 days")
 	cmd.AddCommand(begin)
 	return cmd
 }

@@ -1,0 +1,67 @@
+package main
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestRenew(t *testing.T) {
+	t.Chdir(t.TempDir())
+	synctest.Test(t, func(t *testing.T) {
+		const day = 24 * time.Hour
+		tlsInit := func(status, renewed int, says string, args ...string) {
+			t.Helper()
+			var out strings.Builder
+			got := run(t.Context(), append([]string{"tls", "init"}, args...), nil, &out, &out)
+			if got != status || strings.Count(out.String(), "renewed until") != renewed || !strings.Contains(out.String(), says) {
+				t.Fatalf("%v: exit %d:\n%swant %d, %d renewed, and %q", args, got, &out, status, renewed, says)
+			}
+		}
+		files := func() (*x509.Certificate, *x509.CertPool) {
+			t.Helper()
+			pair, err := tls.LoadX509KeyPair("sentineld-tls/a/node.crt", "sentineld-tls/a/node.key")
+			ca, _ := os.ReadFile("sentineld-tls/a/ca.crt")
+			roots := x509.NewCertPool()
+			if err != nil || !roots.AppendCertsFromPEM(ca) {
+				t.Fatal(err)
+			}
+			return pair.Leaf, roots
+		}
+		accepted := func(cert *x509.Certificate, roots *x509.CertPool) {
+			t.Helper()
+			for _, name := range []string{"a", "10.0.0.1", "127.0.0.1"} {
+				if _, err := cert.Verify(x509.VerifyOptions{Roots: roots, DNSName: name, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}); err != nil {
+					t.Error(err)
+				}
+			}
+		}
+		tlsInit(exitUsage, 0, "usage")
+		tlsInit(exitUsage, 0, "usage", "--renew", "a")
+		tlsInit(exitFailed, 0, "where tls init was run", "--renew")
+		tlsInit(exitDone, 0, "made", "a,10.0.0.1")
+		_, first := files()
+		time.Sleep(794 * day)
+		tlsInit(exitDone, 0, "made", "b")
+		tlsInit(exitDone, 0, "Nothing here ends", "--renew")
+		time.Sleep(2 * day)
+		tlsInit(exitDone, 2, "sentineld-tls/a/node.crt to /etc/sentineld/tls on a\n  sentineld-tls/client/client.crt to", "--renew")
+		time.Sleep(2830 * day) // these have ended, and the authority is about to
+		tlsInit(exitDone, 4, "sentineld-tls/b/ca.crt to /etc/sentineld/tls on b", "--renew")
+		cert, _ := files()
+		accepted(cert, first)
+		time.Sleep(100 * day)
+		accepted(files())
+		time.Sleep(4000 * day)
+		tlsInit(exitDone, 4, "Copy", "--renew")
+		accepted(files())
+		if err := os.Remove("sentineld-tls/ca.key"); err != nil {
+			t.Fatal(err)
+		}
+		tlsInit(exitFailed, 0, "put the authority's key back", "--renew")
+	})
+}

@@ -1,0 +1,62 @@
+package certs
+
+import (
+	"cmp"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/atomicfile"
+)
+
+// ReadCertificate returns the first certificate of a file.
+func ReadCertificate(file string) (*x509.Certificate, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return nil, fmt.Errorf("%s holds no certificate in PEM", file)
+	}
+	cert, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return cert, nil
+}
+
+// Renew gives the certificate in a file a new end, and returns that. It may be the authority's own. Names and key stay, so that
+// old and new certificates accept each other, and hosts can get theirs in any order.
+func (a *Authority) Renew(file string) (time.Time, error) {
+	cert, err := ReadCertificate(file)
+	if err != nil {
+		return time.Time{}, err
+	}
+	if err := cert.CheckSignatureFrom(a.cert); err != nil {
+		return time.Time{}, fmt.Errorf("%s is of another authority: renew it there, or move it away: %w", file, err)
+	}
+	fresh := newTemplate("", leafLife)
+	if cert.IsCA {
+		fresh = newTemplate("", authorityLife)
+		fresh.NotBefore = cert.NotBefore // it covers what it has signed before
+	}
+	cert.SerialNumber, cert.NotBefore, cert.NotAfter = fresh.SerialNumber, fresh.NotBefore, fresh.NotAfter
+	der, err := x509.CreateCertificate(rand.Reader, cert, a.cert, cert.PublicKey, a.key)
+	if err != nil {
+		return time.Time{}, fmt.Errorf("%s: %w", file, err)
+	}
+	return cert.NotAfter, Replace(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+}
+
+// Replace gives a file of certificates another content, whole or not at all. Everybody may read it.
+func Replace(file string, text []byte) error {
+	return atomicfile.Write(file, file+".tmp", func(out io.Writer) error {
+		_, err := out.Write(text)
+		return cmp.Or(err, os.Chmod(file+".tmp", 0o644))
+	})
+}
