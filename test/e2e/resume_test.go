@@ -1,0 +1,32 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// TestResumeOfADeadMaster: resume says where the master goes, or why it stays.
+func TestResumeOfADeadMaster(t *testing.T) {
+	l := newLab(t)
+	for _, priority := range []string{"100", "0"} {
+		s := l.newGroup("dead-"+priority, groupOptions{replicas: 1, config: []string{"replica-priority " + priority}})
+		n, old := l.follower(), s.servers[0]
+		l.ctl(n, 0, "pause", s.name)
+		l.must(old.Kill())
+		s.eventually("the master is objectively down", soon, func(ctx context.Context) error {
+			if m, err := s.local(ctx, n); m.GetOdownAt() == nil {
+				return fmt.Errorf("it is %v, %w", m.GetStatus(), err)
+			}
+			return nil
+		})
+		got, want := l.ctl(n, 0, "resume", s.name), "its master is down, and it cannot fail over now: no replica can be promoted"
+		if priority != "0" {
+			want = "it fails over to " + s.switched(old).at + " now"
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("got %q; want %q", got, want)
+		}
+	}
+}
