@@ -35,7 +35,7 @@ var allowed = map[string][]string{
 	"failover": {
 		"raftfsm", "detector", "failover/observed", "failover/steps", "failover/history", "failover/candidates", "failover/topology", "failover/fence",
 	},
-	"doctor":            {"raftfsm"},
+	"doctor":            {"raftfsm", "detector", "failover", "internal/text"},
 	"detector/instance": {"raftfsm", "detector", "internal/text"},
 	"detector/probe":    {"raftfsm", "detector", "detector/instance", "internal/watchdog", "proto/raftlog/v1"},
 	"failover/executor": {
@@ -45,8 +45,8 @@ var allowed = map[string][]string{
 	"internal/acl":        {},
 	"internal/certs":      {"internal/atomicfile"},
 	"api/access":          {"internal/acl"},
-	"api":                 {"proxy", "raftfsm", "detector", "failover", "failover/observed", "failover/candidates", "internal/acl", "api/access", "proto/sentinel/v1", "proto/raftlog/v1", "internal/options", "internal/text"},
-	"api/diagnosis":       {"api", "doctor", "raftfsm", "detector", "proto/sentinel/v1"},
+	"api":                 {"proxy", "raftfsm", "detector", "doctor", "failover", "failover/observed", "failover/candidates", "internal/acl", "api/access", "proto/sentinel/v1", "proto/raftlog/v1", "internal/options", "internal/text"},
+	"api/diagnosis":       {"api", "doctor", "raftfsm", "detector", "detector/instance", "proto/sentinel/v1", "proto/raftlog/v1", "internal/text"},
 	"api/resp":            {"internal/options", "api", "api/access", "raftfsm", "internal/acl", "proto/sentinel/v1"},
 	"api/notify":          {"api", "raftfsm", "proto/sentinel/v1", "internal/atomicfile"},
 	"api/web":             {"api", "api/access", "api/web/dashboard", "raftfsm", "proto/sentinel/v1", "proxy"},

@@ -23,7 +23,8 @@ func (s *Server) BundleFiles() []BundleFile {
 	st := s.node.State()
 	return []BundleFile{
 		{"status.json", func(w io.Writer) error {
-			_, err := w.Write(append(sentinelv1.JSON(s.status(true)), '\n'))
+			status, _ := s.status(true, nil)
+			_, err := w.Write(append(sentinelv1.JSON(status), '\n'))
 			return err
 		}},
 		{"nodes.json", func(w io.Writer) error { return s.writeNodes(w, st) }},

@@ -352,7 +352,7 @@ func (f fakeInspector) Hear(_ context.Context, a raftfsm.Addr, _ raftfsm.Options
 	if a.Host != "10.0.0.2" {
 		return nil
 	}
-	return []ActiveSentinel{{"10.0.0.8", 26379, "aa11"}, {"10.9.0.9", 26380, "bb22"}, {"10.0.0.7", 26379, "dd"}}
+	return []ActiveSentinel{{Host: "10.0.0.8", Port: 26379, ID: "aa11"}, {Host: "10.9.0.9", Port: 26380, ID: "bb22"}, {Host: "10.0.0.7", Port: 26379, ID: "dd"}}
 }
 
 type fakeFleet map[string]detector.Observation

@@ -2,11 +2,16 @@ package api
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"strings"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -25,32 +30,43 @@ func (s *Server) ListNodes(ctx context.Context, req *sentinelv1.ListNodesRequest
 	var asking sync.WaitGroup
 	var contacts map[string]Contact
 	asking.Go(func() { contacts = s.contacts(ctx, req.GetConsistency()) })
-	accounts := s.accounts(ctx, st)
+	accounts, _ := s.accounts(ctx, st, &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+	own, _ := s.status(false, nil)
+	accounts[own.GetRaftId()] = own
 	asking.Wait()
-	v, status := s.view(st), s.node.Status()
+	v, here := s.view(st), s.node.Status()
 	for _, server := range st.Servers() {
-		out.Nodes = append(out.Nodes, v.node(server, status, contacts))
+		out.Nodes = append(out.Nodes, v.node(server, here, contacts))
 	}
 	addAccounts(out.GetNodes(), accounts)
 	return out, nil
 }
 
-// accounts returns the members' own statuses, by Raft id, without those that do not answer soon, or where another node answers in their place.
-func (s *Server) accounts(ctx context.Context, st *raftfsm.State) map[string]*sentinelv1.GetStatusResponse {
-	own := s.status(false)
-	out := map[string]*sentinelv1.GetStatusResponse{own.GetRaftId(): own}
+// accounts returns the other members' own statuses, and why there is none of those that do not answer soon, both by Raft id.
+func (s *Server) accounts(
+	ctx context.Context, st *raftfsm.State, question *sentinelv1.GetStatusRequest,
+) (accounts map[string]*sentinelv1.GetStatusResponse, silent map[string]string) {
+	accounts, silent = map[string]*sentinelv1.GetStatusResponse{}, map[string]string{}
 	var mu sync.Mutex
-	s.askOthers(ctx, st, askMember, func(ctx context.Context, n *raftfsm.Node, conn *grpc.ClientConn) error {
-		account, err := sentinelv1.NewClusterServiceClient(conn).GetStatus(ctx,
-			&sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+	errs := s.askOthers(ctx, st, askMember, func(ctx context.Context, n *raftfsm.Node, conn *grpc.ClientConn) error {
+		account, err := sentinelv1.NewClusterServiceClient(conn).GetStatus(ctx, question, grpc.MaxCallRecvMsgSize(maxStatus))
 		if err == nil && account.GetRaftId() == n.RaftID {
 			mu.Lock()
 			defer mu.Unlock()
-			out[n.RaftID] = account
+			accounts[n.RaftID] = account
 		}
 		return err
 	})
-	return out
+	for n := range st.Nodes() {
+		switch err, asked := errs[n.NodeID]; {
+		case !asked || accounts[n.RaftID] != nil || n.RaftID == s.node.Status().RaftID:
+		case err != nil:
+			silent[n.RaftID] = Silence(err, askMember)
+		default:
+			silent[n.RaftID] = "another node runs at its address"
+		}
+	}
+	return accounts, silent
 }
 
 // askOthers calls every other member at the same time, and returns what came of it by node id. A call that another node passed on asks nobody, because
@@ -100,4 +116,17 @@ func addAccounts(nodes []*sentinelv1.Node, accounts map[string]*sentinelv1.GetSt
 		n.LagEntries = new(committed - a.GetAppliedIndex())
 		n.UptimeMs, n.InstancesProbed = new(a.GetUptimeMs()), new(a.GetInstancesProbed())
 	}
+}
+
+// Silence says why a node has not answered within a time, without the text that gRPC puts around it.
+func Silence(err error, within time.Duration) string {
+	text := status.Convert(err).Message()
+	if _, inner, packed := strings.Cut(text, `desc = "`); packed {
+		text = strings.TrimSuffix(inner, `"`)
+	}
+	text = strings.TrimPrefix(strings.TrimPrefix(text, "transport: "), "Error while dialing: ")
+	if errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded {
+		text = fmt.Sprintf("no answer within %v", within)
+	}
+	return Shorten(text)
 }

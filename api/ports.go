@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -60,38 +61,16 @@ const (
 )
 
 // NodeStatus is a node's account of its part in Raft, at one moment.
-type NodeStatus struct {
-	// Role: leader, follower, candidate, none, joining, observer, removed.
-	Role         string
-	RaftID       string
-	NodeID       string
-	LeaderID     string
-	Term         uint64
-	CommitIndex  uint64
-	AppliedIndex uint64
-	// LastContact is the time since a leader was heard; 0 on the leader, negative for never.
-	LastContact time.Duration
-	ClusterID   string
-	Peers       int
-	Loading     bool
-	FsyncP50    time.Duration
-	// Heard are, on the leader, the Raft ids of the members that were heard lately, itself included; nil where that is not
-	// known.
-	Heard []string
-	// Lagging are, on the leader, the Raft ids of those of them whose logs are not known to be complete but for a few entries.
-	Lagging []string
-	// Joining are, on the leader, the Raft ids of the members that do not vote yet and are no observers.
-	Joining []string
-	// Awaited are, on a leader that has just founded the cluster, the ids of the nodes that promised to follow it and are no
-	// members yet.
-	Awaited []string
-	// ForeignNodes are, on the leader, the nodes of another cluster that answer where cluster-peers looks for members, in words.
-	ForeignNodes []string
-	// SkewedClocks are, on the leader, the members whose wall clocks are more than five minutes from its own, by Raft id: how far
-	// each is ahead of it.
-	SkewedClocks map[string]time.Duration
-	// Waiting says why the node has no cluster yet; empty once it has one.
-	Waiting string
+type NodeStatus = doctor.NodeStatus
+
+// Examiner has what examinations have found, which take too long to make for each answer.
+type Examiner interface {
+	// Own returns the findings about this node's files.
+	Own() []doctor.Finding
+	// Remembered returns, on the leader, the findings of its last examinations of the nodes and of these masters.
+	Remembered(masters []*raftfsm.Master) []doctor.Finding
+	// Successors visits a master and replicas, and returns the problems that each of them would bring in its place.
+	Successors(ctx context.Context, m *raftfsm.Master, replicas []raftfsm.Addr) []doctor.Finding
 }
 
 // Contact is what a node knows of its contact with a member.
@@ -185,6 +164,8 @@ type ActiveSentinel struct {
 	Port uint16
 	// ID is its id, or the beginning of it.
 	ID string
+	// Master is its name for the master, as it has published it.
+	Master string
 }
 
 // Inspector visits an instance with the user, password, renamed commands and TLS of the options, and with no other

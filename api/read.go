@@ -221,6 +221,9 @@ func (s *Server) ExplainMaster(ctx context.Context, req *sentinelv1.ExplainMaste
 	if fault := s.view(st).seen(m.Address).Fault; fault != "" {
 		x.Warnings = append(x.Warnings, Blocker{Code: failover.BlockMasterUnseen, Detail: fmt.Sprintf("master %s gives node %s no good answer: %s", m.Address, status.NodeID, fault)})
 	}
+	if x.Planned.OK {
+		x.Warnings = append(x.Warnings, s.worse(ctx, m, x.Planned.Best)...)
+	}
 	return &sentinelv1.ExplainMasterResponse{
 		ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, CanFailover: len(x.Failover) == 0, Winner: address(x.Choice.Best),
 		Candidates: candidatesOf(x.Choice.Candidates), Obstacles: details(x.Failover), NodeId: status.NodeID,

@@ -81,6 +81,7 @@ type Server struct {
 	failovers Failovers
 	fleet     Fleet
 	inspector Inspector
+	examiner  Examiner
 
 	classify    func(error) Failure
 	access      *access.Gate
@@ -131,6 +132,10 @@ func New(o Options) (*Server, error) {
 	s.health.SetServingStatus(healthAdmin, healthv1.HealthCheckResponse_NOT_SERVING)
 	return s, nil
 }
+
+// SetExaminer gives the server its examiner, which needs the server to be made. It is called before the server serves; without one a verdict has only
+// what the state and the probes show.
+func (s *Server) SetExaminer(e Examiner) { s.examiner = e }
 
 // GRPCOptions are what the gRPC server must be made with.
 func (s *Server) GRPCOptions() []grpc.ServerOption {

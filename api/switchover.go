@@ -69,8 +69,11 @@ func (s *Server) Switchover(ctx context.Context, req *sentinelv1.SwitchoverMaste
 	placed, err := s.place(ctx, order, terms{
 		expected: req.GetExpectedRevision(), validate: req.GetValidateOnly(),
 		may: func(m *raftfsm.Master) error {
-			warnings = s.limits(m)
-			return s.maySwitchOver(m)
+			if err := s.maySwitchOver(m); err != nil {
+				return err
+			}
+			warnings = append(s.limits(m), details(s.worse(ctx, m, order.To))...)
+			return nil
 		},
 	})
 	if err != nil {
@@ -134,6 +137,24 @@ func (s *Server) maySwitchOver(m *raftfsm.Master) error {
 	}
 	return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN,
 		"master %s at %s %s: without it nothing can be switched over without loss", m.Name, m.Address, down)
+}
+
+// worse warns of what clients would suffer with a replica as the master; zero stands for any.
+func (s *Server) worse(ctx context.Context, m *raftfsm.Master, replica raftfsm.Addr) (out []Blocker) {
+	if s.examiner == nil {
+		return nil
+	}
+	replicas := []raftfsm.Addr{replica}
+	if replica.IsZero() { // the choice is made later, by the offsets of that moment
+		replicas = nil
+		for _, in := range m.Replicas() {
+			replicas = append(replicas, in.Addr)
+		}
+	}
+	for _, f := range s.examiner.Successors(ctx, m, replicas) {
+		out = append(out, Blocker{Code: f.Code, Detail: fmt.Sprintf("%s: %s; %s: %s", f.What, f.Why, f.Advice, strings.Join(f.Commands, " && "))})
+	}
+	return out
 }
 
 // limits warns of what a master's version of Redis cannot do.

@@ -94,6 +94,7 @@ func ParseInfo(text []byte) (*Info, error) {
 	}
 	i.AOF, i.AOFComplete, i.Untouched = kept.aof, kept.aof && !i.Rewriting && !kept.failed, kept.untouched()
 	i.LastSave, i.LoadedNothing = kept.lastSave, !kept.aof && kept.loaded == 0
+	i.Dump = kept.saved || kept.saves > 0 || kept.loaded > 0
 	i.Written, i.AOFEmpty = max(0, kept.changes), kept.aof && kept.size >= 0 && kept.size < emptyAOF
 	if i.AOF && (From7(i.Version) || i.Expiring > 0) { // keys that expire make the file grow, too
 		i.Changes = max(0, kept.changes)
@@ -170,6 +171,7 @@ type persistence struct {
 	size, base, changes int64
 	loaded              int64 // keys in the last RDB file that was loaded, with those that had expired; -1 for unknown
 	saved               bool  // the process has written an RDB file
+	saves               int64 // how many, by SAVE too, as Redis says since 7.0
 	lastSave            int64 // when, or when it started
 }
 
@@ -188,6 +190,8 @@ func (p *persistence) set(name, value []byte) bool {
 		p.changes = number(value, -1)
 	case "rdb_last_load_keys_loaded", "rdb_last_load_keys_expired":
 		p.loaded = max(p.loaded, 0) + number(value, 1)
+	case "rdb_saves":
+		p.saves = number(value, 0)
 	case "rdb_last_save_time":
 		p.lastSave = number(value, 0)
 	case "rdb_last_bgsave_time_sec":

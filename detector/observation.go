@@ -152,6 +152,8 @@ type Info struct {
 	AOFEmpty bool
 	// LoadedNothing: its process has no append-only file and found no key in an RDB file, as Redis says since 7.0. All that it has was written since its start.
 	LoadedNothing bool
+	// Dump: its process has written an RDB file, or loaded keys from one.
+	Dump bool
 	// LastSave is when its process wrote an RDB file last, or else started, in Unix time by its own clock: only a change of it says anything.
 	LastSave int64
 	// Database is the one that has all keys; 0 where none does. Databases are those that have any.

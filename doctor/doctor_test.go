@@ -44,7 +44,7 @@ func instance(host string, role raftfsm.Role) Instance {
 func well() Facts {
 	m := &raftfsm.Master{Name: "m", Options: raftfsm.Options{Quorum: 2}, Address: at("r1")}
 	m.Conflicts = []raftfsm.Conflict{{Addr: at("r9"), Other: "m"}} // another address of one of its own
-	s := Group{Master: m, Judged: true}
+	s := Group{Master: m}
 	for _, h := range []string{"r1", "r2", "r3"} {
 		m.Instances = append(m.Instances, raftfsm.Instance{Addr: at(h)})
 		role := raftfsm.RoleReplica
@@ -57,7 +57,7 @@ func well() Facts {
 }
 
 func TestWell(t *testing.T) {
-	found := Judge(well())
+	found := Diagnose(well()).Findings
 	for _, f := range found {
 		if f.Severity != OK || f.What == "" || f.Why != "" || f.Advice != "" {
 			t.Errorf("got %+v; want it ok, with what was looked at and nothing else", f)
@@ -79,12 +79,6 @@ func TestFindings(t *testing.T) {
 		what    string // words of it
 		spoil   func(f *Facts)
 	}{
-		{"no_leader", "cluster", "asked node hears no leader", func(f *Facts) {
-			f.Leader = ""
-			for i := range f.Nodes {
-				f.Nodes[i].Leader = ""
-			}
-		}},
 		{"voters_one", "cluster", "one voter", func(f *Facts) { f.Voters, f.Nodes, f.Groups = 1, nil, nil }},
 		{"voters_even", "cluster", "4 voters", func(f *Facts) { f.Voters = 4 }},
 		{"member_missing", "cluster", "names 4 nodes, and 3 are members", func(f *Facts) {
@@ -106,24 +100,15 @@ func TestFindings(t *testing.T) {
 			f.Nodes[1] = Node{ID: "b", RaftID: "b-1", Version: "0.4.0", Silent: "no route"}
 			f.Nodes[0].Ports[0].Closed, f.Nodes[2].Ports[1].Closed = "no route", "no route"
 		}},
-		{"node_silent", "node b", "does not answer the asked node: no answer", func(f *Facts) {
+		{"node_silent", "node b", "does not answer node a: no answer", func(f *Facts) {
 			f.Nodes[1] = Node{ID: "b", RaftID: "b-1", Version: "0.4.0", Silent: "no answer"}
 		}},
 		{"node_not_examined", "node b", "has no doctor", func(f *Facts) {
 			f.Nodes[1] = Node{ID: "b", Version: "0.4.0", Unable: "its version has no doctor"}
 		}},
 		{"node_unregistered", "node b-1", "not introduced itself", func(f *Facts) { f.Nodes[1] = Node{ID: "b-1", Unregistered: true} }},
-		{"node_removed", "node b", "was removed", func(f *Facts) { f.Nodes[1].Role, f.Nodes[1].Leader = "removed", "" }},
-		{"node_no_cluster", "node b", "has promised", func(f *Facts) { f.Nodes[1].Waiting, f.Nodes[1].Leader = "nobody has promised", "" }},
-		{"node_no_leader", "node b", "hears a", func(f *Facts) { f.Nodes[1].Leader = "" }},
 		{"node_other_leader", "node b", "leader c", func(f *Facts) { f.Nodes[1].Leader = "c" }},
 		{"node_drained", "node b", "is drained by eve: disks", func(f *Facts) { f.Nodes[1].Drain = &hour }},
-		{"node_loading", "node b", "caught up", func(f *Facts) { f.Nodes[1].Loading = true }},
-		{"verdicts_withheld", "node b", "12 of 12", func(f *Facts) {
-			f.Nodes[1].Braked = "12 of 12 do not answer"
-			f.Groups[0].Blockers = []Blocker{{"not_probed", "1 of 3 voters get answers"}}
-		}},
-		{"node_not_probing", "node b", "no answer yet from 3 masters", func(f *Facts) { f.Nodes[1].Unjudged = 3 }},
 		{"config_fault", "node b", "x.conf:3", func(f *Facts) { f.Nodes[1].Config.Faults = []string{"x.conf:3: unknown"} }},
 		{"config_warning", "node b", "x.conf:4", func(f *Facts) { f.Nodes[1].Config.Warnings = []string{"x.conf:4: given again"} }},
 		{"reload_pending", "node b", "loglevel, port", func(f *Facts) { f.Nodes[1].Config.ReloadPending = []string{"loglevel", "port"} }},
@@ -157,16 +142,7 @@ func TestFindings(t *testing.T) {
 		{"fsync_slow", "node b", "50ms", func(f *Facts) { f.Nodes[1].Disk.FsyncP50 = 50 * time.Millisecond }},
 		{"fsync_too_slow", "node b", "1s", func(f *Facts) { f.Nodes[1].Disk.FsyncP50 = time.Second }},
 
-		{"quorum_unreachable", "master m", "quorum is 4 and there are 3 voters", func(f *Facts) { f.Groups[0].Master.Options.Quorum = 4 }},
 		{"quorum_all", "master m", "all voters", func(f *Facts) { f.Groups[0].Master.Options.Quorum = 3 }},
-		{"failover_blocked", "master m", "too early", func(f *Facts) { f.Groups[0].Blockers = []Blocker{{"cooldown", "it is too early"}} }},
-		{"failover_blocked", "master m", "1 of 3 are heard", func(f *Facts) { f.Groups[0].Blockers = []Blocker{{"voters_unheard", "1 of 3 are heard"}} }},
-		{"no_promotable", "master m", "r2 loads", func(f *Facts) { f.Groups[0].Blockers = []Blocker{{"no_good_replica", "r2 loads, r3 too"}} }},
-		{"replica_syncing", "master m", "first copy", func(f *Facts) { f.Groups[0].Blockers = []Blocker{{"syncing", "r2 is getting its first copy"}} }},
-		{"replication_down", "master m", "for 25s", func(f *Facts) { f.Groups[0].Blockers = []Blocker{{"replication", "r2 has had no link for 25s"}} }},
-		{"replica_link_down", "master m", "for 25s", func(f *Facts) { f.Groups[0].Warnings = []Blocker{{"replication", "r2 has had no link for 25s"}} }},
-		{"copied_address", "master m", "announces r2", func(f *Facts) { f.Groups[0].Warnings = []Blocker{{"copied_address", "a replica announces r2"}} }},
-		{"former_login", "master m", "not accepted by r2", func(f *Facts) { f.Groups[0].Warnings = []Blocker{{"former_login", "the login is not accepted by r2"}} }},
 		{"masterauth_wrong", "master m", "r2:6379 has another masterauth than the requirepass of master r1:6379", func(f *Facts) {
 			for i := range f.Groups[0].Instances {
 				in := &f.Groups[0].Instances[i]
@@ -175,15 +151,6 @@ func TestFindings(t *testing.T) {
 			f.Groups[0].Instances[1].Masterauth = raftfsm.NewSecret("b")
 			f.Groups[0].Instances[2].Masterauth = raftfsm.NewSecret("c") // and has a link: the master's user has two passwords
 		}},
-		{"held", "master m", "disks", func(f *Facts) { f.Groups[0].Master.Hold = &hour }},
-		{"paused", "master m", "by eve: disks", func(f *Facts) {
-			f.Groups[0].Master.Pause, f.Groups[0].Blockers = &hour, []Blocker{{"paused", "the master is paused"}}
-		}},
-		{"master_down", "master m", "r1:6379 is seen as down by 2 of 3 voters, quorum 2", func(f *Facts) { f.Groups[0].DownVotes = 2 }},
-		{"address_conflict", "master m", "r9:6379 is listed", func(f *Facts) {
-			f.Groups[0].Master.Conflicts = []raftfsm.Conflict{{Addr: at("r9"), Other: "n"}}
-		}},
-		{"sentinels_active", "master m", "10.0.0.8:26379", func(f *Facts) { f.Groups[0].Sentinels = "10.0.0.8:26379" }},
 		{"replica_foreign", "master m", "r2:6379 is listed by the master and is a master itself", func(f *Facts) { f.Groups[0].Instances[1].Role = raftfsm.RoleMaster }},
 		{"replica_foreign", "master m", "r3:6379 is left alone: the master lists it", func(f *Facts) {
 			f.Groups[0].Master.Instances[2].Maintenance = &raftfsm.Pause{Reason: "the master lists it"}
@@ -192,24 +159,17 @@ func TestFindings(t *testing.T) {
 			f.Groups[0].Master.Instances[2].Member = true
 			f.Groups[0].Master.Instances[2].Maintenance = &raftfsm.Pause{Reason: "another cluster repoints it too"}
 		}},
-		{"no_replica", "master m", "no replica", func(f *Facts) {
-			f.Groups[0].Master.Instances, f.Groups[0].Instances = f.Groups[0].Master.Instances[:1], f.Groups[0].Instances[:1]
-		}},
-		{"no_promotable", "master m", "all 2 replicas", func(f *Facts) { f.Groups[0].Instances[1].Priority, f.Groups[0].Instances[2].Priority = 0, 0 }},
-		{"instance_silent", "master m", "r3:6379 does not answer the asked node: refused; it is reached from a, b, c", func(f *Facts) {
+		{"instance_silent", "master m", "r3:6379 does not answer node a: refused; it is reached from a, b, c", func(f *Facts) {
 			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Silent: "refused"}
 		}},
-		{"instance_silent", "master m", "r3:6379 does not answer the asked node: refused", func(f *Facts) {
+		{"instance_silent", "master m", "r3:6379 does not answer node a: refused", func(f *Facts) {
 			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Silent: "refused"}
 			for i := range f.Nodes {
 				f.Nodes[i].Unreached = []Unreached{{Master: "m", Addr: at("r3"), Reason: "refused"}}
 			}
 		}},
-		{"master_silent", "master m", "r1:6379 does not answer the asked node: refused; it is reached from a, b, c", func(f *Facts) {
+		{"master_silent", "master m", "r1:6379 does not answer node a: refused; it is reached from a, b, c", func(f *Facts) {
 			f.Groups[0].Instances[0] = Instance{Addr: at("r1"), Silent: "refused"}
-		}},
-		{"master_down", "master m", "r1:6379 is seen as down by 1 of 3", func(f *Facts) {
-			f.Groups[0].DownVotes, f.Groups[0].Instances[0] = 1, Instance{Addr: at("r1"), Silent: "refused"}
 		}},
 		{"instance_silent_maintained", "master m", "r3:6379", func(f *Facts) {
 			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Silent: "refused"}
@@ -304,6 +264,36 @@ func TestFindings(t *testing.T) {
 			f.Groups[0].Instances[1].Settings["min-replicas-to-write"] = "1"
 			f.Groups[0].Instances[2].Settings["min-replicas-to-write"] = "2"
 		}},
+		{"sentinels_active", "master m", "on it: 10.0.0.8:26379", func(f *Facts) {
+			f.Groups[0].Master.Instances[1].Member, f.Groups[0].Instances[1].Sentinels = true, []Sentinel{{Words: "10.0.0.8:26379"}}
+		}},
+		{"replica_written", "master m", "clients write to it: a (SET), b (SET), c (SET) and 1 more", func(f *Facts) {
+			in := &f.Groups[0].Instances[1]
+			in.Settings["replica-read-only"] = "no"
+			for _, client := range []string{"a", "b", "c", "d"} {
+				in.Writers = append(in.Writers, Call{Command: "SET", Client: client})
+			}
+		}},
+		{"replica_written", "master m", "2 keys more than the master", func(f *Facts) {
+			f.Groups[0].Instances[1].Settings["replica-read-only"], f.Groups[0].Instances[1].Keys = "no", 2
+		}},
+		{"replica_writable", "master m", "replica-read-only no", func(f *Facts) { // the master has deleted them just now
+			f.Groups[0].Instances[1].Settings["replica-read-only"], f.Groups[0].Instances[1].Keys, f.Groups[0].Instances[0].Offset = "no", 2, 50
+		}},
+		{"master_smaller", "master m", "maxmemory 1000 bytes (noeviction) and evicted 0 keys; the former master r2:6379", func(f *Facts) {
+			g := &f.Groups[0]
+			g.Master.History = []*raftfsm.Failover{{Switched: true, From: at("r2")}}
+			g.Instances[0].Settings["maxmemory"], g.Instances[0].Figures = "1000", map[string]int64{"used_memory": 1000}
+		}},
+		{"failovers_repeat", "master m", `3 within 40s; Redis took connections and answered nothing; the slowest in SLOWLOG: EVAL "k" of c took 9s, KEYS of d took 3s`, func(f *Facts) {
+			f.Groups[0].Master.History = flapped()
+			f.Groups[0].Instances[1].Slow = []Call{{"KEYS", "", "d", 3 * time.Second}, {"EVAL", `"k"`, "c", 9 * time.Second}}
+		}},
+		{"copies_repeat", "master m", "4 full copies since 2026-11-28 11:56:00 UTC, and they never finish: r2:6379; each takes 1m0s, and its repl-timeout is 1m0s", func(f *Facts) {
+			g := &f.Groups[0]
+			g.Copies, g.Instances[1].LinkDown = Copies{Since: now.Add(-4 * time.Minute), First: 2, Last: 6}, true
+			g.Instances[0].Settings["repl-timeout"], g.Instances[0].Settings["client-output-buffer-limit"] = "60", "normal 0 0 0 slave 2000 1000 60"
+		}},
 		{"masterauth_missing", "master m", "r1:6379 has no masterauth", func(f *Facts) { f.Groups[0].Instances[0].Settings["masterauth"] = "" }},
 	} {
 		tried[c.code] = true
@@ -311,7 +301,7 @@ func TestFindings(t *testing.T) {
 		c.spoil(&f)
 		var codes []string
 		hit := false
-		for _, x := range Judge(f) {
+		for _, x := range Diagnose(f).Findings {
 			if x.Severity == OK {
 				continue
 			}
@@ -332,28 +322,14 @@ func TestFindings(t *testing.T) {
 			t.Errorf("%s, %q: found %v; want %s alone", c.code, c.what, codes, c.code)
 		}
 	}
+	for _, c := range slices.Concat(masterCases(), memberCases()) {
+		for _, x := range c.found {
+			tried[x.Code] = true
+		}
+	}
 	for code := range Catalogue {
 		if !tried[code] {
 			t.Errorf("%s is tried nowhere", code)
-		}
-	}
-}
-
-// Nodes that are brought back do not help one that is out, or has no cluster yet.
-func TestNoLeaderIsNotTheFaultOfOneThatIsOut(t *testing.T) {
-	for code, spoil := range map[string]func(*Node){
-		"node_removed":    func(n *Node) { n.Role = "removed" },
-		"node_no_cluster": func(n *Node) { n.Waiting = "1 of 3 is seen" },
-	} {
-		f := well()
-		f.Leader = ""
-		spoil(&f.Nodes[0])
-		codes := map[string]bool{}
-		for _, found := range Judge(f) {
-			codes[found.Code] = true
-		}
-		if !codes[code] || codes["no_leader"] || codes["leader"] {
-			t.Errorf("%s: got %v; want %s and nothing of the leader", code, codes, code)
 		}
 	}
 }
@@ -365,7 +341,7 @@ func TestUnmade(t *testing.T) {
 		f.Groups[0].Instances[i] = Instance{Addr: f.Groups[0].Instances[i].Addr, Silent: "refused"}
 	}
 	f.Nodes[1] = Node{ID: "b", Silent: "refused"}
-	for _, x := range Judge(f) {
+	for _, x := range Diagnose(f).Findings {
 		if x.Severity == OK && (x.Subject.Node == "b" || slices.Contains([]string{"commands", "settings", "replicas", "tls"}, x.Code)) {
 			t.Errorf("got %s of %s passed (%s), want it not passed", x.Code, x.Subject, x.What)
 		}

@@ -19,8 +19,12 @@ type Facts struct {
 	// Nodes are the members, the asked one among them.
 	Nodes  []Node
 	Groups []Group
+	// Known are the findings that the nodes have made without an examination. A check that one of them belongs to does not pass.
+	Known []Finding
 
 	views views
+	// unanswered: nobody says that the nodes could agree on a failover.
+	unanswered bool
 }
 
 // Node is what is known of a member.
@@ -39,21 +43,14 @@ type Node struct {
 	MaxLevel uint32
 	// Role is Raft's, Leader whom it hears, "" for none.
 	Role, Leader string
-	Loading      bool
-	// Waiting is why it has no cluster; "" where it has one.
-	Waiting string
-	// Braked is why it withholds its verdicts; "" where it does not.
-	Braked string
-	Clock  Clock
-	Config Config
-	Disk   Disk
-	Ports  []Port
+	Clock        Clock
+	Config       Config
+	Disk         Disk
+	Ports        []Port
 	// Unresolved are host names that it cannot resolve.
 	Unresolved []Name
 	// Probes: it watches instances. Unreached are those that it does not reach or that reject it; MoreUnreached: not all of them.
-	Probes bool
-	// Unjudged are how many masters it has neither an answer from nor a verdict on.
-	Unjudged      int
+	Probes        bool
 	Unreached     []Unreached
 	MoreUnreached bool
 }
@@ -121,20 +118,23 @@ type Unreached struct {
 // Group is a master with its replicas, and what was found at its instances.
 type Group struct {
 	Master *raftfsm.Master
-	// DownVotes are those against the master that count.
-	DownVotes int
 	// Instances are in the order of Master.Instances.
 	Instances []Instance
-	// Judged: the policy has said whether a failover would succeed now. Blockers are what stands in its way, Warnings are replicas that are
-	// broken while another one could take over.
-	Judged             bool
-	Blockers, Warnings []Blocker
-	// Sentinels are the Redis Sentinels that are active on a master that this cluster acts on; "" for none.
-	Sentinels string
+	// Copies are known to the leader alone, who visits again and again.
+	Copies Copies
 }
 
-// Blocker is one thing that the policy has against a failover; its code is one of package failover.
-type Blocker struct{ Code, Detail string }
+// Sentinel is a Redis Sentinel that watches an instance. Addr and Master, its name for the master, are zero where it has not published them.
+type Sentinel struct {
+	Words, Master string
+	Addr          raftfsm.Addr
+}
+
+// Call is a command of a client, without any value. Key and Took are zero where they are not known.
+type Call struct {
+	Command, Key, Client string
+	Took                 time.Duration
+}
 
 // Instance is what a visit found.
 type Instance struct {
@@ -171,4 +171,17 @@ type Instance struct {
 	Masteruser              string
 	// CertificateEnds is zero without TLS.
 	CertificateEnds time.Time
+
+	// Copying: it gives, gets or loads a full copy.
+	Copying bool
+	// Offset is that of its replication. Keys are all that it has.
+	Offset, Keys int64
+	// Figures are the numbers that [Figures] names.
+	Figures   map[string]int64
+	Sentinels []Sentinel
+	// Writers are the clients of a writable replica whose last command was a write. Slow are the entries of SLOWLOG, where [Repeated] has failovers.
+	Writers, Slow []Call
 }
+
+// Figures are the numbers of INFO that checks read.
+var Figures = []string{"used_memory", "used_memory_rss", "total_system_memory", "evicted_keys", "sync_full", cutOff}

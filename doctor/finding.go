@@ -2,8 +2,10 @@ package doctor
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -41,12 +43,34 @@ type Finding struct {
 	Subject  Subject
 	// Instance is zero where it is about none.
 	Instance raftfsm.Addr
-	// What is so, Why it matters, Advice what to do; the last two are empty where the check passed.
-	What, Why, Advice string
+	// What is so. Text says it with whom it concerns, as a line that stands by itself.
+	What, Text string
+	// Effect is what clients feel, Why why it matters, Advice what to do and Commands how. They are empty where the check passed.
+	Effect, Why, Advice string
+	Commands            []string
+	// Settling: the cluster ends it by itself, and is not late.
+	Settling bool
+	// Remembered: the leader has it from its last examination.
+	Remembered bool
+	// Unhealthy is its code among the problems that keep a cluster from being healthy, and so the next node from being stopped; "" where it does not.
+	// A finding that has this code alone is an effect of another one, and no part of a [List].
+	Unhealthy string
 }
 
-// report collects findings.
-type report struct{ findings []Finding }
+// advise puts advice that fits the cause in the place of the catalogue's.
+func (f *Finding) advise(advice string, commands ...string) { f.Advice, f.Commands = advice, commands }
+
+// report collects findings. known are those that the nodes have made without an examination.
+type report struct {
+	findings []Finding
+	known    map[about]bool
+}
+
+// about is a code and whom it concerns.
+type about struct {
+	code    string
+	subject Subject
+}
 
 // check runs one: what it says nothing against has passed, unless it could not be made at all.
 func (r *report) check(s Subject, name, passed string, look func(say *reporter)) {
@@ -58,28 +82,101 @@ func (r *report) check(s Subject, name, passed string, look func(say *reporter))
 	}
 }
 
-// reporter adds findings about one subject.
+// reporter adds findings about one subject. A finding that it returns can be changed until the next one is added.
 type reporter struct {
 	report  *report
 	subject Subject
+	// master, not nil, says how its instances are reached.
+	master *raftfsm.Master
+	// value stands for {value}.
+	value []string
 	// unmade: the check had nothing to look at, and has not passed.
 	unmade bool
 }
 
+// unless keeps the check from passing where a finding of one of the codes is known.
+func (s *reporter) unless(codes ...string) {
+	for _, code := range codes {
+		s.unmade = s.unmade || s.report.known[about{code, s.subject}]
+	}
+}
+
+// with returns a reporter whose {value} is these words.
+func (s *reporter) with(words ...string) *reporter {
+	next := *s
+	next.value = words
+	return &next
+}
+
 // that adds what was found.
-func (s *reporter) that(code, format string, args ...any) {
-	s.of(raftfsm.Addr{}, code, format, args...)
+func (s *reporter) that(code, format string, args ...any) *Finding {
+	return s.of(raftfsm.Addr{}, code, format, args...)
 }
 
 // of adds what was found at an instance, whose address begins the text.
-func (s *reporter) of(a raftfsm.Addr, code, format string, args ...any) {
-	entry := Catalogue[code]
-	f := Finding{
-		Severity: entry.Severity, Code: code, Subject: s.subject, Instance: a, What: fmt.Sprintf(format, args...), Why: entry.Why,
-		Advice: strings.NewReplacer("{master}", s.subject.Master, "{node}", s.subject.Node, "{instance}", a.String()).Replace(entry.Advice),
-	}
+func (s *reporter) of(a raftfsm.Addr, code, format string, args ...any) *Finding {
+	f := s.line(a, code, "", format, args...)
 	if !a.IsZero() {
 		f.What = a.String() + " " + f.What
 	}
+	if f.Text = f.What; s.subject != (Subject{}) {
+		f.Text = s.subject.String() + ": " + f.What
+	}
+	return f
+}
+
+// line adds a finding whose text names its subject.
+func (s *reporter) line(a raftfsm.Addr, code, unhealthy, format string, args ...any) *Finding {
+	entry, what := Catalogue[code], fmt.Sprintf(format, args...)
+	f := Finding{
+		Severity: entry.Severity, Code: code, Subject: s.subject, Instance: a, What: what, Text: what, Effect: entry.Effect, Why: entry.Why,
+		Advice: s.fill(a, entry.Advice), Unhealthy: unhealthy,
+	}
+	for _, command := range entry.Commands {
+		f.Commands = append(f.Commands, s.fill(a, command))
+	}
 	s.report.findings = append(s.report.findings, f)
+	return &s.report.findings[len(s.report.findings)-1]
+}
+
+// fill replaces the names in braces that an [Entry] may have. What it has put in is not looked at again: a name may have braces.
+func (s *reporter) fill(a raftfsm.Addr, template string) string {
+	before, rest, found := strings.Cut(template, "{")
+	if !found {
+		return template
+	}
+	name, rest, _ := strings.Cut(rest, "}")
+	words := s.value
+	switch name {
+	case "master":
+		words = []string{s.subject.Master}
+	case "node":
+		words = []string{s.subject.Node}
+	case "instance":
+		words = []string{a.String()}
+	case "redis-cli":
+		words = redisCLI(s.master, a)
+	}
+	return before + shell(words...) + s.fill(a, rest)
+}
+
+// redisCLI returns the words by which redis-cli reaches an instance of a master, which may be nil. It asks for the password: none is ever shown.
+func redisCLI(m *raftfsm.Master, a raftfsm.Addr) []string {
+	words := []string{"redis-cli", "-h", a.Host, "-p", strconv.Itoa(int(a.Port))}
+	if m != nil && m.Options.TLS == "yes" {
+		words = append(words, "--tls")
+	}
+	if m != nil && !m.Options.AuthPass.IsZero() {
+		words = append(words, "--askpass")
+	}
+	return words
+}
+
+// shell joins words, each quoted for a shell.
+func shell(words ...string) string {
+	quoted := make([]string, len(words))
+	for i, w := range words {
+		quoted[i] = text.Shell(w)
+	}
+	return strings.Join(quoted, " ")
 }

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,29 +23,58 @@ const (
 	certificateWarn = 30 * 24 * time.Hour
 )
 
-// Judge finds what is wrong: the cluster first, then each node, then each master, in the order of the facts.
-func Judge(f Facts) []Finding {
-	var r report
-	f.views = viewsOf(f.Nodes)
-	judgeCluster(&r, f)
-	for _, n := range f.Nodes {
-		judgeNode(&r, f, n)
-	}
+// Diagnose returns the list after an examination of nodes and groups: the cluster first, then each node, then each master. Of what the leader remembers
+// it keeps what there was no time to examine, and what one visit cannot show.
+func Diagnose(f Facts) *List {
+	unvisited := map[string]bool{}
 	for _, s := range f.Groups {
-		judgeGroup(&r, f, s)
+		unvisited[s.Master.Name] = slices.ContainsFunc(s.Instances, func(in Instance) bool { return in.Unvisited })
+	}
+	f.Known = slices.DeleteFunc(slices.Clone(f.Known), func(x Finding) bool {
+		return x.Remembered && !unvisited[x.Subject.Master] && x.Code != "copies_repeat"
+	})
+	l := &List{}
+	l.Add(JudgeNodes(f))
+	l.Add(f.Known)
+	l.Add(JudgeGroups(f))
+	l.Order()
+	slices.SortStableFunc(l.Findings, func(a, b Finding) int {
+		return cmp.Or(cmp.Compare(a.Subject.Master, b.Subject.Master), cmp.Compare(a.Subject.Node, b.Subject.Node))
+	})
+	return l
+}
+
+// JudgeNodes finds what the examination of the nodes shows: of the cluster first, then of each node, in the order of the facts.
+func JudgeNodes(f Facts) []Finding {
+	r := f.begin()
+	judgeCluster(r, f)
+	for _, n := range f.Nodes {
+		judgeNode(r, f, n)
 	}
 	return r.findings
 }
 
+// JudgeGroups finds what the visits of the instances show, in the order of the facts.
+func JudgeGroups(f Facts) []Finding {
+	r := f.begin()
+	for _, s := range f.Groups {
+		judgeGroup(r, f, s)
+	}
+	return r.findings
+}
+
+// begin returns an empty report, and indexes the facts.
+func (f *Facts) begin() *report {
+	f.views = viewsOf(f.Nodes)
+	f.unanswered = slices.ContainsFunc(f.Known, func(x Finding) bool {
+		return x.Code == "leader_unanswered" || x.Code == "no_majority" || x.Code == "verdicts_withheld"
+	})
+	return &report{known: index(f.Known)}
+}
+
 func judgeCluster(r *report, f Facts) {
 	var of Subject
-	r.check(of, "leader", "node "+f.Leader+" leads", func(say *reporter) {
-		asked := f.node(f.Asked)
-		say.unmade = asked.Role == "removed" || asked.Waiting != "" // which is a finding about the node: bringing back others does not help
-		if f.Leader == "" && !say.unmade {
-			say.that("no_leader", "the asked node hears no leader")
-		}
-	})
+	r.check(of, "leader", "node "+f.Leader+" leads", func(say *reporter) { say.unmade = f.Leader == "" })
 	r.check(of, "voters", fmt.Sprintf("%d voters: %d may fail", f.Voters, (f.Voters-1)/2), func(say *reporter) {
 		say.unmade = f.Voters == 0
 		switch {
@@ -69,8 +99,12 @@ func judgeCluster(r *report, f Facts) {
 	r.check(of, "configurations", "what must be the same on all nodes is", func(say *reporter) { judgeSame(say, f.Nodes) })
 	r.check(of, "certificates", "no certificate of a node ends soon", func(say *reporter) {
 		for _, n := range f.Nodes {
-			if end := n.Config.CertificateEnds; !end.IsZero() && end.Sub(f.Now) < certificateWarn {
-				say.that("node_certificate_ends", "the certificate of node %s ends on %s", n.ID, end.UTC().Format("2006-01-02 15:04 MST"))
+			switch end := n.Config.CertificateEnds; {
+			case end.IsZero():
+			case !end.After(f.Now):
+				say.unmade = true // the node says so itself
+			case end.Sub(f.Now) < certificateWarn:
+				say.that("node_certificate_ends", "the certificate of node %s ends on %s", n.ID, date(end))
 			}
 		}
 	})
@@ -131,4 +165,21 @@ func words(by []holders) string {
 		out[i] = h.value + " on " + strings.Join(h.who, ", ")
 	}
 	return strings.Join(out, "; ")
+}
+
+// Lasting returns the findings of an examination that the leader remembers. What every status finds out anew is not among them.
+func Lasting(found []Finding) (out []Finding) {
+	for _, f := range found {
+		if f.Severity != OK && !slices.Contains([]string{"node_silent", "node_unregistered", "node_other_leader", "disk_full", "disk_low", "instance_unvisited"}, f.Code) {
+			out = append(out, f)
+		}
+	}
+	return out
+}
+
+// Urgent reports whether an examination is to be made again soon: somebody may be mending a problem, or one may come at any moment.
+func Urgent(found []Finding) bool {
+	return slices.ContainsFunc(found, func(f Finding) bool {
+		return f.Severity == Problem || slices.Contains([]string{"replica_writable", "maxmemory_differs", "eviction_differs", "rights_unknown"}, f.Code)
+	})
 }

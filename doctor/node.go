@@ -16,9 +16,9 @@ func judgeNode(r *report, f Facts, n Node) {
 		case n.Unregistered:
 			say.that("node_unregistered", "is a member and has not introduced itself")
 		case n.Silent != "" && f.dead(n):
-			say.that("node_silent", "does not answer the asked node: %s; no node reaches any of its ports", n.Silent)
+			say.that("node_silent", "does not answer node %s: %s; no node reaches any of its ports", f.Asked, n.Silent)
 		case n.Silent != "":
-			say.that("node_silent", "does not answer the asked node: %s", n.Silent)
+			say.that("node_silent", "does not answer node %s: %s", f.Asked, n.Silent)
 		case n.Unable != "":
 			say.that("node_not_examined", "could not look at itself: %s", n.Unable)
 		}
@@ -30,7 +30,7 @@ func judgeNode(r *report, f Facts, n Node) {
 	r.check(of, "config", configPassed(n.Config), func(say *reporter) { judgeConfig(say, n.Config) })
 	r.check(of, "clock", "its clock agrees with the asked node's", func(say *reporter) {
 		say.unmade = n.ID == f.Asked
-		judgeClock(say, n.Clock)
+		judgeClock(say, n.Clock, f.Asked)
 	})
 	r.check(of, "disk", diskPassed(n.Disk), func(say *reporter) { judgeDisk(say, n.Disk) })
 	r.check(of, "ports", "reaches every port of the other nodes", func(say *reporter) {
@@ -51,17 +51,13 @@ func judgeNode(r *report, f Facts, n Node) {
 			if u.Master != "" {
 				whose = "of master " + u.Master
 			}
-			say.that("name_unresolved", "cannot resolve the host name %s %s: %s", u.Host, whose, u.Error)
+			say.with(u.Host).that("name_unresolved", "cannot resolve the host name %s %s: %s", u.Host, whose, u.Error)
 		}
 	})
 	if !n.Probes {
 		return
 	}
-	r.check(of, "probes", "would notice the death of any master", func(say *reporter) {
-		if n.Unjudged > 0 {
-			say.that("node_not_probing", "has no answer yet from %d masters", n.Unjudged)
-		}
-	})
+	r.check(of, "probes", "would notice the death of any master", func(say *reporter) { say.unless("node_not_probing") })
 	r.check(of, "instances", "reaches every instance that any node reaches", func(say *reporter) { judgeView(say, f, n) })
 }
 
@@ -89,26 +85,15 @@ func judgeView(say *reporter, f Facts, n Node) {
 }
 
 func judgeMembership(say *reporter, f Facts, n Node) {
-	switch {
-	case n.Role == "removed":
-		say.that("node_removed", "was removed from the cluster and runs on")
-	case n.Waiting != "":
-		say.that("node_no_cluster", "has no cluster yet: %s", n.Waiting)
-	case n.Leader == "" && f.Leader != "":
-		say.that("node_no_leader", "hears no leader; the asked node hears %s", f.Leader)
-	case n.Leader != f.Leader && n.Leader != "" && f.Leader != "":
-		say.that("node_other_leader", "hears the leader %s; the asked node hears %s", n.Leader, f.Leader)
-	case n.Loading:
-		say.that("node_loading", "has not caught up since it started")
+	say.unless("node_removed", "node_no_cluster", "node_no_leader", "node_loading", "node_unheard", "node_lagging", "verdicts_withheld")
+	if n.Leader != f.Leader && n.Leader != "" && f.Leader != "" {
+		say.that("node_other_leader", "hears the leader %s; node %s hears %s", n.Leader, f.Asked, f.Leader)
 	}
 	if n.Drain != nil {
 		say.that("node_drained", "is drained by %s: %s", cmp.Or(n.Drain.Actor, "the cluster"), cmp.Or(n.Drain.Reason, noReason))
 	}
 	if n.MaxLevel < f.Level {
 		say.that("level_too_low", "knows feature level %d, and the cluster is at %d", n.MaxLevel, f.Level)
-	}
-	if n.Braked != "" {
-		say.that("verdicts_withheld", "withholds its verdicts: %s", n.Braked)
 	}
 }
 
@@ -122,7 +107,7 @@ func configPassed(c Config) string {
 func judgeConfig(say *reporter, c Config) {
 	say.unmade = c.ClusterName == ""
 	for _, f := range c.Faults {
-		say.that("config_fault", "%s", f)
+		say.with(c.File).that("config_fault", "%s", f)
 	}
 	for _, w := range c.Warnings {
 		say.that("config_warning", "%s", w)
@@ -144,7 +129,7 @@ func judgeConfig(say *reporter, c Config) {
 }
 
 // judgeClock believes the difference as far as the way of the question allows.
-func judgeClock(say *reporter, c Clock) {
+func judgeClock(say *reporter, c Clock, asked string) {
 	apart := max(c.Ahead, -c.Ahead) - c.Within
 	code := ""
 	switch {
@@ -159,7 +144,7 @@ func judgeClock(say *reporter, c Clock) {
 	if c.Ahead < 0 {
 		side = "behind"
 	}
-	say.that(code, "its clock is %v %s the asked node's, give or take %v", max(c.Ahead, -c.Ahead).Round(time.Millisecond), side,
+	say.that(code, "its clock is %v %s that of node %s, give or take %v", max(c.Ahead, -c.Ahead).Round(time.Millisecond), side, asked,
 		c.Within.Round(time.Millisecond))
 }
 
@@ -176,6 +161,7 @@ func judgeDisk(say *reporter, d Disk) {
 		say.that("dir_none", "has no dir")
 		return
 	}
+	say = say.with(d.Dir)
 	if d.Unknown != "" {
 		say.that("dir_unknown", "the file system of %s could not be looked at: %s", d.Dir, d.Unknown)
 	} else {

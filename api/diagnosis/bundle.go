@@ -56,7 +56,7 @@ func (s *Service) relayBundle(st *raftfsm.State, id string, to bundleStream) err
 	}
 	conn, err := s.node.NodeConn(to.Context(), id)
 	if err != nil {
-		return missing(silence(err))
+		return missing(api.Silence(err, examineLimit))
 	}
 	ctx, cancel := context.WithTimeoutCause(to.Context(), bundleLimit, errBundleLate)
 	defer cancel()
@@ -66,7 +66,7 @@ func (s *Service) relayBundle(st *raftfsm.State, id string, to bundleStream) err
 	defer first.Stop()
 	from, err := sentinelv1.NewDiagnoseServiceClient(conn).CollectBundle(ctx, &sentinelv1.CollectBundleRequest{OwnOnly: true})
 	if err != nil {
-		return missing(silence(err))
+		return missing(api.Silence(err, examineLimit))
 	}
 	for {
 		part, err := from.Recv()
@@ -79,7 +79,7 @@ func (s *Service) relayBundle(st *raftfsm.State, id string, to bundleStream) err
 		case ctx.Err() != nil:
 			return missing(context.Cause(ctx).Error())
 		case err != nil:
-			return missing(silence(err))
+			return missing(api.Silence(err, examineLimit))
 		}
 		if err := to.Send(part); err != nil {
 			return err

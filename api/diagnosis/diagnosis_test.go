@@ -125,7 +125,7 @@ func TestDiagnoseWithoutLeader(t *testing.T) {
 // hangingInspector does not return before its context ends.
 type hangingInspector struct{ fakeInspector }
 
-func (hangingInspector) CheckUp(ctx context.Context, a raftfsm.Addr, _ raftfsm.Options) doctor.Instance {
+func (hangingInspector) CheckUp(ctx context.Context, _ *raftfsm.Master, a raftfsm.Addr, _ Visit) doctor.Instance {
 	<-ctx.Done()
 	return doctor.Instance{Addr: a, Silent: ctx.Err().Error()}
 }
@@ -177,7 +177,7 @@ func TestSilence(t *testing.T) {
 		{status.Error(codes.DeadlineExceeded, "context deadline exceeded"), "no answer within 3s"},
 		{errors.New("its address is not known"), "its address is not known"},
 	} {
-		if got := silence(c.err); got != c.want {
+		if got := api.Silence(c.err, examineLimit); got != c.want {
 			t.Errorf("%v: got %q, want %q", c.err, got, c.want)
 		}
 	}

@@ -27,8 +27,11 @@ const (
 	maxUnreached = 10_000
 )
 
-// ExamineNode reports what this node finds out about itself, the other nodes' ports and the instances.
+// ExamineNode reports what this node finds out about itself, the other nodes' ports and the instances. The leader is asked only where somebody
+// wants everything examined anew.
 func (s *Service) ExamineNode(ctx context.Context, req *sentinelv1.ExamineNodeRequest) (*sentinelv1.ExamineNodeResponse, error) {
+	masters, _ := api.MastersNamed(s.node.State(), req.GetNames())
+	s.memory.outdate(masters)
 	return s.examine(ctx, req.GetNames()), nil
 }
 
@@ -36,7 +39,7 @@ func (s *Service) examine(ctx context.Context, names []string) *sentinelv1.Exami
 	askedAt := timestamppb.Now()
 	st, status := s.node.State(), s.node.Status()
 	out := &sentinelv1.ExamineNodeResponse{
-		NodeId: status.NodeID, RaftId: status.RaftID, Version: s.version, MaxLevel: raftfsm.Level, Role: status.RoleMessage(),
+		NodeId: status.NodeID, RaftId: status.RaftID, Version: s.version, MaxLevel: raftfsm.Level, Role: api.RoleMessage(status),
 		Loading: status.Loading, Waiting: status.Waiting, Probes: s.fleet != nil, AskedAt: askedAt,
 	}
 	if status.LeaderID != "" {
@@ -44,10 +47,8 @@ func (s *Service) examine(ctx context.Context, names []string) *sentinelv1.Exami
 	}
 	masters, _ := api.MastersNamed(st, names) // one that this node does not know yet has nothing to examine
 	var wg sync.WaitGroup
-	if s.process != nil {
-		out.Config, out.Disk = configMessage(s.process.Config()), diskMessage(s.process.Disk(), status.FsyncP50)
-		wg.Go(func() { out.Ports = s.ports(ctx, st, status.RaftID) })
-	}
+	out.Config, out.Disk = configMessage(s.process.Config()), diskMessage(s.process.Files().Disk, status.FsyncP50)
+	wg.Go(func() { out.Ports = s.ports(ctx, st, status.RaftID) })
 	wg.Go(func() { out.Unresolved = s.unresolved(ctx, out.GetConfig().GetClusterPeers(), masters) })
 	if s.fleet != nil {
 		out.Braked = s.fleet.Withheld()

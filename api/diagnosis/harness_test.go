@@ -38,7 +38,9 @@ type fakeNode struct {
 	status  api.NodeStatus
 	readErr error
 	// others are the connections to other nodes, by Raft id.
-	others map[string]*grpc.ClientConn
+	others   map[string]*grpc.ClientConn
+	service  *Service
+	proposed []*raftlogv1.Command
 }
 
 func newFakeNode(t *testing.T, id string, role string) *fakeNode {
@@ -118,6 +120,11 @@ func (n *fakeNode) Status() api.NodeStatus {
 	return n.status
 }
 
+func (n *fakeNode) Propose(_ context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
+	n.set(func(n *fakeNode) { n.proposed = append(n.proposed, c) })
+	return raftfsm.Result{}, nil
+}
+
 func (n *fakeNode) LastContact() time.Duration { return n.Status().LastContact }
 
 func (n *fakeNode) Contacts() map[string]api.Contact { return nil }
@@ -157,14 +164,7 @@ func (fakeFleet) Withheld() string { return "" }
 // fakeInspector reaches the instances that it knows.
 type fakeInspector map[string]doctor.Instance
 
-func (f fakeInspector) Inspect(_ context.Context, a raftfsm.Addr, _ raftfsm.Options) (api.Inspection, error) {
-	if _, ok := f[a.String()]; !ok {
-		return api.Inspection{}, errors.New("connection refused")
-	}
-	return api.Inspection{Info: &detector.Info{}}, nil
-}
-
-func (f fakeInspector) CheckUp(_ context.Context, a raftfsm.Addr, _ raftfsm.Options) doctor.Instance {
+func (f fakeInspector) CheckUp(_ context.Context, _ *raftfsm.Master, a raftfsm.Addr, _ Visit) doctor.Instance {
 	found, ok := f[a.String()]
 	if !ok {
 		return doctor.Instance{Addr: a, Silent: "connection refused"}
@@ -180,8 +180,8 @@ func (fakeProcess) Config() doctor.Config {
 	return doctor.Config{ClusterName: "sentineld", RaftTiming: "default", BootstrapExpect: 3}
 }
 
-func (fakeProcess) Disk() doctor.Disk {
-	return doctor.Disk{Dir: "/var/lib/sentineld", Free: 1 << 40, Size: 1 << 41, FreeInodes: 1 << 20, Inodes: 1 << 21}
+func (fakeProcess) Files() doctor.Files {
+	return doctor.Files{Disk: doctor.Disk{Dir: "/var/lib/sentineld", Free: 1 << 40, Size: 1 << 41, FreeInodes: 1 << 20, Inodes: 1 << 21}}
 }
 
 func (p fakeProcess) Reach(_ context.Context, a raftfsm.Addr) error {
@@ -218,7 +218,7 @@ func newHarness(t *testing.T, inspector Inspector) harness {
 	if inspector == nil {
 		inspector = fakeInspector{"10.0.0.1:6379": {}, "10.0.0.2:6379": {Denied: []string{"config rewrite"}}}
 	}
-	answers := api.Observation{LastAnyReply: time.Now()}
+	answers := api.Observation{LastAnyReply: time.Now(), LastReply: time.Now(), Info: &detector.Info{Role: raftfsm.RoleMaster}}
 	connB := serve(t, b, fakeFleet{"10.0.0.1:6379": answers, "10.0.0.2:6379": {Down: true, Cause: raftfsm.CauseTimeout}}, inspector)
 	a.others = map[string]*grpc.ClientConn{"b-1": connB}
 	return harness{a, serve(t, a, fakeFleet{"10.0.0.1:6379": answers, "10.0.0.2:6379": answers}, inspector)}
@@ -240,9 +240,11 @@ func serve(t *testing.T, n *fakeNode, fleet api.Fleet, inspector Inspector) *grp
 		t.Fatal(err)
 	}
 	g := grpc.NewServer(append(server.GRPCOptions(), grpc.Creds(server.Credentials(insecure.NewCredentials())))...)
-	sentinelv1.RegisterDiagnoseServiceServer(g, New(Options{
-		API: server, Node: n, Fleet: fleet, Inspector: inspector, Process: fakeProcess{closed: "10.1.0.3"}, Version: "1.0",
-	}))
+	n.service = New(Options{
+		API: server, Node: n, Fleet: fleet, Inspector: inspector, Process: fakeProcess{closed: "10.1.0.3"}, Version: "1.0", Log: slog.New(slog.DiscardHandler),
+	})
+	server.Register(g)
+	sentinelv1.RegisterDiagnoseServiceServer(g, n.service)
 	lis := bufconn.Listen(1 << 16)
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = g.Serve(lis) })

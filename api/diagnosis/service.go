@@ -4,11 +4,14 @@ package diagnosis
 
 import (
 	"context"
+	"log/slog"
 
 	"google.golang.org/grpc"
 
 	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/doctor"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -17,40 +20,59 @@ import (
 type Node interface {
 	State() *raftfsm.State
 	Status() api.NodeStatus
+	Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error)
 	NodeConn(ctx context.Context, raftID string) (*grpc.ClientConn, error)
 }
 
 // Inspector visits an instance with the user, password, renamed commands and TLS of the options.
 type Inspector interface {
-	// Inspect finds the Sentinels that watch the instance.
-	Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) (api.Inspection, error)
-	// CheckUp looks whether the instance could be watched, promoted and followed, and what its settings are.
-	CheckUp(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) doctor.Instance
+	// CheckUp looks whether the instance could be watched, promoted and followed, what its settings are, and which Sentinels watch it.
+	CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, v Visit) doctor.Instance
 }
+
+// Visit says what an instance is asked.
+type Visit struct {
+	Scope Scope
+	// Slowlog: SLOWLOG is read, too.
+	Slowlog bool
+	// Refused is not asked again, and takes what is refused now; nil asks everything.
+	Refused instance.Refused
+}
+
+// Scope is how much a visit asks.
+type Scope uint8
+
+// The scopes.
+const (
+	Everything Scope = iota
+	SentinelsOnly
+	SettingsOnly
+)
 
 // Process is this node's process and the machine that it runs on.
 type Process interface {
 	// Config is the configuration in effect, and how its file differs from it now.
 	Config() doctor.Config
-	// Disk is everything about the disk but the time of fsync, which the node measures.
-	Disk() doctor.Disk
+	// Files are its disk, without the time of fsync, which the node measures; its certificates and the writes that it keeps.
+	Files() doctor.Files
 	// Reach opens a connection to a port and closes it.
 	Reach(ctx context.Context, a raftfsm.Addr) error
 	// BundleFiles are the files of a bug report about the process. None contains a password.
 	BundleFiles() []api.BundleFile
 }
 
-// Options of a service. API and Node are required.
+// Options of a service. All but Fleet are required.
 type Options struct {
 	// API answers what a diagnosis needs of the other services.
 	API  *api.Server
 	Node Node
-	// Fleet is nil on a node that probes nothing; Inspector and Process where there is nothing to visit or to examine.
+	// Fleet is nil on a node that probes nothing.
 	Fleet     api.Fleet
 	Inspector Inspector
 	Process   Process
 	// Version of this build.
 	Version string
+	Log     *slog.Logger
 }
 
 // Service implements DiagnoseService. Rights and limits of its calls are those of the interceptors of [api.Server].
@@ -63,9 +85,13 @@ type Service struct {
 	inspector Inspector
 	process   Process
 	version   string
+	log       *slog.Logger
+	memory    memory
 }
 
-// New makes a service, which runs nothing of its own.
+// New makes a service and has the API's verdicts include what it finds. It starts nothing: see [Service.Run] and [Service.Duties].
 func New(o Options) *Service {
-	return &Service{api: o.API, node: o.Node, fleet: o.Fleet, inspector: o.Inspector, process: o.Process, version: o.Version}
+	s := &Service{api: o.API, node: o.Node, fleet: o.Fleet, inspector: o.Inspector, process: o.Process, version: o.Version, log: o.Log}
+	o.API.SetExaminer(s)
+	return s
 }

@@ -57,7 +57,7 @@ than it should, or not in every case that may come: warnings alone end with 0. N
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "show the checks that passed, too")
-	cmd.Flags().DurationVar(&limit, "max-wait", time.Minute, "how long it may take")
+	cmd.Flags().DurationVar(&limit, "max-wait", 5*time.Second, "how long it may take")
 	return cmd
 }
 
@@ -94,6 +94,9 @@ func (a *app) diagnose(ctx context.Context, q *sentinelv1.DiagnoseRequest, limit
 // printDiagnosis writes the findings, grouped by their subjects, and what they come to.
 func (a *app) printDiagnosis(d *sentinelv1.DiagnoseResponse) error {
 	var b strings.Builder
+	if line := d.GetSummary().GetHeadline(); line != "" {
+		fmt.Fprintln(&b, render.Printable(line))
+	}
 	width := 0
 	for _, f := range d.GetFindings() {
 		width = max(width, len(f.GetCode()))
@@ -105,10 +108,13 @@ func (a *app) printDiagnosis(d *sentinelv1.DiagnoseResponse) error {
 			fmt.Fprintf(&b, "%s\n", render.Printable(subject))
 		}
 		fmt.Fprintf(&b, "  %-7s  %-*s  %s\n", render.Enum(f.GetSeverity()), width, render.Printable(f.GetCode()), render.Printable(f.GetWhat()))
-		for _, more := range []struct{ word, text string }{{"why:", f.GetWhy()}, {"do:", f.GetAdvice()}} {
+		for _, more := range []struct{ word, text string }{{"now:", f.GetEffect()}, {"why:", f.GetWhy()}, {"do:", f.GetAdvice()}} {
 			if more.text != "" {
 				fmt.Fprintf(&b, "           %-4s %s\n", more.word, render.Printable(more.text))
 			}
+		}
+		for _, command := range f.GetCommands() {
+			fmt.Fprintf(&b, "                %s\n", render.Printable(command))
 		}
 	}
 	s := d.GetSummary()

@@ -41,9 +41,10 @@ type Conn struct {
 	waiting int // replies of the exchange whose deadline fired while reading; 0 = none
 	// sections: it takes several sections in one INFO.
 	sections bool
-	failed   error  // why the connection is useless
-	name     string // under which the instance lists it; "" for none
-	former   bool   // the instance rejected the login, and the former one is in use
+	failed   error   // why the connection is useless
+	name     string  // under which the instance lists it; "" for none
+	former   bool    // the instance rejected the login, and the former one is in use
+	refused  Refused // nil where refusals are not kept
 }
 
 // FormerLogin reports whether the instance has rejected the login, so that the connection goes by the one before it.
@@ -111,7 +112,14 @@ func single(replies []any, err error) (any, error) {
 }
 
 // exchange sends the commands in one write and reads a reply to each; error replies are elements.
-func (c *Conn) exchange(ctx context.Context, limit int, commands ...[]string) (replies []any, err error) {
+func (c *Conn) exchange(ctx context.Context, limit int, commands ...[]string) ([]any, error) {
+	if c.refused != nil {
+		return c.sendUnrefused(ctx, limit, commands)
+	}
+	return c.send(ctx, limit, commands)
+}
+
+func (c *Conn) send(ctx context.Context, limit int, commands [][]string) (replies []any, err error) {
 	err = c.converse(ctx, limit, func() (err error) {
 		replies, err = c.in.replies(len(commands))
 		return err

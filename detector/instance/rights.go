@@ -128,6 +128,7 @@ func nameOf(args []string) string {
 var compared = []string{
 	"maxmemory", "maxmemory-policy", "appendonly", "save", "replica-priority", "replica-read-only", "min-replicas-to-write",
 	"requirepass", "masterauth", "repl-diskless-sync", "repl-diskless-sync-delay", "repl-diskless-sync-max-replicas",
+	"client-output-buffer-limit", "repl-timeout",
 }
 
 // Settings reads what the configuration of an instance says of memory, persistence, replicas and passwords, by the names of

@@ -261,6 +261,8 @@ type Client struct {
 	Subscribed bool
 	// Replicates: it is the link to a replica or to the master.
 	Replicates bool
+	// Command is the last one that it has sent, in lower case.
+	Command string
 }
 
 var clientList = []string{"CLIENT", "LIST"}
@@ -291,12 +293,14 @@ func (c *Conn) clients(reply any, keep func(Client) bool) ([]Client, error) {
 				o.Name = value
 			case "addr":
 				o.Host, _, _ = net.SplitHostPort(value)
+			case "cmd":
+				o.Command = value
 			case "flags":
 				o.Subscribed, o.Replicates = strings.Contains(value, "P"), strings.ContainsAny(value, "SM")
 			}
 		}
 		if o.ID > 0 && keep(o) {
-			o.Name, o.Host = strings.Clone(o.Name), strings.Clone(o.Host) // the list may be long
+			o.Name, o.Host, o.Command = strings.Clone(o.Name), strings.Clone(o.Host), strings.Clone(o.Command) // the list may be long
 			found = append(found, o)
 		}
 	}

@@ -76,9 +76,9 @@ type Fleet struct {
 		groups  map[string]bool // of which something changed, until News takes them
 	}
 	// braked is why verdicts are withheld; nil where they are not.
-	braked   atomic.Pointer[string]
-	reporter *reporter
-	factReporter   *factReporter
+	braked       atomic.Pointer[string]
+	reporter     *reporter
+	factReporter *factReporter
 	// allTried: every instance was tried once since the start.
 	allTried atomic.Bool
 }

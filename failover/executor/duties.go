@@ -50,7 +50,6 @@ func (e *Executor) Duties(ctx context.Context, term uint64) error {
 	}()
 	e.o.Log.Info("leading", "term", term)
 	d.workers.Go(func() { d.resolve(ctx) })
-	d.workers.Go(func() { d.lookForSentinels(ctx) })
 	tick := time.NewTicker(slowTick)
 	defer tick.Stop()
 	d.all(e.o.Cluster.State())

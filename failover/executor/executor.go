@@ -103,8 +103,6 @@ type Options struct {
 	Dial func(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, clientName string) (Conn, error)
 	// LookupHost gives the IP addresses of a host name.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
-	// Sentinels names the Redis Sentinels that are active on a group; "" for none. nil looks for none.
-	Sentinels func(ctx context.Context, m *raftfsm.Master) (string, error)
 	// Find looks for the master of an unverified group. nil takes it to be at its address.
 	Find func(ctx context.Context, m *raftfsm.Master) Found
 	// Keep makes a file of what write gives it, whole or not at all, and returns its path. An error of write is returned. nil keeps no lost writes.

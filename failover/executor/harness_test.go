@@ -61,8 +61,6 @@ type harness struct {
 	running sync.WaitGroup
 	// lost is where lost writes are read from and kept; nil for nowhere. It is set before there is a leader.
 	lost *lostStream
-	// sentinels are active on every group; nil for none.
-	sentinels atomic.Pointer[string]
 }
 
 // member is one node of the harness.
@@ -189,12 +187,6 @@ func (w *harness) office(id string, hook func(Point)) (*office, context.CancelFu
 	e, err := New(Options{
 		Cluster: o, Fleet: lender{o.fleet, w}, Log: w.log.With("node", id, "term", o.term), Deadline: deadline, Parallel: parallel,
 		LookupHost: w.lookUp,
-		Sentinels: func(context.Context, *raftfsm.Master) (string, error) {
-			if who := w.sentinels.Load(); who != nil {
-				return *who, nil
-			}
-			return "", nil
-		},
 		Dial: func(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, name string) (Conn, error) {
 			w.mu.Lock()
 			dialling := w.dialling

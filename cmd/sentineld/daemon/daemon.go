@@ -281,7 +281,7 @@ func (d *Daemon) wire(o Options) error {
 	}
 	visits := inspector{&o.Dialer}
 	d.executor, err = executor.New(executor.Options{
-		Cluster: self, Fleet: d.fleet, Dial: control{&o.Dialer}.dial, LookupHost: o.LookupHost, Sentinels: visits.sentinels, Find: visits.find,
+		Cluster: self, Fleet: d.fleet, Dial: control{&o.Dialer}.dial, LookupHost: o.LookupHost, Find: visits.find,
 		Keep:    lostWritesIn(d.config.Dir).keep,
 		OnPoint: d.crashes.passed, Log: d.log,
 	})
@@ -300,7 +300,7 @@ func (d *Daemon) wire(o Options) error {
 		return err
 	}
 	d.diagnosis = diagnosis.New(diagnosis.Options{
-		API: d.api, Node: self, Fleet: d.observations(), Inspector: visits, Process: process{d}, Version: version.String(),
+		API: d.api, Node: self, Fleet: d.observations(), Inspector: visits, Process: process{d}, Version: version.String(), Log: d.log,
 	})
 	d.seeds = &seeder{node: self, inspector: visits, log: d.log}
 	d.scripts, err = notify.NewScripts(notify.ScriptOptions{
@@ -414,6 +414,8 @@ func (d *Daemon) Run(ctx context.Context) error {
 	start(&inner, duties, "node", d.node.Run)
 	start(&inner, duties, "fleet", d.fleet.Run)
 	start(&inner, duties, "executor", func(ctx context.Context) error { return d.node.Lead(ctx, d.executor.Duties) })
+	start(&inner, duties, "files", d.diagnosis.Run)
+	start(&inner, duties, "examinations", func(ctx context.Context) error { return d.node.Lead(ctx, d.diagnosis.Duties) })
 	start(&inner, duties, "seeds", func(ctx context.Context) error {
 		d.seeds.run(ctx, d.config.Seeds, d.config.Settings)
 		return nil

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"crypto/x509"
 	"errors"
 	"slices"
 	"strconv"
@@ -11,7 +10,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/instance"
-	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -74,57 +72,6 @@ func (i inspector) refusals(ctx context.Context, target instance.Target, o raftf
 	return out
 }
 
-// CheckUp implements [diagnosis.Inspector].
-func (i inspector) CheckUp(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) doctor.Instance {
-	out := doctor.Instance{Addr: a, Priority: -1}
-	silent := func(err error) doctor.Instance {
-		invalid, bad := errors.AsType[x509.CertificateInvalidError](err)
-		out.Expired = bad && invalid.Reason == x509.Expired
-		out.Silent = instance.Words(err)
-		if rejected, ok := authRejected(err); ok && !out.Expired {
-			out.Silent, out.Rejected = "", rejected
-		}
-		return out
-	}
-	target := instance.TargetOf(&raftfsm.Master{Options: o}, a)
-	conn, err := i.dialer.Dial(ctx, target, "") // without a name: whether this user may set one is found out below
-	if err != nil {
-		return silent(err)
-	}
-	defer func() { _ = conn.Close() }()
-	out.CertificateEnds = conn.CertificateEnds()
-	info, err := conn.Info(ctx)
-	if reply, refused := errors.AsType[instance.ReplyError](err); refused && strings.HasPrefix(reply.Text, "NOPERM") {
-		return withRights(ctx, conn, out) // not a rejected login: the list of denied commands shows it
-	}
-	if err != nil {
-		if seen, err := i.orSentinel(ctx, target, err); err == nil && seen.Sentinel {
-			out.Sentinel = true
-			return out
-		}
-		return silent(err)
-	}
-	out.Role, out.Version = info.Role, info.Version
-	if info.Role == raftfsm.RoleReplica {
-		out.Priority, out.LinkDown = info.Priority, !info.MasterLinkUp
-	}
-	settings, unknown, err := conn.Settings(ctx)
-	if err != nil {
-		return silent(err)
-	}
-	out.Settings, out.SettingsUnknown = settings, words(unknown)
-	if out.Requirepass, out.Masterauth, out.Masteruser, err = conn.Logins(ctx); err != nil {
-		return silent(err)
-	}
-	return withRights(ctx, conn, out)
-}
-
-func withRights(ctx context.Context, conn *instance.Conn, out doctor.Instance) doctor.Instance {
-	r, err := conn.Rights(ctx)
-	out.Denied, out.Missing, out.Switchover, out.Options, out.RightsUnknown = r.Denied, r.Missing, r.Switchover, r.Options, words(err)
-	return out
-}
-
 // words is the text of an error; "" for none.
 func words(err error) string {
 	if err == nil {
@@ -169,25 +116,6 @@ func activeSentinels(survey *instance.Survey) ([]api.ActiveSentinel, error) {
 	return nil, nil
 }
 
-// sentinels names the Sentinels that watch a master; "" for none. Every master is asked again and again, and its list of clients may be long:
-// so that list is only read where their channel has subscribers.
-func (i inspector) sentinels(ctx context.Context, m *raftfsm.Master) (string, error) {
-	conn, err := i.dialer.Dial(ctx, instance.TargetOf(m, m.Address), "sentineld-inspect")
-	if err != nil {
-		return "", err
-	}
-	reply, err := conn.Do(ctx, "PUBSUB", "NUMSUB", helloChannel)
-	_ = conn.Close() // there is no further question
-	if pair, ok := reply.([]any); ok && err == nil && len(pair) == 2 && pair[1] == int64(0) {
-		return "", nil
-	}
-	seen, err := i.Inspect(ctx, m.Address, m.Options)
-	if err != nil || len(seen.Sentinels) == 0 {
-		return "", err
-	}
-	return api.SentinelWords(api.Introduce(ctx, i, m.Address, m.Options, seen.Sentinels)), nil
-}
-
 // listenerName is the name of a node's connection that listens to Sentinels.
 const listenerName = "sentineld-listen"
 
@@ -220,7 +148,7 @@ func helloOf(message string) (api.ActiveSentinel, bool) {
 		return api.ActiveSentinel{}, false
 	}
 	a, err := raftfsm.NewAddr(words[0], int(port))
-	return api.ActiveSentinel{Host: a.Host, Port: a.Port, ID: words[2]}, err == nil && raftfsm.CheckHost(a.Host) == nil
+	return api.ActiveSentinel{Host: a.Host, Port: a.Port, ID: words[2], Master: words[4]}, err == nil && raftfsm.CheckHost(a.Host) == nil
 }
 
 // orSentinel finds out whether an instance failed with err because it is a Sentinel. Its error has err's words.

@@ -62,12 +62,13 @@ func (h process) Config() doctor.Config {
 	return out
 }
 
-// Disk implements [diagnosis.Process].
-func (h process) Disk() doctor.Disk {
-	if h.d.config.Dir == "" {
-		return doctor.Disk{}
+// Files implements [diagnosis.Process].
+func (h process) Files() doctor.Files {
+	out := doctor.Files{CertificateEnds: h.d.certs.Ends()}
+	if dir := h.d.config.Dir; dir != "" {
+		out.Disk, out.LostWrites = diskOf(dir), lostWritesIn(dir).waiting()
 	}
-	return diskOf(h.d.config.Dir)
+	return out
 }
 
 // Reach implements [diagnosis.Process].

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/api/diagnosis"
 	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
@@ -56,7 +57,7 @@ func TestProcessConfig(t *testing.T) {
 		if got = (process{d}).Config(); fmt.Sprint(got.Faults) != "[no working directory]" {
 			t.Errorf("got %+v; want faults [no working directory]", got)
 		}
-		if disk := (process{d}).Disk(); disk.Dir != live.Dir || disk.Unknown != "" || disk.Free <= 0 || disk.Size < disk.Free {
+		if disk := (process{d}).Files().Disk; disk.Dir != live.Dir || disk.Unknown != "" || disk.Free <= 0 || disk.Size < disk.Free {
 			t.Errorf("got %+v; want dir %v, unknown empty, free more than 0, size at least %v", disk, live.Dir, disk.Free)
 		}
 		if disk := diskOf(filepath.Join(live.Dir, "none")); disk.Unknown == "" {
@@ -77,7 +78,7 @@ func TestCheckUp(t *testing.T) {
 		check := func(o raftfsm.Options) doctor.Instance {
 			ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 			defer cancel()
-			return i.CheckUp(ctx, a, o)
+			return i.CheckUp(ctx, &raftfsm.Master{Options: o}, a, diagnosis.Visit{})
 		}
 		var o raftfsm.Options
 		got := check(o)
@@ -127,6 +128,30 @@ func TestCheckUp(t *testing.T) {
 	})
 }
 
+// TestCheckUpSparesTheInstance: a second visit finds the same, and sends nothing that was refused. Neither lists the clients.
+func TestCheckUpSparesTheInstance(t *testing.T) {
+	simulate(t, func(t *testing.T, w *harness) {
+		i := inspector{&instance.Dialer{DialContext: w.redis.From("10.9.9.9")}}
+		redis := w.redis.Add("10.0.0.1:6379")
+		redis.Deny("config|rewrite", "config|get", "pubsub|numsub")
+		v := diagnosis.Visit{Refused: instance.Refused{}}
+		seen := 0
+		for _, first := range []bool{true, false} {
+			got, refusals := i.CheckUp(t.Context(), &raftfsm.Master{}, redis.Addr(), v), 0
+			for _, c := range w.redis.Log()[seen:] {
+				seen++
+				refusals += strings.Count(c.Err, "NOPERM")
+				if fmt.Sprint(c.Args) == "[CLIENT LIST]" || c.Args[0] == "SLOWLOG" {
+					t.Errorf("%v was carried out", c.Args)
+				}
+			}
+			if fmt.Sprint(got.Denied) != "[config rewrite]" || got.SettingsUnknown == "" || (refusals > 0) != first {
+				t.Errorf("first visit %t: got %+v and %d refusals", first, got, refusals)
+			}
+		}
+	})
+}
+
 // TestCheckUpOfAnExpiredCertificate: it is reported as the reason why TLS fails.
 func TestCheckUpOfAnExpiredCertificate(t *testing.T) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -151,7 +176,7 @@ func TestCheckUpOfAnExpiredCertificate(t *testing.T) {
 		}()
 		return client, nil
 	}}}
-	got := i.CheckUp(t.Context(), raftfsm.Addr{Host: "redis.example", Port: 6379}, raftfsm.Options{TLS: "yes"})
+	got := i.CheckUp(t.Context(), &raftfsm.Master{Options: raftfsm.Options{TLS: "yes"}}, raftfsm.Addr{Host: "redis.example", Port: 6379}, diagnosis.Visit{})
 	<-served
 	if !got.Expired || !strings.Contains(got.Silent, "its certificate is valid from ") {
 		t.Errorf("got %+v; want expired true, and until when it was valid", got)

@@ -1,0 +1,210 @@
+package diagnosis
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/doctor"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+const (
+	// A group is visited so often, for Sentinels alone unless something is amiss with it, and examined in full at least so often.
+	visitEvery   = 10 * time.Second
+	examineEvery = 3 * time.Minute
+	// The nodes are examined so often; as often as a group is visited while they have a problem.
+	nodesEvery = time.Minute
+	// visitsPerSecond bounds the instances that the leader visits. With more than 500, each is visited less often.
+	visitsPerSecond = 50
+	// sentinelsLevel is the feature level from which it can be recorded that Sentinels are active.
+	sentinelsLevel = 5
+)
+
+// everySecond calls do once a second until ctx ends.
+func everySecond(ctx context.Context, do func(now time.Time)) {
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			do(time.Now())
+		}
+	}
+}
+
+// Run keeps the findings about this node's files until ctx ends, so that no status waits for a disk.
+func (s *Service) Run(ctx context.Context) error {
+	look := func(now time.Time) {
+		files, status := s.process.Files(), s.node.Status()
+		files.Disk.FsyncP50 = status.FsyncP50
+		s.memory.change(func() { s.memory.own = doctor.JudgeFiles(status.NodeID, files, now) })
+	}
+	look(time.Now())
+	everySecond(ctx, look)
+	return nil
+}
+
+// Duties examines nodes and instances a little at a time, for as long as a leadership lasts.
+func (s *Service) Duties(ctx context.Context, _ uint64) error {
+	var work sync.WaitGroup
+	work.Go(func() { s.examineNodes(ctx) })
+	everySecond(ctx, func(now time.Time) {
+		st := s.node.State()
+		for _, t := range s.memory.due(st, now) {
+			work.Go(func() {
+				next := s.examineGroup(ctx, st, t)
+				s.memory.change(func() { t.group.busy, t.group.last = false, next })
+			})
+		}
+	})
+	work.Wait()
+	s.memory.change(func() { s.memory.nodes, s.memory.groups = nil, nil })
+	return nil
+}
+
+// examineNodes examines the nodes again and again, and soon where a member has changed, has come or has gone.
+func (s *Service) examineNodes(ctx context.Context) {
+	var next time.Time
+	var members []*raftfsm.Node
+	var heard int
+	everySecond(ctx, func(now time.Time) {
+		st, outdated := s.node.State(), false
+		s.memory.change(func() { outdated, s.memory.nodesOutdated = s.memory.nodesOutdated, false })
+		nowMembers, nowHeard := slices.Collect(st.Nodes()), len(s.node.Status().Heard)+st.Voters()
+		if now.Before(next) && !outdated && heard == nowHeard && slices.Equal(members, nowMembers) {
+			return
+		}
+		facts := s.facts(st)
+		facts.Nodes = s.nodes(ctx, st, nil)
+		found := doctor.JudgeNodes(facts)
+		members, heard, next = nowMembers, nowHeard, now.Add(nodesEvery)
+		if doctor.Urgent(found) {
+			next = now.Add(visitEvery)
+		}
+		s.memory.change(func() { s.memory.nodes = doctor.Lasting(found) })
+	})
+}
+
+// turn is a visit of a group. changed: the last examination may be wrong by now.
+type turn struct {
+	master  *raftfsm.Master
+	group   *group
+	last    examination
+	changed bool
+}
+
+// due returns the visits to begin in this second: first of groups that have another master, then of those that have waited longest. A group whose
+// master is being replaced is left alone. Groups that were removed are forgotten.
+func (mem *memory) due(st *raftfsm.State, now time.Time) []turn {
+	mem.mu.Lock()
+	defer mem.mu.Unlock()
+	var all []turn
+	groups := make(map[string]*group, len(mem.groups))
+	for m := range st.Masters() {
+		g := mem.groups[m.Name]
+		if g == nil {
+			g = &group{}
+		}
+		groups[m.Name] = g
+		changed := g.outdated || !g.last.holds(m) || g.last.master.Revision != m.Revision
+		replacing := m.Failover != nil && !m.Failover.Switched || m.IsODown() && now.Sub(time.UnixMilli(m.ODownAtMs)).Abs() < visitEvery
+		if !g.busy && !replacing && (changed || now.Sub(g.visited) >= visitEvery) {
+			all = append(all, turn{master: m, group: g, changed: changed})
+		}
+	}
+	mem.groups = groups
+	slices.SortFunc(all, func(a, b turn) int {
+		return cmp.Or(cmp.Compare(a.rank(), b.rank()), a.group.visited.Compare(b.group.visited))
+	})
+	n := 0
+	for visits := 0; n < len(all) && visits < visitsPerSecond; n++ {
+		t := &all[n]
+		if t.last = t.group.last; t.group.outdated {
+			t.last.refused = nil
+		}
+		t.group.busy, t.group.outdated, t.group.visited = true, false, now
+		visits += len(t.master.Instances)
+	}
+	return all[:n]
+}
+
+// rank is lower for the visit that comes first.
+func (t turn) rank() int {
+	switch last := t.group.last; {
+	case last.master != nil && !last.holds(t.master):
+		return 0
+	case t.changed:
+		return 1
+	}
+	return 2
+}
+
+// seen is what this node's probes last saw of an instance.
+func (s *Service) seen(a raftfsm.Addr) (o api.Observation) {
+	if s.fleet != nil {
+		o, _ = s.fleet.Observe(a)
+	}
+	return o
+}
+
+// examineGroup makes a visit, and returns the examination that holds after it.
+func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t turn) examination {
+	m, facts := t.master, s.facts(st)
+	refused := map[raftfsm.Addr]instance.Refused{}
+	full := t.changed || facts.Now.Sub(t.last.at) >= examineEvery || doctor.Urgent(t.last.findings) || !t.last.copies.Since.IsZero()
+	for _, in := range m.Instances {
+		refused[in.Addr] = t.last.refusedAt(m, in.Addr)
+		i := s.seen(in.Addr).Info
+		full = full || i != nil && i.Role == raftfsm.RoleReplica && !i.MasterLinkUp
+	}
+	look := func(scope Scope) doctor.Group {
+		return visit(ctx, m, func(a raftfsm.Addr) doctor.Instance {
+			switch o := s.seen(a); {
+			case o.AuthRejected && o.Handshake == "": // the probes try the login often enough
+				return doctor.Instance{Addr: a, Unvisited: true}
+			case o.Down && !o.AuthRejected:
+				return doctor.Instance{Addr: a, Silent: o.Why()}
+			}
+			return s.inspector.CheckUp(ctx, m, a, Visit{Scope: scope, Slowlog: doctor.Repeated(m, facts.Now) != nil, Refused: refused[a]})
+		})
+	}
+	amiss := func(in doctor.Instance) bool { return len(in.Sentinels) > 0 || in.Silent != "" || in.Rejected != "" }
+	if !full && !slices.ContainsFunc(look(SentinelsOnly).Instances, amiss) {
+		t.last.refused = refused
+		return t.last
+	}
+	g := look(Everything)
+	if t.last.holds(m) {
+		g.Copies = t.last.copies
+	}
+	g.Copies = g.Copies.Next(g, facts.Now)
+	facts.Groups = []doctor.Group{g}
+	_, who := g.Sentinels()
+	return examination{
+		at: facts.Now, master: m, findings: doctor.Lasting(doctor.JudgeGroups(facts)), copies: g.Copies, refused: refused,
+		sentinels: who != "" && (t.last.sentinels || s.recordSentinels(ctx, st, m, who)),
+	}
+}
+
+// recordSentinels has an event say that Sentinels are active on a group, and reports whether that is done.
+func (s *Service) recordSentinels(ctx context.Context, st *raftfsm.State, m *raftfsm.Master, who string) bool {
+	s.log.Error("a master that this cluster acts on is watched by Sentinels too", "master", m.Name, "sentinels", who)
+	if st.FeatureLevel() < sentinelsLevel {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, examineLimit)
+	defer cancel()
+	res, err := s.node.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: &raftlogv1.Correct{
+		Master: m.Name, Generation: m.Generation, Instance: m.Address.Proto(), Kind: raftfsm.CorrectionSentinels, Detail: strings.ToValidUTF8(api.Shorten(who), "?"),
+	}}})
+	return err == nil && res.Err() == nil
+}

@@ -1,0 +1,148 @@
+package diagnosis
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/doctor"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// countingInspector finds the same at every instance, and refuses one question.
+type countingInspector struct {
+	mu                     sync.Mutex
+	finds                  doctor.Instance
+	visits, full, refusals int
+}
+
+func (c *countingInspector) CheckUp(_ context.Context, _ *raftfsm.Master, a raftfsm.Addr, v Visit) doctor.Instance {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.visits++
+	if v.Scope == Everything {
+		c.full++
+	}
+	if _, spared := v.Refused["SLOWLOG"]; !spared && v.Refused != nil {
+		c.refusals++
+		v.Refused["SLOWLOG"] = instance.ReplyError{}
+	}
+	found := c.finds
+	found.Addr = a
+	return found
+}
+
+func (c *countingInspector) find(in doctor.Instance) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.finds = in
+}
+
+// leading plays a test in virtual time, on a leader that examines.
+func leading(t *testing.T, play func(t *testing.T, h harness, c *countingInspector)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		c := &countingInspector{}
+		h := newHarness(t, c)
+		go func() { _ = h.node.service.Duties(t.Context(), 1) }()
+		play(t, h, c)
+	})
+}
+
+func pass(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+// has reports whether a status has a finding.
+func (h harness) has(t *testing.T, code string) bool {
+	t.Helper()
+	s, err := sentinelv1.NewClusterServiceClient(h.conn).GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.ContainsFunc(s.GetVerdict().GetFindings(), func(f *sentinelv1.Finding) bool { return f.GetCode() == code })
+}
+
+func TestLeaderFindsByItself(t *testing.T) {
+	leading(t, func(t *testing.T, h harness, c *countingInspector) {
+		if !h.has(t, "not_examined") {
+			t.Error("a new leader does not say that it knows nothing yet")
+		}
+		pass(time.Second)
+		if h.has(t, "not_examined") || !h.has(t, "misses_instance") {
+			t.Error("nodes and instances were not examined in the first second")
+		}
+		denies := doctor.Instance{Denied: []string{"config rewrite"}}
+		c.find(denies)
+		if pass(examineEvery); !h.has(t, "command_denied") || c.full != 4 {
+			t.Errorf("after %d examinations of instances: want 4, and command_denied", c.full)
+		}
+		c.find(doctor.Instance{})
+		if pass(visitEvery); h.has(t, "command_denied") {
+			t.Error("a problem that was mended stays")
+		}
+		c.find(denies)
+		if _, _, err := h.diagnose(t.Context(), t, &sentinelv1.DiagnoseRequest{}); err != nil {
+			t.Fatal(err)
+		}
+		if pass(time.Second); !h.has(t, "command_denied") {
+			t.Error("a status lacks what the doctor has found")
+		}
+	})
+}
+
+func TestRefusedIsNotAskedAgain(t *testing.T) {
+	leading(t, func(t *testing.T, h harness, c *countingInspector) {
+		if pass(10 * time.Minute); c.refusals != 2 {
+			t.Errorf("got %d refusals of two instances", c.refusals)
+		}
+		h.node.apply(t, &raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: "auth-user", Value: "other"}}}}})
+		if pass(10 * time.Minute); c.refusals != 4 {
+			t.Errorf("got %d refusals of two instances and two logins", c.refusals)
+		}
+	})
+}
+
+func TestVisitsAreBounded(t *testing.T) {
+	leading(t, func(t *testing.T, h harness, c *countingInspector) {
+		for i := range 998 {
+			h.node.monitor(t, fmt.Sprint("master-", i), fmt.Sprint("10.2.", i/250, ".", i%250+1))
+		}
+		if pass(21 * time.Second); c.visits > 21*(visitsPerSecond+1) || h.has(t, "not_examined") {
+			t.Errorf("got %d visits in 21 s; want %d a second, and all 1000 instances among them", c.visits, visitsPerSecond)
+		}
+		h.node.apply(t, &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}})
+		if pass(time.Second); len(h.node.service.memory.groups) != 998 {
+			t.Error("a master that was removed is remembered")
+		}
+	})
+}
+
+// Sentinels that come back to a group are recorded once, until they were gone.
+func TestSentinelsAreRecordedOnce(t *testing.T) {
+	leading(t, func(t *testing.T, h harness, c *countingInspector) {
+		for _, step := range []struct {
+			who    string
+			events int
+		}{{"", 0}, {"10.0.0.8:26379", 1}, {"10.0.0.8:26379", 1}, {"", 1}, {"10.0.0.9:26379", 2}} {
+			var in doctor.Instance
+			if step.who != "" {
+				in.Sentinels = []doctor.Sentinel{{Words: step.who}}
+			}
+			c.find(in)
+			pass(visitEvery)
+			got := h.node.proposed
+			if len(got) != step.events || step.who != "" && got[step.events-1].GetCorrect().GetDetail() != step.who || h.has(t, "sentinels_active") != (step.who != "") {
+				t.Errorf("after %q: got %v; want %d events, and a finding while there are Sentinels", step.who, got, step.events)
+			}
+		}
+	})
+}

@@ -1,0 +1,126 @@
+package diagnosis
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// memory has the findings of the last examinations. All but own belongs to one leadership.
+type memory struct {
+	mu         sync.Mutex
+	own, nodes []doctor.Finding
+	// nodesOutdated: somebody has had the nodes examined anew since.
+	nodesOutdated bool
+	groups        map[string]*group
+}
+
+// group is what the leader keeps of the visits of a group.
+type group struct {
+	// busy: a visit is under way. outdated: somebody has had it examined anew since, and may have found something else.
+	busy, outdated bool
+	// visited is when the last visit began, of whatever scope.
+	visited time.Time
+	last    examination
+}
+
+// examination is the outcome of a visit that has asked everything. It is not changed.
+type examination struct {
+	at time.Time
+	// master is as the state had it; nil before the first examination.
+	master    *raftfsm.Master
+	findings  []doctor.Finding
+	copies    doctor.Copies
+	sentinels bool
+	refused   map[raftfsm.Addr]instance.Refused
+}
+
+// holds reports whether an examination is of the group with its present master.
+func (e examination) holds(m *raftfsm.Master) bool {
+	return e.master != nil && e.master.Address == m.Address
+}
+
+// refusedAt returns a copy of what an instance has refused, or nothing where the login or the process is another one now.
+func (e examination) refusedAt(m *raftfsm.Master, a raftfsm.Addr) instance.Refused {
+	out := instance.Refused{}
+	if e.master == nil {
+		return out
+	}
+	then, _ := e.master.Instance(a)
+	now, _ := m.Instance(a)
+	if had, has := e.master.Options, m.Options; then.RunID == now.RunID && had.AuthUser == has.AuthUser && had.AuthPass == has.AuthPass && maps.Equal(had.RenameCommand, has.RenameCommand) {
+		maps.Copy(out, e.refused[a])
+	}
+	return out
+}
+
+// refused returns what an instance is not to be asked again.
+func (mem *memory) refused(m *raftfsm.Master, a raftfsm.Addr) instance.Refused {
+	mem.mu.Lock()
+	defer mem.mu.Unlock()
+	if g := mem.groups[m.Name]; g != nil {
+		return g.last.refusedAt(m, a)
+	}
+	return nil
+}
+
+// outdate has the nodes and these masters examined soon, and asked everything anew.
+func (mem *memory) outdate(masters []*raftfsm.Master) {
+	mem.mu.Lock()
+	defer mem.mu.Unlock()
+	mem.nodesOutdated = true
+	for _, m := range masters {
+		if g := mem.groups[m.Name]; g != nil {
+			g.outdated = true
+		}
+	}
+}
+
+// change changes the memory.
+func (mem *memory) change(do func()) {
+	mem.mu.Lock()
+	defer mem.mu.Unlock()
+	do()
+}
+
+// Own implements [api.Examiner].
+func (s *Service) Own() []doctor.Finding {
+	s.memory.mu.Lock()
+	defer s.memory.mu.Unlock()
+	return s.memory.own
+}
+
+// Remembered implements [api.Examiner].
+func (s *Service) Remembered(masters []*raftfsm.Master) []doctor.Finding {
+	s.memory.mu.Lock()
+	defer s.memory.mu.Unlock()
+	out, missing := slices.Clone(s.memory.nodes), 0
+	for _, m := range masters {
+		var last examination
+		if g := s.memory.groups[m.Name]; g != nil {
+			last = g.last
+		}
+		if last.holds(m) {
+			out = append(out, last.findings...)
+			continue
+		}
+		missing++
+		for _, f := range last.findings {
+			if f.Instance.IsZero() { // it does not depend on the roles
+				out = append(out, f)
+			}
+		}
+	}
+	if missing > 0 {
+		out = append(out, doctor.NotExamined(missing))
+	}
+	for i := range out {
+		out[i].Remembered = true
+	}
+	return out
+}

@@ -1,0 +1,205 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/failover"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// maxStatus bounds another node's status with all findings, in bytes.
+const maxStatus = 64 << 20
+
+// GetStatus is this node's account of itself, together with what the leader and the other members find wrong. It always answers.
+func (s *Server) GetStatus(ctx context.Context, req *sentinelv1.GetStatusRequest) (*sentinelv1.GetStatusResponse, error) {
+	out, list := s.Findings(ctx, req)
+	if !req.GetAllFindings() || !forwarded(ctx) { // a node that wants all may drop a cause, which it has examined anew
+		list.Order()
+	}
+	if !req.GetAllFindings() {
+		list.Bound()
+	}
+	out.Verdict = verdictOf(list, out.GetHealthy())
+	return out, nil
+}
+
+// Findings returns a status without its verdict, and the findings for that in no order.
+func (s *Server) Findings(ctx context.Context, req *sentinelv1.GetStatusRequest) (*sentinelv1.GetStatusResponse, *doctor.List) {
+	here := s.node.Status()
+	leads := here.Role == RoleLeader
+	local := req.GetConsistency() == sentinelv1.Consistency_CONSISTENCY_LOCAL
+	out, list := s.status(leads || !forwarded(ctx) && (local || here.LeaderID == ""), req.GetNames())
+	if !forwarded(ctx) {
+		list.Add(doctor.JudgeLeader(here))
+	}
+	if local {
+		out.Local = !leads
+		return out, list
+	}
+	question := &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL, Names: req.GetNames(), AllFindings: req.GetAllFindings()}
+	st, leader := s.node.State(), out
+	var asking sync.WaitGroup
+	if !leads {
+		asking.Go(func() { leader = s.leaderStatus(ctx, question) })
+	}
+	accounts, silent := s.accounts(ctx, st, question)
+	asking.Wait()
+	delete(silent, leader.GetRaftId())
+	if !leads { // the leader's come first: it says why a master that is down is not replaced
+		own := list.Findings
+		list = listOf(leader)
+		list.Add(own)
+	}
+	all := problems{st: st, led: isLed(out)}
+	all.add(sentinelv1.ProblemsOf(leader)...)
+	all.add(out.GetProblemDetails()...)
+	for _, v := range st.Servers() {
+		if v.ID != leader.GetRaftId() {
+			all.add(sentinelv1.ProblemsOf(accounts[v.ID])...)
+			list.Add(listOf(accounts[v.ID]).Findings)
+		}
+	}
+	out.Local, out.Heard = leader == nil, leader.GetHeard()
+	out.Warnings, out.MastersWithoutReplica = leader.GetWarnings(), leader.GetMastersWithoutReplica()
+	unanswered := doctor.JudgeAnswers(doctor.Answers{State: st, Asker: here, Leader: leader != nil, Heard: out.GetHeard(), Silent: silent, Findings: list.Findings})
+	list.Add(unanswered)
+	all.addFindings(unanswered)
+	all.report(out)
+	out.Healthy = out.GetHealthy() && leader != nil
+	return out, list
+}
+
+// leaderStatus is the leader's account of itself; nil where none leads or it does not answer soon.
+func (s *Server) leaderStatus(ctx context.Context, question *sentinelv1.GetStatusRequest) *sentinelv1.GetStatusResponse {
+	return askTheLeader(ctx, s, func(ctx context.Context, leader sentinelv1.ClusterServiceClient) *sentinelv1.GetStatusResponse {
+		out, err := leader.GetStatus(ctx, question, grpc.MaxCallRecvMsgSize(maxStatus))
+		if err != nil || out.GetRole() != sentinelv1.NodeRole_NODE_ROLE_LEADER {
+			return nil
+		}
+		return out
+	})
+}
+
+// status is what this node knows by itself. Whether failovers would succeed is judged by the leader, who hears the voters; another
+// node judges only where it alone is asked.
+func (s *Server) status(judges bool, names []string) (*sentinelv1.GetStatusResponse, *doctor.List) {
+	st, status := s.node.State(), s.node.Status()
+	masters, _ := MastersNamed(st, names) // a name that is not known is passed over
+	out := &sentinelv1.GetStatusResponse{
+		ClusterId: status.ClusterID, Revision: st.Index(), AgeMs: contactMs(status.LastContact), ClusterName: st.Cluster().Name,
+		NodeId: status.NodeID, RaftId: status.RaftID, Role: RoleMessage(status), LeaderRaftId: status.LeaderID,
+		Term: status.Term, CommitIndex: status.CommitIndex, AppliedIndex: status.AppliedIndex,
+		Members: uint32(len(st.Servers())), Voters: uint32(st.Voters()), Loading: status.Loading, Version: s.version,
+		FeatureLevel: st.FeatureLevel(), FsyncP50Ms: float64(status.FsyncP50) / float64(time.Millisecond),
+		Masters: uint32(len(masters)), Epoch: st.Epoch(), Heard: status.Heard, UptimeMs: time.Since(s.began).Milliseconds(),
+		Drained: st.DrainedNodes(), Versions: runningVersions(st),
+	}
+	if s.fleet != nil {
+		out.InstancesProbed = uint32(s.fleet.Probed())
+	}
+	if status.LeaderID != "" {
+		out.LeaderNodeId = st.NodeName(status.LeaderID)
+	}
+	v, unjudged := s.view(st), 0
+	found := doctor.JudgeMember(st, status)
+	for _, m := range masters {
+		count(out, v, m)
+		w := doctor.Watched{
+			Now: v.now, State: st, Master: m, Node: status.NodeID, Leads: status.Role == RoleLeader, Seen: v.seen,
+			Successor: func() raftfsm.Addr { return s.failovers.Glance(st, m).Choice.Best },
+		}
+		if judges {
+			w.Ready = new(s.failovers.Ready(st, m))
+			countReadiness(out, m, *w.Ready)
+		}
+		found = append(found, doctor.JudgeMaster(w)...)
+		if !v.seen(m.Address).Judged() {
+			unjudged++
+		}
+	}
+	if s.fleet != nil {
+		found = append(found, doctor.JudgeProbes(status.NodeID, unjudged, len(masters), s.fleet.Withheld())...)
+	}
+	all := problems{st: st, led: isLed(out)}
+	for i := range found {
+		found[i].Settling = found[i].Settling && all.led
+	}
+	all.addFindings(found)
+	all.report(out)
+	list := &doctor.List{}
+	list.Add(found)
+	if s.examiner != nil {
+		list.Add(s.examiner.Own())
+		if status.Role == RoleLeader {
+			list.Add(s.examiner.Remembered(masters))
+		}
+	}
+	return out, list
+}
+
+// countReadiness adds to a status what is amiss with a master and leaves the cluster healthy.
+func countReadiness(out *sentinelv1.GetStatusResponse, m *raftfsm.Master, ready Readiness) {
+	if slices.ContainsFunc(ready.Blockers, func(b Blocker) bool { return b.Code == failover.BlockNoReplica }) {
+		out.MastersWithoutReplica++
+	}
+	for _, b := range ready.Warnings {
+		if b.Code != failover.BlockWritesRefused && len(out.GetWarnings()) < mostProblems {
+			out.Warnings = append(out.Warnings, fmt.Sprintf("master %s: %s", m.Name, b.Detail))
+		}
+	}
+}
+
+// count adds a master to the numbers of a status.
+func count(out *sentinelv1.GetStatusResponse, v view, m *raftfsm.Master) {
+	switch v.status(m) {
+	case sentinelv1.MasterStatus_MASTER_STATUS_ODOWN:
+		out.MastersOdown++
+	case sentinelv1.MasterStatus_MASTER_STATUS_SDOWN:
+		out.MastersSdown++
+	case sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED:
+		out.MastersAuthRejected++
+	case sentinelv1.MasterStatus_MASTER_STATUS_UNKNOWN:
+		out.MastersUnknown++
+	case sentinelv1.MasterStatus_MASTER_STATUS_OK, sentinelv1.MasterStatus_MASTER_STATUS_UNSPECIFIED:
+		if m.Hold == nil {
+			out.MastersOk++
+		}
+	}
+	if m.Pause != nil {
+		out.MastersPaused++
+	}
+	if m.Hold != nil {
+		out.MastersHeld++
+	}
+	if m.Failover != nil {
+		out.FailoversOpen++
+	}
+}
+
+// runningVersions are what the members have registered, by version.
+func runningVersions(st *raftfsm.State) []*sentinelv1.RunningVersion {
+	var out []*sentinelv1.RunningVersion
+	for _, v := range st.Servers() {
+		n, registered := st.Node(v.ID)
+		if !registered {
+			continue
+		}
+		at, found := slices.BinarySearchFunc(out, n, func(r *sentinelv1.RunningVersion, n *raftfsm.Node) int {
+			return cmp.Or(cmp.Compare(r.GetFeatureLevel(), n.MaxLevel), cmp.Compare(r.GetVersion(), n.Version))
+		})
+		if !found {
+			out = slices.Insert(out, at, &sentinelv1.RunningVersion{Version: n.Version, FeatureLevel: n.MaxLevel})
+		}
+		out[at].NodeIds = append(out[at].NodeIds, n.NodeID)
+	}
+	return out
+}

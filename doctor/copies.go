@@ -1,0 +1,98 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/text"
+)
+
+// Copies counts the full copies that a master has begun since a replica was first found without a link. It is zero while all have one.
+type Copies struct {
+	Since time.Time
+	// First and Last are the master's sync_full then and at the last visit. Offset and Cut are its offset and its
+	// client_output_buffer_limit_disconnections then.
+	First, Last, Offset, Cut int64
+}
+
+const cutOff = "client_output_buffer_limit_disconnections" // since Redis 7.4
+
+// Next returns the count after a visit. A link that is up between two copies does not end it; a visit without a new copy and with none under way does.
+func (c Copies) Next(s Group, now time.Time) Copies {
+	master := s.master()
+	full, known := master.Figures["sync_full"]
+	unlinked := len(s.unlinked()) > 0
+	switch {
+	case !known:
+		return c
+	case !c.Since.IsZero() && (full > c.Last || full == c.Last && slices.ContainsFunc(s.Instances, func(in Instance) bool { return in.Copying })):
+		c.Last = full
+		return c
+	case unlinked:
+		return Copies{Since: now, First: full, Last: full, Offset: master.Offset, Cut: master.Figures[cutOff]}
+	}
+	return Copies{}
+}
+
+// unlinked returns the replicas that have no link.
+func (s Group) unlinked() (at []string) {
+	for _, in := range s.Instances {
+		if in.LinkDown {
+			at = append(at, in.Addr.String())
+		}
+	}
+	return at
+}
+
+// judgeCopies reports full copies that begin again and again, and the limit that ends them. Each replica may need one.
+func judgeCopies(say *reporter, s Group, now time.Time) {
+	c, master := s.Copies, s.master()
+	n := c.Last - c.First
+	if n < int64(len(s.Instances)) || len(s.unlinked()) == 0 {
+		return
+	}
+	what := fmt.Sprintf("has begun %d full copies since %s, and they never finish: %s", n, c.Since.UTC().Format("2006-01-02 15:04:05 UTC"), text.Few(s.unlinked(), ", "))
+	limit, timeout := replicaBuffer(master), time.Duration(bytesOf(master.Settings["repl-timeout"]))*time.Second
+	cut, counted := master.Figures[cutOff]
+	written, took := (master.Offset-c.Offset)/n, now.Sub(c.Since)/time.Duration(n) // in each copy
+	switch {
+	case limit > 0 && (cut > c.Cut || !counted && written >= limit/2):
+		f := say.of(master.Addr, "copies_repeat", "%s; its client-output-buffer-limit of %s for replicas cuts them off", what, size(limit))
+		free := master.Figures["total_system_memory"] - master.Figures["used_memory_rss"]
+		want := min(max(4*limit, 4*written, 256<<20), free/2) // the fork needs memory, too
+		if want <= limit {
+			f.Advice = "its host has no memory for a higher limit: give it more, or write less until the copy has finished"
+			return
+		}
+		f.advise(fmt.Sprintf("raise the limit to %s, in its file too; Redis leaves %s of its host's memory, of which other programs or a container's limit may take a part",
+			size(want), size(free)), say.with(fmt.Sprintf("replica %d 0 0", want)).fill(master.Addr, "{redis-cli} CONFIG SET client-output-buffer-limit {value}"))
+	case timeout > 0 && took >= timeout/2:
+		var commands []string
+		for _, in := range s.Instances {
+			if in.LinkDown || in.Addr == master.Addr {
+				commands = append(commands, say.with(strconv.Itoa(int(max(10*timeout, time.Minute).Seconds()))).fill(in.Addr, "{redis-cli} CONFIG SET repl-timeout {value}"))
+			}
+		}
+		say.of(master.Addr, "copies_repeat", "%s; each takes %v, and its repl-timeout is %v", what, took.Round(time.Second), timeout).
+			advise("raise the time-out on both sides, in their files too; a link that is silent is then given up later", commands...)
+	default:
+		say.of(master.Addr, "copies_repeat", "%s", what)
+	}
+}
+
+// replicaBuffer returns the lower of the hard and the soft limit of a replica's output buffer; 0 for none. The setting reads "... slave HARD SOFT SECONDS ...".
+func replicaBuffer(master Instance) int64 {
+	words := strings.Fields(master.Settings["client-output-buffer-limit"])
+	i := slices.IndexFunc(words, func(w string) bool { return w == "slave" || w == "replica" })
+	if i < 0 || i+2 >= len(words) {
+		return 0
+	}
+	hard, soft := bytesOf(words[i+1]), bytesOf(words[i+2])
+	if hard == 0 || soft == 0 {
+		return hard + soft
+	}
+	return min(hard, soft)
+}

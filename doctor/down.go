@@ -1,0 +1,131 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// judgeDown reports a master that gives no good answer, and returns whether any node holds it down.
+func judgeDown(say *reporter, w Watched, blockers []failover.Blocker) bool {
+	m := w.Master
+	seen, votes := w.Seen(m.Address), w.State.DownVotes(m, m.Address)
+	if w.Ready != nil {
+		judgeSilence(say, w, seen)
+	}
+	if !m.IsODown() && votes == 0 && (!seen.Down || !raftfsm.Counts(seen.Cause)) {
+		known, _ := m.Instance(m.Address)
+		switch {
+		case slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return v.Instance == m.Address && v.Cause == raftfsm.CauseAuth }): // each vote is reported
+		case seen.AuthRejected:
+			judgeRejection(say, w, m.Address, w.Node)
+		case known.Role == raftfsm.RoleUnknown && (seen.Info == nil || seen.Info.Role == raftfsm.RoleUnknown):
+			say.line(m.Address, "master_unseen", "master_unseen", "master %s at %s was never reached%s", m.Name, m.Address, because(seen))
+		}
+		return false
+	}
+	count := fmt.Sprintf("%s, quorum %d", text.Count(votes, "vote"), m.Options.Quorum)
+	unhealthy, how := "master_sdown", "is seen as down: "+count
+	if m.IsODown() {
+		unhealthy, how = "master_down", "is down: "+count
+	} else if votes == 0 {
+		how = fmt.Sprintf("is down for node %s, which has no vote on it yet", w.Node)
+	}
+	if len(blockers) > 0 {
+		how += "; it is not replaced: " + blockers[0].Detail
+	}
+	f := say.line(m.Address, "master_down", unhealthy, "master %s at %s %s", m.Name, m.Address, how)
+	f.What += because(seen)
+	f.Settling = m.IsODown() && !m.Resting() && (len(blockers) == 0 || passes(blockers[0])) && since(m.ODownAtMs, w.Now) < failoverTakes
+	adviseOnDown(f, say, w, blockers)
+	return true
+}
+
+// judgeSilence reports a master that gives no answer and does not count as down yet.
+func judgeSilence(say *reporter, w Watched, o detector.Observation) {
+	m, silence := w.Master, o.Silence(w.Now)
+	if o.LastAnyReply.After(o.LastReply) && !o.LastReply.IsZero() { // it answers, and that it is busy
+		silence = w.Now.Sub(o.LastReply)
+	}
+	if !o.Down && !o.AuthRejected && silence > detector.SilentFor {
+		say.line(m.Address, "master_silent", "master_silent", "master %s at %s has given no acceptable answer for %v%s; it counts as down after %v",
+			m.Name, m.Address, silence.Truncate(time.Second), because(o), m.Options.DownAfter).Settling = !m.Resting()
+	}
+}
+
+// because returns what was wrong with an instance's last answer, to stand behind a sentence about it.
+func because(o detector.Observation) string {
+	if o.Fault == "" {
+		return ""
+	}
+	return " (" + o.Fault + ")"
+}
+
+// adviseOnDown gives a master that is down the advice that fits what keeps it from being replaced.
+func adviseOnDown(f *Finding, say *reporter, w Watched, blockers []failover.Blocker) {
+	m := w.Master
+	has := func(codes ...string) bool {
+		return slices.ContainsFunc(blockers, func(b failover.Blocker) bool { return slices.Contains(codes, b.Code) })
+	}
+	resume := say.fill(m.Address, "sentinelctl resume {master}")
+	switch {
+	case has(failover.BlockQuorumImpossible), has(failover.BlockVotersUnheard) && w.Ready.Quorum.MajorityOK:
+		f.advise("lower the quorum to a majority of the voters, so that their votes are enough for a failover",
+			say.with(majority(w.State.Voters())).fill(m.Address, "sentinelctl set {master} quorum={value}"))
+	case has(failover.BlockNoLeader, failover.BlockVotersUnheard):
+		f.advise("bring back a majority of the nodes", Catalogue["no_leader"].Commands...)
+	case !m.IsODown():
+		f.Effect = "clients on the side of those nodes cannot write"
+	case has(failover.BlockNoReplica):
+		f.advise("start Redis on "+m.Address.String()+": there is no replica", say.fill(m.Address, "{redis-cli} PING"))
+	case has(failover.BlockNoGoodReplica, failover.BlockHistory, failover.BlockSyncing):
+		adviseWithoutSuccessor(f, say, w)
+	case has(failover.BlockPaused) && len(blockers) == 1:
+		f.advise("resume it: it fails over to "+w.Successor().String()+" now", resume)
+		return
+	}
+	if has(failover.BlockPaused) {
+		f.advise(f.Advice+"; no failover comes before it is resumed", append(slices.Clone(f.Commands), resume)...)
+	}
+}
+
+const givePriority = "{redis-cli} CONFIG SET replica-priority 100"
+
+// adviseWithoutSuccessor says whether to start a dead master again that no replica can replace: its replicas will copy what it has on its disk.
+func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
+	at := w.Master.Address
+	instead, commands := "mend a replica, which then takes over", f.Commands
+	if a := w.withoutPriority(); !a.IsZero() {
+		instead, commands = "give "+a.String()+" a priority, and it takes over", []string{say.fill(a, givePriority)}
+	}
+	switch o := w.Seen(at); {
+	case o.Info == nil:
+		f.advise(fmt.Sprintf("this node does not know what %s has on its disk: start Redis there only if it has an append-only file or a new dump, for its replicas copy what it loads; else %s",
+			at, instead), commands...)
+	case o.Info.AOF, o.Info.Dump && o.Info.Written == 0:
+		f.Advice = fmt.Sprintf("start Redis on %s first: its disk has the newest data; then mend what is wrong with each replica", at)
+	case o.Info.Dump && !o.SavesNothing:
+		f.advise(fmt.Sprintf("if it was stopped in order, start Redis on %s first: its dump has the newest data. After a crash the dump lacks %s or more, which its replicas would lose too: then %s",
+			at, text.Count(o.Info.Written, "change"), instead), commands...)
+	default:
+		f.advise(fmt.Sprintf("do not start Redis on %s: it had not saved its data, and its replicas would copy the loss; %s", at, instead), commands...)
+	}
+}
+
+// withoutPriority returns the replica with the most data of those that answer, have the master's history and priority 0; zero for none.
+func (w Watched) withoutPriority() (best raftfsm.Addr) {
+	master, _ := w.Master.Instance(w.Master.Address)
+	most := int64(-1)
+	for _, in := range w.Master.Replicas() {
+		o := w.Seen(in.Addr)
+		if i := o.Info; i != nil && !o.Down && in.Maintenance == nil && i.Role == raftfsm.RoleReplica && i.Priority == 0 && i.ReplID == master.ReplID && i.Offset > most {
+			best, most = in.Addr, i.Offset
+		}
+	}
+	return best
+}

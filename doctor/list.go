@@ -1,0 +1,136 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// List is the one list of what is wrong. Every surface shows it, and judges nothing by itself.
+type List struct {
+	Findings []Finding
+	// Omitted is how many more there are of a code, and OmittedSettling how many of those are problems that end by themselves.
+	Omitted         map[string]int
+	OmittedSettling int
+}
+
+// Add adds what one node or one examination has found. What is there already about the same instance or subject, by the same code, stays as it is.
+func (l *List) Add(found []Finding) {
+	type key struct {
+		about
+		instance raftfsm.Addr
+	}
+	there := make(map[key]bool, len(l.Findings))
+	for _, f := range l.Findings {
+		there[key{about{f.Code, f.Subject}, f.Instance}] = true
+	}
+	for _, f := range found {
+		k := key{about{f.Code, f.Subject}, f.Instance}
+		if f.Severity == 0 || there[k] || l.Omitted[f.Code] > 0 && f.Subject.Master != "" { // it may be among the omitted
+			continue
+		}
+		there[k] = f.Unhealthy != "" // of which there is one for each vote, and each blocker
+		l.Findings = append(l.Findings, f)
+	}
+}
+
+// index returns which codes were found about whom.
+func index(all []Finding) map[about]bool {
+	out := make(map[about]bool, len(all))
+	for _, f := range all {
+		out[about{f.Code, f.Subject}] = true
+	}
+	return out
+}
+
+// Order drops the findings whose cause has one, and puts the worst first.
+func (l *List) Order() {
+	found := index(l.Findings)
+	l.Findings = slices.DeleteFunc(l.Findings, func(f Finding) bool {
+		return slices.ContainsFunc(causes[f.Code], func(code string) bool { return found[about{code, f.Subject}] || found[about{code: code}] })
+	})
+	slices.SortStableFunc(l.Findings, func(a, b Finding) int { return cmp.Compare(a.rank(), b.rank()) })
+}
+
+// rank is lower for what is to be read first.
+func (f *Finding) rank() int {
+	switch {
+	case f.Severity != Problem:
+		return 7
+	case f.Settling:
+		return 6
+	case f.Code == "paused": // somebody has ordered it
+		return 5
+	case f.Code == "no_majority":
+		return 0
+	case f.Code == "master_down", f.Effect == noWrites:
+		return 1
+	case f.Effect == lostWrites:
+		return 2
+	case f.Effect != nothing:
+		return 3
+	}
+	return 4
+}
+
+// MostOfCode bounds the findings of one code in a status, so that a thousand paused masters hide none that is down.
+const MostOfCode = 50
+
+// Bound omits what is beyond [MostOfCode].
+func (l *List) Bound() {
+	kept := map[string]int{}
+	if l.Omitted == nil {
+		l.Omitted = map[string]int{}
+	}
+	l.Findings = slices.DeleteFunc(l.Findings, func(f Finding) bool {
+		if kept[f.Code]++; kept[f.Code] <= MostOfCode {
+			return false
+		}
+		l.Omitted[f.Code]++
+		if f.Severity == Problem && f.Settling {
+			l.OmittedSettling++
+		}
+		return true
+	})
+}
+
+// Count is how many findings a list has. NeedOperator are the problems that do not end by themselves.
+type Count struct{ Problems, NeedOperator, Warnings, Passed int }
+
+// Count counts the findings, the omitted ones too.
+func (l *List) Count() Count {
+	by, settling := map[Severity]int{}, l.OmittedSettling
+	for code, n := range l.Omitted {
+		by[cmp.Or(Catalogue[code].Severity, Problem)] += n
+	}
+	for _, f := range l.Findings {
+		by[f.Severity]++
+		if f.Severity == Problem && f.Settling {
+			settling++
+		}
+	}
+	return Count{Problems: by[Problem], NeedOperator: by[Problem] - settling, Warnings: by[Warning], Passed: by[OK]}
+}
+
+// Headline returns the first line that people read. A cluster that is not healthy and has no problem waits for something, such as a node that joins.
+func (l *List) Headline(healthy bool) string {
+	c := l.Count()
+	problems, need := text.Count(c.Problems, "problem"), "need"
+	if c.NeedOperator == 1 {
+		need = "needs"
+	}
+	switch {
+	case c.Problems == 0 && (!healthy || slices.ContainsFunc(l.Findings, func(f Finding) bool { return f.Settling })):
+		return "Nothing needs you yet"
+	case c.Problems == 0:
+		return "Nothing needs you"
+	case c.NeedOperator == 0:
+		return problems + ", which the cluster is at work on"
+	case c.NeedOperator == c.Problems:
+		return fmt.Sprintf("%s %s you", problems, need)
+	}
+	return fmt.Sprintf("%s, %d %s you", problems, c.NeedOperator, need)
+}

@@ -1,0 +1,205 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// Watched is what a node knows of a master at any moment, by the state and by its probes.
+type Watched struct {
+	Now    time.Time
+	State  *raftfsm.State
+	Master *raftfsm.Master
+	// Node is the name of this node, Leads whether it leads.
+	Node  string
+	Leads bool
+	// Seen returns what it last saw of an instance.
+	Seen func(raftfsm.Addr) detector.Observation
+	// Ready says whether a failover would succeed; nil where this node leaves that to the leader.
+	Ready *failover.Readiness
+	// Successor returns the replica that a failover would promote; zero for none.
+	Successor func() raftfsm.Addr
+}
+
+// failoverTakes is how long a failover usually takes at most, from the quorum's verdict to the new master.
+const failoverTakes = 10 * time.Second
+
+// JudgeMaster finds what is wrong with a master without asking anybody. It is cheap where nothing is.
+func JudgeMaster(w Watched) []Finding {
+	m := w.Master
+	say := &reporter{report: &report{}, subject: Subject{Master: m.Name}, master: m}
+	blockers := w.blockers()
+	down := judgeDown(say, w, blockers)
+	if m.Hold != nil {
+		say.line(raftfsm.Addr{}, "held", "held", "master %s is held: %s", m.Name, m.Hold.Reason)
+	}
+	judgeOpen(say, w, blockers)
+	if voters := w.State.Voters(); m.Options.Quorum > voters {
+		say.with(majority(voters)).line(raftfsm.Addr{}, "quorum_unreachable", "quorum_impossible", "master %s has quorum %d and the cluster %d voters", m.Name, m.Options.Quorum, voters)
+	}
+	for _, vote := range m.Votes {
+		if vote.Cause == raftfsm.CauseAuth {
+			judgeRejection(say, w, vote.Instance, w.State.NodeName(vote.Node))
+		}
+	}
+	for _, b := range blockers {
+		if !down {
+			judgeBlocker(say, w, b)
+		}
+	}
+	for _, c := range m.Disputed() {
+		say.line(c.Addr, "address_conflict", "address_conflict", "%s is listed by the master of %s and belongs to master %s", c.Addr, m.Name, c.Other)
+	}
+	if w.Ready != nil {
+		if p := m.Pause; p != nil && !down {
+			say.line(raftfsm.Addr{}, "paused", "", "master %s is paused by %s: %s", m.Name, cmp.Or(p.Actor, "the cluster"), cmp.Or(p.Reason, noReason))
+		}
+		judgeProbed(say, w)
+	}
+	return say.report.findings
+}
+
+// blockers returns what stands in the way of a failover as far as this node can know. What lasts comes before what passes, whose end would change nothing.
+func (w Watched) blockers() []failover.Blocker {
+	if w.Ready == nil {
+		return nil
+	}
+	var lasting, passing []failover.Blocker
+	for _, b := range w.Ready.Blockers {
+		switch {
+		case b.Code == failover.BlockVotersUnheard && !w.Leads, b.Code == failover.BlockInProgress && !w.late():
+		case passes(b):
+			passing = append(passing, b)
+		default:
+			lasting = append(lasting, b)
+		}
+	}
+	return append(lasting, passing...)
+}
+
+// passes reports whether a blocker ends without anybody's help.
+func passes(b failover.Blocker) bool {
+	return slices.Contains([]string{
+		failover.BlockCooldown, failover.BlockBackoff, failover.BlockWaiting, failover.BlockVotesUnconfirmed, failover.BlockSaving, failover.BlockSyncing,
+	}, b.Code)
+}
+
+// judgeBlocker reports what would keep a master that is up from being replaced.
+func judgeBlocker(say *reporter, w Watched, b failover.Blocker) {
+	m, code, format := w.Master, "failover_blocked", "master %s could not be failed over now: %s"
+	switch b.Code {
+	case failover.BlockHeld, failover.BlockInProgress, failover.BlockQuorumImpossible, failover.BlockNoLeader, failover.BlockBrake:
+		return // each has a finding of its own
+	case failover.BlockNoReplica:
+		say.line(raftfsm.Addr{}, "no_replica", "", "master %s has no replica", m.Name)
+		return
+	case failover.BlockPaused, failover.BlockRights, failover.BlockReplicaDown:
+		code = ""
+	case failover.BlockCooldown:
+		if Repeated(m, w.Now) != nil {
+			code = ""
+		}
+	case failover.BlockVotersUnheard:
+		if code = ""; w.Ready.Quorum.MajorityOK {
+			code = "quorum_unheard"
+		}
+	case failover.BlockNoGoodReplica, failover.BlockHistory:
+		code = "no_promotable"
+	case failover.BlockSyncing:
+		code = "replica_syncing"
+	case failover.BlockReplication:
+		code, format = "replication_down", "master %s is not replicated: %s"
+	}
+	f := say.with(majority(w.State.Voters())).line(raftfsm.Addr{}, code, "failover_blocked", format, m.Name, b.Detail)
+	f.Settling = passes(b)
+	if a := w.withoutPriority(); code == "no_promotable" && !a.IsZero() {
+		f.advise("give a replica a priority, in its file too", say.fill(a, givePriority))
+	}
+}
+
+// majority returns the bare majority of so many voters, as a word of a command.
+func majority(voters int) string { return strconv.Itoa(voters/2 + 1) }
+
+// judgeOpen reports a failover that has not ended.
+func judgeOpen(say *reporter, w Watched, blockers []failover.Blocker) {
+	m, f := w.Master, w.Master.Failover
+	if f == nil {
+		return
+	}
+	for _, b := range blockers {
+		if b.Code == failover.BlockInProgress {
+			say.line(raftfsm.Addr{}, "failover_stuck", "failover_stuck", "master %s is still not replaced: %s", m.Name, b.Detail)
+		}
+	}
+	what, code := "failover", "failover_open"
+	if f.Kind == raftfsm.KindPlanned {
+		what = "switchover"
+	}
+	if w.late() {
+		code = "failover_stuck"
+	}
+	say.line(raftfsm.Addr{}, code, "failover_open", "the %s %d of master %s has not ended", what, f.Epoch, m.Name).Settling = !w.late()
+}
+
+// late reports whether the open failover takes longer than it should: to its switch, or until the replicas follow.
+func (w Watched) late() bool {
+	f := w.Master.Failover
+	if !f.Switched {
+		return since(f.BegunAtMs, w.Now) > failoverTakes+time.Duration(f.MaxWaitMs)*time.Millisecond
+	}
+	return since(f.SwitchedAtMs, w.Now) > w.Master.Options.FailoverTimeout
+}
+
+// since returns the time from a moment that the state has, by the clock of the node that proposed it.
+func since(atMs int64, now time.Time) time.Duration { return now.Sub(time.UnixMilli(atMs)) }
+
+// judgeProbed reports what is broken at instances, whether or not it stands in the way of a failover.
+func judgeProbed(say *reporter, w Watched) {
+	m := w.Master
+	for _, in := range m.Instances {
+		if in.Addr == m.Address || in.Maintenance != nil {
+			continue
+		}
+		switch o := w.Seen(in.Addr); {
+		case o.Down && raftfsm.Counts(o.Cause):
+			say.line(in.Addr, "instance_silent", "", "master %s: replica %s is down: %s", m.Name, in.Addr, o.Why())
+		case len(o.Denied) > 0:
+			say.allowing(o.Denied...).of(in.Addr, "command_denied", "does not let sentineld use %s", strings.ToUpper(text.Few(o.Denied, ", ")))
+		}
+	}
+	for _, b := range w.Ready.Warnings {
+		switch b.Code {
+		case failover.BlockWritesRefused: // with a fence the leader gives a lost replica up
+			say.line(m.Address, "min_replicas_unmet", b.Code, "master %s: %s", m.Name, b.Detail).Settling = m.Options.Fence && m.Pause == nil
+		case failover.BlockWritesLimited:
+			say.that("min_replicas_at_risk", "%s", b.Detail)
+		case failover.BlockReplication:
+			say.that("replica_link_down", "%s", b.Detail)
+		case failover.BlockFormerLogin, failover.BlockCopiedAddress:
+			say.that(b.Code, "%s", b.Detail)
+		}
+	}
+}
+
+// judgeRejection says why an instance rejects a node, as far as this node sees the same.
+func judgeRejection(say *reporter, w Watched, a raftfsm.Addr, node string) {
+	code, why := "login_rejected", "rejects the password of node "+node
+	switch seen := w.Seen(a); {
+	case seen.Handshake != "":
+		code, why = "tls_refused", fmt.Sprintf("fails the TLS handshake with node %s: %s", node, seen.Handshake)
+	case !seen.AuthRejected:
+		why = fmt.Sprintf("rejects the login of node %s, or its TLS handshake; see sentinelctl doctor", node)
+	case w.Master.Options.AuthPass.IsZero():
+		why = fmt.Sprintf("wants a password from node %s, and none is set", node)
+	}
+	say.line(a, code, "login_rejected", "%s of master %s %s", a, w.Master.Name, why)
+}

@@ -1,0 +1,207 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// judged is what was found in a situation. want has each finding as code/unhealthy, with ~ where it ends by itself; says are words of the first.
+type judged struct {
+	name       string
+	found      []Finding
+	want, says string
+}
+
+func TestWithoutExamination(t *testing.T) {
+	for _, c := range slices.Concat(masterCases(), memberCases()) {
+		var got []string
+		for _, f := range c.found {
+			got = append(got, f.Code+"/"+f.Unhealthy+map[bool]string{true: "~"}[f.Settling])
+		}
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("%s: got %v, want %s", c.name, got, c.want)
+		} else if c.says != "" {
+			if all := fmt.Sprintf("%s; %s; %s", c.found[0].Text, c.found[0].Advice, strings.Join(c.found[0].Commands, "; ")); !strings.Contains(all, c.says) {
+				t.Errorf("%s: got %q, want %q in it", c.name, all, c.says)
+			}
+		}
+	}
+}
+
+// three is a state with the voters a, b and c, of which those have introduced themselves that are named.
+func three(registered ...string) *raftfsm.State {
+	st := raftfsm.New()
+	apply := func(c *raftlogv1.Command) {
+		c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c), Proposer: "a"}
+		st, _ = raftfsm.Apply(st, st.Index()+1, c)
+	}
+	apply(&raftlogv1.Command{Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c1", ClusterName: "prod"}}})
+	st = raftfsm.ApplyServers(st, st.Index()+1, []raftfsm.Server{{ID: "a", Voter: true}, {ID: "b", Voter: true}, {ID: "c", Voter: true}})
+	for _, id := range registered {
+		apply(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
+			RaftId: id, NodeId: id, MaxLevel: raftfsm.Level, Raft: at(id).Proto(), Grpc: at(id).Proto(),
+		}}})
+	}
+	return st
+}
+
+func ago(d time.Duration) int64 { return now.Add(-d).UnixMilli() }
+
+// flapped are three automatic failovers of the last minute.
+func flapped() (all []*raftfsm.Failover) {
+	for _, s := range []time.Duration{50, 30, 10} {
+		all = append(all, &raftfsm.Failover{Kind: raftfsm.KindAutomatic, Switched: true, SwitchedAtMs: ago(s * time.Second)})
+	}
+	return all
+}
+
+// scene is a master r1 with a replica r2, as the leader sees them.
+type scene struct {
+	*raftfsm.Master
+	ready           failover.Readiness
+	master, replica detector.Observation
+}
+
+func watch(changes ...func(*scene)) []Finding {
+	s := &scene{
+		Master: &raftfsm.Master{Name: "m", Address: at("r1"), Options: raftfsm.DefaultOptions(), Instances: []raftfsm.Instance{{Addr: at("r1")}, {Addr: at("r2")}}},
+		master: detector.Observation{Info: &detector.Info{Role: raftfsm.RoleMaster}}, replica: detector.Observation{Info: &detector.Info{Role: raftfsm.RoleReplica}},
+	}
+	s.Options.Quorum, s.ready.Quorum.MajorityOK = 2, true
+	for _, change := range changes {
+		change(s)
+	}
+	seen := map[raftfsm.Addr]detector.Observation{at("r1"): s.master, at("r2"): s.replica}
+	return JudgeMaster(Watched{
+		Now: now, State: three(), Master: s.Master, Node: "a", Leads: true, Ready: &s.ready,
+		Seen: func(a raftfsm.Addr) detector.Observation { return seen[a] }, Successor: func() raftfsm.Addr { return at("r2") },
+	})
+}
+
+func masterCases() []judged {
+	down := func(d time.Duration) func(*scene) { return func(s *scene) { s.ODown, s.ODownAtMs = 1, ago(d) } }
+	by := func(code string) func(*scene) {
+		return func(s *scene) {
+			s.ready.Blockers = append(s.ready.Blockers, failover.Blocker{Code: code, Detail: code})
+		}
+	}
+	beside := func(code string) func(*scene) {
+		return func(s *scene) {
+			s.ready.Warnings = append(s.ready.Warnings, failover.Blocker{Code: code, Detail: code})
+		}
+	}
+	open := func(f raftfsm.Failover) func(*scene) { return func(s *scene) { s.Failover = &f } }
+	kept := func(i *detector.Info) []Finding {
+		return watch(down(time.Second), by("no_good_replica"), func(s *scene) { s.master.Info = i })
+	}
+	paused := func(s *scene) { s.Name, s.Pause = "$(x){node}", &raftfsm.Pause{Actor: "eve", Reason: "disks"} }
+	const dead = "master_down/master_down"
+	return []judged{
+		{"well", watch(), "", ""},
+		{"just down", watch(down(time.Second)), dead + "~", ""},
+		{"just down, and no replica", watch(down(time.Second), by("no_replica")), dead, "start Redis on r1:6379"},
+		{"just down, and an instance is waited for", watch(down(time.Second), by("waiting")), dead + "~", ""},
+		{"long down", watch(down(time.Minute)), dead, "sentinelctl explain m"},
+		{"what lasts goes before a cooldown", watch(down(time.Second), by("cooldown"), by("lineage")), dead, "not replaced: lineage"},
+		{"dead with an append-only file", kept(&detector.Info{AOF: true}), dead, "start Redis on r1:6379 first"},
+		{"dead with an old dump", kept(&detector.Info{Dump: true, Written: 7}), dead, "After a crash the dump lacks 7 changes"},
+		{"dead with nothing", kept(&detector.Info{}), dead, "would copy the loss; give r2:6379 a priority, and it takes over; redis-cli -h r2 -p 6379 CONFIG SET replica-priority 100"},
+		{"dead before this node started", kept(nil), dead, "does not know what r1:6379 has on its disk"},
+		{"dead and paused", watch(down(time.Second), paused, by("paused")), dead, "fails over to r2:6379 now; sentinelctl resume '$(x){node}'"},
+		{"paused", watch(paused, by("paused")), "/failover_blocked paused/", ""},
+		{"held", watch(func(s *scene) { s.Hold = &raftfsm.Pause{Reason: "two"} }, by("held")), "held/held", "is held: two"},
+		{"never reached", watch(func(s *scene) { s.master.Info = nil }), "master_unseen/master_unseen", ""},
+		{"nobody to promote", watch(by("no_good_replica")), "no_promotable/failover_blocked", "replica-priority 100"},
+		{"no replica", watch(by("no_replica")), "no_replica/", ""},
+		{"first copy", watch(by("syncing")), "replica_syncing/failover_blocked~", ""},
+		{"not replicated", watch(by("replication")), "replication_down/failover_blocked", "is not replicated"},
+		{"failed over just now", watch(by("cooldown")), "failover_blocked/failover_blocked~", ""},
+		{"a cooldown is not the fault where failovers repeat", watch(by("cooldown"), func(s *scene) { s.History = flapped() }), "/failover_blocked~", ""},
+		{"a node of the quorum is away", watch(by("voters_unheard")), "quorum_unheard/failover_blocked", "sentinelctl set m quorum=2"},
+		{"quorum above the voters", watch(func(s *scene) { s.Options.Quorum = 4 }), "quorum_unreachable/quorum_impossible", "quorum=2"},
+		{"young failover", watch(down(2*time.Second), open(raftfsm.Failover{BegunAtMs: ago(time.Second)})), dead + "~ failover_open/failover_open~", ""},
+		{"stuck failover", watch(down(time.Minute), open(raftfsm.Failover{BegunAtMs: ago(time.Minute)})), dead + " failover_stuck/failover_open", ""},
+		{"a switchover may take its time", watch(open(raftfsm.Failover{BegunAtMs: ago(time.Minute), MaxWaitMs: 60_000})), "failover_open/failover_open~", ""},
+		{"replicas are yet to follow", watch(open(raftfsm.Failover{Switched: true, SwitchedAtMs: ago(time.Minute)})), "failover_open/failover_open~", ""},
+		{"a replica does not follow", watch(open(raftfsm.Failover{Switched: true, SwitchedAtMs: ago(time.Hour)})), "failover_stuck/failover_open", ""},
+		{"a dead replica", watch(func(s *scene) { s.replica.Down, s.replica.Cause = true, raftfsm.CauseRefused }), "instance_silent/", "redis-cli -h r2 -p 6379 PING"},
+		{"another master's", watch(func(s *scene) { s.Conflicts = []raftfsm.Conflict{{Addr: at("r9"), Other: "n"}} }), "address_conflict/address_conflict", "r9:6379 is listed"},
+		{
+			"what does not stand in the way", watch(beside("replication"), beside("former_login"), beside("copied_address"), beside("writes_limited"), beside("writes_refused")),
+			"replica_link_down/ former_login/ copied_address/ min_replicas_at_risk/ min_replicas_unmet/writes_refused", "",
+		},
+	}
+}
+
+func memberCases() []judged {
+	st := three("a", "b", "c")
+	member := func(s NodeStatus) []Finding { return append(JudgeMember(st, s), JudgeLeader(s)...) }
+	full := JudgeFiles("b", Files{Disk: Disk{Dir: "/d"}}, now)
+	roomy := node("b").Disk
+	const expired = "tls: failed to verify certificate: x509: certificate has expired or is not yet valid: current time 2026-11-28T12:00:00Z is after 2026-11-27T10:00:00Z"
+	return []judged{
+		{"no leader", member(NodeStatus{}), "node_no_leader/node_no_leader no_leader/", ""},
+		{"others do not help one that is out", member(NodeStatus{Role: "removed"}), "node_removed/node_removed", ""},
+		{"nor one without a cluster", member(NodeStatus{Waiting: "1 of 3"}), "node_no_cluster/node_no_cluster", "1 of 3"},
+		{"loading", member(NodeStatus{Loading: true, LeaderID: "a"}), "node_loading/node_loading", ""},
+		{
+			"what the leader knows", member(NodeStatus{
+				Role: "leader", LeaderID: "a", Heard: []string{"a", "b"}, Joining: []string{"a"}, Lagging: []string{"b"}, Awaited: []string{"d"}, ForeignNodes: []string{"x"},
+			}),
+			"node_awaited/node_awaited foreign_node/foreign_node node_joining/node_joining node_lagging/node_lagging node_unheard/node_unheard", "",
+		},
+		{"probes", JudgeProbes("a", 3, 9, "12 of 12"), "node_not_probing/masters_unjudged verdicts_withheld/verdicts_withheld", "3 of 9"},
+		{"not examined", []Finding{NotExamined(2)}, "not_examined/~", "2 masters"},
+		{"lost writes", JudgeFiles("b", Files{Disk: roomy, LostWrites: []string{"/my dir/m"}}, now), "lost_writes/", "lost-writes play '/my dir/m'"},
+		{"its own certificate", JudgeFiles("b", Files{Disk: roomy, CertificateEnds: now}, now), "node_certificate_expired/", "ended at 2026-11-28 12:00 UTC"},
+		{"another's certificate", JudgeAnswers(Answers{State: st, Silent: map[string]string{"b": expired}})[1:], "node_certificate_expired/", "ended at 2026-11-27 10:00 UTC"},
+		{"the leader is silent", JudgeAnswers(Answers{State: st, Asker: NodeStatus{LeaderID: "a"}}), "leader_unanswered/leader_unanswered", ""},
+		{
+			"one is away, one is full", JudgeAnswers(Answers{State: st, Silent: map[string]string{"a": "refused"}, Findings: full})[1:],
+			"no_majority/", "the disk of b is full, a does not run or is not reached; start a,",
+		},
+		{
+			"the full one still writes", JudgeAnswers(Answers{State: st, Heard: []string{"b", "c"}, Silent: map[string]string{"a": "refused"}, Findings: full}),
+			"node_silent/", "systemctl start sentineld",
+		},
+	}
+}
+
+func TestEachProblemHasACommand(t *testing.T) {
+	for code, entry := range Catalogue {
+		if entry.Severity == Problem && len(entry.Commands) == 0 && code != "master_smaller" { // whose check makes them
+			t.Errorf("%s has no command", code)
+		}
+	}
+	for code, better := range causes {
+		for _, c := range append(slices.Clone(better), code) {
+			if _, known := Catalogue[c]; !known {
+				t.Errorf("causes names %s, which the catalogue lacks", c)
+			}
+		}
+	}
+}
+
+// TestCopies: copies are counted while they follow each other, and not over the weeks that a replica without the password has no link.
+func TestCopies(t *testing.T) {
+	var c Copies
+	for i, step := range []struct {
+		full              int64
+		unlinked, copying bool
+		want              int64
+	}{{2, false, false, 0}, {3, true, true, 0}, {3, true, true, 0}, {5, false, false, 2}, {6, true, true, 3}, {6, true, true, 3}, {6, true, false, 0}, {7, false, false, 1}, {7, false, false, 0}} {
+		g := well().Groups[0]
+		g.Instances[0].Figures, g.Instances[1].LinkDown, g.Instances[1].Copying = map[string]int64{"sync_full": step.full}, step.unlinked, step.copying
+		if c = c.Next(g, now); c.Last-c.First != step.want {
+			t.Errorf("visit %d: got %+v, want %d copies", i, c, step.want)
+		}
+	}
+}

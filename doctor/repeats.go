@@ -1,0 +1,70 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// Failovers repeat where there are so many automatic ones within RepeatWithin.
+const (
+	repeatFrom   = 3
+	RepeatWithin = time.Hour
+)
+
+// switches returns the failovers that have switched a master, the newest first.
+func switches(m *raftfsm.Master) (all []*raftfsm.Failover) {
+	if f := m.Failover; f != nil && f.Switched {
+		all = append(all, f)
+	}
+	for _, f := range slices.Backward(m.History) {
+		if f.Switched {
+			all = append(all, f)
+		}
+	}
+	return all
+}
+
+// Repeated returns the automatic failovers of a master where they repeat, the newest first. An operator who has changed since how the master is
+// watched has dealt with them.
+func Repeated(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
+	all := slices.DeleteFunc(switches(m), func(f *raftfsm.Failover) bool {
+		return f.Kind != raftfsm.KindAutomatic || since(f.SwitchedAtMs, now) > RepeatWithin
+	})
+	if len(all) < repeatFrom || m.Generation > all[0].SwitchedIndex {
+		return nil
+	}
+	return all
+}
+
+// judgeRepeats reports failovers that repeat, with the commands that have blocked the masters.
+func judgeRepeats(say *reporter, m *raftfsm.Master, slow []Call, now time.Time) {
+	all := Repeated(m, now)
+	if all == nil {
+		return
+	}
+	what := fmt.Sprintf("failovers repeat: %d within %v", len(all), (time.Duration(all[0].SwitchedAtMs-all[len(all)-1].SwitchedAtMs) * time.Millisecond).Round(time.Second))
+	slow = slices.DeleteFunc(slow, func(c Call) bool { return c.Took < m.Options.DownAfter/2 })
+	if len(slow) == 0 {
+		if votes := all[0].Votes; len(votes) > 0 {
+			what += "; the cause of the last: " + raftfsm.CauseWord(votes[0].Cause)
+		}
+		say.that("failovers_repeat", "%s", what)
+		return
+	}
+	slices.SortStableFunc(slow, func(a, b Call) int { return cmp.Compare(b.Took, a.Took) })
+	var calls []string
+	for _, c := range slow {
+		calls = append(calls, fmt.Sprintf("%s of %s took %v", strings.TrimSpace(c.Command+" "+c.Key), c.Client, c.Took.Round(time.Millisecond)))
+	}
+	patience := (2*slow[0].Took + time.Second).Truncate(time.Second)
+	say.that("failovers_repeat", "%s; Redis took connections and answered nothing; the slowest in SLOWLOG: %s", what, text.Few(calls, ", ")).advise(
+		"stop that client, or make its command shorter. Until then let the master be silent for longer; a master that is dead is then replaced later, too",
+		say.with(strconv.FormatInt(patience.Milliseconds(), 10)).fill(m.Address, "sentinelctl set {master} down-after-milliseconds={value}"))
+}

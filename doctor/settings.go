@@ -1,0 +1,230 @@
+package doctor
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// judgeSettings compares each replica with the master, and looks at what would be so once it is the master.
+func judgeSettings(say *reporter, s Group) {
+	master := s.master()
+	passwords := slices.ContainsFunc(s.Instances, func(in Instance) bool { return in.Settings["requirepass"] != "" })
+	for _, in := range s.Instances {
+		if !in.met() {
+			continue
+		}
+		if in.SettingsUnknown != "" {
+			say.allowing("config get").of(in.Addr, "settings_unknown", "does not show some of its settings: %s", in.SettingsUnknown)
+		}
+		if v, known := in.Settings["masterauth"]; known && v == "" && passwords {
+			say.of(in.Addr, "masterauth_missing", "has no masterauth, and another instance has a requirepass")
+		}
+		judgeMinReplicas(say, s, in)
+		if in.Addr == s.Master.Address {
+			judgeRestart(say, s, in)
+			judgeSmaller(say, s, in)
+			continue
+		}
+		if in.Settings["replica-read-only"] == "no" {
+			judgeWritable(say, master, in)
+		}
+		if master.met() {
+			judgePair(say, master, in)
+		}
+	}
+}
+
+// judgeRestart looks at what replicas copy of a master that is restarted without its data, and how soon.
+func judgeRestart(say *reporter, s Group, master Instance) {
+	save, known := master.Settings["save"]
+	diskless, delay := master.Settings["repl-diskless-sync"], master.Settings["repl-diskless-sync-delay"]
+	waiting := master.Settings["repl-diskless-sync-max-replicas"] // so many end the delay; 0 for none
+	most, err := strconv.Atoi(waiting)
+	cut := err == nil && most > 0 && most < len(s.Instances)
+	if !known || save != "" || master.Settings["appendonly"] != "no" || diskless == "" || delay == "" || diskless == "yes" && delay != "0" && !cut || len(s.Instances) < 2 {
+		return
+	}
+	if cut {
+		delay += ", which " + waiting + " replicas cut short by repl-diskless-sync-max-replicas"
+	}
+	say.of(master.Addr, "restart_unsafe", "keeps nothing on disk, and has repl-diskless-sync %s and repl-diskless-sync-delay %s", diskless, delay)
+}
+
+// judgeWritable looks whether clients write to a replica that lets them.
+func judgeWritable(say *reporter, master, in Instance) {
+	var who []string
+	for _, c := range in.Writers {
+		who = append(who, c.Client+" ("+c.Command+")")
+	}
+	// Both were not read at one moment. Each key that came or went in between has taken some bytes of the stream.
+	const leastBytes = 7
+	more := in.Keys - master.Keys
+	surplus := master.met() && in.Role == raftfsm.RoleReplica && !in.LinkDown && more*leastBytes > max(in.Offset-master.Offset, master.Offset-in.Offset)
+	switch {
+	case len(who) > 0:
+		say.of(in.Addr, "replica_written", "is a replica with replica-read-only no, and clients write to it: %s", text.Few(who, ", "))
+	case surplus:
+		say.of(in.Addr, "replica_written", "is a replica with replica-read-only no, and has %s more than the master; no client that writes is connected now",
+			text.Count(more, "key"))
+	default:
+		say.of(in.Addr, "replica_writable", "has replica-read-only no")
+	}
+}
+
+// judgeSmaller looks whether a master is at a limit that the one before it did not have.
+func judgeSmaller(say *reporter, s Group, master Instance) {
+	all := switches(s.Master)
+	limit, evicted := bytesOf(master.Settings["maxmemory"]), master.Figures["evicted_keys"]
+	if len(all) == 0 || limit == 0 || evicted == 0 && master.Figures["used_memory"] < limit {
+		return
+	}
+	former := s.at(all[0].From)
+	var commands []string
+	had, _, known := both(former, master, "maxmemory")
+	if known && (bytesOf(had) == 0 || bytesOf(had) > limit) {
+		commands = append(commands, say.with(had).fill(master.Addr, "{redis-cli} CONFIG SET maxmemory {value}"))
+	}
+	hadPolicy, policy, known := both(former, master, "maxmemory-policy")
+	if known && hadPolicy == "noeviction" && policy != hadPolicy {
+		commands = append(commands, say.fill(master.Addr, "{redis-cli} CONFIG SET maxmemory-policy noeviction"))
+	}
+	if len(commands) == 0 {
+		return
+	}
+	f := say.of(master.Addr, "master_smaller", "has reached its maxmemory %s (%s) and evicted %s; the former master %s has %s (%s)",
+		memory(limit), policy, text.Count(evicted, "key"), former.Addr, memory(bytesOf(had)), hadPolicy)
+	f.Commands = commands
+	if policy == "noeviction" {
+		f.Effect = noWrites
+	}
+}
+
+// JudgeSuccessors returns the problems that the visited replicas would bring as the master.
+func JudgeSuccessors(s Group) []Finding {
+	say := &reporter{report: &report{}, subject: Subject{Master: s.Master.Name}, master: s.Master}
+	for _, in := range s.Instances {
+		if in.Priority != 0 {
+			judgePair(say, s.master(), in)
+		}
+	}
+	return slices.DeleteFunc(say.report.findings, func(f Finding) bool { return f.Severity != Problem })
+}
+
+// judgePair looks at what a replica lacks of its master.
+func judgePair(say *reporter, master, in Instance) {
+	if a, b := release(master.Version), release(in.Version); a != nil && b != nil {
+		switch order := slices.Compare(b[:2], a[:2]); {
+		case order < 0:
+			say.of(in.Addr, "version_older", "is Redis %s and the master %s", in.Version, master.Version)
+		case order > 0 || slices.Compare(b, a) != 0:
+			say.of(in.Addr, "version_mixed", "is Redis %s and the master %s", in.Version, master.Version)
+		}
+	}
+	had, has, known := both(master, in, "maxmemory")
+	if most, limit := bytesOf(had), bytesOf(has); known && most != limit {
+		code := "maxmemory_differs"
+		if limit != 0 && (most == 0 || limit < most) {
+			code = "maxmemory_smaller"
+		}
+		say.with(had).of(in.Addr, code, "has maxmemory %s and the master %s", memory(limit), memory(most))
+	}
+	if had, has, known = both(master, in, "maxmemory-policy"); known && had != has {
+		code := "eviction_differs"
+		if had == "noeviction" {
+			code = "eviction_worse"
+		}
+		say.of(in.Addr, code, "has maxmemory-policy %s and the master %s", has, had)
+	}
+	judgePersistence(say, master, in)
+}
+
+func judgePersistence(say *reporter, master, in Instance) {
+	hadLog, hasLog, logKnown := both(master, in, "appendonly")
+	hadSave, hasSave, saveKnown := both(master, in, "save")
+	if !logKnown || !saveKnown || hadLog == hasLog && (hadSave == "") == (hasSave == "") {
+		return
+	}
+	code := "persistence_differs"
+	if hasLog != "yes" && hasSave == "" {
+		code = "persistence_missing"
+	}
+	setting := []string{"save", hadSave}
+	if hadLog == "yes" {
+		setting = []string{"appendonly", "yes"}
+	}
+	say.with(setting...).of(in.Addr, code, "has appendonly %s and save %q, the master appendonly %s and save %q", hasLog, hasSave, hadLog, hadSave)
+}
+
+// judgeMinReplicas: as the master it would have all others as replicas, and one less without the old master.
+func judgeMinReplicas(say *reporter, s Group, in Instance) {
+	if s.Master.Options.Fence {
+		return // the cluster itself keeps it in step with the replicas
+	}
+	least, err := strconv.Atoi(in.Settings["min-replicas-to-write"])
+	others, linked := len(s.Instances)-1, 0
+	for _, other := range s.Instances {
+		if other.Addr != s.Master.Address && other.Silent == "" && !other.LinkDown {
+			linked++
+		}
+	}
+	switch {
+	case err != nil || least == 0:
+	case least > others:
+		f := say.of(in.Addr, "min_replicas_unmet", "has min-replicas-to-write %d, and there are %d other instances", least, others)
+		if in.Addr != s.Master.Address {
+			f.Effect = afterFailover
+		}
+	case in.Addr == s.Master.Address && least > linked:
+		say.of(in.Addr, "min_replicas_unmet", "has min-replicas-to-write %d, and %d replicas have a link to it", least, linked)
+	case least > others-1:
+		say.of(in.Addr, "min_replicas_after_failover", "has min-replicas-to-write %d, and after a failover the new master has %d replicas left",
+			least, others-1)
+	}
+}
+
+// both are a setting of two instances, known only where both show it.
+func both(master, in Instance, name string) (had, has string, known bool) {
+	had, ok := master.Settings[name]
+	has, too := in.Settings[name]
+	return had, has, ok && too
+}
+
+func bytesOf(v string) int64 {
+	n, err := strconv.ParseInt(v, 10, 64)
+	if err != nil {
+		return 0
+	}
+	return n
+}
+
+func memory(n int64) string {
+	if n == 0 {
+		return "0 (no limit)"
+	}
+	return size(n)
+}
+
+// release reads a version as its three numbers; nil where it is none.
+func release(v string) []int {
+	words := strings.SplitN(v, ".", 3)
+	if len(words) != 3 {
+		return nil
+	}
+	out := make([]int, 3)
+	for i, w := range words {
+		end := strings.IndexFunc(w, func(r rune) bool { return r < '0' || r > '9' })
+		if end >= 0 {
+			w = w[:end]
+		}
+		n, err := strconv.Atoi(w)
+		if err != nil {
+			return nil
+		}
+		out[i] = n
+	}
+	return out
+}
