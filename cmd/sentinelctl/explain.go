@@ -95,10 +95,10 @@ func (a *app) explainCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.set.json() {
-				err = r.print(answer, nil)
+			if v := r.verdict(cmd.Context(), args[0]); a.set.json() {
+				err = r.print(answer, nil, verdictKey(v))
 			} else {
-				err = r.printExplanation(answer)
+				err = r.printExplanation(answer, v)
 			}
 			if err != nil {
 				return err
@@ -111,8 +111,11 @@ func (a *app) explainCmd() *cobra.Command {
 	}
 }
 
-func (r *reading) printExplanation(e *sentinelv1.ExplainMasterResponse) error {
+func (r *reading) printExplanation(e *sentinelv1.ExplainMasterResponse, v *sentinelv1.Verdict) error {
 	defer r.mark()
+	if err := r.a.printVerdict(v); err != nil {
+		return err
+	}
 	if err := explainTable(e).Write(r.a.stdout); err != nil {
 		return err
 	}

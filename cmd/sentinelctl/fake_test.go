@@ -34,6 +34,9 @@ type cluster struct {
 	status    *sentinelv1.GetStatusResponse
 	nodes     []*sentinelv1.Node
 	quorumOK  bool
+	// allFindings is the verdict for who asks for them; statusErr refuses a status.
+	allFindings *sentinelv1.Verdict
+	statusErr   error
 	// checks is what CheckFailovers answers; nil on a node of a version that does not know it.
 	checks  []*sentinelv1.FailoverCheck
 	explain *sentinelv1.ExplainMasterResponse
@@ -327,8 +330,11 @@ func (c *cluster) ListFailovers(ctx context.Context, q *sentinelv1.ListFailovers
 	return r, nil
 }
 
-func (c *cluster) GetStatus(context.Context, *sentinelv1.GetStatusRequest) (*sentinelv1.GetStatusResponse, error) {
-	return c.status, nil
+func (c *cluster) GetStatus(_ context.Context, q *sentinelv1.GetStatusRequest) (*sentinelv1.GetStatusResponse, error) {
+	if q.GetAllFindings() {
+		return &sentinelv1.GetStatusResponse{Verdict: c.allFindings}, nil
+	}
+	return c.status, c.statusErr
 }
 
 func (c *cluster) ListNodes(ctx context.Context, q *sentinelv1.ListNodesRequest) (*sentinelv1.ListNodesResponse, error) {

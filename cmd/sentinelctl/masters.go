@@ -14,6 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/options"
 	"github.com/raftsentinel/raftsentinel/internal/render"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -24,8 +25,9 @@ func (a *app) mastersCmd() *cobra.Command {
 		Use:        "masters",
 		SuggestFor: []string{"list", "ls"},
 		Short:      "List the watched masters",
-		Long: `List the watched masters. STATUS is ok where the master is up and would be replaced if it died now, no-failover where it is up and would
-not: NOTE says why. A master without any replica is ok, and NOTE says that there is none.`,
+		Long: `List the watched masters. STATUS is ok where the master is up, has no problem and would be replaced if it died now; no-failover where it is
+up and would not; silent where it gives no answer and is not down yet; problem where anything else is wrong with it or a replica. NOTE says why. A
+master without any replica is ok, and NOTE says that there is none. Where there are problems, a line on stderr counts them first.`,
 		Args: args(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r := a.reading()
@@ -33,8 +35,9 @@ not: NOTE says why. A master without any replica is ok, and NOTE says that there
 			if err != nil {
 				return err
 			}
-			c := r.checks(cmd.Context(), all.GetMasters())
-			return r.print(all, func() *render.Table { return mastersTable(all.GetMasters(), c) }, c.key(all.GetMasters())...)
+			c, v := r.checks(cmd.Context(), all.GetMasters()), r.verdict(cmd.Context())
+			a.sayHeadline(v, "sentinelctl status")
+			return r.print(all, func() *render.Table { return mastersTable(all.GetMasters(), c, v) }, append(c.key(all.GetMasters()), verdictKey(v))...)
 		},
 	}
 }
@@ -43,11 +46,12 @@ func (r *reading) masters(ctx context.Context) (*sentinelv1.ListMastersResponse,
 	return readAll(ctx, r, calls.ListMasters, &sentinelv1.ListMastersRequest{PageSize: pageSize}, "masters", 0)
 }
 
-func mastersTable(masters []*sentinelv1.Master, c checks) *render.Table {
+func mastersTable(masters []*sentinelv1.Master, c checks, v *sentinelv1.Verdict) *render.Table {
+	worst := v.WorstProblems()
 	t := render.NewTable("NAME", "STATUS", "ADDRESS", "EPOCH", "REPLICAS", "QUORUM", "NOTE")
 	for _, m := range masters {
-		t.Add(m.GetName(), render.MasterStatus(m, c[m.GetName()]), client.HostPort(m.GetAddress()), m.GetEpoch(), replicasWord(m),
-			fmt.Sprintf("%d/%d", m.GetOptions().GetQuorum(), m.GetVoters()), render.MasterNote(m, c[m.GetName()]))
+		t.Add(m.GetName(), render.MasterStatus(m, c[m.GetName()], worst[m.GetName()]), client.HostPort(m.GetAddress()), m.GetEpoch(), replicasWord(m),
+			fmt.Sprintf("%d/%d", m.GetOptions().GetQuorum(), m.GetVoters()), render.MasterNote(m, c[m.GetName()], worst[m.GetName()]))
 	}
 	return t
 }
@@ -93,18 +97,20 @@ func (a *app) masterCmd() *cobra.Command {
 				return err
 			}
 			one := []*sentinelv1.Master{answer.GetMaster()}
-			c := r.checks(cmd.Context(), one)
-			return r.print(answer, func() *render.Table { return masterTable(answer.GetMaster(), c) }, c.key(one)...)
+			c, v := r.checks(cmd.Context(), one), r.verdict(cmd.Context(), args[0])
+			a.sayHeadline(v, "sentinelctl explain "+text.Shell(args[0]))
+			return r.print(answer, func() *render.Table { return masterTable(answer.GetMaster(), c, v) }, append(c.key(one), verdictKey(v))...)
 		},
 	}
 }
 
-func masterTable(m *sentinelv1.Master, c checks) *render.Table {
+func masterTable(m *sentinelv1.Master, c checks, v *sentinelv1.Verdict) *render.Table {
+	worst := v.WorstProblems()
 	t := render.NewTable()
 	t.Add("name", m.GetName())
 	t.Add("address", client.HostPort(m.GetAddress()))
-	t.Add("status", render.MasterStatus(m, c[m.GetName()]))
-	t.Add("note", render.MasterNote(m, c[m.GetName()]))
+	t.Add("status", render.MasterStatus(m, c[m.GetName()], worst[m.GetName()]))
+	t.Add("note", render.MasterNote(m, c[m.GetName()], worst[m.GetName()]))
 	t.Add("down votes", fmt.Sprintf("%d of %d", m.GetDownVotes(), m.GetVoters()))
 	t.Add("replicas", replicasWord(m))
 	t.Add("epoch", m.GetEpoch())

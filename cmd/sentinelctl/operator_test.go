@@ -57,7 +57,7 @@ func TestNotesOfAMaster(t *testing.T) {
 			Address: addr("h", 1), Status: c.status, Instances: []*sentinelv1.Instance{c.in},
 			Options: &sentinelv1.MasterOptions{AuthPassSet: c.pass},
 		}
-		if got := render.MasterNote(m, nil); got != c.want {
+		if got := render.MasterNote(m, nil, nil); got != c.want {
 			t.Errorf("%v: %q, want %q", c.status, got, c.want)
 		}
 	}

@@ -21,7 +21,10 @@ func (a *app) statusCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show how the cluster is",
-		Long: `Show how the cluster is, as its nodes see it. --wait healthy waits until a leader is known and hears every node, each
+		Long: `Show how the cluster is, as its nodes see it. The first line counts the problems. Each follows with its effect on clients, what to do,
+and the next commands; sentinelctl doctor has the same for warnings.
+
+--wait healthy waits until a leader is known and hears every node, each
 node answers, keeps up, probes the masters and votes, every master is up and would be replaced if it died now, no failover is under
 way, and nothing else is wrong for any node; exit 5 if that does not come true within --max-wait. It passes when it is safe to stop
 the next node, in an upgrade for example: run it before each one. A paused master would not be replaced. A master without any replica
@@ -44,6 +47,9 @@ counts as healthy: there is nothing to replace it by, and "masters" says how man
 			}
 			if s.GetLocal() {
 				defer a.marking(s.GetAgeMs()).mark()
+			}
+			if err := a.printVerdict(sentinelv1.VerdictOf(s)); err != nil {
+				return err
 			}
 			if err := a.print(s, func() *render.Table { return statusTable(s) }); err != nil {
 				return err
@@ -99,13 +105,7 @@ func absent(err error) bool {
 func statusTable(s *sentinelv1.GetStatusResponse) *render.Table {
 	t := render.NewTable()
 	t.Add("cluster", fmt.Sprintf("%s (%s)", s.GetClusterName(), s.GetClusterId()))
-	t.Add("healthy", yesNo(s.GetHealthy()))
-	for _, p := range s.GetProblems() {
-		t.Add("problem", p)
-	}
-	for _, w := range s.GetWarnings() {
-		t.Add("warning", w)
-	}
+	t.Add("healthy", healthyWord(s))
 	t.Add("node", fmt.Sprintf("%s, %s, version %s, up for %s, probes %s",
 		s.GetNodeId(), render.Enum(s.GetRole()), s.GetVersion(), render.Age(ms(s.GetUptimeMs())), text.Count(s.GetInstancesProbed(), "instance")))
 	t.Add("leader", leaderWord(s))
@@ -125,6 +125,19 @@ func statusTable(s *sentinelv1.GetStatusResponse) *render.Table {
 	}
 	t.Add("fsync p50", fsync)
 	return t
+}
+
+// healthyWord says whether the next node can be stopped. Not every problem stands in the way of that, and a warning may.
+func healthyWord(s *sentinelv1.GetStatusResponse) string {
+	switch {
+	case !s.GetHealthy() && sentinelv1.VerdictOf(s).GetProblems() == 0 && len(s.GetProblems()) > 0:
+		return "no: do not stop a node now: " + s.GetProblems()[0]
+	case !s.GetHealthy():
+		return "no: do not stop a node now"
+	case s.GetVerdict().GetProblems() > 0:
+		return "yes, for an upgrade: no problem above keeps the next node from being stopped"
+	}
+	return "yes"
 }
 
 func leaderWord(s *sentinelv1.GetStatusResponse) string {
@@ -155,7 +168,7 @@ func versionsWord(versions []*sentinelv1.RunningVersion) string {
 }
 
 func mastersWord(s *sentinelv1.GetStatusResponse) string {
-	text := fmt.Sprintf("%d: %d ok, %d sdown, %d odown", s.GetMasters(), s.GetMastersOk(), s.GetMastersSdown(), s.GetMastersOdown())
+	text := fmt.Sprintf("%d: %d up, %d sdown, %d odown", s.GetMasters(), s.GetMastersOk(), s.GetMastersSdown(), s.GetMastersOdown())
 	if n := s.GetMastersUnknown(); n > 0 {
 		text += fmt.Sprintf(", %d never reached", n)
 	}

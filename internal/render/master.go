@@ -16,18 +16,30 @@ import (
 // noted are the codes of blockers for which [MasterNote] has words of its own, or the table a column.
 var noted = []string{"paused", "held", "in_progress"}
 
-// MasterStatus is the master's own, unless it is up and could not be failed over. That there is no replica at all is what somebody may want.
-func MasterStatus(m *sentinelv1.Master, check *sentinelv1.FailoverCheck) string {
-	fault := func(b *sentinelv1.Blocker) bool { return b.GetCode() != "no_replica" }
-	if m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_OK && slices.ContainsFunc(check.GetBlockers(), fault) {
+// MasterStatus is the master's own, unless that is ok and the master has a problem or could not be failed over. That there is no replica at all
+// is what somebody may want.
+func MasterStatus(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *sentinelv1.Finding) string {
+	switch code := problem.GetCode(); {
+	case m.GetStatus() != sentinelv1.MasterStatus_MASTER_STATUS_OK:
+	case code == "master_down", code == "master_sdown":
+		return "sdown"
+	case code == "master_silent":
+		return "silent"
+	case slices.ContainsFunc(check.GetBlockers(), func(b *sentinelv1.Blocker) bool { return b.GetCode() != "no_replica" }):
 		return "no-failover"
+	case problem != nil:
+		return "problem"
 	}
 	return Enum(m.GetStatus())
 }
 
-// MasterNote is what is out of the ordinary about a master, with what a check of its failover adds to it; nil where it was not checked.
-func MasterNote(m *sentinelv1.Master, check *sentinelv1.FailoverCheck) string {
+// MasterNote is what is out of the ordinary about a master. The check of its failover and its worst problem may be nil. The problem is told in
+// place of the check where the status is due to it.
+func MasterNote(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *sentinelv1.Finding) string {
 	var notes []string
+	if MasterStatus(m, check, problem) != MasterStatus(m, check, nil) {
+		notes, check = []string{problem.GetText()}, nil
+	}
 	if f := m.GetFailover(); f != nil {
 		notes = append(notes, "failover to "+client.HostPort(f.GetTo()))
 	}

@@ -153,7 +153,7 @@ func (a *asker) round(ctx context.Context) *Answers {
 	var out Answers
 	members, admin := sentinelv1.NewClusterServiceClient(a.cluster), sentinelv1.NewAdminServiceClient(a.cluster)
 	err := a.call(ctx, &how, func(ctx context.Context) (err error) {
-		out.Status, err = members.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: how})
+		out.Status, err = sentinelv1.StatusWithAllProblems(ctx, members, &sentinelv1.GetStatusRequest{Consistency: how})
 		return err
 	})
 	if err == nil && out.Status.GetLocal() {

@@ -24,7 +24,8 @@ func (m *Model) master() []line {
 	}
 	out := []line{{head, fmt.Sprintf(" %s  %s  %s  epoch %d  quorum %d of %d", r.name, r.status, r.address, r.m.GetEpoch(),
 		r.m.GetOptions().GetQuorum(), r.m.GetVoters())}}
-	if r.note != "" {
+	out = append(out, m.problemsOf(m.at)...)
+	if r.note != render.Printable(r.problem.GetText()) && r.note != "" {
 		out = append(out, m.wrap(busy, 1, r.note)...)
 	}
 	if d.Err != "" {
@@ -97,7 +98,7 @@ func (m *Model) writes(r *row, d *Detail) []line {
 	switch text := "writes need " + strings.Join(needed, " and ") + " in sync"; {
 	case len(needed) == 0:
 		return nil
-	case len(missing) > 0 && r.m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_OK && r.seen == "": // it is up
+	case len(missing) > 0 && r.answers():
 		return m.wrap(bad, 1, text+". Missing: "+strings.Join(missing, ", ")+"; clients may get NOREPLICAS")
 	default:
 		return m.wrap(plain, 1, text)

@@ -7,17 +7,15 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/render"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-const (
-	// young is how long a problem is new: it may pass before it is said that somebody is needed.
-	young = 5 * time.Second
-	// keptEvents is how many of the last events can be looked at.
-	keptEvents = 500
-)
+// keptEvents is how many of the last events can be looked at.
+const keptEvents = 500
 
 // News is what was learnt since the last one. What is unset has not changed.
 type News struct {
@@ -75,8 +73,8 @@ const (
 type row struct {
 	m     *sentinelv1.Master
 	check *sentinelv1.FailoverCheck
-	// seen is that of [Model].
-	seen string
+	// problem is its worst one; nil for none.
+	problem *sentinelv1.Finding
 
 	name, status, address, replicas, note string
 	// rank orders by urgency: 0 first.
@@ -97,14 +95,9 @@ type Model struct {
 	checks map[string]*sentinelv1.FailoverCheck
 	events []*sentinelv1.Event // oldest first
 	last   Answers
-	judged judged
-	// since is from when on each master and each node has had problems that the cluster is not settling; zero for those of the first answer,
-	// and of the first after a gap: they may be old.
-	since map[string]time.Time
-	// answer is when the last one came.
-	answer time.Time
-	// seen are the states of masters that single nodes see as other than ok, where the cluster has no verdict yet.
-	seen map[string]string
+	// verdict is that of the last status, worst its first problem of each master.
+	verdict *sentinelv1.Verdict
+	worst   map[string]*sentinelv1.Finding
 	// lost is since when no answer comes, and why none does; zero while they come.
 	lost    time.Time
 	lostWhy string
@@ -161,9 +154,9 @@ func (m *Model) Learn(n News) {
 			delete(m.rows, name)
 		} else {
 			if old := m.rows[name]; old != nil && old.m.GetEpoch() != v.GetEpoch() {
-				delete(m.seen, name) // that was the master before
+				delete(m.worst, name) // that was the master before
 			}
-			m.rows[name] = newRow(v, m.checks[name], m.seen[name])
+			m.rows[name] = newRow(v, m.checks[name], m.worst[name])
 		}
 	}
 	for _, e := range n.Events {
@@ -191,24 +184,15 @@ func (m *Model) answered(a Answers) (changed bool) {
 		m.lostWhy = a.Err
 		return false
 	}
-	m.judge(a.Status)
-	seen := map[string]string{}
-	for _, p := range sentinelv1.ProblemsOf(a.Status) {
-		switch p.GetCode() {
-		case "master_down", "master_sdown":
-			seen[p.GetMaster()] = "sdown"
-		case "master_silent":
-			seen[p.GetMaster()] = cmp.Or(seen[p.GetMaster()], "silent")
-		}
-	}
-	m.lost, m.last, m.answer, m.seen = time.Time{}, a, m.now, seen
+	m.lost, m.last, m.verdict = time.Time{}, a, sentinelv1.VerdictOf(a.Status)
+	m.worst = m.verdict.WorstProblems()
 	m.checks = map[string]*sentinelv1.FailoverCheck{}
 	for _, c := range a.Checks {
 		m.checks[c.GetName()] = c
 	}
 	for name, r := range m.rows {
-		if check := m.checks[name]; !same(r.check, check) || r.seen != seen[name] {
-			m.rows[name] = newRow(r.m, check, seen[name])
+		if check := m.checks[name]; !same(r.check, check) || !proto.Equal(r.problem, m.worst[name]) {
+			m.rows[name] = newRow(r.m, check, m.worst[name])
 			changed = true
 		}
 	}
@@ -223,15 +207,12 @@ func same(a, b *sentinelv1.FailoverCheck) bool {
 	return slices.EqualFunc(a.GetBlockers(), b.GetBlockers(), equal) && slices.EqualFunc(a.GetWarnings(), b.GetWarnings(), equal)
 }
 
-func newRow(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, seen string) *row {
+func newRow(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *sentinelv1.Finding) *row {
 	r := &row{
-		m: m, check: check, seen: seen, name: render.Printable(m.GetName()), status: render.MasterStatus(m, check),
-		address: client.HostPort(m.GetAddress()), note: render.Printable(render.MasterNote(m, check)),
+		m: m, check: check, problem: problem, name: render.Printable(m.GetName()), status: render.MasterStatus(m, check, problem),
+		address: client.HostPort(m.GetAddress()), note: render.Printable(render.MasterNote(m, check, problem)),
 	}
-	up, fine := m.GetReplicaCount(), m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_OK
-	if fine && seen != "" {
-		r.status, fine = seen, false
-	}
+	up := m.GetReplicaCount()
 	for _, in := range m.GetInstances() {
 		if in.GetRole() == sentinelv1.Role_ROLE_REPLICA && slices.ContainsFunc(in.GetVotes(), (*sentinelv1.Vote).GetCounts) {
 			up--
@@ -242,11 +223,16 @@ func newRow(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, seen string) 
 		r.replicas = fmt.Sprintf("%d/%d", up, m.GetReplicaCount())
 	}
 	r.rank = slices.Index([]bool{
-		m.GetHold() != nil, m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_ODOWN, m.GetFailover() != nil || r.status == "silent",
-		r.status != "ok" && (m.GetPause() == nil || !fine), m.GetPause() != nil, up < m.GetReplicaCount(), r.note != "", true,
+		m.GetHold() != nil, r.status == "odown", m.GetFailover() != nil || r.status == "silent",
+		!r.answers(), r.status != "ok", up < m.GetReplicaCount(), r.note != "", true,
 	}, true)
 	r.text = strings.ToLower(r.name + " " + r.status + " " + r.address + " " + r.note)
 	return r
+}
+
+// answers reports whether the master itself is up.
+func (r *row) answers() bool {
+	return r.m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_OK && r.status != "sdown" && r.status != "silent"
 }
 
 // order is a column that the masters can be sorted by.
@@ -268,7 +254,7 @@ func (m *Model) arrange() {
 	m.shown, m.ok = m.shown[:0], 0
 	words := strings.Fields(strings.ToLower(m.filter))
 	for _, r := range m.rows {
-		if r.m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_OK && r.seen != "sdown" && r.m.GetHold() == nil {
+		if r.status == "ok" {
 			m.ok++
 		}
 		if !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(r.text, w) }) {
@@ -306,72 +292,4 @@ func (m *Model) find(from int) {
 			return
 		}
 	}
-}
-
-// whose is the master or the node that a problem is of.
-func whose(p *sentinelv1.Problem) string {
-	switch {
-	case p.GetMaster() != "":
-		return "master " + p.GetMaster()
-	case p.GetNode() != "":
-		return "node " + p.GetNode()
-	}
-	return p.GetText()
-}
-
-// judged are the problems that need a person, those that are too new to say so, and those that the cluster is settling; one for each master and
-// each node.
-type judged struct{ need, fresh, settle []string }
-
-// judge takes the problems of an answer. That a paused master is not failed over is what was ordered. The dashboard has the same rule, in
-// ui/src/problems.ts.
-func (m *Model) judge(s *sentinelv1.GetStatusResponse) {
-	before, first := m.since, m.now
-	if m.now.Sub(m.answer) > young && time.Duration(s.GetUptimeMs())*time.Millisecond > young {
-		first = time.Time{}
-	}
-	m.since = map[string]time.Time{}
-	var need, fresh, settle []*sentinelv1.Problem
-	for _, p := range sentinelv1.ProblemsOf(s) {
-		if r := m.rows[p.GetMaster()]; p.GetCode() == "failover_blocked" && r != nil && r.m.GetPause() != nil {
-			continue
-		}
-		if p.GetSettling() {
-			settle = append(settle, p)
-			continue
-		}
-		since, known := before[whose(p)]
-		if !known {
-			since = first
-		}
-		m.since[whose(p)] = since
-		if p.GetCode() == "held" || p.GetCode() == "master_down" || m.now.Sub(since) >= young {
-			need = append(need, p)
-		} else {
-			fresh = append(fresh, p)
-		}
-	}
-	told := map[string]bool{}
-	once := func(list []*sentinelv1.Problem) (texts []string) {
-		for _, p := range list {
-			if !told[whose(p)] {
-				told[whose(p)] = true
-				texts = append(texts, p.GetText())
-			}
-		}
-		return texts
-	}
-	m.judged = judged{need: once(need), fresh: once(fresh), settle: once(settle)}
-}
-
-// paused are the masters that somebody has paused, with by whom and why.
-func (m *Model) paused() []string {
-	var out []string
-	for _, r := range m.rows {
-		if p := r.m.GetPause(); p != nil {
-			out = append(out, r.name+" "+render.Maintenance(p))
-		}
-	}
-	slices.Sort(out)
-	return out
 }

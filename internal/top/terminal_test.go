@@ -32,9 +32,11 @@ func (m *terminal) do(t *testing.T, args ...string) string {
 }
 
 var (
-	spaces    = regexp.MustCompile(`(?m)^ +| +$| +( )`)
-	times     = regexp.MustCompile(`(\d\d-\d\d )?\d\d:\d\d:\d\d(\.\d{3})?`)
-	cut       = regexp.MustCompile(`(?m)\S*\.\.$`) // an address that the line has no room for
+	spaces = regexp.MustCompile(`(?m)^ +| +$| +( )`)
+	times  = regexp.MustCompile(`(\d\d-\d\d )?\d\d:\d\d:\d\d(\.\d{3})?`)
+	cut    = regexp.MustCompile(`(?m)\S*\.\.$`) // an address that the line has no room for
+	// The words of advice and of warnings are tested where they are made. Warnings also depend on the machine.
+	advice    = regexp.MustCompile(`(?m)^   clients .*\n(   \S.*\n)+|^ F5 has \d+ more: warning.*\n`)
 	durations = regexp.MustCompile(`\d+(\.\d+)? ms`)
 )
 
@@ -43,7 +45,7 @@ func (m *terminal) screen(t *testing.T, end string) string {
 	t.Helper()
 	text := m.names.Replace(m.do(t, "capture-pane", "-p"))
 	text, _, _ = strings.Cut(text, "\n "+end)
-	text = cut.ReplaceAllString(text, "..")
+	text = cut.ReplaceAllString(advice.ReplaceAllString(text, ""), "..")
 	text = durations.ReplaceAllString(times.ReplaceAllString(text, "TIME"), "N ms")
 	return strings.TrimSpace(spaces.ReplaceAllString(text, "$1"))
 }
@@ -75,11 +77,11 @@ func (m *terminal) wait(t *testing.T, what, end, want string, is func(string) bo
 }
 
 const list = `
-Nothing needs you. Every master is up, and would be replaced if it died now
+Nothing needs you
 sentineld: 1 of 1 masters ok, 0 down, 0 failing over; leader LEADER; TIME UTC`
 
 const before = `
-Nothing needs you. Every master is up, and would be replaced if it died now
+Nothing needs you
 orders ok A epoch 0 quorum 2 of 3
 INSTANCE ROLE STATUS FOLLOWS LINK LAG PING
 A master ok - - - N ms
@@ -92,9 +94,10 @@ FAILOVERS
 none is kept`
 
 const crashed = `
-Nothing needs you. Warnings: 1 (F5)
-orders ok B epoch 1 quorum 2 of 3
-replica A is down: connection refused
+1 problem needs you
+orders problem B epoch 1 quorum 2 of 3
+problem: master orders: replica A is down: connection refused
+redis-cli A PING
 INSTANCE ROLE STATUS FOLLOWS LINK LAG PING
 A replica sdown - - - ?
 seen as down by n1 (refused), n2 (refused), n3 (refused)
@@ -108,9 +111,10 @@ FAILOVERS EPOCH KIND TO OUTCOME TOOK LOST FROM
 TIME 1 automatic B completed N ms unknown ..`
 
 const moved = `
-Nothing needs you. Warnings: 1 (F5)
-orders ok C epoch 2 quorum 2 of 3
-replica A is down: connection refused
+1 problem needs you
+orders problem C epoch 2 quorum 2 of 3
+problem: master orders: replica A is down: connection refused
+redis-cli A PING
 INSTANCE ROLE STATUS FOLLOWS LINK LAG PING
 A replica sdown - - - ?
 seen as down by n1 (refused), n2 (refused), n3 (refused)
@@ -168,6 +172,7 @@ func TestTerminal(t *testing.T) {
 
 	m := &terminal{path: path, socket: filepath.Join(h.Dir(), "tmux"), names: strings.NewReplacer(
 		servers[0].Addr(), "A", servers[1].Addr(), "B", servers[2].Addr(), "C", "leader "+leader, "leader LEADER",
+		"-h "+strings.Replace(servers[0].Addr(), ":", " -p ", 1), "A",
 	)}
 	server, err := h.Program(harness.ProgramOptions{Name: "terminal", Path: path, Args: []string{"-S", m.socket, "-f", "/dev/null", "-D"}})
 	if err != nil {
@@ -212,7 +217,7 @@ func TestTerminal(t *testing.T) {
 	if err := nodes.Start(ctx); err != nil {
 		t.Fatal(err)
 	}
-	m.begins(t, "an answer again", "Nothing needs you")
+	m.begins(t, "an answer again", "1 problem needs you")
 	// The new processes have never read anything of the dead instance.
 	m.shows(t, "the nodes are back", "EVENTS", strings.Replace(moved, "sdown - - -", "sdown ? ? ?", 1))
 	m.do(t, "send-keys", "q")

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -44,10 +45,21 @@ func at(ms int) *timestamppb.Timestamp {
 	return timestamppb.New(noon.Add(time.Duration(ms) * time.Millisecond))
 }
 
+// only is a verdict with one problem, of the master orders.
+func only(f *sentinelv1.Finding) *sentinelv1.Verdict {
+	f.Severity, f.Master = sentinelv1.Severity_SEVERITY_PROBLEM, "orders"
+	v := &sentinelv1.Verdict{Headline: "1 problem needs you", Problems: 1, NeedOperator: 1, Findings: []*sentinelv1.Finding{f}}
+	if f.GetSettling() {
+		v.Headline, v.NeedOperator = "1 problem, which the cluster is at work on", 0
+	}
+	return v
+}
+
 // healthy is a cluster of three nodes and three masters.
 func healthy() News {
 	a := &Answers{Status: &sentinelv1.GetStatusResponse{
 		ClusterName: "prod", LeaderNodeId: "n1", Masters: 3, MastersOk: 3, Healthy: true, UptimeMs: 3_600_000,
+		Verdict: &sentinelv1.Verdict{Headline: "Nothing needs you"},
 	}}
 	for i := range 3 {
 		a.Nodes = append(a.Nodes, &sentinelv1.Node{
@@ -81,10 +93,9 @@ func crash() News {
 	n.Masters = map[string]*sentinelv1.Master{"orders": m}
 	s := n.Answers.Status
 	s.MastersOk, s.MastersOdown, s.FailoversOpen, s.Healthy = 2, 1, 1, false
-	s.ProblemDetails = []*sentinelv1.Problem{
-		{Code: "master_down", Master: "orders", Text: "master orders at 10.0.2.1:6379 is down: 2 votes, quorum 2", Settling: true},
-		{Code: "failover_open", Master: "orders", Text: "the failover 1 of master orders has not ended", Settling: true},
-	}
+	s.Verdict = only(&sentinelv1.Finding{
+		Code: "master_down", Text: "master orders at 10.0.2.1:6379 is down: 2 votes, quorum 2", Effect: "clients cannot write", Settling: true,
+	})
 	return n
 }
 
@@ -98,7 +109,10 @@ func switched() News {
 	}
 	n := healthy()
 	n.Masters = map[string]*sentinelv1.Master{"orders": m}
-	n.Answers.Status.Warnings = []string{"master orders: replica 10.0.2.1:6379 is down: refused"}
+	n.Answers.Status.Verdict = only(&sentinelv1.Finding{
+		Code: "instance_silent", Text: "instance 10.0.2.1:6379 of orders does not answer", Advice: "start it; if it is gone for good, forget it",
+		Commands: []string{"sentinelctl forget 10.0.2.1:6379"},
+	})
 	n.Answers.Checks = []*sentinelv1.FailoverCheck{{
 		Name: "orders", Warnings: []*sentinelv1.Blocker{{Code: "replica_down", Detail: "replica 10.0.2.1:6379 is down: refused"}},
 	}}
@@ -131,7 +145,7 @@ func held() News {
 	m.Instances[0].Votes = nil
 	blockers := []*sentinelv1.Blocker{{Code: "held", Detail: "the master is held: " + m.GetHold().GetReason()}}
 	n.Answers.Checks = []*sentinelv1.FailoverCheck{{Name: "orders", Blockers: blockers}}
-	n.Answers.Status.ProblemDetails = []*sentinelv1.Problem{{Code: "held", Master: "orders", Text: "master orders is held: " + m.GetHold().GetReason()}}
+	n.Answers.Status.Verdict = only(&sentinelv1.Finding{Code: "held", Text: "master orders is held: " + m.GetHold().GetReason()})
 	d := n.Answers.Detail
 	d.Master.Instances[1].Observation = &sentinelv1.Observation{Connected: true, PingMs: 0.25}
 	d.Master.Instances[0].Observation = &sentinelv1.Observation{Connected: true, Follows: m.GetAddress(), LinkDownMs: 2000}
@@ -247,102 +261,55 @@ func TestAnySizeFits(t *testing.T) {
 	}
 }
 
-// TestWhoIsNeeded: a problem needs somebody once it is older than what the cluster takes to end it.
-func TestWhoIsNeeded(t *testing.T) {
-	first := func(m *Model) string { return strings.SplitN(m.View(), "\n", 2)[0] }
-	problem := func(text string) News {
-		n := healthy()
-		n.Answers.Status.Problems = []string{text}
-		return n
-	}
+// TestFirstLine: it is the node's headline at once, and only while the node answers.
+func TestFirstLine(t *testing.T) {
+	old := healthy()
+	old.Answers.Status.Verdict, old.Answers.Status.Problems = nil, []string{"node n2 is not heard"}
 	m := NewModel("")
-	m.Tick(noon)
-	m.Learn(healthy())
-	m.Learn(problem("node n2 is not heard"))
-	if got, want := first(m), " New in the last 5 s: node n2 is not heard"; got != want {
-		t.Errorf("at once: got %q, want %q", got, want)
-	}
-	m.Tick(noon.Add(young))
-	m.Learn(problem("node n2 is not heard"))
-	if got, want := first(m), " One thing needs you: node n2 is not heard"; got != want {
-		t.Errorf("after %v: got %q, want %q", young, got, want)
-	}
-	m = NewModel("")
-	m.Tick(noon)
-	m.Learn(problem("master orders is held: two masters"))
-	if got, want := first(m), " One thing needs you: master orders is held: two masters"; got != want {
-		t.Errorf("seen at the start: got %q, want %q", got, want)
-	}
-	m.Learn(News{Answers: &Answers{Err: "no node reachable"}})
-	m.Tick(noon.Add(4 * time.Second))
-	if got, want := first(m), " No answer for 4.0 s, what is shown is old: no node reachable"; got != want {
-		t.Errorf("lost: got %q, want %q", got, want)
-	}
-	m.Learn(healthy())
-	if got, want := first(m), " Nothing needs you."; !strings.HasPrefix(got, want) {
-		t.Errorf("back again: got %q, want %q", got, want)
-	}
-	m.Tick(noon.Add(time.Hour))
-	m.Learn(problem("node n3 is not heard"))
-	if got, want := first(m), " One thing needs you: node n3 is not heard"; got != want {
-		t.Errorf("after an hour without answers: got %q, want %q", got, want)
+	for i, tt := range []struct {
+		news News
+		want string
+	}{
+		{healthy(), " Nothing needs you\n"},
+		{switched(), " 1 problem needs you\n"},
+		{News{Answers: &Answers{Err: "no node reachable"}}, " No answer for 4.0 s, what is shown is old: no node reachable\n"},
+		{healthy(), " Nothing needs you\n"},
+		{old, " Problems known to this node's older version: 1\n problem: node n2 is not heard\n"},
+	} {
+		m.Learn(tt.news)
+		m.Tick(noon.Add(time.Duration(i) * 4 * time.Second))
+		if got := m.View(); !strings.HasPrefix(got, tt.want) {
+			t.Errorf("got\n%s\nwant it to begin with %q", got, tt.want)
+		}
 	}
 }
 
-// TestProblems: which problems need somebody, which are new, and which the cluster is settling; the first of each master and each node.
-func TestProblems(t *testing.T) {
-	p := func(code, master, node, text string) *sentinelv1.Problem {
-		return &sentinelv1.Problem{Code: code, Master: master, Node: node, Text: text}
-	}
-	settled := p("master_silent", "cache", "", "cache silent")
-	settled.Settling = true
-	paused := group("sessions", 3)
-	paused.Pause = &sentinelv1.Pause{Actor: "ada", Reason: "new kernel"}
+// TestCommandsCanBePasted: a shell reads the lines of the screen as the command, wherever they break.
+func TestCommandsCanBePasted(t *testing.T) {
+	const command, want = `printf '%s|' '$(it)'\''s' 주문 "it's \"so\"" 'a\  b' end`, `$(it)'s|주문|it's "so"|a\  b|end|`
 	m := NewModel("")
-	m.Tick(noon)
-	m.Learn(healthy())
-	m.Learn(News{Masters: map[string]*sentinelv1.Master{"sessions": paused}})
-	learn := func(after time.Duration, problems ...*sentinelv1.Problem) string {
-		n := healthy().Answers
-		n.Status.ProblemDetails = problems
-		m.Tick(noon.Add(after))
-		m.Learn(News{Answers: n})
-		return strings.Join(m.judged.need, ", ") + "; " + strings.Join(m.judged.fresh, ", ") + "; " + strings.Join(m.judged.settle, ", ")
-	}
-	for _, tt := range []struct {
-		after    time.Duration
-		problems []*sentinelv1.Problem
-		want     string
-	}{
-		{0, []*sentinelv1.Problem{p("failover_blocked", "orders", "", "silent for 1 s")}, "; silent for 1 s; "},
-		{young, []*sentinelv1.Problem{p("failover_blocked", "orders", "", "silent for 6 s"), settled}, "silent for 6 s; ; cache silent"},
-		{young, []*sentinelv1.Problem{p("failover_blocked", "orders", "", "the first"), p("quorum_impossible", "orders", "", "new")}, "the first; ; "},
-		{young, []*sentinelv1.Problem{p("failover_blocked", "sessions", "", "paused")}, "; ; "},
-		{2 * young, []*sentinelv1.Problem{p("node_unheard", "", "n2", "n2 not heard"), p("node_silent", "", "n2", "n2 silent")}, "; n2 not heard; "},
-		// Another problem of the same node is no new one.
-		{3 * young, []*sentinelv1.Problem{p("node_lagging", "", "n2", "n2 lags"), p("node_unheard", "", "n3", "n3 not heard")}, "n2 lags; n3 not heard; "},
-		// How long the cluster was settling something does not count.
-		{4 * young, []*sentinelv1.Problem{settled}, "; ; cache silent"},
-		{5 * young, []*sentinelv1.Problem{p("master_sdown", "cache", "", "1 vote"), settled}, "; 1 vote; "},
-		// These never end by themselves.
-		{6 * young, []*sentinelv1.Problem{p("held", "orders", "", "held"), p("master_down", "sessions", "", "no replica")}, "held, no replica; ; "},
-	} {
-		if got := learn(tt.after, tt.problems...); got != tt.want {
-			t.Errorf("after %v: got %q, want %q", tt.after, got, tt.want)
+	for width := 10; width < 70; width++ {
+		m.Resize(width, 24)
+		var pasted strings.Builder
+		for _, l := range m.command(command) {
+			pasted.WriteString(m.paint(l) + "\n")
+		}
+		if got, err := exec.CommandContext(t.Context(), "sh", "-c", pasted.String()).CombinedOutput(); err != nil || string(got) != want {
+			t.Errorf("%s: got %q, %v; want %q", pasted.String(), got, err, want)
 		}
 	}
-	for _, tt := range []struct {
-		problem *sentinelv1.Problem
-		want    string
-		ok      int
-	}{
-		{settled, "silent", 3},
-		{p("master_sdown", "cache", "", "cache is down for node n1"), "sdown", 2},
-		{p("", "", "", "another"), "ok", 3},
-	} {
-		learn(0, tt.problem)
-		if got := m.rows["cache"].status; got != tt.want || m.ok != tt.ok {
-			t.Errorf("%s: the master is %s, and %d are ok; want %s, and %d", tt.problem.GetText(), got, m.ok, tt.want, tt.ok)
+}
+
+// TestProblems: no master is ok while it has a problem.
+func TestProblems(t *testing.T) {
+	m := NewModel("")
+	m.Learn(healthy())
+	for code, want := range map[string]string{"master_silent": "silent", "master_down": "sdown", "sentinels_active": "problem"} {
+		a := healthy().Answers
+		a.Status.Verdict = only(&sentinelv1.Finding{Code: code, Text: "why"})
+		m.Learn(News{Answers: a})
+		if got := m.shown[0]; got.status != want || got.note != "why" || m.ok != 2 {
+			t.Errorf("%s: the first master is %s (%s), and %d are ok; want %s (why), and 2", code, got.status, got.note, m.ok, want)
 		}
 	}
 	if m.Learn(held()); m.ok != 2 {

@@ -34,9 +34,9 @@ type line struct {
 
 // View is the whole screen, as many lines as it has.
 func (m *Model) View() string {
-	top, body, end := []line{m.verdict()}, m.text(), m.foot()
+	top, body, end := []line{m.headline()}, m.text(), m.foot()
 	if m.page == pageMasters {
-		top, body = append(top, m.cluster()...), m.masters()
+		top, body = slices.Concat(top, m.firstFindings(), m.cluster()), m.masters()
 		end = append(m.lastEvents(m.height/5), end...)
 	} else {
 		body = body[min(m.first, len(body)):]
@@ -103,47 +103,6 @@ func table(rows [][]string, styles []style) []line {
 	return out
 }
 
-// verdict is the line that says whether anything needs a person.
-func (m *Model) verdict() line {
-	if !m.lost.IsZero() {
-		return line{bad, fmt.Sprintf(" No answer for %s, what is shown is old: %s", render.Age(m.now.Sub(m.lost).Truncate(time.Second)), m.lostWhy)}
-	}
-	s := m.last.Status
-	if s == nil {
-		return line{busy, " Asking the nodes"}
-	}
-	need, fresh, settle := m.judged.need, m.judged.fresh, m.judged.settle
-	switch {
-	case len(need) == 1:
-		return line{bad, " One thing needs you: " + need[0]}
-	case len(need) > 1:
-		return line{bad, fmt.Sprintf(" %d things need you (F5): %s", len(need), need[0])}
-	case len(fresh) > 0:
-		return line{busy, " New in the last 5 s: " + fresh[0]}
-	case len(settle) > 0:
-		return line{busy, " Nothing needs you yet: " + settle[0]}
-	case s.GetMasters() == 0:
-		return line{busy, " No master is watched yet: sentinelctl monitor NAME HOST PORT QUORUM"}
-	}
-	var notes []string
-	if n := s.GetMastersPaused(); n > 0 {
-		notes = append(notes, fmt.Sprintf("Paused: %d", n))
-	}
-	if n := len(s.GetWarnings()); n > 0 {
-		notes = append(notes, fmt.Sprintf("Warnings: %d", n))
-	}
-	text, colour := " Nothing needs you. Every master is up, and would be replaced if it died now", good
-	if len(notes) > 0 {
-		text = " Nothing needs you. " + strings.Join(notes, ", ") + " (F5)"
-	} else if n := s.GetMastersWithoutReplica(); n > 0 {
-		text = fmt.Sprintf(" Nothing needs you. Every master is up; %d without a replica", n)
-	}
-	if s.GetMastersPaused() > 0 {
-		colour = busy
-	}
-	return line{colour, text}
-}
-
 // cluster is the summary and the nodes.
 func (m *Model) cluster() []line {
 	s := m.last.Status
@@ -195,7 +154,7 @@ func (m *Model) masters() []line {
 	}
 	rows, styles := [][]string{heads}, []style{head}
 	for i, r := range part {
-		s := []style{bad, bad, busy, bad, busy, busy, plain, plain}[r.rank]
+		s := []style{bad, bad, busy, bad, bad, busy, plain, plain}[r.rank]
 		name := "  " + fit(r.name, max(8, m.width/3))
 		if m.first+i == at {
 			name, s = "> "+name[2:], marked
@@ -207,6 +166,8 @@ func (m *Model) masters() []line {
 	out := table(rows, styles)
 	if len(m.shown) == 0 && m.filter != "" {
 		out = append(out, line{plain, "   No master fits the filter " + m.filter})
+	} else if s := m.last.Status; s != nil && s.GetMasters() == 0 {
+		out = append(out, line{plain, "   No master is watched yet: sentinelctl monitor NAME HOST PORT QUORUM"})
 	}
 	return out
 }
@@ -215,7 +176,7 @@ func (m *Model) masters() []line {
 func (m *Model) space() int {
 	used := 1 + len(m.foot())
 	if m.page == pageMasters {
-		used += len(m.cluster()) + 1 + len(m.lastEvents(m.height/5))
+		used += len(m.firstFindings()) + len(m.cluster()) + 1 + len(m.lastEvents(m.height/5))
 	}
 	return max(1, m.height-used)
 }
@@ -278,7 +239,7 @@ func (m *Model) text() []line {
 	case pageMaster:
 		return m.master()
 	case pageProblems:
-		return m.allProblems()
+		return m.allFindings()
 	case pageEvents:
 		out := []line{{head, " EVENTS, newest first"}}
 		return append(out, m.eventsOf("")...)
@@ -308,34 +269,5 @@ F10 q        quit
 MASTER*      the column that the masters are sorted by; ^ in reverse order
 REPLICAS     2, or 1/2 where a node sees one of the two as down
 
-The first line says whether anything needs a person. What the cluster is
-settling in time does not. Most other problems are called new for 5 s first.
+The first line and the problems are those of sentinelctl status.
 Times are UTC. Nothing here changes anything: sentinelctl --help has orders.`
-
-func (m *Model) allProblems() []line {
-	var out []line
-	for _, part := range []struct {
-		head  string
-		style style
-		texts []string
-		more  string // what to do
-	}{
-		{" NEEDS YOU", bad, m.judged.need, "What to do: sentinelctl doctor"},
-		{" NEW IN THE LAST 5 s", busy, m.judged.fresh, ""},
-		{" BEING SETTLED BY THE CLUSTER", busy, m.judged.settle, ""},
-		{" PAUSED, and not failed over", busy, m.paused(), "To end it: sentinelctl resume NAME"},
-		{" WARNINGS: broken, and no failover would fail for it", plain, m.last.Status.GetWarnings(), ""},
-	} {
-		out = append(out, line{head, part.head})
-		for _, t := range part.texts {
-			out = append(out, m.wrap(part.style, 1, t)...)
-		}
-		switch {
-		case len(part.texts) == 0:
-			out = append(out, line{plain, " none"})
-		case part.more != "":
-			out = append(out, line{plain, " " + part.more})
-		}
-	}
-	return out
-}

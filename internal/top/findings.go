@@ -1,0 +1,109 @@
+package top
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/charmbracelet/x/ansi"
+
+	"github.com/raftsentinel/raftsentinel/internal/render"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// mostFindings is how many the page of findings has.
+const mostFindings = 200
+
+// headline is the first line of every page.
+func (m *Model) headline() line {
+	v := m.verdict
+	text := " " + render.Printable(v.GetHeadline())
+	switch {
+	case !m.lost.IsZero():
+		return line{bad, fmt.Sprintf(" No answer for %s, what is shown is old: %s", render.Age(m.now.Sub(m.lost).Truncate(time.Second)), m.lostWhy)}
+	case v == nil:
+		return line{busy, " Asking the nodes"}
+	case v.GetNeedOperator() > 0:
+		return line{bad, text}
+	case v.GetProblems() > 0:
+		return line{busy, text}
+	}
+	return line{good, text}
+}
+
+// firstFindings stand below the headline of the list: the problems that a third of the screen has room for, and how many findings are left.
+func (m *Model) firstFindings() (out []line) {
+	left := m.verdict.GetProblems() + m.verdict.GetWarnings()
+	for _, f := range m.verdict.GetFindings() {
+		lines := m.finding(f)
+		if !f.IsProblem() || len(out)+len(lines) > m.height/3 {
+			// No command is shown without its advice, which says what it may lose.
+			return append(out, line{lines[0].style, fmt.Sprintf(" F5 has %d more: %s", left, render.Printable(label(f)))})
+		}
+		out = append(out, lines...)
+		left--
+	}
+	return out
+}
+
+// allFindings is the page of problems and warnings.
+func (m *Model) allFindings() []line {
+	out, all := []line{{head, " PROBLEMS AND WARNINGS, the worst first"}}, m.verdict.GetFindings()
+	if len(all) == 0 {
+		return append(out, line{plain, " none"})
+	}
+	all = all[:min(len(all), mostFindings)]
+	for _, f := range all {
+		out = append(out, m.finding(f)...)
+	}
+	return append(out, line{plain, " " + render.More(m.verdict, len(all))})
+}
+
+// problemsOf are those of one master.
+func (m *Model) problemsOf(master string) (out []line) {
+	for _, f := range m.verdict.GetFindings() {
+		if f.IsProblem() && f.GetMaster() == master {
+			out = append(out, m.finding(f)...)
+		}
+	}
+	return out
+}
+
+func label(f *sentinelv1.Finding) string { return render.Enum(f.GetSeverity()) + ": " + f.GetText() }
+
+func (m *Model) finding(f *sentinelv1.Finding) []line {
+	s := busy
+	if f.IsProblem() && !f.GetSettling() {
+		s = bad
+	}
+	out := m.wrap(s, 1, label(f))
+	for _, l := range render.Advice(f) {
+		out = append(out, m.wrap(plain, 3, l)...)
+	}
+	for _, c := range f.GetCommands() {
+		out = append(out, m.command(c)...)
+	}
+	return out
+}
+
+// command breaks a command into lines of the screen that a shell reads as one.
+func (m *Model) command(c string) (out []line) {
+	const margin = 5 // for an escaped wide character, a quote and the backslash
+	text, quote, escaped := "     ", "", false
+	for _, r := range render.Printable(c) {
+		if !escaped && ansi.StringWidth(text) > m.width-margin {
+			out, text = append(out, line{plain, text + quote + `\`}), quote
+		}
+		text += string(r)
+		switch {
+		case escaped:
+			escaped = false
+		case r == '\\':
+			escaped = quote != "'"
+		case string(r) == quote:
+			quote = ""
+		case quote == "" && (r == '\'' || r == '"'):
+			quote = string(r)
+		}
+	}
+	return append(out, line{plain, text})
+}
