@@ -48,7 +48,7 @@ var allowed = map[string][]string{
 	"api":                 {"proxy", "raftfsm", "detector", "doctor", "failover", "failover/observed", "failover/candidates", "internal/acl", "api/access", "proto/sentinel/v1", "proto/raftlog/v1", "internal/options", "internal/text"},
 	"api/diagnosis":       {"api", "doctor", "raftfsm", "detector", "detector/instance", "proto/sentinel/v1", "proto/raftlog/v1", "internal/text"},
 	"api/resp":            {"internal/options", "api", "api/access", "raftfsm", "internal/acl", "proto/sentinel/v1"},
-	"api/notify":          {"api", "raftfsm", "proto/sentinel/v1", "internal/atomicfile"},
+	"api/notify":          {"api", "raftfsm", "proto/sentinel/v1", "internal/atomicfile", "internal/text"},
 	"api/web":             {"api", "api/access", "api/web/dashboard", "raftfsm", "proto/sentinel/v1", "proxy"},
 	"api/web/dashboard":   {"api", "api/access", "internal/options", "proto/sentinel/v1"},
 	"api/client":          {"proto/sentinel/v1"},

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"text/template"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
 // Template makes the body of a delivery for a receiver that wants another one than the event itself.
@@ -22,7 +24,7 @@ var kinds = regexp.MustCompile("[\"`]([+-][a-z-]+)[\"`]")
 
 // ParseTemplate reads a template and tries it with an event of each kind that it names, and of another one. The error names the line.
 func ParseTemplate(name, text string) (*Template, error) {
-	t, err := template.New(name).Option("missingkey=error").Funcs(template.FuncMap{"add": addTime}).Parse(text)
+	t, err := template.New(name).Option("missingkey=error").Funcs(template.FuncMap{"add": addTime, "shell": shellWord}).Parse(text)
 	if err != nil {
 		return nil, err
 	}
@@ -46,6 +48,13 @@ func addTime(at, span string) (string, error) {
 	}
 	d, err := time.ParseDuration(span)
 	return t.Add(d).Format(timeFormat), err
+}
+
+// shellWord quotes a value of an event for a shell. It takes and gives the value as it stands in a JSON string.
+func shellWord(escaped string) (string, error) {
+	var word string
+	err := json.Unmarshal([]byte(`"`+escaped+`"`), &word)
+	return escape(text.Shell(word)), err
 }
 
 var errNoJSON = errors.New("the template gives no valid JSON; values must stand within quotes")

@@ -106,6 +106,20 @@ func TestReadyTemplates(t *testing.T) {
 	}
 }
 
+// TestCommandsOfTemplates: a shell reads the name in a command as it is.
+func TestCommandsOfTemplates(t *testing.T) {
+	text, err := os.ReadFile("../../deploy/webhooks/alertmanager.tmpl")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, kind := range []string{"+odown", "+hold"} {
+		b, err := parseTemplate(t, string(text)).body(message{Kind: kind, Master: `$(id)'"`, At: "2026-11-24T15:13:31.407Z"})
+		if want := `sentinelctl explain '$(id)'\\''\"'"`; err != nil || !strings.Contains(sorted(t, b), want) {
+			t.Errorf("%s: got %s, %v; want with %s", kind, b, err, want)
+		}
+	}
+}
+
 // sorted is a document with its keys in order and without white space; empty for none.
 func sorted(t *testing.T, b []byte) string {
 	t.Helper()
