@@ -17,7 +17,7 @@ import (
 var roles = []string{"candidate", "follower", "joining", "leader", "none", "observer", "removed"}
 
 // families are the metrics. None is ever renamed or changes its meaning. docs/metrics.md describes them.
-var families = slices.Concat(nodeFamilies, proxyFamilies)
+var families = slices.Concat(nodeFamilies, findingFamilies, proxyFamilies)
 
 var nodeFamilies = []*family{
 	ofNode("sentineld_build_info", "Always 1; the version that runs.",

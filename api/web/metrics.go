@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 
 	"github.com/raftsentinel/raftsentinel/api"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/proxy"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -109,10 +110,12 @@ type scrape struct {
 	served    bool
 	scripts   Scripts
 	proxies   []proxy.Status
+	verdict   *sentinelv1.Verdict
 }
 
 func (m *metrics) scrape() *scrape {
-	s := &scrape{now: time.Now(), o: m.o, status: m.o.Node.Status()}
+	verdict := m.verdict() // first, because it may wait
+	s := &scrape{now: time.Now(), o: m.o, status: m.o.Node.Status(), verdict: verdict}
 	if m.o.Clients != nil {
 		s.clients, s.served = m.o.Clients()
 	}

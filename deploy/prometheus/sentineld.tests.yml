@@ -19,7 +19,7 @@ tests:
           - exp_labels: {severity: warning, job: s, master: m}
             exp_annotations:
               summary: 's: Redis master m was down, and a replica has taken its place'
-              description: 'Ask for the cause and the loss: sentinelctl history m'
+              description: "Ask for the cause and the loss: sentinelctl history 'm'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#failovers-without-a-crash
       - alertname: RedisWritesLost
         eval_time: 10m
@@ -27,7 +27,7 @@ tests:
           - exp_labels: {severity: warning, job: s, master: m}
             exp_annotations:
               summary: 's: the last failover of Redis master m has lost 2kiB of writes or more'
-              description: 'Ask which instance had them, and whether they were kept: sentinelctl history m --steps'
+              description: "Ask which instance had them, and whether they were kept: sentinelctl history 'm' --steps"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#writes-are-missing
 
   - name: a master dies, and nobody takes over
@@ -43,7 +43,7 @@ tests:
           - exp_labels: {severity: page, job: s, master: m}
             exp_annotations:
               summary: 's: Redis master m is down, and no replica has taken its place'
-              description: 'Ask why: sentinelctl explain m'
+              description: "Ask why: sentinelctl explain 'm'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
 
   # Of three nodes one is gone, and the master's quorum is three. Node c of another cluster is cut off, and does not know that its master was replaced.
@@ -56,12 +56,8 @@ tests:
       - {series: 'sentineld_master_down_votes{job="s", instance="a", master="m"}', values: '0x10 2x400'}
       - {series: 'sentineld_master_odown{job="s", instance="a", master="one"}', values: '0x400'}
       - {series: 'sentineld_master_down_votes{job="s", instance="a", master="one"}', values: '1x400'}
-      - {series: 'sentineld_master_replicas{job="s", instance="a", master="one"}', values: '2x400'}
-      - {series: 'sentineld_master_replicas_connected{job="s", instance="a", master="one"}', values: '1x400'}
-      - {series: 'sentineld_master_maintenance_instances{job="s", instance="a", master="one"}', values: '0x400'}
-      - {series: 'sentineld_master_replicas{job="s", instance="a", master="tended"}', values: '2x400'}
-      - {series: 'sentineld_master_replicas_connected{job="s", instance="a", master="tended"}', values: '1x400'}
-      - {series: 'sentineld_master_maintenance_instances{job="s", instance="a", master="tended"}', values: '1x400'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="instance_silent", master="one"}', values: '1x400'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="warning", settling="false", code="instance_silent_maintained", master="tended"}', values: '1x400'}
       - {series: 'sentineld_raft_has_leader{job="t", instance="b"}', values: '1x400'}
       - {series: 'sentineld_raft_has_leader{job="t", instance="c"}', values: '0x400'}
       - {series: 'sentineld_master_odown{job="t", instance="b", master="m"}', values: '0x400'}
@@ -74,7 +70,7 @@ tests:
           - exp_labels: {severity: page, job: s, master: m}
             exp_annotations:
               summary: 's: most sentineld nodes see Redis master m as down, and its quorum is not reached'
-              description: 'Start the nodes that are down, or lower the quorum: sentinelctl set m quorum=N'
+              description: "Start the nodes that are down, or lower the quorum: sentinelctl set 'm' quorum=N"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
       - alertname: RedisReplicaDown
         eval_time: 65m
@@ -82,14 +78,14 @@ tests:
           - exp_labels: {severity: warning, job: s, master: one}
             exp_annotations:
               summary: 's: replicas of Redis master one have been down for an hour: 1'
-              description: 'Ask which: sentinelctl replicas one. Start it, or drop one that is gone for good: sentinelctl forget'
+              description: "Start them, or drop one that is gone for good by sentinelctl forget. Ask which: sentinelctl replicas 'one'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-former-master-does-not-come-back-as-a-replica
 
   - name: a master is held, and another fails over again and again
     interval: 15s
     input_series:
-      - {series: 'sentineld_master_held{job="s", instance="a", master="m"}', values: '0x10 1x300'}
-      - {series: 'sentineld_master_failovers_total{job="s", instance="a", master="n", kind="automatic", outcome="completed"}', values: '0x40 1x40 2x40 3x100'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="held", master="m"}', values: '_x10 1x300'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="failovers_repeat", master="n"}', values: '_x123 1x100'}
     alert_rule_test:
       - alertname: RedisMasterHeld
         eval_time: 5m
@@ -97,7 +93,7 @@ tests:
           - exp_labels: {severity: page, job: s, master: m}
             exp_annotations:
               summary: 's: Redis master m is held: its instances contradict what the cluster knows, and somebody must decide'
-              description: 'See why, and what each instance has: sentinelctl explain m. Two may be taking writes, and one of them will lose its own.'
+              description: "Two may be taking writes, and one of them will lose its own. See why, and what each instance has: sentinelctl explain 'm'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-held
       - {alertname: RedisFailoversAgainAndAgain, eval_time: 25m}
       - alertname: RedisFailoversAgainAndAgain
@@ -106,7 +102,7 @@ tests:
           - exp_labels: {severity: page, job: s, master: n}
             exp_annotations:
               summary: 's: Redis master n was failed over three times or more within an hour'
-              description: 'Each one may cost writes. Ask which nodes saw the master as down, and why: sentinelctl history n'
+              description: "Each one may cost writes. Ask which nodes saw the master as down, and why: sentinelctl history 'n'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#failovers-without-a-crash
 
   - name: the nodes lose each other, and then all of them are gone
@@ -156,7 +152,7 @@ tests:
       - {series: 'sentineld_master_odown{job="s", instance="a", master="paused"}', values: '0x400'}
       - {series: 'sentineld_master_failover_ready{job="s", instance="a", master="paused"}', values: '0x400'}
       - {series: 'sentineld_master_failover_blocked{job="s", instance="a", master="paused", reason="paused"}', values: '1x400'}
-      - {series: 'sentineld_master_paused{job="s", instance="a", master="paused"}', values: '1x400'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="paused", master="paused"}', values: '1x400'}
     alert_rule_test:
       - {alertname: RedisMasterPaused, eval_time: 3h}
       - alertname: RedisFailoverImpossible
@@ -165,7 +161,7 @@ tests:
           - exp_labels: {severity: warning, job: s, master: m}
             exp_annotations:
               summary: 's: if Redis master m died now, no replica would take its place'
-              description: 'Ask what stands in the way: sentinelctl explain m'
+              description: "Ask what stands in the way: sentinelctl explain 'm'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
       - alertname: RedisMasterPaused
         eval_time: 5h
@@ -173,14 +169,14 @@ tests:
           - exp_labels: {severity: warning, job: s, master: paused}
             exp_annotations:
               summary: 's: failovers of Redis master paused have been paused for more than four hours'
-              description: 'Resume it, if nobody works on it any more: sentinelctl resume paused'
+              description: "Resume it, if nobody works on it any more: sentinelctl resume 'paused'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
 
   - name: a node is missing, an upgrade was not finished, a certificate ends, a disk is slow
     interval: 5m
     input_series:
-      - {series: 'sentineld_raft_members{job="s", instance="a"}', values: '3x400'}
-      - {series: 'sentineld_raft_members_heard{job="s", instance="a"}', values: '2x400'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="node_silent", node="c"}', values: '1x400'}
+      - {series: 'sentineld_finding{job="s", instance="b", severity="problem", settling="false", code="node_unheard", node="c"}', values: '1x400'}
       - {series: 'sentineld_build_info{job="s", instance="a", version="1"}', values: '1x400'}
       - {series: 'sentineld_build_info{job="s", instance="b", version="2"}', values: '1x400'}
       - {series: 'sentineld_node_info{job="s", instance="a"}', values: '1x400'}
@@ -193,7 +189,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: s}
             exp_annotations:
-              summary: 's: the leader does not hear 1 of the sentineld nodes'
+              summary: 's: sentineld nodes that are not heard or do not answer: 1'
               description: 'Ask which, and start them or mend their network: sentinelctl nodes. The cluster works while more than half are heard.'
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
       - {alertname: SentineldVersionsDiffer, eval_time: 12h}
@@ -230,14 +226,11 @@ tests:
       - {series: 'sentineld_node_info{job="gone", instance="c"}', values: '1x10'}
       - {series: 'sentineld_raft_has_leader{job="s", instance="a"}', values: '1x200'}
       - {series: 'sentineld_raft_has_leader{job="t", instance="b"}', values: '0x200'}
-      - {series: 'sentineld_raft_members{job="s", instance="a"}', values: '3x200'}
-      - {series: 'sentineld_raft_members_heard{job="s", instance="a"}', values: '2x200'}
-      - {series: 'sentineld_raft_members{job="u", instance="d"}', values: '5x200'}
-      - {series: 'sentineld_raft_members_heard{job="u", instance="d"}', values: '5x200'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="node_silent", node="c"}', values: '1x200'}
+      - {series: 'sentineld_finding{job="t", instance="b", severity="problem", settling="false", code="node_silent", node="c"}', values: '1x200'}
       - {series: 'sentineld_build_info{job="s", instance="a", version="1"}', values: '1x200'}
       - {series: 'sentineld_build_info{job="t", instance="b", version="2"}', values: '1x200'}
-      - {series: 'sentineld_master_auth_rejected{job="s", instance="a", master="m"}', values: '1x200'}
-      - {series: 'sentineld_master_auth_rejected{job="t", instance="b", master="m"}', values: '0x200'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="login_rejected", master="m"}', values: '1x200'}
     alert_rule_test:
       - alertname: SentineldNoLeader
         eval_time: 10m
@@ -260,7 +253,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: s}
             exp_annotations:
-              summary: 's: the leader does not hear 1 of the sentineld nodes'
+              summary: 's: sentineld nodes that are not heard or do not answer: 1'
               description: 'Ask which, and start them or mend their network: sentinelctl nodes. The cluster works while more than half are heard.'
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
       - alertname: RedisPasswordRejected
@@ -268,14 +261,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: s, master: m}
             exp_annotations:
-              summary: 's: Redis master m rejects the login of a sentineld node'
-              description: 'Give the cluster the right password: sentinelctl set m auth-pass=@FILE'
+              summary: 's: Redis master m, or a replica of it, rejects the login of a sentineld node'
+              description: "Give the cluster the right password: sentinelctl set 'm' auth-pass=@FILE"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-rejects-the-password
     promql_expr_test:
       - {expr: 'ALERTS{alertname="SentineldVersionsDiffer"}', eval_time: 20m, exp_samples: []}
 
   # Three nodes are upgraded one after the other, each away for a minute and loading for another; before that the master is switched over by an order.
-  - name: silence in a planned switchover, an upgrade and the restart of a node
+  - name: silence in a pause, a planned switchover, an upgrade and the restart of a node
     interval: 15s
     input_series:
       - {series: 'sentineld_build_info{job="s", instance="a", version="1"}', values: '1x40 _x200'}
@@ -288,17 +281,65 @@ tests:
       - {series: 'sentineld_raft_role{job="s", instance="b", role="leader"}', values: '0x41 1x18 _x4 0x200'}
       - {series: 'sentineld_raft_has_leader{job="s", instance="a"}', values: '1x40 _x4 0x4 1x200'}
       - {series: 'sentineld_raft_has_leader{job="s", instance="b"}', values: '1x40 0x1 1x20 _x4 0x4 1x200'}
-      - {series: 'sentineld_raft_members{job="s", instance="a"}', values: '3x40 _x4 3x200'}
-      - {series: 'sentineld_raft_members{job="s", instance="b"}', values: '3x60 _x4 3x200'}
-      - {series: 'sentineld_raft_members_heard{job="s", instance="a"}', values: '3x40 _x200'}
-      - {series: 'sentineld_raft_members_heard{job="s", instance="b"}', values: '_x40 2x8 3x12 _x200'}
+      - {series: 'sentineld_finding{job="s", instance="b", severity="problem", settling="false", code="node_silent", node="a"}', values: '_x40 1x8 stale'}
+      - {series: 'sentineld_finding{job="s", instance="b", severity="problem", settling="false", code="node_not_probing", node="a"}', values: '_x48 1x4 stale'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="leader_unanswered", node="b"}', values: '_x60 1 stale'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="warning", settling="false", code="versions_differ"}', values: '_x44 1x20 stale'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="warning", settling="true", code="failover_open", master="m"}', values: '_x20 1 stale'}
       - {series: 'sentineld_master_odown{job="s", instance="a", master="m"}', values: '0x40 _x8 0x200'}
       - {series: 'sentineld_master_odown{job="s", instance="b", master="m"}', values: '0x60 _x8 0x200'}
       - {series: 'sentineld_master_failover_ready{job="s", instance="a", master="m"}', values: '1x20 0x2 1x18 _x8 0x2 1x200'}
-      - {series: 'sentineld_master_paused{job="s", instance="a", master="m"}', values: '0x40 _x8 0x200'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="paused", master="m"}', values: '1x240'}
       - {series: 'sentineld_master_failovers_total{job="s", instance="a", master="m", kind="planned", outcome="completed"}', values: '0x20 1x20 _x8 0x200'}
       - {series: 'sentineld_master_failovers_total{job="s", instance="a", master="m", kind="automatic", outcome="completed"}', values: '0x40 _x8 0x200'}
       - {series: 'sentineld_master_last_failover_loss_bytes{job="s", instance="a", master="m"}', values: '_x20 0x20 _x8 0x200'}
       - {series: 'sentineld_master_last_failover_timestamp_seconds{job="s", instance="a", master="m"}', values: '_x20 300x20 _x8 300x200'}
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 60m, exp_samples: []}
+
+  - name: any other finding alerts by its code, and one cause pages once
+    interval: 1m
+    input_series:
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="replica_written", master="$(it)''s"}', values: '1x100'}
+      - {series: 'sentineld_finding{job="s", instance="b", severity="problem", settling="false", code="replica_written", master="$(it)''s"}', values: '1x100'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="disk_full", node="n2"}', values: '1x100'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="master_down", master="dead"}', values: '1x100'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="failover_stuck", master="dead"}', values: '1x100'}
+      - {series: 'sentineld_master_odown{job="s", instance="a", master="dead"}', values: '1x100'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="held", master="held"}', values: '1x100'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="paused", master="moving"}', values: '1x100'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="sentinels_active", master="moving"}', values: '1x100'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="true", code="master_silent", master="slow"}', values: '1x100'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="node_silent", node="n3"}', values: '1x100'}
+      - {series: 'sentineld_finding{job="t", instance="a", severity="problem", settling="false", code="no_majority"}', values: '1x100'}
+      - {series: 'sentineld_finding{job="t", instance="a", severity="problem", settling="false", code="disk_full", node="n1"}', values: '1x100'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="warning", settling="false", code="version_mixed", master="m"}', values: '1x100'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="warning", settling="false", code="version_mixed"}', values: '7x100'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="warning", settling="false", code="no_replica", master="m"}', values: '1x100'}
+    alert_rule_test:
+      - alertname: SentineldProblem
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: page, job: s, code: replica_written, master: "$(it)'s"}
+            exp_annotations:
+              summary: "s: problem replica_written of Redis master $(it)'s"
+              description: >-
+                Ask what it is, and for the next command: sentinelctl explain '$(it)'\''s'
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#an-alert-names-a-code
+          - exp_labels: {severity: page, job: s, code: disk_full, node: n2}
+            exp_annotations:
+              summary: 's: problem disk_full of node n2'
+              description: 'Ask what it is, and for the next command: sentinelctl status'
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#an-alert-names-a-code
+      - alertname: SentineldWarning
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s, code: version_mixed}
+            exp_annotations:
+              summary: 's: warnings version_mixed: 8'
+              description: 'Ask whom they concern, and what to do: sentinelctl doctor'
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#an-alert-names-a-code
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing", job="t"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="SentineldNoLeader"}', value: 1}]

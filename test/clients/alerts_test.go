@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/raftsentinel/raftsentinel/doctor"
 )
 
 const deploy = "../../deploy/"
@@ -19,6 +21,13 @@ func TestAlerts(t *testing.T) {
 	promtool(t, deploy+"prometheus", "test", "rules", "sentineld.tests.yml")
 	rules := read(t, deploy+"prometheus/sentineld.rules.yml")
 	areMetrics(t, rules)
+	for _, codes := range regexp.MustCompile(`code[!=~]+"(.*?)"`).FindAllStringSubmatch(rules, -1) {
+		for code := range strings.SplitSeq(codes[1], "|") {
+			if _, known := doctor.Catalogue[code]; !known {
+				t.Errorf("the rules name %s, which is the code of no finding", code)
+			}
+		}
+	}
 	var sections []string
 	for line := range strings.Lines(read(t, "../../docs/troubleshooting.md")) {
 		if title, ok := strings.CutPrefix(line, "## "); ok {

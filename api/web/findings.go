@@ -1,0 +1,50 @@
+package web
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// verdictLimit is how long a scrape waits for other nodes. Prometheus waits 10 s for a scrape by default.
+const verdictLimit = 3 * time.Second
+
+var findingFamilies = []*family{
+	ofNode("sentineld_finding", "Findings of a code about a master or a node, as sentinelctl status lists them; absent for none.", eachFinding),
+	ofNode("sentineld_findings", "All findings of a severity.", func(s *scrape, add adder) {
+		if s.verdict != nil {
+			add(float64(s.verdict.GetProblems()), "severity", "problem")
+			add(float64(s.verdict.GetWarnings()), "severity", "warning")
+		}
+	}),
+}
+
+// verdict is that of a status; nil where there is none in time, and then its metrics are absent.
+func (m *metrics) verdict() *sentinelv1.Verdict {
+	ctx, cancel := context.WithTimeout(context.Background(), verdictLimit)
+	defer cancel()
+	s, _ := sentinelv1.StatusWithAllProblems(ctx, sentinelv1.NewClusterServiceClient(m.o.API), &sentinelv1.GetStatusRequest{})
+	return s.GetVerdict()
+}
+
+// eachFinding counts findings by their labels. An instance is no label, so that no series breaks off at a failover.
+func eachFinding(s *scrape, add adder) {
+	counts := map[[5]string]uint32{}
+	for _, f := range s.verdict.GetFindings() {
+		severity := "warning"
+		if f.IsProblem() {
+			severity = "problem"
+		}
+		counts[[5]string{f.GetCode(), f.GetMaster(), f.GetNodeId(), strconv.FormatBool(f.GetSettling()), severity}]++
+	}
+	for code, n := range s.verdict.GetOmitted() {
+		counts[[5]string{code, "", "", "false", "warning"}] += n
+	}
+	for _, l := range slices.SortedFunc(maps.Keys(counts), func(a, b [5]string) int { return slices.Compare(a[:], b[:]) }) {
+		add(float64(counts[l]), "code", l[0], "master", l[1], "node", l[2], "settling", l[3], "severity", l[4])
+	}
+}

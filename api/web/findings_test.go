@@ -1,0 +1,53 @@
+package web
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+)
+
+// TestEveryProblemHasASeries, also where a status omits some.
+func TestEveryProblemHasASeries(t *testing.T) {
+	const masters = 60
+	n := newFakeNode(t)
+	for i := range masters {
+		n.monitor(t, fmt.Sprint("m", i), fmt.Sprintf("10.0.1.%d:6379", i+1))
+		n.pause(t, fmt.Sprint("m", i))
+	}
+	got, _ := scrapeText(t, newServer(t, options(t, n, fakeFleet{})))
+	for i := range masters {
+		if name := fmt.Sprintf(`sentineld_finding{code="paused",master="m%d",node="",settling="false",severity="problem"}`, i); got[name] != "1" {
+			t.Fatalf("%s is %q, want 1", name, got[name])
+		}
+	}
+}
+
+// unanswered calls end when their caller gives up.
+type unanswered struct{ grpc.ClientConnInterface }
+
+func (unanswered) Invoke(ctx context.Context, _ string, _, _ any, _ ...grpc.CallOption) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestScrapeWithoutAVerdict(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, o := exposed(t)
+		o.API = unanswered{}
+		began := time.Now()
+		got, _ := scrapeText(t, newServer(t, o))
+		if took := time.Since(began); took > verdictLimit || got["sentineld_masters"] != "1" || got[`sentineld_findings{severity="problem"}`] != "" {
+			t.Errorf("after %v: got %v; want all but the findings within %v", took, got, verdictLimit)
+		}
+	})
+}
+
+// LeaderConn reaches nobody.
+func (*fakeNode) LeaderConn(context.Context) (*grpc.ClientConn, error) { return nil, errLoading }
+
+// NodeConn reaches nobody.
+func (*fakeNode) NodeConn(context.Context, string) (*grpc.ClientConn, error) { return nil, errLoading }
