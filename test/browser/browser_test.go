@@ -229,7 +229,7 @@ func TestOrders(t *testing.T) {
 	play(t, "orders", "http://"+nodes.Cluster.Nodes[1].HTTPAddr(), nil)
 }
 
-// TestValues: how the page judges what a node tells it. There is no node, and time is the test's.
+// TestValues: how the page shows what a node tells it. There is no node, and time is the test's.
 func TestValues(t *testing.T) {
 	t.Parallel()
 	if programs.lacking != "" {

@@ -112,8 +112,7 @@ const scenarios = {
     await see("Last failovers")
     const node = await lab("kill-other")
     await page.locator(".nodes li.bad", { hasText: node }).waitFor()
-    await see("Something is new")
-    await see("One thing needs you")
+    await see("1 problem needs you")
     await see(`node ${node} is not heard`)
     await look("node-lost")
     await lab("start-other")
@@ -132,8 +131,8 @@ const scenarios = {
     // Without a majority the page goes on with what its node knows, and says so.
     expected = /^$/
     await lab("kill-others")
-    await see(/knows of no leader|heard nothing of the leader/)
-    await see("Without a leader no master is failed over")
+    await see(/^node \S+ hears no leader$/)
+    await see("bring back nodes")
     await see(/hears no leader\. What it knows of the cluster is .* old/)
     await look("no-leader")
     assert.equal(await page.getByText("Not connected").count(), 0)
@@ -201,8 +200,8 @@ const scenarios = {
     await page.getByRole("dialog").getByRole("button", { name: "Pause" }).click()
     await see("Paused by ada@127.0.0.1")
     await page.getByRole("link", { name: "All masters" }).click()
-    await see("Paused, and not failed over")
-    await see("Nothing needs you", { exact: true })
+    await see("1 problem needs you")
+    await see("sentinelctl resume mymaster", { exact: true })
     await look("paused")
     await page.getByRole("link", { name: "mymaster" }).first().click()
     await page.getByRole("button", { name: "Resume" }).click()
@@ -236,12 +235,17 @@ const scenarios = {
     const ada = { actor: "ada", reason: "new kernel", since, until: null }
     const row = (name, more) => ({ name, address: "10.0.0.1:1", status: "ok", votes: 0, quorum: 2, replicas: 2, down: 0, epoch: 0, paused: null, held: null, moving: null, ...more })
     const masters = (...masters) => tell("masters", { cluster: "c", revision: 1, reset: true, synced: true, masters, removed: null })
-    const problem = (code, master, text, settling = false, node = "") => ({ code, master, node, text, settling })
+    const problem = (code, master, text, more) => ({ severity: "SEVERITY_PROBLEM", code, master, text, effect: "", advice: "", commands: [], settling: false, ...more })
     const nodes = ["n1", "n2", "n3"].map(n => ({ node_id: n, raft_id: n, voter: true, leader: n === "n1", self: n === "n1", role: "x", heard: true, http: a(80), uptime_ms: 9e6, last_contact_ms: 0, lag_entries: 0, drain: null }))
-    const overview = (problem_details, leader_node_id = "n1", age_ms = 0) => tell("overview", {
-      who: { user: "ada", may: ["switchover", "failover", "pause", "resume"], login: true }, nodes: { nodes }, failovers: { failovers: [] },
-      status: { cluster_name: "prod", node_id: "n1", leader_node_id, masters: 3, masters_without_replica: 0, problem_details, warnings: [], uptime_ms: 9e6, age_ms },
-    })
+    const overview = (findings, leader_node_id = "n1", age_ms = 0) => {
+      const problems = findings.filter(f => f.severity === "SEVERITY_PROBLEM"), n = problems.length
+      const headline = ["Nothing needs you", "1 problem needs you"][n] ?? `${n} problems need you`
+      return tell("overview", {
+        who: { user: "ada", may: ["switchover", "failover", "pause", "resume"], login: true }, nodes: { nodes }, failovers: { failovers: [] },
+        worst: Object.fromEntries(problems.map(p => [p.master, p])),
+        status: { cluster_name: "prod", node_id: "n1", leader_node_id, masters: 3, uptime_ms: 9e6, age_ms, verdict: { headline, findings, problems: n, warnings: findings.length - n, need_operator: n } },
+      })
+    }
     const texts = (of, ...want) => page.waitForFunction(([of, want]) => [...document.querySelectorAll(of)].map(e => e.innerText).join("; ") === want, [of, want.join("; ")])
     const states = (...want) => texts(".rows .badge", ...want)
 
@@ -250,40 +254,35 @@ const scenarios = {
     await overview([])
     await see("Nothing needs you", { exact: true })
 
-    // What is new may settle by itself, also where its text changes each second; a master's problems are one.
-    const blocked = s => [problem("failover_blocked", "b", `master b could not be failed over now: replica silent for ${s} s`), problem("quorum_impossible", "b", "master b has quorum 5")]
-    await overview(blocked(1))
-    await texts("h1", "Something is new")
-    await see("New in the last 5 s:")
-    assert.equal(await page.getByText("by itself").count(), 0)
-    await page.clock.fastForward(5000)
-    await overview([...blocked(6), problem("master_silent", "c", "master c at 10.0.0.1:1 has not answered for 8 s", true)])
-    await see("One thing needs you")
-    await see("The cluster is at work on this by itself")
-    await texts(".verdict li", "master b could not be failed over now: replica silent for 6 s", "master c at 10.0.0.1:1 has not answered for 8 s")
+    // The findings stand in the node's order, at once. A click selects a whole command.
+    const command = `sentinelctl set '$(b)'\\''${"s".repeat(100)}' quorum=2`
+    await overview([
+      problem("failover_blocked", "b", "master b has quorum 5", { effect: "clients feel nothing", advice: "lower the quorum", commands: [command] }),
+      problem("master_silent", "c", "master c has not answered for 8 s", { settling: true }),
+      problem("version_mixed", "a", "master a has two versions", { severity: "SEVERITY_WARNING" }),
+    ])
+    await texts("h1", "2 problems need you")
+    await texts(".verdict > ul p", "master b has quorum 5", "Clients feel nothing.", "Do: lower the quorum", "master c has not answered for 8 s", "The cluster is at work on it.")
     await states("cannot fail over", "master silent", "ok")
+    await page.locator(".verdict pre").click()
+    assert.equal(await page.evaluate(() => getSelection().toString()), command)
+    await page.getByText("1 warning").click()
+    await see("has two versions")
     await look("problems")
-    // Another problem of the same master is no new one, and what never ends by itself needs somebody at once.
-    await overview([problem("login_rejected", "b", "master b rejects the login"), problem("held", "c", "master c is held"), problem("master_down", "a", "master a is down", true)])
-    await see("2 things need you")
-    await texts(".verdict li", "master b rejects the login", "master c is held", "master a is down")
-    const lonely = [problem("no_leader", "", "node n1 knows of no leader", false, "n1")]
-    await overview([]) // what is new after a gap may be old
+    const lonely = [problem("no_leader", "", "no node leads")]
     await overview(lonely, "", 2000)
-    await states("ok", "ok", "ok")
+    await see("no node leads")
     assert.equal(await page.getByRole("alert").count(), 0)
-    await page.clock.fastForward(5000)
     await overview(lonely, "", 42_000)
-    await see("Without a leader")
     await see("What it knows of the cluster is 42.0\u00a0s old: other nodes may have replaced masters since.")
     await look("cut-off")
     await texts(".nodes .badge", "no leader", "no leader", "no leader")
-    await states("cannot fail over", "cannot fail over", "cannot fail over")
+    await states("no leader", "no leader", "no leader")
 
     // A master that one node alone sees as down is none of the healthy ones.
-    const silent = problem("master_sdown", "b", "master b at 10.0.0.1:1 is down for node n1, which has no vote on it yet; it is not replaced: no node leads")
+    const silent = problem("master_down", "b", "master b at 10.0.0.1:1 is down for node n1, which has no vote on it yet; it is not replaced: no node leads")
     await overview([...lonely, silent], "")
-    await states("down", "cannot fail over", "cannot fail over")
+    await states("down", "no leader", "no leader")
     await overview([silent])
     await states("down", "ok", "ok")
     await page.getByLabel("Show").selectOption("Down")
@@ -312,20 +311,13 @@ const scenarios = {
     await page.clock.runFor(1000)
     await see("Not connected")
     await overview([silent])
-    await see("One thing needs you")
+    await see("1 problem needs you")
     assert.equal(await page.getByText("Not connected").count(), 0)
 
-    // A pause is what somebody ordered.
+    // A failover that is stuck is worse than a pause.
     await masters(row("a", { paused: ada }), row("b", { moving: "10.0.0.1:2", status: "odown" }))
-    const stuck = problem("failover_stuck", "b", "master b is not replaced yet: the last attempt failed: 10.0.0.1:2: NOPERM")
-    await overview([problem("failover_blocked", "a", "master a could not be failed over now: the master is paused: new kernel")])
-    await page.getByText(/^a, by ada since .*: new kernel$/).waitFor()
-    await texts("h1", "Nothing needs you")
-    await page.clock.fastForward(5000)
-    await overview([stuck])
-    await page.clock.fastForward(5000)
-    await overview([stuck])
-    await see("One thing needs you")
+    const stuck = problem("failover_stuck", "b", "master b is not replaced yet: the last attempt failed: 10.0.0.1:2: NOPERM", { commands: ["sentinelctl explain b"] })
+    await overview([stuck, problem("paused", "a", "master a is paused: new kernel")])
     await states("failover stuck", "paused")
     await look("paused-and-stuck")
 
@@ -346,7 +338,7 @@ const scenarios = {
       await see("Loading…")
     }
     await open("c")
-    await overview([problem("master_silent", "c", "master c at 10.0.0.1:1 has not answered for 8 s; it counts as down after 30 s", true)])
+    await overview([problem("master_silent", "c", "master c at 10.0.0.1:1 has not answered for 8 s; it counts as down after 30 s", { settling: true })])
     await detail("c", { instances: [instance(1, { connected: false, last_reply_age_ms: 8000 }), instance(2, follows(1))] })
     await explain()
     await see("The master does not answer.")
@@ -360,11 +352,9 @@ const scenarios = {
       status: "MASTER_STATUS_ODOWN", failover: { to: a(2), switched: false }, instances: [instance(1, { down: true, connected: false, last_reply_age_ms: 20000 }, ["n1", "n2"].map(vote)), instance(2, { follows: a(1) })],
     })
     await explain({ failover_blockers: [{ code: "in_progress", detail: "a failover to 10.0.0.1:2 is under way (epoch 3)" }, { code: "rights", detail: "replica 10.0.0.1:2 does not let sentineld use REPLICAOF" }] })
-    await see("The master is down; the failover is stuck.")
-    await page.clock.fastForward(5000)
-    await overview([stuck])
+    await see("The failover is stuck.")
     await see("In the way of the failover")
-    await see("sentinelctl doctor b")
+    await see("sentinelctl explain b")
     await see("Seen as down by n1 (connection refused), n2 (connection refused).")
     await look("stuck")
 
@@ -385,8 +375,9 @@ const scenarios = {
     await see("Up, and would be replaced if it died now.")
     await see("Writes need 10.0.0.1:2 and 10.0.0.1:3 in sync.")
     await detail("e", { instances: [instance(1), instance(2, follows(1)), instance(3, { ...follows(1), down: true, auth_rejected: true }, [{ ...vote("n1"), cause: "CAUSE_AUTH" }])] })
-    await see("Up, and may refuse writes.")
-    await see("Missing: 10.0.0.1:3; clients may get NOREPLICAS.")
+    await overview([problem("min_replicas_unmet", "e", "master e lacks 10.0.0.1:3", { effect: "clients get NOREPLICAS" })])
+    await see("Up, and has a problem.")
+    await see("clients get NOREPLICAS.")
     await texts(".card .badge", "up", "up", "rejects login")
     await look("writes-refused")
 
@@ -406,6 +397,7 @@ const scenarios = {
 
     // The committed master follows another one.
     await open("d")
+    await overview([problem("held", "d", "master d is held", { commands: ["sentinelctl resume d --adopt 10.0.0.1:2"] })])
     await detail("d", { hold: { ...ada, actor: "", reason: "10.0.0.1:2 says that it is a master" }, instances: [instance(1, follows(2)), instance(2), instance(3, { down: true, connected: false }, [vote("n1")])] })
     await see("sentinelctl resume d --adopt 10.0.0.1:2")
     assert.equal(await page.locator(".tree .root > .card b").innerText(), "10.0.0.1:2")
@@ -461,7 +453,7 @@ const scenarios = {
       assert.ok(await page.locator(".rows .row").evaluateAll(rows => rows.some(r => r.getBoundingClientRect().top > innerHeight / 2)), "rows are missing")
     })
     await costs("an update", () => lab("down"), name => page.locator(".rows .row", { hasText: name }).locator(".badge.bad").waitFor())
-    await see("5 things need you")
+    await see("5 problems need you")
     await look("many")
     await costs("a search", i => page.getByRole("searchbox").fill("master-0777" + i), () => see("1 of 10,000 masters"))
   },

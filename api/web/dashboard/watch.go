@@ -37,6 +37,8 @@ const (
 	// failoversShown are the last of a master, failoversTold the last of all.
 	failoversShown = 20
 	failoversTold  = 5
+	// findingsShown are the first of all.
+	findingsShown = 100
 )
 
 // row is a master in the list of all masters.
@@ -255,7 +257,7 @@ func (w *watching) share(ctx context.Context, event string, ask func(context.Con
 
 // overview is how the cluster and its nodes are, the last failovers, and what the user may do.
 func (w *watching) overview(ctx context.Context) ([]byte, error) {
-	s, err := w.cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
+	s, err := sentinelv1.StatusWithAllProblems(ctx, w.cluster, &sentinelv1.GetStatusRequest{})
 	if err != nil {
 		return nil, err
 	}
@@ -282,8 +284,34 @@ func (w *watching) overview(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return fmt.Appendf(nil, `{"who":%s,"status":%s,"nodes":%s,"failovers":%s}`, who, sentinelv1.JSON(s), sentinelv1.JSON(nodes),
+	worst, err := json.Marshal(shorten(s.GetVerdict(), w.master))
+	if err != nil {
+		return nil, err
+	}
+	return fmt.Appendf(nil, `{"who":%s,"status":%s,"worst":%s,"nodes":%s,"failovers":%s}`, who, sentinelv1.JSON(s), worst, sentinelv1.JSON(nodes),
 		sentinelv1.JSON(last)), nil
+}
+
+// problem is what the list of all masters needs of a finding.
+type problem struct {
+	Code     string `json:"code"`
+	Settling bool   `json:"settling"`
+}
+
+// shorten leaves a verdict its first findings and those of the master that is shown. It returns the worst problem of every master.
+func shorten(v *sentinelv1.Verdict, master string) map[string]problem {
+	worst := map[string]problem{}
+	for name, f := range v.WorstProblems() {
+		worst[name] = problem{f.GetCode(), f.GetSettling()}
+	}
+	var kept []*sentinelv1.Finding
+	for i, f := range v.GetFindings() {
+		if i < findingsShown || master != "" && f.GetMaster() == master {
+			kept = append(kept, f)
+		}
+	}
+	v.Findings = kept
+	return worst
 }
 
 // detail is one master and its last failovers.

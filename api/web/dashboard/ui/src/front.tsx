@@ -1,10 +1,10 @@
-import type { VNode } from "preact"
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks"
 import { Outcome } from "./failovers"
+import { colour, Findings } from "./findings"
 import { live, type Known } from "./live"
 import { list, masterLink, type Route } from "./route"
-import type { ClusterNode, Failover, Overview, Problem } from "./types"
-import { at, by, count, isLost, kindOf, span, time, took } from "./words"
+import type { ClusterNode, Failover, Overview } from "./types"
+import { at, count, isLost, kindOf, span, time, took } from "./words"
 
 export function Front({ route }: { route: Route }) {
   return <>
@@ -13,68 +13,17 @@ export function Front({ route }: { route: Route }) {
   </>
 }
 
-/** One line that says whether anything needs a person, and then what. */
+/** The node's verdict: whether anything needs a person, and then what. */
 function Verdict({ o }: { o: Overview }) {
-  const { need, fresh, settle } = live.problems
-  const paused = live.list.filter(m => m.paused)
-  const n = o.status.masters
-  const bare = o.status.masters_without_replica
-  let kind = "good", line = "Nothing needs you", more = ""
-  if (need.length > 0) {
-    kind = "bad"
-    line = need.length === 1 ? "One thing needs you" : `${need.length} things need you`
-  } else if (fresh.length > 0) {
-    kind = "busy"
-    line = "Something is new"
-  } else if (settle.length > 0) {
-    kind = "busy"
-    line = "Nothing needs you yet"
-  } else if (paused.length > 0) kind = "busy"
-  else if (n === 0) more = "No master is watched yet. Add one: sentinelctl monitor NAME HOST PORT QUORUM"
-  else if (bare === n) more = `${count(n, "master")} up, and none has a replica to fail over to.`
-  else more = `${n === 1 ? "The master is up and would be replaced" : `All ${count(n, "master")} are up and would be replaced`} if ${n === 1 ? "it" : "one"} died now${bare ? `, but for ${bare} without a replica` : ""}.`
-  if (live.lost) {
-    more = `When the node last answered: ${need.length + fresh.length + settle.length > 0 ? line.toLowerCase() + "." : "nothing needed you."}`
-    kind = "busy"
-    line = "Not known: this page has no connection"
-  }
-  const rest = <>
-    {fresh.length > 0 && <p>{live.lost ? "New then:" : "New in the last 5 s:"}</p>}
-    <List of={fresh.map(told)} />
-    {settle.length > 0 && <p>The cluster {live.lost ? "was" : "is"} at work on this by itself:</p>}
-    <List of={settle.map(told)} />
-    {paused.length > 0 && <p>Paused, and not failed over. To end it: Resume on the master's page, or <code>sentinelctl resume NAME</code>.</p>}
-    <List of={paused.map(m => <span key={m.name}><a href={masterLink(m.name)}>{m.name}</a>, {by(m.paused!)}</span>)} />
-  </>
-  return <div aria-live="polite">
-    <section class={"verdict " + kind}>
-      <h1>{line}</h1>
-      {more && <p>{more}</p>}
-      <List of={need.map(told)} />
-      {!o.status.leader_node_id && need.length > 0 && !live.lost && <p>Without a leader no master is failed over. Start the nodes that do not answer, or mend their network.</p>}
-      {need.length > 0 ? !live.lost && <p>In a terminal, <code>sentinelctl doctor</code> says what to do.</p> : rest}
-      {o.status.warnings.length > 0 && <details><summary>{count(o.status.warnings.length, "warning")}</summary>
-        <ul>{o.status.warnings.map(w => <li key={w}><Linked text={w} master={/^master (\S+):/.exec(w)?.[1] ?? ""} /></li>)}</ul></details>}
-    </section>
-    {need.length > 0 && fresh.length + settle.length + paused.length > 0 && <section class="verdict busy">{rest}</section>}
-  </div>
-}
-
-/** The first few, and the others where somebody wants them. */
-function List({ of }: { of: VNode[] }) {
-  const [all, setAll] = useState(false)
-  return of.length === 0 ? null : <>
-    <ul>{(all ? of : of.slice(0, 5)).map(x => <li key={x.key}>{x}</li>)}</ul>
-    {of.length > 5 && !all && <button onClick={() => setAll(true)}>Show all {of.length}</button>}
-  </>
-}
-
-const told = (p: Problem) => <Linked key={p.master || p.node || p.text} text={p.text} master={p.master} />
-
-/** A text with a link to the master that it is about. */
-function Linked({ text, master }: { text: string; master: string }) {
-  const i = master ? text.indexOf("master " + master) + 7 : 0
-  return i < 7 ? <>{text}</> : <>{text.slice(0, i)}<a href={masterLink(master)}>{master}</a>{text.slice(i + master.length)}</>
+  const v = o.status.verdict
+  const more = v.problems + v.warnings - v.findings.length
+  return <section class={"verdict " + (live.lost ? "busy" : colour(v.findings))} aria-live="polite">
+    <h1>{live.lost ? "Not known: this page has no connection" : v.headline}</h1>
+    {live.lost && <p>When the node last answered: {v.headline.toLowerCase()}.</p>}
+    {o.status.masters === 0 && <p>No master is watched yet. Add one: <code>sentinelctl monitor NAME HOST PORT QUORUM</code></p>}
+    <Findings of={v.findings} />
+    {more > 0 && <p><code>sentinelctl doctor</code> has {count(more, "more finding")}.</p>}
+  </section>
 }
 
 function Nodes({ nodes, led }: { nodes: ClusterNode[]; led: boolean }) {

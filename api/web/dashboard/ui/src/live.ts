@@ -1,5 +1,4 @@
 // The live state: one connection for server-sent events, what came over it, and whoever shows it.
-import { judge, type Judged } from "./problems"
 import { stateOf, type State } from "./state"
 import type { Detail, Explanation, Masters, Overview, Problem, Refusal, Row } from "./types"
 
@@ -14,7 +13,6 @@ export const live = {
   version: 0,
   synced: false,
   overview: null as Overview | null,
-  problems: { need: [], fresh: [], settle: [] } as Judged,
   detail: null as Detail | null,
   explanation: null as Explanation | null,
   missing: null as Refusal | null,
@@ -118,16 +116,11 @@ function look(o: Overview) {
   live.overview = o
   live.lost = null
   live.refused = null
-  live.problems = judge(o.status, name => !!live.masters.get(name)?.paused)
-  const by = (list: Problem[]) => new Map(list.map(p => [p.master, p]))
-  const now = {
-    need: by(live.problems.need), settle: by([...live.problems.fresh, ...live.problems.settle]),
-    down: new Set(o.status.problem_details.filter(p => p.code === "master_down" || p.code === "master_sdown").map(p => p.master)),
-    led: !!o.status.leader_node_id || live.problems.need.length === 0, // a new leader takes a second
-  }
-  const names = now.led !== trouble.led ? live.masters.keys() : new Set([now, trouble].flatMap(t => [...t.need.keys(), ...t.settle.keys(), ...t.down]))
-  trouble = now
-  for (const name of names) {
+  const before = worst
+  worst = new Map(Object.entries(o.worst))
+  const led = !leaderless
+  leaderless = o.status.verdict.findings.find(f => f.code === "no_leader" || f.code === "no_majority")
+  for (const name of leaderless || !led ? live.masters.keys() : [...before.keys(), ...worst.keys()]) {
     const m = live.masters.get(name)
     if (!m) continue
     m.state = stateIn(m)
@@ -135,16 +128,17 @@ function look(o: Overview) {
   }
 }
 
-/** The problems by their masters, those that are new among the ones that may settle, which of these are down, and whether there is a leader. */
-let trouble = { need: new Map<string, Problem>(), settle: new Map<string, Problem>(), down: new Set<string>(), led: true }
+/** The worst problem of each master, and the one that is of all masters. */
+let worst = new Map<string, Problem>()
+let leaderless: Problem | undefined
 
-const stateIn = (m: Row) => stateOf(m, trouble.need.get(m.name), trouble.settle.get(m.name), trouble.down.has(m.name), trouble.led)
+const stateIn = (m: Row) => stateOf(m, worst.get(m.name) ?? leaderless)
 
 function take(m: Masters) {
   if (m.reset) { live.masters.clear(); live.list = []; live.synced = false }
   for (const row of m.masters ?? []) {
     const old = live.masters.get(row.name)
-    if (old && old.epoch !== row.epoch) trouble.down.delete(row.name) // the one before was
+    if (old && old.epoch !== row.epoch) worst.delete(row.name) // that was of the master before
     const known = Object.assign(old ?? {}, row, { state: stateIn(row), key: `${row.name} ${row.address}`.toLowerCase() }) as Known
     if (old) continue
     live.masters.set(row.name, known)

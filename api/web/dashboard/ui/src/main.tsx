@@ -13,7 +13,7 @@ function App() {
   const o = live.overview
   useEffect(() => {
     const where = shown.master || (o?.status.cluster_name ?? "")
-    document.title = (live.lost ? "? " : "") + (live.problems.need.length > 0 ? "! " : "") + (where ? where + " – " : "") + "sentineld"
+    document.title = (live.lost ? "? " : "") + (o?.status.verdict.need_operator ? "! " : "") + (where ? where + " – " : "") + "sentineld"
   })
   return <>
     <header>

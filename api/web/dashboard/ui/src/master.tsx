@@ -1,13 +1,15 @@
 import { Failovers } from "./failovers"
+import { colour, Findings, isProblem } from "./findings"
 import { live } from "./live"
 import { MasterOrders, ReplicaOrders } from "./orders"
-import type { Candidate, Detail, Explanation, Instance, Master, Observation, Pause } from "./types"
+import type { Candidate, Detail, Explanation, Finding, Instance, Master, Observation } from "./types"
 import { at, by, bytes, count, loss, seenDown, span, word } from "./words"
 
 export function MasterPage({ name }: { name: string }) {
   const d = live.detail
+  const v = live.overview?.status.verdict
   return <>
-    <p><a href="#/">← All masters</a></p>
+    <p><a href="#/">← All masters</a>{!!v?.problems && !live.lost && `: ${v.headline}`}</p>
     {live.missing ? <><h1>{name}</h1><p class="error" role="alert">{live.missing.error}.</p></>
       : !d ? <><h1>{name}</h1><p class="dim" role="status">Loading…</p></> : <Shown d={d} />}
   </>
@@ -18,15 +20,16 @@ function Shown({ d }: { d: Detail }) {
   const x = live.explanation
   const replicas = m.instances.filter(i => !isMaster(i, m))
   const down = replicas.filter(i => i.votes.length > 0).length
-  const [kind, line, why] = verdict(m, x)
+  const v = live.overview?.status.verdict
+  const found = v?.findings.filter(f => f.master === m.name || !f.master && isProblem(f)) ?? []
   return <>
-    <section class={"verdict " + (live.lost ? "busy" : kind)} aria-live="polite">
+    <section class={"verdict " + (live.lost || !v ? "busy" : colour(found))} aria-live="polite">
       <h1>{m.name}</h1>
-      <p><b>{live.lost && "When the node last answered: "}{line}.</b> {m.hold ? `The cluster has ${at(m.address)} as the master` : `The master is ${at(m.address)}`}{m.epoch > 0 && `, epoch ${m.epoch}`}, with {count(replicas.length, "replica")}{down > 0 && `, ${down} down`}.</p>
-      {why && <p>{why[0]!.toUpperCase() + why.slice(1)}.</p>}
-      {kind === "bad" && !m.hold && !live.lost && live.problems.need.length > 0 && <p>In a terminal, <code>sentinelctl doctor {m.name}</code> says what to do.</p>}
+      <p><b>{live.lost && "When the node last answered: "}{stateLine(m, x, found.find(f => f.master && isProblem(f)))}.</b> {m.hold ? `The cluster has ${at(m.address)} as the master` : `The master is ${at(m.address)}`}{m.epoch > 0 && `, epoch ${m.epoch}`}, with {count(replicas.length, "replica")}{down > 0 && `, ${down} down`}.</p>
+      {x && x.writes_need.length > 0 && <p>Writes need {x.writes_need.map(at).join(" and ")} in sync.</p>}
       {m.pause && <p>Paused {by(m.pause)}.</p>}
-      {m.hold && <Held m={m} p={m.hold} />}
+      {m.hold && <p>Held {by(m.hold)}.</p>}
+      <Findings of={found} />
     </section>
     {!m.hold && <MasterOrders m={m} />}
     <div class="pair">
@@ -50,49 +53,26 @@ function sinceSwitch({ now_ms, master: m, failovers }: Detail): Master {
 
 const isMaster = (i: Instance, m: Master) => at(i.address) === at(m.address)
 
-const problem = (m: Master, ...codes: string[]) => live.overview?.status.problem_details.find(p => p.master === m.name && codes.includes(p.code))?.text
+const isStuck = (m: Master) => live.overview?.status.verdict.findings.some(f => f.master === m.name && f.code === "failover_stuck")
 
-/** How the master is: the colour, a line, and the reason where there is one. */
-function verdict(m: Master, x: Explanation | null): [string, string, string?] {
-  const stuck = problem(m, "failover_stuck")
-  const down = problem(m, "master_down", "master_sdown")
-  const status = word(m.status, "MASTER_STATUS_")
-  if (m.hold) return ["bad", "Held: the cluster does nothing until a person decides"]
-  if (stuck) return ["bad", status === "odown" ? "The master is down; the failover is stuck" : "The failover is stuck", stuck]
-  if (m.failover && !m.failover.switched) return ["busy", `Moving to ${at(m.failover.to)}`]
-  switch (status) {
-    case "odown": return ["bad", "The master is down", down]
-    case "sdown": return [live.overview?.status.leader_node_id ? "busy" : "bad", m.down_votes > 0
-      ? `${m.down_votes} of the ${m.options["quorum"]} nodes that it takes say that the master is down` : "This node sees the master as down", down]
-    case "auth-rejected": return ["bad", "The master rejects the login of the nodes"]
-    case "unknown": return ["bad", "The master was never reached", problem(m, "master_unseen")]
+/** The state of the master in a line. What is wrong with it, and how badly, the findings say. */
+function stateLine(m: Master, x: Explanation | null, worst: Finding | undefined): string {
+  if (m.hold) return "Held: the cluster does nothing until a person decides"
+  if (m.failover && !m.failover.switched) return isStuck(m) ? "The failover is stuck" : `Moving to ${at(m.failover.to)}`
+  switch (word(m.status, "MASTER_STATUS_")) {
+    case "odown": return "The master is down"
+    case "sdown": return m.down_votes > 0
+      ? `${m.down_votes} of the ${m.options["quorum"]} nodes that it takes say that the master is down` : "This node sees the master as down"
+    case "auth-rejected": return "The master rejects the login of the nodes"
+    case "unknown": return "The master was never reached"
   }
-  const silent = problem(m, "master_silent")
-  if (silent || m.instances.some(i => isMaster(i, m) && i.observation && isSilent(i.observation))) return ["busy", "The master does not answer", silent]
-  const needed = x?.writes_need.map(at) ?? [] // by the option fence
-  const missing = m.instances.filter(i => needed.includes(at(i.address)) && i.observation && (isSilent(i.observation) || linkOf(i) === "bad"))
-  const need = needed.length > 0 ? `writes need ${needed.join(" and ")} in sync` : ""
-  if (missing.length > 0) return ["bad", "Up, and may refuse writes", `${need}. Missing: ${missing.map(i => at(i.address)).join(", ")}; clients may get NOREPLICAS`]
-  if (m.pause) return ["busy", "The cluster watches, and would not fail over", need]
-  if (!x) return ["good", "Up"]
-  if (x.failover_blockers.length === 0) return ["good", "Up, and would be replaced if it died now", need]
-  return m.instances.length > 1 ? ["bad", "Up, and could not be failed over now", need] : ["busy", "Up, and has no replica to fail over to"]
+  if (worst) return ["master_silent", "master_down"].includes(worst.code) ? "The master does not answer" : "Up, and has a problem"
+  if (!x) return "Up"
+  if (x.failover_blockers.length === 0) return "Up, and would be replaced if it died now"
+  return m.instances.length > 1 ? "Up, and could not be failed over now" : "Up, and has no replica to fail over to"
 }
 
 const isSilent = (o: Observation) => !o.connected || o.last_reply_age_ms > 5000
-
-/** Why the master is held, and how somebody decides. */
-function Held({ m, p }: { m: Master; p: Pause }) {
-  const other = m.instances.find(i => !isMaster(i, m) && saysMaster(i, m))
-  return <>
-    <p>Held {by(p)}. Decide in a terminal:</p>
-    <ul>
-      <li><code>sentinelctl resume {m.name} --adopt {other ? at(other.address) : "HOST:PORT"}</code> takes that instance as the master.</li>
-      <li><code>sentinelctl resume {m.name} --enforce</code> makes {at(m.address)} the master, and the others follow it.</li>
-    </ul>
-    <p>Writes that only the other instances have are lost.</p>
-  </>
-}
 
 /** Whether an instance is a master by its own words; as committed where it says nothing, and of a new master that may not have been read since. */
 function saysMaster(i: Instance, m: Master): boolean {
@@ -155,7 +135,7 @@ function link(o: Observation, master: string): string {
 function Explained({ m, x }: { m: Master; x: Explanation }) {
   const down = /_[OS]DOWN$/.test(m.status) || !!m.failover && !m.failover.switched
   const blockers = x.failover_blockers.filter(b => b.code !== "in_progress") // which the first line says
-  if (m.hold || down && (blockers.length === 0 || m.failover && !problem(m, "failover_stuck"))) return null
+  if (m.hold || down && (blockers.length === 0 || m.failover && !isStuck(m))) return null
   const besides = x.switchover_blockers.filter(b => !down && !blockers.some(f => f.code === b.code))
   const lost = loss(x.predicted_loss_kind, x.predicted_loss_bytes)
   return <section>

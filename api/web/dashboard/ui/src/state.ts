@@ -3,25 +3,20 @@ import type { Problem, Row } from "./types"
 /** What is wrong with a master in the list; the lower the rank, the worse. */
 export interface State { rank: number; text: string; kind: string }
 
-const blocked = "cannot fail over"
+/** Codes in the words of the list; any other stands for itself. */
+const names: Record<string, string> = { master_down: "down", failover_blocked: "cannot fail over", instance_silent: "replica down" }
 
-const nameOf = (p: Problem) => (p.code === "failover_blocked" ? blocked : p.code.replaceAll("_", " "))
-
-/** need and settle are the master's problem that needs a person, or that is new or being settled; down: a node sees it as down, and the state does
- * not say so, or not yet. Without a leader nothing is failed over. */
-export function stateOf(m: Row, need: Problem | undefined, settle: Problem | undefined, down: boolean, led: boolean): State {
+/** The state of a master in a few words, or else its worst problem. */
+export function stateOf(m: Row, p: Problem | undefined): State {
   if (m.held !== null) return { rank: 0, text: "held", kind: "bad" }
-  if (m.moving !== null) return need ? { rank: 1, text: "failover stuck", kind: "bad" } : { rank: 2, text: "moving", kind: "busy" }
+  if (m.moving !== null) return p?.code === "failover_stuck" ? { rank: 1, text: "failover stuck", kind: "bad" } : { rank: 2, text: "moving", kind: "busy" }
   switch (m.status) {
     case "odown": return { rank: 1, text: "down", kind: "bad" }
-    case "sdown": return { rank: 3, text: `${m.votes} of ${m.quorum} say down`, kind: "busy" }
+    case "sdown": return { rank: 3, text: `${m.votes} of ${m.quorum} say down`, kind: p && !p.settling ? "bad" : "busy" }
     case "auth_rejected": return { rank: 4, text: "rejects login", kind: "bad" }
     case "unknown": return { rank: 5, text: "never reached", kind: "bad" }
   }
-  if (down) return need || !led ? { rank: 1, text: "down", kind: "bad" } : { rank: 3, text: "down", kind: "busy" }
-  if (need) return { rank: 6, text: nameOf(need), kind: "bad" }
-  if (!led) return { rank: 6, text: blocked, kind: "bad" }
-  if (settle) return { rank: 7, text: nameOf(settle), kind: "busy" }
+  if (p) return { rank: p.code === "master_down" ? 1 : p.settling ? 7 : 6, text: names[p.code] ?? p.code.replaceAll("_", " "), kind: p.settling ? "busy" : "bad" }
   if (m.paused !== null) return { rank: 8, text: "paused", kind: "busy" }
   if (m.down > 0) return { rank: 9, text: "replica down", kind: "busy" }
   if (m.replicas === 0) return { rank: 10, text: "no replica", kind: "busy" }

@@ -30,7 +30,12 @@ export interface Refusal { reason: string; error: string }
 
 export interface Pause { actor: string; reason: string; since: string | null; until: string | null }
 
-export interface Problem { code: string; master: string; node: string; text: string; settling: boolean }
+/** The worst problem of a master: problem in watch.go. */
+export interface Problem { code: string; settling: boolean }
+
+export interface Finding extends Problem { severity: string; master: string; text: string; effect: string; advice: string; commands: string[] }
+
+export interface Verdict { headline: string; findings: Finding[]; problems: number; warnings: number; need_operator: number }
 
 export interface Status {
   cluster_name: string
@@ -38,10 +43,7 @@ export interface Status {
   leader_node_id: string
   age_ms: number
   masters: number
-  masters_without_replica: number
-  healthy: boolean
-  problem_details: Problem[]
-  warnings: string[]
+  verdict: Verdict
   version: string
   uptime_ms: number
 }
@@ -67,6 +69,7 @@ export interface ClusterNode {
 export interface Overview {
   who: { user: string; may: string[]; login: boolean }
   status: Status
+  worst: Record<string, Problem>
   nodes: { nodes: ClusterNode[] }
   failovers: { failovers: Failover[] }
 }

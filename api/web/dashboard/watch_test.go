@@ -1,0 +1,20 @@
+package dashboard
+
+import (
+	"strconv"
+	"testing"
+
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// TestShorten: a page gets few findings, and yet it knows of each master's problem.
+func TestShorten(t *testing.T) {
+	v := &sentinelv1.Verdict{}
+	for i := range 1000 {
+		v.Findings = append(v.Findings, &sentinelv1.Finding{Severity: sentinelv1.Severity_SEVERITY_PROBLEM, Code: "paused", Master: strconv.Itoa(i)})
+	}
+	worst := shorten(v, "777")
+	if kept := v.GetFindings(); len(worst) != 1000 || len(kept) != findingsShown+1 || kept[findingsShown].GetMaster() != "777" {
+		t.Errorf("got %d problems and %d findings; want 1000, and the first %d with that of the shown master", len(worst), len(kept), findingsShown)
+	}
+}
