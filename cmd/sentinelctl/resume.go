@@ -102,7 +102,7 @@ func (a *app) resumeEach(ctx context.Context, q *sentinelv1.ResumeMasterRequest,
 			failed, last = append(failed, name), err
 			continue
 		}
-		err = a.printChange(answer, a.resumed(ctx, name, answer), name+" is not paused; nothing changed")
+		err = a.printChange(answer, a.resumed(ctx, name, answer, decisionWait/time.Duration(len(names))), name+" is not paused; nothing changed")
 		if err != nil {
 			return err
 		}
@@ -116,21 +116,23 @@ func (a *app) resumeEach(ctx context.Context, q *sentinelv1.ResumeMasterRequest,
 	return failedf("not resumed: %s; the others are", strings.Join(failed, ", "))
 }
 
+// decisionWait is how long resume waits in all to learn where masters go: the leader measures anew before it chooses.
+const decisionWait = 2 * time.Second
+
 // resumed says what follows a resume: a master that is down fails over at once, unless something stands in the way.
-func (a *app) resumed(ctx context.Context, name string, answer *sentinelv1.ResumeMasterResponse) string {
+func (a *app) resumed(ctx context.Context, name string, answer *sentinelv1.ResumeMasterResponse, wait time.Duration) string {
 	was := answer.GetMaster()
 	at := client.HostPort(was.GetAddress())
 	silent := slices.ContainsFunc(answer.GetWarnings(), func(w string) bool { return strings.HasPrefix(w, at+" does not answer") })
 	if !answer.GetChanged() || a.set.json() || was.GetOdownAt() == nil && !silent {
 		return fmt.Sprintf("%s is resumed, master %s", name, at)
 	}
-	lead, see := name+" is resumed; its master is down, and it ", "; see sentinelctl explain "+text.Shell(name)
+	lead, see := name+" is resumed; its master is down, and it ", "; see sentinelctl explain "+text.Args(name)
 	if was.GetOdownAt() == nil {
 		lead = name + " is resumed; its master does not answer, and it "
 	}
-	// The leader measures anew before it chooses, so its choice is waited for, a second at most.
 	r := a.linearizable()
-	for end := time.Now().Add(time.Second); ; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(wait); ; time.Sleep(50 * time.Millisecond) {
 		e, explainErr := read(ctx, r, calls.ExplainMaster, &sentinelv1.ExplainMasterRequest{Name: name})
 		now, err := r.master(ctx, name) // after that, so that a failover which has begun is not taken for an obstacle
 		switch m := now.GetMaster(); {
@@ -140,11 +142,12 @@ func (a *app) resumed(ctx context.Context, name string, answer *sentinelv1.Resum
 			return lead + "fails over to " + client.HostPort(m.GetAddress()) + " now"
 		case m.GetFailover() != nil && m.GetFailover().GetSwitchedAt() == nil:
 			return lead + "fails over to " + client.HostPort(m.GetFailover().GetTo()) + " now"
+		case time.Now().Before(end):
 		case m.GetOdownAt() == nil && e.GetWinner() != nil:
 			return lead + fmt.Sprintf("fails over once %s agree on that; %d do", text.Count(m.GetOptions().GetQuorum(), "node"), m.GetDownVotes()) + see
 		case !e.GetCanFailover():
 			return lead + "cannot fail over now: " + strings.Join(e.GetObstacles(), "; ") + see
-		case time.Now().After(end):
+		default:
 			return lead + "fails over to " + client.HostPort(e.GetWinner()) + " now"
 		}
 	}
