@@ -10,13 +10,13 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -207,7 +207,7 @@ func (s *Server) awaitUnfenced(ctx context.Context, now, backup *raftfsm.State) 
 		}
 		if left := s.awaitLimits(ctx, m.Name); len(left) > 0 {
 			return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
-				"%s; after the restore nobody would change that any more: restore once it answers, or remove master %s first", strings.Join(left, "; "), m.Name)
+				"%s; after the restore nobody would change that any more: restore once it answers, or remove master %s first", text.Few(left, "; "), m.Name)
 		}
 	}
 	return nil

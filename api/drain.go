@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -217,7 +218,7 @@ func (d *drain) order(ctx context.Context, m *raftfsm.Master, able []raftfsm.Add
 	}
 	if best == nil {
 		best = fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA,
-			"no replica of %s outside of the host can be promoted (see sentinelctl explain %s)", m.Name, m.Name)
+			"no replica of %s outside of the host can be promoted (see sentinelctl explain %s)", m.Name, text.Args(m.Name))
 	}
 	return nil, raftfsm.Addr{}, best
 }

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -44,7 +45,7 @@ func (s *Server) startMaintenance(
 	if in.Addr == m.Address {
 		return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA,
 			"%s is the master of %s, which nobody would watch then: switch it over first (sentinelctl switchover %s); nothing was changed",
-			in.Addr, m.Name, m.Name)
+			in.Addr, m.Name, text.Args(m.Name))
 	}
 	if in.Maintenance != nil && stands(in.Maintenance) {
 		return &sentinelv1.StartMaintenanceResponse{ClusterId: base.Cluster().PublicID, Revision: base.Index(), Master: s.view(base).master(m)}, nil
@@ -162,7 +163,7 @@ func (s *Server) leavesAnother(ctx context.Context, m *raftfsm.Master, a raftfsm
 
 func lastReplica(m *raftfsm.Master, a raftfsm.Addr) *Error {
 	return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_LAST_REPLICA,
-		"%s is the last healthy replica of %s: without it nothing could be promoted; see sentinelctl explain %s", a, m.Name, m.Name)
+		"%s is the last healthy replica of %s: without it nothing could be promoted; see sentinelctl explain %s", a, m.Name, text.Args(m.Name))
 }
 
 // promotable returns the replicas of a master that could be promoted at this moment, the best first, as the leader sees them.

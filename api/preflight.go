@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"google.golang.org/grpc/codes"
@@ -45,7 +44,7 @@ func (s *Server) visitMaster(ctx context.Context, st *raftfsm.State, v *visit, n
 		v.warn("%s fails the TLS handshake: %s", a, seen.Handshake)
 		return nil
 	case seen.AuthRejected != "" && o.AuthPass.IsZero():
-		v.warn("%s wants a password (%s): sentinelctl set %s auth-pass=-", a, seen.AuthRejected, name)
+		v.warn("%s wants a password (%s): sentinelctl set %s auth-pass=-", a, seen.AuthRejected, text.Args(name))
 		return nil
 	case seen.AuthRejected != "":
 		return v.object(rejected([]string{fmt.Sprintf("%s (%s)", a, seen.AuthRejected)}))
@@ -126,7 +125,7 @@ func loopbackMaster(v *visit, a raftfsm.Addr, in *detector.Info) error {
 	}
 	return v.object(fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_LOOPBACK_MASTER,
 		"%s is a loopback address and its replicas are remote (%s): they could not follow it; give the master's own address",
-		a, strings.Join(remote, ", ")))
+		a, text.Few(remote, ", ")))
 }
 
 // visitLogin tries a new user or password on every instance of the group before it is committed. It may be the first login that
@@ -162,19 +161,19 @@ func (s *Server) visitLogin(ctx context.Context, v *visit, m *raftfsm.Master, o 
 		}
 	}
 	if len(no) > 0 && o.TLS == m.Options.TLS && s.fallsBack(bound, m, set, rejecting) {
-		v.warn("the login is not accepted yet by %s; until it is, the nodes go on there with the last one that was", strings.Join(no, ", "))
+		v.warn("the login is not accepted yet by %s; until it is, the nodes go on there with the last one that was", text.Few(no, ", "))
 	} else if len(no) > 0 {
 		v.objections = append(v.objections, overridable(v.force, ForceHint, rejected(no)))
 	}
 	if len(mute) > 0 {
 		v.objections = append(v.objections, overridable(v.force, ForceHint, invalid(
-			"with tls %q these do not answer, and as it is now they do: %s", o.TLS, strings.Join(mute, ", "))))
+			"with tls %q these do not answer, and as it is now they do: %s", o.TLS, text.Few(mute, ", "))))
 	}
 	if len(met.sentinels) > 0 && !m.Resting() {
 		// force does not override this, because it is meant for the password. Pausing the master first is always possible.
 		active := Introduce(ctx, s.inspector, met.at, o, met.sentinels)
 		v.objections = append(v.objections, objection{Error: stillActive(m.Name, active,
-			"pause it first, or there are two that decide: sentinelctl pause "+m.Name)})
+			"pause it first, or there are two that decide: sentinelctl pause "+text.Args(m.Name))})
 	}
 	return v.settle()
 }
@@ -205,7 +204,7 @@ func (s *Server) visitNames(ctx context.Context, v *visit, m *raftfsm.Master, o 
 	if len(mute) == 0 {
 		return nil
 	}
-	return v.object(invalid("rename-command: PING or INFO is not called so at %s, which would be seen as down", strings.Join(mute, ", ")))
+	return v.object(invalid("rename-command: PING or INFO is not called so at %s, which would be seen as down", text.Few(mute, ", ")))
 }
 
 // visitOptions refuses an option that needs what the user may not do, and a user who may not do what the options need.
@@ -236,7 +235,7 @@ func (v *visit) refusals(instances []raftfsm.Instance, found []finding) error {
 		return nil
 	}
 	return v.object(fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING,
-		"the option %s needs a right that sentineld does not have at %s: give its user %s there", first.Option, strings.Join(who, ", "), first.Right))
+		"the option %s needs a right that sentineld does not have at %s: give its user %s there", first.Option, text.Few(who, ", "), first.Right))
 }
 
 // loginLevel is the feature level from which nodes fall back to a former user, too.
@@ -278,7 +277,7 @@ func (s *Server) answersOtherwise(ctx context.Context, a raftfsm.Addr, o raftfsm
 
 func rejected(who []string) *Error {
 	return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_AUTH_REJECTED,
-		"the login is rejected by %s", strings.Join(who, ", "))
+		"the login is rejected by %s", text.Few(who, ", "))
 }
 
 // quorumWarning warns of a quorum that is larger than the number of voters.

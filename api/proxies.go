@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -117,7 +118,7 @@ func (s *Server) RemoveProxy(ctx context.Context, req *sentinelv1.RemoveProxyReq
 			p.Name = known.Name
 		case p.Host == "" && known.Port == p.Port:
 			return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
-				"the proxy at port %d listens at %s alone: remove %s; nothing was changed", known.Port, known.Host, known.At())
+				"the proxy at port %d listens at %s alone: remove %s; nothing was changed", known.Port, known.Host, text.Shell(known.At()))
 		}
 	}
 	out, err := s.carryOut(ctx, base, change{

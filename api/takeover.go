@@ -159,11 +159,11 @@ func (s *Server) visitResume(ctx context.Context, v *visit, m *raftfsm.Master) e
 		v.objections = append(v.objections, overridable(v.force, ForceHint,
 			fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE,
 				"no instance of %s says whether Sentinels are still active on it (%s); let one be asked first",
-				m.Name, strings.Join(v.warnings, "; "))))
+				m.Name, text.Few(v.warnings, "; "))))
 	}
 	if len(no) > 0 {
 		e := rejected(no)
-		e.Text += "; set it first: sentinelctl set " + m.Name + " auth-pass=-"
+		e.Text += "; set it first: sentinelctl set " + text.Args(m.Name) + " auth-pass=-"
 		o := overridable(v.incomplete, incompleteHint, e)
 		if len(no) == len(m.Instances)-silent {
 			o = objection{Error: e} // nothing could be done on any of them
@@ -174,7 +174,7 @@ func (s *Server) visitResume(ctx context.Context, v *visit, m *raftfsm.Master) e
 		v.objections = append(v.objections, overridable(v.incomplete, incompleteHint,
 			fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING,
 				"commands that a failover needs are not known under their names at %s; say what they are called there: "+
-					"sentinelctl set %s rename-command='COMMAND NEWNAME'", strings.Join(lacking, ", "), m.Name)))
+					"sentinelctl set %s rename-command='COMMAND NEWNAME'", text.Few(lacking, ", "), text.Args(m.Name))))
 	}
 	return v.settle()
 }

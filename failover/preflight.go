@@ -2,10 +2,10 @@ package failover
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -144,5 +144,5 @@ func noCandidate(v observed.View, sel candidates.Selection, to raftfsm.Addr) []B
 			why = append(why, c.Addr.String()+" "+c.Detail)
 		}
 	}
-	return []Blocker{{code, "no replica can be promoted: " + strings.Join(why, "; ")}}
+	return []Blocker{{code, "no replica can be promoted: " + text.Few(why, "; ")}}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -262,7 +263,7 @@ func formerLogin(v observed.View) []Blocker {
 		return nil
 	}
 	return []Blocker{{BlockFormerLogin, fmt.Sprintf("the user and password that were set are not accepted by %s, where the nodes go on with those of before: "+
-		"change them there, or set what is accepted", strings.Join(at, ", "))}}
+		"change them there, or set what is accepted", text.Few(at, ", "))}}
 }
 
 // copiedAddresses are replicas that announce the address of another instance, as with a copied configuration file. A connection that was given up is listed, too, but

@@ -15,6 +15,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/internal/options"
+	quoting "github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -108,15 +109,15 @@ func (s *Server) monitor(ctx context.Context, _ *conn, args []string) reply {
 
 // duplicate refuses a master that exists, and says how to move it to another address.
 func (s *Server) duplicate(name string, to raftfsm.Addr) reply {
-	const text = "ERR Duplicate master name."
+	const refusal = "ERR Duplicate master name."
 	m, ok := s.o.Node.State().Master(name)
 	if !ok || m.Address == to {
-		return failure(text)
+		return failure(refusal)
 	}
 	if _, member := m.Instance(to); member {
-		return failure(fmt.Sprintf("%s Its master is %s, and %s is a replica: sentinelctl switchover %s --to %s", text, m.Address, to, name, to))
+		return failure(fmt.Sprintf("%s Its master is %s, and %s is a replica: sentinelctl switchover %s", refusal, m.Address, to, quoting.Args(name, "--to", to.String())))
 	}
-	return failure(fmt.Sprintf("%s It is watched at %s: to watch %s instead, SENTINEL REMOVE %s first", text, m.Address, to, name))
+	return failure(fmt.Sprintf("%s It is watched at %s: to watch %s instead, SENTINEL REMOVE %s first", refusal, m.Address, to, name))
 }
 
 const errHost = failure("ERR Invalid IP address or hostname specified")

@@ -98,6 +98,9 @@ func flagError(cmd *cobra.Command, err error) error {
 	if found := negative.FindStringSubmatch(err.Error()); found != nil {
 		return usagef("%s: no argument may be negative; usage: %s", found[1], usage(cmd))
 	}
+	if strings.HasPrefix(err.Error(), "unknown shorthand flag") && strings.Contains(cmd.Use, "NAME") {
+		return usagef("%w; a name that begins with - stands behind all flags and --", err)
+	}
 	return usagef("%w", err)
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/conf/files"
 	"github.com/raftsentinel/raftsentinel/internal/plan"
 	"github.com/raftsentinel/raftsentinel/internal/render"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -148,7 +149,7 @@ func (a *app) rehearse(ctx context.Context, c, old *plan.Change) error {
 	}
 	answer, err := a.updateMaster(ctx, q)
 	if w := answer.GetWarnings(); err == nil && len(w) > 0 && old.Master.GetOptions().GetAuthPassSet() {
-		return fmt.Errorf("the login could not be tried everywhere, and the password of %s cannot be read back: %s", old.Name, strings.Join(w, "; "))
+		return fmt.Errorf("the login could not be tried everywhere, and the password of %s cannot be read back: %s", old.Name, text.Few(w, "; "))
 	}
 	return err
 }

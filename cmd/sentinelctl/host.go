@@ -17,6 +17,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/render"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -208,7 +209,7 @@ was begun with this very reason ends.`,
 			for _, in := range answer.GetInstances() {
 				names = append(names, client.HostPort(in))
 			}
-			err = a.printChange(answer, args[0]+" is undrained: "+strings.Join(names, ", "), "nothing on "+args[0]+" is in maintenance"+given+"; nothing changed")
+			err = a.printChange(answer, args[0]+" is undrained: "+text.Few(names, ", "), "nothing on "+args[0]+" is in maintenance"+given+"; nothing changed")
 			if err != nil || !wait {
 				return err
 			}
@@ -233,7 +234,7 @@ func (a *app) awaitFollowing(ctx context.Context, instances []*sentinelv1.Addres
 			return nil
 		}
 		if time.Now().After(end) {
-			return checkf("not following after %v: %s", limit, strings.Join(left, ", "))
+			return checkf("not following after %v: %s", limit, text.Few(left, ", "))
 		}
 		select {
 		case <-ctx.Done():

@@ -133,7 +133,7 @@ func (a *app) showLost(path string) error {
 
 func (a *app) sayDeletions(path string) {
 	if second := lostwrites.Deletions(path); second != "" {
-		a.say("keys that the old master deleted in the end are in a file of their own: sentinelctl lost-writes show %s", text.Shell(second))
+		a.say("keys that the old master deleted in the end are in a file of their own: sentinelctl lost-writes show %s", text.Args(second))
 	}
 }
 
@@ -180,7 +180,7 @@ func (a *app) copyKeys(ctx context.Context, login redisLogin, name string, at *s
 	}
 	from := client.HostPort(at)
 	if from == client.HostPort(m.GetAddress()) || !slices.ContainsFunc(m.GetInstances(), func(in *sentinelv1.Instance) bool { return client.HostPort(in.GetAddress()) == from }) {
-		return &exitError{exitRefused, fmt.Errorf("%s is no replica of %s: see sentinelctl replicas %s", from, name, text.Shell(name))}
+		return &exitError{exitRefused, fmt.Errorf("%s is no replica of %s: see sentinelctl replicas %s", from, name, text.Args(name))}
 	}
 	c := replay.Copy{Wait: a.set.timeout}
 	if c.Master, err = a.dialRedis(ctx, login, m, m.GetAddress(), "master"); err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/render"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -174,7 +174,7 @@ func (p *stepPrinter) print(ctx context.Context, f *sentinelv1.Failover) (all bo
 	case p.idle.IsZero():
 		p.idle = time.Now()
 	case time.Since(p.idle) > restsAfter:
-		p.a.progress("cannot be reached and will follow when back: %s", strings.Join(away, ", "))
+		p.a.progress("cannot be reached and will follow when back: %s", text.Few(away, ", "))
 		return true
 	}
 	return false
@@ -241,7 +241,7 @@ func howItEnded(f *sentinelv1.Failover) error {
 func (a *app) ordered(ctx context.Context, err error, id string) error {
 	switch exitStatus(err, true, ctx.Err() != nil) {
 	case exitUnknown, exitInterrupted:
-		a.say("the operation is %s; ask for it: sentinelctl operation %s --wait", id, id)
+		a.say("the operation is %s; ask for it: sentinelctl operation %s", id, text.Args(id, "--wait"))
 	}
 	return err
 }

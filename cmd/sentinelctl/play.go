@@ -174,7 +174,7 @@ func (p *player) choose(names []string) error {
 		return usagef("the file has no write to %s that is not played yet; nothing changed", text.Few(unknown, ", "))
 	}
 	if also := p.plan.Skip(others); len(also) > 0 {
-		return usagef("a command has %s together with other keys: name those too; nothing changed; see sentinelctl lost-writes show %s", text.Few(named(also), ", "), text.Shell(p.path))
+		return usagef("a command has %s together with other keys: name those too; nothing changed; see sentinelctl lost-writes show %s", text.Few(named(also), ", "), text.Args(p.path))
 	}
 	return nil
 }
@@ -246,7 +246,7 @@ func (p *player) play(ctx context.Context) error {
 		err = &exitError{exitUnknown, err}
 	case err != nil:
 	case p.out.Left > 0:
-		line += fmt.Sprintf("; %d left. If the rest is not wanted: sentinelctl lost-writes done %s", p.out.Left, text.Shell(p.path))
+		line += fmt.Sprintf("; %d left. If the rest is not wanted: sentinelctl lost-writes done %s", p.out.Left, text.Args(p.path))
 	case strings.HasSuffix(p.path, ".resp"):
 		if p.path, err = lostwrites.Done(p.path); err == nil {
 			line += "; the file is dealt with, and kept as " + p.path

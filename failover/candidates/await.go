@@ -8,6 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/history"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -97,8 +98,8 @@ func Awaited(v observed.View, a *raftfsm.Await) string {
 	if i, _ := v.Info(a.Replica); i != nil {
 		has = cmp.Or(holder(v, i), has)
 	}
-	return fmt.Sprintf("%s lacks the writes of the last %v, which %s may have on its disk: that one is waited for %s; to lose them and go on now: sentinelctl failover %s --force --to %s",
-		a.Replica, (time.Duration(a.LacksMs) * time.Millisecond).Round(time.Second), has, until, m.Name, a.Replica)
+	return fmt.Sprintf("%s lacks the writes of the last %v, which %s may have on its disk: that one is waited for %s; to lose them and go on now: sentinelctl failover %s",
+		a.Replica, (time.Duration(a.LacksMs) * time.Millisecond).Round(time.Second), has, until, text.Args(m.Name, "--force", "--to", a.Replica.String()))
 }
 
 // Resorts is until when a replica of the last resort waits for those that may have more; zero where it takes over.

@@ -11,6 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -193,7 +194,7 @@ func noGoodReplica(name string, sel candidates.Selection) string {
 	for _, c := range sel.Candidates {
 		why = append(why, c.Addr.String()+": "+c.Detail)
 	}
-	return fmt.Sprintf("no replica of %s can be promoted (%s)", name, strings.Join(why, "; "))
+	return fmt.Sprintf("no replica of %s can be promoted (%s)", name, text.Few(why, "; "))
 }
 
 func orderedBy(actor string) string {

@@ -1,9 +1,8 @@
 package observed
 
 import (
-	"strings"
-
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -16,7 +15,7 @@ func Join(addrs []raftfsm.Addr) string {
 	for i, a := range addrs {
 		words[i] = a.String()
 	}
-	return strings.Join(words, ", ")
+	return text.Few(words, ", ")
 }
 
 // Known reports whether Redis shows a replication id, and not that there is none.

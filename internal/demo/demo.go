@@ -16,6 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	"github.com/raftsentinel/raftsentinel/internal/render"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -333,12 +334,12 @@ func allUp(m *sentinelv1.Master, master string, replicas int) error {
 
 // tryNext prints what to do with a cluster of one's own.
 func (d *demo) tryNext(ctx context.Context, o Options) {
-	ctl := o.Programs + "sentinelctl "
+	ctl := text.Shell(o.Programs+"sentinelctl") + " "
 	if !o.Keep {
 		d.printf("\nWhat to try next\n")
 		for _, next := range [][2]string{
 			{ctl + "demo --keep", "the same, left running until Ctrl-C"},
-			{o.Programs + "sentineld --dev", "one node for your own Redis, nothing on disk; then, in another terminal:"},
+			{text.Shell(o.Programs+"sentineld") + " --dev", "one node for your own Redis, nothing on disk; then, in another terminal:"},
 			{ctl + "monitor mymaster 127.0.0.1 6379 1", "monitor a master"},
 			{ctl + "masters", "what is watched, and how it is"},
 			{ctl + "explain mymaster", "who would win a failover now, and why not the others"},

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -133,7 +134,7 @@ func merge(name string, all []Sentinel) *merged {
 	m.warn(having, len(all))
 	if err := raftfsm.CheckName(name); err != nil { // Redis Sentinel takes any
 		m.err = fmt.Errorf("%w; watch it under another one, sentinelctl monitor NAME %s %d %d, and have its clients ask for that",
-			err, m.address.Host, m.address.Port, m.options.Quorum)
+			err, text.Shell(m.address.Host), m.address.Port, m.options.Quorum)
 	}
 	return m
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -296,8 +297,8 @@ func (n *Node) admit(ctx context.Context, l *leadership, present *members, node 
 	id, addr := raft.ServerID(node.GetRaftId()), raft.ServerAddress(raftfsm.AddrOf(node.GetRaft()).String())
 	if at := slices.IndexFunc(present.servers, func(v raft.Server) bool { return v.Address == addr }); at >= 0 {
 		holder := string(present.servers[at].ID)
-		return refuseJoin("the address %s belongs to the member %s (%s): if %[2]s is gone for good, run: sentinelctl node remove %[2]s",
-			addr, s.NodeName(holder), holder), nil
+		return refuseJoin("the address %s belongs to the member %s (%s): if %[2]s is gone for good, run: sentinelctl node remove %[4]s",
+			addr, s.NodeName(holder), holder, text.Args(s.NodeName(holder))), nil
 	}
 	joining := memberChange{member: raft.Server{ID: id, Address: addr, Suffrage: raft.Nonvoter}}
 	if err := n.changeMembers(ctx, l, present, joining); err != nil {

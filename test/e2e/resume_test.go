@@ -10,10 +10,10 @@ import (
 // TestResumeOfADeadMaster: resume says where the master goes, or why it stays.
 func TestResumeOfADeadMaster(t *testing.T) {
 	l := newLab(t)
-	for _, priority := range []string{"100", "0"} {
-		s := l.newGroup("dead-"+priority, groupOptions{replicas: 1, config: []string{"replica-priority " + priority}})
+	for name, priority := range map[string]string{"dead": "100", "-dead*": "0"} {
+		s := l.newGroup(name, groupOptions{replicas: 1, config: []string{"replica-priority " + priority}})
 		n, old := l.follower(), s.servers[0]
-		l.ctl(n, 0, "pause", s.name)
+		l.ctl(n, 0, "pause", "--", s.name)
 		l.must(old.Kill())
 		s.eventually("the master is objectively down", soon, func(ctx context.Context) error {
 			if m, err := s.local(ctx, n); m.GetOdownAt() == nil {
@@ -21,9 +21,11 @@ func TestResumeOfADeadMaster(t *testing.T) {
 			}
 			return nil
 		})
-		got, want := l.ctl(n, 0, "resume", s.name), "its master is down, and it cannot fail over now: no replica can be promoted"
+		got, want := l.ctl(n, 0, "resume", "--", s.name), "its master is down, and it cannot fail over now: no replica can be promoted"
 		if priority != "0" {
 			want = "it fails over to " + s.switched(old).at + " now"
+		} else if !strings.Contains(got, "sentinelctl explain -- '-dead*'") {
+			t.Errorf("got %q; want a command that can be pasted", got)
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("got %q; want %q", got, want)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -114,7 +115,7 @@ func (s *seeder) overruled(seeds []conf.Seed) {
 			continue
 		}
 		if masters++; masters == 1 {
-			first = []any{"master", seed.Name, "option", seed.Named[i].Name, "place", seed.Named[i].Place, "to_apply", "sentinelctl apply " + seed.Place.File}
+			first = []any{"master", seed.Name, "option", seed.Named[i].Name, "place", seed.Named[i].Place, "to_apply", "sentinelctl apply " + text.Args(seed.Place.File)}
 		}
 	}
 	if masters > 0 {

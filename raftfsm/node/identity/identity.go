@@ -20,6 +20,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftsentinel/raftsentinel/internal/atomicfile"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
 const (
@@ -135,7 +136,7 @@ func lockOwner(f *os.File) string {
 
 func (i *Identity) load(nodeID, clusterName string) error {
 	path := filepath.Join(i.dir, File)
-	text, err := os.ReadFile(path)
+	data, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		rec := newRecord(nodeID, clusterName)
 		if err = i.store(rec); isFull(err) {
@@ -146,7 +147,7 @@ func (i *Identity) load(nodeID, clusterName string) error {
 	if err != nil {
 		return fmt.Errorf("identity of this node: %w", err)
 	}
-	rec, err := parseRecord(text)
+	rec, err := parseRecord(data)
 	if err != nil {
 		return fmt.Errorf("identity of this node: %s is damaged: %w; restore the file, or empty %s and let the node join as a new one", path, err, i.dir)
 	}
@@ -154,7 +155,7 @@ func (i *Identity) load(nodeID, clusterName string) error {
 	if name := NodeID(rec.RaftID); name != nodeID {
 		if bound {
 			return fmt.Errorf("data directory %s belongs to the node %s (Raft id %s), the configuration says node-id %s; "+
-				"correct the name, or run: sentinelctl node remove %[2]s, empty %[1]s and let %[4]s join as a new node", i.dir, name, rec.RaftID, nodeID)
+				"correct the name, or run: sentinelctl node remove %[5]s, empty %[1]s and let %[4]s join as a new node", i.dir, name, rec.RaftID, nodeID, text.Args(name))
 		}
 		return i.store(newRecord(nodeID, clusterName))
 	}
