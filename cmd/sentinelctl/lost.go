@@ -192,7 +192,7 @@ func (a *app) copyKeys(ctx context.Context, login redisLogin, name string, at *s
 	}
 	defer c.Replica.Close()
 	err = c.Run(ctx)
-	save := fmt.Sprintf("redis-cli -h %s -p %d", text.Shell(at.GetHost()), at.GetPort())
+	save := login.cli(m, at)
 	if errors.Is(err, replay.ErrNotInSync) {
 		err = fmt.Errorf("%w; give it more time by --timeout, or have it save its data and copy that file: %s BGSAVE", err, save)
 	}

@@ -193,7 +193,7 @@ func TestCopy(t *testing.T) {
 		t.Errorf("one key differs:\n%s", out)
 	}
 	stop()
-	g.lost(line, exitDone, "copied 0 keys")
+	g.lost(line+" --redis-user default", exitDone, "copied 0 keys", "--user default --rdb replica.rdb")
 	g.do(0, "GET both = master", "GET m598 = m599", "TTL m598 = -1", "SELECT 5", "HGET h a = 1", "PERSIST h = 1")
 
 	g.do(1, "CONFIG SET masterauth wrong", "CLIENT KILL TYPE master")

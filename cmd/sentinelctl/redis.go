@@ -16,6 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites/replay"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -37,6 +38,27 @@ func (l *redisLogin) register(cmd *cobra.Command) {
 	f.StringVar(&l.pair.Key, "redis-key", "", "a `FILE` with its key")
 }
 
+func (l *redisLogin) secure(m *sentinelv1.Master) bool {
+	return l.tls || cmp.Or(l.caFile, l.pair.Cert) != "" || m.GetOptions().GetTls() == sentinelv1.TlsMode_TLS_MODE_YES
+}
+
+// cli is how redis-cli reaches an instance with the same login.
+func (l *redisLogin) cli(m *sentinelv1.Master, at *sentinelv1.Address) string {
+	line := fmt.Sprintf("redis-cli -h %s -p %d", text.Shell(at.GetHost()), at.GetPort())
+	if l.passwordFile != "" {
+		line = `REDISCLI_AUTH="$(cat ` + text.Args(l.passwordFile) + `)" ` + line
+	}
+	if l.secure(m) {
+		line += " --tls"
+	}
+	for _, flag := range [][2]string{{"--user", l.user}, {"--cacert", l.caFile}, {"--cert", l.pair.Cert}, {"--key", l.pair.Key}} {
+		if flag[1] != "" {
+			line += " " + flag[0] + " " + text.Shell(flag[1])
+		}
+	}
+	return line
+}
+
 // dialRedis connects to an instance of a master, which must have a role.
 func (a *app) dialRedis(ctx context.Context, l redisLogin, m *sentinelv1.Master, at *sentinelv1.Address, role string) (s *replay.Server, err error) {
 	redis.SetLogger(silence{})
@@ -52,7 +74,7 @@ func (a *app) dialRedis(ctx context.Context, l redisLogin, m *sentinelv1.Master,
 	if (l.pair.Cert == "") != (l.pair.Key == "") {
 		return nil, usagef("--redis-cert and --redis-key belong together")
 	}
-	if l.tls || cmp.Or(l.caFile, l.pair.Cert) != "" || m.GetOptions().GetTls() == sentinelv1.TlsMode_TLS_MODE_YES {
+	if l.secure(m) {
 		store, err := certs.New(certs.Files{Server: l.pair, CAFile: l.caFile})
 		if err != nil {
 			return nil, usagef("%w", err)
