@@ -131,6 +131,16 @@ func (s *group) playsBack(file string, master *server, want map[string]bool) {
 	for key := range s.keys(master) {
 		want[key] = true
 	}
+	s.finds("lost_writes", file)
+	if out := s.ctl(n, 0, "status"); strings.HasPrefix(out, "Nothing") || !strings.Contains(out, "sentinelctl lost-writes play "+file+"\n") {
+		s.t.Errorf("status does not say how to play %s:\n%s", file, out)
+	}
+	defer s.eventually("status forgets the file", soon, func(ctx context.Context) error {
+		if v, err := s.verdict(ctx, n); err != nil || strings.Contains(v.String(), file) {
+			return fmt.Errorf("%v, %w", v, err)
+		}
+		return nil
+	})
 	s.ctl(n, 0, "lost-writes", "play", file, "--yes", "--missing", "play", "--limit", "3")
 	if got := s.keys(master); !reflect.DeepEqual(got, want) || waits() {
 		s.t.Errorf("after play the master has %q, and the file is listed: %t", differing(got, want), waits())

@@ -1,0 +1,116 @@
+package e2e
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// TestVerdictOnNodes: a node is away where the quorum is all three; then another one's disk fills up.
+func TestVerdictOnNodes(t *testing.T) {
+	if os.Getenv(enclosed) == "" {
+		enclose(t)
+		return
+	}
+	run := func(args ...string) {
+		t.Helper()
+		if out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %v: %s", args, err, out)
+		}
+	}
+	run("ip", "link", "set", "lo", "up")
+	l := newLab(t)
+	away, full := l.nodes[0], l.nodes[1]
+	data := filepath.Join(full.Dir(), "data")
+	l.must(full.Stop())
+	run("sh", "-ec", `mv "$0" "$0.disk"; mkdir "$0"; mount -t tmpfs -o size=160m,mode=700 none "$0"; cp -a "$0.disk/." "$0"`, data)
+	defer run("umount", "-l", data)
+	l.must(full.Start(t.Context()))
+	l.formed()
+	s := l.newGroup("all", groupOptions{replicas: 1, quorum: 3, downAfter: steady.downAfter})
+	all := [][]string{{"status"}, {"doctor"}}
+	harmless := func() {
+		t.Helper()
+		for _, args := range all {
+			began := time.Now()
+			_, out, _ := execute(t, programs.ctl, args[0], "--endpoints", l.nodes[2].GRPCAddr())
+			if took := time.Since(began); out == "" || containsAny(out, "node remove", "recover") || took > 5*time.Second {
+				t.Errorf("%s says after %v:\n%s", args[0], took, out)
+			}
+		}
+	}
+
+	l.must(away.Stop())
+	f := s.shows("quorum_unheard")
+	s.agree("quorum_unheard", all...)
+	harmless()
+	s.mends(f)
+
+	// The log's file has room in reserve, which is taken from it as months of entries would.
+	run("sh", "-c", `fallocate --dig-holes "$0"/*.db; cat /dev/zero >"$0/fill"; true`, data)
+	n := 0
+	l.eventually("nothing is committed any more", 2*soon, func(ctx context.Context) error {
+		for range 20 {
+			n++
+			if _, err := l.nodes[2].admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: s.name, Options: &sentinelv1.MasterOptions{FailoverTimeoutMs: new(int64(20_000 + n))}}); err != nil {
+				return nil //nolint:nilerr // this is what is waited for
+			}
+		}
+		return fmt.Errorf("%d changes were committed", n)
+	})
+	s.finds("no_majority", "the disk of "+full.Name()+" is full", away.Name()+" does not run", "start "+away.Name())
+	s.agree("no_majority", all...)
+	harmless()
+	l.must(away.Start(t.Context()))
+	s.ends("no_majority")
+	s.sentinelctl("set", s.name, "parallel-syncs=2")
+}
+
+// TestVerdictOnACertificate: a node comes back with a certificate that has ended. The others say so, and the command that they print brings it back.
+func TestVerdictOnACertificate(t *testing.T) {
+	f := newFort(t, "yes")
+	f.healthy("a cluster")
+	f.order("tls", "init", "--dir", f.certs, "old.example")
+	cert, key := f.file("old.example", "node.crt"), f.file("old.example", "node.key")
+	ca, err := tls.LoadX509KeyPair(f.file("ca.crt"), f.file("ca.key"))
+	f.must(err)
+	old, err := tls.LoadX509KeyPair(cert, key)
+	f.must(err)
+	old.Leaf.NotAfter = time.Now().Add(-time.Minute)
+	der, err := x509.CreateCertificate(rand.Reader, old.Leaf, ca.Leaf, old.Leaf.PublicKey, ca.PrivateKey)
+	f.must(err)
+	f.must(os.WriteFile(cert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600))
+	f.must(f.nodes[2].Stop())
+	f.nodes[2].SetEnv("SENTINELD_TLS_CERT_FILE="+cert, "SENTINELD_TLS_KEY_FILE="+key)
+	f.must(f.nodes[2].Launch())
+
+	const command = "sentinelctl tls init --renew"
+	for _, surface := range []string{"status", "doctor"} {
+		f.eventually(surface+" names the certificate", soon, func(context.Context) error {
+			out, _ := f.ctl("", "door", surface)
+			if !strings.HasPrefix(out, "1 problem needs you\n") || !strings.Contains(out, command+"\n") ||
+				!strings.Contains(out, "node n3: its certificate ended at "+old.Leaf.NotAfter.UTC().Format("2006-01-02 15:04")) {
+				return fmt.Errorf("it says:\n%s", out)
+			}
+			return nil
+		})
+	}
+	renew := exec.CommandContext(t.Context(), programs.ctl, strings.Fields(command)[1:]...)
+	renew.Dir = t.TempDir()
+	f.must(os.Symlink(f.certs, filepath.Join(renew.Dir, "sentineld-tls")))
+	if out, err := renew.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v: %s", command, err, out)
+	}
+	f.healthy("the node is back")
+}

@@ -1,0 +1,212 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/harness"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// steady is a master with one replica that no busy machine fails over.
+var steady = groupOptions{replicas: 1, downAfter: 10 * time.Second}
+
+// TestVerdictOnGroups: the cluster finds each incident by itself, all surfaces say the same, and the commands that they print mend it.
+func TestVerdictOnGroups(t *testing.T) {
+	l := newLab(t)
+	for name, incident := range map[string]func(*lab){
+		"dead master that kept nothing":       deadWithoutDisk,
+		"dead master with its data on disk":   deadWithDisk,
+		"paused master dies":                  pausedMasterDies,
+		"client writes to a former master":    writesToFormerMaster,
+		"full copies never finish":            copiesNeverFinish,
+		"command blocks each master":          commandBlocksMasters,
+		"new master is smaller":               newMasterIsSmaller,
+		"Sentinel knows the former master":    forgottenSentinel,
+		"replica denies a command":            replicaDenies,
+		"replica saves nothing":               replicaSavesNothing,
+		"master needs a replica that is gone": masterNeedsReplica,
+		"quorum is above the voters":          quorumAboveVoters,
+		"no replica has a priority":           noPriority,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			incident(l.in(t))
+		})
+	}
+}
+
+func (s *group) configure(v *server, setting ...string) {
+	s.t.Helper()
+	for i := 0; i < len(setting); i += 2 {
+		s.must(v.client.ConfigSet(s.t.Context(), setting[i], setting[i+1]).Err())
+	}
+}
+
+func deadWithoutDisk(l *lab) {
+	s := l.newGroup("no-disk", groupOptions{replicas: 1, config: []string{"replica-priority 0"}})
+	l.must(s.servers[0].Kill())
+	s.mends(s.shows("master_down", "do not start Redis on "+s.servers[0].at, "priority"))
+	s.has(s.switched(s.servers[0]), "key")
+}
+
+func deadWithDisk(l *lab) {
+	s := l.newGroup("disk", groupOptions{replicas: 1, config: []string{"replica-priority 0", "appendonly yes", "appendfsync always"}})
+	l.must(s.servers[0].Kill())
+	s.shows("master_down", "start Redis on "+s.servers[0].at+" first", "newest data", s.servers[1].at)
+	l.must(s.servers[0].Start(l.t.Context()))
+	s.ends("master_down")
+	s.has(s.servers[0], "key")
+}
+
+func pausedMasterDies(l *lab) {
+	s := l.newGroup("$(touch${IFS}x)", groupOptions{replicas: 1})
+	s.sentinelctl("pause", s.name, "--reason", "disks")
+	l.must(s.servers[0].Kill())
+	s.mends(s.shows("master_down", "it fails over to "+s.servers[1].at+" now"))
+	s.settled(s.servers[1])
+}
+
+func writesToFormerMaster(l *lab) {
+	s := l.newGroup("writable", steady)
+	former, master := s.servers[0], s.servers[1]
+	s.configure(former, "replica-read-only", "no")
+	s.sentinelctl("switchover", s.name)
+	s.settled(master)
+	stray := l.client(former.at, "")
+	l.must(stray.Do(l.t.Context(), "CLIENT", "SETNAME", "billing").Err())
+	l.must(stray.Set(l.t.Context(), "only-here", "secret", 0).Err())
+	s.mends(s.shows("replica_written", former.at, "127.0.0.1 billing (SET)"))
+	s.has(master, "only-here")
+	if err := stray.Set(l.t.Context(), "more", "x", 0).Err(); err == nil {
+		l.t.Error("the former master still takes writes")
+	}
+}
+
+func copiesNeverFinish(l *lab) {
+	s := l.newGroup("copies", steady)
+	master, replica := s.servers[0], s.servers[1]
+	s.sever(replica)
+	s.configure(master, "repl-backlog-size", "16kb", "client-output-buffer-limit", "replica 256kb 0 0", "rdb-key-save-delay", "999000")
+	big := strings.Repeat("x", 100_000)
+	for _, key := range []string{"a", "b", "c"} { // each takes a second to copy
+		l.must(master.client.Set(l.t.Context(), key, big, 0).Err())
+	}
+	ctx, stop := context.WithCancel(l.t.Context())
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	defer stop()
+	writer.Go(func() {
+		for ; ctx.Err() == nil; pause(ctx, 100*time.Millisecond) {
+			master.client.Set(ctx, "a", big, 0)
+		}
+	})
+	s.join(replica)
+	s.mends(s.shows("copies_repeat", "full copies since", replica.at, "client-output-buffer-limit of 262144 bytes"))
+	s.settled(master)
+}
+
+func commandBlocksMasters(l *lab) {
+	s := l.newGroup("blocked", groupOptions{replicas: 1})
+	// The script stands still with its process, and takes no core from other tests.
+	const script = "local t = redis.call('TIME')[1]; while redis.call('TIME')[1] - t < 2 do end; return ARGV[1]"
+	master := s.servers[0]
+	for range 3 {
+		c := l.client(master.at, "")
+		l.must(c.Do(l.t.Context(), "CLIENT", "SETNAME", "report").Err())
+		begun, cancel := context.WithTimeout(l.t.Context(), 300*time.Millisecond)
+		c.Eval(begun, script, []string{"orders"}, "a-value")
+		cancel()
+		l.must(master.Freeze())
+		next := s.switched(master)
+		l.must(master.Thaw())
+		s.settled(next)
+		master = next
+	}
+	f := s.shows("failovers_repeat", "answered nothing", `EVAL "orders" of 127.0.0.1:`, "report took")
+	if containsAny(f.String(), "a-value", "redis.call") {
+		l.t.Errorf("a value is shown: %v", f)
+	}
+	s.mends(f)
+}
+
+func newMasterIsSmaller(l *lab) {
+	s := l.newGroup("smaller", steady)
+	small := s.servers[1]
+	s.configure(small, "maxmemory", "4mb", "maxmemory-policy", "allkeys-lru")
+	for _, args := range [][]string{{"explain", s.name}, {"switchover", s.name, "--dry-run"}} {
+		s.eventually(args[0]+" warns", soon, func(context.Context) error {
+			if out := s.sentinelctl(args...); !strings.Contains(out, small.at+" has maxmemory 4.0 MiB") {
+				return errors.New(out)
+			}
+			return nil
+		})
+	}
+	s.sentinelctl("switchover", s.name)
+	s.settled(small)
+	c := l.client(small.at, "")
+	for i := range 100 {
+		c.Set(l.t.Context(), fmt.Sprint("key", i), strings.Repeat("x", 100_000), 0) // refused where nothing is left to evict
+	}
+	s.mends(s.shows("master_smaller", small.at, "evicted", "allkeys-lru"))
+}
+
+func forgottenSentinel(l *lab) {
+	s := l.newGroup("guarded", steady)
+	s.sentinelctl("switchover", s.name)
+	s.settled(s.servers[1])
+	s.ends("not_examined")
+	sentinel, err := l.stage.Sentinel(harness.SentinelOptions{Config: []string{fmt.Sprintf("sentinel monitor old-name 127.0.0.1 %d 2", s.servers[0].Port())}})
+	l.must(err)
+	l.must(sentinel.Start(l.t.Context()))
+	began := time.Now()
+	s.finds("sentinels_active")
+	if took := time.Since(began); took > 20*time.Second {
+		l.t.Errorf("found after %v, want 20 s at most", took)
+	}
+	s.mends(s.shows("sentinels_active", sentinel.Addr()))
+}
+
+// spoiled starts a group, has its replica spoiled, and only then watched: the first examination finds it.
+func (l *lab) spoiled(name string, spoil func(s *group, master, replica *server)) *group {
+	s := l.newServers(name, steady)
+	spoil(s, s.servers[0], s.servers[1])
+	s.monitor(l.nodes[0], steady)
+	return s
+}
+
+func replicaDenies(l *lab) {
+	s := l.spoiled("denies", func(_ *group, _, replica *server) {
+		l.must(replica.client.Do(l.t.Context(), "ACL", "SETUSER", "default", "-config|rewrite").Err())
+	})
+	s.mends(s.shows("command_denied", s.servers[1].at, "CONFIG REWRITE"))
+}
+
+func replicaSavesNothing(l *lab) {
+	s := l.spoiled("unsaved", func(s *group, master, _ *server) { s.configure(master, "save", "3600 1 300 100") })
+	s.mends(s.shows("persistence_missing", s.servers[1].at))
+}
+
+func noPriority(l *lab) {
+	s := l.spoiled("barred", func(s *group, _, replica *server) { s.configure(replica, "replica-priority", "0") })
+	s.mends(s.shows("no_promotable", "give a replica a priority"))
+}
+
+func masterNeedsReplica(l *lab) {
+	s := l.newGroup("needs", steady)
+	s.configure(s.servers[0], "min-replicas-to-write", "1")
+	l.must(s.servers[1].Kill())
+	s.mends(s.shows("min_replicas_unmet", s.servers[0].at))
+	l.must(s.servers[0].client.Set(l.t.Context(), "key", "new", 0).Err())
+}
+
+func quorumAboveVoters(l *lab) {
+	s := l.newGroup("four", steady)
+	s.set("quorum", &sentinelv1.MasterOptions{Quorum: new(int32(4))})
+	s.mends(s.shows("quorum_unreachable"))
+}
