@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -46,6 +47,8 @@ type Cluster interface {
 	Renewed() map[string]bool
 	// Heard are the Raft server ids of the members that the leader heard lately; nil where this node does not lead.
 	Heard() []string
+	// Refuses reports, on the leader, whether a member that is heard takes no entries.
+	Refuses(id string) bool
 	// NotProbing are, on the leader, the Raft server ids of the other voters that have neither an answer from a master nor a verdict on it.
 	NotProbing(master string) []string
 	// Behind are, on the leader, the Raft server ids of the members that it hears and that may not know yet that an entry is committed.
@@ -274,7 +277,7 @@ func (e *Executor) taken(o operation) (at time.Time, ok bool) {
 func (e *Executor) view(s *raftfsm.State, m *raftfsm.Master) observed.View {
 	v := observed.View{
 		State: s, Master: m, Observe: frozen(e.o.Fleet.Observe), Now: time.Now(), Self: e.o.Cluster.Self(), Renewed: e.o.Cluster.Renewed(),
-		Heard: e.o.Cluster.Heard(), NotProbing: e.o.Cluster.NotProbing(m.Name), Leader: e.o.Cluster.Leader(), Braked: e.o.Fleet.Braked(),
+		Heard: e.heard(s), NotProbing: e.o.Cluster.NotProbing(m.Name), Leader: e.o.Cluster.Leader(), Braked: e.o.Fleet.Braked(),
 	}
 	if f := m.Failover; f != nil && f.Switched {
 		v.Behind = e.o.Cluster.Behind(f.SwitchedIndex)
@@ -331,4 +334,17 @@ func (e *Executor) explained(s *raftfsm.State, m *raftfsm.Master) observed.View 
 		v.Memory, v.Since, v.Observe = l.memory, l.since, frozen(l.observe)
 	}
 	return v
+}
+
+// heard returns the members that a failover can count on. One that takes no entries still has its vote, as long as the others can commit it.
+func (e *Executor) heard(s *raftfsm.State) []string {
+	heard := e.o.Cluster.Heard()
+	if !slices.ContainsFunc(heard, e.o.Cluster.Refuses) {
+		return heard
+	}
+	writing := slices.DeleteFunc(slices.Clone(heard), func(id string) bool { return e.o.Cluster.Refuses(id) || !s.IsVoter(id) })
+	if len(writing) <= s.Voters()/2 {
+		return writing
+	}
+	return heard
 }

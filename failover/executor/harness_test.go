@@ -350,6 +350,8 @@ func (o *office) Behind(uint64) []string {
 	return o.w.behind
 }
 
+func (*office) Refuses(string) bool { return false }
+
 func (o *office) Heard() (out []string) {
 	if hold := o.hold.Load(); hold != nil {
 		<-*hold

@@ -33,6 +33,8 @@ type ack struct {
 	match uint64
 	// committed is the highest entry that it knows to be committed, and has applied or is applying; 0 for unknown.
 	committed uint64
+	// refusing is since when it answers and takes no entry, as with a full disk; zero where it takes them.
+	refusing time.Time
 }
 
 func newAckBook() *ackBook { return &ackBook{peers: map[raft.ServerID]ack{}} }
@@ -47,9 +49,22 @@ func (b *ackBook) note(id raft.ServerID, term, question, match, committed uint64
 	if term < a.term {
 		return
 	}
+	if match > a.match {
+		a.refusing = time.Time{}
+	}
 	a.question, a.match, a.committed, a.at = max(a.question, question), max(a.match, match), max(a.committed, committed), time.Now()
 	b.peers[id] = a
 	b.noted.wake()
+}
+
+// refused notes that a follower has not taken entries.
+func (b *ackBook) refused(id raft.ServerID, term uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if a := b.peers[id]; a.term == term && a.refusing.IsZero() {
+		a.refusing = time.Now()
+		b.peers[id] = a
+	}
 }
 
 func (b *ackBook) of(id raft.ServerID) ack {
@@ -125,6 +140,9 @@ func (t ackTransport) AppendEntries(
 		}
 	}
 	t.book.note(id, req.Term, question, match, min(match, req.LeaderCommitIndex))
+	if !resp.Success && len(req.Entries) > 0 {
+		t.book.refused(id, req.Term)
+	}
 	return nil
 }
 

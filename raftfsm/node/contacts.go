@@ -104,11 +104,20 @@ func (n *Node) Lagging() []string {
 	}
 	var out []string
 	for _, id := range n.Heard() {
-		if raft.ServerID(id) != n.self && !n.keepsUp(raft.ServerID(id), r) {
+		if raft.ServerID(id) != n.self && (!n.keepsUp(raft.ServerID(id), r) || n.Refuses(id)) {
 			out = append(out, id)
 		}
 	}
 	return out
+}
+
+// refusalLimit is for how long a member may refuse entries while the leader looks for the end of its log.
+const refusalLimit = 3 * time.Second
+
+// Refuses reports, on the leader, whether a member answers and has taken no entry for a while, so that it counts for no commit.
+func (n *Node) Refuses(id string) bool {
+	a, r := n.acks.of(raft.ServerID(id)), n.raft.Load()
+	return !a.refusing.IsZero() && time.Since(a.refusing) > refusalLimit && r != nil && a.term == r.CurrentTerm() && a.match < r.LastIndex()
 }
 
 // Behind returns, on the leader, the Raft ids of the members that it hears and that may not know yet that an entry is committed, so that their
