@@ -88,7 +88,9 @@ func (s *Server) askOthers(
 			continue
 		}
 		asking.Go(func() {
-			conn, err := s.node.NodeConn(ctx, n.RaftID)
+			connect, cancel := context.WithTimeout(ctx, within/2) // so that the call has the time to say why there is no connection
+			defer cancel()
+			conn, err := s.node.NodeConn(connect, n.RaftID)
 			if err == nil {
 				err = call(ctx, n, conn)
 			}

@@ -94,7 +94,7 @@ func ParseInfo(text []byte) (*Info, error) {
 	}
 	i.AOF, i.AOFComplete, i.Untouched = kept.aof, kept.aof && !i.Rewriting && !kept.failed, kept.untouched()
 	i.LastSave, i.LoadedNothing = kept.lastSave, !kept.aof && kept.loaded == 0
-	i.Dump = kept.saved || kept.saves > 0 || kept.loaded > 0
+	i.Dump = kept.saves > 0 || kept.loaded > 0 || kept.saved && !From7(i.Version) // saved counts a copy without a disk, too
 	i.Written, i.AOFEmpty = max(0, kept.changes), kept.aof && kept.size >= 0 && kept.size < emptyAOF
 	if i.AOF && (From7(i.Version) || i.Expiring > 0) { // keys that expire make the file grow, too
 		i.Changes = max(0, kept.changes)

@@ -280,7 +280,7 @@ func TestFindings(t *testing.T) {
 		{"replica_writable", "master m", "replica-read-only no", func(f *Facts) { // the master has deleted them just now
 			f.Groups[0].Instances[1].Settings["replica-read-only"], f.Groups[0].Instances[1].Keys, f.Groups[0].Instances[0].Offset = "no", 2, 50
 		}},
-		{"master_smaller", "master m", "maxmemory 1000 bytes (noeviction) and evicted 0 keys; the former master r2:6379", func(f *Facts) {
+		{"master_smaller", "master m", "maxmemory 1000 bytes with noeviction, and evicted 0 keys; the former master r2:6379", func(f *Facts) {
 			g := &f.Groups[0]
 			g.Master.History = []*raftfsm.Failover{{Switched: true, From: at("r2")}}
 			g.Instances[0].Settings["maxmemory"], g.Instances[0].Figures = "1000", map[string]int64{"used_memory": 1000}

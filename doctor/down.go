@@ -36,11 +36,12 @@ func judgeDown(say *reporter, w Watched, blockers []failover.Blocker) bool {
 	} else if votes == 0 {
 		how = fmt.Sprintf("is down for node %s, which has no vote on it yet", w.Node)
 	}
-	if len(blockers) > 0 {
-		how += "; it is not replaced: " + blockers[0].Detail
-	}
 	f := say.line(m.Address, "master_down", unhealthy, "master %s at %s %s", m.Name, m.Address, how)
 	f.What += because(seen)
+	if len(blockers) > 0 {
+		why := "; it is not replaced: " + blockers[0].Detail
+		f.What, f.Text = f.What+why, f.Text+why
+	}
 	f.Settling = m.IsODown() && !m.Resting() && (len(blockers) == 0 || passes(blockers[0])) && since(m.ODownAtMs, w.Now) < failoverTakes
 	adviseOnDown(f, say, w, blockers)
 	return true
@@ -107,13 +108,13 @@ func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 	case o.Info == nil:
 		f.advise(fmt.Sprintf("this node does not know what %s has on its disk: start Redis there only if it has an append-only file or a new dump, for its replicas copy what it loads; else %s",
 			at, instead), commands...)
-	case o.Info.AOF, o.Info.Dump && o.Info.Written == 0:
+	case o.Info.AOF, o.Info.Dump && !o.SavesNothing && o.Info.Written == 0:
 		f.Advice = fmt.Sprintf("start Redis on %s first: its disk has the newest data; then mend what is wrong with each replica", at)
 	case o.Info.Dump && !o.SavesNothing:
 		f.advise(fmt.Sprintf("if it was stopped in order, start Redis on %s first: its dump has the newest data. After a crash the dump lacks %s or more, which its replicas would lose too: then %s",
 			at, text.Count(o.Info.Written, "change"), instead), commands...)
 	default:
-		f.advise(fmt.Sprintf("do not start Redis on %s: it had not saved its data, and its replicas would copy the loss; %s", at, instead), commands...)
+		f.advise(fmt.Sprintf("do not start Redis on %s: no file of it is known to have its data, and its replicas would copy the loss; %s", at, instead), commands...)
 	}
 }
 

@@ -95,7 +95,7 @@ func judgeSmaller(say *reporter, s Group, master Instance) {
 	if len(commands) == 0 {
 		return
 	}
-	f := say.of(master.Addr, "master_smaller", "has reached its maxmemory %s (%s) and evicted %s; the former master %s has %s (%s)",
+	f := say.of(master.Addr, "master_smaller", "has reached its maxmemory %s with %s, and evicted %s; the former master %s has %s with %s",
 		memory(limit), policy, text.Count(evicted, "key"), former.Addr, memory(bytesOf(had)), hadPolicy)
 	f.Commands = commands
 	if policy == "noeviction" {

@@ -57,6 +57,7 @@ func TestVerdictOnNodes(t *testing.T) {
 	harmless()
 	s.mends(f)
 
+	l.lead(l.nodes[2])
 	// The log's file has room in reserve, which is taken from it as months of entries would.
 	run("sh", "-c", `fallocate --dig-holes "$0"/*.db; cat /dev/zero >"$0/fill"; true`, data)
 	n := 0
@@ -72,6 +73,9 @@ func TestVerdictOnNodes(t *testing.T) {
 	s.finds("no_majority", "the disk of "+full.Name()+" is full", away.Name()+" does not run", "start "+away.Name())
 	s.agree("no_majority", all...)
 	harmless()
+	if code, out, _ := execute(t, programs.ctl, "ckquorum", s.name, "--endpoints", l.nodes[2].GRPCAddr()); code == 0 {
+		t.Errorf("ckquorum says that a failover would succeed:\n%s", out)
+	}
 	l.must(away.Start(t.Context()))
 	s.ends("no_majority")
 	s.sentinelctl("set", s.name, "parallel-syncs=2")
@@ -92,7 +96,7 @@ func TestVerdictOnACertificate(t *testing.T) {
 	f.must(err)
 	f.must(os.WriteFile(cert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600))
 	f.must(f.nodes[2].Stop())
-	f.nodes[2].SetEnv("SENTINELD_TLS_CERT_FILE="+cert, "SENTINELD_TLS_KEY_FILE="+key)
+	f.nodes[2].SetEnv("SENTINELD_CONF_TLS_CERT_FILE="+cert, "SENTINELD_CONF_TLS_KEY_FILE="+key)
 	f.must(f.nodes[2].Launch())
 
 	const command = "sentinelctl tls init --renew"

@@ -18,7 +18,7 @@ var steady = groupOptions{replicas: 1, downAfter: 10 * time.Second}
 
 // TestVerdictOnGroups: the cluster finds each incident by itself, all surfaces say the same, and the commands that they print mend it.
 func TestVerdictOnGroups(t *testing.T) {
-	l := newLab(t)
+	l, turn := newLab(t), turns(6)
 	for name, incident := range map[string]func(*lab){
 		"dead master that kept nothing":       deadWithoutDisk,
 		"dead master with its data on disk":   deadWithDisk,
@@ -35,7 +35,7 @@ func TestVerdictOnGroups(t *testing.T) {
 		"no replica has a priority":           noPriority,
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			turn(t)
 			incident(l.in(t))
 		})
 	}
@@ -76,7 +76,7 @@ func writesToFormerMaster(l *lab) {
 	s := l.newGroup("writable", steady)
 	former, master := s.servers[0], s.servers[1]
 	s.configure(former, "replica-read-only", "no")
-	s.sentinelctl("switchover", s.name)
+	s.sentinelctl("switchover", s.name, "--to", s.servers[1].at)
 	s.settled(master)
 	stray := l.client(former.at, "")
 	l.must(stray.Do(l.t.Context(), "CLIENT", "SETNAME", "billing").Err())
@@ -147,7 +147,7 @@ func newMasterIsSmaller(l *lab) {
 			return nil
 		})
 	}
-	s.sentinelctl("switchover", s.name)
+	s.sentinelctl("switchover", s.name, "--to", s.servers[1].at)
 	s.settled(small)
 	c := l.client(small.at, "")
 	for i := range 100 {
@@ -158,7 +158,7 @@ func newMasterIsSmaller(l *lab) {
 
 func forgottenSentinel(l *lab) {
 	s := l.newGroup("guarded", steady)
-	s.sentinelctl("switchover", s.name)
+	s.sentinelctl("switchover", s.name, "--to", s.servers[1].at)
 	s.settled(s.servers[1])
 	s.ends("not_examined")
 	sentinel, err := l.stage.Sentinel(harness.SentinelOptions{Config: []string{fmt.Sprintf("sentinel monitor old-name 127.0.0.1 %d 2", s.servers[0].Port())}})
