@@ -24,6 +24,8 @@ const (
 	forwardedKey = "sentineld-forwarded"
 	// actorKey carries who asked, on calls that a node passed on.
 	actorKey = "sentineld-actor"
+	// maxForwarded bounds the leader's answer, in bytes. One about 10,000 masters is larger than the 4 MiB that gRPC takes by default.
+	maxForwarded = 64 << 20
 )
 
 // leaderOnly are the methods that only the leader can answer. true: a change, whose outcome is unknown when the connection
@@ -148,7 +150,7 @@ func (s *Server) forward(ctx context.Context, req any, method string, change boo
 	if err != nil {
 		return nil, err
 	}
-	if err := conn.Invoke(out, method, req, reply); err != nil {
+	if err := conn.Invoke(out, method, req, reply, grpc.MaxCallRecvMsgSize(maxForwarded)); err != nil {
 		return nil, s.forwardError(err, change)
 	}
 	return reply, nil
