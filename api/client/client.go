@@ -282,7 +282,7 @@ func plainReason(s string) string {
 	if _, why, refused := strings.Cut(s, "remote error: tls: "); refused {
 		return "refuses this side's TLS: " + strings.Trim(why, `"`)
 	}
-	if brokeOff(s) {
+	if brokeOff(s) || strings.Contains(s, "missing selected ALPN") {
 		return "does not speak gRPC: is it the port of the Sentinel protocol, of Raft or of a Redis? give a node's grpc-port; " +
 			"or it has as many connections as it takes"
 	}
@@ -300,13 +300,19 @@ func brokeOff(reason string) bool {
 func wantsTLS(ctx context.Context, endpoint string) bool {
 	ctx, cancel := context.WithTimeout(ctx, connectWithin)
 	defer cancel()
-	d := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}} //nolint:gosec // nothing is sent
-	conn, err := d.DialContext(ctx, "tcp", endpoint)
-	if err != nil {
-		return false
+	speaks := false
+	d := tls.Dialer{Config: &tls.Config{
+		InsecureSkipVerify: true, //nolint:gosec // nothing is sent
+		// The node's certificate tells: with TLS 1.2 the handshake fails after it, for want of ours.
+		VerifyConnection: func(tls.ConnectionState) error {
+			speaks = true
+			return nil
+		},
+	}}
+	if conn, err := d.DialContext(ctx, "tcp", endpoint); err == nil {
+		_ = conn.Close()
 	}
-	_ = conn.Close()
-	return true
+	return speaks
 }
 
 var errNoEndpoints = errors.New("no endpoints given: name at least one node as HOST:PORT")

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -136,18 +137,21 @@ func TestAnotherProtocol(t *testing.T) {
 
 // TestPlainCallToTLS: the error says that TLS is wanted, also where the connection is broken off.
 func TestPlainCallToTLS(t *testing.T) {
-	node := httptest.NewUnstartedServer(nil)
-	node.Config.ErrorLog = log.New(io.Discard, "", 0)
-	node.StartTLS()
-	defer node.Close()
-	c, err := Dial([]string{node.Listener.Addr().String()})
-	if err != nil {
-		t.Fatal(err)
+	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+		node := httptest.NewUnstartedServer(nil)
+		node.Config.ErrorLog = log.New(io.Discard, "", 0)
+		node.TLS = &tls.Config{MinVersion: tls.VersionTLS12, MaxVersion: version, ClientAuth: tls.RequireAnyClientCert}
+		node.StartTLS()
+		t.Cleanup(node.Close)
+		c, err := Dial([]string{node.Listener.Addr().String()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err = c.Master(t.Context(), "m"); err == nil || !strings.Contains(err.Error(), "this node wants TLS") {
+			t.Errorf("%s: got %v; want that the node wants TLS", tls.VersionName(version), err)
+		}
+		_ = c.Close()
 	}
-	if _, err = c.Master(t.Context(), "m"); err == nil || !strings.Contains(err.Error(), "this node wants TLS") {
-		t.Error(err)
-	}
-	_ = c.Close()
 	for reason, broke := range map[string]bool{
 		`connection error: desc = "transport: write tcp 127.0.0.1:1->127.0.0.1:2: write: connection reset by peer"`: true,
 		`connection error: desc = "transport: Error while dialing: dial tcp: refused"`:                              false,
@@ -166,6 +170,7 @@ func TestPlainReason(t *testing.T) {
 		`connection error: desc = "transport: write tcp 127.0.0.1:1->127.0.0.1:2: write: broken pipe"`:     "or it has as many connections as it takes",
 		`connection error: desc = "transport: Error while dialing: dial tcp: refused"`:                     "dial tcp: refused",
 		`connection error: desc = "transport: authentication handshake failed: tls: failed to verify"`:     "tls: failed to verify",
+		`credentials: cannot check peer: missing selected ALPN property`:                                   "give a node's grpc-port; or it has as many connections as it takes",
 	} {
 		if got := plainReason(in); !strings.HasSuffix(got, want) {
 			t.Errorf("%s: got %q, want %q", in, got, want)

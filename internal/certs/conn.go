@@ -15,6 +15,9 @@ import (
 // handshakeLimit bounds a TLS handshake, on both sides.
 const handshakeLimit = 3 * time.Second
 
+// refusalLimit is how long a client without TLS stays connected to read its refusal.
+const refusalLimit = 100 * time.Millisecond
+
 // recordHandshake is the first byte of every TLS connection.
 const recordHandshake = 0x16
 
@@ -27,6 +30,8 @@ type Listener struct {
 	Config *tls.Config
 	// Plain reports whether connections without TLS are served now.
 	Plain func() bool
+	// Refusal is sent to a client without TLS that is not served; "" for nothing.
+	Refusal string
 }
 
 // Accept implements net.Listener. It waits for nobody's handshake.
@@ -92,7 +97,18 @@ func (c *serverConn) meet() {
 		c.real = whole
 	default:
 		c.err = errPlain
+		c.refuse()
 	}
+}
+
+// refuse tells a client why it is not served. What it sends is read for a moment: a socket that is closed with unread bytes resets the connection.
+func (c *serverConn) refuse() {
+	if c.l.Refusal == "" {
+		return
+	}
+	_ = c.SetDeadline(time.Now().Add(refusalLimit))
+	_, _ = io.WriteString(c.Conn, c.l.Refusal)
+	_, _ = io.Copy(io.Discard, c.Conn)
 }
 
 // begun gives back the byte that was read to see what comes.

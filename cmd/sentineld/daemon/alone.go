@@ -78,7 +78,7 @@ func ServeProxy(ctx context.Context, o AloneOptions) error {
 			return err
 		}
 		if c.TLS.HTTP {
-			l = secured(l, a.certs.ServerOfAll("http/1.1"), false)
+			l = onlyTLS(l, a.certs.ServerOfAll("http/1.1"), httpWantsTLS)
 		}
 		gate := access.New(a.log)
 		gate.Set(c.Users)

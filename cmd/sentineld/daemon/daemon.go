@@ -172,7 +172,7 @@ func New(o Options) (_ *Daemon, err error) {
 		raftListener = secured(raftListener, d.certs.ServerOfNodes(), mode == conf.ClusterOptional)
 	}
 	if d.httpListener != nil && o.Config.TLS.HTTP {
-		d.httpListener = secured(d.httpListener, d.certs.ServerOfAll("http/1.1"), false)
+		d.httpListener = onlyTLS(d.httpListener, d.certs.ServerOfAll("http/1.1"), httpWantsTLS)
 	}
 	o.Dialer.TLS, o.Dialer.TLSDefault = d.certs.Client, o.Config.TLS.Replication
 	if err := makeDir(o.Config.Dir); err != nil {

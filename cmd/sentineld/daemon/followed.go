@@ -175,11 +175,30 @@ func (f *followed) watchMasters(ctx context.Context, c *conf.Config) error {
 	return ctx.Err()
 }
 
+// askWhy finds out why no node can be reached, as long as none has answered. A watch only tries again.
+func (f *followed) askWhy(ctx context.Context, c *conf.Config) {
+	f.mu.Lock()
+	synced := f.synced
+	f.mu.Unlock()
+	if synced || len(c.Proxy.Services) == 0 {
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	_, err := sentinelv1.NewSentinelServiceClient(f.cluster).WatchMasters(ctx, &sentinelv1.WatchMastersRequest{Names: []string{c.Proxy.Services[0].Name}})
+	if none, ok := errors.AsType[*client.NoNodeError](err); ok {
+		f.mu.Lock()
+		f.refused = none
+		f.mu.Unlock()
+	}
+}
+
 // watchReplicas asks for the replicas of those masters whose readers they serve.
 func (f *followed) watchReplicas(ctx context.Context, c *conf.Config) {
 	tick := time.NewTicker(lookAgain)
 	defer tick.Stop()
 	for asked := 1; ; asked++ {
+		f.askWhy(ctx, c)
 		why := f.ready()
 		for _, s := range c.Proxy.Services {
 			if s.To == raftfsm.ProxyMaster {

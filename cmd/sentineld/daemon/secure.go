@@ -56,6 +56,17 @@ func secured(l net.Listener, config *tls.Config, plain bool) net.Listener {
 	return &certs.Listener{Listener: l, Config: config, Plain: func() bool { return plain }}
 }
 
+// What a client without TLS is told at a port that wants it.
+const (
+	respWantsTLS = "-ERR this node wants TLS at this port\r\n"
+	httpWantsTLS = "HTTP/1.0 400 Bad Request\r\n\r\nthis node wants TLS at this port: use https://\n"
+)
+
+// onlyTLS serves a listener with TLS, and sends the refusal to clients without it.
+func onlyTLS(l net.Listener, config *tls.Config, refusal string) net.Listener {
+	return &certs.Listener{Listener: l, Config: config, Plain: func() bool { return false }, Refusal: refusal}
+}
+
 // nodeKeepAlive finds a node that has gone without closing its connections.
 var nodeKeepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 3}
 
@@ -88,7 +99,7 @@ func (d *Daemon) listenSentinel(ctx context.Context, c *conf.Config) (net.Listen
 		}
 		l = &patient{Listener: l, port: port.directive, log: d.log}
 		if port.directive == "tls-port" {
-			l = secured(l, d.certs.Server(), false)
+			l = onlyTLS(l, d.certs.Server(), respWantsTLS)
 		}
 		all = append(all, l)
 	}
