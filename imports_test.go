@@ -69,7 +69,7 @@ var allowed = map[string][]string{
 		"detector/probe", "failover", "failover/executor", "failover/observed", "failover/history", "doctor", "api", "api/access", "api/diagnosis", "api/resp", "api/web", "api/notify", "internal/certs", "internal/conf",
 		"internal/version", "proxy", "api/client",
 	},
-	"cmd/sentineld":   {"cmd/sentineld/daemon", "internal/conf", "internal/conf/files", "internal/terminal", "internal/text", "internal/version"},
+	"cmd/sentineld":   {"api/client", "cmd/sentineld/daemon", "internal/conf", "internal/conf/files", "internal/terminal", "internal/text", "internal/version"},
 	"cmd/sentinelctl": {"api/client", "proto/sentinel/v1", "raftfsm", "internal/acl", "internal/certs", "internal/conf", "internal/conf/files", "internal/demo", "internal/lostwrites", "internal/lostwrites/replay", "internal/options", "internal/plan", "internal/render", "internal/terminal", "internal/top", "internal/version", "internal/atomicfile", "internal/text"},
 
 	"internal/lostwrites/replay": {"internal/lostwrites"},

@@ -23,6 +23,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/daemon"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 	"github.com/raftsentinel/raftsentinel/internal/conf/files"
@@ -103,7 +104,7 @@ func configure(args []string, stderr io.Writer) (*conf.Config, bool) {
 		fmt.Fprintln(stderr, err)
 		if file := args[max(0, len(args)-1):]; configFile(args) == "" && configFile(file) != "" {
 			if _, err := os.Stat(file[0]); err == nil {
-				fmt.Fprintf(stderr, "the configuration file comes first: sentineld %s %s\n", file[0], strings.Join(args[:len(args)-1], " "))
+				fmt.Fprintf(stderr, "the configuration file comes first: put %s before %s\n", file[0], args[0])
 			}
 		}
 		return nil, false
@@ -169,15 +170,31 @@ func serve(ctx context.Context, o daemon.Options) int {
 		}
 		return exitFailed
 	}
-	if c := o.Config; c.Dev {
-		fmt.Fprintf(o.Stderr, "One node with nothing on disk. Next, in another terminal: sentinelctl monitor mymaster 127.0.0.1 6379 1\n"+
-			"Dashboard: http://127.0.0.1:%d/\n", c.HTTPPort)
+	if o.Config.Dev {
+		fmt.Fprint(o.Stderr, nextSteps(os.Args[0], o.Config))
 	}
 	if err := d.Run(ctx); err != nil {
 		fmt.Fprintln(o.Stderr, "sentineld:", err)
 		return exitFailed
 	}
 	return exitDone
+}
+
+// nextSteps is what to do with a node of --dev. sentinelctl is called as this program was, such as bin/sentinelctl.
+func nextSteps(program string, c *conf.Config) string {
+	folder, _ := filepath.Split(program)
+	ctl, scheme := folder+"sentinelctl", "http"
+	if c.GRPCPort != client.DefaultPort {
+		ctl += fmt.Sprint(" --endpoints 127.0.0.1:", c.GRPCPort)
+	}
+	if c.TLS.HTTP {
+		scheme = "https"
+	}
+	text := "One node with nothing on disk. Next, in another terminal: " + ctl + " monitor mymaster 127.0.0.1 6379 1\n"
+	if c.HTTPPort != 0 {
+		text += fmt.Sprintf("Dashboard: %s://127.0.0.1:%d/\n", scheme, c.HTTPPort)
+	}
+	return text
 }
 
 const usage = `usage: sentineld [CONFIG-FILE] [--directive value ...]

@@ -21,7 +21,7 @@ func TestConfigure(t *testing.T) {
 		args, says string
 		ok         bool
 	}{
-		{"--port 27777 a.conf", "the configuration file comes first: sentineld a.conf --port 27777\n", false},
+		{"--port 27777 a.conf", "the configuration file comes first: put a.conf before --port\n", false},
 		{"--port x", "--port: ", false},
 		{"a.conf --port 27777", "no dir is set: the state is kept in the current folder, " + here + "\n", true},
 		{"a.conf --dir " + here, "", true},
@@ -31,6 +31,23 @@ func TestConfigure(t *testing.T) {
 		_, ok := configure(strings.Fields(c.args), &out)
 		if ok != c.ok || !strings.Contains(out.String(), c.says) || c.says == "" && out.Len() > 0 || c.args == "--port x" && strings.Contains(out.String(), "comes first") {
 			t.Errorf("%s: got %v, %q; want %v, %q", c.args, ok, &out, c.ok, c.says)
+		}
+	}
+}
+
+// TestNextSteps: the command works as it is printed, and a node without HTTP names no dashboard.
+func TestNextSteps(t *testing.T) {
+	for line, want := range map[string]string{
+		"bin/sentineld --dev":                         ": bin/sentinelctl monitor mymaster 127.0.0.1 6379 1\nDashboard: http://127.0.0.1:26679/\n",
+		"sentineld --dev --grpc-port 7 --http-port 0": ": sentinelctl --endpoints 127.0.0.1:7 monitor mymaster 127.0.0.1 6379 1\n",
+	} {
+		args := strings.Fields(line)
+		c, _, err := parse(args[1:])
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := nextSteps(args[0], c); !strings.HasSuffix(got, want) {
+			t.Errorf("%s: got %q; want %q at the end", line, got, want)
 		}
 	}
 }

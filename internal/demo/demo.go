@@ -345,7 +345,7 @@ func (d *demo) tryNext(ctx context.Context, o Options) {
 			{ctl + "explain mymaster", "who would win a failover now, and why not the others"},
 			{ctl + "events -f", "what happens, as it happens"},
 		} {
-			d.printf("  %-52s%s\n", next[0], next[1])
+			d.printf("  %-50s # %s\n", next[0], next[1])
 		}
 		return
 	}
@@ -353,10 +353,10 @@ func (d *demo) tryNext(ctx context.Context, o Options) {
 	d.printf("\nIt runs until you press Ctrl-C. Try, in another terminal:\n")
 	for _, line := range []string{
 		"export SENTINELCTL_ENDPOINTS=" + strings.Join(d.nodes.GRPCAddrs(), ","),
-		"http://" + node.HTTPAddr() + "/   (the dashboard, in a browser)",
+		"# the dashboard, in a browser: http://" + node.HTTPAddr() + "/",
 		ctl + "masters", ctl + "replicas " + masterName, ctl + "explain " + masterName, ctl + "history " + masterName + " --steps", ctl + "events -f",
 		"redis-cli -p " + node.Addr()[strings.LastIndex(node.Addr(), ":")+1:] + " SENTINEL GET-MASTER-ADDR-BY-NAME " + masterName,
-		fmt.Sprintf("kill -9 %d   (the master now)", d.masterPID(ctx)),
+		fmt.Sprintf("kill -9 %d   # the master now", d.masterPID(ctx)),
 	} {
 		d.printf("  %s\n", line)
 	}

@@ -120,6 +120,23 @@ func TestAllUp(t *testing.T) {
 	}
 }
 
+// TestNextCommands: a shell that is given the printed lines calls the programs with these arguments, and no others.
+func TestNextCommands(t *testing.T) {
+	var out strings.Builder
+	(&demo{out: &out}).tryNext(t.Context(), Options{Programs: "echo "})
+	got, err := exec.CommandContext(t.Context(), "sh", "-ec", strings.TrimPrefix(out.String(), "\nWhat to try next")).CombinedOutput()
+	const want = `sentinelctl demo --keep
+sentineld --dev
+sentinelctl monitor mymaster 127.0.0.1 6379 1
+sentinelctl masters
+sentinelctl explain mymaster
+sentinelctl events -f
+`
+	if err != nil || string(got) != want {
+		t.Errorf("got %v:\n%s\nwant:\n%s", err, got, want)
+	}
+}
+
 // run is one demonstration with real processes; it skips the test where there is no Redis server.
 func run(t *testing.T, node string) (out, log string, err error) {
 	t.Helper()

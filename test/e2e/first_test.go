@@ -1,0 +1,85 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/harness"
+)
+
+// says waits until what ask returns has the wanted words.
+func (l *lab) says(who, want string, ask func(context.Context) string) {
+	l.t.Helper()
+	l.eventually(who+" says "+want, soon, func(ctx context.Context) error {
+		if got := ask(ctx); !strings.Contains(got, want) {
+			return fmt.Errorf("it says %q", got)
+		}
+		return nil
+	})
+}
+
+// logs starts sentineld, and waits until it has written the wanted words.
+func (l *lab) logs(name, want string, args ...string) {
+	l.t.Helper()
+	p, err := l.stage.Program(harness.ProgramOptions{Name: name, Path: programs.node, Args: args})
+	l.must(err)
+	l.must(p.Launch())
+	l.says(name, want, func(context.Context) string { return p.Log(64 << 10) })
+}
+
+// TestFirstMistakes: a node says what to do next, tells every client without TLS that it wants it, and names the cause where a master's port is wrong.
+func TestFirstMistakes(t *testing.T) {
+	t.Parallel()
+	f := &fort{lab: &lab{t: t, stage: newStage(t)}, certs: t.TempDir()}
+	t.Cleanup(f.close)
+	if code, _, stderr := execute(t, programs.ctl, "tls", "init", "--dir", f.certs, "node.example"); code != 0 {
+		t.Fatal(stderr)
+	}
+	resp, grpc, web := f.port(), f.port(), f.port()
+	f.endpoints = []string{fmt.Sprint("127.0.0.1:", grpc)}
+	lines := append(f.tls(resp), "tls-cluster yes", "http-tls yes", "requirepass door",
+		fmt.Sprint("grpc-port ", grpc), fmt.Sprint("raft-port ", f.port()), fmt.Sprint("http-port ", web))
+	f.logs("node", fmt.Sprintf("sentinelctl --endpoints %s monitor mymaster 127.0.0.1 6379 1\nDashboard: https://127.0.0.1:%d/\n", f.endpoints[0], web),
+		strings.Fields("--dev --"+strings.Join(lines, " --"))...)
+	f.healthy("the node leads")
+
+	const wantsTLS = "this node wants TLS"
+	f.logs("proxy", wantsTLS, "proxy", "--endpoints", f.endpoints[0], "--proxy", "m", fmt.Sprint(f.port()))
+	f.says("sentinelctl", wantsTLS, func(context.Context) string {
+		_, _, stderr := execute(t, programs.ctl, "masters", "--endpoints", f.endpoints[0])
+		return stderr
+	})
+	f.says("the Sentinel port", "-ERR "+wantsTLS, func(context.Context) string { return plainly(resp, "PING\r\n") })
+	f.says("the HTTP port", "400 Bad Request\r\n\r\n"+wantsTLS, func(context.Context) string { return plainly(web, "GET /readyz HTTP/1.0\r\n\r\n") })
+
+	if out := f.order("monitor", "m", "127.0.0.1", fmt.Sprint(f.port()), "1"); !strings.Contains(out, "does not answer yet: connection refused") {
+		t.Errorf("monitor at a wrong port: got %q; want the cause", out)
+	}
+	for _, command := range []string{"masters", "explain m", "doctor"} {
+		f.says(command, "connection refused", func(context.Context) string {
+			out, _ := f.ctl("", "door", strings.Fields(command)...)
+			return out
+		})
+	}
+}
+
+// plainly sends a request without TLS, and returns the whole answer, or why the connection broke.
+func plainly(port int, request string) string {
+	c, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", port))
+	if err != nil {
+		return err.Error()
+	}
+	defer func() { _ = c.Close() }()
+	_ = c.SetDeadline(time.Now().Add(soon))
+	_, _ = io.WriteString(c, request)
+	answer, err := io.ReadAll(c)
+	if err != nil {
+		return err.Error()
+	}
+	return string(answer)
+}
