@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -75,7 +74,7 @@ func monitorOf(req *sentinelv1.MonitorMasterRequest) (*raftlogv1.Monitor, raftfs
 	if len(name) > maxEcho {
 		return nil, none, invalid("master name %s: has %d bytes; at most %d are allowed", echo(name), len(name), maxEcho)
 	}
-	if err := cmp.Or(raftfsm.CheckName(name), checkWords("master name", name, maxEcho)); err != nil {
+	if err := raftfsm.CheckNewName(name); err != nil {
 		return nil, none, invalid("%v", err)
 	}
 	addr, err := watchable("master "+name, req.GetAddress())

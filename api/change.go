@@ -3,9 +3,11 @@ package api
 import (
 	"context"
 	"strings"
+	"unicode"
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -108,15 +110,12 @@ func (s *Server) record(ctx context.Context, what, master string, o outcome, val
 	}
 }
 
-// turns reports whether a character has what follows it read from right to left, or the other way, whatever that is.
-func turns(r rune) bool { return r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069 }
-
 // checkWords refuses text that could break a line of a log or of a protocol, or turn one round.
-func checkWords(what, text string, limit int) error {
-	if len(text) > limit {
-		return invalid("%s: has %d bytes; at most %d are allowed", what, len(text), limit)
+func checkWords(what, words string, limit int) error {
+	if len(words) > limit {
+		return invalid("%s: has %d bytes; at most %d are allowed", what, len(words), limit)
 	}
-	if i := strings.IndexFunc(text, func(r rune) bool { return r < ' ' || r == 0x7f || turns(r) }); i >= 0 {
+	if i := strings.IndexFunc(words, func(r rune) bool { return unicode.IsControl(r) || text.SetsDirection(r) }); i >= 0 {
 		return invalid("%s: control characters are not allowed (byte %d)", what, i)
 	}
 	return nil

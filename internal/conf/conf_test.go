@@ -174,7 +174,8 @@ func TestFaults(t *testing.T) {
 		{"include", `a.conf:1: include wants one path or pattern, read 0 words`},
 
 		{"sentinel monitor m h 1", `a.conf:1: sentinel monitor: read 3 words; want NAME HOST PORT QUORUM`},
-		{"sentinel monitor \"a\\n\" h 1 1", `a.conf:1: sentinel monitor: master name "a\n": spaces and control characters are not allowed`},
+		{"sentinel monitor \"a\\n\" h 1 1", `a.conf:1: sentinel monitor: master name "a\n": spaces and control characters are not allowed; give it another name, and have its clients ask for that`},
+		{"sentinel monitor \"a\u202e\" h 1 1", `a.conf:1: sentinel monitor: master name "a\u202e": control characters are not allowed; give it another name, and have its clients ask for that`},
 		{"sentinel monitor m h 0 1", `a.conf:1: sentinel monitor m: port "0" is not allowed; want a port, 1 to 65535`},
 		{"sentinel monitor m h/ 1 1", `a.conf:1: sentinel monitor m: host "h/": the character '/' does not belong in a host name or address`},
 		{"sentinel monitor m 10.0.0.300 1 1", `a.conf:1: sentinel monitor m: 10.0.0.300 is neither an IP address nor a host name`},

@@ -55,8 +55,8 @@ func (p *parser) monitor(drafts map[string]*seedDraft, l line) {
 		return
 	}
 	name := l.words[2]
-	if err := raftfsm.CheckName(name); err != nil {
-		p.fault(l.place, "sentinel monitor: %v", err)
+	if err := raftfsm.CheckNewName(name); err != nil {
+		p.fault(l.place, "sentinel monitor: %v; give it another name, and have its clients ask for that", err)
 		return
 	}
 	if before, again := drafts[name]; again {

@@ -132,7 +132,7 @@ func merge(name string, all []Sentinel) *merged {
 	m.mergeOptions(having)
 	m.mergeReplicas(having)
 	m.warn(having, len(all))
-	if err := raftfsm.CheckName(name); err != nil { // Redis Sentinel takes any
+	if err := raftfsm.CheckNewName(name); err != nil { // Redis Sentinel takes any
 		m.err = fmt.Errorf("%w; watch it under another one, sentinelctl monitor NAME %s %d %d, and have its clients ask for that",
 			err, text.Shell(m.address.Host), m.address.Port, m.options.Quorum)
 	}

@@ -54,3 +54,6 @@ func Shell(word string) string {
 	}
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
+
+// SetsDirection reports whether a character has the text behind it shown from right to left, or the other way, whatever its script.
+func SetsDirection(r rune) bool { return r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069 }
