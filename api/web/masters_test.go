@@ -250,3 +250,17 @@ func TestMethods(t *testing.T) {
 		t.Errorf("got %d for a path of the default mux, want 404", w.Code)
 	}
 }
+
+// TestEncodedNames: every name that a master can have has a path.
+func TestEncodedNames(t *testing.T) {
+	for name, path := range map[string]string{"..": "%2E%2E", ".": "%2E", "a/b": "a%2Fb", "캐시": "%EC%BA%90%EC%8B%9C"} {
+		n := newFakeNode(t)
+		n.monitor(t, name, one)
+		s := newServer(t, options(t, n, nil))
+		for _, rest := range []string{"", "/is-master?addr=" + one} {
+			if w := ask(s, http.MethodGet, "/v1/masters/"+path+rest); w.Code != http.StatusOK {
+				t.Errorf("%s%s: got %d %s; want 200", path, rest, w.Code, w.Body)
+			}
+		}
+	}
+}
