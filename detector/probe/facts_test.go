@@ -78,6 +78,24 @@ func TestListOfAMasterThatSaysItIsNoneIsIgnored(t *testing.T) {
 	})
 }
 
+// TestConflictEndsWithTheListing: an instance of another group is in conflict for as long as the master lists it, and no reset is needed.
+func TestConflictEndsWithTheListing(t *testing.T) {
+	withGroup(t, func(r *harness) {
+		const other = "10.0.0.4:6379"
+		r.fakeCluster.monitor("other", other)
+		r.net.Add(other).Replicate(addrOf(master))
+		time.Sleep(30 * time.Second)
+		if got := must(r.fakeCluster.State().Master("m")).Disputed(); len(got) != 1 {
+			t.Fatalf("got %v; want a conflict about %s", got, other)
+		}
+		r.at(other).Crash()
+		time.Sleep(30 * time.Second)
+		if got := must(r.fakeCluster.State().Master("m")).Disputed(); len(got) != 0 {
+			t.Errorf("got %v; want no conflict", got)
+		}
+	})
+}
+
 func TestResetConfirmsOrDrops(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.net.Instance(addrOf(third)).Crash()
