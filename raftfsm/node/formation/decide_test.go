@@ -139,7 +139,8 @@ func TestSilence(t *testing.T) {
 		`rpc error: code = Unavailable desc = connection error: desc = "transport: authentication handshake failed: node at 10.0.0.9:1: its answer is not a node's, is this its grpc port? ` +
 			`handshake message is too long"`: "does not speak gRPC",
 		`rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial tcp 10.0.0.9:1: i/o timeout"`:               "firewall",
-		`rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial tcp 10.0.0.9:1: connect: no route to host"`: "10.0.0.9:1: Error while dialing: dial tcp 10.0.0.9:1: connect: no route to host",
+		`rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial tcp 10.0.0.9:1: connect: no route to host"`: "10.0.0.9:1: no route to host: is the host up, and does every firewall",
+		`rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial tcp: lookup n9: no such host"`:              "10.0.0.9:1: Error while dialing: dial tcp: lookup n9: no such host",
 	} {
 		if got := silence("10.0.0.9:1", errors.New(text)); !strings.Contains(got, want) || strings.Contains(got, "rpc error") {
 			t.Errorf("%s: got %q, want %q", text, got, want)

@@ -19,6 +19,8 @@ func silence(address string, err error) string {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded), status.Code(err) == codes.DeadlineExceeded, strings.Contains(text, "i/o timeout"):
 		why = "no answer: is the host up, and does every firewall let its grpc-port through?"
+	case strings.Contains(text, "no route to host"): // firewalld rejects so
+		why = "no route to host: is the host up, and does every firewall let its grpc-port through?"
 	case strings.Contains(text, "connection refused"):
 		why = "connection refused: does sentineld run there, with this grpc-port?"
 	case strings.Contains(text, "not a node's"), strings.Contains(text, "server preface"):
