@@ -456,3 +456,13 @@ func TestLagIsBehindTheMasterAlone(t *testing.T) {
 		t.Errorf("got lags %v, want only that of the replica of this master", lags)
 	}
 }
+
+// TestMemberThatRaftDoesNotReach: it was admitted over gRPC and gets no entry, so the status names the other port.
+func TestMemberThatRaftDoesNotReach(t *testing.T) {
+	r := newHarness(t)
+	r.node.servers("a-1", "new-1")
+	st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
+	if want := "firewall let its raft-port, 127.0.0.1:26579, through"; err != nil || !strings.Contains(strings.Join(st.GetProblems(), "\n"), want) {
+		t.Errorf("got %q, %v; want %q", st.GetProblems(), err, want)
+	}
+}

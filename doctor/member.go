@@ -181,7 +181,7 @@ func JudgeAnswers(a Answers) []Finding {
 		why, silent := a.Silent[v.ID]
 		switch {
 		case !registered:
-			r.node(v.ID, "node_unregistered", "node_unregistered", "node %s has not introduced itself yet", v.ID)
+			r.node(v.ID, "node_unregistered", "node_unregistered", "node %s has not introduced itself yet; if it runs, does every firewall let its raft-port, %s, through?", v.ID, v.Address)
 		case silent && slices.Contains(a.Heard, v.ID):
 			r.node(n.NodeID, "node_silent", "node_silent", "node %s does not answer at %s", n.NodeID, n.GRPC)
 		case silent:
