@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/raftsentinel/raftsentinel/internal/socket"
 )
 
 // farewell is how long a client may take to close its side once the server has closed. Until then what it has not read yet can reach it.
@@ -45,10 +45,11 @@ func breakOff(client, server net.Conn) {
 
 // forward copies until from has ended, and then ends that direction of to.
 func forward(to, from net.Conn, count *atomic.Int64) error {
+	write := writerTo(to)
 	r, err := newReader(from)
 	for err == nil {
 		if err = r.read(); err == nil {
-			_, err = to.Write(r.data)
+			_, err = write(r.data)
 			count.Add(int64(len(r.data)))
 		}
 		r.release()
@@ -57,6 +58,35 @@ func forward(to, from net.Conn, count *atomic.Int64) error {
 		return closeWrite(to)
 	}
 	return err
+}
+
+// writerTo returns the Write of a connection. A socket gets what it takes at once by [socket.Write]. Only the rest, and an error, go the usual way.
+func writerTo(to net.Conn) func([]byte) (int, error) {
+	tcp, ok := to.(*net.TCPConn)
+	if !ok {
+		return to.Write
+	}
+	raw, err := tcp.SyscallConn()
+	if err != nil {
+		return to.Write
+	}
+	var rest []byte
+	send := func(fd uintptr) {
+		if n, errno := socket.Write(fd, rest); errno == 0 {
+			rest = rest[n:]
+		}
+	}
+	return func(b []byte) (int, error) {
+		rest = b
+		err := raw.Control(send)
+		sent := len(b) - len(rest)
+		rest = nil // a silent connection holds no buffer
+		if err != nil || sent == len(b) {
+			return sent, err
+		}
+		n, err := to.Write(b[sent:])
+		return sent + n, err
+	}
 }
 
 // reader reads a connection into a buffer that it has only while it needs it.
@@ -103,17 +133,19 @@ func (r *reader) read() error {
 func (r *reader) receive(fd uintptr) bool {
 	r.buf = buffers.Get().(*buffer)
 	for {
-		var n int
-		n, r.err = unix.Read(int(fd), r.buf[:])
-		r.data = r.buf[:max(n, 0)]
+		n, errno := socket.Read(fd, r.buf[:])
 		switch {
-		case errors.Is(r.err, unix.EINTR):
+		case errno == syscall.EINTR:
 			continue
-		case errors.Is(r.err, unix.EAGAIN):
+		case errno == syscall.EAGAIN:
 			r.release()
 			return false
-		case r.err == nil && n == 0:
+		case errno != 0:
+			r.err = errno
+		case n == 0:
 			r.err = io.EOF
+		default:
+			r.data = r.buf[:n]
 		}
 		return true
 	}
@@ -122,7 +154,7 @@ func (r *reader) receive(fd uintptr) bool {
 func (r *reader) release() {
 	if r.buf != nil {
 		buffers.Put(r.buf)
-		r.buf = nil
+		r.buf, r.data = nil, nil
 	}
 }
 

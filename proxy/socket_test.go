@@ -139,6 +139,31 @@ func TestHalfClosed(t *testing.T) {
 	}
 }
 
+// TestWriteToAFullSocket: what a socket does not take at once follows in order, and a closed one is an error.
+func TestWriteToAFullSocket(t *testing.T) {
+	want := make([]byte, 4<<20)
+	_, _ = rand.Read(want)
+	arrived := make(chan []byte, 1)
+	c := dial(t, onSocket(t, nil, func(c net.Conn) {
+		got, _ := io.ReadAll(c)
+		arrived <- got
+	}))
+	if err := c.SetWriteBuffer(128 << 10); err != nil {
+		t.Fatal(err)
+	}
+	write := writerTo(c)
+	if n, err := write(want); n != len(want) || err != nil {
+		t.Fatalf("got %d, %v; want %d", n, err, len(want))
+	}
+	_ = c.Close()
+	if got := <-arrived; !bytes.Equal(got, want) {
+		t.Errorf("got %d bytes that differ from the %d that were sent", len(got), len(want))
+	}
+	if _, err := write(want); err == nil {
+		t.Error("a closed socket took a write")
+	}
+}
+
 // TestLastWords: what a server says before it closes reaches a client that is speaking at that moment, as Redis's refusal at maxclients must.
 func TestLastWords(t *testing.T) {
 	const refusal = "-ERR max number of clients reached\r\n"

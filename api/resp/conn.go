@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/internal/socket"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -111,8 +112,8 @@ func newConn(ctx context.Context, s *Server, id int64, nc net.Conn) *conn {
 	}
 	c.base, c.cancel = context.WithCancel(ctx)
 	c.leave()
-	if socket, ok := nc.(syscall.Conn); ok {
-		if raw, err := socket.SyscallConn(); err == nil && raw.Control(func(fd uintptr) { c.fd = fd }) == nil {
+	if sc, ok := nc.(syscall.Conn); ok {
+		if raw, err := sc.SyscallConn(); err == nil && raw.Control(func(fd uintptr) { c.fd = fd }) == nil {
 			c.raw = raw
 		}
 	}
@@ -148,7 +149,7 @@ func (c *conn) read() error {
 // readable reads and answers until nothing more has come. done means that the connection is to be closed.
 func (c *conn) readable(fd uintptr) (done bool) {
 	for {
-		n, errno := readSocket(fd, c.free())
+		n, errno := socket.Read(fd, c.free())
 		switch {
 		case errno == syscall.EINTR:
 		case errno == syscall.EAGAIN:
@@ -290,7 +291,7 @@ func (c *conn) write(b []byte) int {
 	}
 	sent := 0
 	for sent < len(b) {
-		n, errno := writeSocket(c.fd, b[sent:])
+		n, errno := socket.Write(c.fd, b[sent:])
 		switch {
 		case errno == syscall.EINTR:
 		case errno == syscall.EAGAIN:
