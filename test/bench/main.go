@@ -24,6 +24,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
+// unpipelined is the value of -only for the rate at -P 1 alone.
+const unpipelined = "unpipelined"
+
 type options struct {
 	rounds     int
 	write      string
@@ -49,7 +52,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	f.SetOutput(stderr)
 	f.IntVar(&o.rounds, "rounds", 20, "rounds of each row")
 	f.StringVar(&o.write, "write", "", "document to put the table into")
-	f.StringVar(&o.only, "only", "", "only rows whose name contains this")
+	f.StringVar(&o.only, "only", "", "only rows whose name contains this; with -protocol or -proxy, "+unpipelined+" is the rate at -P 1 alone")
 	f.BoolVar(&o.sentinel, "sentinel", true, "measure redis-sentinel beside")
 	f.BoolVar(&o.protocol, "protocol", false, "measure the Sentinel protocol: look-ups, subscribers, and what clients see of a crash")
 	f.BoolVar(&o.switchover, "switchover", false, "measure planned switchovers under writes: what is lost, and how long writes stop")
@@ -114,9 +117,9 @@ func bench(ctx context.Context, o options, stdout, stderr io.Writer) error {
 	}
 	switch {
 	case o.protocol:
-		r.more, err = protocol(ctx, programs.node, o.rounds, stderr)
+		r.more, err = protocol(ctx, programs.node, o.only, o.rounds, stderr)
 	case o.proxy:
-		r.more, err = proxied(ctx, programs.node, o.rounds, stderr)
+		r.more, err = proxied(ctx, programs.node, o.only, o.rounds, stderr)
 	case o.switchover:
 		r.more, err = switchovers(ctx, programs.node, o.rounds, stderr)
 	}

@@ -25,7 +25,7 @@ const (
 )
 
 // protocol measures look-ups, sentineld and redis-sentinel in turns in one run, and what idle subscribers cost.
-func protocol(ctx context.Context, binary string, rounds int, progress io.Writer) (string, error) {
+func protocol(ctx context.Context, binary, only string, rounds int, progress io.Writer) (string, error) {
 	s, err := harness.New("")
 	if err != nil {
 		return "", err
@@ -69,6 +69,9 @@ func protocol(ctx context.Context, binary string, rounds int, progress io.Writer
 			return "", err
 		}
 		b.WriteString(load.String())
+		if only == unpipelined {
+			return b.String(), nil
+		}
 	}
 	idle, err := idleSubscribers(ctx, mine, rounds, progress)
 	if err != nil {

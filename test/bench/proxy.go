@@ -58,7 +58,7 @@ type ways struct {
 }
 
 // proxied measures clients that know one address, by way of a proxy and of HAProxy in turns.
-func proxied(ctx context.Context, binary string, rounds int, progress io.Writer) (string, error) {
+func proxied(ctx context.Context, binary, only string, rounds int, progress io.Writer) (string, error) {
 	s, err := harness.New("")
 	if err != nil {
 		return "", err
@@ -77,6 +77,9 @@ func proxied(ctx context.Context, binary string, rounds int, progress io.Writer)
 			return "", withLogs(s, err)
 		}
 		b.WriteString(text)
+		if only == unpipelined {
+			return b.String(), nil
+		}
 	}
 	memory, err := w.memory(ctx, progress)
 	if err != nil {
