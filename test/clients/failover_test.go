@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
@@ -90,13 +90,12 @@ func TestCopyTakesLong(t *testing.T) {
 		}
 	}
 	old, begun := l.Master, time.Now()
-	// What the former master takes after the other one was promoted keeps it from going on where the copy ends.
-	var diverging sync.WaitGroup
-	diverging.Go(func() {
-		for l.Client(old).Incr(t.Context(), "diverging").Err() == nil {
+	// The master takes a write that no replica gets, so that it needs a full copy afterwards.
+	for _, command := range [][]any{{"ACL", "SETUSER", "default", "-psync", "-sync"}, {"CLIENT", "KILL", "TYPE", "replica"}, {"INCR", "diverging"}} {
+		if err := l.Client(old).Do(t.Context(), command...).Err(); err != nil {
+			t.Fatal(err)
 		}
-	})
-	defer diverging.Wait()
+	}
 	if err := l.Failover(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -116,9 +115,16 @@ func TestCopyTakesLong(t *testing.T) {
 			t.Errorf("%s wrote nothing for %v, want at most %v", c.prefix, d, outageBound)
 		}
 	}
-	info, err := l.Client(old).InfoMap(t.Context(), "replication").Result()
-	if err != nil || info["Replication"]["role"] != "slave" || info["Replication"]["master_link_status"] != "down" {
-		t.Errorf("the former master is %v, %v; want a replica that still copies", info, err)
+	eventually(t, "the former master still copies", func() error {
+		info, err := l.Client(old).InfoMap(t.Context(), "replication").Result()
+		if err == nil && (info["Replication"]["role"] != "slave" || info["Replication"]["master_link_status"] != "down") {
+			err = fmt.Errorf("it is %v", info)
+		}
+		return err
+	})
+	r, err := l.Watcher.(*lab.Sentineld).Nodes[0].Masters.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{Name: lab.MasterName})
+	if err != nil || r.GetMaster().GetFailover() == nil {
+		t.Errorf("got %v, %v; want a failover that is still open", r, err)
 	}
 }
 
