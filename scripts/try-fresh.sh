@@ -29,7 +29,7 @@ inside() {
 	mount -o remount,ro,bind usr/local/go
 	mount -t proc proc proc
 	mount --rbind /dev dev
-	cp -L /etc/resolv.conf etc/resolv.conf
+	cp -L /etc/resolv.conf /etc/hosts etc/ # debootstrap makes no hosts file, so that localhost would be unknown
 	cp -L /etc/ssl/certs/ca-certificates.crt etc/ssl/certs/
 	apt-config dump Acquire >etc/apt/apt.conf.d/99here
 	proxy=$(go env GOPROXY)
@@ -37,6 +37,7 @@ inside() {
 		echo "\$ $command"
 		began=$SECONDS
 		env -i HOME=/root TERM=dumb PATH=/usr/local/go/bin:/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin GOPROXY="$proxy" \
+			NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt \
 			chroot . bash -c 'cd /sentineld && eval "$1"' bash "$command"
 		echo "done in $((SECONDS - began)) s"
 	done
