@@ -27,7 +27,7 @@ let expected = /^$/ // errors of the console that a scenario causes on purpose
 page.on("console", m => { if (m.type() === "error" && !expected.test(m.text())) errors.push(m.text()) })
 page.on("pageerror", e => errors.push(String(e)))
 
-const see = (text, options) => page.getByText(text, options).first().waitFor()
+const see = (text, options) => page.getByText(text, options).filter({ visible: true }).first().waitFor() // not in a warning that is folded away
 const gone = text => page.getByText(text).first().waitFor({ state: "detached" })
 
 /** Has a tab believe that another one covers it, or none. Here each of them is in view. */
