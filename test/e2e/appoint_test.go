@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -136,9 +135,6 @@ func unseen(s *group) {
 	s.must(replica.client.Get(s.t.Context(), "key").Err())
 }
 
-// askedConfig finds how often a server was asked for its configuration.
-var askedConfig = regexp.MustCompile(`cmdstat_config(?:\|get)?:calls=(\d+)`)
-
 // emptied: nothing is kept on disk, and an empty replica takes over from a master that is gone. That one returns with data all the same, and keeps it.
 func emptied(s *group) {
 	s.servers = s.newGroup(s.name, groupOptions{replicas: 1}).servers
@@ -148,13 +144,7 @@ func emptied(s *group) {
 	s.must(x.client.Save(s.t.Context()).Err())
 	dump, err := os.ReadFile(filepath.Join(x.Dir(), "dump.rdb"))
 	s.must(err)
-	s.eventually("every node has asked what the master keeps", soon, func(ctx context.Context) error {
-		text, err := master.client.Info(ctx, "commandstats").Result()
-		if asked := askedConfig.FindStringSubmatch(text); err == nil && (asked == nil || len(asked[1]) == 1 && asked[1] < "3") {
-			err = fmt.Errorf("got %v", asked)
-		}
-		return err
-	})
+	s.knownFiles()
 	s.known(master)
 	s.must(master.Kill())
 	s.must(replica.Kill())

@@ -243,8 +243,8 @@ func TestNobodyHasAnyData(t *testing.T) {
 	l := newLab(t)
 	both, turns := l.newGroup("both", groupOptions{replicas: 1, config: nowhere}), l.newGroup("turns", groupOptions{replicas: 1, config: nowhere})
 	for _, s := range []*group{both, turns} {
-		s.known(s.servers[0])
 		s.knownFiles()
+		s.known(s.servers[0])
 	}
 	master, replica := both.servers[0], both.servers[1]
 	l.must(master.Kill())

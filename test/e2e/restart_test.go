@@ -7,8 +7,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
 // written is how many keys the groups of these tests have.
@@ -103,54 +105,46 @@ func TestRestartWithoutRoles(t *testing.T) {
 	}
 }
 
-// known waits until the cluster would fail over, and a reading more: only then does it know what the files of the instances hold.
+// known waits until the group is at rest and every node has read every instance anew. The nodes then know which data the instances have.
 func (s *group) known(master *server) {
 	s.t.Helper()
 	s.settled(master)
-	began := s.calls("info")
-	s.eventually("every node has read the instances once more", soon, func(context.Context) error {
-		for at, n := range s.calls("info") {
-			if n < began[at]+len(s.nodes)+1 { // the question itself is one
-				return fmt.Errorf("%s was not read", at)
-			}
-		}
-		return nil
-	})
-}
-
-// knownFiles waits until every node has asked what the instances save, which it does once a second at most.
-func (s *group) knownFiles() {
-	s.t.Helper()
-	s.eventually("every node has asked what the instances save", soon, func(context.Context) error {
-		for at, n := range s.calls("config") {
-			if n < len(s.nodes) {
-				return fmt.Errorf("%s was asked %d times", at, n)
-			}
-		}
-		return nil
-	})
-}
-
-// calls counts how often each server has carried a command out, with those below it.
-func (s *group) calls(command string) map[string]int {
-	s.t.Helper()
-	out := map[string]int{}
-	s.eventually("servers say what they were asked", soon, func(ctx context.Context) error {
-		for _, v := range s.servers {
-			text, err := v.client.Info(ctx, "commandstats").Result()
-			if err != nil {
+	began := time.Now()
+	for _, n := range s.nodes {
+		s.eventually(n.Name()+" has read the instances anew", soon, func(ctx context.Context) error {
+			// A node reads the instances to explain their group. By itself it does so every 10 s.
+			if _, err := n.admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL}); err != nil {
 				return err
 			}
-			out[v.at] = 0
-			for _, line := range regexp.MustCompile(`(?m)^cmdstat_`+command+`\b.*:calls=(\d+)`).FindAllStringSubmatch(text, -1) {
-				n, err := strconv.Atoi(line[1])
-				if err != nil {
-					return err
+			most := time.Since(began).Milliseconds()
+			m, err := s.local(ctx, n)
+			for _, in := range m.GetInstances() {
+				if age := in.GetObservation().GetInfoAgeMs(); age < 0 || age >= most {
+					return fmt.Errorf("%s was read %d ms ago", text(in.GetAddress()), age)
 				}
-				out[v.at] += n
 			}
-		}
-		return nil
-	})
-	return out
+			return err
+		})
+	}
+}
+
+// askedConfig finds how often a server was asked for its configuration.
+var askedConfig = regexp.MustCompile(`cmdstat_config(?:\|get)?:calls=(\d+)`)
+
+// knownFiles waits until every node has asked what the instances save, which it does once a second at most. The test must not have sent CONFIG itself.
+func (s *group) knownFiles() {
+	s.t.Helper()
+	for _, v := range s.servers {
+		s.eventually("every node has asked what "+v.Name()+" saves", soon, func(ctx context.Context) error {
+			stats, err := v.client.Info(ctx, "commandstats").Result()
+			asked := 0
+			if found := askedConfig.FindStringSubmatch(stats); found != nil {
+				asked, err = strconv.Atoi(found[1])
+			}
+			if err == nil && asked < len(s.nodes) {
+				err = fmt.Errorf("it was asked %d times", asked)
+			}
+			return err
+		})
+	}
 }
