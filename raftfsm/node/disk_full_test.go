@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -13,6 +14,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
 // A member whose disk is full at its start waits and reports it, and continues by itself.
@@ -56,6 +59,19 @@ func TestStartOnFullDisk(t *testing.T) {
 		if err := m.halt(); err != nil {
 			t.Errorf("stopped while it waits: %v", err)
 		}
+	})
+}
+
+// A node whose disk is full refuses a change of the configuration, which another node takes. It still proposes what steers a failover.
+func TestFullDiskIsForFailovers(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		l := h.leader()
+		l.lowOnDisk.Store(true)
+		if _, err := l.Propose(t.Context(), monitor("m", 100)); !errors.Is(err, ErrDiskFull) || l.State().MasterCount() != 0 {
+			t.Errorf("got %v and %d masters; want that the disk is full, and none", err, l.State().MasterCount())
+		}
+		h.mustPropose(h.others(l)[0], monitor("m", 100))
+		h.mustPropose(l, &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m"}}})
 	})
 }
 

@@ -41,6 +41,8 @@ var (
 	ErrQuorum = errors.New("the cluster would lose its quorum")
 	// ErrChanging means that another change of the members did not end in time.
 	ErrChanging = errors.New("another change of the members is under way")
+	// ErrDiskFull means that this node takes no change of the configuration, and that nothing was appended.
+	ErrDiskFull = errors.New("the disk is full")
 	// ErrInUse means that another process has the data directory.
 	ErrInUse = identity.ErrInUse
 	// ErrNoSuccessor means that the named voter, or any, cannot take leadership over, and that nothing was tried.
@@ -112,8 +114,10 @@ type Node struct {
 	formation *formation.Formation
 	// diskFull is why this node waits for space on its disk; nil while it does not.
 	diskFull atomic.Pointer[string]
-	fsm      *fsm
-	disk     disk
+	// lowOnDisk is set while the disk has less than logRoom free.
+	lowOnDisk atomic.Bool
+	fsm       *fsm
+	disk      disk
 	// mainLoop observes Raft's main loop, which is busy from the time of a probe until it answers.
 	mainLoop watchdog.Loop
 	acks     *ackBook

@@ -78,7 +78,7 @@ func (n *Node) encode(c *raftlogv1.Command) (*raftlogv1.Command, []byte, error) 
 	if err := n.State().CheckLevel(c); err != nil {
 		return nil, nil, err
 	}
-	return c, data, nil
+	return c, data, n.checkRoom(c)
 }
 
 // refusedAt turns a refusal before a command is appended into its result; other errors stay.

@@ -2,9 +2,11 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 	"time"
 
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
@@ -12,7 +14,7 @@ const (
 	// logRoom is how much the log can grow on a disk that is full otherwise, in bytes. 800 failovers take as much.
 	logRoom = 4 << 20
 	// roomEvery is how often that is looked after.
-	roomEvery = 10 * time.Second
+	roomEvery = time.Second
 )
 
 // keepRoom keeps disk space for the file of the log, so that masters are failed over while the disks of all nodes are full.
@@ -28,7 +30,21 @@ func (n *Node) keepRoom(ctx context.Context) {
 			log.Warn("", "no disk space is kept for the log", "dir", n.o.Dir, "error", err)
 		}
 		had = size
+		n.lowOnDisk.Store(lacksSpace(n.o.Dir, logRoom))
 	}
 	look()
 	every(ctx, roomEvery, look)
+}
+
+// checkRoom refuses a change of the configuration while this node's disk is full. All that a failover needs or is steered by passes: verdicts, facts, orders,
+// pauses and maintenance.
+func (n *Node) checkRoom(c *raftlogv1.Command) error {
+	switch c.GetOp().(type) {
+	case *raftlogv1.Command_Monitor, *raftlogv1.Command_Remove, *raftlogv1.Command_Set, *raftlogv1.Command_Reset_, *raftlogv1.Command_Configure,
+		*raftlogv1.Command_SetUser, *raftlogv1.Command_SetProxy, *raftlogv1.Command_Restore:
+		if n.lowOnDisk.Load() {
+			return fmt.Errorf("node %s: %w, and the log keeps its room for failovers; free %d MiB in dir %s, or ask another node", n.o.NodeID, ErrDiskFull, logRoom>>20, n.o.Dir)
+		}
+	}
+	return nil
 }

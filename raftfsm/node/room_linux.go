@@ -27,3 +27,9 @@ func reserve(path string, was, room int64) (size int64, err error) {
 	}
 	return info.Size(), nil
 }
+
+// lacksSpace reports whether the file system of a directory has fewer bytes free. One that tells no size has enough.
+func lacksSpace(dir string, bytes uint64) bool {
+	var fs syscall.Statfs_t
+	return syscall.Statfs(dir, &fs) == nil && fs.Blocks > 0 && fs.Bavail*uint64(fs.Bsize) < bytes
+}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"math"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -30,5 +31,12 @@ func TestReserve(t *testing.T) {
 	}
 	if size, err = reserve(path, size, logRoom); err != nil || size != 3*logRoom || blocks() < 4*logRoom {
 		t.Errorf("after it has grown: got size %d, %v, %d bytes on disk; want %d, no error, %d bytes or more", size, err, blocks(), 3*logRoom, 4*logRoom)
+	}
+}
+
+func TestLacksSpace(t *testing.T) {
+	dir := t.TempDir()
+	if little, much := lacksSpace(dir, logRoom), lacksSpace(dir, math.MaxUint64); little || !much {
+		t.Errorf("it lacks 4 MiB: %t, 16 EiB: %t; want false and true", little, much)
 	}
 }

@@ -62,7 +62,8 @@ func classify(err error) api.Failure {
 		return api.FailureLoading
 	case errors.Is(err, node.ErrRemoved):
 		return api.FailureRemoved
-	case errors.Is(err, node.ErrQuorum), errors.Is(err, node.ErrChanging), errors.Is(err, node.ErrNoSuccessor), errors.Is(err, node.ErrNotTaken):
+	case errors.Is(err, node.ErrQuorum), errors.Is(err, node.ErrChanging), errors.Is(err, node.ErrNoSuccessor), errors.Is(err, node.ErrNotTaken),
+		errors.Is(err, node.ErrDiskFull):
 		return api.FailureRefused
 	}
 	return api.FailureOther
