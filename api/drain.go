@@ -24,8 +24,8 @@ const (
 	drainLimit = 30 * time.Second
 	// drainRetry is the pause before a retry.
 	drainRetry = 100 * time.Millisecond
-	// drainSettle is how long a drain waits, after the switch, for the replicas to follow and the switchover to end.
-	drainSettle = 10 * time.Second
+	// drainFollow is how long a drain waits, after the switch, for the replicas to follow and the switchover to end.
+	drainFollow = 10 * time.Second
 	// maxDrainRequest leaves room for the name of a master in the ids of a drain's operations.
 	maxDrainRequest = 64
 )
@@ -223,10 +223,10 @@ func (d *drain) order(ctx context.Context, m *raftfsm.Master, able []raftfsm.Add
 	return nil, raftfsm.Addr{}, best
 }
 
-// await waits until a switchover has ended, or until drainSettle after its switch: then it only waits for instances that are down.
+// await waits until a switchover has ended, or until drainFollow after its switch: then it only waits for instances that are down.
 func (d *drain) await(ctx context.Context, name string, first *sentinelv1.SwitchoverMasterResponse) (*sentinelv1.Failover, error) {
 	last := first.GetFailover()
-	var settled <-chan time.Time
+	var overdue <-chan time.Time
 	for {
 		changed := d.node.Changed()
 		st := d.node.State()
@@ -238,14 +238,14 @@ func (d *drain) await(ctx context.Context, name string, first *sentinelv1.Switch
 		switch {
 		case hasEnded(last):
 			return last, nil
-		case last.GetSwitched() && settled == nil:
-			timer := time.NewTimer(drainSettle)
+		case last.GetSwitched() && overdue == nil:
+			timer := time.NewTimer(drainFollow)
 			defer timer.Stop()
-			settled = timer.C
+			overdue = timer.C
 		}
 		select {
 		case <-changed:
-		case <-settled:
+		case <-overdue:
 			return last, nil
 		case <-ctx.Done():
 			return nil, d.readError(ctx.Err())

@@ -175,7 +175,7 @@ func (s *Server) visitLogin(ctx context.Context, v *visit, m *raftfsm.Master, o 
 		v.objections = append(v.objections, objection{Error: stillActive(m.Name, active,
 			"pause it first, or there are two that decide: sentinelctl pause "+text.Args(m.Name))})
 	}
-	return v.settle()
+	return v.refusal()
 }
 
 // sets reports whether the values name any of the options.

@@ -176,7 +176,7 @@ func (s *Server) visitResume(ctx context.Context, v *visit, m *raftfsm.Master) e
 				"commands that a failover needs are not known under their names at %s; say what they are called there: "+
 					"sentinelctl set %s rename-command='COMMAND NEWNAME'", text.Few(lacking, ", "), text.Args(m.Name))))
 	}
-	return v.settle()
+	return v.refusal()
 }
 
 // mayOrder refuses a failover or switchover of a paused master that Sentinels watch, as its resume is refused: they would answer with a

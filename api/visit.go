@@ -54,9 +54,9 @@ type objection struct {
 
 func overridable(over bool, hint string, e *Error) objection { return objection{e, hint, over} }
 
-// settle returns one error for all objections that are not overridden, with the reason of the first. The overridden ones become
+// refusal returns one error for all objections that are not overridden, with the reason of the first. The overridden ones become
 // warnings and are kept in the log.
-func (v *visit) settle() error {
+func (v *visit) refusal() error {
 	var refused []objection
 	for _, o := range v.objections {
 		if o.over {

@@ -44,10 +44,10 @@ func (l History) Related(o History) bool {
 	return l.Continues(o.ReplID) || o.Continues(l.ReplID) || (known(l.ReplID2) && l.ReplID2 == o.ReplID2)
 }
 
-// Resumes reports whether l could follow master without copying its data whole: l's data is a prefix of master's. It is
+// IsPrefixOf reports whether l could follow master without copying its data whole: l's data is a prefix of master's. It is
 // the condition of a partial resynchronisation (Redis replication.c, masterTryPartialResync) apart from the backlog,
 // whose length INFO does not bound.
-func (l History) Resumes(master History) bool {
+func (l History) IsPrefixOf(master History) bool {
 	switch {
 	case l.Offset < 0 || !known(l.ReplID):
 		return false
@@ -61,7 +61,7 @@ func (l History) Resumes(master History) bool {
 
 // HasAllOf reports whether nothing that old holds is missing in l: both of one history and l as far, or l promoted from
 // old's history no earlier than where old stands.
-func (l History) HasAllOf(old History) bool { return old.Resumes(l) }
+func (l History) HasAllOf(old History) bool { return old.IsPrefixOf(l) }
 
 // LostBytes is how much of old's history the promoted instance never had, in bytes of the replication stream. It is exact
 // only while old's process survived; ok is false where it cannot have: the promoted one did not leave old's very history,

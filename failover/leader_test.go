@@ -110,7 +110,7 @@ func (c *cluster) perform(step steps.Step) {
 	case steps.Transfer:
 		c.say("node %s takes over leadership: %s", step.To, step.Reason)
 		c.leads(c.node(step.To))
-	case steps.ReadLimits, steps.LimitWrites, steps.LiftFence, steps.RestoreLimits:
+	case steps.ReadLimits, steps.LimitWrites, steps.LiftFence, steps.PutBackLimits:
 		c.limit(step)
 	default:
 		c.t.Fatalf("the cluster of the tests does not know how to do %#v", step)
@@ -426,7 +426,7 @@ func (c *cluster) limit(step steps.Step) {
 		keep(step.Fence)
 	case steps.LiftFence:
 		keep(nil)
-	case steps.RestoreLimits:
+	case steps.PutBackLimits:
 		for _, a := range step.Instances {
 			if r, ok := c.reach(a); ok {
 				r.limits, _ = m.LimitsOf(a)

@@ -29,12 +29,12 @@ func Remember(v observed.View) observed.Memory {
 		mem.Attempts = observed.Attempts{Avoid: mem.Attempts.Avoid}
 	}
 	mem.Absence = absence(v, mem.Absence)
-	settled := mem.Alone && mem.Absence.Ended.Equal(v.Memory.Absence.Ended)
+	stillAlone := mem.Alone && mem.Absence.Ended.Equal(v.Memory.Absence.Ended)
 	if m.Resting() {
 		mem.Rested = v.Now
 	}
 	v.Memory.Absence, v.Memory.Rested = mem.Absence, mem.Rested
-	mem.Alone = !m.Resting() && !mem.Absence.Away && (settled || alone(v))
+	mem.Alone = !m.Resting() && !mem.Absence.Away && (stillAlone || alone(v))
 	return mem
 }
 

@@ -136,7 +136,7 @@ func (a *app) carryOut(ctx context.Context, first, removals []*plan.Change, dryR
 		a.attempt(ctx, a.try, c, false)
 		// A removal whose outcome is unknown may have been made.
 		if old := c.InPlaceOf(removals); c.Err != nil && (old.Done || exitStatus(old.Err, true, false) == exitUnknown) {
-			a.restoreOld(context.WithoutCancel(ctx), c, old)
+			a.monitorAgain(context.WithoutCancel(ctx), c, old)
 		}
 	}
 }
@@ -154,8 +154,8 @@ func (a *app) rehearse(ctx context.Context, c, old *plan.Change) error {
 	return err
 }
 
-// restoreOld watches a removed master again whose address its new name could not take: else nobody would watch it.
-func (a *app) restoreOld(ctx context.Context, c, old *plan.Change) {
+// monitorAgain watches a removed master again whose address its new name could not take: else nobody would watch it.
+func (a *app) monitorAgain(ctx context.Context, c, old *plan.Change) {
 	q, err := c.Recreate(old.Master, time.Now())
 	if err == nil {
 		_, err = a.send(ctx, old, q, false)

@@ -211,7 +211,7 @@ func (d *duties) reachable(a raftfsm.Addr) bool {
 	return ok && !o.Down && !o.AuthRejected
 }
 
-// fenceAll fences the instances of a group that answer, before a failover that an earlier leadership opened is resumed, and
+// fenceAll fences the instances of a group that answer, before a failover that an earlier leadership opened is continued, and
 // before any is closed. One that cannot be reached is fenced before the first command to it.
 func (d *duties) fenceAll(ctx context.Context, s *group, m *raftfsm.Master) {
 	var each sync.WaitGroup

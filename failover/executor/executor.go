@@ -134,7 +134,7 @@ const (
 	transferEvery = 30 * time.Second
 	// declinedFor is for how long a voter that did not take leadership over is not offered it again. Each attempt interrupts all duties.
 	declinedFor = time.Minute
-	// orderedFor is for how long the moment of an order is kept until the duties take it on. After it the failover is resumed like another leadership's.
+	// orderedFor is for how long the moment of an order is kept until the duties take it on. After it the failover is continued like another leadership's.
 	orderedFor = time.Minute
 )
 
@@ -238,7 +238,7 @@ func (e *Executor) declined(voter string, now time.Time) bool {
 	return ok && now.Sub(at) < declinedFor
 }
 
-// lead begins or ends a leadership: what was ordered in another one is resumed like any failover.
+// lead begins or ends a leadership: what was ordered in another one is continued like any failover.
 func (e *Executor) lead(leads bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// settling is how long the kernel may take to stop all threads.
-const settling = 10 * time.Millisecond
+// stopTime is how long the kernel may take to stop all threads.
+const stopTime = 10 * time.Millisecond
 
 // armed are the points that are still to come, in their order.
 var armed = struct {
@@ -41,5 +41,5 @@ func hit(p Point) {
 	if signal == syscall.SIGKILL {
 		select {}
 	}
-	time.Sleep(settling) // the signal may come to another thread first, and nothing is to follow upon the point until then
+	time.Sleep(stopTime) // the signal may come to another thread first, and nothing is to follow upon the point until then
 }

@@ -131,8 +131,8 @@ func knowsLimits(m *raftfsm.Master, a raftfsm.Addr) bool {
 	return known
 }
 
-// restoreLimits gives instances that have other settings than their own those again, in their configuration files, too.
-func (d *duties) restoreLimits(ctx context.Context, s *group, m *raftfsm.Master, instances []raftfsm.Addr) error {
+// putBackLimits gives instances that have other settings than their own those again, in their configuration files, too.
+func (d *duties) putBackLimits(ctx context.Context, s *group, m *raftfsm.Master, instances []raftfsm.Addr) error {
 	var back []*raftlogv1.Address
 	for _, a := range instances {
 		if err := d.putBack(ctx, s, m, a); err != nil {

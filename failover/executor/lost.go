@@ -93,8 +93,8 @@ func (k *keepTask) wait() string {
 	}
 }
 
-// resumeWrites lets clients go on. A replica whose writes are stopped does not take its master's either.
-func (d *duties) resumeWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn) {
+// allowWrites lets clients go on. A replica whose writes are stopped does not take its master's either.
+func (d *duties) allowWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.e.o.Deadline)
 	defer cancel()
 	if err := c.Unpause(ctx); err != nil {

@@ -47,8 +47,8 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 		return d.limitWrites(ctx, s, m, step)
 	case steps.LiftFence:
 		return d.commitLimits(ctx, m, nil, nil, nil)
-	case steps.RestoreLimits:
-		return d.restoreLimits(ctx, s, m, step.Instances)
+	case steps.PutBackLimits:
+		return d.putBackLimits(ctx, s, m, step.Instances)
 	case steps.Record:
 		return d.record(ctx, s, m, step.Following)
 	case steps.End:
@@ -103,7 +103,7 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 	return nil
 }
 
-// takeOn makes an order that was proposed in this leadership a failover that it opened: nothing of it is resumed.
+// takeOn makes an order that was proposed in this leadership a failover that it opened: nothing of it is continued.
 func (d *duties) takeOn(s *group, m *raftfsm.Master) {
 	if f := m.Failover; f != nil && s.begun != f.Epoch {
 		if at, ours := d.e.taken(operation{m.Name, f.OperationID}); ours {

@@ -117,7 +117,7 @@ func (d *duties) followOn(ctx context.Context, s *group, m *raftfsm.Master, act 
 	var task *keepTask
 	if demote && m.Options.KeepLostWrites && d.e.o.Keep != nil {
 		task = d.keepWrites(ctx, m, act.Addr, c, info, master)
-		defer d.resumeWrites(ctx, m, act.Addr, c)
+		defer d.allowWrites(ctx, m, act.Addr, c)
 		o.limited = task.limited
 		if _, _, reason, err := d.judge(ctx, s, m, act.Addr, info); err != nil || reason == "" { // that took a while
 			task.wait()

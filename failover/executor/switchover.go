@@ -381,7 +381,7 @@ func (h *handover) release(ctx context.Context) {
 }
 
 // rollBack commits that a switchover is given up, and then makes its old master the master again, where it had stepped down.
-// Should this node not come to that, the state machine restores it: the committed master that calls itself a replica. h is this
+// Should this node not come to that, the next leader does it, as for any committed master that calls itself a replica. h is this
 // leadership's attempt, nil for none: what an old master has that may have stepped down is not known before it is the master.
 func (d *duties) rollBack(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover, h *handover, reason string) error {
 	d.e.point(BeforeBack)

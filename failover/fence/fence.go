@@ -84,7 +84,7 @@ func LimitWrites(v observed.View) steps.Step {
 		i, _ := v.Info(a) // a master that is to be demoted must not take writes again
 		return a != m.Address && !v.Memory.Fence.Own[a] && hasLimits(v, a) && i != nil && i.Role == raftfsm.RoleReplica
 	}); len(others) > 0 {
-		return steps.RestoreLimits{Instances: others}
+		return steps.PutBackLimits{Instances: others}
 	}
 	return nil
 }
@@ -121,7 +121,7 @@ func liftFence(v observed.View) steps.Step {
 		return steps.LiftFence{}
 	}
 	if changed := answering(v, func(a raftfsm.Addr) bool { return hasLimits(v, a) }); len(changed) > 0 {
-		return steps.RestoreLimits{Instances: changed}
+		return steps.PutBackLimits{Instances: changed}
 	}
 	return nil
 }

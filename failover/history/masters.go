@@ -39,7 +39,7 @@ func Promoted(v observed.View, a raftfsm.Addr) bool {
 }
 
 // PromotedHere reports whether the history id was begun where the group's was left. The group's is the committed master's, or, where
-// that has come over to the new one already and resumed there, the one that it left itself.
+// that has come over to the new one already and gone on there, the one that it left itself.
 func PromotedHere(v observed.View, in raftfsm.Instance, id, second string) bool {
 	if !observed.Known(second) || id == second {
 		return false

@@ -76,7 +76,7 @@ func Of(v observed.View, in raftfsm.Instance, i *detector.Info) Data {
 	case whole && l.PromotedFrom(master.ReplID):
 		out.Relation, out.Shared = Present, min(l.Offset, l.SecondOffset-1)
 	case whole && observed.Known(master.ReplID2) && l.Continues(master.ReplID2) && !ReplacedAsMaster(v, in.Addr):
-		if l.Resumes(detector.History{ReplID2: master.ReplID2, SecondOffset: master.SecondOffset}) {
+		if l.IsPrefixOf(detector.History{ReplID2: master.ReplID2, SecondOffset: master.SecondOffset}) {
 			out.Relation, out.Shared = Former, l.Offset
 		} else if SavesData(v) { // the master came back with an older part of it
 			out.Relation = Orphaned

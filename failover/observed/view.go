@@ -17,7 +17,7 @@ type View struct {
 	Now     time.Time
 	// Self is the Raft server id of the node that decides.
 	Self string
-	// Renewed holds the nodes that stood by their reports in the present leadership. Nobody else's vote opens or resumes
+	// Renewed holds the nodes that stood by their reports in the present leadership. Nobody else's vote opens or continues
 	// an automatic failover.
 	Renewed map[string]bool
 	// Heard holds the Raft server ids of the members that the leader heard lately; nil where this node does not lead. Nobody

@@ -125,10 +125,10 @@ type LiftFence struct{}
 
 func (LiftFence) step() {}
 
-// RestoreLimits: instances are to have their own settings again.
-type RestoreLimits struct{ Instances []raftfsm.Addr }
+// PutBackLimits: instances are to have their own settings again.
+type PutBackLimits struct{ Instances []raftfsm.Addr }
 
-func (RestoreLimits) step() {}
+func (PutBackLimits) step() {}
 
 // Record: the instances follow, and the open failover does not say it yet.
 type Record struct{ Following []raftfsm.Addr }

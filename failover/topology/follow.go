@@ -1,4 +1,4 @@
-// Package topology says who is to follow whom, once it is settled who the master is.
+// Package topology says who is to follow whom, once it is decided who the master is.
 package topology
 
 import (

@@ -158,8 +158,8 @@ func (v *clientView) seen() (reported []time.Time, w writes) {
 	return slices.Clone(v.reported), v.writes
 }
 
-// settle waits until the writer has had enough acknowledged to be called running.
-func (v *clientView) settle(ctx context.Context) error {
+// awaitWrites waits until the writer has had enough acknowledged to be called running.
+func (v *clientView) awaitWrites(ctx context.Context) error {
 	return await(ctx, "a client writes", 5*time.Second, func(context.Context) error {
 		if _, w := v.seen(); w.acknowledged < 100 {
 			return fmt.Errorf("%d writes acknowledged", w.acknowledged)

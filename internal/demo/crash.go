@@ -24,7 +24,7 @@ func (d *demo) crash(ctx context.Context) error {
 		return err
 	}
 	defer events.stop()
-	if err := seen.settle(ctx); err != nil {
+	if err := seen.awaitWrites(ctx); err != nil {
 		return err
 	}
 	d.printf("\nThe master %s gets a SIGKILL.\n\n  %11s  %12s\n", old, "from kill", "+down-after")

@@ -62,7 +62,7 @@ func (d *demo) emptyRestart(ctx context.Context) error {
 	if size < keys {
 		return fmt.Errorf("%d keys are left of %d", size, keys)
 	}
-	return d.settled(ctx, next)
+	return d.awaitSync(ctx, next)
 }
 
 // quickCrash kills the master once more, where a port that refuses connections counts at once.
@@ -78,7 +78,7 @@ func (d *demo) quickCrash(ctx context.Context) error {
 	}); err != nil {
 		return fmt.Errorf("set crash-after-milliseconds: %w", err)
 	}
-	if err := d.settled(ctx, old.Addr()); err != nil {
+	if err := d.awaitSync(ctx, old.Addr()); err != nil {
 		return err
 	}
 	d.printf("\nWith crash-after-milliseconds=%d nobody waits for down-after (%d ms) where the process is gone. %s is killed for good.\n\n  %11s\n",
@@ -144,8 +144,8 @@ func (d *demo) last(ctx context.Context) (*sentinelv1.Failover, error) {
 	return newest, nil
 }
 
-// settled waits until every node sees the master with both replicas in sync.
-func (d *demo) settled(ctx context.Context, master string) error {
+// awaitSync waits until every node sees the master with both replicas in sync.
+func (d *demo) awaitSync(ctx context.Context, master string) error {
 	return await(ctx, "every node sees all replicas again", 20*time.Second, func(ctx context.Context) error {
 		return d.everyNode(ctx, func(m *sentinelv1.Master) error { return allUp(m, master, 2) })
 	})

@@ -18,7 +18,7 @@ func (d *demo) switchover(ctx context.Context) error {
 	}
 	seen := d.watchClients(ctx, m.Addr)
 	defer seen.stop()
-	if err := seen.settle(ctx); err != nil {
+	if err := seen.awaitWrites(ctx); err != nil {
 		return err
 	}
 	d.printf("\nNow a planned switchover, as sentinelctl switchover %s orders it, while a client writes to %s.\n", masterName, m.Addr)

@@ -44,7 +44,7 @@ type seeder struct {
 	waits map[string]string
 }
 
-// run ends when every seed is settled, and so are the first values of the cluster's settings. No seed waits for another.
+// run ends when every seed is dealt with, and so are the first values of the cluster's settings. No seed waits for another.
 func (s *seeder) run(ctx context.Context, seeds []conf.Seed, settings map[string]string) {
 	var all sync.WaitGroup
 	all.Go(func() {
@@ -135,13 +135,13 @@ func optionTexts(o raftfsm.Options) map[string]string {
 // seedActor is the actor of changes from a configuration file.
 const seedActor = "configuration file"
 
-// tend tries a seed until it is settled, and logs once what it waits for.
+// tend tries a seed until nothing is left to do, and logs once what it waits for.
 func (s *seeder) tend(ctx context.Context, seed conf.Seed, turn chan struct{}) {
 	said := map[string]bool{}
 	pause := seedRetry
 	for {
 		turn <- struct{}{}
-		waits, err := s.settle(ctx, seed)
+		waits, err := s.attempt(ctx, seed)
 		<-turn
 		switch {
 		case err != nil: // no leader yet, say
@@ -189,9 +189,9 @@ func (s *seeder) waiting() []string {
 	return out
 }
 
-// settle makes one attempt for a seed, and returns what it waits for; "" where nothing is left to do. Nobody has looked at its instance by then: the leader does
+// attempt tries a seed once, and returns what it waits for; "" where nothing is left to do. Nobody has looked at its instance by then: the leader does
 // that once the name is known.
-func (s *seeder) settle(ctx context.Context, seed conf.Seed) (waits string, err error) {
+func (s *seeder) attempt(ctx context.Context, seed conf.Seed) (waits string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 4*seedTimeout)
 	defer cancel()
 	state, err := s.node.Read(ctx)
@@ -233,7 +233,7 @@ func (s *seeder) settle(ctx context.Context, seed conf.Seed) (waits string, err 
 	return "", nil
 }
 
-// compare settles a seed whose name exists. The address of any instance of that master is no difference, and neither is one that cannot be
+// compare checks a seed whose name exists. The address of any instance of that master is no difference, and neither is one that cannot be
 // asked, because the master is watched.
 func (s *seeder) compare(ctx context.Context, m *raftfsm.Master, seed conf.Seed) error {
 	if _, member := m.Instance(seed.Address); member || !s.fresh || m.Resting() || m.Epoch > 0 {
