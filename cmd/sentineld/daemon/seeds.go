@@ -16,6 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/node"
 )
 
 const (
@@ -221,6 +222,9 @@ func (s *seeder) attempt(ctx context.Context, seed conf.Seed) (waits string, err
 		return err.Error(), nil
 	}
 	res, err := s.node.Propose(ctx, c)
+	if errors.Is(err, node.ErrDiskFull) {
+		return err.Error(), nil
+	}
 	if err != nil {
 		return "", err
 	}
