@@ -19,6 +19,7 @@ func TestNobodyIsTheMaster(t *testing.T) {
 	l := newLab(t, "failover-brake 0")
 	for name, try := range map[string]func(s *group){
 		"fresh": fresh, "restarted": restarted, "outside": outside, "unseen": unseen, "emptied": emptied, "copied": copied,
+		"missing": missing, "misconfigured": misconfigured, "keyless": keyless,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -76,18 +77,67 @@ func fresh(s *group) {
 // restarted: the same with a group that is known, and that keeps nothing on disk.
 func restarted(s *group) {
 	s.servers = s.newGroup(s.name, groupOptions{}).servers
+	s.restartAsReplicas(s.servers...)
+	s.settled(s.servers[0])
+}
+
+// restartAsReplicas restarts servers with a configuration that names a master which is gone.
+func (s *group) restartAsReplicas(servers ...*server) {
+	s.t.Helper()
 	gone := strings.Replace(s.gone(), ":", " ", 1)
-	for _, v := range s.servers {
+	for _, v := range servers {
 		s.must(v.Kill())
 		f, err := os.OpenFile(filepath.Join(v.Dir(), "redis.conf"), os.O_APPEND|os.O_WRONLY, 0)
 		s.must(err)
 		_, err = fmt.Fprintf(f, "replicaof %s\n", gone)
 		s.must(errors.Join(err, f.Close()))
 	}
-	for _, v := range s.servers {
+	for _, v := range servers {
 		s.must(v.Restart(s.t.Context()))
 	}
-	s.settled(s.servers[0])
+}
+
+// misconfigured: the master alone is restarted as a replica. The one with the data takes over, long before down-after.
+func misconfigured(s *group) {
+	s.servers = s.newGroup(s.name, groupOptions{replicas: 1, downAfter: time.Minute}).servers
+	s.restartAsReplicas(s.servers[0])
+	began := time.Now()
+	s.replaced(s.servers[1])
+	s.t.Logf("replaced %v after the restart", time.Since(began))
+	s.has(s.servers[1], "key")
+}
+
+// missing: one instance of a new installation has not started, and may have data. The empty one is appointed once both have answered.
+func missing(s *group) {
+	gone := s.gone()
+	first := s.add(harness.RedisOptions{Name: "missing-0", ReplicaOf: gone})
+	late := s.add(harness.RedisOptions{Name: "missing-1", ReplicaOf: gone})
+	s.must(late.Kill())
+	s.named()
+	s.says("REPLICAOF NO ONE on " + first.at)
+	s.last(5 * time.Second) // it would be appointed after 4 s
+	if role, err := first.role(s.t.Context()); err != nil || role == "master" {
+		s.t.Fatalf("%s says %q, %v; want a replica while the other one is missing", first.Name(), role, err)
+	}
+	s.must(late.Restart(s.t.Context()))
+	s.settled(first)
+}
+
+// keyless: nobody had a key, and the master may have saved some since. A replica that is back without its files takes over after failover-timeout.
+func keyless(s *group) {
+	const timeout = 4 * time.Second
+	s.servers = s.newGroup(s.name, groupOptions{replicas: 1, config: []string{"save 3600 1"}}).servers
+	master, replica := s.servers[0], s.servers[1]
+	s.set("failover_timeout_ms", &sentinelv1.MasterOptions{FailoverTimeoutMs: new(timeout.Milliseconds())})
+	s.must(master.client.Del(s.t.Context(), "key").Err())
+	s.known(master)
+	began := time.Now()
+	s.must(harness.KillAll(master.Process, replica.Process))
+	s.restartsEmpty(replica)
+	s.switched(master)
+	if took := time.Since(began); took < timeout {
+		s.t.Errorf("replaced after %v; want the master waited for %v", took, timeout)
+	}
 }
 
 // outside: the master is told to follow one of somebody else. All have that one's data a moment later, and an operator says whose is served.
