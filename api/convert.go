@@ -144,7 +144,7 @@ func (v view) observation(m *raftfsm.Master, a raftfsm.Addr) *sentinelv1.Observa
 	out := &sentinelv1.Observation{
 		Down: o.Down, Connected: o.Connected, AuthRejected: o.AuthRejected, LastReplyAgeMs: ageMs(v.now, o.LastReply),
 		PingMs: float64(o.PingTime) / float64(time.Millisecond), InfoAgeMs: ageMs(v.now, o.InfoAt),
-		PingPendingMs: ageMs(v.now, o.LastPingSent), LagBytes: -1, TlsError: o.Handshake, LastError: o.Fault,
+		PingPendingMs: ageMs(v.now, o.LastPingSent), LagBytes: -1, TlsError: o.Handshake, LastError: o.Fault, SavesNothing: o.SavesNothing,
 	}
 	if o.Down {
 		out.Cause, out.DownSince = sentinelv1.Cause(o.Cause), timestamppb.New(o.DownSince)

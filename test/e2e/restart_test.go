@@ -3,8 +3,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -128,21 +126,16 @@ func (s *group) known(master *server) {
 	}
 }
 
-// askedConfig finds how often a server was asked for its configuration.
-var askedConfig = regexp.MustCompile(`cmdstat_config(?:\|get)?:calls=(\d+)`)
-
-// knownFiles waits until every node has asked what the instances save, which it does once a second at most. The test must not have sent CONFIG itself.
+// knownFiles waits until every node knows that the instances save nothing. It asks that within a second.
 func (s *group) knownFiles() {
 	s.t.Helper()
-	for _, v := range s.servers {
-		s.eventually("every node has asked what "+v.Name()+" saves", soon, func(ctx context.Context) error {
-			stats, err := v.client.Info(ctx, "commandstats").Result()
-			asked := 0
-			if found := askedConfig.FindStringSubmatch(stats); found != nil {
-				asked, err = strconv.Atoi(found[1])
-			}
-			if err == nil && asked < len(s.nodes) {
-				err = fmt.Errorf("it was asked %d times", asked)
+	for _, n := range s.nodes {
+		s.eventually(n.Name()+" knows that the instances save nothing", soon, func(ctx context.Context) error {
+			m, err := s.local(ctx, n)
+			for _, in := range m.GetInstances() {
+				if !in.GetObservation().GetSavesNothing() {
+					return fmt.Errorf("not of %s", text(in.GetAddress()))
+				}
 			}
 			return err
 		})

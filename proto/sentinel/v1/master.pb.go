@@ -864,7 +864,9 @@ type Observation struct {
 	// Why the TLS handshake fails, with auth_rejected; empty where it does not.
 	TlsError string `protobuf:"bytes,18,opt,name=tls_error,json=tlsError,proto3" json:"tls_error,omitempty"`
 	// Why it could not be asked the last time, or what was wrong with its answer, in words; empty since an acceptable one.
-	LastError     string `protobuf:"bytes,19,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	LastError string `protobuf:"bytes,19,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	// It has no save points, and so writes no RDB file by itself; false until the node has asked, or where it may not.
+	SavesNothing  bool `protobuf:"varint,20,opt,name=saves_nothing,json=savesNothing,proto3" json:"saves_nothing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1032,6 +1034,13 @@ func (x *Observation) GetLastError() string {
 	return ""
 }
 
+func (x *Observation) GetSavesNothing() bool {
+	if x != nil {
+		return x.SavesNothing
+	}
+	return false
+}
+
 var File_proto_sentinel_v1_master_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_master_proto_rawDesc = "" +
@@ -1128,7 +1137,7 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\vreported_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"reportedAt\x12\x16\n" +
 	"\x06counts\x18\x06 \x01(\bR\x06counts\x120\n" +
-	"\binstance\x18\a \x01(\v2\x14.sentinel.v1.AddressR\binstance\"\x8c\x05\n" +
+	"\binstance\x18\a \x01(\v2\x14.sentinel.v1.AddressR\binstance\"\xb1\x05\n" +
 	"\vObservation\x12\x12\n" +
 	"\x04down\x18\x01 \x01(\bR\x04down\x12(\n" +
 	"\x05cause\x18\x02 \x01(\x0e2\x12.sentinel.v1.CauseR\x05cause\x129\n" +
@@ -1152,7 +1161,8 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\x0fping_pending_ms\x18\x11 \x01(\x03R\rpingPendingMs\x12\x1b\n" +
 	"\ttls_error\x18\x12 \x01(\tR\btlsError\x12\x1d\n" +
 	"\n" +
-	"last_error\x18\x13 \x01(\tR\tlastError*F\n" +
+	"last_error\x18\x13 \x01(\tR\tlastError\x12#\n" +
+	"\rsaves_nothing\x18\x14 \x01(\bR\fsavesNothing*F\n" +
 	"\aTlsMode\x12\x18\n" +
 	"\x14TLS_MODE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fTLS_MODE_YES\x10\x01\x12\x0f\n" +
