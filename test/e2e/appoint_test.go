@@ -81,7 +81,7 @@ func restarted(s *group) {
 	s.settled(s.servers[0])
 }
 
-// restartAsReplicas restarts servers with a configuration that names a master which is gone.
+// restartAsReplicas restarts servers without their files and with a configuration that names a master which is gone.
 func (s *group) restartAsReplicas(servers ...*server) {
 	s.t.Helper()
 	gone := strings.Replace(s.gone(), ":", " ", 1)
@@ -93,7 +93,7 @@ func (s *group) restartAsReplicas(servers ...*server) {
 		s.must(errors.Join(err, f.Close()))
 	}
 	for _, v := range servers {
-		s.must(v.Restart(s.t.Context()))
+		s.restartsEmpty(v)
 	}
 }
 
