@@ -228,10 +228,10 @@ var Catalogue = map[string]Entry{
 		"start Redis there, or look at the address, the port and the firewall", run("{redis-cli} PING"),
 	},
 	"failover_open":  {Warning, nothing, "until it has ended, not all replicas follow the master", "wait", nil},
-	"failover_stuck": {Problem, noWrites, "there is no new master, or not all replicas follow it", "look at which step it stands", run("sentinelctl history {master} --steps")},
+	"failover_stuck": {Problem, noWrites, "there is no new master, or not all replicas follow it", "look at which step it stands", run("sentinelctl history --steps {master}")},
 	"failovers_repeat": {
 		Problem, lostWrites, "each one stops the writes and may lose some, and the next master has the same trouble",
-		"look at what the nodes saw of each master, and at the log of Redis", run("sentinelctl history {master} --steps"),
+		"look at what the nodes saw of each master, and at the log of Redis", run("sentinelctl history --steps {master}"),
 	},
 	"address_conflict": {
 		Problem, afterFailover, "one Redis that belongs to two masters would be given orders for both",

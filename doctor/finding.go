@@ -149,6 +149,9 @@ func (s *reporter) fill(a raftfsm.Addr, template string) string {
 	words := s.value
 	switch name {
 	case "master":
+		if strings.HasPrefix(template, "sentinelctl ") { // where it must not be read as a flag
+			return before + text.Args(s.subject.Master) + s.fill(a, rest)
+		}
 		words = []string{s.subject.Master}
 	case "node":
 		words = []string{s.subject.Node}

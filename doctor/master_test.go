@@ -116,6 +116,7 @@ func masterCases() []judged {
 		{"dead with nothing", kept(&detector.Info{}), dead, "would copy the loss; give r2:6379 a priority, and it takes over; redis-cli -h r2 -p 6379 CONFIG SET replica-priority 100"},
 		{"dead before this node started", kept(nil), dead, "does not know what r1:6379 has on its disk"},
 		{"dead and paused", watch(down(time.Second), paused, by("paused")), dead, "fails over to r2:6379 now; sentinelctl resume '$(x){node}'"},
+		{"a name that reads as a flag", watch(down(time.Minute), func(s *scene) { s.Name = "--all" }), dead, "sentinelctl explain -- --all"},
 		{"paused", watch(paused, by("paused")), "/failover_blocked paused/", ""},
 		{"held", watch(func(s *scene) { s.Hold = &raftfsm.Pause{Reason: "two"} }, by("held")), "held/held", "is held: two"},
 		{"never reached", watch(func(s *scene) { s.master.Info = nil }), "master_unseen/master_unseen", ""},
