@@ -42,7 +42,7 @@ func (s *Server) Findings(ctx context.Context, req *sentinelv1.GetStatusRequest)
 		list.Add(doctor.JudgeLeader(here))
 	}
 	if local {
-		out.Local = !leads
+		out.Local, list.Partial = !leads, !leads
 		return out, list
 	}
 	question := &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL, Names: req.GetNames(), AllFindings: req.GetAllFindings()}
@@ -54,7 +54,13 @@ func (s *Server) Findings(ctx context.Context, req *sentinelv1.GetStatusRequest)
 	accounts, silent := s.accounts(ctx, st, question)
 	asking.Wait()
 	delete(silent, leader.GetRaftId())
-	if !leads { // the leader's come first: it says why a master that is down is not replaced
+	switch {
+	case leads || leader == nil:
+	case leader.GetVerdict() == nil: // of v0.10.0 or older
+		_, list = s.status(true, req.GetNames())
+		list.Partial = true
+		list.Add(listOf(leader).Findings)
+	default: // the leader's come first: it says why a master that is down is not replaced
 		own := list.Findings
 		list = listOf(leader)
 		list.Add(own)

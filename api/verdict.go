@@ -38,9 +38,17 @@ func verdictOf(l *doctor.List, healthy bool) *sentinelv1.Verdict {
 	return out
 }
 
-// listOf returns the list of another node's status, which may be nil.
+// listOf returns the list of another node's status, which may be nil. Of a node of v0.10.0 or older it has the problems of nodes.
 func listOf(s *sentinelv1.GetStatusResponse) *doctor.List {
-	v, l := sentinelv1.VerdictOf(s), &doctor.List{Omitted: map[string]int{}}
+	v, l := s.GetVerdict(), &doctor.List{Omitted: map[string]int{}}
+	if v == nil {
+		for _, p := range s.GetProblemDetails() {
+			if p.GetNode() != "" {
+				l.Add(doctor.OfOlderNode(p.GetCode(), p.GetNode(), p.GetText()))
+			}
+		}
+		return l
+	}
 	for _, f := range v.GetFindings() {
 		l.Findings = append(l.Findings, doctor.Finding{
 			Severity: doctor.Severity(f.GetSeverity()), Code: f.GetCode(), Subject: doctor.Subject{Node: f.GetNodeId(), Master: f.GetMaster()},

@@ -29,10 +29,11 @@ var causes = map[string][]string{
 	"node_lagging":         {"node_silent", "disk_full"},
 	"node_no_leader":       {"no_leader", "no_majority"},
 	"quorum_all":           {"quorum_unheard"},
-	"no_promotable":        {"master_down", "copies_repeat"},
+	"no_promotable":        {"copies_repeat"},
 	"replica_syncing":      {"copies_repeat"},
 	"replication_down":     {"copies_repeat"},
 	"replica_link_down":    {"copies_repeat"},
+	"master_full":          {"master_smaller"},
 	"maxmemory_differs":    {"master_smaller"},
 	"eviction_differs":     {"master_smaller"},
 	"min_replicas_at_risk": {"min_replicas_unmet"},
@@ -280,9 +281,13 @@ var Catalogue = map[string]Entry{
 		Problem, afterFailover, "promoted, it refuses writes or throws keys away that the master has room for",
 		"give it the maxmemory of the master, if its host has the memory, and write that into its file", run("{redis-cli} CONFIG SET maxmemory {value}"),
 	},
+	"master_full": {
+		Problem, noWrites, "it refuses every write that needs memory (OOM)",
+		"raise maxmemory, here and on its replicas, if their hosts have the memory; or delete keys that are not needed", run("{redis-cli} CONFIG SET maxmemory {value}"),
+	},
 	"master_smaller": {
 		Problem, lostWrites, "it throws keys away, or refuses writes, that the former master had room for",
-		"give it the settings of the former master, if its host has the memory, and write them into its file", nil,
+		"give it the settings of the former master, if its host has the memory, and write them into its file; with noeviction it refuses writes while it is full", nil,
 	},
 	"maxmemory_differs": {Warning, nothing, "after a failover the present master is the smaller one", "give all instances of {master} the same maxmemory", nil},
 	"eviction_worse": {

@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -90,6 +91,9 @@ func adviseOnDown(f *Finding, say *reporter, w Watched, blockers []failover.Bloc
 		f.advise("resume it: it fails over to "+w.Successor().String()+" now", resume)
 		return
 	}
+	if cause := w.Seen(m.Address).Cause; strings.Contains(f.Advice, "start Redis") && (cause == raftfsm.CauseTimeout || cause == raftfsm.CauseError) {
+		f.Advice = "its process may still run, with all data: then do not end it, but mend what blocks it or the way to it. If it is gone, " + f.Advice
+	}
 	if has(failover.BlockPaused) {
 		f.advise(f.Advice+"; no failover comes before it is resumed", append(slices.Clone(f.Commands), resume)...)
 	}
@@ -107,6 +111,9 @@ func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 	switch o := w.Seen(at); {
 	case o.Info == nil:
 		f.advise(fmt.Sprintf("this node does not know what %s has on its disk: start Redis there only if it has an append-only file or a new dump, for its replicas copy what it loads; else %s",
+			at, instead), commands...)
+	case o.Info.AOF && !o.Info.AOFComplete:
+		f.advise(fmt.Sprintf("do not start Redis on %s: its append-only file was being rewritten or could not be written, and its replicas would copy what it may lack; %s",
 			at, instead), commands...)
 	case o.Info.AOF, o.Info.Dump && !o.SavesNothing && o.Info.Written == 0:
 		f.Advice = fmt.Sprintf("start Redis on %s first: its disk has the newest data; then mend what is wrong with each replica", at)

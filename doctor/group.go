@@ -149,7 +149,7 @@ func judgeReach(say *reporter, f Facts, m *raftfsm.Master, in Instance) {
 		say.of(in.Addr, "instance_silent_maintained", "does not answer: %s", in.Silent)
 	case in.Silent != "":
 		why := in.Silent
-		if others := f.reachedBy(in.Addr); len(others) > 0 {
+		if others := slices.DeleteFunc(f.reachedBy(in.Addr), func(n string) bool { return n == f.Asked }); len(others) > 0 {
 			why += "; it is reached from " + strings.Join(others, ", ")
 		}
 		code := "instance_silent"
@@ -196,12 +196,20 @@ func judgeRights(say *reporter, s Group, in Instance) {
 	if len(in.Options) > 0 && s.Master.Options.Fence {
 		say.allowing(in.Options...).of(in.Addr, "fence_denied", "does not let sentineld use %s", strings.ToUpper(strings.Join(in.Options, ", ")))
 	}
-	if in.RightsUnknown != "" {
-		if strings.Contains(in.RightsUnknown, "MISCONF") {
-			say.of(in.Addr, "saving_fails", "cannot save its data and refuses writes (MISCONF)")
-			return
-		}
-		say.of(in.Addr, "rights_unknown", "does not show whether sentineld may use what it needs: %s", in.RightsUnknown)
+	switch why, _, _ := strings.Cut(in.RightsUnknown, "\n"); { // Redis says the same to each command
+	case strings.Contains(why, "MISCONF"):
+		judgeSaving(say, in.Addr)
+	case in.full() && in.Addr == s.Master.Address: // it has a finding of its own
+		say.unmade = true
+	case why != "":
+		say.of(in.Addr, "rights_unknown", "does not show whether sentineld may use what it needs: %s", why)
+	}
+}
+
+// judgeSaving reports an instance that answers MISCONF.
+func judgeSaving(say *reporter, a raftfsm.Addr) {
+	if f := say.of(a, "saving_fails", "cannot save its data and refuses writes (MISCONF)"); a != say.master.Address {
+		f.Effect = afterFailover
 	}
 }
 

@@ -26,12 +26,14 @@ const (
 // Diagnose returns the list after an examination of nodes and groups: the cluster first, then each node, then each master. Of what the leader remembers
 // it keeps what there was no time to examine, and what one visit cannot show.
 func Diagnose(f Facts) *List {
-	unvisited := map[string]bool{}
+	unvisited, unmet := map[string]bool{}, map[string]bool{}
 	for _, s := range f.Groups {
 		unvisited[s.Master.Name] = slices.ContainsFunc(s.Instances, func(in Instance) bool { return in.Unvisited })
+		unmet[s.Master.Name] = slices.ContainsFunc(s.Instances, func(in Instance) bool { return !in.met() })
 	}
 	f.Known = slices.DeleteFunc(slices.Clone(f.Known), func(x Finding) bool {
-		return x.Remembered && !unvisited[x.Subject.Master] && x.Code != "copies_repeat"
+		kept := unvisited[x.Subject.Master] || x.Code == "copies_repeat" || x.Code == "master_smaller" && unmet[x.Subject.Master]
+		return x.Remembered && !kept
 	})
 	l := &List{}
 	l.Add(JudgeNodes(f))

@@ -15,6 +15,8 @@ type List struct {
 	// Omitted is how many more there are of a code, and OmittedSettling how many of those are problems that end by themselves.
 	Omitted         map[string]int
 	OmittedSettling int
+	// Partial: it lacks what the leader finds by its examinations.
+	Partial bool
 }
 
 // Add adds what one node or one examination has found. What is there already about the same instance or subject, by the same code, stays as it is.
@@ -123,6 +125,8 @@ func (l *List) Headline(healthy bool) string {
 		need = "needs"
 	}
 	switch {
+	case c.Problems == 0 && l.Partial:
+		return "No problem is known to this node; sentinelctl doctor examines the rest"
 	case c.Problems == 0 && (!healthy || slices.ContainsFunc(l.Findings, func(f Finding) bool { return f.Settling })):
 		return "Nothing needs you yet"
 	case c.Problems == 0:

@@ -52,7 +52,12 @@ func JudgeMaster(w Watched) []Finding {
 		}
 	}
 	for _, b := range blockers {
-		if !down {
+		switch {
+		case !down:
+			judgeBlocker(say, w, b)
+		case b.Code == failover.BlockNoGoodReplica, b.Code == failover.BlockHistory:
+			say.that("no_promotable", "%s", b.Detail).Advice = "first do what is said of the master that is down, then look at each replica"
+		case b.Code == failover.BlockNoReplica:
 			judgeBlocker(say, w, b)
 		}
 	}
@@ -60,7 +65,7 @@ func JudgeMaster(w Watched) []Finding {
 		say.line(c.Addr, "address_conflict", "address_conflict", "%s is listed by the master of %s and belongs to master %s", c.Addr, m.Name, c.Other)
 	}
 	if w.Ready != nil {
-		if p := m.Pause; p != nil && !down {
+		if p := m.Pause; p != nil {
 			say.line(raftfsm.Addr{}, "paused", "", "master %s is paused by %s: %s", m.Name, cmp.Or(p.Actor, "the cluster"), cmp.Or(p.Reason, noReason))
 		}
 		judgeProbed(say, w)
@@ -170,8 +175,13 @@ func judgeProbed(say *reporter, w Watched) {
 			continue
 		}
 		switch o := w.Seen(in.Addr); {
+		case o.Down && strings.Contains(o.Fault, "MISCONF"):
+			judgeSaving(say, in.Addr)
 		case o.Down && raftfsm.Counts(o.Cause):
-			say.line(in.Addr, "instance_silent", "", "master %s: replica %s is down: %s", m.Name, in.Addr, o.Why())
+			f := say.line(in.Addr, "instance_silent", "", "master %s: replica %s is down: %s", m.Name, in.Addr, o.Why())
+			if o.Cause == raftfsm.CauseError {
+				f.Advice = "it runs, and answers with an error: mend what that says"
+			}
 		case len(o.Denied) > 0:
 			say.allowing(o.Denied...).of(in.Addr, "command_denied", "does not let sentineld use %s", strings.ToUpper(text.Few(o.Denied, ", ")))
 		}

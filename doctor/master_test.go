@@ -100,22 +100,25 @@ func masterCases() []judged {
 	}
 	open := func(f raftfsm.Failover) func(*scene) { return func(s *scene) { s.Failover = &f } }
 	kept := func(i *detector.Info) []Finding {
-		return watch(down(time.Second), by("no_good_replica"), func(s *scene) { s.master.Info = i })
+		return watch(down(time.Second), by("no_good_replica"), func(s *scene) { s.master.Info = i })[:1]
 	}
 	paused := func(s *scene) { s.Name, s.Pause = "$(x){node}", &raftfsm.Pause{Actor: "eve", Reason: "disks"} }
 	const dead = "master_down/master_down"
 	return []judged{
 		{"well", watch(), "", ""},
 		{"just down", watch(down(time.Second)), dead + "~", ""},
-		{"just down, and no replica", watch(down(time.Second), by("no_replica")), dead, "start Redis on r1:6379"},
+		{"just down, and no replica", watch(down(time.Second), by("no_replica")), dead + " no_replica/", "start Redis on r1:6379"},
 		{"just down, and an instance is waited for", watch(down(time.Second), by("waiting")), dead + "~", ""},
 		{"long down", watch(down(time.Minute)), dead, "sentinelctl explain m"},
-		{"what lasts goes before a cooldown", watch(down(time.Second), by("cooldown"), by("lineage")), dead, "not replaced: lineage"},
-		{"dead with an append-only file", kept(&detector.Info{AOF: true}), dead, "start Redis on r1:6379 first"},
+		{"what lasts goes before a cooldown", watch(down(time.Second), by("cooldown"), by("lineage")), dead + " no_promotable/", "not replaced: lineage"},
+		{"dead with an append-only file", kept(&detector.Info{AOF: true, AOFComplete: true}), dead, "start Redis on r1:6379 first"},
+		{"dead in its first rewrite", kept(&detector.Info{AOF: true}), dead, "do not start Redis"},
+		{"hung", watch(down(time.Second), by("no_replica"), func(s *scene) { s.master.Cause = raftfsm.CauseTimeout })[:1], dead, "do not end it"},
+		{"a replica that cannot save", watch(func(s *scene) { s.replica.Down, s.replica.Fault = true, "MISCONF" }), "saving_fails/", ""},
 		{"dead with an old dump", kept(&detector.Info{Dump: true, Written: 7}), dead, "After a crash the dump lacks 7 changes"},
 		{"dead with nothing", kept(&detector.Info{}), dead, "would copy the loss; give r2:6379 a priority, and it takes over; redis-cli -h r2 -p 6379 CONFIG SET replica-priority 100"},
 		{"dead before this node started", kept(nil), dead, "does not know what r1:6379 has on its disk"},
-		{"dead and paused", watch(down(time.Second), paused, by("paused")), dead, "fails over to r2:6379 now; sentinelctl resume '$(x){node}'"},
+		{"dead and paused", watch(down(time.Second), paused, by("paused")), dead + " paused/", "fails over to r2:6379 now; sentinelctl resume '$(x){node}'"},
 		{"a name that reads as a flag", watch(down(time.Minute), func(s *scene) { s.Name = "--all" }), dead, "sentinelctl explain -- --all"},
 		{"paused", watch(paused, by("paused")), "/failover_blocked paused/", ""},
 		{"held", watch(func(s *scene) { s.Hold = &raftfsm.Pause{Reason: "two"} }, by("held")), "held/held", "is held: two"},
@@ -160,6 +163,7 @@ func memberCases() []judged {
 			"node_awaited/node_awaited foreign_node/foreign_node node_joining/node_joining node_lagging/node_lagging node_unheard/node_unheard", "",
 		},
 		{"probes", JudgeProbes("a", 3, 9, "12 of 12"), "node_not_probing/masters_unjudged verdicts_withheld/verdicts_withheld", "3 of 9"},
+		{"an older version", OfOlderNode("masters_unjudged", "b", "no answer yet"), "node_not_probing/masters_unjudged", "sentinelctl masters"},
 		{"not examined", []Finding{NotExamined(2)}, "not_examined/~", "2 masters"},
 		{"lost writes", JudgeFiles("b", Files{Disk: roomy, LostWrites: []string{"/my dir/m"}}, now), "lost_writes/", "lost-writes play '/my dir/m'"},
 		{"its own certificate", JudgeFiles("b", Files{Disk: roomy, CertificateEnds: now}, now), "node_certificate_expired/", "ended at 2026-11-28 12:00 UTC"},

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -103,6 +104,14 @@ func judgeFollowers(r *report, st *raftfsm.State, status NodeStatus) {
 			r.node(name, "clock_wrong", "clock_differs", "the clocks of node %s and of the leader %s are %v apart", name, status.NodeID, ahead.Abs().Round(time.Second))
 		}
 	}
+}
+
+// OfOlderNode returns the finding for a problem of a node, as a version without findings reports it.
+func OfOlderNode(unhealthy, node, words string) []Finding {
+	var r report
+	other := map[string]string{"leader_unheard": "node_no_leader", "masters_unjudged": "node_not_probing", "clock_differs": "clock_wrong"}
+	r.node(node, cmp.Or(other[unhealthy], unhealthy), unhealthy, "%s", words)
+	return r.findings
 }
 
 // JudgeProbes reports a node that has no verdict on some of all masters, or withholds its verdicts.

@@ -27,11 +27,10 @@ func judgeSettings(say *reporter, s Group) {
 		if in.Addr == s.Master.Address {
 			judgeRestart(say, s, in)
 			judgeSmaller(say, s, in)
+			judgeFull(say, in)
 			continue
 		}
-		if in.Settings["replica-read-only"] == "no" {
-			judgeWritable(say, master, in)
-		}
+		judgeWritable(say, master, in)
 		if master.met() {
 			judgePair(say, master, in)
 		}
@@ -54,7 +53,7 @@ func judgeRestart(say *reporter, s Group, master Instance) {
 	say.of(master.Addr, "restart_unsafe", "keeps nothing on disk, and has repl-diskless-sync %s and repl-diskless-sync-delay %s", diskless, delay)
 }
 
-// judgeWritable looks whether clients write to a replica that lets them.
+// judgeWritable looks whether clients write to a replica that lets them. Their keys are at risk also once it is read-only.
 func judgeWritable(say *reporter, master, in Instance) {
 	var who []string
 	for _, c := range in.Writers {
@@ -64,14 +63,24 @@ func judgeWritable(say *reporter, master, in Instance) {
 	const leastBytes = 7
 	more := in.Keys - master.Keys
 	surplus := master.met() && in.Role == raftfsm.RoleReplica && !in.LinkDown && more*leastBytes > max(in.Offset-master.Offset, master.Offset-in.Offset)
-	switch {
+	switch writable := in.Settings["replica-read-only"] == "no"; {
 	case len(who) > 0:
 		say.of(in.Addr, "replica_written", "is a replica with replica-read-only no, and clients write to it: %s", text.Few(who, ", "))
-	case surplus:
-		say.of(in.Addr, "replica_written", "is a replica with replica-read-only no, and has %s more than the master; no client that writes is connected now",
+	case surplus && (writable || in.Offset >= master.Offset):
+		say.of(in.Addr, "replica_written", "is a replica, and has %s more than the master; no client that writes is connected now",
 			text.Count(more, "key"))
-	default:
+	case writable:
 		say.of(in.Addr, "replica_writable", "has replica-read-only no")
+	}
+}
+
+// full reports whether an instance refuses writes for want of memory, as it then does the commands by which its rights are tried.
+func (in Instance) full() bool { return strings.Contains(in.RightsUnknown, "OOM command not allowed") }
+
+func judgeFull(say *reporter, master Instance) {
+	if limit := bytesOf(master.Settings["maxmemory"]); master.full() {
+		more := max(limit, master.Figures["used_memory"]) / 4 * 5
+		say.with(strconv.FormatInt(more, 10)).of(master.Addr, "master_full", "has reached its maxmemory %s with %s", memory(limit), master.Settings["maxmemory-policy"])
 	}
 }
 
@@ -79,7 +88,7 @@ func judgeWritable(say *reporter, master, in Instance) {
 func judgeSmaller(say *reporter, s Group, master Instance) {
 	all := switches(s.Master)
 	limit, evicted := bytesOf(master.Settings["maxmemory"]), master.Figures["evicted_keys"]
-	if len(all) == 0 || limit == 0 || evicted == 0 && master.Figures["used_memory"] < limit {
+	if len(all) == 0 || limit == 0 || !master.full() && (evicted == 0 || master.Figures["used_memory"] < limit/10*9) { // evicted counts since its start
 		return
 	}
 	former := s.at(all[0].From)
@@ -98,7 +107,7 @@ func judgeSmaller(say *reporter, s Group, master Instance) {
 	f := say.of(master.Addr, "master_smaller", "has reached its maxmemory %s with %s, and evicted %s; the former master %s has %s with %s",
 		memory(limit), policy, text.Count(evicted, "key"), former.Addr, memory(bytesOf(had)), hadPolicy)
 	f.Commands = commands
-	if policy == "noeviction" {
+	if master.full() {
 		f.Effect = noWrites
 	}
 }

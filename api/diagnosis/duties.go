@@ -4,14 +4,10 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/api"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/doctor"
-	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -146,65 +142,4 @@ func (t turn) rank() int {
 		return 1
 	}
 	return 2
-}
-
-// seen is what this node's probes last saw of an instance.
-func (s *Service) seen(a raftfsm.Addr) (o api.Observation) {
-	if s.fleet != nil {
-		o, _ = s.fleet.Observe(a)
-	}
-	return o
-}
-
-// examineGroup makes a visit, and returns the examination that holds after it.
-func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t turn) examination {
-	m, facts := t.master, s.facts(st)
-	refused := map[raftfsm.Addr]instance.Refused{}
-	full := t.changed || facts.Now.Sub(t.last.at) >= examineEvery || doctor.Urgent(t.last.findings) || !t.last.copies.Since.IsZero()
-	for _, in := range m.Instances {
-		refused[in.Addr] = t.last.refusedAt(m, in.Addr)
-		i := s.seen(in.Addr).Info
-		full = full || i != nil && i.Role == raftfsm.RoleReplica && !i.MasterLinkUp
-	}
-	look := func(scope Scope) doctor.Group {
-		return visit(ctx, m, func(a raftfsm.Addr) doctor.Instance {
-			switch o := s.seen(a); {
-			case o.AuthRejected && o.Handshake == "": // the probes try the login often enough
-				return doctor.Instance{Addr: a, Unvisited: true}
-			case o.Down && !o.AuthRejected:
-				return doctor.Instance{Addr: a, Silent: o.Why()}
-			}
-			return s.inspector.CheckUp(ctx, m, a, Visit{Scope: scope, Slowlog: doctor.Repeated(m, facts.Now) != nil, Refused: refused[a]})
-		})
-	}
-	amiss := func(in doctor.Instance) bool { return len(in.Sentinels) > 0 || in.Silent != "" || in.Rejected != "" }
-	if !full && !slices.ContainsFunc(look(SentinelsOnly).Instances, amiss) {
-		t.last.refused = refused
-		return t.last
-	}
-	g := look(Everything)
-	if t.last.holds(m) {
-		g.Copies = t.last.copies
-	}
-	g.Copies = g.Copies.Next(g, facts.Now)
-	facts.Groups = []doctor.Group{g}
-	_, who := g.Sentinels()
-	return examination{
-		at: facts.Now, master: m, findings: doctor.Lasting(doctor.JudgeGroups(facts)), copies: g.Copies, refused: refused,
-		sentinels: who != "" && (t.last.sentinels || s.recordSentinels(ctx, st, m, who)),
-	}
-}
-
-// recordSentinels has an event say that Sentinels are active on a group, and reports whether that is done.
-func (s *Service) recordSentinels(ctx context.Context, st *raftfsm.State, m *raftfsm.Master, who string) bool {
-	s.log.Error("a master that this cluster acts on is watched by Sentinels too", "master", m.Name, "sentinels", who)
-	if st.FeatureLevel() < sentinelsLevel {
-		return true
-	}
-	ctx, cancel := context.WithTimeout(ctx, examineLimit)
-	defer cancel()
-	res, err := s.node.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: &raftlogv1.Correct{
-		Master: m.Name, Generation: m.Generation, Instance: m.Address.Proto(), Kind: raftfsm.CorrectionSentinels, Detail: strings.ToValidUTF8(api.Shorten(who), "?"),
-	}}})
-	return err == nil && res.Err() == nil
 }

@@ -38,7 +38,13 @@ type examination struct {
 	copies    doctor.Copies
 	sentinels bool
 	refused   map[raftfsm.Addr]instance.Refused
+	limits    map[raftfsm.Addr]limit
+	// again: an instance was left out.
+	again bool
 }
+
+// limit is an instance's maxmemory and its policy.
+type limit struct{ bytes, policy string }
 
 // holds reports whether an examination is of the group with its present master.
 func (e examination) holds(m *raftfsm.Master) bool {

@@ -98,7 +98,7 @@ func (a *app) masterCmd() *cobra.Command {
 			}
 			one := []*sentinelv1.Master{answer.GetMaster()}
 			c, v := r.checks(cmd.Context(), one), r.verdict(cmd.Context(), args[0])
-			a.sayHeadline(v, "sentinelctl explain "+text.Shell(args[0]))
+			a.sayHeadline(v, "sentinelctl explain "+text.Args(args[0]))
 			return r.print(answer, func() *render.Table { return masterTable(answer.GetMaster(), c, v) }, append(c.key(one), verdictKey(v))...)
 		},
 	}

@@ -75,6 +75,49 @@ func (s *group) agree(code string, commands ...[]string) {
 	})
 }
 
+// onScreens waits until top and the dashboard of a node have the headline of a cluster that has this group alone.
+func (s *group) onScreens(n *node) {
+	s.t.Helper()
+	for _, screen := range []string{"top", "dashboard"} {
+		s.eventually(screen+" has the headline", soon, func(ctx context.Context) error {
+			v, err := s.verdict(ctx, n)
+			if err != nil {
+				return err
+			}
+			if screen == "dashboard" {
+				req, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.HTTPAddr()+"/dashboard/watch", nil)
+				resp, err := http.DefaultClient.Do(req)
+				if err != nil {
+					return err
+				}
+				defer resp.Body.Close()
+				return readUntil(resp.Body, `"headline":"`+v.GetHeadline()+`"`)
+			}
+			top := exec.CommandContext(ctx, "script", "-qc", "stty cols 160 rows 50; exec "+programs.ctl+" top --endpoints "+n.GRPCAddr(), os.DevNull)
+			top.Env = append(os.Environ(), "TERM=xterm", "SHELL=/bin/sh")
+			keys, _ := top.StdinPipe()
+			out, _ := top.StdoutPipe()
+			s.must(top.Start())
+			err = readUntil(out, v.GetHeadline())
+			_, _ = io.WriteString(keys, "q")
+			_ = top.Wait() // or it ends with ctx
+			return err
+		})
+	}
+}
+
+// readUntil reads a stream until it has brought the words.
+func readUntil(r io.Reader, words string) error {
+	var all []byte
+	for part := make([]byte, 4096); !strings.Contains(string(all), words); {
+		n, err := r.Read(part)
+		if all = append(all, part[:n]...); err != nil {
+			return fmt.Errorf("no %q in %q: %w", words, all, err)
+		}
+	}
+	return nil
+}
+
 // metricsOf scrapes a node; "" where that fails.
 func metricsOf(ctx context.Context, n *node) string {
 	req, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.HTTPAddr()+"/metrics", nil)

@@ -42,6 +42,7 @@ func TestVerdictOnNodes(t *testing.T) {
 	all := [][]string{{"status"}, {"doctor"}}
 	harmless := func() {
 		t.Helper()
+		s.onScreens(l.nodes[2])
 		for _, args := range all {
 			began := time.Now()
 			_, out, _ := execute(t, programs.ctl, args[0], "--endpoints", l.nodes[2].GRPCAddr())

@@ -32,6 +32,7 @@ func TestVerdictOnGroups(t *testing.T) {
 		"replica saves nothing":               replicaSavesNothing,
 		"master needs a replica that is gone": masterNeedsReplica,
 		"quorum is above the voters":          quorumAboveVoters,
+		"master is full":                      masterIsFull,
 		"no replica has a priority":           noPriority,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -45,6 +46,21 @@ func (s *group) configure(v *server, setting ...string) {
 	s.t.Helper()
 	for i := 0; i < len(setting); i += 2 {
 		s.must(v.client.ConfigSet(s.t.Context(), setting[i], setting[i+1]).Err())
+	}
+}
+
+// repeat has a client do something again and again, until it is stopped.
+func (l *lab) repeat(every time.Duration, do func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(l.t.Context())
+	var client sync.WaitGroup
+	client.Go(func() {
+		for ; ctx.Err() == nil; pause(ctx, every) {
+			do(ctx)
+		}
+	})
+	return func() {
+		cancel()
+		client.Wait()
 	}
 }
 
@@ -97,15 +113,7 @@ func copiesNeverFinish(l *lab) {
 	for _, key := range []string{"a", "b", "c"} { // each takes a second to copy
 		l.must(master.client.Set(l.t.Context(), key, big, 0).Err())
 	}
-	ctx, stop := context.WithCancel(l.t.Context())
-	var writer sync.WaitGroup
-	defer writer.Wait()
-	defer stop()
-	writer.Go(func() {
-		for ; ctx.Err() == nil; pause(ctx, 100*time.Millisecond) {
-			master.client.Set(ctx, "a", big, 0)
-		}
-	})
+	defer l.repeat(100*time.Millisecond, func(ctx context.Context) { master.client.Set(ctx, "a", big, 0) })()
 	s.join(replica)
 	s.mends(s.shows("copies_repeat", "full copies since", replica.at, "client-output-buffer-limit of 262144 bytes"))
 	s.settled(master)
@@ -150,9 +158,14 @@ func newMasterIsSmaller(l *lab) {
 	s.sentinelctl("switchover", s.name, "--to", s.servers[1].at)
 	s.settled(small)
 	c := l.client(small.at, "")
-	for i := range 100 {
-		c.Set(l.t.Context(), fmt.Sprint("key", i), strings.Repeat("x", 100_000), 0) // refused where nothing is left to evict
-	}
+	n := 0
+	defer l.repeat(20*time.Millisecond, func(ctx context.Context) {
+		n++
+		c.Set(ctx, fmt.Sprint("key", n%1000), strings.Repeat("x", 20_000), 0)
+	})()
+	s.finds("master_smaller")
+	l.must(s.servers[0].Stop()) // which is what the switchover was for
+	s.finds("instance_silent")
 	s.mends(s.shows("master_smaller", small.at, "evicted", "allkeys-lru"))
 }
 
@@ -209,4 +222,12 @@ func quorumAboveVoters(l *lab) {
 	s := l.newGroup("four", steady)
 	s.set("quorum", &sentinelv1.MasterOptions{Quorum: new(int32(4))})
 	s.mends(s.shows("quorum_unreachable"))
+}
+func masterIsFull(l *lab) {
+	s := l.spoiled("full", func(s *group, master, _ *server) {
+		l.must(master.client.SetRange(l.t.Context(), "big", 8<<20, "x").Err())
+		s.configure(master, "maxmemory", "4mb")
+	})
+	s.mends(s.shows("master_full", s.servers[0].at))
+	l.must(s.servers[0].client.Set(l.t.Context(), "key", "new", 0).Err())
 }

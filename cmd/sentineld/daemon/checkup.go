@@ -129,7 +129,7 @@ func (c *checkUp) askSentinels(ctx context.Context, conn *instance.Conn) {
 // askCalls asks who writes to a writable replica, and for the slow commands. A finding does without what is refused.
 func (c *checkUp) askCalls(ctx context.Context, conn *instance.Conn) {
 	if c.out.Role == raftfsm.RoleReplica && c.out.Settings["replica-read-only"] == "no" {
-		for _, w := range fewClients(ctx, conn, func(w instance.Client) bool { return !w.Replicates && instance.IsWrite(w.Command) }) {
+		for _, w := range fewClients(ctx, conn, mayWrite) {
 			if call := (doctor.Call{Command: strings.ToUpper(w.Command), Client: strings.TrimSpace(w.Host + " " + w.Name)}); !slices.Contains(c.out.Writers, call) {
 				c.out.Writers = append(c.out.Writers, call)
 			}
@@ -147,6 +147,12 @@ func (c *checkUp) askCalls(ctx context.Context, conn *instance.Conn) {
 			c.out.Slow = append(c.out.Slow, doctor.Call{Command: s.Command, Key: s.Key, Client: s.Client, Took: s.Took})
 		}
 	}
+}
+
+// mayWrite reports whether a client is an application whose last command was a write, a transaction or a script.
+func mayWrite(c instance.Client) bool {
+	return !c.Replicates && !strings.HasPrefix(c.Name, "sentinel") &&
+		(instance.IsWrite(c.Command) || slices.Contains([]string{"exec", "eval", "evalsha", "fcall"}, c.Command))
 }
 
 // fewClients lists the wanted clients of an instance that has few, and lets the user list them.
