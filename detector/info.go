@@ -189,7 +189,9 @@ func (p *persistence) set(name, value []byte) bool {
 	case "rdb_changes_since_last_save":
 		p.changes = number(value, -1)
 	case "rdb_last_load_keys_loaded", "rdb_last_load_keys_expired":
-		p.loaded = max(p.loaded, 0) + number(value, 1)
+		if p.loaded = max(p.loaded, 0); string(value) != "0" {
+			p.loaded += number(value, 1)
+		}
 	case "rdb_saves":
 		p.saves = number(value, 0)
 	case "rdb_last_save_time":

@@ -214,3 +214,19 @@ func TestUntouched(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatWasLoadedOrSaved(t *testing.T) {
+	const none = "redis_version:7.0.15 rdb_last_load_keys_expired:0 rdb_last_load_keys_loaded:0 "
+	for text, want := range map[string][2]bool{
+		none + "rdb_saves:0 rdb_last_bgsave_time_sec:0":            {true, false}, // a copy without a disk
+		none + "rdb_saves:1":                                       {true, true},
+		"rdb_last_load_keys_expired:0 rdb_last_load_keys_loaded:3": {false, true},
+		"rdb_last_load_keys_expired:3 rdb_last_load_keys_loaded:0": {false, true},
+		"redis_version:6.2.0 rdb_last_bgsave_time_sec:-1":          {false, false},
+	} {
+		i, err := ParseInfo([]byte(strings.ReplaceAll("role:master "+text, " ", "\r\n")))
+		if err != nil || [2]bool{i.LoadedNothing, i.Dump} != want {
+			t.Errorf("%s: got %+v, %v; want LoadedNothing and Dump %v", text, i, err, want)
+		}
+	}
+}
