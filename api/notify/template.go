@@ -54,7 +54,7 @@ func addTime(at, span string) (string, error) {
 func shellWord(escaped string) (string, error) {
 	var word string
 	err := json.Unmarshal([]byte(`"`+escaped+`"`), &word)
-	return escape(text.Shell(word)), err
+	return escape(text.Args(word)), err
 }
 
 var errNoJSON = errors.New("the template gives no valid JSON; values must stand within quotes")

@@ -17,7 +17,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: Redis master {{ $labels.master }} is down, and no replica has taken its place'
           description: >-
-            Ask why: sentinelctl explain '{{ reReplaceAll "'" `'\''` $labels.master }}'
+            Ask why: sentinelctl explain {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
 
       - alert: RedisMasterDownWithoutQuorum
@@ -32,7 +32,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: most sentineld nodes see Redis master {{ $labels.master }} as down, and its quorum is not reached'
           description: >-
-            Start the nodes that are down, or lower the quorum: sentinelctl set '{{ reReplaceAll "'" `'\''` $labels.master }}' quorum=N
+            Start the nodes that are down, or lower the quorum. Ask for the command: sentinelctl explain {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
 
       - alert: RedisMasterHeld
@@ -42,7 +42,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: Redis master {{ $labels.master }} is held: its instances contradict what the cluster knows, and somebody must decide'
           description: >-
-            Two may be taking writes, and one of them will lose its own. See why, and what each instance has: sentinelctl explain '{{ reReplaceAll "'" `'\''` $labels.master }}'
+            Two may be taking writes, and one of them will lose its own. See why, and what each instance has: sentinelctl explain {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-held
 
       - alert: SentineldNoLeader
@@ -67,12 +67,12 @@ groups:
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#prometheus-gets-no-metrics
 
       - alert: RedisFailoversAgainAndAgain
-        expr: max by (job, master) (job:sentineld_finding:max{code="failovers_repeat"})
+        expr: max by (job, master) (max_over_time(job:sentineld_finding:max{code="failovers_repeat"}[2m])) # a new leader finds it anew
         labels: {severity: page}
         annotations:
           summary: '{{ $labels.job }}: Redis master {{ $labels.master }} was failed over three times or more within an hour'
           description: >-
-            Each one may cost writes. Ask which nodes saw the master as down, and why: sentinelctl history '{{ reReplaceAll "'" `'\''` $labels.master }}'
+            Each one may cost writes. Ask which nodes saw the master as down, and why: sentinelctl history {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#failovers-without-a-crash
 
       - alert: RedisFailedOver
@@ -81,7 +81,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: Redis master {{ $labels.master }} was down, and a replica has taken its place'
           description: >-
-            Ask for the cause and the loss: sentinelctl history '{{ reReplaceAll "'" `'\''` $labels.master }}'
+            Ask for the cause and the loss: sentinelctl history {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#failovers-without-a-crash
 
       - alert: RedisWritesLost
@@ -90,7 +90,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the last failover of Redis master {{ $labels.master }} has lost {{ $value | humanize1024 }}B of writes or more'
           description: >-
-            Ask which instance had them, and whether they were kept: sentinelctl history '{{ reReplaceAll "'" `'\''` $labels.master }}' --steps
+            Ask which instance had them, and whether they were kept: sentinelctl history --steps {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#writes-are-missing
 
       # The leader's answer alone counts. A master without any replica is taken to be meant so.
@@ -107,7 +107,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: if Redis master {{ $labels.master }} died now, no replica would take its place'
           description: >-
-            Ask what stands in the way: sentinelctl explain '{{ reReplaceAll "'" `'\''` $labels.master }}'
+            Ask what stands in the way: sentinelctl explain {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
 
       - alert: RedisReplicaDown
@@ -117,7 +117,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: replicas of Redis master {{ $labels.master }} have been down for an hour: {{ $value }}'
           description: >-
-            Start them, or drop one that is gone for good by sentinelctl forget. Ask which: sentinelctl replicas '{{ reReplaceAll "'" `'\''` $labels.master }}'
+            Start them, or drop one that is gone for good by sentinelctl forget. Ask which: sentinelctl replicas {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-former-master-does-not-come-back-as-a-replica
 
       - alert: RedisPasswordRejected
@@ -127,7 +127,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: Redis master {{ $labels.master }}, or a replica of it, rejects the login of a sentineld node'
           description: >-
-            Give the cluster the right password: sentinelctl set '{{ reReplaceAll "'" `'\''` $labels.master }}' auth-pass=@FILE
+            Give the cluster the right password on standard input: sentinelctl set {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}' auth-pass=-
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-rejects-the-password
 
       - alert: RedisMasterPaused
@@ -137,7 +137,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: failovers of Redis master {{ $labels.master }} have been paused for more than four hours'
           description: >-
-            Resume it, if nobody works on it any more: sentinelctl resume '{{ reReplaceAll "'" `'\''` $labels.master }}'
+            Resume it, if nobody works on it any more: sentinelctl resume {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
 
       - alert: SentineldNodeMissing
@@ -176,22 +176,22 @@ groups:
           description: 'Give the node''s dir a disk that nobody else keeps busy. A failover waits for the disks of more than half of the nodes.'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
 
-      # Every problem that has no alert above. A cluster or a master that pages already, or is paused, does not page for more.
+      # Every problem that has no alert above. A cluster or a master that pages already does not page for more.
       - alert: SentineldProblem
         expr: |
           max by (job, code, master, node) (job:sentineld_finding:max{
             severity="problem",
             code!~"instance_silent|login_rejected|tls_refused|node_silent|node_unheard|fsync_too_slow",
-            code!~"failover_blocked|no_promotable|replication_down|quorum_unreachable|quorum_unheard"
+            code!~"paused|failover_blocked|no_promotable|replication_down|quorum_unreachable|quorum_unheard"
           })
-          unless on (job, master) ALERTS{alertname=~"RedisMaster(Down|DownWithoutQuorum|Held|Paused)|RedisFailoversAgainAndAgain"}
+          unless on (job, master) ALERTS{alertname=~"RedisMaster(Down|DownWithoutQuorum|Held)|RedisFailoversAgainAndAgain"}
           unless on (job) ALERTS{alertname="SentineldNoLeader"}
         for: 10m
         labels: {severity: page}
         annotations:
           summary: '{{ $labels.job }}: problem {{ $labels.code }}{{ with $labels.master }} of Redis master {{ . }}{{ end }}{{ with $labels.node }} of node {{ . }}{{ end }}'
           description: >-
-            Ask what it is, and for the next command: sentinelctl {{ if $labels.master }}explain '{{ reReplaceAll "'" `'\''` $labels.master }}'{{ else }}status{{ end }}
+            Ask what it is, and for the next command: sentinelctl {{ if $labels.master }}explain {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'{{ else }}status{{ end }}
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#an-alert-names-a-code
 
       # Every warning that has no alert above and is not taken to be meant so; one alert for all masters and nodes.

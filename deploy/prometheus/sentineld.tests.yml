@@ -27,7 +27,7 @@ tests:
           - exp_labels: {severity: warning, job: s, master: m}
             exp_annotations:
               summary: 's: the last failover of Redis master m has lost 2kiB of writes or more'
-              description: "Ask which instance had them, and whether they were kept: sentinelctl history 'm' --steps"
+              description: "Ask which instance had them, and whether they were kept: sentinelctl history --steps 'm'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#writes-are-missing
 
   - name: a master dies, and nobody takes over
@@ -70,7 +70,7 @@ tests:
           - exp_labels: {severity: page, job: s, master: m}
             exp_annotations:
               summary: 's: most sentineld nodes see Redis master m as down, and its quorum is not reached'
-              description: "Start the nodes that are down, or lower the quorum: sentinelctl set 'm' quorum=N"
+              description: "Start the nodes that are down, or lower the quorum. Ask for the command: sentinelctl explain 'm'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
       - alertname: RedisReplicaDown
         eval_time: 65m
@@ -262,7 +262,7 @@ tests:
           - exp_labels: {severity: warning, job: s, master: m}
             exp_annotations:
               summary: 's: Redis master m, or a replica of it, rejects the login of a sentineld node'
-              description: "Give the cluster the right password: sentinelctl set 'm' auth-pass=@FILE"
+              description: "Give the cluster the right password on standard input: sentinelctl set 'm' auth-pass=-"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-rejects-the-password
     promql_expr_test:
       - {expr: 'ALERTS{alertname="SentineldVersionsDiffer"}', eval_time: 20m, exp_samples: []}
@@ -307,8 +307,7 @@ tests:
       - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="failover_stuck", master="dead"}', values: '1x100'}
       - {series: 'sentineld_master_odown{job="s", instance="a", master="dead"}', values: '1x100'}
       - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="held", master="held"}', values: '1x100'}
-      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="paused", master="moving"}', values: '1x100'}
-      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="sentinels_active", master="moving"}', values: '1x100'}
+      - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="paused", master="resting"}', values: '1x100'}
       - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="true", code="master_silent", master="slow"}', values: '1x100'}
       - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="node_silent", node="n3"}', values: '1x100'}
       - {series: 'sentineld_finding{job="t", instance="a", severity="problem", settling="false", code="no_majority"}', values: '1x100'}
