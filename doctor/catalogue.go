@@ -219,7 +219,7 @@ var Catalogue = map[string]Entry{
 	},
 	"held": {
 		Problem, lostWrites, "nothing is done about it automatically",
-		"look at what each instance has. Then choose the master by sentinelctl resume with --adopt or --enforce: the others lose what only they have, so save that first by redis-cli --rdb",
+		"look at what each instance has, and save that. Then choose the master, and the others lose what only they have",
 		run("sentinelctl explain {master}"),
 	},
 	"paused":      {Problem, noFailover, "its master is not replaced if it dies", "resume it, if nobody works on it any more", run("sentinelctl resume {master}")},

@@ -40,7 +40,7 @@ func JudgeMaster(w Watched) []Finding {
 	blockers := w.blockers()
 	down := judgeDown(say, w, blockers)
 	if m.Hold != nil {
-		say.line(raftfsm.Addr{}, "held", "held", "master %s is held: %s", m.Name, m.Hold.Reason)
+		judgeHold(say, m)
 	}
 	judgeOpen(say, w, blockers)
 	if voters := w.State.Voters(); m.Options.Quorum > voters {
@@ -128,6 +128,21 @@ func judgeBlocker(say *reporter, w Watched, b failover.Blocker) {
 	f.Settling = passes(b)
 	if a := w.withoutPriority(); code == "no_promotable" && !a.IsZero() {
 		f.advise("give a replica a priority, in its file too", say.fill(a, givePriority))
+	}
+}
+
+// judgeHold reports a held master. The orders that end a hold exclude each other and lose writes, so they stand in the advice, and the commands save first.
+func judgeHold(say *reporter, m *raftfsm.Master) {
+	f := say.line(raftfsm.Addr{}, "held", "held", "master %s is held: %s", m.Name, m.Hold.Reason)
+	f.Advice += fmt.Sprintf("; for %s: sentinelctl resume %s", m.Address, text.Args(m.Name, "--enforce"))
+	for _, in := range m.Instances {
+		if in.Role != raftfsm.RoleMaster {
+			continue
+		}
+		f.Commands = append(f.Commands, say.with(fmt.Sprintf("%s-%d.rdb", in.Addr.Host, in.Addr.Port)).fill(in.Addr, "{redis-cli} --rdb {value}"))
+		if in.Addr != m.Address {
+			f.Advice += fmt.Sprintf("; for %s: sentinelctl resume %s", in.Addr, text.Args(m.Name, "--adopt", in.Addr.String()))
+		}
 	}
 }
 
