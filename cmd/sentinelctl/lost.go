@@ -183,11 +183,11 @@ func (a *app) copyKeys(ctx context.Context, login redisLogin, name string, at *s
 		return &exitError{exitRefused, fmt.Errorf("%s is no replica of %s: see sentinelctl replicas %s", from, name, text.Args(name))}
 	}
 	c := replay.Copy{Wait: a.set.timeout}
-	if c.Master, err = a.dialRedis(ctx, login, m, m.GetAddress(), "master"); err != nil {
+	if c.Master, err = a.dialRedis(ctx, &login, m, m.GetAddress(), "master"); err != nil {
 		return err
 	}
 	defer c.Master.Close()
-	if c.Replica, err = a.dialRedis(ctx, login, m, at, "slave"); err != nil {
+	if c.Replica, err = a.dialRedis(ctx, &login, m, at, "slave"); err != nil {
 		return err
 	}
 	defer c.Replica.Close()

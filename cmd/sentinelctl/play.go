@@ -115,7 +115,7 @@ func (p *player) dial(ctx context.Context) (*replay.Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p.dialRedis(ctx, p.redis, m, m.GetAddress(), "master")
+	return p.dialRedis(ctx, &p.redis, m, m.GetAddress(), "master")
 }
 
 // owner finds the master of the file: the one whose history names it, or else whose name and instance are in the file's name.

@@ -16,6 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites/replay"
+	"github.com/raftsentinel/raftsentinel/internal/terminal"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -26,6 +27,8 @@ type redisLogin struct {
 	tls                bool
 	caFile             string
 	pair               certs.Pair
+	// typed is the password that a person has typed.
+	typed string
 }
 
 func (l *redisLogin) register(cmd *cobra.Command) {
@@ -48,6 +51,9 @@ func (l *redisLogin) cli(m *sentinelv1.Master, at *sentinelv1.Address) string {
 	if l.passwordFile != "" {
 		line = `REDISCLI_AUTH="$(cat ` + text.Args(l.passwordFile) + `)" ` + line
 	}
+	if l.typed != "" {
+		line += " --askpass"
+	}
 	if l.secure(m) {
 		line += " --tls"
 	}
@@ -60,9 +66,9 @@ func (l *redisLogin) cli(m *sentinelv1.Master, at *sentinelv1.Address) string {
 }
 
 // dialRedis connects to an instance of a master, which must have a role.
-func (a *app) dialRedis(ctx context.Context, l redisLogin, m *sentinelv1.Master, at *sentinelv1.Address, role string) (s *replay.Server, err error) {
+func (a *app) dialRedis(ctx context.Context, l *redisLogin, m *sentinelv1.Master, at *sentinelv1.Address, role string) (s *replay.Server, err error) {
 	redis.SetLogger(silence{})
-	o := redis.Options{Addr: client.HostPort(at), Username: l.user, Password: os.Getenv("REDISCLI_AUTH"), DialTimeout: a.set.timeout, ReadTimeout: a.set.timeout}
+	o := redis.Options{Addr: client.HostPort(at), Username: l.user, Password: cmp.Or(l.typed, os.Getenv("REDISCLI_AUTH")), DialTimeout: a.set.timeout, ReadTimeout: a.set.timeout}
 	if l.passwordFile != "" {
 		if o.Password, err = a.value("@" + l.passwordFile); err != nil {
 			return nil, usagef("--redis-password-file: %w", err)
@@ -82,6 +88,11 @@ func (a *app) dialRedis(ctx context.Context, l redisLogin, m *sentinelv1.Master,
 		o.TLSConfig = store.Client(at.GetHost())
 	}
 	s, err = replay.Dial(ctx, o, m.GetOptions().GetRenameCommand(), role)
+	if in, ok := a.stdin.(*os.File); ok && o.Password == "" && redis.HasErrorPrefix(err, "NOAUTH") {
+		if l.typed = terminal.Password(in, a.stderr, "Password of Redis: "); l.typed != "" {
+			return a.dialRedis(ctx, l, m, at, role)
+		}
+	}
 	var broken net.Error
 	if errors.As(err, &broken) || errors.Is(err, io.EOF) || errors.As(err, new(*tls.CertificateVerificationError)) {
 		return nil, failedf("%w; if Redis runs there and speaks TLS, give --redis-cacert FILE, --redis-cert FILE and --redis-key FILE", err)

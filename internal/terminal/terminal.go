@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"strings"
+
+	"github.com/charmbracelet/x/term"
 )
 
 // Confirm says what will be done and reports whether the person agrees.
@@ -29,6 +31,17 @@ func Ask(in io.Reader, out io.Writer, question string) (bool, error) {
 		return true, nil
 	}
 	return false, nil
+}
+
+// Password asks for a password, which is not shown. It returns "" where nobody can be asked.
+func Password(in *os.File, out io.Writer, prompt string) string {
+	if !term.IsTerminal(in.Fd()) {
+		return ""
+	}
+	_, _ = fmt.Fprint(out, prompt)
+	typed, _ := term.ReadPassword(in.Fd())
+	_, _ = fmt.Fprintln(out)
+	return string(typed)
 }
 
 // Is reports whether a person may type at r: a character device that is not the null device.

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -93,17 +94,26 @@ func (s *group) onScreens(n *node) {
 				defer resp.Body.Close()
 				return readUntil(resp.Body, `"headline":"`+v.GetHeadline()+`"`)
 			}
-			top := exec.CommandContext(ctx, "script", "-qc", "stty cols 160 rows 50; exec "+programs.ctl+" top --endpoints "+n.GRPCAddr(), os.DevNull)
-			top.Env = append(os.Environ(), "TERM=xterm", "SHELL=/bin/sh")
-			keys, _ := top.StdinPipe()
-			out, _ := top.StdoutPipe()
-			s.must(top.Start())
-			err = readUntil(out, v.GetHeadline())
-			_, _ = io.WriteString(keys, "q")
-			_ = top.Wait() // or it ends with ctx
-			return err
+			return s.atTerminal(ctx, "sentinelctl top", v.GetHeadline(), "q")
 		})
 	}
+}
+
+// environment is that of an operator's shell.
+func (s *group) environment() []string {
+	return append(os.Environ(), "PATH="+filepath.Dir(programs.ctl)+":"+os.Getenv("PATH"), "SENTINELCTL_ENDPOINTS="+s.running()[0].GRPCAddr(), "TERM=xterm", "SHELL=/bin/sh")
+}
+
+// atTerminal runs a command at a terminal, waits until it shows the words, types the keys, and waits for its end.
+func (s *group) atTerminal(ctx context.Context, command, words, keys string) error {
+	cmd := exec.CommandContext(ctx, "script", "-qec", "stty cols 160 rows 50; exec "+command, os.DevNull)
+	cmd.Env = s.environment()
+	in, _ := cmd.StdinPipe()
+	out, _ := cmd.StdoutPipe()
+	s.must(cmd.Start())
+	err := readUntil(out, words)
+	_, _ = io.WriteString(in, keys)
+	return errors.Join(err, cmd.Wait())
 }
 
 // readUntil reads a stream until it has brought the words.
@@ -139,7 +149,7 @@ func (s *group) paste(f *sentinelv1.Finding) {
 	}
 	for _, command := range f.GetCommands() {
 		sh := exec.CommandContext(s.t.Context(), "sh", "-c", command)
-		sh.Dir, sh.Env = dir, append(os.Environ(), "PATH="+filepath.Dir(programs.ctl)+":"+os.Getenv("PATH"), "SENTINELCTL_ENDPOINTS="+s.running()[0].GRPCAddr())
+		sh.Dir, sh.Env = dir, s.environment()
 		out, err := sh.CombinedOutput()
 		s.t.Logf("%s\n%s\n$ %s\n%s", f.GetText(), f.GetAdvice(), command, out)
 		if err != nil && !strings.HasPrefix(command, "sentinelctl doctor") || strings.HasPrefix(string(out), "ERR") { // the doctor's 5 may be for another problem

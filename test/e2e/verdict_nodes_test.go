@@ -52,26 +52,23 @@ func TestVerdictOnNodes(t *testing.T) {
 		}
 	}
 
+	l.lead(l.nodes[2])
 	l.must(away.Stop())
 	f := s.shows("quorum_unheard")
 	s.agree("quorum_unheard", all...)
 	harmless()
 	s.mends(f)
 
-	l.lead(l.nodes[2])
-	// The log's file has room in reserve, which is taken from it as months of entries would.
-	run("sh", "-c", `fallocate --dig-holes "$0"/*.db; cat /dev/zero >"$0/fill"; true`, data)
-	n := 0
-	l.eventually("nothing is committed any more", 2*soon, func(ctx context.Context) error {
-		for range 20 {
-			n++
-			if _, err := l.nodes[2].admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: s.name, Options: &sentinelv1.MasterOptions{FailoverTimeoutMs: new(int64(20_000 + n))}}); err != nil {
-				return nil //nolint:nilerr // this is what is waited for
-			}
-		}
-		return fmt.Errorf("%d changes were committed", n)
+	// The log's file has room in reserve, within it and beyond its end. That is taken from it as months of entries would.
+	run("sh", "-c", `cat /dev/zero >>"$0/fill"; for i in 1 2; do truncate -s +0 "$0"/*.db; fallocate --dig-holes "$0"/*.db; cat /dev/zero >>"$0/fill"; done; true`, data)
+	timeout := failoverTimeout.Milliseconds()
+	stop := l.repeat(pollEvery, func(ctx context.Context) {
+		timeout++
+		_, _ = l.nodes[2].admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: s.name, Options: &sentinelv1.MasterOptions{FailoverTimeoutMs: &timeout}})
 	})
+	defer stop()
 	s.finds("no_majority", "the disk of "+full.Name()+" is full", away.Name()+" does not run", "start "+away.Name())
+	stop()
 	s.agree("no_majority", all...)
 	harmless()
 	if code, out, _ := execute(t, programs.ctl, "ckquorum", s.name, "--endpoints", l.nodes[2].GRPCAddr()); code == 0 {

@@ -33,6 +33,7 @@ func TestVerdictOnGroups(t *testing.T) {
 		"master needs a replica that is gone": masterNeedsReplica,
 		"quorum is above the voters":          quorumAboveVoters,
 		"master is full":                      masterIsFull,
+		"replica has keys of its own":         keysOfAReplica,
 		"no replica has a priority":           noPriority,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -102,6 +103,23 @@ func writesToFormerMaster(l *lab) {
 	if err := stray.Set(l.t.Context(), "more", "x", 0).Err(); err == nil {
 		l.t.Error("the former master still takes writes")
 	}
+}
+
+// With a password, and made read-only before anything was saved: the first command asks for the password at a terminal.
+func keysOfAReplica(l *lab) {
+	o := steady
+	o.password = "hush"
+	s := l.newServers("own-keys", o)
+	s.configure(s.servers[1], "replica-read-only", "no")
+	l.must(s.servers[1].client.Set(l.t.Context(), "only-here", "x", 0).Err())
+	s.configure(s.servers[1], "replica-read-only", "yes")
+	s.monitor(l.nodes[0], o)
+	f := s.shows("replica_written", "1 key more than the master")
+	ctx, cancel := context.WithTimeout(l.t.Context(), soon)
+	defer cancel()
+	l.must(s.atTerminal(ctx, f.GetCommands()[0], "Password of Redis:", "hush\n"))
+	s.has(s.servers[0], "only-here")
+	s.ends("replica_written")
 }
 
 func copiesNeverFinish(l *lab) {
