@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -59,6 +60,29 @@ func TestEmptyRestart(t *testing.T) {
 				master = to
 			}
 		})
+	}
+}
+
+// TestEmptyRestartOfOneLargeKey: a client has written the master's only key anew before any node reads it, so that it has as many keys as its replica.
+func TestEmptyRestartOfOneLargeKey(t *testing.T) {
+	l := newLab(t)
+	s := l.newGroup("large", groupOptions{replicas: 1, config: usualCopies, downAfter: 30 * time.Second})
+	master, replica := s.servers[0], s.servers[1]
+	if !strings.Contains(master.client.Info(t.Context(), "persistence").Val(), "rdb_last_load_keys_loaded") {
+		t.Skip("Redis before 7.0 does not say what it has loaded")
+	}
+	for _, n := range l.nodes {
+		l.must(n.Freeze())
+	}
+	l.must(master.Kill())
+	l.must(master.Restart(t.Context()))
+	l.must(l.client(master.at, "").Set(t.Context(), "key", "anew", 0).Err())
+	for _, n := range l.nodes {
+		l.must(n.Thaw())
+	}
+	s.settled(replica)
+	if got := replica.client.Get(t.Context(), "key").Val(); got != "value" {
+		t.Errorf("got %q, want the value from before the restart", got)
 	}
 }
 
