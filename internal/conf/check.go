@@ -110,7 +110,7 @@ func (p *parser) checkCluster() {
 			c.BootstrapExpect, len(c.Peers))
 	}
 	for _, s := range c.Seeds {
-		if s.Options.Quorum > len(c.Peers) {
+		if s.Options.Quorum > max(len(c.Peers), c.BootstrapExpect) { // one name may stand for all nodes
 			p.warn(s.Place, "sentinel monitor %s: quorum %d is more than the %d cluster-peers; no failover can happen",
 				s.Name, s.Options.Quorum, len(c.Peers))
 		}

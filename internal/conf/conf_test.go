@@ -272,6 +272,13 @@ func TestMoreAreExpectedThanThereAre(t *testing.T) {
 	}
 }
 
+// TestOneNameForAllPeers: a headless Service of Kubernetes is no reason to warn of the quorum.
+func TestOneNameForAllPeers(t *testing.T) {
+	if _, warnings := mustParse(t, input("cluster-peers localhost\nbootstrap-expect 3\nsentinel monitor m h 1 2")); len(warnings) > 0 {
+		t.Errorf("got %v; want no warning", warnings)
+	}
+}
+
 func TestWarnings(t *testing.T) {
 	_, warnings := mustParse(t, input("daemonize yes\nsentinel myid abc\ncluster-peers localhost:1\nbootstrap-expect 1\nsentinel monitor m h 1 2\n"+
 		"sentinel auth-pass m a\nsentinel auth-pass m b\nsentinel rename-command m a b\nsentinel rename-command m c d"))
