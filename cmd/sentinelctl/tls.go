@@ -1,6 +1,7 @@
 package main
 
 import (
+	"crypto/tls"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,6 +16,15 @@ import (
 
 // secure is how the nodes are dialled; nil for plainly.
 func (a *app) secure() ([]grpc.DialOption, error) {
+	config, err := a.tlsConfig("")
+	if config == nil {
+		return nil, err
+	}
+	return []grpc.DialOption{client.WithTLS(config)}, nil
+}
+
+// tlsConfig is what the flags say of TLS with a host, "" for the one that is dialled; nil for none.
+func (a *app) tlsConfig(host string) (*tls.Config, error) {
 	s := a.set
 	if !s.tls && s.caFile == "" && s.certFile == "" && s.keyFile == "" {
 		return nil, nil
@@ -26,7 +36,7 @@ func (a *app) secure() ([]grpc.DialOption, error) {
 	if err != nil {
 		return nil, usagef("%w", err)
 	}
-	return []grpc.DialOption{client.WithTLS(store.Client(""))}, nil
+	return store.Client(host), nil
 }
 
 func (a *app) tlsCmd() *cobra.Command {

@@ -1,0 +1,40 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"path/filepath"
+	"testing"
+
+	"github.com/raftsentinel/raftsentinel/internal/harness"
+)
+
+// TestPod: the steps of the chart's Redis pods, without Kubernetes. A master without a replica gives up, a new pod finds the master, and then takes over from it.
+func TestPod(t *testing.T) {
+	l := newLab(t)
+	s := &group{lab: l, name: "pods"}
+	first := s.add(harness.RedisOptions{Name: "pod-0", Host: "127.0.0.2"})
+	s.monitor(l.nodes[0], groupOptions{})
+	tools := t.TempDir()
+	l.ctl(l.nodes[0], 0, "pod", "init", tools)
+	step := func(name string, v *server, want int) func(context.Context) error {
+		return func(context.Context) error {
+			host, port, _ := net.SplitHostPort(v.at)
+			code, stdout, stderr := execute(t, "env", "POD_HOST="+host, filepath.Join(tools, "sentinelctl"), "--endpoints", l.nodes[0].GRPCAddr(), "pod", name, s.name, port)
+			if code != want {
+				return fmt.Errorf("pod %s: exit %d, want %d: %s%s", name, code, want, stdout, stderr)
+			}
+			return nil
+		}
+	}
+	l.eventually("a master without a replica gives up", soon, step("stop", first, 4))
+
+	second := s.add(harness.RedisOptions{Name: "pod-1", ReplicaOf: "127.0.0.1:1"})
+	l.eventually("a new pod is not ready", soon, step("ready", second, 5))
+	l.eventually("it comes into sync", soon, step("ready", second, 0))
+	s.settled(first)
+	l.eventually("the master is handed on", soon, step("stop", first, 0))
+	s.settled(second)
+	l.must(step("ready", second, 0)(t.Context()))
+}
