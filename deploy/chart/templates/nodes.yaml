@@ -1,57 +1,47 @@
 {{- if .Values.nodes.enabled }}
-{{- $domain := printf "%s.svc.%s" .Release.Namespace .Values.clusterDomain }}
+{{- $kind := list . "nodes" }}
 {{- $name := printf "%s-nodes" .Release.Name }}
-{{- $redis := printf "%s-redis" .Release.Name }}
-{{- $config := include "nodes.config" . }}
+{{- $host := printf "$(POD).%s.%s" $name (include "sentineld.domain" .) }}
+{{- $scheme := empty .Values.tlsSecret | ternary "HTTP" "HTTPS" }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
-  labels: {{- include "labels" . | nindent 4 }}
+  labels: {{ include "sentineld.labels" $kind }}
 data:
-  sentineld.conf: | {{- $config | nindent 4 }}
+  sentineld.conf: |
+    {{- include "sentineld.founding" . | nindent 4 }}
+    {{- include "sentineld.config" . | nindent 4 }}
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: {{ $name }}
-  labels: {{- include "labels" . | nindent 4 }}
-spec:
-  maxUnavailable: 1
-  selector: {matchLabels: {app.kubernetes.io/instance: {{ .Release.Name }}, app.kubernetes.io/component: nodes}}
----
-apiVersion: apps/v1
-kind: StatefulSet
-metadata:
-  name: {{ $name }}
-  labels: {{- include "labels" . | nindent 4 }}
-spec:
-  serviceName: {{ $name }}
-  replicas: {{ .Values.nodes.replicas }}
-  podManagementPolicy: Parallel
-  selector: {matchLabels: {app.kubernetes.io/instance: {{ .Release.Name }}, app.kubernetes.io/component: nodes}}
+{{ include "sentineld.set" $kind }}
   template:
     metadata:
-      labels:
-        {{- include "labels" . | nindent 8 }}
-        app.kubernetes.io/component: nodes
-      annotations: {checksum/config: {{ sha256sum $config }}}
+      labels: {{ include "sentineld.labels" $kind }}
+      annotations: {checksum/config: {{ include "sentineld.config" . | sha256sum | quote }}}
     spec:
-      {{- include "pod" (list . "nodes") | trim | nindent 6 }}
-      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
+      {{- include "sentineld.pod" $kind | nindent 6 }}
+      - {name: config, configMap: {name: {{ $name }}}}
       containers:
       - name: sentineld
         image: {{ .Values.nodes.image }}
         args: [/etc/sentineld/sentineld.conf]
         env:
-        - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-        - {name: PASSWORD, valueFrom: {secretKeyRef: {name: {{ include "secret" . }}, key: password}}}
-        - {name: SENTINELD_CONF_ANNOUNCE_IP, value: $(POD).{{ $name }}.{{ $domain }}}
+        {{- include "sentineld.env" . | nindent 8 }}
+        - {name: SENTINELD_CONF_ANNOUNCE_IP, value: {{ $host }}}
         - {name: SENTINELD_CONF_REQUIREPASS, value: '"$(PASSWORD)"'}
         {{- if .Values.redis.enabled }}
         - {name: SENTINELD_CONF_SENTINEL, value: 'auth-pass {{ .Values.masterName }} "$(PASSWORD)"'}
         {{- end }}
-        - {name: SENTINELCTL_PASSWORD_FILE, value: /etc/sentineld/secret/password}
+        {{- with .Values.users }}
+        - name: SENTINELD_CONF_USER
+          value: |
+            {{- range $user, $_ := . }}
+            {{ $user }} on ">$(PASSWORD_{{ $user }})" &* +ping +client|setname +subscribe +psubscribe +sentinel|get-master-addr-by-name +sentinel|master +sentinel|masters +sentinel|replicas +sentinel|slaves +sentinel|sentinels
+            {{- end }}
+        {{- end }}
+        {{- if .Values.tlsSecret }}
+        - {name: SENTINELCTL_ENDPOINTS, value: "{{ $host }}:26479"}
+        {{- end }}
         ports:
         - {name: sentinel, containerPort: 26379}
         - {name: grpc, containerPort: 26479}
@@ -59,45 +49,48 @@ spec:
         - {name: http, containerPort: 26679}
         - {name: master, containerPort: 6379}
         - {name: replicas, containerPort: 6380}
-        readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 1, timeoutSeconds: 2, failureThreshold: 2}
-        livenessProbe: {httpGet: {path: /livez, port: http}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+        # An upgrade goes on once the pod votes. From then on it stays in the Services while it leads clients to a master, also without a majority.
+        startupProbe: {httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}, periodSeconds: 1, timeoutSeconds: 2, failureThreshold: 1000000000}
+        readinessProbe: {httpGet: {path: /proxyz, port: http, scheme: {{ $scheme }}}, periodSeconds: 1, timeoutSeconds: 2, failureThreshold: 2}
+        livenessProbe: {httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
         # Services go on sending connections here for a moment after the pod was told to stop.
         lifecycle: {preStop: {sleep: {seconds: 4}}}
-        securityContext: {{ include "container" . }}
+        securityContext: {{ include "sentineld.container" . }}
         resources: {{ toJson .Values.nodes.resources }}
         volumeMounts:
+        {{- include "sentineld.mounts" . | nindent 8 }}
         - {name: data, mountPath: /var/lib/sentineld}
         - {name: config, mountPath: /etc/sentineld}
-        - {name: secret, mountPath: /etc/sentineld/secret}
-      volumes:
-      - {name: config, configMap: {name: {{ $name }}}}
-      - {name: secret, secret: {secretName: {{ include "secret" . }}, defaultMode: 0440}}
-      {{- if not .Values.nodes.persistence.enabled }}
-      - {name: data, emptyDir: {}}
-      {{- end }}
-  {{- if .Values.nodes.persistence.enabled }}
-  {{- include "claim" .Values.nodes.persistence }}
-  {{- end }}
 {{- end }}
-{{- define "nodes.config" -}}
-{{- $domain := printf "%s.svc.%s" .Release.Namespace .Values.clusterDomain -}}
-bind *
-cluster-name {{ .Release.Name }}
-cluster-peers {{ .Release.Name }}-nodes.{{ $domain }}
+
+{{/* What counts only when the cluster is founded. A change of it restarts no pod. */}}
+{{- define "sentineld.founding" -}}
+{{- $redis := printf "%s-redis" .Release.Name }}{{ $domain := include "sentineld.domain" . -}}
 bootstrap-expect {{ .Values.nodes.replicas }}
-cluster-secret-file /etc/sentineld/secret/cluster-secret
 resolve-hostnames yes
 announce-hostnames yes
-proxy {{ .Values.masterName }} 6379
-proxy {{ .Values.masterName }} 6380 replicas master
 {{- if .Values.redis.enabled }}
-sentinel monitor {{ .Values.masterName }} {{ .Release.Name }}-redis-0.{{ .Release.Name }}-redis.{{ $domain }} 6379 {{ add1 (div .Values.nodes.replicas 2) }}
+sentinel monitor {{ .Values.masterName }} {{ $redis }}-0.{{ $redis }}.{{ $domain }} 6379 {{ add1 (div .Values.nodes.replicas 2) }}
 {{- range $i := untilStep 1 (int .Values.redis.replicas) 1 }}
-sentinel known-replica {{ $.Values.masterName }} {{ $.Release.Name }}-redis-{{ $i }}.{{ $.Release.Name }}-redis.{{ $domain }} 6379
+sentinel known-replica {{ $.Values.masterName }} {{ $redis }}-{{ $i }}.{{ $redis }}.{{ $domain }} 6379
 {{- end }}
 {{- range $option, $value := .Values.masterOptions }}
 sentinel {{ $option }} {{ $.Values.masterName }} {{ if kindIs "float64" $value }}{{ int64 $value }}{{ else }}{{ $value }}{{ end }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "sentineld.config" -}}
+bind * -::*
+cluster-name {{ .Release.Name }}
+cluster-peers {{ .Release.Name }}-nodes.{{ include "sentineld.domain" . }}
+cluster-secret-file /secret/cluster-secret
+proxy {{ .Values.masterName }} 6379
+proxy {{ .Values.masterName }} 6380 replicas master
+{{- if .Values.tlsSecret }}
+{{ include "sentineld.tls" 26379 }}
+tls-cluster yes
+http-tls yes
 {{- end }}
 {{ .Values.nodes.config }}
 {{- end }}

@@ -1,107 +1,73 @@
 {{- if .Values.redis.enabled }}
-{{- $name := printf "%s-redis" .Release.Name }}
-{{- $files := include "redis.files" . }}
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ $name }}
-  labels: {{- include "labels" . | nindent 4 }}
-data: {{- $files | nindent 2 }}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: {{ $name }}
-  labels: {{- include "labels" . | nindent 4 }}
-spec:
-  maxUnavailable: 1
-  selector: {matchLabels: {app.kubernetes.io/instance: {{ .Release.Name }}, app.kubernetes.io/component: redis}}
----
-apiVersion: apps/v1
-kind: StatefulSet
-metadata:
-  name: {{ $name }}
-  labels: {{- include "labels" . | nindent 4 }}
-spec:
-  serviceName: {{ $name }}
-  replicas: {{ .Values.redis.replicas }}
-  podManagementPolicy: Parallel
-  selector: {matchLabels: {app.kubernetes.io/instance: {{ .Release.Name }}, app.kubernetes.io/component: redis}}
+{{- $kind := list . "redis" }}
+{{- $domain := include "sentineld.domain" . }}
+{{- $endpoints := .Values.redis.endpoints }}
+{{- if .Values.nodes.enabled }}
+{{- /* The Service may lead to a host that is lost, and a pod's name to its former address. */}}
+{{- $endpoints = list (printf "%s-sentinel.%s:26479" .Release.Name $domain) }}
+{{- range until (min 3 .Values.nodes.replicas | int) }}
+{{- $endpoints = append $endpoints (printf "%s-nodes-%d.%s-nodes.%s:26479" $.Release.Name . $.Release.Name $domain) }}
+{{- end }}
+{{- else if not (and $endpoints .Values.existingSecret) }}
+{{- fail "with nodes.enabled=false other nodes must watch this Redis: name them in redis.endpoints, and their password in existingSecret" }}
+{{- end }}
+{{ include "sentineld.set" $kind }}
   template:
     metadata:
-      labels:
-        {{- include "labels" . | nindent 8 }}
-        app.kubernetes.io/component: redis
-      annotations: {checksum/config: {{ sha256sum $files }}}
+      labels: {{ include "sentineld.labels" $kind }}
+      annotations: {kubectl.kubernetes.io/default-container: redis}
     spec:
-      {{- include "pod" (list . "redis") | trim | nindent 6 }}
+      {{- include "sentineld.pod" $kind | nindent 6 }}
+      - {name: tools, emptyDir: {}}
+      - {name: run, emptyDir: {medium: Memory}}
       terminationGracePeriodSeconds: {{ .Values.redis.terminationGracePeriodSeconds }}
-      securityContext: {runAsNonRoot: true, runAsUser: {{ .Values.redis.user }}, runAsGroup: {{ .Values.redis.user }}, fsGroup: {{ .Values.redis.user }}, seccompProfile: {type: RuntimeDefault}}
+      initContainers:
+      - name: sentinelctl
+        image: {{ .Values.nodes.image }}
+        command: [sentinelctl, pod, init, /tools]
+        securityContext: {{ include "sentineld.container" . }}
+        resources: {{ toJson .Values.redis.resources }}
+        volumeMounts: [{name: tools, mountPath: /tools}]
       containers:
       - name: redis
         image: {{ .Values.redis.image }}
-        command: [sh, /scripts/start]
+        # Redis begins as a replica of an address where nobody answers: the nodes say who is the master.
+        command: [/tools/sentinelctl, pod, start, /run/redis/redis.conf]
         env:
-        - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-        - {name: REDISCLI_AUTH, valueFrom: {secretKeyRef: {name: {{ include "secret" . }}, key: password}}}
-        - {name: VALKEYCLI_AUTH, value: $(REDISCLI_AUTH)}
+        {{- include "sentineld.env" . | nindent 8 }}
+        - {name: POD_HOST, value: $(POD).{{ .Release.Name }}-redis.{{ $domain }}}
+        - {name: SENTINELCTL_ENDPOINTS, value: {{ join "," $endpoints | quote }}}
+        - {name: REDISCLI_AUTH, value: $(PASSWORD)}
+        - name: REDIS_CONF
+          value: |
+            dir /data
+            replica-announce-ip $(POD_HOST)
+            requirepass "$(PASSWORD)"
+            masterauth "$(PASSWORD)"
+            repl-diskless-sync-delay 0
+            {{ .Values.redis.persistence.enabled | ternary "appendonly yes" `save ""` }}
+            {{- range $user, $rules := .Values.users }}
+            user {{ $user }} on ">$(PASSWORD_{{ $user }})" {{ $rules }}
+            {{- end }}
+            {{- if .Values.tlsSecret }}
+            {{- include "sentineld.tls" 6379 | nindent 12 }}
+            {{- end }}
+            {{- .Values.redis.config | nindent 12 }}
         ports: [{name: redis, containerPort: 6379}]
         # Once the pod is the master or has been in sync it stays ready, also when the master is lost.
-        startupProbe: {exec: {command: [sh, /scripts/in-sync]}, periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 1000000000}
-        readinessProbe: {tcpSocket: {port: redis}, periodSeconds: 5}
-        lifecycle: {preStop: {exec: {command: [sh, /scripts/stop]}}}
-        securityContext: {{ include "container" . }}
+        startupProbe:
+          exec: {command: [/tools/sentinelctl, pod, ready, {{ quote .Values.masterName }}, "6379"]}
+          periodSeconds: 1
+          timeoutSeconds: 10
+          failureThreshold: 1000000000
+        lifecycle:
+          preStop:
+            exec: {command: [/tools/sentinelctl, pod, stop, {{ quote .Values.masterName }}, "6379", --max-wait={{ div .Values.redis.terminationGracePeriodSeconds 2 }}s]}
+        securityContext: {{ include "sentineld.container" . }}
         resources: {{ toJson .Values.redis.resources }}
         volumeMounts:
+        {{- include "sentineld.mounts" . | nindent 8 }}
         - {name: data, mountPath: /data}
-        - {name: scripts, mountPath: /scripts}
+        - {name: tools, mountPath: /tools, readOnly: true}
         - {name: run, mountPath: /run/redis}
-      volumes:
-      - {name: scripts, configMap: {name: {{ $name }}}}
-      - {name: run, emptyDir: {medium: Memory}}
-      {{- if not .Values.redis.persistence.enabled }}
-      - {name: data, emptyDir: {}}
-      {{- end }}
-  {{- if .Values.redis.persistence.enabled }}
-  {{- include "claim" .Values.redis.persistence }}
-  {{- end }}
-{{- end }}
-{{- define "redis.files" -}}
-start: |
-  # Redis begins as a replica of an address where nobody answers: the nodes say who is the master, whichever pod that is.
-  umask 077
-  {
-    cat /scripts/redis.conf
-    echo "replica-announce-ip $POD.{{ .Release.Name }}-redis.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}"
-    echo "requirepass \"$REDISCLI_AUTH\""
-    echo "masterauth \"$REDISCLI_AUTH\""
-    echo "replicaof 127.0.0.1 1"
-  } >/run/redis/redis.conf
-  exec "$(command -v redis-server || command -v valkey-server)" /run/redis/redis.conf
-cli: |
-  cli() { timeout 3 "$(command -v redis-cli || command -v valkey-cli)" "$@" 2>&1; }
-in-sync: |
-  . /scripts/cli
-  cli info replication | grep -q -e ^role:master -e ^master_link_status:up
-stop: |
-  # Hands the master on without a lost write. It gives up where no node answers or nobody can take over: the rest of the time is for Redis's own save.
-  . /scripts/cli
-  end=$(($(date +%s) + {{ div .Values.redis.terminationGracePeriodSeconds 2 }})) refused=0
-  while cli info replication | grep -q ^role:master && [ "$(date +%s)" -lt $end ]; do
-    case $(cli -h {{ .Values.redis.sentinel | default (printf "%s-sentinel" .Release.Name) }} -p 26379 sentinel failover {{ .Values.masterName }}) in
-    OK* | *INPROG*) sleep 0.1 ;;
-    *NOGOODSLAVE*) refused=$((refused + 1)); [ $refused -lt 3 ] || break; sleep 1 ;;
-    *) break ;;
-    esac
-  done
-redis.conf: |
-  dir /data
-  protected-mode no
-  repl-diskless-sync-delay 0
-  {{- if .Values.redis.persistence.enabled }}
-  appendonly yes
-  {{- else }}
-  save ""
-  {{- end }}
-  {{- .Values.redis.config | nindent 2 }}
 {{- end }}

@@ -1,11 +1,16 @@
 {{- if not .Values.existingSecret }}
-{{- $old := (lookup "v1" "Secret" .Release.Namespace .Release.Name).data | default dict }}
+{{- $old := (lookup "v1" "Secret" .Release.Namespace (include "sentineld.secret" .)).data | default dict }}
+{{- $keys := list "password" "cluster-secret" }}
+{{- range $user, $_ := .Values.users }}{{ $keys = append $keys (printf "password-%s" $user) }}{{ end }}
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ .Release.Name }}
-  labels: {{- include "labels" . | nindent 4 }}
+  name: {{ include "sentineld.secret" . }}
+  labels: {{ include "sentineld.labels" (list .) }}
+  # The volumes outlive the release, and the nodes' state on them holds the password.
+  annotations: {helm.sh/resource-policy: keep}
 data:
-  password: {{ $old.password | default (randAlphaNum 32 | b64enc) }}
-  cluster-secret: {{ index $old "cluster-secret" | default (randAlphaNum 48 | b64enc) }}
+  {{- range $keys }}
+  {{ . }}: {{ index $old . | default (randAlphaNum 40 | b64enc) }}
+  {{- end }}
 {{- end }}

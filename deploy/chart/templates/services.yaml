@@ -1,31 +1,29 @@
-{{/* Pods find each other before they are ready. */}}
-{{- $root := . }}
-{{- define "service" }}
+{{/* The argument is a list of the root, the kind of pod, and the end of the name. */}}
+{{- define "sentineld.service" }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .name }}
-  labels: {{- include "labels" .root | nindent 4 }}
-    app.kubernetes.io/component: {{ .kind }}
+  name: {{ (first .).Release.Name }}-{{ last . }}
+  labels: {{ include "sentineld.labels" (list (first .) (last .)) }}
 spec:
-  selector: {app.kubernetes.io/instance: {{ .root.Release.Name }}, app.kubernetes.io/component: {{ .kind }}}
+  selector: {{ include "sentineld.labels" (initial .) }}
 {{- end }}
 {{- if .Values.redis.enabled }}
-{{- include "service" (dict "root" . "name" (printf "%s-redis" .Release.Name) "kind" "redis") }}
+{{- include "sentineld.service" (list . "redis" "redis") }}
   clusterIP: None
-  publishNotReadyAddresses: true
+  publishNotReadyAddresses: true # pods must be found to become ready
   ports: [{name: redis, port: 6379}]
 {{- end }}
 {{- if .Values.nodes.enabled }}
-{{- include "service" (dict "root" . "name" (printf "%s-nodes" .Release.Name) "kind" "nodes") }}
+{{- include "sentineld.service" (list . "nodes" "nodes") }}
   clusterIP: None
   publishNotReadyAddresses: true
   ports: [{name: sentinel, port: 26379}, {name: grpc, port: 26479}, {name: raft, port: 26579}, {name: http, port: 26679}]
-{{- include "service" (dict "root" . "name" (printf "%s-sentinel" .Release.Name) "kind" "nodes") }}
+{{- include "sentineld.service" (list . "nodes" "sentinel") }}
   ports: [{name: sentinel, port: 26379}, {name: grpc, port: 26479}, {name: http, port: 26679}]
-{{- include "service" (dict "root" . "name" (printf "%s-master" .Release.Name) "kind" "nodes") }}
+{{- include "sentineld.service" (list . "nodes" "master") }}
   ports: [{name: redis, port: 6379, targetPort: master}]
-{{- include "service" (dict "root" . "name" (printf "%s-replicas" .Release.Name) "kind" "nodes") }}
+{{- include "sentineld.service" (list . "nodes" "replicas") }}
   ports: [{name: redis, port: 6379, targetPort: replicas}]
 {{- end }}

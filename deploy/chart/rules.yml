@@ -1,0 +1,1 @@
+../prometheus/sentineld.rules.yml

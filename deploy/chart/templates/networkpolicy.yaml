@@ -1,0 +1,17 @@
+{{- if .Values.networkPolicy.enabled }}
+{{- $labels := include "sentineld.labels" (list .) }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ .Release.Name }}-sentineld
+  labels: {{ $labels }}
+spec:
+  podSelector: {matchLabels: {{ $labels }}}
+  policyTypes: [Ingress]
+  ingress:
+  - from: [{podSelector: {matchLabels: {{ $labels }}}}]
+  {{- with .Values.networkPolicy.from }}
+  - from: {{ toJson . }}
+    ports: [{port: 6379}, {port: 6380}, {port: 26379}, {port: 26479}, {port: 26679}]
+  {{- end }}
+{{- end }}
