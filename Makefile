@@ -136,7 +136,12 @@ soak: redis ## everything comes and goes that does so in years, and nothing may 
 .PHONY: test-compose
 test-compose: ## deploy/compose by the real docker-compose; as root, on Debian, with micromamba
 	test/kube/lab.sh get
-	test/kube/lab.sh compose $(CURDIR)/test/kube/compose.sh $(CURDIR)/deploy/compose
+	test/kube/lab.sh compose
+
+.PHONY: test-kube
+test-kube: ## deploy/chart in a real Kubernetes while clients write; as root, on Debian, with micromamba. USUAL=1 for Redis Sentinel, and the move from it
+	test/kube/lab.sh get
+	test/kube/lab.sh test $(if $(USUAL),-usual -test.run Usual,-test.skip Usual)
 
 .PHONY: test-servers
 # Where versions differ: crashes and returns, lost writes, restarts of all, empty restarts, a forced failover, switchovers under writes.
@@ -190,7 +195,7 @@ lint: ## Go, protobuf, shell and systemd units
 	$(LINT) fmt --diff ./...
 	$(BUF) lint
 	@! git grep -nE '^(<<<<<<<|>>>>>>>) ' # what a merge left behind
-	@for f in .ci/run scripts/*.sh; do bash -n $$f; done
+	@for f in .ci/run scripts/*.sh test/kube/*.sh; do bash -n $$f; done
 	@for f in deploy/packages/deb/* deploy/packages/rpm/*; do sh -n $$f; done
 	@scripts/check-units.sh
 

@@ -7,10 +7,10 @@ mount --make-rprivate / && mount -t proc proc /proc && mount -t tmpfs tmpfs /run
 hostname control
 mkdir -p "$run"/{home,log,pki,etcd,volumes}
 cd "$run" || exit
-printf 'nameserver 10.92.0.10\nsearch default.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5\n' >resolv.conf
+printf 'nameserver 10.90.0.1\nsearch default.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5\n' >resolv.conf
 mount --bind resolv.conf /etc/resolv.conf
 ip link set lo up
-ip link add lan type bridge && ip addr add $address/24 dev lan && ip link set lan up
+ip link add lan address 02:00:00:00:00:01 type bridge && ip addr add $address/24 dev lan && ip link set lan up
 ip route add 10.92.0.0/16 dev lan # kube-proxy leads what goes there on to pods
 echo 0 >/proc/sys/net/bridge/bridge-nf-call-iptables
 echo 1 >/proc/sys/net/ipv4/ip_forward
@@ -28,7 +28,7 @@ controlPlaneEndpoint: $address:6443
 networking: {podSubnet: 10.91.0.0/16, serviceSubnet: 10.92.0.0/16, dnsDomain: cluster.local}
 Y
 kubeadm init phase certs all --config kubeadm.yaml >log/certs 2>&1
-for user in admin super-admin controller-manager scheduler; do
+for user in super-admin controller-manager scheduler; do
 	kubeadm init phase kubeconfig $user --config kubeadm.yaml --kubeconfig-dir "$run" >>log/certs 2>&1
 done
 
@@ -48,9 +48,27 @@ kube-scheduler --kubeconfig=scheduler.conf --leader-elect=false >log/scheduler 2
 # Services are reached from here as from a node, so that tests are clients like others.
 kube-proxy --kubeconfig=super-admin.conf --cluster-cidr=10.91.0.0/16 --hostname-override=control --conntrack-max-per-core=0 --conntrack-tcp-timeout-established=0 \
 	--conntrack-tcp-timeout-close-wait=0 >log/proxy 2>&1 &
+# The name server is on no node, so that none takes it along. It caches nothing, as with kubeadm, and asks nobody else.
+cat >Corefile <<C
+.:53 {
+	${DNS_CACHE:+cache $DNS_CACHE}
+	kubernetes cluster.local {
+		kubeconfig $KUBECONFIG
+		ttl 30
+	}
+}
+C
+coredns >log/dns 2>&1 &
 for n in 1 2 3; do "$LAB/bin/node.sh" start $n; done
-# Disks, six a node. A claim that is deleted leaves its disk used up.
-for disk in {1..3}-{1..6}; do
+kubectl create -f - >log/cluster 2>&1 <<Y
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata: {name: local, annotations: {storageclass.kubernetes.io/is-default-class: "true"}}
+provisioner: kubernetes.io/no-provisioner
+volumeBindingMode: WaitForFirstConsumer
+Y
+# Disks, twelve a node. A claim that is deleted leaves its disk used up.
+for disk in {1..3}-{1..12}; do
 	mkdir -m 777 "volumes/$disk"
 	cat <<-Y
 		---
@@ -64,8 +82,10 @@ for disk in {1..3}-{1..6}; do
 		  local: {path: $run/volumes/$disk}
 		  nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [node${disk%-*}]}]}]}}
 	Y
-done | cat "$LAB/bin/cluster.yaml" - | kubectl apply -f - >log/cluster 2>&1
+done | kubectl create -f - >>log/cluster 2>&1
 until [ "$(kubectl get nodes --no-headers 2>/dev/null | grep -c ' Ready')" = 3 ]; do sleep 0.5; done
-kubectl -n kube-system rollout status deploy/coredns >>log/cluster 2>&1
+until kubectl get serviceaccount default >/dev/null 2>&1 && [ -z "$(kubectl get nodes -o 'jsonpath={..taints}')" ]; do sleep 0.5; done
+kubectl label namespace default pod-security.kubernetes.io/enforce=restricted
+kubectl create clusterrolebinding exec-and-logs --clusterrole=system:kubelet-api-admin --user=kube-apiserver-kubelet-client
 touch started
 wait

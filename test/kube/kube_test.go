@@ -1,156 +1,165 @@
 package kube
 
 import (
-	"context"
-	"flag"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 )
+
+// downAfter is the chart's down-after-milliseconds.
+const downAfter = 5 * time.Second
 
 var (
-	chart = flag.String("chart", "", "the folder of the chart; the test runs inside the cluster that lab.sh makes")
-	long  = flag.Bool("long", false, "try upgrades, drains and lost nodes, too")
+	installed = fault{name: "fresh install", bound: 15 * time.Second, fromLastPod: true, do: (*release).ready}
+
+	masterDeleted = fault{name: "master's pod deleted", bound: 2 * time.Second, do: func(r *release) { r.run("kubectl delete pod " + r.master()) }}
+
+	upgraded = fault{name: "upgrade of every pod", bound: time.Second, do: func(r *release) {
+		uids := "kubectl get pods -o jsonpath={.items[*].metadata.uid}" + r.all()
+		before := r.run(uids)
+		r.helm("redis.image=localhost/redis:8,nodes.config=proxy-wait 6")
+		r.ready()
+		for uid := range strings.FieldsSeq(r.run(uids)) {
+			if strings.Contains(before, uid) {
+				r.Errorf("pod %s was not restarted", uid)
+			}
+		}
+		if v := r.info(r.host(r.master()), "Server", "redis_version"); !strings.HasPrefix(v, "8.") {
+			r.Errorf("the master runs Redis %s; want 8", v)
+		}
+	}}
+
+	hostDrained = fault{name: "master's host drained", bound: time.Second, do: func(r *release) {
+		host := r.run("kubectl get pod -o jsonpath={.spec.nodeName} " + r.master())
+		r.run("kubectl drain --delete-emptydir-data " + host)
+		r.resumed()
+		r.run("kubectl uncordon " + host)
+	}}
+
+	hostLost = fault{name: "master's host lost", bound: downAfter + 2*time.Second, serviceExtra: 8 * time.Second, mayLose: true, do: func(r *release) {
+		master := r.master()
+		n := strings.TrimPrefix(r.run("kubectl get pod -o jsonpath={.spec.nodeName} "+master), "node")
+		// The worst case: the host takes the leader along, and the Sentinel that an application listens to.
+		sentinel := master + "." + r.name + "-redis"
+		if r.chart != usualChart {
+			node := r.run("kubectl get pods -o jsonpath={.items[0].metadata.name} --field-selector spec.nodeName=node" + n + r.all() + ",app.kubernetes.io/component=nodes")
+			r.run(r.ctl("node transfer-leadership " + node))
+			sentinel = node + "." + r.name + "-nodes"
+		}
+		r.writeBySentinel(sentinel)
+		r.resumed()
+		container := "kubectl get pod -o jsonpath={.status.containerStatuses[0].containerID} " + master
+		before := r.run(container)
+		r.run(*lab + "/bin/node.sh kill " + n)
+		defer func() {
+			r.run(*lab + "/bin/node.sh start " + n)
+			// Until its kubelet speaks, Kubernetes shows the pods as they were.
+			r.retry(container + " | grep -v " + before)
+		}()
+		r.resumed()
+	}}
+
+	allDeleted = fault{name: "all pods deleted", bound: 15 * time.Second, fromLastPod: true, do: func(r *release) {
+		// No pod starts before the last one is gone: else the old nodes appoint a master while they stop.
+		r.run("kubectl cordon node{1,2,3} && kubectl delete pods" + r.all() + " && kubectl uncordon node{1,2,3}")
+	}}
+
+	allDeletedWithoutVolumes = fault{name: "all pods deleted without volumes", bound: allDeleted.bound, fromLastPod: true, mayLose: true, do: allDeleted.do}
+
+	volumeLost = fault{name: "all nodes deleted, one with its volume", bound: 15 * time.Second, fromLastPod: true, do: func(r *release) {
+		r.run("kubectl delete pvc data-a-nodes-1 --wait=false")
+		r.run("kubectl delete pods" + r.all() + ",app.kubernetes.io/component=nodes")
+	}}
+
+	scaled = fault{name: "scaled to five and back", bound: time.Second, do: func(r *release) {
+		r.helm("redis.replicas=5,nodes.replicas=5")
+		r.healthy()
+		// The master stops together with a replica. The nodes find a new pod by the master's next INFO.
+		r.retry(r.ctl("switchover mymaster --to " + r.host("a-redis-4") + ":6379"))
+		r.helm("redis.replicas=3,nodes.replicas=3")
+		r.run("kubectl wait --for=delete --timeout 90s pod/a-{redis,nodes}-{3,4}")
+		for _, n := range []string{"3", "4"} {
+			r.run(r.ctl("forget " + r.host("a-redis-"+n) + ":6379"))
+			r.run(r.ctl("node remove --yes a-nodes-" + n))
+		}
+	}}
 )
 
-// cluster is a release of the chart, and two applications that write all the time.
-type cluster struct {
-	*testing.T
-	writers []*writer
-}
-
-// run runs a program, and ends the test where it fails.
-func (c *cluster) run(args ...string) string {
-	c.Helper()
-	ctx, cancel := context.WithTimeout(c.Context(), 2*time.Minute)
-	defer cancel()
-	out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput()
-	if err != nil {
-		c.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
+// TestFaults: the default values, from an image of Redis 6.2 that has no shell.
+func TestFaults(t *testing.T) {
+	r := newRelease(t, "a", "chart")
+	r.helm("redis.image=localhost/redis:6.2")
+	r.password = r.secret("a-sentineld", "password")
+	r.write()
+	r.bear(installed, masterDeleted, upgraded, hostDrained, hostLost, allDeleted, volumeLost, scaled)
+	if role := r.info("a-replicas"+domain, "Replication", "role"); role != "slave" {
+		t.Errorf("the Service of the replicas leads to a %s", role)
 	}
-	return strings.TrimSpace(string(out))
 }
 
-func (c *cluster) kubectl(args string) string {
-	c.Helper()
-	return c.run(append([]string{"kubectl"}, strings.Fields(args)...)...)
-}
-
-// ctl runs sentinelctl on a node.
-func (c *cluster) ctl(args string) string {
-	c.Helper()
-	return c.kubectl("exec a-nodes-0 -- sentinelctl " + args)
-}
-
-// master is the pod that the cluster says is the master.
-func (c *cluster) master() string {
-	c.Helper()
-	name, _, _ := strings.Cut(c.ctl("get-master-addr mymaster"), ".")
-	return name
-}
-
-// ready waits until all pods are.
-func (c *cluster) ready() {
-	c.Helper()
-	c.kubectl("rollout status statefulset/a-redis --timeout=100s")
-	c.kubectl("rollout status statefulset/a-nodes --timeout=100s")
-}
-
-// fault does something to the cluster while the writers write. Nothing may be lost, and no writer may stand still for longer than limit; with after, the time
-// counts from the end of what was done.
-func (c *cluster) fault(name string, limit time.Duration, after bool, do func(c *cluster)) {
-	c.Run(name, func(t *testing.T) {
-		c := &cluster{T: t, writers: c.writers}
-		for _, w := range c.writers {
-			w.resumed(t, 10*time.Second)
+// TestOtherValues: Valkey without volumes, by TLS, with a user and a Secret that exists.
+func TestOtherValues(t *testing.T) {
+	r := newRelease(t, "b", "chart")
+	names := "DNS:" + strings.Join([]string{"*.b-redis", "*.b-nodes", "b-sentinel", "b-master", "b-replicas"}, domain+",DNS:") + domain
+	in := "cd " + t.TempDir() + " && "
+	r.run(in + "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=b -keyout tls.key -out tls.crt -addext 'subjectAltName=" + names + "'")
+	r.run(in + "kubectl create secret generic b-tls --from-file=tls.key,tls.crt,ca.crt=tls.crt")
+	r.run("kubectl create secret generic b --from-literal={password='a $ecret #1',password-app='of the app',cluster-secret=" + strings.Repeat("secret", 6) + "}")
+	r.user, r.password, r.tls = "app", "of the app", &tls.Config{RootCAs: x509.NewCertPool()}
+	r.tls.RootCAs.AppendCertsFromPEM([]byte(r.run(in + "cat tls.crt")))
+	r.helm("redis.image=localhost/valkey:8,redis.persistence.enabled=false,nodes.persistence.enabled=false,redis.antiAffinity=required," +
+		"existingSecret=b,tlsSecret=b-tls,users.app=~b* +@all -@admin,networkPolicy.enabled=true")
+	r.write()
+	r.bear(installed, masterDeleted, allDeletedWithoutVolumes)
+	for addr, command := range map[string][]any{"b-master" + domain + ":6379": {"GET", "other"}, "b-sentinel" + domain + ":26379": {"SENTINEL", "REMOVE", "mymaster"}} {
+		c := r.client(addr)
+		if err := c.Do(t.Context(), command...).Err(); !strings.HasPrefix(fmt.Sprint(err), "NOPERM") {
+			t.Errorf("%v as app: %v; want NOPERM", command, err)
 		}
+		_ = c.Close()
+	}
+}
+
+// TestApart: one release has the nodes, another one Redis. A master that cannot be handed on stops without using up its grace period.
+func TestApart(t *testing.T) {
+	nodes, r := newRelease(t, "c", "chart"), newRelease(t, "d", "chart")
+	nodes.helm("redis.enabled=false,nodes.replicas=1")
+	r.helm("nodes.enabled=false,redis.replicas=1,redis.image=localhost/redis:8,redis.endpoints={c-sentinel:26479},existingSecret=c-sentineld")
+	r.password = r.secret("c-sentineld", "password")
+	monitor := strings.Replace(r.run("helm get notes d | grep ^kubectl"), "6379 2", "6379 1", 1)
+	r.retry(monitor)
+	stop := func(why string) {
 		begun := time.Now()
-		do(c)
-		done := time.Now()
-		for _, w := range c.writers {
-			w.resumed(t, limit+time.Minute)
-		}
-		c.ready()
-		for _, w := range c.writers {
-			w.resumed(t, 10*time.Second)
-			pause, end := w.pause(begun)
-			counted := pause
-			if after {
-				counted = max(0, end.Sub(done))
-			}
-			lost, err := w.lost(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Logf("%s: writes stood still for %d ms, counted are %d ms of %v; %d of %d lost", w.name, pause.Milliseconds(), counted.Milliseconds(), limit, lost, w.count())
-			if counted > limit || lost > 0 {
-				t.Errorf("%s: want at most %v and none lost", w.name, limit)
-			}
-		}
-		if t.Failed() {
-			t.Log(c.ctl("history mymaster"), "\n", c.ctl("events"), "\n", c.kubectl("get pods -o wide"))
-		}
-	})
+		r.run("kubectl delete pod d-redis-0 --timeout 15s") // its hook may take 30 s
+		t.Logf("%s: the pod was gone after %d ms", why, time.Since(begun).Milliseconds())
+	}
+	r.ready()
+	stop("no replica")
+	r.ready()
+	r.master()
+	r.run("helm uninstall c && kubectl delete pods --now" + nodes.all())
+	stop("no node")
 }
 
-func TestChart(t *testing.T) {
-	if *chart == "" {
-		t.Skip("needs the cluster of lab.sh: make test-kube")
+// TestRendered: what this cluster cannot run is rendered, and wrong values are refused.
+func TestRendered(t *testing.T) {
+	r := newRelease(t, "e", "chart")
+	chart := *lab + "/bin/chart --set "
+	r.run("helm lint --strict " + chart + "monitoring.enabled=true,monitoring.rules=true,networkPolicy.enabled=true,tlsSecret=x")
+	r.run("helm template e " + chart + "networkPolicy.enabled=true,tlsSecret=x,redis.pod.nodeSelector.a=b | kubectl create --dry-run=server --validate=strict -f -")
+	got := r.run("helm template e " + chart + "monitoring.enabled=true,monitoring.rules=true -s templates/monitoring.yaml | " +
+		"kubectl label --local -f - a=b -o jsonpath='{.kind} {.spec.endpoints[*].port} {.spec.groups[*].rules[*].alert} '")
+	if !strings.Contains(got, "ServiceMonitor http") || !strings.Contains(got, " RedisMasterDown ") {
+		t.Errorf("monitoring: %s", got)
 	}
-	c := &cluster{T: t}
-	c.install("localhost/redis:7")
-	c.fault("the master's pod is deleted", 2*time.Second, false, func(c *cluster) { c.kubectl("delete pod " + c.master()) })
-	c.fault("all pods are deleted", 15*time.Second, true, func(c *cluster) {
-		c.kubectl("delete pod -l app.kubernetes.io/instance=a")
-	})
-	if !*long {
-		return
-	}
-	c.fault("an upgrade with a new Redis restarts every pod", time.Second, false, func(c *cluster) { c.upgrade("localhost/redis:8", "--set", "nodes.config=loglevel verbose") })
-	c.fault("the master's node is drained", time.Second, false, func(c *cluster) {
-		node := c.kubectl("get pod -o jsonpath={.spec.nodeName} " + c.master())
-		c.kubectl("drain --ignore-daemonsets --delete-emptydir-data --force " + node)
-		c.kubectl("uncordon " + node)
-	})
-}
-
-// upgrade installs the chart or upgrades it, and waits until every pod is new and ready.
-func (c *cluster) upgrade(image string, more ...string) {
-	c.Helper()
-	c.run(append([]string{"helm", "upgrade", "--install", "a", *chart, "--wait", "--timeout", "110s", "--set", "nodes.image=localhost/sentineld:1,redis.image=" + image}, more...)...)
-}
-
-// install installs the chart and begins to write.
-func (c *cluster) install(image string) {
-	c.Helper()
-	begun := time.Now()
-	c.upgrade(image)
-	password := c.kubectl("get secret a -o go-template={{.data.password|base64decode}}")
-	second := redis.Options{
-		Addr: "a-master:6379", Password: password, DialTimeout: time.Second, ReadTimeout: time.Second, WriteTimeout: time.Second, MaxRetries: -1,
-	}
-	c.writers = []*writer{
-		write(c.T, "by Sentinel", redis.NewFailoverClient(&redis.FailoverOptions{
-			MasterName: "mymaster", SentinelAddrs: []string{"a-sentinel:26379"}, SentinelPassword: password, Password: password,
-			DialTimeout: time.Second, ReadTimeout: time.Second, WriteTimeout: time.Second, MaxRetries: -1,
-		})),
-		write(c.T, "by the Service", redis.NewClient(&second)),
-	}
-	for _, w := range c.writers {
-		w.resumed(c.T, 15*time.Second)
-	}
-	masters := 0
-	for i := range 3 {
-		if strings.Contains(c.kubectl(fmt.Sprintf("exec a-redis-%d -- redis-cli info replication", i)), "role:master") {
-			masters++
+	for values, want := range map[string]string{
+		"redis.replica=2": "'replica' not allowed", "nodes.replicas=2": "/nodes/replicas", "users.default=+@all": "'default'", "nodes.enabled=false": "redis.endpoints",
+	} {
+		if _, err := try("helm template e " + chart + values); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v; want an error with %q", values, err, want)
 		}
 	}
-	if masters != 1 {
-		c.Fatalf("%d pods say that they are the master", masters)
-	}
-	c.Logf("installed and written to after %v, by one master", time.Since(begun).Round(time.Second))
 }

@@ -3,20 +3,21 @@
 # LAB, and in namespaces whose root is nobody outside.
 #
 #   lab.sh get              programs and images; what is there is not fetched again
+#   lab.sh test [FLAG...]   up, the Go test of this folder, down
 #   lab.sh up, down         the cluster; down ends every process of it and deletes its data
 #   lab.sh in CMD...        runs a program inside, such as kubectl or helm; paths are absolute
-#   lab.sh on N CMD...      the same on a node
-#   lab.sh off N, back N    every process of a node dies at once; it starts again
-#   lab.sh compose CMD...   runs a command beside podman, as docker-compose needs it
+#   lab.sh compose          the test of deploy/compose, beside a podman
+#
+# DNS_CACHE=30 has the name server cache the names of the cluster for so many seconds.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 export LAB=${LAB:-/var/tmp/sentineld-kube}
 run=$LAB/run
 
 get() {
-	local missing=() tree tag
+	local missing=() package
 	command -v micromamba >/dev/null || { echo "NOT HERE: micromamba, which fetches Kubernetes from conda-forge" >&2; exit 3; }
-	for package in containerd runc containernetworking-plugins iptables conntrack catatonit busybox-static podman crun netavark aardvark-dns; do
+	for package in containerd runc containernetworking-plugins iproute2 iptables conntrack catatonit busybox-static podman crun netavark aardvark-dns; do
 		dpkg -s "$package" >/dev/null 2>&1 || missing+=("$package")
 	done
 	if [ ${#missing[@]} -gt 0 ]; then
@@ -24,68 +25,87 @@ get() {
 		apt-get update -q && apt-get -o DPkg::Lock::Timeout=300 install -y -q --no-install-recommends "${missing[@]}"
 	fi
 	mkdir -p "$LAB"/{bin,images}
-	[ -e "$LAB/k8s/complete" ] || {
-		rm -rf "$LAB/k8s"
-		micromamba create -y -q -p "$LAB/k8s" -c conda-forge kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm etcd coredns docker-compose
-		touch "$LAB/k8s/complete"
-	}
+	conda k8s kubernetes-{server,node,client}=1.34.3 kubernetes-helm=4.2 etcd coredns docker-compose
+	conda redis6 redis-server=6.2
 	cd "$here/../.."
-	CGO_ENABLED=0 go build -trimpath -o "$LAB/bin/" ./test/kube/box ./test/kube/pause
-	image pause:1 pause "$LAB/bin/pause"
-	image coredns:1 coredns "$LAB/k8s/bin/coredns"
 	scripts/get-servers.sh >/dev/null
-	for tag in 7:bookworm-redis 8:trixie-redis valkey:sid-valkey; do server "redis:${tag%:*}" "bin/servers/${tag#*:}"; done
+	image pause:1 '["catatonit", "-P"]' / usr/bin/catatonit
+	image redis:6.2 [] "$LAB/redis6" bin/redis-server
+	image redis:8 [] bin/servers/trixie-redis usr/bin/redis-{server,cli}
+	image valkey:8 [] bin/servers/trixie-valkey usr/bin/valkey-server
 	make --no-print-directory image DIST="$LAB/images/sentineld" VERSION=1 ARCHES="$(go env GOARCH)" IMAGE=localhost/sentineld
+	[ "$(stat -c %s "$LAB"/images/sentineld/*.gz)" -le 20000000 ] || { echo "the image has more than 20 MB" >&2; exit 1; }
 	gunzip -c "$LAB"/images/sentineld/*.gz >"$LAB/images/sentineld.tar"
-	cp "$here"/{node.sh,control.sh,*.yaml} "$LAB/bin/"
-	chmod -R a+rX "$LAB/bin" "$LAB/images" "$LAB/k8s"
+	CGO_ENABLED=0 go build -trimpath -o "$LAB/bin/" ./test/kube/box
+	CGO_ENABLED=0 go test -trimpath -c -o "$LAB/bin/" ./test/kube
+	# The root of the namespaces may have no right to read the checkout.
+	rm -rf "$LAB"/bin/{chart,compose,usual}
+	cp -rL "$here"/{*.sh,usual} deploy/{chart,compose} "$LAB/bin/"
+	chmod -R a+rX "$LAB"/{bin,images,k8s}
 }
 
-# image TAG NAME PROGRAM: an image of one static program.
+# conda DIR PACKAGE...
+conda() {
+	[ -e "$LAB/$1/complete" ] && return
+	rm -rf "${LAB:?}/$1"
+	micromamba create -y -q -p "$LAB/$1" -c conda-forge "${@:2}"
+	touch "$LAB/$1/complete"
+}
+
+# image TAG ENTRYPOINT TREE PROGRAM...: an image of programs and the libraries that they link. Only one with redis-cli gets a shell: the chart needs neither.
 image() {
-	local root
-	[ -e "$LAB/images/$2.tar" ] && return
+	local root program library loader file=$LAB/images/${1/:/-}.tar list=(ldd)
+	[ -e "$file" ] && return
 	root=$(mktemp -d)
-	mkdir -p "$root"/{tmp,etc}
-	cp "$3" "$root/$2"
-	pack "$root" "$1" "$2" "[\"/$2\"]"
-}
-
-# server TAG DIR: an image of an unpacked Redis or Valkey with a shell.
-server() {
-	local root name=${1/:/-}
-	[ -e "$LAB/images/$name.tar" ] && return
-	root=$(mktemp -d)
-	mkdir -p "$root"/{tmp,etc,data,bin,opt}
-	cp -a "$2" "$root/opt/redis"
-	cp /bin/busybox "$root/bin/"
-	for program in $(busybox --list); do [ "$program" = busybox ] || ln -s busybox "$root/bin/$program"; done
-	for program in server cli; do
-		printf '#!/bin/sh\nexec /opt/redis/run usr/bin/%s-%s "$@"\n' "${2##*-}" $program >"$root/bin/${2##*-}-$program"
-		chmod +x "$root/bin/${2##*-}-$program"
+	mkdir -p "$root"/{etc,bin,lib}
+	mkdir -m 1777 "$root"/{tmp,data}
+	ln -s lib "$root/lib64"
+	if [ -f "$3/run" ]; then # unpacked from another Debian, with a loader of its own
+		loader=$(find "$PWD/$3" -type f -name 'ld-*.so*')
+		list=("$loader" --library-path "${loader%/*}" --list)
+	fi
+	for program in "${@:4}"; do
+		cp "$3/$program" "$root/bin/"
+		for library in $("${list[@]}" "$3/$program" 2>/dev/null | grep -oP '/\S+(?= \()'); do cp -f "$library" "$root/lib/"; done
 	done
-	chmod 1777 "$root/data"
-	pack "$root" "$1" "$name" "[]" /data
-}
-
-# pack ROOT TAG NAME ENTRYPOINT [DIR]
-pack() {
-	chmod 755 "$1"; chmod 1777 "$1/tmp"
-	SOURCE_DATE_EPOCH=0 scripts/pack-image.sh "$1" "$(go env GOARCH)" "{\"Entrypoint\": $4, \"Env\": [\"PATH=/bin\"], \"WorkingDir\": \"${5:-/tmp}\"}" "localhost/$2" >"$LAB/images/$3.tar"
-	rm -rf "$1"
+	if [ -e "$root/bin/redis-cli" ]; then
+		cp /bin/busybox "$root/bin/"
+		for program in $(busybox --list); do [ "$program" = busybox ] || ln -s busybox "$root/bin/$program"; done
+	fi
+	chmod -R a+rX "$root"
+	SOURCE_DATE_EPOCH=0 scripts/pack-image.sh "$root" "$(go env GOARCH)" "{\"Entrypoint\": $2, \"Env\": [\"PATH=/bin\"], \"WorkingDir\": \"/data\"}" "localhost/$1" >"$file.new"
+	mv "$file.new" "$file"
+	rm -rf "$root"
 }
 
 inside() {
-	exec nsenter -t "$(cat "$run.pid")" -U -m -n -p -u -i --preserve-credentials -S 0 -G 0 \
+	nsenter -t "$(cat "$run.pid")" -U -m -n -p -u -i --preserve-credentials -S 0 -G 0 \
 		env LAB="$LAB" PATH="$LAB/k8s/bin:/usr/sbin:/usr/bin:/sbin:/bin" HOME="$run/home" KUBECONFIG="$run/super-admin.conf" "$@"
 }
 
+up() {
+	down
+	mkdir -p "$run"
+	chown 100000:100000 "$run"
+	"$LAB/bin/box" "$run.pid" /usr/bin/catatonit -- "$LAB/bin/control.sh" >"$run.log" 2>&1 </dev/null &
+	for _ in $(seq 900); do
+		[ -e "$run/started" ] && return
+		kill -0 $! 2>/dev/null || break
+		sleep 0.2
+	done
+	tail -n 5 "$run.log" "$run"/log/* >&2
+	echo "the cluster has not come up" >&2
+	exit 1
+}
+
 down() {
-	if [ -e "$run.pid" ]; then
-		kill -9 "$(cat "$run.pid")" 2>/dev/null || true
-		while [ -e "$run.pid" ]; do sleep 0.1; done
+	local pid
+	# The file may be from before a reboot, and the number another process's.
+	if pid=$(cat "$run.pid" 2>/dev/null) && grep -qsF "$LAB/bin/control.sh" "/proc/$pid/cmdline"; then
+		kill -9 "$pid"
+		while grep -qs '^State:.[^Z]' "/proc/$pid/status"; do sleep 0.1; done
 	fi
-	rm -rf "$run"
+	rm -rf "$run" "$run.pid"
 }
 
 # compose CMD...: runs a command beside a podman of its own that has the images, with DOCKER_HOST set. All of it ends with the command.
@@ -109,28 +129,13 @@ compose() {
 }
 
 case ${1-} in
-compose) shift; compose "$@" ;;
-get) get ;;
-up)
-	down
-	mkdir -p "$run"
-	chown 100000:100000 "$run"
-	(
-		"$LAB/bin/box" "$run.pid" /usr/bin/catatonit -- "$LAB/bin/control.sh" >"$run.log" 2>&1 </dev/null || true
-		rm -f "$run.pid"
-	) &
-	for _ in $(seq 600); do
-		[ -e "$run/started" ] && exit
-		sleep 0.2
-	done
-	tail -n 20 "$run.log" >&2
-	echo "the cluster is not up after 120 s; $run.log" >&2
-	exit 1
+compose) compose "$LAB/bin/compose.sh" "$LAB/bin/compose" ;;
+get | up | down) $1 ;;
+in) inside "${@:2}" ;;
+test)
+	trap down EXIT
+	up
+	inside "$LAB/bin/kube.test" -test.v -test.timeout 20m -lab "$LAB" "${@:2}"
 	;;
-down) down ;;
-in) shift; inside "$@" ;;
-on) node=$2; shift 2; inside sh -c 'exec nsenter -t "$(cat "$0")" -m -n -p -u -i "$@"' "$run/node$node.pid" "$@" ;;
-off) inside sh -c "kill -9 \$(cat $run/node$2.pid)" ;;
-back) inside "$LAB/bin/node.sh" start "$2" ;;
 *) sed -n '2,/^set/s/^# \{0,1\}//p' "$0" >&2; exit 2 ;;
 esac

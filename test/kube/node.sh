@@ -1,9 +1,15 @@
 #!/usr/bin/env bash
 # node.sh start N, inside the control plane's namespaces: starts a node, which has a network, mounts and processes of its own.
+# node.sh kill N: all of its processes die, and nobody is told.
 set -u
 run=$LAB/run n=$2 dir=$LAB/run/node$2
 export PATH=$LAB/k8s/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=$dir
 
+if [ "$1" = kill ]; then
+	ip link set "n$n" down # first, or the kernel would close its connections in order
+	kill -9 "$(cat "$run/node$n.pid")"
+	exit
+fi
 if [ "$1" = start ]; then
 	ip link del "n$n" 2>/dev/null
 	setsid unshare --net --mount --uts --ipc --pid --fork --propagation private -- catatonit -- "$0" run "$n" >>"$run/log/node$n" 2>&1 </dev/null &
@@ -28,7 +34,7 @@ ip link set lo up; ip addr add "10.90.0.$((10 + n))/24" dev eth0; ip link set et
 for m in 1 2 3; do [ $m = "$n" ] || ip route add 10.91.$m.0/24 via 10.90.0.$((10 + m)); done
 ip route add blackhole "10.91.$n.0/24" # nothing answers at the address of a pod that is gone, as with most networks
 echo 1 >/proc/sys/net/ipv4/ip_forward
-echo 'nameserver 10.92.0.10' >"$dir/resolv.conf"
+echo 'nameserver 10.90.0.1' >"$dir/resolv.conf"
 cat >"$dir/cni/10-lab.conflist" <<J
 {"cniVersion": "0.4.0", "name": "lab", "plugins": [
  {"type": "ptp", "mtu": 1500, "ipam": {"type": "host-local", "dataDir": "/run/cni-ipam", "routes": [{"dst": "0.0.0.0/0"}], "ranges": [[{"subnet": "10.91.$n.0/24"}]]}},
@@ -72,7 +78,7 @@ enforceNodeAllocatable: []
 containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
 authentication: {anonymous: {enabled: false}, webhook: {enabled: true}, x509: {clientCAFile: $run/pki/ca.crt}}
 authorization: {mode: Webhook}
-clusterDNS: [10.92.0.10]
+clusterDNS: [10.90.0.1]
 clusterDomain: cluster.local
 resolvConf: $dir/resolv.conf
 failSwapOn: false

@@ -3,7 +3,6 @@ package kube
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -22,8 +21,7 @@ func init() { redis.SetLogger(quiet{}) }
 type writer struct {
 	name   string
 	client redis.UniversalClient
-	stop   context.CancelFunc
-	done   sync.WaitGroup
+	missed int // how many writes were found lost before
 
 	mu    sync.Mutex
 	acked []time.Time // when each number was acknowledged
@@ -32,9 +30,10 @@ type writer struct {
 
 func write(t *testing.T, name string, client redis.UniversalClient) *writer {
 	t.Helper()
-	ctx, stop := context.WithCancel(t.Context())
-	w := &writer{name: name, client: client, stop: stop}
-	w.done.Go(func() {
+	ctx := t.Context()
+	w := &writer{name: name, client: client}
+	var done sync.WaitGroup
+	done.Go(func() {
 		for n := 0; ctx.Err() == nil; {
 			err := client.SAdd(ctx, name, n).Err()
 			w.mu.Lock()
@@ -49,7 +48,7 @@ func write(t *testing.T, name string, client redis.UniversalClient) *writer {
 			}
 		}
 	})
-	t.Cleanup(func() { stop(); w.done.Wait(); _ = client.Close() })
+	t.Cleanup(func() { done.Wait(); _ = client.Close() })
 	return w
 }
 
@@ -74,36 +73,31 @@ func (w *writer) resumed(t *testing.T, limit time.Duration) {
 	}
 }
 
-// pause is the longest time without an acknowledged write since a moment, and when it ended.
-func (w *writer) pause(since time.Time) (longest time.Duration, end time.Time) {
+// pause is the longest time without an acknowledged write since a moment.
+func (w *writer) pause(since time.Time) (longest time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	before := since
-	for _, at := range w.acked[slices.IndexFunc(append(w.acked, time.Now()), func(at time.Time) bool { return at.After(since) }):] {
-		if d := at.Sub(before); d > longest {
-			longest, end = d, at
+	for _, at := range w.acked {
+		if at.After(since) {
+			longest, since = max(longest, at.Sub(since)), at
 		}
-		before = at
 	}
-	return longest, end
+	return longest
 }
 
-// lost counts the acknowledged writes that the master does not have.
+// lost counts the acknowledged writes that the master does not have, and had at the last call.
 func (w *writer) lost(ctx context.Context) (int, error) {
 	n := w.count()
-	members, err := w.client.SMembers(ctx, w.name).Result()
+	has, err := w.client.SMembersMap(ctx, w.name).Result()
 	if err != nil {
 		return 0, err
 	}
-	has := make(map[string]bool, len(members))
-	for _, m := range members {
-		has[m] = true
-	}
 	lost := 0
 	for i := range n {
-		if !has[fmt.Sprint(i)] {
+		if _, ok := has[fmt.Sprint(i)]; !ok {
 			lost++
 		}
 	}
+	lost, w.missed = lost-w.missed, lost
 	return lost, nil
 }

@@ -1,0 +1,261 @@
+package kube
+
+import (
+	"context"
+	"crypto/tls"
+	"flag"
+	"fmt"
+	"net"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+var lab = flag.String("lab", "", "the folder of lab.sh, inside whose cluster the test runs")
+
+const (
+	domain    = ".default.svc.cluster.local"
+	byService = "by the Service"
+	// patience is how long anything is waited for. Bounds are compared afterwards.
+	patience = 150 * time.Second
+)
+
+// release is a release of a chart, and applications that write to it all the time.
+type release struct {
+	*testing.T
+	name, chart    string
+	user, password string
+	tls            *tls.Config
+	writers        []*writer
+}
+
+// newRelease installs nothing yet. It removes what is installed when the test ends.
+func newRelease(t *testing.T, name, chart string) *release {
+	t.Helper()
+	if *lab == "" {
+		t.Skip("needs the cluster of lab.sh: make test-kube")
+	}
+	r := &release{T: t, name: name, chart: chart}
+	t.Cleanup(func() {
+		if t.Failed() {
+			r.describe()
+		}
+		r.run("helm uninstall --ignore-not-found " + name)
+		r.run("kubectl delete pods --now --wait=false" + r.all())
+	})
+	return r
+}
+
+// all selects what belongs to the release.
+func (r *release) all() string { return " -l app.kubernetes.io/instance=" + r.name }
+
+// try runs a line of the shell.
+func try(line string) (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	defer cancel()
+	var stderr strings.Builder
+	c := exec.CommandContext(ctx, "bash", "-o", "pipefail", "-c", line)
+	c.Stderr, c.WaitDelay = &stderr, time.Second
+	out, err := c.Output()
+	if err != nil {
+		err = fmt.Errorf("%s: %w\n%s%s", line, err, out, &stderr)
+	}
+	return strings.TrimSpace(string(out)), err
+}
+
+// run ends the test where the line fails.
+func (r *release) run(line string) string {
+	r.Helper()
+	out, err := try(line)
+	if err != nil {
+		r.Fatal(err)
+	}
+	return out
+}
+
+// retry runs a line until it succeeds.
+func (r *release) retry(line string) {
+	r.Helper()
+	r.until(func() error { _, err := try(line); return err })
+}
+
+func (r *release) until(done func() error) {
+	r.Helper()
+	for end := time.Now().Add(patience); ; time.Sleep(500 * time.Millisecond) {
+		err := done()
+		if err == nil {
+			return
+		}
+		if time.Now().After(end) {
+			r.Fatalf("after %v: %v", patience, err)
+		}
+	}
+}
+
+// ctl is the line that runs sentinelctl on a node.
+func (r *release) ctl(args string) string {
+	return "kubectl exec -i " + r.name + "-nodes-0 -- sentinelctl " + args
+}
+
+func (r *release) describe() {
+	for _, line := range []string{
+		"kubectl get pods -o wide", "kubectl events --types=Warning | tail -n 15", r.ctl("status"), r.ctl("history"), r.ctl("events | tail -n 80"), "kubectl logs --prefix --tail 20" + r.all(),
+	} {
+		out, _ := try(line + " 2>&1")
+		r.Logf("%s\n%s", line, strings.ReplaceAll(out, domain, ""))
+	}
+}
+
+// helm installs the chart, or changes some of its values.
+func (r *release) helm(values string) {
+	r.Helper()
+	r.run(fmt.Sprintf("helm upgrade --install --reuse-values %s %s/bin/%s --set 'nodes.image=localhost/sentineld:1,%s'", r.name, *lab, r.chart, values))
+}
+
+func (r *release) secret(name, key string) string {
+	r.Helper()
+	return r.run("kubectl get secret " + name + " -o jsonpath={.data." + key + "} | base64 -d")
+}
+
+// ready waits until all pods are as the chart wants them, and ready.
+func (r *release) ready() {
+	r.Helper()
+	r.run(fmt.Sprint("kubectl rollout status statefulset --timeout ", patience, r.all()))
+}
+
+// healthy waits until the next pod may stop, and wants exactly one master then.
+func (r *release) healthy() {
+	r.Helper()
+	r.ready()
+	if r.chart == usualChart {
+		r.until(r.sentinelsAgree)
+	} else {
+		r.retry(r.ctl("status --wait healthy --max-wait 20s"))
+	}
+	r.master()
+}
+
+// lastStart waits for all pods, and says when the last container was started. Kubernetes rounds that down to a second.
+func (r *release) lastStart() time.Time {
+	r.Helper()
+	r.ready()
+	all := strings.Fields(r.run("kubectl get pods -o jsonpath={..containerStatuses..running.startedAt}" + r.all()))
+	last, err := time.Parse(time.RFC3339, slices.Max(append(all, "")))
+	if err != nil {
+		r.Fatal(err)
+	}
+	return last
+}
+
+// host is the name of a Redis pod in DNS.
+func (r *release) host(pod string) string { return pod + "." + r.name + "-redis" + domain }
+
+// master is the one pod that says that it is the master.
+func (r *release) master() string {
+	r.Helper()
+	var masters []string
+	for pod := range strings.FieldsSeq(r.run("kubectl get pods -o jsonpath={.items[*].metadata.name}" + r.all() + ",app.kubernetes.io/component=redis")) {
+		if r.info(r.host(pod), "Replication", "role") == "master" {
+			masters = append(masters, pod)
+		}
+	}
+	if len(masters) != 1 {
+		r.Fatalf("masters: %v; want one", masters)
+	}
+	return masters[0]
+}
+
+func (r *release) info(host, section, field string) (value string) {
+	r.Helper()
+	c := r.client(host + ":6379")
+	defer func() { _ = c.Close() }()
+	r.until(func() error {
+		info := c.InfoMap(r.Context(), section)
+		value = info.Item(section, field)
+		return info.Err()
+	})
+	return value
+}
+
+func (r *release) client(addr string) *redis.Client {
+	return redis.NewClient(&redis.Options{
+		Addr: addr, Username: r.user, Password: r.password, TLSConfig: r.tls, DialTimeout: time.Second, ReadTimeout: time.Second, MaxRetries: -1, DialerRetries: 1,
+	})
+}
+
+// write starts the applications.
+func (r *release) write() {
+	r.writeBySentinel(r.name + "-sentinel")
+	if r.chart != usualChart {
+		r.writers = append(r.writers, write(r.T, byService, r.client(r.name+"-master"+domain+":6379")))
+	}
+}
+
+// writeBySentinel starts an application that asks one host, and learns of the other Sentinels there.
+func (r *release) writeBySentinel(host string) {
+	// The second is the dialer's. DialTimeout covers the look-up too, and go-redis stays with a silent Sentinel that uses it up.
+	dialer := &net.Dialer{Timeout: time.Second}
+	dial := dialer.DialContext
+	if r.tls != nil {
+		dial = (&tls.Dialer{NetDialer: dialer, Config: r.tls}).DialContext
+	}
+	r.writers = append(r.writers, write(r.T, "by Sentinel "+host, redis.NewFailoverClient(&redis.FailoverOptions{
+		MasterName: "mymaster", SentinelAddrs: []string{host + domain + ":26379"}, SentinelUsername: r.user, SentinelPassword: r.password,
+		Username: r.user, Password: r.password, Dialer: dial, ReadTimeout: time.Second, MaxRetries: -1, DialerRetries: 1,
+	})))
+}
+
+// resumed waits until every application writes.
+func (r *release) resumed() {
+	r.Helper()
+	for _, w := range r.writers {
+		w.resumed(r.T, patience)
+	}
+}
+
+// fault is a row of the table in docs/kubernetes.md.
+type fault struct {
+	name string
+	do   func(r *release)
+	// bound is the longest pause of an application; one that goes by the Service may take serviceExtra more.
+	bound, serviceExtra time.Duration
+	// fromLastPod: pauses count from the start of the last pod on.
+	fromLastPod bool
+	mayLose     bool
+}
+
+// bear goes through faults while the applications write. Redis Sentinel is measured, and held to no bound.
+func (r *release) bear(faults ...fault) {
+	for _, f := range faults {
+		if !r.Run(f.name, func(t *testing.T) { sub := *r; sub.T = t; sub.measure(f) }) {
+			r.FailNow()
+		}
+	}
+}
+
+func (r *release) measure(f fault) {
+	begun := time.Now()
+	since := begun
+	f.do(r)
+	r.resumed()
+	r.healthy()
+	r.resumed()
+	if f.fromLastPod {
+		since = r.lastStart()
+	}
+	for _, w := range r.writers {
+		pause, bound, lost := w.pause(since), f.bound, 0
+		if w.name == byService {
+			bound += f.serviceExtra
+		}
+		r.until(func() (err error) { lost, err = w.lost(r.Context()); return err })
+		r.Logf("%s: longest pause %d ms, counted %d ms, bound %v; %d writes lost", w.name, w.pause(begun).Milliseconds(), pause.Milliseconds(), bound, lost)
+		if r.chart != usualChart && (pause >= bound || lost != 0 && !f.mayLose) {
+			r.Errorf("%s: beyond the bound", w.name)
+		}
+	}
+}
