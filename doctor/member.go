@@ -50,9 +50,9 @@ type NodeStatus struct {
 }
 
 // node adds a finding about a node, whose text names it.
-func (r *report) node(name, code, unhealthy, format string, args ...any) *Finding {
+func (r *report) node(name, code, unhealthy, format string, args ...any) {
 	say := reporter{report: r, subject: Subject{Node: name}}
-	return say.line(raftfsm.Addr{}, code, unhealthy, format, args...)
+	say.line(raftfsm.Addr{}, code, unhealthy, format, args...)
 }
 
 // cluster adds a finding about the cluster.

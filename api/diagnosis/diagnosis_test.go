@@ -123,7 +123,7 @@ func TestDiagnoseWithoutLeader(t *testing.T) {
 }
 
 // hangingInspector does not return before its context ends.
-type hangingInspector struct{ fakeInspector }
+type hangingInspector struct{}
 
 func (hangingInspector) CheckUp(ctx context.Context, _ *raftfsm.Master, a raftfsm.Addr, _ Visit) doctor.Instance {
 	<-ctx.Done()

@@ -241,6 +241,7 @@ func quorumAboveVoters(l *lab) {
 	s.set("quorum", &sentinelv1.MasterOptions{Quorum: new(int32(4))})
 	s.mends(s.shows("quorum_unreachable"))
 }
+
 func masterIsFull(l *lab) {
 	s := l.spoiled("full", func(s *group, master, _ *server) {
 		l.must(master.client.SetRange(l.t.Context(), "big", 8<<20, "x").Err())
