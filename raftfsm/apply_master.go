@@ -18,7 +18,7 @@ func CheckName(name string) error {
 		return fmt.Errorf("master name %q: want 1 to 128 bytes of text", name)
 	}
 	for _, r := range name {
-		if r <= ' ' || r >= 0x7f && r <= 0xa0 || r >= 0x2000 && r <= 0x200f || r == 0x2028 || r == 0x2029 || r == 0x3000 || r == 0xfeff {
+		if r <= ' ' || r >= 0x7f && r <= 0xa0 || r >= 0x2000 && r <= 0x200f && r != joiner || r == 0x2028 || r == 0x2029 || r == 0x3000 || r == 0xfeff {
 			return fmt.Errorf("master name %q: spaces and control characters are not allowed", name)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // Level is the feature level of this build: the highest command level it can apply.
-const Level = 9
+const Level = 10
 
 // LevelOf is the lowest feature level at which a command may be proposed. Nodes of every release that knows the level apply
 // it alike, so that a command is never given a higher one.
@@ -25,6 +25,8 @@ func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
 		return 4, "draining a node"
 	case *raftlogv1.Command_Monitor:
 		switch level, feature = levelOfOptions(op.Monitor.GetOptions()); {
+		case strings.ContainsRune(op.Monitor.GetName(), joiner):
+			return 10, "a name with an emoji of several parts"
 		case op.Monitor.GetUnverified():
 			return 9, "a master whose instance was not looked at"
 		case level > 1:

@@ -60,6 +60,7 @@ func TestCommandsAboveTheLevelAreRefused(t *testing.T) {
 			return c
 		}},
 		{"monitor a master that nobody has seen", 9, func(*log) *raftlogv1.Command { return unverified("n", 9) }},
+		{"monitor with an emoji of several parts", 10, func(*log) *raftlogv1.Command { return monitor("👩\u200d💻", 9) }},
 		{"delivered", 2, func(*log) *raftlogv1.Command { return deliver(1, 0) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -248,6 +249,14 @@ func TestAPauseFromTheBeginning(t *testing.T) {
 	for e := range must(l.state.EventsSince(raftfsm.Cursor{Index: since, Ordinal: math.MaxUint32 - 1})) {
 		if e.Kind != raftfsm.EventResume || e.Detail != "x is missing" {
 			t.Errorf("got %+v; want %s, with what it overrode", e, raftfsm.EventResume)
+		}
+	}
+}
+
+func TestJoinerInANewName(t *testing.T) {
+	for name, taken := range map[string]bool{"team-👩\u200d💻": true, "a\u200db": false, "a\u200d": false} {
+		if err := raftfsm.CheckNewName(name); (err == nil) != taken {
+			t.Errorf("%q: got %v, want it taken: %t", name, err, taken)
 		}
 	}
 }
