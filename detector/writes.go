@@ -23,6 +23,8 @@ type Writes struct {
 	// runID and lastSave are of its process: when that wrote an RDB file last, by its own clock.
 	runID    string
 	lastSave int64
+	// keys are those of the last reading, keysBefore those of the last reading of the process before.
+	keys, keysBefore int64
 	// dumped is up to where the RDB file holds the writes at least; -1 for nowhere.
 	dumped int64
 	// left is since when it has gone on in another history, which nobody has taken over; zero where it has not.
@@ -53,7 +55,10 @@ func (w Writes) Add(now time.Time, i *Info, keep time.Duration) Writes {
 		return w
 	}
 	saved := i.RunID == w.runID && i.LastSave != w.lastSave
-	w.runID, w.lastSave = i.RunID, i.LastSave
+	if i.RunID != w.runID {
+		w.keysBefore = w.keys
+	}
+	w.runID, w.lastSave, w.keys = i.RunID, i.LastSave, i.Keys
 	if i.ReplID != w.replID {
 		if len(w.marks) > 0 && !slices.ContainsFunc(i.Replicas, func(r ReplicaLine) bool { return r.State == "online" }) {
 			// It was restarted, or gave its backlog up for want of replicas: those that there were lack all that comes.
@@ -65,7 +70,7 @@ func (w Writes) Add(now time.Time, i *Info, keep time.Duration) Writes {
 			}
 			return w
 		}
-		w = Writes{replID: i.ReplID, runID: i.RunID, lastSave: i.LastSave, dumped: -1}
+		w = Writes{replID: i.ReplID, runID: i.RunID, lastSave: i.LastSave, keys: w.keys, keysBefore: w.keysBefore, dumped: -1}
 	}
 	w.former, w.formerEnd = i.ReplID2, i.SecondOffset
 	elapsed := now.Sub(w.at)
@@ -123,6 +128,9 @@ func (w Writes) Lacks(h History, read time.Time) (first time.Time, ok bool) {
 func (w Writes) comparable(h History) bool {
 	return known(h.ReplID) && h.Offset >= 0 && (h.ReplID == w.replID || h.ReplID == w.former && h.Offset < w.formerEnd)
 }
+
+// KeysBefore returns how many keys the master had when it was last read before its restart; 0 where none was seen.
+func (w Writes) KeysBefore() int64 { return w.keysBefore }
 
 // HasDump reports whether the master has written an RDB file while it was read.
 func (w Writes) HasDump() bool { return w.dumped >= 0 && w.replID != "" }

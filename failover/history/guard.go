@@ -49,7 +49,7 @@ func LostData(v observed.View) Lost {
 	case back.Restarted || !master.LoadedNothing && (!master.Untouched || master.Keys != 0) || master.Uptime > GuardTime: // a new leader knows of a restart only by that
 		return Lost{}
 	default:
-		seen = o.InfoAt.Add(-master.Uptime - GuardTime)
+		seen, back.Had = o.InfoAt.Add(-master.Uptime-GuardTime), o.Writes.KeysBefore()
 	}
 	out := Lost{RunID: master.RunID}
 	var most int64
@@ -87,9 +87,12 @@ func wasLinked(o detector.Observation, seen time.Time) bool {
 	return o.Info.MasterLinkUp || o.Info.MasterLinkDown >= 0 && !o.InfoAt.Add(-o.Info.MasterLinkDown).Before(seen.Add(-LinkSlack))
 }
 
-// lacking is how many keys of a replica a restarted master has lost, by what it said first and says now; 0 where it has lost none. Clients may have written to it
-// already: one that has loaded nothing has lost all, for one key may be a hash with all data; where that is not known, it has if it has fewer than half as many. What the replica has copied from the present process is no loss. A master that loaded a file has dropped
-// the keys that ran out meanwhile, which its replicas still count; its file may be older than what they have.
+// lacking returns how many of a replica's keys a restarted master has lost; 0 for none. first is the master's first INFO after the restart.
+//
+// A master that has loaded nothing has lost all keys, whatever clients have written since: one key may be a hash with all data.
+// Any other one must have fewer than half of the replica's keys, and no file or an older one.
+// Keys that expire do not count where it has loaded a file: it has dropped those that ran out, and its replicas have not.
+// A replica that has copied the present process shows no loss.
 func lacking(first, now, replica *detector.Info) int64 {
 	own, its := now.Keys, replica.Keys
 	if first.Keys < 0 || its < 0 || replica.Loading || replica.History().Continues(now.ReplID) {

@@ -21,6 +21,8 @@ func lastResort(v observed.View, in raftfsm.Instance, i *detector.Info) Relation
 		return Empty
 	case i.Keys > 0 && i.Role == raftfsm.RoleReplica && (in.Addr == m.Address || CameBackEmpty(v, master) || NeverLinked(v, in, i) && sameMaster(v, in.Addr, i) || i.Offset <= 1 && (observed.Known(in.SyncedReplID) || observed.Known(in.KeptReplID))):
 		return Older
+	case i.Keys > 0 && i.Role == raftfsm.RoleReplica && i.History().PromotedFrom(in.SyncedReplID): // it was promoted by hand, and has not got its copy since
+		return Older
 	}
 	return None
 }
