@@ -7,7 +7,9 @@
 #   docker compose exec n1 sentinelctl doctor
 #   docker compose down -v                               # leaves no trace
 #
-# Or take over: stop all Sentinels for good, and at once
+# Or take over. First move the applications, which find no master once their Sentinels are gone: have their containers join the network
+# sentineld-beside_default, and give them n1:26379, n2:26379 and n3:26379. These ports have no password and are not published: applications on other hosts
+# need nodes as in docs/quickstart.md. Then stop all Sentinels for good, and at once
 #
 #   docker compose exec n1 sentinelctl resume --all
 #

@@ -29,9 +29,9 @@ begun=$SECONDS
 client=redis2
 [ "$master" != redis2 ] || client=redis3
 redis() { docker-compose exec -T $client redis-cli -h proxy "$@"; }
-until_ 15 is OK redis set greeting again
+until_ 15 is OK redis set after crash
 echo "the master $master was killed; written again after $((SECONDS - begun)) s"
-is again redis get greeting
+is hello redis get greeting
 ctl history mymaster
 docker-compose start "$master"
 until_ 20 sh -c "docker-compose exec -T $master redis-cli info replication | grep -q master_link_status:up"
@@ -55,4 +55,5 @@ if ctl resume mymaster; then echo "resumed although Sentinels are active"; exit 
 podman rm -f -t 0 s1 s2 s3
 until_ 10 ctl resume --all
 until_ 10 ctl explain mymaster
+podman run --rm --network sentineld-beside_default $REDIS_IMAGE redis-cli -h n2 -p 26379 sentinel get-master-addr-by-name mymaster | grep -Fx "$(address r1)"
 echo "ok: compose"

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -39,7 +40,7 @@ var (
 		r.run("kubectl uncordon " + host)
 	}}
 
-	hostLost = fault{name: "master's host lost", bound: downAfter + 2*time.Second, serviceExtra: 8 * time.Second, mayLose: true, do: func(r *release) {
+	hostLost = fault{name: "master's host lost", bound: downAfter + 2*time.Second, serviceExtra: 8 * time.Second, mayLose: 200, do: func(r *release) {
 		master := r.master()
 		n := strings.TrimPrefix(r.run("kubectl get pod -o jsonpath={.spec.nodeName} "+master), "node")
 		// The worst case: the host takes the leader along, and the Sentinel that an application listens to.
@@ -67,7 +68,7 @@ var (
 		r.run("kubectl cordon node{1,2,3} && kubectl delete pods" + r.all() + " && kubectl uncordon node{1,2,3}")
 	}}
 
-	allDeletedWithoutVolumes = fault{name: "all pods deleted without volumes", bound: allDeleted.bound, fromLastPod: true, mayLose: true, do: allDeleted.do}
+	allDeletedWithoutVolumes = fault{name: "all pods deleted without volumes", bound: allDeleted.bound, fromLastPod: true, mayLose: math.MaxInt, do: allDeleted.do}
 
 	volumeLost = fault{name: "all nodes deleted, one with its volume", bound: 15 * time.Second, fromLastPod: true, do: func(r *release) {
 		r.run("kubectl delete pvc data-a-nodes-1 --wait=false")

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A real Kubernetes of three nodes and a real Compose on one machine, without a virtual machine or a Docker engine. As root, on Debian. All of it lives in a folder,
-# LAB, and in namespaces whose root is nobody outside.
+# LAB, and in namespaces whose root is nobody outside. Two runs at a time need a LAB each.
 #
 #   lab.sh get              programs and images; what is there is not fetched again
 #   lab.sh test [FLAG...]   up, the Go test of this folder, down
@@ -10,6 +10,7 @@
 #
 # DNS_CACHE=30 has the name server cache the names of the cluster for so many seconds.
 set -euo pipefail
+umask 022 # the root of the namespaces reads what is made here
 here=$(cd "$(dirname "$0")" && pwd)
 export LAB=${LAB:-/var/tmp/sentineld-kube}
 run=$LAB/run
@@ -22,7 +23,8 @@ get() {
 	done
 	if [ ${#missing[@]} -gt 0 ]; then
 		export DEBIAN_FRONTEND=noninteractive
-		apt-get update -q && apt-get -o DPkg::Lock::Timeout=300 install -y -q --no-install-recommends "${missing[@]}"
+		apt-get update -q
+		apt-get -o DPkg::Lock::Timeout=300 install -y -q --no-install-recommends "${missing[@]}"
 	fi
 	mkdir -p "$LAB"/{bin,images}
 	conda k8s kubernetes-{server,node,client}=1.34.3 kubernetes-helm=4.2 etcd coredns docker-compose
@@ -80,14 +82,14 @@ image() {
 
 inside() {
 	nsenter -t "$(cat "$run.pid")" -U -m -n -p -u -i --preserve-credentials -S 0 -G 0 \
-		env LAB="$LAB" PATH="$LAB/k8s/bin:/usr/sbin:/usr/bin:/sbin:/bin" HOME="$run/home" KUBECONFIG="$run/super-admin.conf" "$@"
+		env -u TMPDIR LAB="$LAB" PATH="$LAB/k8s/bin:/usr/sbin:/usr/bin:/sbin:/bin" HOME="$run/home" KUBECONFIG="$run/super-admin.conf" "$@"
 }
 
 up() {
 	down
 	mkdir -p "$run"
 	chown 100000:100000 "$run"
-	"$LAB/bin/box" "$run.pid" /usr/bin/catatonit -- "$LAB/bin/control.sh" >"$run.log" 2>&1 </dev/null &
+	env -u TMPDIR "$LAB/bin/box" "$run.pid" /usr/bin/catatonit -- "$LAB/bin/control.sh" >"$run.log" 2>&1 </dev/null &
 	for _ in $(seq 900); do
 		[ -e "$run/started" ] && return
 		kill -0 $! 2>/dev/null || break

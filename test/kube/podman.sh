@@ -8,6 +8,7 @@ mount -t cgroup2 cgroup2 /sys/fs/cgroup # a plain view, in which nothing can be 
 mount --make-rshared /
 ip link set lo up
 echo 1 >/proc/sys/net/ipv4/ip_forward
+echo 1 >/proc/sys/net/ipv4/conf/all/arp_notify # a bridge may change its address when a container joins
 export PATH=$LAB/k8s/bin:$PATH HOME=$LAB/compose/home XDG_RUNTIME_DIR=/run DOCKER_HOST=unix:///run/podman.sock
 export CONTAINERS_CONF=$LAB/compose/containers.conf CONTAINERS_STORAGE_CONF=$LAB/compose/storage.conf
 for image in sentineld redis-8; do podman load -q -i "$LAB/images/$image.tar"; done

@@ -225,7 +225,8 @@ type fault struct {
 	bound, serviceExtra time.Duration
 	// fromLastPod: pauses count from the start of the last pod on.
 	fromLastPod bool
-	mayLose     bool
+	// mayLose is how many acknowledged writes of an application may be lost.
+	mayLose int
 }
 
 // bear goes through faults while the applications write. Redis Sentinel is measured, and held to no bound.
@@ -254,7 +255,7 @@ func (r *release) measure(f fault) {
 		}
 		r.until(func() (err error) { lost, err = w.lost(r.Context()); return err })
 		r.Logf("%s: longest pause %d ms, counted %d ms, bound %v; %d writes lost", w.name, w.pause(begun).Milliseconds(), pause.Milliseconds(), bound, lost)
-		if r.chart != usualChart && (pause >= bound || lost != 0 && !f.mayLose) {
+		if r.chart != usualChart && (pause >= bound || lost > f.mayLose) {
 			r.Errorf("%s: beyond the bound", w.name)
 		}
 	}
