@@ -123,8 +123,9 @@ func TestAllUp(t *testing.T) {
 // TestNextCommands: a shell that is given the printed lines calls the programs with these arguments, and no others.
 func TestNextCommands(t *testing.T) {
 	var out strings.Builder
-	(&demo{out: &out}).tryNext(t.Context(), Options{Programs: "echo "})
-	got, err := exec.CommandContext(t.Context(), "sh", "-ec", strings.TrimPrefix(out.String(), "\nWhat to try next")).CombinedOutput()
+	(&demo{out: &out}).tryNext(t.Context(), Options{})
+	const programs = `sentinelctl() { echo sentinelctl "$@"; }; sentineld() { echo sentineld "$@"; }`
+	got, err := exec.CommandContext(t.Context(), "sh", "-ec", programs+strings.TrimPrefix(out.String(), "\nWhat to try next")).CombinedOutput()
 	const want = `sentinelctl demo --keep
 sentineld --dev
 sentinelctl monitor mymaster 127.0.0.1 6379 1
