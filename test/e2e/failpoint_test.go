@@ -44,10 +44,10 @@ func TestLeaderDiesAtEachPoint(t *testing.T) {
 	t.Parallel()
 	var points []executor.Point
 	for _, p := range executor.Points() {
-		// Adopting and restoring are no steps of a crash's failover: see TestLeaderDiesWhileCorrecting. Nor are those of a switchover:
+		// Adopting and reappointing are no steps of a crash's failover: see TestLeaderDiesWhileCorrecting. Nor are those of a switchover:
 		// see TestSwitchoverLosesItsLeader.
 		switch name, _, _ := strings.Cut(string(p), "."); name {
-		case "adopt", "restore", "pause", "step-down", "check", "rollback", "move":
+		case "adopt", "reappoint", "pause", "step-down", "check", "rollback", "move":
 		default:
 			points = append(points, p)
 		}
