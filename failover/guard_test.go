@@ -31,6 +31,16 @@ func TestAMasterThatLostItsData(t *testing.T) {
 			name: "a new leader sees that it has loaded nothing, and was written to", newLeader: true, replaced: true,
 			master: func(i *detector.Info) { i.Keys, i.Written, i.Untouched, i.LoadedNothing = 1000, 1000, false, true },
 		},
+		{
+			name: "it is a young replica that was promoted, and another one has gone on with the old master", newLeader: true,
+			master: func(i *detector.Info) {
+				i.Keys, i.Written, i.Untouched, i.LoadedNothing, i.ReplID2, i.SecondOffset = 1, 1, false, true, replID, 94
+			},
+		},
+		{
+			name: "it is the first master of a group that was started just now", newLeader: true, replicas: func(i *detector.Info) { i.Uptime = 0 },
+			master: func(i *detector.Info) { i.Keys, i.Written, i.Untouched, i.LoadedNothing = 1, 1, false, true },
+		},
 		{name: "it has as many keys, and may have loaded them", master: func(i *detector.Info) { i.Keys, i.Written, i.Untouched = 1000, 1000, false }},
 		{name: "its file is complete", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 1000, replID, 1001 }},
 		{name: "its dump is old", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 400, replID, 500 }, replaced: true},
@@ -76,7 +86,7 @@ func TestAMasterThatLostItsData(t *testing.T) {
 				})
 			}
 			for n := 1; n <= 3; n++ {
-				s.see(addr(n), func(o *detector.Observation) { o.Info.Keys = 1000 })
+				s.see(addr(n), func(o *detector.Observation) { o.Info.Keys, o.Info.Uptime = 1000, time.Hour })
 			}
 			s.next()
 			s.pass(time.Second)

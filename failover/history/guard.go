@@ -2,6 +2,7 @@ package history
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -46,7 +47,7 @@ func LostData(v observed.View) Lost {
 		all = true
 	case back.Restarted && back.Back.RunID == master.RunID && now.Sub(back.Ended) <= GuardTime:
 		first = back.Back
-	case back.Restarted || !master.LoadedNothing && (!master.Untouched || master.Keys != 0) || master.Uptime > GuardTime: // a new leader knows of a restart only by that
+	case back.Restarted || (!beganEmpty(master) || !wasRestarted(v, o)) && (!master.Untouched || master.Keys != 0) || master.Uptime > GuardTime: // a new leader knows of a restart only by that
 		return Lost{}
 	default:
 		seen, back.Had = o.InfoAt.Add(-master.Uptime-GuardTime), o.Writes.KeysBefore()
@@ -56,7 +57,7 @@ func LostData(v observed.View) Lost {
 	for _, in := range m.Replicas() {
 		o, _ := v.Observe(in.Addr)
 		if !v.Answers(in.Addr) || o.Info == nil || in.Maintenance != nil || !m.Belongs(in.Addr) || o.Info.Role != raftfsm.RoleReplica && !ReplacedAsMaster(v, in.Addr) ||
-			!all && !wasLinked(o, seen) && 2*back.Had < o.Info.Keys || lacking(first, master, o.Info) == 0 {
+			!all && !wasLinked(o, seen) && 2*back.Had < o.Info.Keys || lacking(first, master, o.Info) == 0 || hasCopied(v, master, o.Info) {
 			continue
 		}
 		if _, fresh := v.Info(in.Addr); !fresh || o.InfoAt.Before(v.Memory.Absence.Ended) {
@@ -65,7 +66,7 @@ func LostData(v observed.View) Lost {
 		if n := lacking(first, master, o.Info); n > most {
 			most = n
 			had := first.Keys
-			if first.LoadedNothing {
+			if beganEmpty(first) {
 				had = 0
 			}
 			out.What = fmt.Sprintf("%s was restarted and came back with %d keys; %s has %d", m.Address, had, in.Addr, o.Info.Keys)
@@ -75,6 +76,26 @@ func LostData(v observed.View) Lost {
 		return Lost{}
 	}
 	return out
+}
+
+// beganEmpty reports whether clients have written all that a master has. A replica that was promoted has loaded nothing either, where its first copy was empty.
+func beganEmpty(master *detector.Info) bool {
+	return master.LoadedNothing && !observed.Known(master.ReplID2)
+}
+
+// wasRestarted reports whether the master's process is not the group's first: this node has read one before it, or a replica is older.
+func wasRestarted(v observed.View, master detector.Observation) bool {
+	started := master.InfoAt.Add(-master.Info.Uptime - LinkSlack)
+	return master.Writes.KeysBefore() > 0 || slices.ContainsFunc(v.Master.Replicas(), func(in raftfsm.Instance) bool {
+		o, _ := v.Observe(in.Addr)
+		return o.Info != nil && o.InfoAt.Add(-o.Info.Uptime).Before(started)
+	})
+}
+
+// hasCopied reports whether the state says that a replica has the history of the master's present process. Redis begins another history for its first
+// replica, and this node may have read the master before that.
+func hasCopied(v observed.View, master, replica *detector.Info) bool {
+	return v.Fact().RunID == master.RunID && v.Fact().ReplID == replica.ReplID
 }
 
 // LinkSlack is by how much the moments at which replicas lost their link may differ and still be the same moment: INFO
@@ -98,7 +119,7 @@ func lacking(first, now, replica *detector.Info) int64 {
 	if first.Keys < 0 || its < 0 || replica.Loading || replica.History().Continues(now.ReplID) {
 		return 0
 	}
-	if first.LoadedNothing && !observed.Known(first.ReplID2) {
+	if beganEmpty(first) {
 		return its
 	}
 	fresh := first.Keys == 0 || !first.AOF && first.Keys <= first.Written        // all that it had was written since its start
