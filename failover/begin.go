@@ -33,7 +33,7 @@ func begin(v observed.View) steps.Step {
 		}
 		return open(v, v.Memory.DownSince, fmt.Sprintf("objectively down: %d votes, quorum %d", v.State.DownVotes(m, m.Address), m.Options.Quorum), "")
 	}
-	if to, ok := betterLeader(v, m.Address); ok && v.State.DownVotes(m, m.Address) > 0 && longLonely(v) {
+	if to, ok := betterLeader(v, m.Address); ok && v.State.DownVotes(m, m.Address) > 0 && longInMinority(v) {
 		return steps.Transfer{To: to, Reason: fmt.Sprintf("this node alone cannot reach master %s", m.Address)}
 	}
 	return nil
@@ -158,7 +158,7 @@ func lacks(v observed.View, successor raftfsm.Instance, i *detector.Info, other 
 // look again.
 func stuck(v observed.View, sel candidates.Selection) steps.Step {
 	for _, c := range sel.Candidates {
-		if c.Rejection != candidates.RejectDown && c.Rejection != candidates.RejectUnseen && c.Rejection != candidates.RejectStale || !long(v) {
+		if c.Rejection != candidates.RejectDown && c.Rejection != candidates.RejectUnseen && c.Rejection != candidates.RejectStale || !longWithoutCandidate(v) {
 			continue
 		}
 		if to, ok := betterLeader(v, c.Addr); ok {

@@ -142,7 +142,7 @@ func (c *cluster) look() {
 		c.state(c.leader) // what was read the last time
 	}
 	c.replicate()
-	c.v.Renewed, c.v.Heard, c.v.NotProbing, c.v.Behind = map[string]bool{}, []string{}, nil, nil
+	c.v.Renewed, c.v.Heard, c.v.NotProbing, c.v.Unaware = map[string]bool{}, []string{}, nil, nil
 	for _, n := range c.nodes {
 		if !n.up {
 			continue
@@ -150,7 +150,7 @@ func (c *cluster) look() {
 		c.v.Renewed[n.id] = true
 		c.v.Heard = append(c.v.Heard, n.id)
 		if n.lags {
-			c.v.Behind = append(c.v.Behind, n.id)
+			c.v.Unaware = append(c.v.Unaware, n.id)
 		}
 		for _, r := range c.servers {
 			n.probe(r, c)

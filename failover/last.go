@@ -9,9 +9,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// givenUp are those that the last failover told something and went on without: both sides of a failover that ended without a switch, and the candidates
-// that it gave up before another became the master.
-func givenUp(v observed.View) []raftfsm.Addr {
+// pending returns the instances at which a command of the last failover may still wait. These are both sides of a failover that ended without a switch,
+// and the candidates that it gave up before another became the master.
+func pending(v observed.View) []raftfsm.Addr {
 	failovers := v.Failovers()
 	if v.Master.Failover != nil || len(failovers) == 0 {
 		return nil
@@ -33,13 +33,13 @@ func givenUp(v observed.View) []raftfsm.Addr {
 	return out
 }
 
-// readGivenUp reads those of them again that may still do what they were told: the master step down, a candidate become one. A command waits in the connection of a
+// readPending reads these instances again: the master may still step down, and a candidate become a master. A command waits in the connection of a
 // process that stands still, and is executed once that goes on, after the failover has ended; an earlier leader may send one late where an instance
 // cannot be fenced; and what was read before this leadership says nothing of what the last one did. Each is read twice, because the first answer of a
 // process that goes on may come before the command is executed. One that is down, or tells us nothing, is not waited for.
-func readGivenUp(v observed.View) steps.Step {
+func readPending(v observed.View) steps.Step {
 	var out []raftfsm.Addr
-	for _, a := range givenUp(v) {
+	for _, a := range pending(v) {
 		_, member := v.Master.Instance(a)
 		o, seen := v.Observe(a)
 		first, once := v.Memory.Last.Reread[a]

@@ -56,7 +56,7 @@ func (c *cluster) perform(step steps.Step) {
 			c.fail()
 		}
 	case steps.Move:
-		c.v.Memory.Open.Moved, c.v.Memory.Open.MovedEarly = step.Failover.Epoch, len(c.v.Behind) > 0
+		c.v.Memory.Open.Moved, c.v.Memory.Open.MovedEarly = step.Failover.Epoch, len(c.v.Unaware) > 0
 	case steps.Repoint:
 		for _, a := range step.Actions {
 			c.repoint(a)
@@ -314,7 +314,7 @@ func (c *cluster) repoint(a steps.Follow) {
 	correct := &raftlogv1.Correct{Master: "m", Generation: m.Generation, Instance: a.Addr.Proto(), Kind: raftfsm.CorrectionRepointed, Taken: taken}
 	switch {
 	case a.Demote && f != nil && f == m.Failover:
-		c.v.Memory.Open.Returned = was
+		c.v.Memory.Open.OldMaster = was
 		c.record(raftfsm.StepDemote, a.Addr)
 	case a.Demote && f != nil:
 		promoted, _ := m.Instance(f.To)

@@ -24,7 +24,7 @@ func Remember(v observed.View) observed.Memory {
 	mem.Fence = fence.Remember(v, mem.Fence)
 	mem.DownSince = observed.Since(m.IsODown(), mem.DownSince, v.Now)
 	mem.ReplicaSince = observed.Since(v.MasterIsReplica(), mem.ReplicaSince, v.Now)
-	mem.LonelySince = observed.Since(lonely(v), mem.LonelySince, v.Now)
+	mem.MinoritySince = observed.Since(inMinority(v), mem.MinoritySince, v.Now)
 	if !m.IsODown() && (f == nil || f.Switched) && !v.MasterIsReplica() {
 		mem.Attempts = observed.Attempts{Avoid: mem.Attempts.Avoid}
 	}
@@ -54,7 +54,7 @@ func followFailover(v observed.View, mem *observed.Memory) {
 			if f.Replaces == 0 || f.Replaces != mem.Open.Epoch {
 				mem.Open.ChainSince = v.Now
 			}
-			mem.Open.Epoch, mem.Open.Since, mem.Open.SwitchedSince, mem.Open.Returned, mem.Open.Unsaved = f.Epoch, v.Now, time.Time{}, nil, 0
+			mem.Open.Epoch, mem.Open.Since, mem.Open.SwitchedSince, mem.Open.OldMaster, mem.Open.Unsaved = f.Epoch, v.Now, time.Time{}, nil, 0
 		}
 		mem.Open.SwitchedSince = observed.Since(f.Switched, mem.Open.SwitchedSince, v.Now)
 	}
@@ -89,14 +89,14 @@ func absence(v observed.View, a observed.Absence) observed.Absence {
 	return a
 }
 
-// reread notes who of those was read for the first time.
+// reread returns when each instance of [pending] was first read since the failover ended.
 func reread(v observed.View, mem observed.Memory) map[raftfsm.Addr]time.Time {
-	givenUp := givenUp(v)
-	if len(givenUp) == 0 {
+	instances := pending(v)
+	if len(instances) == 0 {
 		return nil
 	}
 	known := mem.Last.Reread
-	for _, a := range givenUp {
+	for _, a := range instances {
 		o, seen := v.Observe(a)
 		if _, once := known[a]; once || !seen || !o.InfoAt.After(mem.Led) || !o.InfoAt.After(mem.Last.Ended) {
 			continue

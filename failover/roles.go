@@ -153,7 +153,7 @@ func nothingPast(back, promoted *detector.Info) bool {
 // restartedAsReplica is how long a master is left a replica that a restart has made one: by its configuration, and by nobody's order.
 const restartedAsReplica = time.Second
 
-// contradicted: the committed master says that it is a replica.
+// contradicted returns what to do where the committed master says that it is a replica.
 func contradicted(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
 	m := v.Master
 	if v.Fact().Role != raftfsm.RoleReplica {

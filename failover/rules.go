@@ -61,7 +61,7 @@ var rules = []func(observed.View) steps.Step{
 	moveClients,     // they wait for the new master
 	follow,          // whom replicas follow, and then the end of the failover
 	prepare,         // what a failover needs that may come soon
-	readGivenUp,     // what the last failover told somebody may still be carried out
+	readPending,     // what the last failover told somebody may still be carried out
 }
 
 // resting reports whether a group is left alone, also if its master dies.
@@ -114,8 +114,8 @@ func follow(v observed.View) steps.Step {
 		return steps.Save{Failover: f}
 	case len(plan.Actions) > 0:
 		return steps.Repoint{Actions: plan.Actions}
-	case plan.Apart != nil:
-		return plan.Apart
+	case plan.Instead != nil:
+		return plan.Instead
 	case f != nil:
 		return finish(v, plan)
 	}

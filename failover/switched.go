@@ -16,7 +16,7 @@ import (
 // there since, which did not know of the switch, follow once every member does.
 func moveClients(v observed.View) steps.Step {
 	f, open := v.Master.Failover, v.Memory.Open
-	if f != nil && (f.HandedOver() || f.Kind == raftfsm.KindPlanned) && v.Answers(f.From) && (open.Moved != f.Epoch || open.MovedEarly && len(v.Behind) == 0) {
+	if f != nil && (f.HandedOver() || f.Kind == raftfsm.KindPlanned) && v.Answers(f.From) && (open.Moved != f.Epoch || open.MovedEarly && len(v.Unaware) == 0) {
 		return steps.Move{Failover: f}
 	}
 	return nil

@@ -38,21 +38,20 @@ func confirming(v observed.View) time.Duration {
 	return min(v.ProbePeriod(), 100*time.Millisecond)
 }
 
-// lonely reports whether this node holds the master down and most voters do not.
-func lonely(v observed.View) bool {
+// inMinority reports whether this node holds the master down and most voters do not.
+func inMinority(v observed.View) bool {
 	m := v.Master
 	return v.Holds(v.Self, m.Address) && !m.IsODown() && 2*v.State.DownVotes(m, m.Address) < v.State.Voters()
 }
 
-// longLonely: the others had every time to notice what this node noticed.
-func longLonely(v observed.View) bool {
+// longInMinority reports whether that has lasted so long that the other nodes would have noticed a dead master, too.
+func longInMinority(v observed.View) bool {
 	wait := max(v.Master.Options.DownAfter, 2*time.Second)
-	return !v.Memory.LonelySince.IsZero() && v.Now.Sub(v.Memory.LonelySince) >= wait
+	return !v.Memory.MinoritySince.IsZero() && v.Now.Sub(v.Memory.MinoritySince) >= wait
 }
 
-// long: the master, or the failover, has been waiting for a candidate so long that the other nodes had every time to notice
-// which instances are down.
-func long(v observed.View) bool {
+// longWithoutCandidate reports whether a candidate has been missing for so long that the other nodes know which instances are down.
+func longWithoutCandidate(v observed.View) bool {
 	began := v.Memory.DownSince
 	if began.IsZero() || !v.Memory.Open.Since.IsZero() && v.Memory.Open.Since.Before(began) {
 		began = v.Memory.Open.Since

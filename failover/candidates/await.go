@@ -129,7 +129,7 @@ func Waits(v observed.View, sel Selection) (until time.Time, why string) {
 		return deadline, fmt.Sprintf("%s may lack what %s has, which answers again", sel.Best, v.Master.Address)
 	}
 	switch relation {
-	case history.Behind:
+	case history.Superseded:
 		return deadline, fmt.Sprintf("%s lacks what was written since it was replaced; %s is waited for", sel.Best, v.Master.Address)
 	case history.Older, history.Empty:
 		return Resorts(v, sel.Best, relation, deadline)

@@ -20,11 +20,11 @@ func RelationOf(v observed.View, sel Selection) history.Relation {
 
 // Claims say why the committed master is to be it again, by how its data is related to the group's.
 var Claims = map[history.Relation]string{
-	history.Present: "has all that the others have",
-	history.Kept:    "its append-only file has the data",
-	history.Behind:  "nobody has newer data",
-	history.Older:   "nobody has newer data",
-	history.Empty:   "no member has any data",
+	history.Present:    "has all that the others have",
+	history.Kept:       "its append-only file has the data",
+	history.Superseded: "nobody has newer data",
+	history.Older:      "nobody has newer data",
+	history.Empty:      "no member has any data",
 }
 
 // Claim is how the data of the committed master, which says that it is a replica, is related to the group's; None where it cannot be the master again.

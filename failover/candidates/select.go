@@ -57,7 +57,7 @@ func JudgeAutomatic(v observed.View, in raftfsm.Instance, o detector.Observation
 	return "", detail
 }
 
-// SelectOrdered is [Select] for a failover that a person orders: the fence does not bind him.
+// SelectOrdered is [Select] for a failover that a person orders: it may promote a replica that the fence does not count.
 func SelectOrdered(v observed.View, to raftfsm.Addr) Selection { return Choose(v, to, judge) }
 
 // Choose is Select with what a replica is judged by.

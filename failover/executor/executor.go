@@ -280,7 +280,7 @@ func (e *Executor) view(s *raftfsm.State, m *raftfsm.Master) observed.View {
 		Heard: e.heard(s), NotProbing: e.o.Cluster.NotProbing(m.Name), Leader: e.o.Cluster.Leader(), Braked: e.o.Fleet.Braked(),
 	}
 	if f := m.Failover; f != nil && f.Switched {
-		v.Behind = e.o.Cluster.Behind(f.SwitchedIndex)
+		v.Unaware = e.o.Cluster.Behind(f.SwitchedIndex)
 	}
 	if o, ok := v.Observe(m.Address); !ok || !o.Judged() {
 		v.NotProbing = append(v.NotProbing, v.Self)

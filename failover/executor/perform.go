@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -244,12 +245,6 @@ func (s *group) sinceBegin(f *raftfsm.Failover, now time.Time) float64 {
 const maxText = 400
 
 // plain makes a text fit to be committed.
-func plain(text string) string {
-	text = strings.ToValidUTF8(text, "?")
-	if len(text) <= maxText {
-		return text
-	}
-	return strings.ToValidUTF8(text[:maxText], "")
-}
+func plain(s string) string { return text.Cut(strings.ToValidUTF8(s, "?"), maxText) }
 
 func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }

@@ -208,7 +208,7 @@ func (d *duties) demoted(ctx context.Context, s *group, m *raftfsm.Master, a raf
 	d.e.o.Log.Warn("old master demoted", "master", s.name, "epoch", f.Epoch, "instance", a.String(), "offset", o.was.Offset,
 		"loss", loss.Kind.String(), "lost_bytes", loss.Bytes)
 	if m.Failover != nil && m.Failover.Epoch == f.Epoch {
-		s.memory.Open.Returned = o.was
+		s.memory.Open.OldMaster = o.was
 		t := &stepLog{group: s, f: f}
 		if err := d.recordSteps(ctx, s, f, t.step(raftfsm.StepDemote, a, o.began, detail)); err != nil || o.kept == "" {
 			return err

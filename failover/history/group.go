@@ -9,8 +9,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// ApartLevel is the feature level from which the cluster itself begins the maintenance of an instance that is apart, and ends it.
-const ApartLevel = 5
+// ForeignLevel is the feature level from which the cluster itself begins the maintenance of an instance that is not of the group, and ends it.
+const ForeignLevel = 5
 
 // replacedLevel is the feature level from which the state knows that another process has the address of an instance.
 const replacedLevel = 9
@@ -68,7 +68,7 @@ func Foreign(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 
 // MaintainedByCluster reports whether the cluster itself has begun the maintenance of an instance.
 func MaintainedByCluster(v observed.View, in raftfsm.Instance) bool {
-	return v.State.FeatureLevel() >= ApartLevel && in.Maintenance != nil && in.Maintenance.Actor == ""
+	return v.State.FeatureLevel() >= ForeignLevel && in.Maintenance != nil && in.Maintenance.Actor == ""
 }
 
 // Taken reports whether somebody else has taken a replica: it was in sync here, and has a whole copy of the data of a master outside the group now, or is getting one.
@@ -76,7 +76,7 @@ func MaintainedByCluster(v observed.View, in raftfsm.Instance) bool {
 func Taken(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	in, _ := v.Master.Instance(a)
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
-	if _, member := v.Master.Instance(at); member || err != nil || v.State.FeatureLevel() < ApartLevel || in.SyncedReplID == "" {
+	if _, member := v.Master.Instance(at); member || err != nil || v.State.FeatureLevel() < ForeignLevel || in.SyncedReplID == "" {
 		return false
 	}
 	if master, _ := v.Info(v.Master.Address); i.SyncInProgress && master != nil {

@@ -34,11 +34,11 @@ func Loss(f *raftfsm.Failover, promoted raftfsm.Instance, old *detector.Info) ra
 // LossOf is that of the open failover, with what this leadership has seen of the old master; else as it was when the new one was
 // promoted, which may have been restarted since.
 func LossOf(v observed.View, f *raftfsm.Failover) raftfsm.Loss {
-	if v.Memory.Open.Returned == nil && f.Loss != (raftfsm.Loss{}) {
+	if v.Memory.Open.OldMaster == nil && f.Loss != (raftfsm.Loss{}) {
 		return f.Loss
 	}
 	promoted, _ := v.Master.Instance(f.To)
-	return Loss(f, promoted, v.Memory.Open.Returned)
+	return Loss(f, promoted, v.Memory.Open.OldMaster)
 }
 
 // LostFrom returns where in the replication stream of a master beside the committed one the part begins that the committed one never had, and an earlier offset that

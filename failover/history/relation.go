@@ -23,8 +23,8 @@ const (
 	Orphaned
 	// Kept: it was restarted, and its append-only file alone holds the group's data (see keeps).
 	Kept
-	// Behind: it is a former master, and lacks what was written since another took its place.
-	Behind
+	// Superseded: it is a former master, and lacks what was written since another took its place.
+	Superseded
 	// Older: it was to get a full copy that never came to its end, and has what it had before.
 	Older
 	// Empty: it has no data, and neither has anybody else that answers.
@@ -43,7 +43,7 @@ func (k Relation) String() string {
 		return "of a history that the master has lost"
 	case Kept:
 		return "what its append-only file kept over a restart"
-	case Behind:
+	case Superseded:
 		return "from before it was replaced as the master"
 	case Older:
 		return "from before a full copy that never came to its end"
@@ -57,9 +57,9 @@ func (k Relation) String() string {
 // Data is what there is to compare of the data of two replicas. Offsets of different histories are never compared.
 type Data struct {
 	Relation Relation
-	// shared is how far the data follows the master's present history; -1 where it does not at all.
+	// Shared is how far the data follows the master's present history; -1 where it does not at all.
 	Shared int64
-	// history is the replication id of the data.
+	// History is the replication id of the data.
 	History string
 }
 

@@ -9,8 +9,8 @@ import (
 // A process that was restarted says less of its data than one that runs on: an append-only file keeps no replication id, and a container keeps no
 // role. What the state holds of the instance then says whose data it has, and which role was its own.
 
-// Uncertain is how the data of an instance is related that by INFO alone could not be promoted, and whose data is the group's all the same by what the state
-// holds of it; None where it is not.
+// Uncertain returns the relation of an instance that could not be promoted by its INFO alone. It returns None unless the state shows that the data is the
+// group's. For example, a replica that restarts from its append-only file says that it never had a link, and the state knows that it was in sync: Kept.
 func Uncertain(v observed.View, in raftfsm.Instance, i *detector.Info) Relation {
 	switch {
 	case i.Loading || i.AsyncLoading || Emptied(v, in.Addr, i), FromOutside(v, in.Addr, i):
@@ -18,14 +18,13 @@ func Uncertain(v observed.View, in raftfsm.Instance, i *detector.Info) Relation 
 	case !i.SyncInProgress && keeps(v, in, i):
 		return Kept
 	case !i.SyncInProgress && i.Keys > 0 && !i.MasterLinkUp && v.Master.Belongs(in.Addr) && ReplacedAsMaster(v, in.Addr):
-		return Behind
+		return Superseded
 	}
 	return lastResort(v, in, i)
 }
 
-// keeps reports whether the append-only file of an instance that was restarted holds the group's data: it was complete when the instance was last in
-// sync here, or was the master, and no copy was begun since the restart. Where another member went on from there, the data of that one is the
-// group's.
+// keeps reports whether a restarted instance has the group's data in its append-only file. The file must have been complete when the instance was last in
+// sync, or was the master. No copy may have begun since the restart. It does not count where another member has gone on with a newer history.
 func keeps(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	primary := in.Addr == v.Master.Address
 	stayed := i.Role == raftfsm.RoleReplica && i.MasterLinkDown < 0 && i.Offset <= 1 ||

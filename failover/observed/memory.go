@@ -17,10 +17,10 @@ type Memory struct {
 	Head      raftfsm.Addr
 	HeadSince time.Time
 	// DownSince is when the master was first seen objectively down, ReplicaSince when it was first seen to call itself a
-	// replica, LonelySince when this node was first seen to hold it down against the majority.
-	DownSince    time.Time
-	ReplicaSince time.Time
-	LonelySince  time.Time
+	// replica, MinoritySince when this node was first seen to hold it down against the majority.
+	DownSince     time.Time
+	ReplicaSince  time.Time
+	MinoritySince time.Time
 	// Rested is when the group was last seen at rest. Somebody may have changed its roles until then.
 	Rested time.Time
 	// Alone: in this leadership, and since it was away last, the committed master was seen to be the only one.
@@ -53,8 +53,8 @@ type Open struct {
 	// Saved is the epoch of the failover whose new master was told to save its configuration; Unsaved counts the attempts at that which never came to it.
 	Saved   uint64
 	Unsaved int
-	// Returned is what the old master said of itself before it was demoted; nil while it was not seen.
-	Returned *detector.Info
+	// OldMaster is what the old master said of itself before it was demoted; nil while it was not seen.
+	OldMaster *detector.Info
 }
 
 // Attempts are those that failed since the master was last well.

@@ -25,8 +25,8 @@ type View struct {
 	Heard []string
 	// NotProbing are, on the leader, members that have neither an answer from the group's master nor a verdict on it.
 	NotProbing []string
-	// Behind are, on the leader, members that may not know yet of the switch of the open failover, and send clients to the old master.
-	Behind []string
+	// Unaware are, on the leader, members that may not know yet of the switch of the open failover, and send clients to the old master.
+	Unaware []string
 	// Leader is the Raft server id of the leader that this node hears; "" for none.
 	Leader string
 	// Braked is why this node withholds its verdicts, doubting itself; "" where it does not.

@@ -24,7 +24,7 @@ type Plan struct {
 	Stale     []raftfsm.Addr // to be read again before anything is decided about them
 	Done      bool           // every replica that is up follows
 	Waiting   string         // why nothing is done though something differs
-	Apart     steps.Step     // an instance that is to be left alone; nil for none
+	Instead   steps.Step     // a maintenance or a hold, for an instance that must not be told to follow; nil for none
 }
 
 // Reconcile says what makes the instances of a group follow the committed master. It belongs to no failover and looks only at
@@ -67,7 +67,7 @@ func Reconcile(v observed.View) Plan {
 	r.Actions = append(r.Actions, replicas[:min(len(replicas), max(room, 0))]...)
 	switch {
 	case r.Waiting != "":
-		r.Actions, r.Apart = nil, nil
+		r.Actions, r.Instead = nil, nil
 	case len(r.Actions) == 0 && history.CameBackEmpty(v, master):
 		r.Waiting = "the master came back without the data that others hold"
 	case len(r.Actions) > 0 && !fresh:
@@ -100,8 +100,8 @@ func (r *Plan) look(v observed.View, in raftfsm.Instance, master *detector.Info)
 		return nil, false
 	}
 	if history.Foreign(v, in, i) {
-		if r.Apart == nil {
-			r.Apart = listedOnly(v, in)
+		if r.Instead == nil {
+			r.Instead = listedOnly(v, in)
 		}
 		return nil, false
 	}
@@ -121,15 +121,15 @@ func (r *Plan) look(v observed.View, in raftfsm.Instance, master *detector.Info)
 		return nil, true
 	case !wrong:
 		return nil, syncing || (i.MasterLinkDown >= 0 && i.MasterLinkDown < ConnectTime)
-	case !may(v, in, i) || v.Memory.Avoids(in.Addr, v.Now):
+	case !mayRepoint(v, in, i) || v.Memory.Avoids(in.Addr, v.Now):
 		return nil, false
 	}
 	if step := takenTooOften(v, in, i); step != nil {
-		r.Apart = step
+		r.Instead = step
 		return nil, false
 	}
 	if wouldEmpty(i, master) {
-		r.Apart = Hold(v, []raftfsm.Addr{in.Addr}, fmt.Sprintf("%s has %d keys, and would have to copy master %s, which has none and never had these",
+		r.Instead = Hold(v, []raftfsm.Addr{in.Addr}, fmt.Sprintf("%s has %d keys, and would have to copy master %s, which has none and never had these",
 			in.Addr, i.Keys, v.Master.Address))
 		return nil, false
 	}
@@ -198,7 +198,7 @@ func listedElsewhere(v observed.View, a raftfsm.Addr, master *detector.Info) boo
 	})
 }
 
-// repointedLately: it was told to follow a moment ago.
+// repointedLately reports whether an instance was told to follow within [ConnectTime].
 func repointedLately(v observed.View, a raftfsm.Addr) bool {
 	at, ok := v.Memory.Repointed[a]
 	return ok && v.Now.Sub(at) < ConnectTime
@@ -232,9 +232,9 @@ func misdirected(v observed.View, a raftfsm.Addr, i, master *detector.Info) (rea
 	return "", false
 }
 
-// may reports whether an instance may be repointed: it is known to be of this group, and the master's address does not lead
+// mayRepoint reports whether an instance may be repointed: it is known to be of this group, and the master's address does not lead
 // it to itself.
-func may(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
+func mayRepoint(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	m := v.Master
 	if in.Addr == m.Address || in.RunID != "" && in.RunID == v.Fact().RunID || i.RunID != "" && i.RunID == v.Fact().RunID {
 		return false
@@ -250,7 +250,7 @@ func may(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 // it was away, and who is a master beside it must be judged anew.
 func Misdirected(v observed.View, a raftfsm.Addr, i, master *detector.Info) (reason string, wrong bool) {
 	in, member := v.Master.Instance(a)
-	if !member || LeftAlone(in, i) || Follows(v, a, i, master) || !may(v, in, i) || i.Role == raftfsm.RoleMaster && master.Restarted(v.Memory.Absence.RunID) {
+	if !member || LeftAlone(in, i) || Follows(v, a, i, master) || !mayRepoint(v, in, i) || i.Role == raftfsm.RoleMaster && master.Restarted(v.Memory.Absence.RunID) {
 		return "", false
 	}
 	return misdirected(v, a, i, master)

@@ -11,13 +11,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// listedOnly is the maintenance of an instance that is apart because the master merely lists it, or its address is somebody else's; nil where it is in one. The master may have begun another
+// listedOnly begins the maintenance of an instance that the master merely lists, or whose address is somebody else's; nil where it is in one. The master may have begun another
 // history since it was read, which is the one that the instance shows: it is read again first.
 func listedOnly(v observed.View, in raftfsm.Instance) steps.Step {
 	o, _ := v.Observe(in.Addr)
 	master, _ := v.Observe(v.Master.Address)
 	switch {
-	case v.State.FeatureLevel() < history.ApartLevel || in.Maintenance != nil:
+	case v.State.FeatureLevel() < history.ForeignLevel || in.Maintenance != nil:
 		return nil
 	case master.InfoAt.Before(o.InfoAt):
 		return steps.Measure{Instances: []raftfsm.Addr{v.Master.Address}, Reason: "the master lists a foreign instance", For: v.ProbePeriod()}
