@@ -164,9 +164,10 @@ func leftHold(m *raftfsm.Master) bool {
 }
 
 // wouldEmpty reports whether an instance would lose all that it has by following the master, and nobody has deleted that: the master has no key, and never had the
-// instance's data.
+// instance's data. That data is of another history, or was written since the instance was promoted from the master's.
 func wouldEmpty(i, master *detector.Info) bool {
-	return master.Keys == 0 && i.Keys > 0 && !i.History().Related(master.History())
+	writtenSince := i.History().PromotedFrom(master.ReplID) && i.Offset >= i.SecondOffset
+	return master.Keys == 0 && i.Keys > 0 && (writtenSince || !i.History().Related(master.History()))
 }
 
 // LeftAlone reports whether an instance is in maintenance and nothing is to be done about it. One that says it is a master is
