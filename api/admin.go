@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -37,6 +38,7 @@ func (s *Server) MonitorMaster(ctx context.Context, req *sentinelv1.MonitorMaste
 	if err != nil {
 		return nil, err
 	}
+	base = s.giveCrashAfter(ctx, base, monitor, opts)
 	if m, ok := base.Master(name); ok {
 		err = otherOptions(m, addr, monitor.GetOptions())
 	} else {
@@ -200,7 +202,7 @@ func (s *Server) UpdateMaster(ctx context.Context, req *sentinelv1.UpdateMasterR
 	s.record(ctx, "set", m.Name, out, req.GetValidateOnly())
 	return &sentinelv1.UpdateMasterResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.masterAfter(out, m.Name),
-		Warnings: append(visit.warnings, quorumWarning(out.st, m.Name)...),
+		Warnings: slices.Concat(visit.warnings, quorumWarning(out.st, m.Name), crashWarning(m, wanted, values)),
 	}, nil
 }
 

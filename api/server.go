@@ -65,6 +65,8 @@ type Options struct {
 	Proxies Proxies
 	// FromNode reports whether a call came over a connection that a node of the cluster opened; nil = never.
 	FromNode func(ctx context.Context) bool
+	// LevelWait is how long a new master waits for a feature level that the cluster is about to have.
+	LevelWait time.Duration
 	// Version of this build.
 	Version string
 	Log     *slog.Logger
@@ -104,6 +106,7 @@ type Server struct {
 
 	scriptsReconfig bool
 	checkScript     func(path string) error
+	levelWait       time.Duration
 
 	// closing ends the watches.
 	closing chan struct{}
@@ -125,7 +128,7 @@ func New(o Options) (*Server, error) {
 		protected: o.Protected, fromNode: o.FromNode, version: o.Version, log: o.Log,
 		hub: newHub(), contact: contact{turned: make(chan struct{})}, health: health.NewServer(), streams: streams{of: map[string]int{}},
 		lookupHost:      net.DefaultResolver.LookupHost,
-		scriptsReconfig: o.ScriptsReconfig, checkScript: o.CheckScript, closing: make(chan struct{}), began: time.Now(),
+		scriptsReconfig: o.ScriptsReconfig, checkScript: o.CheckScript, levelWait: o.LevelWait, closing: make(chan struct{}), began: time.Now(),
 	}
 	s.access.Follow(s.dismiss, nil)
 	s.health.SetServingStatus("", healthv1.HealthCheckResponse_NOT_SERVING)

@@ -155,10 +155,11 @@ var optionTable = []Option{
 		Help: "Milliseconds between automatic failovers of this master once two have followed each other. 0 turns it off.",
 	},
 	{
-		Name: "crash-after-milliseconds", Field: "crash_after_ms", Default: "0", Level: 6, least: 100, off: true, Detection: true,
+		Name: CrashAfterOption, Field: "crash_after_ms", Default: "0", Level: CrashAfterLevel, least: 100, off: true, Detection: true,
 		At: func(o *Options) any { return &o.CrashAfter },
 		Help: "Milliseconds, 100 at least, that the master's port may refuse connections until it counts as down, whatever down-after-milliseconds says, " +
-			"as long as its replicas say that they have lost it, too. It must be longer than a service manager takes to restart Redis. 0 turns it off.",
+			"as long as its replicas say that they have lost it, too. It must be longer than a service manager takes to restart Redis. 0 turns it off. " +
+			"A master that is imported, or added with a down-after-milliseconds above 30000, has 0 unless it is given.",
 	},
 	{
 		Name: "max-failover-loss-milliseconds", Field: "max_failover_loss_ms", Default: "0", Level: 9, off: true, At: func(o *Options) any { return &o.MaxFailoverLoss },

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -178,6 +179,10 @@ func (s *Server) set(ctx context.Context, c *conn, args []string) reply {
 			return failure(fmt.Sprintf("ERR Invalid argument '%s' for SENTINEL SET '%s'", value, rest[0]))
 		}
 		given, rest = append(given, opt.Name), rest[words:]
+	}
+	// SENTINEL MONITOR takes no options, so a long down-after comes later than the default of crash-after, of which a tool for Redis Sentinel does not know.
+	if !m.Options.Patient() && wanted.Patient() && wanted.CrashAfter == raftfsm.UsualCrashAfter && !slices.Contains(given, raftfsm.CrashAfterOption) {
+		wanted.CrashAfter, given = 0, append(given, raftfsm.CrashAfterOption)
 	}
 	req := &sentinelv1.UpdateMasterRequest{Name: m.Name, Options: &sentinelv1.MasterOptions{}}
 	req.UpdateMask = &fieldmaskpb.FieldMask{Paths: options.Put(req.GetOptions(), wanted, given...)}

@@ -182,8 +182,10 @@ func (c *cluster) WatchEvents(q *sentinelv1.WatchEventsRequest, s sentinelv1.Sen
 }
 
 func (c *cluster) MonitorMaster(ctx context.Context, q *sentinelv1.MonitorMasterRequest) (*sentinelv1.MonitorMasterResponse, error) {
+	options := &sentinelv1.MasterOptions{DownAfterMs: new(int64(30000)), CrashAfterMs: new(int64(2000))}
+	proto.Merge(options, q.GetOptions())
 	return &sentinelv1.MonitorMasterResponse{
-		ClusterId: "c1", Revision: 43, Changed: c.changed, Master: &sentinelv1.Master{Name: q.GetName(), Address: q.GetAddress()},
+		ClusterId: "c1", Revision: 43, Changed: c.changed, Master: &sentinelv1.Master{Name: q.GetName(), Address: q.GetAddress(), Options: options},
 		Warnings: []string{"the quorum is above the number of voters"},
 	}, c.note(ctx, q, 0)
 }

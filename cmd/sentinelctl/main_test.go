@@ -137,7 +137,7 @@ func TestChanges(t *testing.T) {
 	}{
 		{
 			[]string{"monitor", "m", "10.0.0.9", "6379", "2", "--set", "down-after-milliseconds=900", "--set", "tls=yes", "--force"},
-			"monitoring m at 10.0.0.9:6379\n", "m is monitored already, at 10.0.0.9:6379; nothing changed\n",
+			"monitoring m at 10.0.0.9:6379; a crash or silence counts after 900 ms (down-after-milliseconds)\n", "m is monitored already, at 10.0.0.9:6379; nothing changed\n",
 			`{"name":"m","address":{"host":"10.0.0.9","port":6379},"options":{"quorum":2,"down_after_ms":900,"failover_timeout_ms":null,` +
 				`"parallel_syncs":null,"auth_user":null,"auth_pass":null,"auth_pass_set":false,"notification_script":null,` +
 				`"client_reconfig_script":null,"master_reboot_down_after_ms":null,"rename_command":{},"tls":"TLS_MODE_YES","failover_cooldown_ms":null,"restart_guard":null,"crash_after_ms":null,"fence":null,"keep_lost_writes":null,"max_failover_loss_ms":null},` +

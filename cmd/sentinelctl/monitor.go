@@ -21,8 +21,10 @@ func (a *app) monitorCmd() *cobra.Command {
 	var pairs []string
 	var force bool
 	cmd := &cobra.Command{
-		Use:         "monitor NAME HOST PORT QUORUM",
-		Short:       "Monitor a master, on every node",
+		Use:   "monitor NAME HOST PORT QUORUM",
+		Short: "Monitor a master, on every node",
+		Long: "Monitor a master, on every node. A master whose process is gone counts as down after 2 s (crash-after-milliseconds), a silent one after\n" +
+			"30 s (down-after-milliseconds). With a down-after-milliseconds above 30000, crash-after-milliseconds is 0, which is off, unless it is given.",
 		Example:     "  sentinelctl monitor mymaster 10.0.0.5 6379 2 --set down-after-milliseconds=5000 --set auth-pass=@pass",
 		Args:        args(4, 4),
 		Annotations: changes,
@@ -43,7 +45,7 @@ func (a *app) monitorCmd() *cobra.Command {
 			if answer.GetChanged() {
 				a.awaitReplicas(cmd.Context(), m.GetName())
 			}
-			return a.printChange(answer, fmt.Sprintf("monitoring %s at %s", m.GetName(), client.HostPort(m.GetAddress())),
+			return a.printChange(answer, fmt.Sprintf("monitoring %s at %s%s", m.GetName(), client.HostPort(m.GetAddress()), downWords(m.GetOptions())),
 				fmt.Sprintf("%s is monitored already, at %s; nothing changed", m.GetName(), client.HostPort(m.GetAddress())))
 		},
 	}
@@ -51,6 +53,15 @@ func (a *app) monitorCmd() *cobra.Command {
 	cmd.Flags().BoolVar(&force, "force", false, "go on even if the instance is a replica, rejects the password, or is loopback with remote replicas")
 	_ = cmd.RegisterFlagCompletionFunc("set", completeOption)
 	return cmd
+}
+
+// downWords says how long a failover of a new master would be waited for.
+func downWords(o *sentinelv1.MasterOptions) string {
+	crash, silence := o.GetCrashAfterMs(), o.GetDownAfterMs()
+	if crash == 0 || crash >= silence {
+		return fmt.Sprintf("; a crash or silence counts after %d ms (down-after-milliseconds)", silence)
+	}
+	return fmt.Sprintf("; a crash counts after %d ms (crash-after-milliseconds), silence after %d ms (down-after-milliseconds)", crash, silence)
 }
 
 // replicasLimit is how long monitor waits for the replicas of a new master.

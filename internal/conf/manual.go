@@ -3,6 +3,7 @@ package conf
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -40,6 +41,9 @@ func example(name, value, text string) Entry { return Entry{Name: name, Value: v
 // optionsOfMasters explains the options of a master, as the option table does. What concerns its host comes last.
 func optionsOfMasters() (out []Entry) {
 	for _, o := range raftfsm.OptionTable() {
+		if o.Name == raftfsm.CrashAfterOption {
+			o.Default = strconv.FormatInt(raftfsm.UsualCrashAfter.Milliseconds(), 10)
+		}
 		if o.Help != "" {
 			out = append(out, Entry{Name: "sentinel " + o.Name, Value: "mymaster " + cmp.Or(o.Default, o.Example), Default: o.Default != "", Text: o.Help})
 		}

@@ -89,6 +89,9 @@ func (p *parser) monitor(drafts map[string]*seedDraft, l line) {
 
 // finish is the seed with its options' names and places, in the order of the option table.
 func (d *seedDraft) finish() Seed {
+	if _, named := d.set[raftfsm.CrashAfterOption]; !named { // a seed needs a higher feature level than this option
+		d.Options.CrashAfter = d.Options.CrashAfterOfNew()
+	}
 	for _, opt := range raftfsm.OptionTable() {
 		for key, place := range d.set {
 			if name, _, _ := strings.Cut(key, " "); name != opt.Name {

@@ -23,6 +23,7 @@ type group struct {
 	address  raftfsm.Addr
 	replicas []raftfsm.Addr
 	epoch    uint64
+	imported bool
 	// paused is the reason for which it is paused when it is created; empty for not.
 	paused  string
 	options raftfsm.Options
@@ -130,6 +131,9 @@ func (c *Change) request(named []string) {
 		update.UpdateMask = &fieldmaskpb.FieldMask{Paths: fields}
 		c.Request = update
 		return
+	}
+	if g.imported && o.CrashAfterMs == nil {
+		o.CrashAfterMs = new(int64(0)) // as under Redis Sentinel
 	}
 	q := &sentinelv1.MonitorMasterRequest{Name: g.name, Address: message(g.address), Options: o, PausedReason: g.paused, Epoch: g.epoch}
 	for _, r := range g.replicas {

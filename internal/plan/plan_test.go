@@ -107,3 +107,29 @@ func TestRestoreKeepsPause(t *testing.T) {
 		}
 	}
 }
+
+// TestCrashAfterOfAnImport: an imported master waits for a crash as it did under Redis Sentinel, unless the file says otherwise.
+func TestCrashAfterOfAnImport(t *testing.T) {
+	from := []Sentinel{{Addr: "10.0.0.9:26379", Masters: map[string]SentinelMaster{"m": {Fields: map[string]string{"ip": "10.0.0.1", "port": "6379", "quorum": "2"}}}}}
+	const monitor = "sentinel monitor m 10.0.0.1 6379 2\n"
+	for file, want := range map[string]int64{monitor: 0, monitor + "sentinel crash-after-milliseconds m 500": 500} {
+		changes, _, err := Import(from, seeds(t, file), nil, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if o := changes[0].Request.(*sentinelv1.MonitorMasterRequest).GetOptions(); o.CrashAfterMs == nil || o.GetCrashAfterMs() != want {
+			t.Errorf("%q: got %v, want crash_after_ms %d", file, o, want)
+		}
+	}
+}
+
+// TestApplyLeavesCrashAfter: a file that does not name the option changes neither a master with the default nor one from before it.
+func TestApplyLeavesCrashAfter(t *testing.T) {
+	for _, ms := range []int64{0, 2000} {
+		m := master("m", "10.0.0.1")
+		m.Options.CrashAfterMs = &ms
+		if c := Apply(seeds(t, "sentinel monitor m 10.0.0.1 6379 2"), map[string]*sentinelv1.Master{"m": m}, nil)[0]; c.Action != None {
+			t.Errorf("%d: got %s %s, want no change", ms, c.Action, c.Detail())
+		}
+	}
+}

@@ -108,7 +108,7 @@ type merged struct {
 }
 
 func merge(name string, all []Sentinel) *merged {
-	m := &merged{group: group{name: name, options: raftfsm.DefaultOptions(), paused: pauseReason(all)}}
+	m := &merged{group: group{name: name, imported: true, options: raftfsm.DefaultOptions(), paused: pauseReason(all)}}
 	var known []Statement
 	var having []Sentinel
 	for _, s := range all {

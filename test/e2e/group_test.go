@@ -37,6 +37,8 @@ type groupOptions struct {
 	replicas  int
 	password  string
 	downAfter time.Duration
+	// usualCrashAfter leaves a group with a long down-after the default of crash-after-milliseconds.
+	usualCrashAfter bool
 	// quorum; 0: a majority of the nodes.
 	quorum int32
 	// masterHost and replicaHost are addresses of hosts where they run; empty: here.
@@ -125,6 +127,9 @@ func (s *group) monitor(n *node, o groupOptions) {
 	quorum, after, timeout := cmp.Or(o.quorum, int32(len(s.nodes)/2+1)), o.downAfter.Milliseconds(), failoverTimeout.Milliseconds()
 	cooldown := int64(0) // what crashes again and again here is no flapping master
 	opts := &sentinelv1.MasterOptions{Quorum: &quorum, DownAfterMs: &after, FailoverTimeoutMs: &timeout, FailoverCooldownMs: &cooldown}
+	if o.downAfter > downAfter && !o.usualCrashAfter { // a slow restart on a busy machine shall not count sooner
+		opts.CrashAfterMs = new(int64(0))
+	}
 	if s.password != "" {
 		opts.AuthPass = &s.password
 	}

@@ -132,6 +132,20 @@ func TestCrashCountsAtOnce(t *testing.T) {
 	}
 }
 
+// TestCrashCountsByDefault: a master that is added to a new cluster with nothing said about crashes is replaced 2 s after one.
+func TestCrashCountsByDefault(t *testing.T) {
+	l := newLab(t)
+	s := l.newGroup("usual", groupOptions{replicas: 1, downAfter: 30 * time.Second, usualCrashAfter: true})
+	began := time.Now()
+	l.must(s.servers[0].Kill())
+	s.switched(s.servers[0])
+	took := time.Since(began)
+	t.Logf("replaced %v after the kill", took)
+	if took < 2*time.Second || took > 10*time.Second {
+		t.Errorf("replaced %v after the kill, want 2 s, and far less than down-after", took)
+	}
+}
+
 // TestLeaderDiesInAQuickFailover: the verdict stands although a replica is the master by now, so that the next leader finishes what was begun.
 func TestLeaderDiesInAQuickFailover(t *testing.T) {
 	l := newLab(t)

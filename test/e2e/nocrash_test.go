@@ -15,7 +15,7 @@ import (
 )
 
 // TestNoCrash: with crash-after-milliseconds a master keeps its place as long as its process is there, or is back in time, whatever happens to hosts and
-// networks for less than down-after. One node's verdict would be enough here.
+// networks for less than down-after. One node's verdict would be enough here. With E2E_USUAL_CRASH_AFTER=1 the masters keep the option's default.
 func TestNoCrash(t *testing.T) {
 	if os.Getenv(enclosed) == "" {
 		enclose(t)
@@ -24,10 +24,12 @@ func TestNoCrash(t *testing.T) {
 	const masters = 8 // with 10, nodes begin to doubt themselves where all are silent
 	l, net, nodes, hosts := newHosts(t, 2)
 	masterHost, replicaHost := hosts[0], hosts[1]
+	usual := os.Getenv("E2E_USUAL_CRASH_AFTER") != ""
 	var groups []*group
 	for i := range masters {
 		s := l.newGroup(fmt.Sprintf("m%d", i), groupOptions{
 			replicas: 1, quorum: 1, downAfter: 10 * time.Second, masterHost: masterHost, replicaHost: replicaHost, config: []string{"appendonly yes"},
+			usualCrashAfter: usual,
 		})
 		groups = append(groups, s)
 	}
@@ -88,7 +90,9 @@ func TestNoCrash(t *testing.T) {
 			l := l.in(t)
 			for _, s := range groups {
 				s.lab = l
-				s.crashAfter(harm.crashAfter)
+				if !usual {
+					s.crashAfter(harm.crashAfter)
+				}
 			}
 			done := 0
 			for round := 0; done < rounds(t, 2*masters); round++ {
@@ -113,9 +117,13 @@ func TestNoCrash(t *testing.T) {
 	t.Run("a crash", func(t *testing.T) {
 		s := groups[0]
 		s.lab = l.in(t)
-		s.crashAfter(100)
+		if !usual {
+			s.crashAfter(100)
+		}
+		began := time.Now()
 		s.must(s.servers[0].Kill())
 		s.switched(s.servers[0])
+		t.Logf("replaced %v after the kill", time.Since(began))
 	})
 }
 

@@ -294,7 +294,7 @@ func (d *Daemon) wire(o Options) error {
 	d.api, err = api.New(api.Options{
 		Node: self, Failovers: d.executor, Fleet: d.observations(), Inspector: visits, Classify: classify,
 		Access: d.access, Protected: d.config.ProtectedMode, Places: d.places.grpc, UsersFile: d.usersFile, Proxies: proxies{d}, ScriptsReconfig: d.config.ScriptsReconfig, CheckScript: d.checkScript,
-		FromNode: node.FromNode, Version: version.String(), Log: d.log,
+		FromNode: node.FromNode, LevelWait: time.Second / 2, Version: version.String(), Log: d.log,
 	})
 	if err != nil {
 		return err

@@ -20,6 +20,43 @@ var (
 	second = raftfsm.Addr{Host: "10.9.0.2", Port: 6379}
 )
 
+// TestCrashAfterOfNewMasters: the default of a master from a file and from SENTINEL MONITOR, and what SENTINEL SET makes of it.
+func TestCrashAfterOfNewMasters(t *testing.T) {
+	const monitor, long = "SENTINEL MONITOR m 10.9.0.1 6379 2", "SENTINEL SET m down-after-milliseconds 30001"
+	for _, c := range []struct {
+		name           string
+		file, commands []string
+		want           time.Duration
+	}{
+		{"a file", []string{seedLine}, nil, 2 * time.Second},
+		{"a file that turns it off", []string{seedLine, "sentinel crash-after-milliseconds m 0"}, nil, 0},
+		{"a file with a long down-after", []string{seedLine, "sentinel down-after-milliseconds m 30001"}, nil, 0},
+		{"a file with both", []string{seedLine, "sentinel down-after-milliseconds m 30001", "sentinel crash-after-milliseconds m 500"}, nil, 500 * time.Millisecond},
+		{"monitor, twice", nil, []string{monitor, monitor}, 2 * time.Second},
+		{"then a short down-after", nil, []string{monitor, "SENTINEL SET m down-after-milliseconds 5000"}, 2 * time.Second},
+		{"then a long one", nil, []string{monitor, long, monitor}, 0},
+		{"then both", nil, []string{monitor, long + " crash-after-milliseconds 2000", "SENTINEL SET m down-after-milliseconds 60000"}, 2 * time.Second},
+		{"then a value of its own", nil, []string{monitor, "SENTINEL SET m crash-after-milliseconds 500", long}, 500 * time.Millisecond},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, w *harness) {
+				w.redis.Add(first.String())
+				nodes := w.trio(c.file...)
+				for _, n := range nodes {
+					defer n.end()
+				}
+				n := nodes[0]
+				for _, command := range c.commands {
+					n.must(strings.Fields(command)...)
+				}
+				if got := n.found().Options.CrashAfter; got != c.want {
+					t.Errorf("got %v, want %v", got, c.want)
+				}
+			})
+		})
+	}
+}
+
 // TestSeedIsProposedOnce: however many nodes have a seed in their files, and however often they start, it is proposed once. A removed master
 // stays removed.
 func TestSeedIsProposedOnce(t *testing.T) {

@@ -169,7 +169,7 @@ type MasterOptions struct {
 	// restart-guard: a master that comes back from a restart without its data is replaced by a replica that has it; default true.
 	RestartGuard *bool `protobuf:"varint,14,opt,name=restart_guard,json=restartGuard,proto3,oneof" json:"restart_guard,omitempty"`
 	// crash-after-milliseconds: how long the master's port may refuse connections, while its replicas say that their link is down, until it is down; 100 or
-	// greater; 0 = off; default 0.
+	// greater; 0 = off; default 0. MonitorMaster gives 2000 to a new master without it, unless down_after_ms is above 30000 or the request has an epoch or replicas.
 	CrashAfterMs *int64 `protobuf:"varint,15,opt,name=crash_after_ms,json=crashAfterMs,proto3,oneof" json:"crash_after_ms,omitempty"`
 	// fence: a master that is cut off from its replicas stops to acknowledge writes; default false.
 	Fence *bool `protobuf:"varint,16,opt,name=fence,proto3,oneof" json:"fence,omitempty"`

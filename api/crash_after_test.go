@@ -1,0 +1,84 @@
+package api
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+func (r *harness) raiseTo(t *testing.T, level uint32) {
+	t.Helper()
+	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: level}}})
+}
+
+// TestCrashAfterOfANewMaster: what it gets, and that the same request changes nothing later, also once the feature level has risen.
+func TestCrashAfterOfANewMaster(t *testing.T) {
+	for _, c := range []struct {
+		name        string
+		level       uint32
+		down, crash *int64
+		epoch       uint64
+		want        int64
+	}{
+		{name: "nothing is said", level: 6, want: 2000},
+		{name: "down-after of 30 s", level: 6, down: new(int64(30000)), want: 2000},
+		{name: "a longer one", level: 6, down: new(int64(30001))},
+		{name: "a longer one and a value", level: 6, down: new(int64(30001)), crash: new(int64(500)), want: 500},
+		{name: "turned off", level: 6, crash: new(int64(0))},
+		{name: "from another control plane", level: 6, epoch: 3},
+		{name: "the cluster does not know the option", level: 5},
+		{name: "turned off there", level: 5, crash: new(int64(0))},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newHarness(t)
+			r.raiseTo(t, c.level)
+			q := &sentinelv1.MonitorMasterRequest{
+				Name: "m", Address: addr("10.0.0.1", 6379), Epoch: c.epoch,
+				Options: &sentinelv1.MasterOptions{Quorum: new(int32(2)), DownAfterMs: c.down, CrashAfterMs: c.crash},
+			}
+			for i := range 3 {
+				if i == 2 {
+					r.raiseTo(t, 7)
+				}
+				answer, err := r.admin.MonitorMaster(t.Context(), q)
+				if got := answer.GetMaster().GetOptions().GetCrashAfterMs(); err != nil || got != c.want || answer.GetChanged() != (i == 0) {
+					t.Errorf("call %d: got %d, changed %v, %v; want %d", i+1, got, answer.GetChanged(), err, c.want)
+				}
+			}
+		})
+	}
+}
+
+// TestCrashAfterInANewCluster: the first master comes before the feature level.
+func TestCrashAfterInANewCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newHarness(t, func(o *Options) { o.LevelWait = time.Second })
+		time.AfterFunc(time.Second/2, func() { r.raiseTo(t, 6) })
+		if got := r.monitor(t, "m", "10.0.0.1").GetMaster().GetOptions().GetCrashAfterMs(); got != 2000 {
+			t.Errorf("got %d, want 2000", got)
+		}
+	})
+}
+
+func TestALongDownAfterWarnsOfCrashAfter(t *testing.T) {
+	r := newHarness(t)
+	r.raiseTo(t, 6)
+	r.monitor(t, "m", "10.0.0.1")
+	for _, c := range []struct {
+		down int64
+		want []string
+	}{
+		{5000, nil},
+		{60000, []string{"a crash of m still counts after 2000 ms; to wait for down-after-milliseconds then too: sentinelctl set m 'crash-after-milliseconds=0'"}},
+		{70000, nil},
+	} {
+		answer, err := r.admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{DownAfterMs: &c.down}})
+		if err != nil || !slices.Equal(answer.GetWarnings(), c.want) || answer.GetMaster().GetOptions().GetCrashAfterMs() != 2000 {
+			t.Errorf("%d: got %v, %v; want 2000 and the warnings %q", c.down, answer, err, c.want)
+		}
+	}
+}
