@@ -44,7 +44,14 @@ func (c *conn) SetDeadline(t time.Time) error { return c.explain(c.Conn.SetDeadl
 
 func (c *conn) SetReadDeadline(t time.Time) error { return c.explain(c.Conn.SetReadDeadline(t)) }
 
-func (c *conn) SetWriteDeadline(t time.Time) error { return c.explain(c.Conn.SetWriteDeadline(t)) }
+// SetWriteDeadline leaves the error of a dropped connection to the write. Only that tells the handshake from the application's first command, which
+// has to be repeated.
+func (c *conn) SetWriteDeadline(t time.Time) error {
+	if err := c.Conn.SetWriteDeadline(t); err != nil && c.dropped.Load() == nil {
+		return c.explain(err)
+	}
+	return nil
+}
 
 // explain says what has really happened to a dropped connection. A broken one is trouble; a timeout may be a subscriber's
 // patience.

@@ -174,12 +174,18 @@ func TestDroppedBetweenStepsOfTheHandshake(t *testing.T) {
 	_, wrote := c.Write([]byte("*1\r\n$5\r\nHELLO\r\n"))
 	for what, err := range map[string]error{
 		"read": read, "write": wrote, "deadline": c.SetDeadline(time.Now()), "read deadline": c.SetReadDeadline(time.Now()),
-		"write deadline": c.SetWriteDeadline(time.Now()),
 	} {
 		var marked interface{ Timeout() bool }
 		if err == nil || errors.As(err, &marked) || errors.Is(err, io.EOF) {
 			t.Errorf("%s: got %v; want an error of its own, neither marked nor an end of file", what, err)
 		}
+	}
+	// The application's first command comes right after the handshake. go-redis repeats it where its error is marked.
+	if err = c.SetWriteDeadline(time.Now()); err == nil {
+		_, err = c.Write([]byte("*1\r\n$4\r\nPING\r\n"))
+	}
+	if marked := new(net.OpError); !errors.As(err, &marked) || marked.Timeout() {
+		t.Errorf("the first command: got %v; want an error of the network", err)
 	}
 }
 
