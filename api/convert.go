@@ -117,7 +117,7 @@ func (v view) instance(m *raftfsm.Master, in raftfsm.Instance) *sentinelv1.Insta
 	out := &sentinelv1.Instance{
 		Address: address(in.Addr), Announced: address(v.st.Announced(in.Addr)), Role: sentinelv1.Role_ROLE_REPLICA, ReportedRole: sentinelv1.Role(in.Role), RunId: in.RunID,
 		ReplId: in.ReplID, ReplId2: in.ReplID2, SecondOffset: in.SecondOffset, SyncedReplId: in.SyncedReplID,
-		Unconfirmed: in.Unconfirmed, Maintenance: pause(in.Maintenance),
+		Unconfirmed: in.Unconfirmed, Maintenance: pause(in.Maintenance), ResolvedIp: in.IP,
 	}
 	if in.Addr == m.Address {
 		out.Role = sentinelv1.Role_ROLE_MASTER
@@ -153,6 +153,7 @@ func (v view) observation(m *raftfsm.Master, a raftfsm.Addr) *sentinelv1.Observa
 		return out
 	}
 	out.Version, out.OffsetBytes, out.Loading = o.Info.Version, o.Info.Offset, o.Info.Loading
+	out.RunId, out.UptimeMs, out.ValkeyVersion = o.Info.RunID, o.Info.Uptime.Milliseconds(), o.Info.Valkey
 	out.Priority = int32(o.Info.Priority)
 	if o.Info.Role != raftfsm.RoleReplica {
 		return out
@@ -188,7 +189,7 @@ func (v view) failover(master string, f *raftfsm.Failover) *sentinelv1.Failover 
 		LossKind: sentinelv1.LossKind(f.Loss.Kind), LossBytes: lossBytes(f.Loss), LeaderNodeId: v.st.NodeName(f.Leader),
 		Replaces: f.Replaces, OdownAt: stamp(f.ODownAtMs), BegunAt: stamp(f.BegunAtMs), SwitchedAt: stamp(f.SwitchedAtMs),
 		EndedAt: stamp(f.EndedAtMs), BegunRevision: f.BegunIndex, SwitchedRevision: f.SwitchedIndex, EndedRevision: f.EndedIndex,
-		Actor: v.st.NodeName(f.Actor), MaxWaitMs: f.MaxWaitMs, KeptWrites: f.Kept,
+		Actor: v.st.NodeName(f.Actor), MaxWaitMs: f.MaxWaitMs, KeptWrites: f.Kept, Drill: f.Drill,
 	}
 	for _, vote := range f.Votes {
 		out.Votes = append(out.Votes, &sentinelv1.FailoverVote{

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -30,6 +31,21 @@ func (s *Server) FailoverMaster(ctx context.Context, req *sentinelv1.FailoverMas
 				m.Name, m.Address)
 		},
 	})
+}
+
+// MarkDrill marks a failover as one that a drill brought about.
+func (s *Server) MarkDrill(ctx context.Context, req *sentinelv1.MarkDrillRequest) (*sentinelv1.MarkDrillResponse, error) {
+	base, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	mark := &raftlogv1.MarkDrill{Master: req.GetName(), Epoch: req.GetEpoch()}
+	out, err := s.carryOut(ctx, base, change{command: &raftlogv1.Command{Op: &raftlogv1.Command_MarkDrill{MarkDrill: mark}}, name: req.GetName()})
+	if err != nil {
+		return nil, err
+	}
+	s.record(ctx, "mark of a drill", req.GetName(), out, false)
+	return &sentinelv1.MarkDrillResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed}, nil
 }
 
 // ordering is what the requests for a failover and for a switchover have in common.

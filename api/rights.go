@@ -46,6 +46,7 @@ var rights = map[string]string{
 	sentinelv1.AdminService_ExplainMaster_FullMethodName:    "sentinel|ckquorum",
 	sentinelv1.AdminService_CheckFailovers_FullMethodName:   "sentinel|ckquorum",
 	sentinelv1.AdminService_ListFailovers_FullMethodName:    "sentinel|masters",
+	sentinelv1.AdminService_MarkDrill_FullMethodName:        "sentinel|failover",
 	sentinelv1.AdminService_GetSettings_FullMethodName:      "sentinel|config",
 	sentinelv1.AdminService_UpdateSettings_FullMethodName:   "sentinel|config",
 	sentinelv1.AdminService_ListUsers_FullMethodName:        "acl|list",

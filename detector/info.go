@@ -131,6 +131,8 @@ func (i *Info) set(name, value []byte) {
 	switch string(name) {
 	case "redis_version":
 		i.Version = word(value)
+	case "valkey_version":
+		i.Valkey = word(value)
 	case "run_id":
 		i.RunID = word(value)
 	case "role":

@@ -125,7 +125,9 @@ const (
 // Info is what an instance says of itself in INFO (sections server, replication, persistence, keyspace; a missing field has its
 // zero value, -1 for offsets and times).
 type Info struct {
+	// Version is the redis_version. A Valkey says 7.2.4 there for ever, and its own version in Valkey.
 	Version string
+	Valkey  string
 	RunID   string
 	Role    raftfsm.Role
 	Uptime  time.Duration

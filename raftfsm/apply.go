@@ -140,6 +140,8 @@ func (d *draft) apply(c *raftlogv1.Command) verdict {
 		return d.fence(op.Fence)
 	case *raftlogv1.Command_Await:
 		return d.await(op.Await)
+	case *raftlogv1.Command_MarkDrill:
+		return d.markDrill(op.MarkDrill)
 	case *raftlogv1.Command_Delivered:
 		return d.deliver(op.Delivered)
 	}

@@ -183,6 +183,27 @@ func (d *draft) recordStep(c *raftlogv1.RecordStep) verdict {
 	return done()
 }
 
+// markDrill marks an open or a past failover as a drill's.
+func (d *draft) markDrill(c *raftlogv1.MarkDrill) verdict {
+	m, v := d.master(c.GetMaster())
+	if m == nil {
+		return v
+	}
+	all := append(slices.Clone(m.History), m.Failover)
+	at := slices.IndexFunc(all, func(f *Failover) bool { return f != nil && f.Epoch == c.GetEpoch() })
+	if at < 0 {
+		return refuse(StaleEpoch, "no failover of %s with epoch %d is kept", m.Name, c.GetEpoch())
+	}
+	if !all[at].Drill {
+		marked := *all[at]
+		marked.Drill = true
+		all[at] = &marked
+		e, past := d.edit(m.Name), len(m.History)
+		e.History, e.Failover = all[:past:past], all[past]
+	}
+	return done()
+}
+
 func stepEvent(name string) string {
 	switch name {
 	case StepRepoint:

@@ -9,7 +9,7 @@ import (
 )
 
 // Level is the feature level of this build: the highest command level it can apply.
-const Level = 10
+const Level = 11
 
 // LevelOf is the lowest feature level at which a command may be proposed. Nodes of every release that knows the level apply
 // it alike, so that a command is never given a higher one.
@@ -97,6 +97,8 @@ func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
 		return 7, "a fence"
 	case *raftlogv1.Command_Await:
 		return 9, "waiting for a master whose replica lacks writes"
+	case *raftlogv1.Command_MarkDrill:
+		return 11, "the mark of a drill"
 	case *raftlogv1.Command_Delivered:
 		return 2, "the cursor of webhooks"
 	}

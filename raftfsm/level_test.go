@@ -61,6 +61,12 @@ func TestCommandsAboveTheLevelAreRefused(t *testing.T) {
 		}},
 		{"monitor a master that nobody has seen", 9, func(*log) *raftlogv1.Command { return unverified("n", 9) }},
 		{"monitor with an emoji of several parts", 10, func(*log) *raftlogv1.Command { return monitor("👩\u200d💻", 9) }},
+		{"mark a drill", 11, func(l *log) *raftlogv1.Command {
+			if l.master("m").Failover == nil {
+				l.ok(l.begin("m", 902, func(b *raftlogv1.BeginFailover) { b.Kind = raftfsm.KindForced }))
+			}
+			return markDrill("m", l.master("m").Failover.Epoch)
+		}},
 		{"delivered", 2, func(*log) *raftlogv1.Command { return deliver(1, 0) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -146,6 +146,9 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 	case 17:
 		return l.resolve(name, 904+int(x/2)%2, fmt.Sprintf("10.1.0.%d", int(x/2)*3))
 	case 18:
+		if x%16 == 15 {
+			return markDrill(name, m.Epoch-uint64(x/16%2))
+		}
 		if past := m.History; x > 128 && len(past) > 0 {
 			return l.amended(name, int(past[0].From.Port), past[0].Epoch, raftlogv1.LossKind(x%5), int64(x%7)-1)
 		}

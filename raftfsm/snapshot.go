@@ -369,7 +369,7 @@ func failoverRecord(f *Failover) *raftlogv1.FailoverRecord {
 		BegunIndex: f.BegunIndex, BegunAtMs: f.BegunAtMs, SwitchedIndex: f.SwitchedIndex, SwitchedAtMs: f.SwitchedAtMs,
 		EndedIndex: f.EndedIndex, EndedAtMs: f.EndedAtMs, Replaces: f.Replaces, OldOffset: f.OldOffset,
 		OldOffsetAgeMs: f.OldOffsetAgeMs, OldReplId: f.OldReplID, OdownAtMs: f.ODownAtMs, Leader: f.Leader,
-		PromotedOffset: f.PromotedOffset, MaxWaitMs: f.MaxWaitMs, Actor: f.Actor, LostRunId: f.LostRunID, Kept: f.Kept,
+		PromotedOffset: f.PromotedOffset, MaxWaitMs: f.MaxWaitMs, Actor: f.Actor, LostRunId: f.LostRunID, Kept: f.Kept, Drill: f.Drill,
 		Candidates: each(f.Candidates, Candidate.Proto), Steps: each(f.Steps, Step.Proto),
 	}
 }
@@ -384,7 +384,7 @@ func failoverOf(r *raftlogv1.FailoverRecord) *Failover {
 		OldReplID: r.GetOldReplId(), PromotedOffset: r.GetPromotedOffset(), ODownAtMs: r.GetOdownAtMs(), BegunIndex: r.GetBegunIndex(),
 		BegunAtMs: r.GetBegunAtMs(), SwitchedIndex: r.GetSwitchedIndex(), SwitchedAtMs: r.GetSwitchedAtMs(),
 		EndedIndex: r.GetEndedIndex(), EndedAtMs: r.GetEndedAtMs(), MaxWaitMs: r.GetMaxWaitMs(), Actor: r.GetActor(), LostRunID: r.GetLostRunId(),
-		Kept: r.GetKept(),
+		Kept: r.GetKept(), Drill: r.GetDrill(),
 	}
 }
 

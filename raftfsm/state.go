@@ -219,6 +219,8 @@ type Failover struct {
 	Actor string
 	// Kept says where the writes are that only the old master had; "" where none were kept.
 	Kept string
+	// Drill: a drill brought it about.
+	Drill bool
 
 	ODownAtMs     int64
 	BegunIndex    uint64

@@ -54,7 +54,7 @@ func (r *reading) failovers(ctx context.Context, q *sentinelv1.ListFailoversRequ
 func historyTable(failovers []*sentinelv1.Failover) *render.Table {
 	t := render.NewTable("BEGUN", "MASTER", "EPOCH", "KIND", "FROM", "TO", "OUTCOME", "SWITCHED AFTER", "LOST")
 	for _, f := range failovers {
-		t.Add(render.Time(f.GetBegunAt()), f.GetMaster(), f.GetEpoch(), render.Enum(f.GetKind()),
+		t.Add(render.Time(f.GetBegunAt()), f.GetMaster(), f.GetEpoch(), render.Kind(f),
 			client.HostPort(f.GetFrom()), client.HostPort(f.GetTo()), render.Outcome(f.GetOutcome()), render.Took(f), render.Loss(f.GetLossKind(), f.GetLossBytes()))
 	}
 	return t

@@ -13,7 +13,7 @@ func Failover(f *sentinelv1.Failover) *Table {
 	t := NewTable()
 	t.Add("master", f.GetMaster())
 	t.Add("epoch", f.GetEpoch())
-	t.Add("kind", Enum(f.GetKind()))
+	t.Add("kind", Kind(f))
 	t.Add("from", client.HostPort(f.GetFrom()))
 	t.Add("to", client.HostPort(f.GetTo()))
 	t.Add("why", f.GetReason())
@@ -45,6 +45,14 @@ func Failover(f *sentinelv1.Failover) *Table {
 		t.Add("step", Step(s))
 	}
 	return t
+}
+
+// Kind is why a failover ran, and whether a drill brought it about.
+func Kind(f *sentinelv1.Failover) string {
+	if f.GetDrill() {
+		return Enum(f.GetKind()) + " (drill)"
+	}
+	return Enum(f.GetKind())
 }
 
 // Outcome is how a failover ended, or "open".

@@ -413,6 +413,7 @@ type Command struct {
 	//	*Command_Correct
 	//	*Command_Fence
 	//	*Command_Await
+	//	*Command_MarkDrill
 	//	*Command_Delivered
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
@@ -742,6 +743,15 @@ func (x *Command) GetAwait() *Await {
 	return nil
 }
 
+func (x *Command) GetMarkDrill() *MarkDrill {
+	if x != nil {
+		if x, ok := x.Op.(*Command_MarkDrill); ok {
+			return x.MarkDrill
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetDelivered() *Delivered {
 	if x != nil {
 		if x, ok := x.Op.(*Command_Delivered); ok {
@@ -879,6 +889,10 @@ type Command_Await struct {
 	Await *Await `protobuf:"bytes,47,opt,name=await,proto3,oneof"`
 }
 
+type Command_MarkDrill struct {
+	MarkDrill *MarkDrill `protobuf:"bytes,48,opt,name=mark_drill,json=markDrill,proto3,oneof"`
+}
+
 type Command_Delivered struct {
 	Delivered *Delivered `protobuf:"bytes,50,opt,name=delivered,proto3,oneof"`
 }
@@ -944,6 +958,8 @@ func (*Command_Correct) isCommand_Op() {}
 func (*Command_Fence) isCommand_Op() {}
 
 func (*Command_Await) isCommand_Op() {}
+
+func (*Command_MarkDrill) isCommand_Op() {}
 
 func (*Command_Delivered) isCommand_Op() {}
 
@@ -3465,6 +3481,59 @@ func (x *RecordStep) GetStep() *Step {
 	return nil
 }
 
+// MarkDrill records that a failover, open or ended, was brought about by a drill. Level 11.
+type MarkDrill struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Master        string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MarkDrill) Reset() {
+	*x = MarkDrill{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MarkDrill) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MarkDrill) ProtoMessage() {}
+
+func (x *MarkDrill) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MarkDrill.ProtoReflect.Descriptor instead.
+func (*MarkDrill) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *MarkDrill) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *MarkDrill) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
 // Loss is what a failover may have lost of the old master's writes.
 type Loss struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3476,7 +3545,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3488,7 +3557,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3501,7 +3570,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{35}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Loss) GetKind() LossKind {
@@ -3532,7 +3601,7 @@ type EndFailover struct {
 
 func (x *EndFailover) Reset() {
 	*x = EndFailover{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3544,7 +3613,7 @@ func (x *EndFailover) String() string {
 func (*EndFailover) ProtoMessage() {}
 
 func (x *EndFailover) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3557,7 +3626,7 @@ func (x *EndFailover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndFailover.ProtoReflect.Descriptor instead.
 func (*EndFailover) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{36}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *EndFailover) GetMaster() string {
@@ -3608,7 +3677,7 @@ type Adopt struct {
 
 func (x *Adopt) Reset() {
 	*x = Adopt{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3620,7 +3689,7 @@ func (x *Adopt) String() string {
 func (*Adopt) ProtoMessage() {}
 
 func (x *Adopt) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3633,7 +3702,7 @@ func (x *Adopt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adopt.ProtoReflect.Descriptor instead.
 func (*Adopt) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{37}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Adopt) GetMaster() string {
@@ -3685,7 +3754,7 @@ type Correct struct {
 
 func (x *Correct) Reset() {
 	*x = Correct{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3697,7 +3766,7 @@ func (x *Correct) String() string {
 func (*Correct) ProtoMessage() {}
 
 func (x *Correct) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3710,7 +3779,7 @@ func (x *Correct) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Correct.ProtoReflect.Descriptor instead.
 func (*Correct) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{38}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Correct) GetMaster() string {
@@ -3795,7 +3864,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3807,7 +3876,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3820,7 +3889,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{39}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Fence) GetMaster() string {
@@ -3878,7 +3947,7 @@ type WriteLimits struct {
 
 func (x *WriteLimits) Reset() {
 	*x = WriteLimits{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3890,7 +3959,7 @@ func (x *WriteLimits) String() string {
 func (*WriteLimits) ProtoMessage() {}
 
 func (x *WriteLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3903,7 +3972,7 @@ func (x *WriteLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteLimits.ProtoReflect.Descriptor instead.
 func (*WriteLimits) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{40}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *WriteLimits) GetInstance() *Address {
@@ -3945,7 +4014,7 @@ type Await struct {
 
 func (x *Await) Reset() {
 	*x = Await{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3957,7 +4026,7 @@ func (x *Await) String() string {
 func (*Await) ProtoMessage() {}
 
 func (x *Await) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3970,7 +4039,7 @@ func (x *Await) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Await.ProtoReflect.Descriptor instead.
 func (*Await) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{41}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Await) GetMaster() string {
@@ -4026,7 +4095,7 @@ type Delivered struct {
 
 func (x *Delivered) Reset() {
 	*x = Delivered{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4038,7 +4107,7 @@ func (x *Delivered) String() string {
 func (*Delivered) ProtoMessage() {}
 
 func (x *Delivered) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4051,7 +4120,7 @@ func (x *Delivered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivered.ProtoReflect.Descriptor instead.
 func (*Delivered) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{42}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Delivered) GetIndex() uint64 {
@@ -4105,7 +4174,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4117,7 +4186,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4130,7 +4199,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -4269,7 +4338,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4281,7 +4350,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4294,7 +4363,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Backup) GetTakenAtMs() int64 {
@@ -4344,7 +4413,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4356,7 +4425,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4369,7 +4438,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RaftServer) GetId() string {
@@ -4410,7 +4479,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4422,7 +4491,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4435,7 +4504,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -4537,7 +4606,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4549,7 +4618,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4562,7 +4631,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -4594,7 +4663,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4606,7 +4675,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4619,7 +4688,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *NodeRecord) GetRegistration() *RegisterNode {
@@ -4661,7 +4730,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4673,7 +4742,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4686,7 +4755,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TombstoneRecord) GetName() string {
@@ -4737,7 +4806,7 @@ type EventRecord struct {
 
 func (x *EventRecord) Reset() {
 	*x = EventRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4749,7 +4818,7 @@ func (x *EventRecord) String() string {
 func (*EventRecord) ProtoMessage() {}
 
 func (x *EventRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4762,7 +4831,7 @@ func (x *EventRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventRecord.ProtoReflect.Descriptor instead.
 func (*EventRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *EventRecord) GetIndex() uint64 {
@@ -4927,7 +4996,7 @@ type VoteRecord struct {
 
 func (x *VoteRecord) Reset() {
 	*x = VoteRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4939,7 +5008,7 @@ func (x *VoteRecord) String() string {
 func (*VoteRecord) ProtoMessage() {}
 
 func (x *VoteRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4952,7 +5021,7 @@ func (x *VoteRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRecord.ProtoReflect.Descriptor instead.
 func (*VoteRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *VoteRecord) GetNode() string {
@@ -5020,7 +5089,7 @@ type InstanceRecord struct {
 
 func (x *InstanceRecord) Reset() {
 	*x = InstanceRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5032,7 +5101,7 @@ func (x *InstanceRecord) String() string {
 func (*InstanceRecord) ProtoMessage() {}
 
 func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5045,7 +5114,7 @@ func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceRecord.ProtoReflect.Descriptor instead.
 func (*InstanceRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *InstanceRecord) GetFacts() *InstanceFacts {
@@ -5144,13 +5213,14 @@ type FailoverRecord struct {
 	Actor          string                 `protobuf:"bytes,28,opt,name=actor,proto3" json:"actor,omitempty"`
 	LostRunId      string                 `protobuf:"bytes,29,opt,name=lost_run_id,json=lostRunId,proto3" json:"lost_run_id,omitempty"`
 	Kept           string                 `protobuf:"bytes,30,opt,name=kept,proto3" json:"kept,omitempty"`
+	Drill          bool                   `protobuf:"varint,31,opt,name=drill,proto3" json:"drill,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *FailoverRecord) Reset() {
 	*x = FailoverRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5162,7 +5232,7 @@ func (x *FailoverRecord) String() string {
 func (*FailoverRecord) ProtoMessage() {}
 
 func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5175,7 +5245,7 @@ func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverRecord.ProtoReflect.Descriptor instead.
 func (*FailoverRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FailoverRecord) GetOperationId() string {
@@ -5388,6 +5458,13 @@ func (x *FailoverRecord) GetKept() string {
 	return ""
 }
 
+func (x *FailoverRecord) GetDrill() bool {
+	if x != nil {
+		return x.Drill
+	}
+	return false
+}
+
 // PauseRecord is a pause or a hold.
 type PauseRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5401,7 +5478,7 @@ type PauseRecord struct {
 
 func (x *PauseRecord) Reset() {
 	*x = PauseRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5413,7 +5490,7 @@ func (x *PauseRecord) String() string {
 func (*PauseRecord) ProtoMessage() {}
 
 func (x *PauseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5426,7 +5503,7 @@ func (x *PauseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRecord.ProtoReflect.Descriptor instead.
 func (*PauseRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PauseRecord) GetActor() string {
@@ -5470,7 +5547,7 @@ type ConflictRecord struct {
 
 func (x *ConflictRecord) Reset() {
 	*x = ConflictRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5482,7 +5559,7 @@ func (x *ConflictRecord) String() string {
 func (*ConflictRecord) ProtoMessage() {}
 
 func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5495,7 +5572,7 @@ func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConflictRecord.ProtoReflect.Descriptor instead.
 func (*ConflictRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ConflictRecord) GetAddress() *Address {
@@ -5558,7 +5635,7 @@ type MasterRecord struct {
 
 func (x *MasterRecord) Reset() {
 	*x = MasterRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5570,7 +5647,7 @@ func (x *MasterRecord) String() string {
 func (*MasterRecord) ProtoMessage() {}
 
 func (x *MasterRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5583,7 +5660,7 @@ func (x *MasterRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterRecord.ProtoReflect.Descriptor instead.
 func (*MasterRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *MasterRecord) GetName() string {
@@ -5752,7 +5829,7 @@ var File_proto_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"\x1eproto/raftlog/v1/raftlog.proto\x12\n" +
-	"raftlog.v1\"\xcc\r\n" +
+	"raftlog.v1\"\x84\x0e\n" +
 	"\aCommand\x12*\n" +
 	"\x06header\x18\x01 \x01(\v2\x12.raftlog.v1.HeaderR\x06header\x12&\n" +
 	"\x04mark\x18\n" +
@@ -5789,7 +5866,9 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05adopt\x18, \x01(\v2\x11.raftlog.v1.AdoptH\x00R\x05adopt\x12/\n" +
 	"\acorrect\x18- \x01(\v2\x13.raftlog.v1.CorrectH\x00R\acorrect\x12)\n" +
 	"\x05fence\x18. \x01(\v2\x11.raftlog.v1.FenceH\x00R\x05fence\x12)\n" +
-	"\x05await\x18/ \x01(\v2\x11.raftlog.v1.AwaitH\x00R\x05await\x125\n" +
+	"\x05await\x18/ \x01(\v2\x11.raftlog.v1.AwaitH\x00R\x05await\x126\n" +
+	"\n" +
+	"mark_drill\x180 \x01(\v2\x15.raftlog.v1.MarkDrillH\x00R\tmarkDrill\x125\n" +
 	"\tdelivered\x182 \x01(\v2\x15.raftlog.v1.DeliveredH\x00R\tdeliveredB\x04\n" +
 	"\x02op\"\x8a\x01\n" +
 	"\x06Header\x12\x14\n" +
@@ -6006,7 +6085,10 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"RecordStep\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12$\n" +
-	"\x04step\x18\x03 \x01(\v2\x10.raftlog.v1.StepR\x04step\"F\n" +
+	"\x04step\x18\x03 \x01(\v2\x10.raftlog.v1.StepR\x04step\"9\n" +
+	"\tMarkDrill\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"F\n" +
 	"\x04Loss\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.raftlog.v1.LossKindR\x04kind\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\"\xb0\x01\n" +
@@ -6154,7 +6236,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\vtaken_at_ms\x18\a \x03(\x03R\ttakenAtMs\x129\n" +
 	"\vrole_before\x18\b \x01(\x0e2\x18.raftlog.v1.InstanceRoleR\n" +
 	"roleBefore\x12\x1a\n" +
-	"\breplaced\x18\t \x01(\bR\breplaced\"\xa2\b\n" +
+	"\breplaced\x18\t \x01(\bR\breplaced\"\xb8\b\n" +
 	"\x0eFailoverRecord\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12,\n" +
@@ -6192,7 +6274,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\vmax_wait_ms\x18\x1b \x01(\x03R\tmaxWaitMs\x12\x14\n" +
 	"\x05actor\x18\x1c \x01(\tR\x05actor\x12\x1e\n" +
 	"\vlost_run_id\x18\x1d \x01(\tR\tlostRunId\x12\x12\n" +
-	"\x04kept\x18\x1e \x01(\tR\x04kept\"q\n" +
+	"\x04kept\x18\x1e \x01(\tR\x04kept\x12\x14\n" +
+	"\x05drill\x18\x1f \x01(\bR\x05drill\"q\n" +
 	"\vPauseRecord\x12\x14\n" +
 	"\x05actor\x18\x01 \x01(\tR\x05actor\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x19\n" +
@@ -6283,7 +6366,7 @@ func file_proto_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(Cause)(0),              // 0: raftlog.v1.Cause
 	(InstanceRole)(0),       // 1: raftlog.v1.InstanceRole
@@ -6326,28 +6409,29 @@ var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*BeginFailover)(nil),   // 38: raftlog.v1.BeginFailover
 	(*SwitchMaster)(nil),    // 39: raftlog.v1.SwitchMaster
 	(*RecordStep)(nil),      // 40: raftlog.v1.RecordStep
-	(*Loss)(nil),            // 41: raftlog.v1.Loss
-	(*EndFailover)(nil),     // 42: raftlog.v1.EndFailover
-	(*Adopt)(nil),           // 43: raftlog.v1.Adopt
-	(*Correct)(nil),         // 44: raftlog.v1.Correct
-	(*Fence)(nil),           // 45: raftlog.v1.Fence
-	(*WriteLimits)(nil),     // 46: raftlog.v1.WriteLimits
-	(*Await)(nil),           // 47: raftlog.v1.Await
-	(*Delivered)(nil),       // 48: raftlog.v1.Delivered
-	(*SnapshotHeader)(nil),  // 49: raftlog.v1.SnapshotHeader
-	(*Backup)(nil),          // 50: raftlog.v1.Backup
-	(*RaftServer)(nil),      // 51: raftlog.v1.RaftServer
-	(*SnapshotRecord)(nil),  // 52: raftlog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil), // 53: raftlog.v1.SnapshotTrailer
-	(*NodeRecord)(nil),      // 54: raftlog.v1.NodeRecord
-	(*TombstoneRecord)(nil), // 55: raftlog.v1.TombstoneRecord
-	(*EventRecord)(nil),     // 56: raftlog.v1.EventRecord
-	(*VoteRecord)(nil),      // 57: raftlog.v1.VoteRecord
-	(*InstanceRecord)(nil),  // 58: raftlog.v1.InstanceRecord
-	(*FailoverRecord)(nil),  // 59: raftlog.v1.FailoverRecord
-	(*PauseRecord)(nil),     // 60: raftlog.v1.PauseRecord
-	(*ConflictRecord)(nil),  // 61: raftlog.v1.ConflictRecord
-	(*MasterRecord)(nil),    // 62: raftlog.v1.MasterRecord
+	(*MarkDrill)(nil),       // 41: raftlog.v1.MarkDrill
+	(*Loss)(nil),            // 42: raftlog.v1.Loss
+	(*EndFailover)(nil),     // 43: raftlog.v1.EndFailover
+	(*Adopt)(nil),           // 44: raftlog.v1.Adopt
+	(*Correct)(nil),         // 45: raftlog.v1.Correct
+	(*Fence)(nil),           // 46: raftlog.v1.Fence
+	(*WriteLimits)(nil),     // 47: raftlog.v1.WriteLimits
+	(*Await)(nil),           // 48: raftlog.v1.Await
+	(*Delivered)(nil),       // 49: raftlog.v1.Delivered
+	(*SnapshotHeader)(nil),  // 50: raftlog.v1.SnapshotHeader
+	(*Backup)(nil),          // 51: raftlog.v1.Backup
+	(*RaftServer)(nil),      // 52: raftlog.v1.RaftServer
+	(*SnapshotRecord)(nil),  // 53: raftlog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil), // 54: raftlog.v1.SnapshotTrailer
+	(*NodeRecord)(nil),      // 55: raftlog.v1.NodeRecord
+	(*TombstoneRecord)(nil), // 56: raftlog.v1.TombstoneRecord
+	(*EventRecord)(nil),     // 57: raftlog.v1.EventRecord
+	(*VoteRecord)(nil),      // 58: raftlog.v1.VoteRecord
+	(*InstanceRecord)(nil),  // 59: raftlog.v1.InstanceRecord
+	(*FailoverRecord)(nil),  // 60: raftlog.v1.FailoverRecord
+	(*PauseRecord)(nil),     // 61: raftlog.v1.PauseRecord
+	(*ConflictRecord)(nil),  // 62: raftlog.v1.ConflictRecord
+	(*MasterRecord)(nil),    // 63: raftlog.v1.MasterRecord
 }
 var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	7,   // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
@@ -6377,111 +6461,112 @@ var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	38,  // 24: raftlog.v1.Command.begin_failover:type_name -> raftlog.v1.BeginFailover
 	39,  // 25: raftlog.v1.Command.switch_master:type_name -> raftlog.v1.SwitchMaster
 	40,  // 26: raftlog.v1.Command.record_step:type_name -> raftlog.v1.RecordStep
-	42,  // 27: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
-	43,  // 28: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
-	44,  // 29: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
-	45,  // 30: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
-	47,  // 31: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
-	48,  // 32: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
-	8,   // 33: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
-	8,   // 34: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
-	8,   // 35: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
-	8,   // 36: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
-	9,   // 37: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
-	8,   // 38: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
-	9,   // 39: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
-	8,   // 40: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
-	9,   // 41: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
-	8,   // 42: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
-	8,   // 43: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
-	8,   // 44: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
-	8,   // 45: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
-	9,   // 46: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
-	8,   // 47: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
-	0,   // 48: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
-	29,  // 49: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
-	29,  // 50: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
-	8,   // 51: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
-	1,   // 52: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
-	32,  // 53: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
-	8,   // 54: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
-	8,   // 55: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
-	34,  // 56: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
-	8,   // 57: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
-	8,   // 58: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
-	2,   // 59: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
-	8,   // 60: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
-	8,   // 61: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
-	36,  // 62: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
-	8,   // 63: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
-	8,   // 64: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
-	37,  // 65: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
-	32,  // 66: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
-	37,  // 67: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
-	4,   // 68: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
-	3,   // 69: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
-	41,  // 70: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
-	8,   // 71: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
-	8,   // 72: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
-	5,   // 73: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
-	41,  // 74: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
-	8,   // 75: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
-	46,  // 76: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
-	8,   // 77: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
-	8,   // 78: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
-	8,   // 79: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
-	51,  // 80: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
-	56,  // 81: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
-	9,   // 82: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
-	48,  // 83: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
-	50,  // 84: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
-	27,  // 85: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
-	28,  // 86: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
-	54,  // 87: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
-	62,  // 88: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
-	55,  // 89: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
-	56,  // 90: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
-	53,  // 91: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
-	12,  // 92: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
-	60,  // 93: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
-	1,   // 94: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
-	8,   // 95: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
-	8,   // 96: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
-	8,   // 97: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
-	8,   // 98: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
-	0,   // 99: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
-	8,   // 100: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
-	0,   // 101: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
-	32,  // 102: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
-	60,  // 103: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
-	1,   // 104: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
-	2,   // 105: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
-	8,   // 106: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
-	8,   // 107: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
-	57,  // 108: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
-	36,  // 109: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
-	37,  // 110: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
-	3,   // 111: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
-	41,  // 112: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
-	8,   // 113: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
-	8,   // 114: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
-	9,   // 115: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
-	8,   // 116: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
-	58,  // 117: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
-	57,  // 118: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
-	59,  // 119: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
-	59,  // 120: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
-	60,  // 121: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
-	60,  // 122: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
-	61,  // 123: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
-	45,  // 124: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
-	46,  // 125: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
-	47,  // 126: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
-	127, // [127:127] is the sub-list for method output_type
-	127, // [127:127] is the sub-list for method input_type
-	127, // [127:127] is the sub-list for extension type_name
-	127, // [127:127] is the sub-list for extension extendee
-	0,   // [0:127] is the sub-list for field type_name
+	43,  // 27: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
+	44,  // 28: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
+	45,  // 29: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
+	46,  // 30: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
+	48,  // 31: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
+	41,  // 32: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
+	49,  // 33: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
+	8,   // 34: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
+	8,   // 35: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
+	8,   // 36: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
+	8,   // 37: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
+	9,   // 38: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
+	8,   // 39: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
+	9,   // 40: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
+	8,   // 41: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
+	9,   // 42: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
+	8,   // 43: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
+	8,   // 44: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
+	8,   // 45: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
+	8,   // 46: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
+	9,   // 47: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
+	8,   // 48: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
+	0,   // 49: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
+	29,  // 50: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
+	29,  // 51: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
+	8,   // 52: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
+	1,   // 53: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
+	32,  // 54: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
+	8,   // 55: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
+	8,   // 56: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
+	34,  // 57: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
+	8,   // 58: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
+	8,   // 59: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
+	2,   // 60: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
+	8,   // 61: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
+	8,   // 62: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
+	36,  // 63: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
+	8,   // 64: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
+	8,   // 65: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
+	37,  // 66: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
+	32,  // 67: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
+	37,  // 68: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
+	4,   // 69: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
+	3,   // 70: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
+	42,  // 71: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
+	8,   // 72: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
+	8,   // 73: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
+	5,   // 74: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
+	42,  // 75: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
+	8,   // 76: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
+	47,  // 77: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
+	8,   // 78: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
+	8,   // 79: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
+	8,   // 80: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
+	52,  // 81: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
+	57,  // 82: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
+	9,   // 83: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
+	49,  // 84: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
+	51,  // 85: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
+	27,  // 86: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
+	28,  // 87: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
+	55,  // 88: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
+	63,  // 89: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
+	56,  // 90: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
+	57,  // 91: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
+	54,  // 92: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
+	12,  // 93: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
+	61,  // 94: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
+	1,   // 95: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
+	8,   // 96: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
+	8,   // 97: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
+	8,   // 98: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
+	8,   // 99: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
+	0,   // 100: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
+	8,   // 101: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
+	0,   // 102: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
+	32,  // 103: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
+	61,  // 104: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
+	1,   // 105: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
+	2,   // 106: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
+	8,   // 107: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
+	8,   // 108: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
+	58,  // 109: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
+	36,  // 110: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
+	37,  // 111: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
+	3,   // 112: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
+	42,  // 113: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
+	8,   // 114: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
+	8,   // 115: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
+	9,   // 116: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
+	8,   // 117: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
+	59,  // 118: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
+	58,  // 119: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
+	60,  // 120: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
+	60,  // 121: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
+	61,  // 122: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
+	61,  // 123: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
+	62,  // 124: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
+	46,  // 125: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
+	47,  // 126: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
+	48,  // 127: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
+	128, // [128:128] is the sub-list for method output_type
+	128, // [128:128] is the sub-list for method input_type
+	128, // [128:128] is the sub-list for extension type_name
+	128, // [128:128] is the sub-list for extension extendee
+	0,   // [0:128] is the sub-list for field type_name
 }
 
 func init() { file_proto_raftlog_v1_raftlog_proto_init() }
@@ -6521,10 +6606,11 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 		(*Command_Correct)(nil),
 		(*Command_Fence)(nil),
 		(*Command_Await)(nil),
+		(*Command_MarkDrill)(nil),
 		(*Command_Delivered)(nil),
 	}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[30].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[46].OneofWrappers = []any{
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[47].OneofWrappers = []any{
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Tombstone)(nil),
@@ -6537,7 +6623,7 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_raftlog_v1_raftlog_proto_rawDesc), len(file_proto_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   57,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

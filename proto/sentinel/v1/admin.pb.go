@@ -3036,6 +3036,120 @@ func (x *ListFailoversResponse) GetNextPageToken() string {
 	return ""
 }
 
+// MarkDrillRequest names a failover by its master and epoch.
+type MarkDrillRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MarkDrillRequest) Reset() {
+	*x = MarkDrillRequest{}
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MarkDrillRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MarkDrillRequest) ProtoMessage() {}
+
+func (x *MarkDrillRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MarkDrillRequest.ProtoReflect.Descriptor instead.
+func (*MarkDrillRequest) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *MarkDrillRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *MarkDrillRequest) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+// MarkDrillResponse says whether it had no mark yet.
+type MarkDrillResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	Changed       bool                   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MarkDrillResponse) Reset() {
+	*x = MarkDrillResponse{}
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MarkDrillResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MarkDrillResponse) ProtoMessage() {}
+
+func (x *MarkDrillResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MarkDrillResponse.ProtoReflect.Descriptor instead.
+func (*MarkDrillResponse) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *MarkDrillResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *MarkDrillResponse) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *MarkDrillResponse) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
 // Settings are those of the whole cluster. An unset field is left as it is by an update.
 type Settings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3055,7 +3169,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[38]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3067,7 +3181,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[38]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3080,7 +3194,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Settings) GetResolveHostnames() bool {
@@ -3121,7 +3235,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[39]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3133,7 +3247,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[39]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3146,7 +3260,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GetSettingsRequest) GetConsistency() Consistency {
@@ -3169,7 +3283,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[40]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3181,7 +3295,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[40]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3194,7 +3308,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GetSettingsResponse) GetClusterId() string {
@@ -3236,7 +3350,7 @@ type UpdateSettingsRequest struct {
 
 func (x *UpdateSettingsRequest) Reset() {
 	*x = UpdateSettingsRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[41]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3248,7 +3362,7 @@ func (x *UpdateSettingsRequest) String() string {
 func (*UpdateSettingsRequest) ProtoMessage() {}
 
 func (x *UpdateSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[41]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3261,7 +3375,7 @@ func (x *UpdateSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSettingsRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *UpdateSettingsRequest) GetSettings() *Settings {
@@ -3291,7 +3405,7 @@ type UpdateSettingsResponse struct {
 
 func (x *UpdateSettingsResponse) Reset() {
 	*x = UpdateSettingsResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[42]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3303,7 +3417,7 @@ func (x *UpdateSettingsResponse) String() string {
 func (*UpdateSettingsResponse) ProtoMessage() {}
 
 func (x *UpdateSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[42]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3316,7 +3430,7 @@ func (x *UpdateSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSettingsResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *UpdateSettingsResponse) GetClusterId() string {
@@ -3361,7 +3475,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[43]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3373,7 +3487,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[43]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3386,7 +3500,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *User) GetName() string {
@@ -3419,7 +3533,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[44]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3431,7 +3545,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[44]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3444,7 +3558,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 // ListUsersResponse has the users in name order.
@@ -3459,7 +3573,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[45]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3471,7 +3585,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[45]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3484,7 +3598,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListUsersResponse) GetClusterId() string {
@@ -3520,7 +3634,7 @@ type SetUserRequest struct {
 
 func (x *SetUserRequest) Reset() {
 	*x = SetUserRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[46]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3532,7 +3646,7 @@ func (x *SetUserRequest) String() string {
 func (*SetUserRequest) ProtoMessage() {}
 
 func (x *SetUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[46]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3545,7 +3659,7 @@ func (x *SetUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUserRequest.ProtoReflect.Descriptor instead.
 func (*SetUserRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SetUserRequest) GetName() string {
@@ -3582,7 +3696,7 @@ type SetUserResponse struct {
 
 func (x *SetUserResponse) Reset() {
 	*x = SetUserResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[47]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3594,7 +3708,7 @@ func (x *SetUserResponse) String() string {
 func (*SetUserResponse) ProtoMessage() {}
 
 func (x *SetUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[47]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3607,7 +3721,7 @@ func (x *SetUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUserResponse.ProtoReflect.Descriptor instead.
 func (*SetUserResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SetUserResponse) GetClusterId() string {
@@ -3649,7 +3763,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[48]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3661,7 +3775,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[48]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3674,7 +3788,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -3703,7 +3817,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[49]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3715,7 +3829,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[49]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3728,7 +3842,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RemoveUserResponse) GetClusterId() string {
@@ -3774,7 +3888,7 @@ type Proxy struct {
 
 func (x *Proxy) Reset() {
 	*x = Proxy{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[50]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3786,7 +3900,7 @@ func (x *Proxy) String() string {
 func (*Proxy) ProtoMessage() {}
 
 func (x *Proxy) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[50]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3799,7 +3913,7 @@ func (x *Proxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proxy.ProtoReflect.Descriptor instead.
 func (*Proxy) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Proxy) GetName() string {
@@ -3860,7 +3974,7 @@ type ListProxiesRequest struct {
 
 func (x *ListProxiesRequest) Reset() {
 	*x = ListProxiesRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[51]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3872,7 +3986,7 @@ func (x *ListProxiesRequest) String() string {
 func (*ListProxiesRequest) ProtoMessage() {}
 
 func (x *ListProxiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[51]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3885,7 +3999,7 @@ func (x *ListProxiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProxiesRequest.ProtoReflect.Descriptor instead.
 func (*ListProxiesRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 // ListProxiesResponse has the proxies in the order of their names.
@@ -3902,7 +4016,7 @@ type ListProxiesResponse struct {
 
 func (x *ListProxiesResponse) Reset() {
 	*x = ListProxiesResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[52]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3914,7 +4028,7 @@ func (x *ListProxiesResponse) String() string {
 func (*ListProxiesResponse) ProtoMessage() {}
 
 func (x *ListProxiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[52]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3927,7 +4041,7 @@ func (x *ListProxiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProxiesResponse.ProtoReflect.Descriptor instead.
 func (*ListProxiesResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ListProxiesResponse) GetClusterId() string {
@@ -3969,7 +4083,7 @@ type AddProxyRequest struct {
 
 func (x *AddProxyRequest) Reset() {
 	*x = AddProxyRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[53]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3981,7 +4095,7 @@ func (x *AddProxyRequest) String() string {
 func (*AddProxyRequest) ProtoMessage() {}
 
 func (x *AddProxyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[53]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3994,7 +4108,7 @@ func (x *AddProxyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddProxyRequest.ProtoReflect.Descriptor instead.
 func (*AddProxyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *AddProxyRequest) GetProxy() *Proxy {
@@ -4025,7 +4139,7 @@ type AddProxyResponse struct {
 
 func (x *AddProxyResponse) Reset() {
 	*x = AddProxyResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[54]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4037,7 +4151,7 @@ func (x *AddProxyResponse) String() string {
 func (*AddProxyResponse) ProtoMessage() {}
 
 func (x *AddProxyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[54]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4050,7 +4164,7 @@ func (x *AddProxyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddProxyResponse.ProtoReflect.Descriptor instead.
 func (*AddProxyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *AddProxyResponse) GetClusterId() string {
@@ -4093,7 +4207,7 @@ type RemoveProxyRequest struct {
 
 func (x *RemoveProxyRequest) Reset() {
 	*x = RemoveProxyRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[55]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4105,7 +4219,7 @@ func (x *RemoveProxyRequest) String() string {
 func (*RemoveProxyRequest) ProtoMessage() {}
 
 func (x *RemoveProxyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[55]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4118,7 +4232,7 @@ func (x *RemoveProxyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveProxyRequest.ProtoReflect.Descriptor instead.
 func (*RemoveProxyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RemoveProxyRequest) GetHost() string {
@@ -4156,7 +4270,7 @@ type RemoveProxyResponse struct {
 
 func (x *RemoveProxyResponse) Reset() {
 	*x = RemoveProxyResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[56]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4168,7 +4282,7 @@ func (x *RemoveProxyResponse) String() string {
 func (*RemoveProxyResponse) ProtoMessage() {}
 
 func (x *RemoveProxyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[56]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4181,7 +4295,7 @@ func (x *RemoveProxyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveProxyResponse.ProtoReflect.Descriptor instead.
 func (*RemoveProxyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RemoveProxyResponse) GetClusterId() string {
@@ -4486,7 +4600,15 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x15\n" +
 	"\x06age_ms\x18\x03 \x01(\x03R\x05ageMs\x123\n" +
 	"\tfailovers\x18\x04 \x03(\v2\x15.sentinel.v1.FailoverR\tfailovers\x12&\n" +
-	"\x0fnext_page_token\x18\x05 \x01(\tR\rnextPageToken\"\xd3\x02\n" +
+	"\x0fnext_page_token\x18\x05 \x01(\tR\rnextPageToken\"<\n" +
+	"\x10MarkDrillRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"h\n" +
+	"\x11MarkDrillResponse\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
+	"\achanged\x18\x03 \x01(\bR\achanged\"\xd3\x02\n" +
 	"\bSettings\x120\n" +
 	"\x11resolve_hostnames\x18\x01 \x01(\bH\x00R\x10resolveHostnames\x88\x01\x01\x122\n" +
 	"\x12announce_hostnames\x18\x02 \x01(\bH\x01R\x11announceHostnames\x88\x01\x01\x129\n" +
@@ -4574,7 +4696,7 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
 	"\achanged\x18\x03 \x01(\bR\achanged\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings2\xb3\x11\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings2\xff\x11\n" +
 	"\fAdminService\x12V\n" +
 	"\rMonitorMaster\x12!.sentinel.v1.MonitorMasterRequest\x1a\".sentinel.v1.MonitorMasterResponse\x12S\n" +
 	"\fUpdateMaster\x12 .sentinel.v1.UpdateMasterRequest\x1a!.sentinel.v1.UpdateMasterResponse\x12S\n" +
@@ -4593,7 +4715,8 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\vCheckQuorum\x12\x1f.sentinel.v1.CheckQuorumRequest\x1a .sentinel.v1.CheckQuorumResponse\x12V\n" +
 	"\rExplainMaster\x12!.sentinel.v1.ExplainMasterRequest\x1a\".sentinel.v1.ExplainMasterResponse\x12Y\n" +
 	"\x0eCheckFailovers\x12\".sentinel.v1.CheckFailoversRequest\x1a#.sentinel.v1.CheckFailoversResponse\x12V\n" +
-	"\rListFailovers\x12!.sentinel.v1.ListFailoversRequest\x1a\".sentinel.v1.ListFailoversResponse\x12P\n" +
+	"\rListFailovers\x12!.sentinel.v1.ListFailoversRequest\x1a\".sentinel.v1.ListFailoversResponse\x12J\n" +
+	"\tMarkDrill\x12\x1d.sentinel.v1.MarkDrillRequest\x1a\x1e.sentinel.v1.MarkDrillResponse\x12P\n" +
 	"\vGetSettings\x12\x1f.sentinel.v1.GetSettingsRequest\x1a .sentinel.v1.GetSettingsResponse\x12Y\n" +
 	"\x0eUpdateSettings\x12\".sentinel.v1.UpdateSettingsRequest\x1a#.sentinel.v1.UpdateSettingsResponse\x12J\n" +
 	"\tListUsers\x12\x1d.sentinel.v1.ListUsersRequest\x1a\x1e.sentinel.v1.ListUsersResponse\x12D\n" +
@@ -4616,7 +4739,7 @@ func file_proto_sentinel_v1_admin_proto_rawDescGZIP() []byte {
 	return file_proto_sentinel_v1_admin_proto_rawDescData
 }
 
-var file_proto_sentinel_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_proto_sentinel_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_proto_sentinel_v1_admin_proto_goTypes = []any{
 	(*MonitorMasterRequest)(nil),     // 0: sentinel.v1.MonitorMasterRequest
 	(*MonitorMasterResponse)(nil),    // 1: sentinel.v1.MonitorMasterResponse
@@ -4656,87 +4779,89 @@ var file_proto_sentinel_v1_admin_proto_goTypes = []any{
 	(*Blocker)(nil),                  // 35: sentinel.v1.Blocker
 	(*ListFailoversRequest)(nil),     // 36: sentinel.v1.ListFailoversRequest
 	(*ListFailoversResponse)(nil),    // 37: sentinel.v1.ListFailoversResponse
-	(*Settings)(nil),                 // 38: sentinel.v1.Settings
-	(*GetSettingsRequest)(nil),       // 39: sentinel.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),      // 40: sentinel.v1.GetSettingsResponse
-	(*UpdateSettingsRequest)(nil),    // 41: sentinel.v1.UpdateSettingsRequest
-	(*UpdateSettingsResponse)(nil),   // 42: sentinel.v1.UpdateSettingsResponse
-	(*User)(nil),                     // 43: sentinel.v1.User
-	(*ListUsersRequest)(nil),         // 44: sentinel.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),        // 45: sentinel.v1.ListUsersResponse
-	(*SetUserRequest)(nil),           // 46: sentinel.v1.SetUserRequest
-	(*SetUserResponse)(nil),          // 47: sentinel.v1.SetUserResponse
-	(*RemoveUserRequest)(nil),        // 48: sentinel.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),       // 49: sentinel.v1.RemoveUserResponse
-	(*Proxy)(nil),                    // 50: sentinel.v1.Proxy
-	(*ListProxiesRequest)(nil),       // 51: sentinel.v1.ListProxiesRequest
-	(*ListProxiesResponse)(nil),      // 52: sentinel.v1.ListProxiesResponse
-	(*AddProxyRequest)(nil),          // 53: sentinel.v1.AddProxyRequest
-	(*AddProxyResponse)(nil),         // 54: sentinel.v1.AddProxyResponse
-	(*RemoveProxyRequest)(nil),       // 55: sentinel.v1.RemoveProxyRequest
-	(*RemoveProxyResponse)(nil),      // 56: sentinel.v1.RemoveProxyResponse
-	(*Address)(nil),                  // 57: sentinel.v1.Address
-	(*MasterOptions)(nil),            // 58: sentinel.v1.MasterOptions
-	(*timestamppb.Timestamp)(nil),    // 59: google.protobuf.Timestamp
-	(*Master)(nil),                   // 60: sentinel.v1.Master
-	(*fieldmaskpb.FieldMask)(nil),    // 61: google.protobuf.FieldMask
-	(*Failover)(nil),                 // 62: sentinel.v1.Failover
-	(Consistency)(0),                 // 63: sentinel.v1.Consistency
-	(*Candidate)(nil),                // 64: sentinel.v1.Candidate
-	(LossKind)(0),                    // 65: sentinel.v1.LossKind
+	(*MarkDrillRequest)(nil),         // 38: sentinel.v1.MarkDrillRequest
+	(*MarkDrillResponse)(nil),        // 39: sentinel.v1.MarkDrillResponse
+	(*Settings)(nil),                 // 40: sentinel.v1.Settings
+	(*GetSettingsRequest)(nil),       // 41: sentinel.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),      // 42: sentinel.v1.GetSettingsResponse
+	(*UpdateSettingsRequest)(nil),    // 43: sentinel.v1.UpdateSettingsRequest
+	(*UpdateSettingsResponse)(nil),   // 44: sentinel.v1.UpdateSettingsResponse
+	(*User)(nil),                     // 45: sentinel.v1.User
+	(*ListUsersRequest)(nil),         // 46: sentinel.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),        // 47: sentinel.v1.ListUsersResponse
+	(*SetUserRequest)(nil),           // 48: sentinel.v1.SetUserRequest
+	(*SetUserResponse)(nil),          // 49: sentinel.v1.SetUserResponse
+	(*RemoveUserRequest)(nil),        // 50: sentinel.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),       // 51: sentinel.v1.RemoveUserResponse
+	(*Proxy)(nil),                    // 52: sentinel.v1.Proxy
+	(*ListProxiesRequest)(nil),       // 53: sentinel.v1.ListProxiesRequest
+	(*ListProxiesResponse)(nil),      // 54: sentinel.v1.ListProxiesResponse
+	(*AddProxyRequest)(nil),          // 55: sentinel.v1.AddProxyRequest
+	(*AddProxyResponse)(nil),         // 56: sentinel.v1.AddProxyResponse
+	(*RemoveProxyRequest)(nil),       // 57: sentinel.v1.RemoveProxyRequest
+	(*RemoveProxyResponse)(nil),      // 58: sentinel.v1.RemoveProxyResponse
+	(*Address)(nil),                  // 59: sentinel.v1.Address
+	(*MasterOptions)(nil),            // 60: sentinel.v1.MasterOptions
+	(*timestamppb.Timestamp)(nil),    // 61: google.protobuf.Timestamp
+	(*Master)(nil),                   // 62: sentinel.v1.Master
+	(*fieldmaskpb.FieldMask)(nil),    // 63: google.protobuf.FieldMask
+	(*Failover)(nil),                 // 64: sentinel.v1.Failover
+	(Consistency)(0),                 // 65: sentinel.v1.Consistency
+	(*Candidate)(nil),                // 66: sentinel.v1.Candidate
+	(LossKind)(0),                    // 67: sentinel.v1.LossKind
 }
 var file_proto_sentinel_v1_admin_proto_depIdxs = []int32{
-	57, // 0: sentinel.v1.MonitorMasterRequest.address:type_name -> sentinel.v1.Address
-	58, // 1: sentinel.v1.MonitorMasterRequest.options:type_name -> sentinel.v1.MasterOptions
-	57, // 2: sentinel.v1.MonitorMasterRequest.replicas:type_name -> sentinel.v1.Address
-	59, // 3: sentinel.v1.MonitorMasterRequest.paused_until:type_name -> google.protobuf.Timestamp
-	60, // 4: sentinel.v1.MonitorMasterResponse.master:type_name -> sentinel.v1.Master
-	58, // 5: sentinel.v1.UpdateMasterRequest.options:type_name -> sentinel.v1.MasterOptions
-	61, // 6: sentinel.v1.UpdateMasterRequest.update_mask:type_name -> google.protobuf.FieldMask
-	60, // 7: sentinel.v1.UpdateMasterResponse.master:type_name -> sentinel.v1.Master
-	57, // 8: sentinel.v1.ForgetReplicaRequest.address:type_name -> sentinel.v1.Address
-	60, // 9: sentinel.v1.ForgetReplicaResponse.master:type_name -> sentinel.v1.Master
-	57, // 10: sentinel.v1.FailoverMasterRequest.to:type_name -> sentinel.v1.Address
-	62, // 11: sentinel.v1.FailoverMasterResponse.failover:type_name -> sentinel.v1.Failover
-	57, // 12: sentinel.v1.SwitchoverMasterRequest.to:type_name -> sentinel.v1.Address
-	62, // 13: sentinel.v1.SwitchoverMasterResponse.failover:type_name -> sentinel.v1.Failover
-	62, // 14: sentinel.v1.WatchOperationResponse.failover:type_name -> sentinel.v1.Failover
-	57, // 15: sentinel.v1.StartMaintenanceRequest.instance:type_name -> sentinel.v1.Address
-	60, // 16: sentinel.v1.StartMaintenanceResponse.master:type_name -> sentinel.v1.Master
-	57, // 17: sentinel.v1.EndMaintenanceRequest.instance:type_name -> sentinel.v1.Address
-	60, // 18: sentinel.v1.EndMaintenanceResponse.master:type_name -> sentinel.v1.Master
-	57, // 19: sentinel.v1.DrainHostResponse.instance:type_name -> sentinel.v1.Address
-	62, // 20: sentinel.v1.DrainHostResponse.switchover:type_name -> sentinel.v1.Failover
-	57, // 21: sentinel.v1.UndrainHostResponse.instances:type_name -> sentinel.v1.Address
-	60, // 22: sentinel.v1.PauseMasterResponse.master:type_name -> sentinel.v1.Master
-	57, // 23: sentinel.v1.ResumeMasterRequest.adopt:type_name -> sentinel.v1.Address
-	60, // 24: sentinel.v1.ResumeMasterResponse.master:type_name -> sentinel.v1.Master
-	63, // 25: sentinel.v1.CheckQuorumRequest.consistency:type_name -> sentinel.v1.Consistency
+	59, // 0: sentinel.v1.MonitorMasterRequest.address:type_name -> sentinel.v1.Address
+	60, // 1: sentinel.v1.MonitorMasterRequest.options:type_name -> sentinel.v1.MasterOptions
+	59, // 2: sentinel.v1.MonitorMasterRequest.replicas:type_name -> sentinel.v1.Address
+	61, // 3: sentinel.v1.MonitorMasterRequest.paused_until:type_name -> google.protobuf.Timestamp
+	62, // 4: sentinel.v1.MonitorMasterResponse.master:type_name -> sentinel.v1.Master
+	60, // 5: sentinel.v1.UpdateMasterRequest.options:type_name -> sentinel.v1.MasterOptions
+	63, // 6: sentinel.v1.UpdateMasterRequest.update_mask:type_name -> google.protobuf.FieldMask
+	62, // 7: sentinel.v1.UpdateMasterResponse.master:type_name -> sentinel.v1.Master
+	59, // 8: sentinel.v1.ForgetReplicaRequest.address:type_name -> sentinel.v1.Address
+	62, // 9: sentinel.v1.ForgetReplicaResponse.master:type_name -> sentinel.v1.Master
+	59, // 10: sentinel.v1.FailoverMasterRequest.to:type_name -> sentinel.v1.Address
+	64, // 11: sentinel.v1.FailoverMasterResponse.failover:type_name -> sentinel.v1.Failover
+	59, // 12: sentinel.v1.SwitchoverMasterRequest.to:type_name -> sentinel.v1.Address
+	64, // 13: sentinel.v1.SwitchoverMasterResponse.failover:type_name -> sentinel.v1.Failover
+	64, // 14: sentinel.v1.WatchOperationResponse.failover:type_name -> sentinel.v1.Failover
+	59, // 15: sentinel.v1.StartMaintenanceRequest.instance:type_name -> sentinel.v1.Address
+	62, // 16: sentinel.v1.StartMaintenanceResponse.master:type_name -> sentinel.v1.Master
+	59, // 17: sentinel.v1.EndMaintenanceRequest.instance:type_name -> sentinel.v1.Address
+	62, // 18: sentinel.v1.EndMaintenanceResponse.master:type_name -> sentinel.v1.Master
+	59, // 19: sentinel.v1.DrainHostResponse.instance:type_name -> sentinel.v1.Address
+	64, // 20: sentinel.v1.DrainHostResponse.switchover:type_name -> sentinel.v1.Failover
+	59, // 21: sentinel.v1.UndrainHostResponse.instances:type_name -> sentinel.v1.Address
+	62, // 22: sentinel.v1.PauseMasterResponse.master:type_name -> sentinel.v1.Master
+	59, // 23: sentinel.v1.ResumeMasterRequest.adopt:type_name -> sentinel.v1.Address
+	62, // 24: sentinel.v1.ResumeMasterResponse.master:type_name -> sentinel.v1.Master
+	65, // 25: sentinel.v1.CheckQuorumRequest.consistency:type_name -> sentinel.v1.Consistency
 	35, // 26: sentinel.v1.CheckQuorumResponse.blockers:type_name -> sentinel.v1.Blocker
-	63, // 27: sentinel.v1.CheckFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
+	65, // 27: sentinel.v1.CheckFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
 	32, // 28: sentinel.v1.CheckFailoversResponse.masters:type_name -> sentinel.v1.FailoverCheck
 	35, // 29: sentinel.v1.FailoverCheck.blockers:type_name -> sentinel.v1.Blocker
 	35, // 30: sentinel.v1.FailoverCheck.warnings:type_name -> sentinel.v1.Blocker
-	63, // 31: sentinel.v1.ExplainMasterRequest.consistency:type_name -> sentinel.v1.Consistency
-	57, // 32: sentinel.v1.ExplainMasterResponse.winner:type_name -> sentinel.v1.Address
-	64, // 33: sentinel.v1.ExplainMasterResponse.candidates:type_name -> sentinel.v1.Candidate
+	65, // 31: sentinel.v1.ExplainMasterRequest.consistency:type_name -> sentinel.v1.Consistency
+	59, // 32: sentinel.v1.ExplainMasterResponse.winner:type_name -> sentinel.v1.Address
+	66, // 33: sentinel.v1.ExplainMasterResponse.candidates:type_name -> sentinel.v1.Candidate
 	35, // 34: sentinel.v1.ExplainMasterResponse.failover_blockers:type_name -> sentinel.v1.Blocker
 	35, // 35: sentinel.v1.ExplainMasterResponse.switchover_blockers:type_name -> sentinel.v1.Blocker
-	65, // 36: sentinel.v1.ExplainMasterResponse.predicted_loss_kind:type_name -> sentinel.v1.LossKind
-	57, // 37: sentinel.v1.ExplainMasterResponse.planned_winner:type_name -> sentinel.v1.Address
-	64, // 38: sentinel.v1.ExplainMasterResponse.planned_candidates:type_name -> sentinel.v1.Candidate
+	67, // 36: sentinel.v1.ExplainMasterResponse.predicted_loss_kind:type_name -> sentinel.v1.LossKind
+	59, // 37: sentinel.v1.ExplainMasterResponse.planned_winner:type_name -> sentinel.v1.Address
+	66, // 38: sentinel.v1.ExplainMasterResponse.planned_candidates:type_name -> sentinel.v1.Candidate
 	35, // 39: sentinel.v1.ExplainMasterResponse.warnings:type_name -> sentinel.v1.Blocker
-	57, // 40: sentinel.v1.ExplainMasterResponse.writes_need:type_name -> sentinel.v1.Address
-	63, // 41: sentinel.v1.ListFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
-	62, // 42: sentinel.v1.ListFailoversResponse.failovers:type_name -> sentinel.v1.Failover
-	63, // 43: sentinel.v1.GetSettingsRequest.consistency:type_name -> sentinel.v1.Consistency
-	38, // 44: sentinel.v1.GetSettingsResponse.settings:type_name -> sentinel.v1.Settings
-	38, // 45: sentinel.v1.UpdateSettingsRequest.settings:type_name -> sentinel.v1.Settings
-	38, // 46: sentinel.v1.UpdateSettingsResponse.settings:type_name -> sentinel.v1.Settings
-	43, // 47: sentinel.v1.ListUsersResponse.users:type_name -> sentinel.v1.User
-	43, // 48: sentinel.v1.SetUserResponse.user:type_name -> sentinel.v1.User
-	50, // 49: sentinel.v1.ListProxiesResponse.proxies:type_name -> sentinel.v1.Proxy
-	50, // 50: sentinel.v1.AddProxyRequest.proxy:type_name -> sentinel.v1.Proxy
+	59, // 40: sentinel.v1.ExplainMasterResponse.writes_need:type_name -> sentinel.v1.Address
+	65, // 41: sentinel.v1.ListFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
+	64, // 42: sentinel.v1.ListFailoversResponse.failovers:type_name -> sentinel.v1.Failover
+	65, // 43: sentinel.v1.GetSettingsRequest.consistency:type_name -> sentinel.v1.Consistency
+	40, // 44: sentinel.v1.GetSettingsResponse.settings:type_name -> sentinel.v1.Settings
+	40, // 45: sentinel.v1.UpdateSettingsRequest.settings:type_name -> sentinel.v1.Settings
+	40, // 46: sentinel.v1.UpdateSettingsResponse.settings:type_name -> sentinel.v1.Settings
+	45, // 47: sentinel.v1.ListUsersResponse.users:type_name -> sentinel.v1.User
+	45, // 48: sentinel.v1.SetUserResponse.user:type_name -> sentinel.v1.User
+	52, // 49: sentinel.v1.ListProxiesResponse.proxies:type_name -> sentinel.v1.Proxy
+	52, // 50: sentinel.v1.AddProxyRequest.proxy:type_name -> sentinel.v1.Proxy
 	0,  // 51: sentinel.v1.AdminService.MonitorMaster:input_type -> sentinel.v1.MonitorMasterRequest
 	2,  // 52: sentinel.v1.AdminService.UpdateMaster:input_type -> sentinel.v1.UpdateMasterRequest
 	4,  // 53: sentinel.v1.AdminService.RemoveMaster:input_type -> sentinel.v1.RemoveMasterRequest
@@ -4755,42 +4880,44 @@ var file_proto_sentinel_v1_admin_proto_depIdxs = []int32{
 	33, // 66: sentinel.v1.AdminService.ExplainMaster:input_type -> sentinel.v1.ExplainMasterRequest
 	30, // 67: sentinel.v1.AdminService.CheckFailovers:input_type -> sentinel.v1.CheckFailoversRequest
 	36, // 68: sentinel.v1.AdminService.ListFailovers:input_type -> sentinel.v1.ListFailoversRequest
-	39, // 69: sentinel.v1.AdminService.GetSettings:input_type -> sentinel.v1.GetSettingsRequest
-	41, // 70: sentinel.v1.AdminService.UpdateSettings:input_type -> sentinel.v1.UpdateSettingsRequest
-	44, // 71: sentinel.v1.AdminService.ListUsers:input_type -> sentinel.v1.ListUsersRequest
-	46, // 72: sentinel.v1.AdminService.SetUser:input_type -> sentinel.v1.SetUserRequest
-	48, // 73: sentinel.v1.AdminService.RemoveUser:input_type -> sentinel.v1.RemoveUserRequest
-	51, // 74: sentinel.v1.AdminService.ListProxies:input_type -> sentinel.v1.ListProxiesRequest
-	53, // 75: sentinel.v1.AdminService.AddProxy:input_type -> sentinel.v1.AddProxyRequest
-	55, // 76: sentinel.v1.AdminService.RemoveProxy:input_type -> sentinel.v1.RemoveProxyRequest
-	1,  // 77: sentinel.v1.AdminService.MonitorMaster:output_type -> sentinel.v1.MonitorMasterResponse
-	3,  // 78: sentinel.v1.AdminService.UpdateMaster:output_type -> sentinel.v1.UpdateMasterResponse
-	5,  // 79: sentinel.v1.AdminService.RemoveMaster:output_type -> sentinel.v1.RemoveMasterResponse
-	7,  // 80: sentinel.v1.AdminService.ResetMasters:output_type -> sentinel.v1.ResetMastersResponse
-	9,  // 81: sentinel.v1.AdminService.ForgetReplica:output_type -> sentinel.v1.ForgetReplicaResponse
-	11, // 82: sentinel.v1.AdminService.FailoverMaster:output_type -> sentinel.v1.FailoverMasterResponse
-	13, // 83: sentinel.v1.AdminService.SwitchoverMaster:output_type -> sentinel.v1.SwitchoverMasterResponse
-	15, // 84: sentinel.v1.AdminService.WatchOperation:output_type -> sentinel.v1.WatchOperationResponse
-	17, // 85: sentinel.v1.AdminService.StartMaintenance:output_type -> sentinel.v1.StartMaintenanceResponse
-	19, // 86: sentinel.v1.AdminService.EndMaintenance:output_type -> sentinel.v1.EndMaintenanceResponse
-	21, // 87: sentinel.v1.AdminService.DrainHost:output_type -> sentinel.v1.DrainHostResponse
-	23, // 88: sentinel.v1.AdminService.UndrainHost:output_type -> sentinel.v1.UndrainHostResponse
-	25, // 89: sentinel.v1.AdminService.PauseMaster:output_type -> sentinel.v1.PauseMasterResponse
-	27, // 90: sentinel.v1.AdminService.ResumeMaster:output_type -> sentinel.v1.ResumeMasterResponse
-	29, // 91: sentinel.v1.AdminService.CheckQuorum:output_type -> sentinel.v1.CheckQuorumResponse
-	34, // 92: sentinel.v1.AdminService.ExplainMaster:output_type -> sentinel.v1.ExplainMasterResponse
-	31, // 93: sentinel.v1.AdminService.CheckFailovers:output_type -> sentinel.v1.CheckFailoversResponse
-	37, // 94: sentinel.v1.AdminService.ListFailovers:output_type -> sentinel.v1.ListFailoversResponse
-	40, // 95: sentinel.v1.AdminService.GetSettings:output_type -> sentinel.v1.GetSettingsResponse
-	42, // 96: sentinel.v1.AdminService.UpdateSettings:output_type -> sentinel.v1.UpdateSettingsResponse
-	45, // 97: sentinel.v1.AdminService.ListUsers:output_type -> sentinel.v1.ListUsersResponse
-	47, // 98: sentinel.v1.AdminService.SetUser:output_type -> sentinel.v1.SetUserResponse
-	49, // 99: sentinel.v1.AdminService.RemoveUser:output_type -> sentinel.v1.RemoveUserResponse
-	52, // 100: sentinel.v1.AdminService.ListProxies:output_type -> sentinel.v1.ListProxiesResponse
-	54, // 101: sentinel.v1.AdminService.AddProxy:output_type -> sentinel.v1.AddProxyResponse
-	56, // 102: sentinel.v1.AdminService.RemoveProxy:output_type -> sentinel.v1.RemoveProxyResponse
-	77, // [77:103] is the sub-list for method output_type
-	51, // [51:77] is the sub-list for method input_type
+	38, // 69: sentinel.v1.AdminService.MarkDrill:input_type -> sentinel.v1.MarkDrillRequest
+	41, // 70: sentinel.v1.AdminService.GetSettings:input_type -> sentinel.v1.GetSettingsRequest
+	43, // 71: sentinel.v1.AdminService.UpdateSettings:input_type -> sentinel.v1.UpdateSettingsRequest
+	46, // 72: sentinel.v1.AdminService.ListUsers:input_type -> sentinel.v1.ListUsersRequest
+	48, // 73: sentinel.v1.AdminService.SetUser:input_type -> sentinel.v1.SetUserRequest
+	50, // 74: sentinel.v1.AdminService.RemoveUser:input_type -> sentinel.v1.RemoveUserRequest
+	53, // 75: sentinel.v1.AdminService.ListProxies:input_type -> sentinel.v1.ListProxiesRequest
+	55, // 76: sentinel.v1.AdminService.AddProxy:input_type -> sentinel.v1.AddProxyRequest
+	57, // 77: sentinel.v1.AdminService.RemoveProxy:input_type -> sentinel.v1.RemoveProxyRequest
+	1,  // 78: sentinel.v1.AdminService.MonitorMaster:output_type -> sentinel.v1.MonitorMasterResponse
+	3,  // 79: sentinel.v1.AdminService.UpdateMaster:output_type -> sentinel.v1.UpdateMasterResponse
+	5,  // 80: sentinel.v1.AdminService.RemoveMaster:output_type -> sentinel.v1.RemoveMasterResponse
+	7,  // 81: sentinel.v1.AdminService.ResetMasters:output_type -> sentinel.v1.ResetMastersResponse
+	9,  // 82: sentinel.v1.AdminService.ForgetReplica:output_type -> sentinel.v1.ForgetReplicaResponse
+	11, // 83: sentinel.v1.AdminService.FailoverMaster:output_type -> sentinel.v1.FailoverMasterResponse
+	13, // 84: sentinel.v1.AdminService.SwitchoverMaster:output_type -> sentinel.v1.SwitchoverMasterResponse
+	15, // 85: sentinel.v1.AdminService.WatchOperation:output_type -> sentinel.v1.WatchOperationResponse
+	17, // 86: sentinel.v1.AdminService.StartMaintenance:output_type -> sentinel.v1.StartMaintenanceResponse
+	19, // 87: sentinel.v1.AdminService.EndMaintenance:output_type -> sentinel.v1.EndMaintenanceResponse
+	21, // 88: sentinel.v1.AdminService.DrainHost:output_type -> sentinel.v1.DrainHostResponse
+	23, // 89: sentinel.v1.AdminService.UndrainHost:output_type -> sentinel.v1.UndrainHostResponse
+	25, // 90: sentinel.v1.AdminService.PauseMaster:output_type -> sentinel.v1.PauseMasterResponse
+	27, // 91: sentinel.v1.AdminService.ResumeMaster:output_type -> sentinel.v1.ResumeMasterResponse
+	29, // 92: sentinel.v1.AdminService.CheckQuorum:output_type -> sentinel.v1.CheckQuorumResponse
+	34, // 93: sentinel.v1.AdminService.ExplainMaster:output_type -> sentinel.v1.ExplainMasterResponse
+	31, // 94: sentinel.v1.AdminService.CheckFailovers:output_type -> sentinel.v1.CheckFailoversResponse
+	37, // 95: sentinel.v1.AdminService.ListFailovers:output_type -> sentinel.v1.ListFailoversResponse
+	39, // 96: sentinel.v1.AdminService.MarkDrill:output_type -> sentinel.v1.MarkDrillResponse
+	42, // 97: sentinel.v1.AdminService.GetSettings:output_type -> sentinel.v1.GetSettingsResponse
+	44, // 98: sentinel.v1.AdminService.UpdateSettings:output_type -> sentinel.v1.UpdateSettingsResponse
+	47, // 99: sentinel.v1.AdminService.ListUsers:output_type -> sentinel.v1.ListUsersResponse
+	49, // 100: sentinel.v1.AdminService.SetUser:output_type -> sentinel.v1.SetUserResponse
+	51, // 101: sentinel.v1.AdminService.RemoveUser:output_type -> sentinel.v1.RemoveUserResponse
+	54, // 102: sentinel.v1.AdminService.ListProxies:output_type -> sentinel.v1.ListProxiesResponse
+	56, // 103: sentinel.v1.AdminService.AddProxy:output_type -> sentinel.v1.AddProxyResponse
+	58, // 104: sentinel.v1.AdminService.RemoveProxy:output_type -> sentinel.v1.RemoveProxyResponse
+	78, // [78:105] is the sub-list for method output_type
+	51, // [51:78] is the sub-list for method input_type
 	51, // [51:51] is the sub-list for extension type_name
 	51, // [51:51] is the sub-list for extension extendee
 	0,  // [0:51] is the sub-list for field type_name
@@ -4806,14 +4933,14 @@ func file_proto_sentinel_v1_admin_proto_init() {
 	file_proto_sentinel_v1_master_proto_init()
 	file_proto_sentinel_v1_admin_proto_msgTypes[22].OneofWrappers = []any{}
 	file_proto_sentinel_v1_admin_proto_msgTypes[34].OneofWrappers = []any{}
-	file_proto_sentinel_v1_admin_proto_msgTypes[38].OneofWrappers = []any{}
+	file_proto_sentinel_v1_admin_proto_msgTypes[40].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sentinel_v1_admin_proto_rawDesc), len(file_proto_sentinel_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   57,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -37,6 +37,7 @@ const (
 	AdminService_ExplainMaster_FullMethodName    = "/sentinel.v1.AdminService/ExplainMaster"
 	AdminService_CheckFailovers_FullMethodName   = "/sentinel.v1.AdminService/CheckFailovers"
 	AdminService_ListFailovers_FullMethodName    = "/sentinel.v1.AdminService/ListFailovers"
+	AdminService_MarkDrill_FullMethodName        = "/sentinel.v1.AdminService/MarkDrill"
 	AdminService_GetSettings_FullMethodName      = "/sentinel.v1.AdminService/GetSettings"
 	AdminService_UpdateSettings_FullMethodName   = "/sentinel.v1.AdminService/UpdateSettings"
 	AdminService_ListUsers_FullMethodName        = "/sentinel.v1.AdminService/ListUsers"
@@ -96,6 +97,8 @@ type AdminServiceClient interface {
 	CheckFailovers(ctx context.Context, in *CheckFailoversRequest, opts ...grpc.CallOption) (*CheckFailoversResponse, error)
 	// ListFailovers lists failovers, newest first.
 	ListFailovers(ctx context.Context, in *ListFailoversRequest, opts ...grpc.CallOption) (*ListFailoversResponse, error)
+	// MarkDrill marks a failover in the history as one that a drill brought about.
+	MarkDrill(ctx context.Context, in *MarkDrillRequest, opts ...grpc.CallOption) (*MarkDrillResponse, error)
 	// GetSettings returns the settings of the whole cluster.
 	GetSettings(ctx context.Context, in *GetSettingsRequest, opts ...grpc.CallOption) (*GetSettingsResponse, error)
 	// UpdateSettings changes settings of the whole cluster, all or none.
@@ -329,6 +332,16 @@ func (c *adminServiceClient) ListFailovers(ctx context.Context, in *ListFailover
 	return out, nil
 }
 
+func (c *adminServiceClient) MarkDrill(ctx context.Context, in *MarkDrillRequest, opts ...grpc.CallOption) (*MarkDrillResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MarkDrillResponse)
+	err := c.cc.Invoke(ctx, AdminService_MarkDrill_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminServiceClient) GetSettings(ctx context.Context, in *GetSettingsRequest, opts ...grpc.CallOption) (*GetSettingsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetSettingsResponse)
@@ -458,6 +471,8 @@ type AdminServiceServer interface {
 	CheckFailovers(context.Context, *CheckFailoversRequest) (*CheckFailoversResponse, error)
 	// ListFailovers lists failovers, newest first.
 	ListFailovers(context.Context, *ListFailoversRequest) (*ListFailoversResponse, error)
+	// MarkDrill marks a failover in the history as one that a drill brought about.
+	MarkDrill(context.Context, *MarkDrillRequest) (*MarkDrillResponse, error)
 	// GetSettings returns the settings of the whole cluster.
 	GetSettings(context.Context, *GetSettingsRequest) (*GetSettingsResponse, error)
 	// UpdateSettings changes settings of the whole cluster, all or none.
@@ -537,6 +552,9 @@ func (UnimplementedAdminServiceServer) CheckFailovers(context.Context, *CheckFai
 }
 func (UnimplementedAdminServiceServer) ListFailovers(context.Context, *ListFailoversRequest) (*ListFailoversResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListFailovers not implemented")
+}
+func (UnimplementedAdminServiceServer) MarkDrill(context.Context, *MarkDrillRequest) (*MarkDrillResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method MarkDrill not implemented")
 }
 func (UnimplementedAdminServiceServer) GetSettings(context.Context, *GetSettingsRequest) (*GetSettingsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetSettings not implemented")
@@ -886,6 +904,24 @@ func _AdminService_ListFailovers_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AdminService_MarkDrill_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MarkDrillRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).MarkDrill(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_MarkDrill_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).MarkDrill(ctx, req.(*MarkDrillRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _AdminService_GetSettings_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetSettingsRequest)
 	if err := dec(in); err != nil {
@@ -1096,6 +1132,10 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListFailovers",
 			Handler:    _AdminService_ListFailovers_Handler,
+		},
+		{
+			MethodName: "MarkDrill",
+			Handler:    _AdminService_MarkDrill_Handler,
 		},
 		{
 			MethodName: "GetSettings",

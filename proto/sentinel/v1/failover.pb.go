@@ -239,7 +239,9 @@ type Failover struct {
 	// Of a switchover: milliseconds that it may take until the candidate is promoted.
 	MaxWaitMs int64 `protobuf:"varint,26,opt,name=max_wait_ms,json=maxWaitMs,proto3" json:"max_wait_ms,omitempty"`
 	// Where the writes are kept that only the old master had (option keep-lost-writes), in words; empty for none.
-	KeptWrites    string `protobuf:"bytes,27,opt,name=kept_writes,json=keptWrites,proto3" json:"kept_writes,omitempty"`
+	KeptWrites string `protobuf:"bytes,27,opt,name=kept_writes,json=keptWrites,proto3" json:"kept_writes,omitempty"`
+	// A drill brought it about: see MarkDrill.
+	Drill         bool `protobuf:"varint,28,opt,name=drill,proto3" json:"drill,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -461,6 +463,13 @@ func (x *Failover) GetKeptWrites() string {
 		return x.KeptWrites
 	}
 	return ""
+}
+
+func (x *Failover) GetDrill() bool {
+	if x != nil {
+		return x.Drill
+	}
+	return false
 }
 
 // FailoverVote is a verdict that a failover was decided on.
@@ -736,7 +745,7 @@ var File_proto_sentinel_v1_failover_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_failover_proto_rawDesc = "" +
 	"\n" +
-	" proto/sentinel/v1/failover.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\"\xd4\b\n" +
+	" proto/sentinel/v1/failover.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\"\xea\b\n" +
 	"\bFailover\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x14\n" +
@@ -771,7 +780,8 @@ const file_proto_sentinel_v1_failover_proto_rawDesc = "" +
 	"\x05actor\x18\x19 \x01(\tR\x05actor\x12\x1e\n" +
 	"\vmax_wait_ms\x18\x1a \x01(\x03R\tmaxWaitMs\x12\x1f\n" +
 	"\vkept_writes\x18\x1b \x01(\tR\n" +
-	"keptWritesB\r\n" +
+	"keptWrites\x12\x14\n" +
+	"\x05drill\x18\x1c \x01(\bR\x05drillB\r\n" +
 	"\v_loss_bytes\"\xc0\x01\n" +
 	"\fFailoverVote\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12(\n" +

@@ -610,7 +610,9 @@ type Instance struct {
 	// Unset: it is not in maintenance.
 	Maintenance *Pause `protobuf:"bytes,12,opt,name=maintenance,proto3" json:"maintenance,omitempty"`
 	// What clients are given: address, or, while announce_hostnames is no, what its host name resolves to, as committed.
-	Announced     *Address `protobuf:"bytes,13,opt,name=announced,proto3" json:"announced,omitempty"`
+	Announced *Address `protobuf:"bytes,13,opt,name=announced,proto3" json:"announced,omitempty"`
+	// What its host name resolves to, as committed; empty for an IP address, and for a name that has not resolved yet.
+	ResolvedIp    string `protobuf:"bytes,14,opt,name=resolved_ip,json=resolvedIp,proto3" json:"resolved_ip,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -734,6 +736,13 @@ func (x *Instance) GetAnnounced() *Address {
 		return x.Announced
 	}
 	return nil
+}
+
+func (x *Instance) GetResolvedIp() string {
+	if x != nil {
+		return x.ResolvedIp
+	}
+	return ""
 }
 
 // Vote is the verdict that one node holds against one instance.
@@ -866,7 +875,12 @@ type Observation struct {
 	// Why it could not be asked the last time, or what was wrong with its answer, in words; empty since an acceptable one.
 	LastError string `protobuf:"bytes,19,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
 	// It has no save points, and so writes no RDB file by itself; false until the node has asked, or where it may not.
-	SavesNothing  bool `protobuf:"varint,20,opt,name=saves_nothing,json=savesNothing,proto3" json:"saves_nothing,omitempty"`
+	SavesNothing bool `protobuf:"varint,20,opt,name=saves_nothing,json=savesNothing,proto3" json:"saves_nothing,omitempty"`
+	// The process that gave the last INFO, and for how many milliseconds it had run by then. Redis counts whole seconds.
+	RunId    string `protobuf:"bytes,21,opt,name=run_id,json=runId,proto3" json:"run_id,omitempty"`
+	UptimeMs int64  `protobuf:"varint,22,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
+	// The version of a Valkey, whose version above is 7.2.4 for ever; empty for Redis.
+	ValkeyVersion string `protobuf:"bytes,23,opt,name=valkey_version,json=valkeyVersion,proto3" json:"valkey_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1041,6 +1055,27 @@ func (x *Observation) GetSavesNothing() bool {
 	return false
 }
 
+func (x *Observation) GetRunId() string {
+	if x != nil {
+		return x.RunId
+	}
+	return ""
+}
+
+func (x *Observation) GetUptimeMs() int64 {
+	if x != nil {
+		return x.UptimeMs
+	}
+	return 0
+}
+
+func (x *Observation) GetValkeyVersion() string {
+	if x != nil {
+		return x.ValkeyVersion
+	}
+	return ""
+}
+
 var File_proto_sentinel_v1_master_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_master_proto_rawDesc = "" +
@@ -1113,7 +1148,7 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\tannounced\x18\x12 \x01(\v2\x14.sentinel.v1.AddressR\tannounced\"W\n" +
 	"\x0fAddressConflict\x12.\n" +
 	"\aaddress\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12\x14\n" +
-	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xa0\x04\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xc1\x04\n" +
 	"\bInstance\x12.\n" +
 	"\aaddress\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12%\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x11.sentinel.v1.RoleR\x04role\x126\n" +
@@ -1128,7 +1163,9 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	" \x03(\v2\x11.sentinel.v1.VoteR\x05votes\x12:\n" +
 	"\vobservation\x18\v \x01(\v2\x18.sentinel.v1.ObservationR\vobservation\x124\n" +
 	"\vmaintenance\x18\f \x01(\v2\x12.sentinel.v1.PauseR\vmaintenance\x122\n" +
-	"\tannounced\x18\r \x01(\v2\x14.sentinel.v1.AddressR\tannounced\"\x9b\x02\n" +
+	"\tannounced\x18\r \x01(\v2\x14.sentinel.v1.AddressR\tannounced\x12\x1f\n" +
+	"\vresolved_ip\x18\x0e \x01(\tR\n" +
+	"resolvedIp\"\x9b\x02\n" +
 	"\x04Vote\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x17\n" +
 	"\araft_id\x18\x02 \x01(\tR\x06raftId\x12(\n" +
@@ -1137,7 +1174,7 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\vreported_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"reportedAt\x12\x16\n" +
 	"\x06counts\x18\x06 \x01(\bR\x06counts\x120\n" +
-	"\binstance\x18\a \x01(\v2\x14.sentinel.v1.AddressR\binstance\"\xb1\x05\n" +
+	"\binstance\x18\a \x01(\v2\x14.sentinel.v1.AddressR\binstance\"\x8c\x06\n" +
 	"\vObservation\x12\x12\n" +
 	"\x04down\x18\x01 \x01(\bR\x04down\x12(\n" +
 	"\x05cause\x18\x02 \x01(\x0e2\x12.sentinel.v1.CauseR\x05cause\x129\n" +
@@ -1162,7 +1199,10 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\ttls_error\x18\x12 \x01(\tR\btlsError\x12\x1d\n" +
 	"\n" +
 	"last_error\x18\x13 \x01(\tR\tlastError\x12#\n" +
-	"\rsaves_nothing\x18\x14 \x01(\bR\fsavesNothing*F\n" +
+	"\rsaves_nothing\x18\x14 \x01(\bR\fsavesNothing\x12\x15\n" +
+	"\x06run_id\x18\x15 \x01(\tR\x05runId\x12\x1b\n" +
+	"\tuptime_ms\x18\x16 \x01(\x03R\buptimeMs\x12%\n" +
+	"\x0evalkey_version\x18\x17 \x01(\tR\rvalkeyVersion*F\n" +
 	"\aTlsMode\x12\x18\n" +
 	"\x14TLS_MODE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fTLS_MODE_YES\x10\x01\x12\x0f\n" +
