@@ -151,6 +151,11 @@ test-servers: ## the heart of e2e with real servers of five versions, which are 
 		$$dir/redis-server --version; \
 		PATH=$$dir:$$PATH $(GO) test -count 1 -v -timeout 6m -run '$(HEART)' ./test/e2e; \
 	done
+	@set -e; for upgrade in bookworm-redis:trixie-redis trixie-valkey:sid-valkey; do \
+		echo "roll from $${upgrade%:*} to $${upgrade#*:}"; \
+		PATH=$(CURDIR)/bin/servers/$${upgrade%:*}:$$PATH E2E_NEWER=$(CURDIR)/bin/servers/$${upgrade#*:}/redis-server \
+			$(GO) test -count 1 -v -timeout 6m -run '^TestRollHosts$$' ./test/e2e; \
+	done
 
 .PHONY: bench
 bench: redis ## many masters, beside redis-sentinel, into docs/benchmarks.md; RUNS=3 by default, ONLY names one experiment

@@ -58,6 +58,7 @@ var allowed = map[string][]string{
 	"internal/conf/files": {"internal/conf"},
 	"internal/options":    {"raftfsm", "proto/sentinel/v1"},
 	"internal/plan":       {"internal/conf", "internal/options", "proto/sentinel/v1", "raftfsm"},
+	"internal/roll":       {"proto/sentinel/v1"},
 	"internal/render":     {"api/client", "proto/sentinel/v1"},
 	"internal/harness":    {},
 	"internal/top":        {"api/client", "internal/render", "proto/sentinel/v1"},
@@ -71,7 +72,7 @@ var allowed = map[string][]string{
 		"internal/version", "proxy", "api/client",
 	},
 	"cmd/sentineld":   {"api/client", "cmd/sentineld/daemon", "internal/conf", "internal/conf/files", "internal/terminal", "internal/text", "internal/version"},
-	"cmd/sentinelctl": {"api/client", "proto/sentinel/v1", "raftfsm", "internal/acl", "internal/certs", "internal/conf", "internal/conf/files", "internal/demo", "internal/lostwrites", "internal/lostwrites/replay", "internal/options", "internal/plan", "internal/render", "internal/terminal", "internal/top", "internal/version", "internal/atomicfile", "internal/text"},
+	"cmd/sentinelctl": {"api/client", "proto/sentinel/v1", "raftfsm", "internal/acl", "internal/certs", "internal/conf", "internal/conf/files", "internal/demo", "internal/lostwrites", "internal/lostwrites/replay", "internal/options", "internal/plan", "internal/render", "internal/roll", "internal/terminal", "internal/top", "internal/version", "internal/atomicfile", "internal/text"},
 
 	"internal/lostwrites/replay": {"internal/lostwrites"},
 
@@ -87,7 +88,7 @@ var allowed = map[string][]string{
 
 // pure packages decide and do nothing else: nothing that has effects may be imported there.
 var (
-	pure        = []string{"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/history", "failover/candidates", "failover/topology", "failover/fence", "doctor", "internal/acl", "internal/conf", "internal/options", "internal/plan", "internal/text"}
+	pure        = []string{"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/history", "failover/candidates", "failover/topology", "failover/fence", "doctor", "internal/acl", "internal/conf", "internal/options", "internal/plan", "internal/roll", "internal/text"}
 	withEffects = []string{
 		"context", "crypto/rand", "io/ioutil", "math/rand", "math/rand/v2", "net/http", "os", "os/exec", "runtime", "sync",
 		"sync/atomic", "syscall", "github.com/hashicorp/raft",

@@ -67,7 +67,7 @@ Exit status: 0 done, 1 failed, 2 wrong usage, 3 no node reachable or no leader, 
 		a.mastersCmd(), a.masterCmd(), a.replicasCmd(), a.addrCmd(),
 		a.monitorCmd(), a.setCmd(), a.removeCmd(), a.resetCmd(), a.forgetCmd(),
 		a.applyCmd(), a.importCmd(),
-		a.maintenanceCmd(), a.hostCmd(), a.podCmd(),
+		a.maintenanceCmd(), a.hostCmd(), a.podCmd(), a.rollCmd(), a.drillCmd(),
 		a.switchoverCmd(), a.failoverCmd(), a.operationCmd(), a.pauseCmd(), a.resumeCmd(), a.ckquorumCmd(), a.explainCmd(),
 		a.topCmd(), a.eventsCmd(), a.historyCmd(), a.statusCmd(), a.nodesCmd(), a.nodeCmd(), a.doctorCmd(), a.debugCmd(), a.settingsCmd(),
 		a.backupCmd(), a.inspectCmd(), a.restoreCmd(), a.userCmd(), a.proxyCmd(), a.tlsCmd(), a.lostWritesCmd(),
@@ -165,11 +165,18 @@ func (a *app) login() ([]grpc.DialOption, error) {
 	if a.set.passwordFile == "" {
 		return nil, usagef("--user %s: give the password too, by --password-file FILE", a.set.user)
 	}
-	password, err := a.value("@" + a.set.passwordFile)
-	if err != nil {
-		return nil, usagef("--password-file: %w", err)
+	password, err := a.password()
+	return []grpc.DialOption{client.WithLogin(a.set.user, password)}, err
+}
+
+// password is the one for the nodes; "" for none. Its file is read once, for it may be a pipe.
+func (a *app) password() (password string, err error) {
+	if a.set.password == "" && a.set.passwordFile != "" {
+		if a.set.password, err = a.value("@" + a.set.passwordFile); err != nil {
+			return "", usagef("--password-file: %w", err)
+		}
 	}
-	return []grpc.DialOption{client.WithLogin(a.set.user, password)}, nil
+	return a.set.password, nil
 }
 
 func (a *app) close() {

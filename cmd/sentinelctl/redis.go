@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/spf13/cobra"
@@ -27,9 +28,12 @@ type redisLogin struct {
 	tls                bool
 	caFile             string
 	pair               certs.Pair
-	// typed is the password that a person has typed.
-	typed string
+	// typed is the password that a person has typed, read that of the file. The file is read once, for it may be a pipe.
+	typed, read string
 }
+
+// quietRedis keeps the Redis client's own complaints off the terminal.
+var quietRedis = sync.OnceFunc(func() { redis.SetLogger(silence{}) })
 
 func (l *redisLogin) register(cmd *cobra.Command) {
 	f := cmd.Flags()
@@ -65,29 +69,40 @@ func (l *redisLogin) cli(m *sentinelv1.Master, at *sentinelv1.Address) string {
 	return line
 }
 
-// dialRedis connects to an instance of a master, which must have a role.
-func (a *app) dialRedis(ctx context.Context, l *redisLogin, m *sentinelv1.Master, at *sentinelv1.Address, role string) (s *replay.Server, err error) {
-	redis.SetLogger(silence{})
-	o := redis.Options{Addr: client.HostPort(at), Username: l.user, Password: cmp.Or(l.typed, os.Getenv("REDISCLI_AUTH")), DialTimeout: a.set.timeout, ReadTimeout: a.set.timeout}
-	if l.passwordFile != "" {
-		if o.Password, err = a.value("@" + l.passwordFile); err != nil {
-			return nil, usagef("--redis-password-file: %w", err)
+// redisOptions are the login and TLS for an instance of a master.
+func (a *app) redisOptions(l *redisLogin, m *sentinelv1.Master, at *sentinelv1.Address) (o redis.Options, err error) {
+	if l.passwordFile != "" && l.read == "" {
+		if l.read, err = a.value("@" + l.passwordFile); err != nil {
+			return o, usagef("--redis-password-file: %w", err)
 		}
 	}
+	o = redis.Options{
+		Addr: client.HostPort(at), Username: l.user, Password: cmp.Or(l.read, l.typed, os.Getenv("REDISCLI_AUTH")), DialTimeout: a.set.timeout, ReadTimeout: a.set.timeout,
+	}
 	if l.user != "" && o.Password == "" {
-		return nil, usagef("--redis-user %s: give the password too, by REDISCLI_AUTH or --redis-password-file FILE", l.user)
+		return o, usagef("--redis-user %s: give the password too, by REDISCLI_AUTH or --redis-password-file FILE", l.user)
 	}
 	if (l.pair.Cert == "") != (l.pair.Key == "") {
-		return nil, usagef("--redis-cert and --redis-key belong together")
+		return o, usagef("--redis-cert and --redis-key belong together")
 	}
 	if l.secure(m) {
 		store, err := certs.New(certs.Files{Server: l.pair, CAFile: l.caFile})
 		if err != nil {
-			return nil, usagef("%w", err)
+			return o, usagef("%w", err)
 		}
 		o.TLSConfig = store.Client(at.GetHost())
 	}
-	s, err = replay.Dial(ctx, o, m.GetOptions().GetRenameCommand(), role)
+	return o, nil
+}
+
+// dialRedis connects to an instance of a master, which must have a role.
+func (a *app) dialRedis(ctx context.Context, l *redisLogin, m *sentinelv1.Master, at *sentinelv1.Address, role string) (*replay.Server, error) {
+	o, err := a.redisOptions(l, m, at)
+	if err != nil {
+		return nil, err
+	}
+	quietRedis()
+	s, err := replay.Dial(ctx, o, m.GetOptions().GetRenameCommand(), role)
 	if in, ok := a.stdin.(*os.File); ok && o.Password == "" && redis.HasErrorPrefix(err, "NOAUTH") {
 		if l.typed = terminal.Password(in, a.stderr, "Password of Redis: "); l.typed != "" {
 			return a.dialRedis(ctx, l, m, at, role)

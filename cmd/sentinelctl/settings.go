@@ -28,6 +28,8 @@ type settings struct {
 	output    string
 	// user and passwordFile are whom a node knows; "" for the default user, and for no password.
 	user, passwordFile string
+	// password is what was read from passwordFile.
+	password string
 	// tls dials by TLS, as each of the files does that say by what.
 	tls                       bool
 	caFile, certFile, keyFile string

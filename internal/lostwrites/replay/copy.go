@@ -47,7 +47,7 @@ func (c *Copy) Run(ctx context.Context) error {
 
 // scan visits all keys of the replica, a few of one database at a time.
 func (c *Copy) scan(ctx context.Context, visit func([]Key) error) error {
-	databases, err := c.Replica.info(ctx, "keyspace")
+	databases, err := c.Replica.Info(ctx, "keyspace")
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (c *Copy) scan(ctx context.Context, visit func([]Key) error) error {
 
 // catchUp waits until the replica has all that the master has written by now.
 func (c *Copy) catchUp(ctx context.Context) error {
-	master, err := c.Master.info(ctx, "replication")
+	master, err := c.Master.Info(ctx, "replication")
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (c *Copy) catchUp(ctx context.Context) error {
 		return fmt.Errorf("%s is no master any more: repeat the command", c.Master.Addr)
 	}
 	for end := time.Now().Add(c.Wait); time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
-		replica, err := c.Replica.info(ctx, "replication")
+		replica, err := c.Replica.Info(ctx, "replication")
 		if err != nil {
 			return err
 		}

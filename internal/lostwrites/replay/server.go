@@ -46,7 +46,7 @@ func Dial(ctx context.Context, o redis.Options, renamed map[string]string, role 
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 	client := redis.NewClient(&o)
 	s := &Server{o.Addr, client, client.Conn(), renamed}
-	info, err := s.info(ctx, "replication")
+	info, err := s.Info(ctx, "replication")
 	if err == nil && info["role"] != role {
 		err = fmt.Errorf("%s has the role %s, not %s: see sentinelctl status", s.Addr, info["role"], role)
 	}
@@ -177,7 +177,17 @@ func (s *Server) Has(ctx context.Context, keys []Key) (present, missing []Key, e
 	return present, missing, err
 }
 
-func (s *Server) info(ctx context.Context, section string) (map[string]string, error) {
+// Do sends one command, and returns the strings of its reply.
+func (s *Server) Do(ctx context.Context, command ...string) ([]string, error) {
+	replies, err := s.do(ctx, command)
+	if err != nil {
+		return nil, err
+	}
+	return flat(replies[0]), nil
+}
+
+// Info returns the fields of a section of INFO.
+func (s *Server) Info(ctx context.Context, section string) (map[string]string, error) {
 	replies, err := s.do(ctx, []string{"INFO", section})
 	if err != nil {
 		return nil, err

@@ -1,0 +1,201 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/render"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// drillWait is how long a drill waits for clients and replicas, beyond the time in which the nodes find a master down.
+const drillWait = 30 * time.Second
+
+// drill is one run of drill. Its exported fields are the report.
+type drill struct {
+	*app
+	login       redisLogin
+	proxies     []string
+	crash       string
+	limit       time.Duration
+	noSave, yes bool
+	// m is the master at the beginning, and routes are the ways of clients to it.
+	m      *sentinelv1.Master
+	routes []route
+
+	Master string  `json:"master"`
+	ID     string  `json:"id"`
+	Passed bool    `json:"passed"`
+	Result string  `json:"result"`
+	Stages []stage `json:"stages"`
+}
+
+// stage is one thing that was done while clients wrote, and what they saw of it.
+type stage struct {
+	Name string `json:"name"`
+	// Happened is in words; Operations are the ids of its failovers.
+	Happened   string   `json:"happened"`
+	Operations []string `json:"operations"`
+	Clients    []*seen  `json:"clients"`
+}
+
+func (a *app) drillCmd() *cobra.Command {
+	d := &drill{app: a}
+	cmd := &cobra.Command{
+		Use:   "drill NAME",
+		Short: "Prove that a master can be replaced, and measure what clients see of it",
+		Long: `Prove that a master can be replaced, and measure what clients see of it: a switchover and back, while a Sentinel client and a client
+of each proxy write keys named sentineld:drill:*. It is refused where explain has a doubt.
+
+With --crash the master's process is ended by a command, with HOST and PORT in its environment, and the cluster fails over as it would in
+earnest. Writes are held before, until every replica and the master's disk have everything, so that no acknowledged write is lost.
+
+Exit status: 0 passed; 4 refused, nothing changed; 5 not passed.`,
+		Example:           `  sentinelctl drill mymaster --crash 'ssh "$HOST" systemctl kill -s KILL redis'`,
+		Args:              args(1, 1),
+		ValidArgsFunction: a.completeMaster,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("crash") && strings.TrimSpace(d.crash) == "" {
+				return usagef(`--crash: want the command that ends Redis, such as 'ssh "$HOST" systemctl kill -s KILL redis'`)
+			}
+			if d.limit < time.Second {
+				return usagef("--max-wait %v: want 1s or more", d.limit)
+			}
+			d.Master, d.ID, d.brief = args[0], "drill-"+newOperation()[:12], true
+			return d.run(cmd.Context())
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&d.crash, "crash", "", "end the master's process by this shell `COMMAND`, in place of the switchovers")
+	f.DurationVar(&d.limit, "max-wait", 5*time.Second, "with --crash: how long writes are held for replicas and disk, and then for the command")
+	f.BoolVar(&d.noSave, "no-save", false, "with --crash: write no dump first; loses data if Redis is started again before the failover")
+	f.StringSliceVar(&d.proxies, "proxy", nil, "write through `HOST:PORT,...` in place of the nodes' proxies; '' for none")
+	d.login.register(cmd)
+	yesFlag(cmd, &d.yes)
+	return cmd
+}
+
+func (d *drill) run(ctx context.Context) error {
+	answer, err := call(ctx, d.app, calls.GetMaster, &sentinelv1.GetMasterRequest{Name: d.Master})
+	if err != nil {
+		return err
+	}
+	d.m = answer.GetMaster()
+	successor, err := d.successor(ctx)
+	if err != nil {
+		return err
+	}
+	if err := d.findRoutes(ctx); err != nil {
+		return err
+	}
+	if d.crash != "" {
+		err = d.crashMaster(ctx)
+	} else {
+		err = d.switchAndBack(ctx, successor)
+	}
+	if len(d.Stages) == 0 {
+		return err
+	}
+	return d.report(ctx, err)
+}
+
+// successor returns the replica that a switchover would promote, or refuses the drill where explain has a doubt.
+func (d *drill) successor(ctx context.Context) (string, error) {
+	e, err := call(ctx, d.app, calls.ExplainMaster, &sentinelv1.ExplainMasterRequest{Name: d.Master})
+	if err != nil {
+		return "", err
+	}
+	doubt := ""
+	for _, list := range [][]*sentinelv1.Blocker{e.GetFailoverBlockers(), e.GetSwitchoverBlockers(), e.GetWarnings()} {
+		if len(list) > 0 {
+			doubt = cmp.Or(doubt, list[0].GetDetail())
+		}
+	}
+	if v := d.reading().verdict(ctx, d.Master); v.GetProblems() > 0 {
+		doubt = cmp.Or(doubt, v.GetFindings()[0].GetText())
+	}
+	if doubt != "" {
+		return "", &exitError{exitRefused, fmt.Errorf("no drill, nothing changed: %s; see sentinelctl explain %s", doubt, text.Args(d.Master))}
+	}
+	return client.HostPort(e.GetPlannedWinner()), nil
+}
+
+func (d *drill) switchAndBack(ctx context.Context, successor string) error {
+	for i, to := range []string{successor, client.HostPort(d.m.GetAddress())} {
+		name := []string{"switchover", "back"}[i]
+		err := d.measure(ctx, name, func(ctx context.Context, s *stage) error {
+			ctx, cancel := context.WithTimeout(ctx, drillWait)
+			defer cancel()
+			if _, err := d.awaitInSync(ctx, d.Master, func(at string) bool { return at == to }); err != nil {
+				return err
+			}
+			f, err := d.switchTo(ctx, d.Master, to, d.ID+"-"+name)
+			if f != nil {
+				d.mark(ctx, s, f)
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mark puts a failover into the report, and the drill into its history.
+func (d *drill) mark(ctx context.Context, s *stage, f *sentinelv1.Failover) {
+	s.Operations = append(s.Operations, f.GetOperationId())
+	if f.GetSwitched() {
+		s.Happened = fmt.Sprintf("%s took the place of %s: %s", client.HostPort(f.GetTo()), client.HostPort(f.GetFrom()), f.GetReason())
+	}
+	err := await(ctx, func() error {
+		_, err := call(ctx, d.app, calls.MarkDrill, &sentinelv1.MarkDrillRequest{Name: d.Master, Epoch: f.GetEpoch()})
+		return err
+	})
+	if err != nil {
+		d.say("warning: the history does not say that epoch %d was a drill: %s", f.GetEpoch(), words(err))
+	}
+}
+
+// report prints what happened, and returns why the drill was not passed.
+func (d *drill) report(ctx context.Context, failed error) error {
+	t, story := render.NewTable("STAGE", "CLIENT", "LONGEST WAIT", "ACKNOWLEDGED", "FAILED", "LOST"), render.NewTable()
+	for _, s := range d.Stages {
+		story.Add(s.Name, cmp.Or(s.Happened, "did not take place"))
+		for _, c := range s.Clients {
+			lost := "?"
+			if c.Lost != nil {
+				lost = fmt.Sprint(*c.Lost)
+			}
+			t.Add(s.Name, c.Via, render.Age(ms(c.LongestWaitMs)), c.Acknowledged, c.Failed, lost)
+		}
+	}
+	d.Passed, d.Result = failed == nil, "passed: no acknowledged write was lost"
+	if failed != nil {
+		d.Result = "not passed: " + words(failed)
+	}
+	story.Add("result", d.Result)
+	var err error
+	if d.set.json() {
+		err = d.writeValue(d)
+	} else if err = t.Write(d.stdout); err == nil {
+		fmt.Fprintln(d.stdout)
+		err = story.Write(d.stdout)
+	}
+	now, _ := call(context.WithoutCancel(ctx), d.app, calls.GetMaster, &sentinelv1.GetMasterRequest{Name: d.Master}) // without it there is no advice
+	if first := client.HostPort(d.m.GetAddress()); now != nil && client.HostPort(now.GetMaster().GetAddress()) != first {
+		d.say("once %s runs and is in sync, this makes it the master again: sentinelctl switchover %s", first, text.Args(d.Master, "--to", first))
+	}
+	if failed != nil {
+		return cmp.Or(ctx.Err(), error(&exitError{exitCheck, errors.New("the drill was not passed")}))
+	}
+	return err
+}

@@ -1,0 +1,195 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/lostwrites/replay"
+	"github.com/raftsentinel/raftsentinel/internal/render"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// crashMaster says what a crash costs, asks, and then has the master's process ended.
+func (d *drill) crashMaster(ctx context.Context) error {
+	o := d.m.GetOptions()
+	down := ms(min(cmp.Or(o.GetCrashAfterMs(), o.GetDownAfterMs()), o.GetDownAfterMs()))
+	what := fmt.Sprintf("end the process of %s, the master of %s; nobody can write for about %v, and for up to %v more if replicas, disk or the command are slow",
+		client.HostPort(d.m.GetAddress()), d.Master, down, 2*d.limit)
+	if err := d.confirm(d.yes, "%s", what); err != nil {
+		return err
+	}
+	if d.yes {
+		d.say("this will %s", what)
+	}
+	now, err := call(ctx, d.app, calls.GetMaster, &sentinelv1.GetMasterRequest{Name: d.Master}) // the answer may have taken long
+	if err != nil {
+		return err
+	}
+	if !proto.Equal(now.GetMaster().GetAddress(), d.m.GetAddress()) {
+		return &exitError{exitRefused, fmt.Errorf("no drill, nothing changed: the master of %s is another by now", d.Master)}
+	}
+	d.m = now.GetMaster()
+	if _, err := d.successor(ctx); err != nil {
+		return err
+	}
+	return d.measure(ctx, "crash", func(ctx context.Context, s *stage) error {
+		master, err := d.dialRedis(ctx, &d.login, d.m, d.m.GetAddress(), "master")
+		if err != nil {
+			return err
+		}
+		defer master.Close()
+		process, err := master.Info(ctx, "server")
+		if err != nil {
+			return err
+		}
+		// The pause ends by itself, should this program be killed.
+		lease := 2*d.limit + 2*time.Second
+		if _, err := master.Do(ctx, "CLIENT", "PAUSE", strconv.FormatInt(lease.Milliseconds(), 10), "WRITE"); err != nil {
+			return &exitError{exitRefused, fmt.Errorf("no crash, nothing changed: writes cannot be held, which takes Redis 6.2 and the right client|pause: %w", err)}
+		}
+		lift := func() {
+			if _, err := master.Do(context.WithoutCancel(ctx), "CLIENT", "UNPAUSE"); err != nil {
+				d.say("warning: writes may be held for up to %v: %v", lease, err)
+			}
+		}
+		if err := d.awaitCopies(ctx, master); err != nil {
+			lift()
+			return err
+		}
+		// The command has its time again after the crash, for it may go on to start Redis.
+		running, stop := context.WithTimeout(ctx, 2*d.limit)
+		defer stop()
+		var command sync.WaitGroup
+		defer command.Wait()
+		failed := make(chan error, 1)
+		command.Go(func() { failed <- d.shell(running, d.crash, d.m.GetAddress().GetHost(), d.m.GetAddress().GetPort()) })
+		if err := d.awaitDeath(ctx, process["run_id"], failed); err != nil {
+			stop()
+			command.Wait()
+			lift()
+			return err
+		}
+		return d.awaitSuccessor(ctx, s, process["run_id"])
+	})
+}
+
+// runID is that of the master's process at the first master's address; "" where none answers as a master.
+func (d *drill) runID(ctx context.Context) string {
+	s, err := d.dialRedis(ctx, &d.login, d.m, d.m.GetAddress(), "master")
+	if err != nil {
+		return ""
+	}
+	defer s.Close()
+	info, _ := s.Info(ctx, "server")
+	return info["run_id"]
+}
+
+// awaitCopies waits until whoever may be the master after the crash has all writes. That is any replica, for the failover goes by priority first. It is
+// the master's own disk, too: a service manager may start Redis again before the failover, and the replicas then copy what it has loaded.
+func (d *drill) awaitCopies(ctx context.Context, master *replay.Server) error {
+	ctx, cancel := context.WithTimeout(ctx, d.limit)
+	defer cancel()
+	has, err := master.Info(ctx, "replication")
+	if err != nil {
+		return err
+	}
+	goal, _ := strconv.ParseInt(has["master_repl_offset"], 10, 64)
+	for _, in := range d.m.GetInstances() {
+		if in.GetRole() == sentinelv1.Role_ROLE_MASTER || in.GetMaintenance() != nil || in.GetObservation().GetPriority() == 0 {
+			continue
+		}
+		replica, err := d.dialRedis(ctx, &d.login, d.m, in.GetAddress(), "slave")
+		if err != nil {
+			return err
+		}
+		err = await(ctx, func() error {
+			info, err := replica.Info(ctx, "replication")
+			if offset, _ := strconv.ParseInt(info["slave_repl_offset"], 10, 64); err == nil && (offset < goal || info["master_replid"] != has["master_replid"]) {
+				return notYet("replica %s did not get all writes within %v (--max-wait)", replica.Addr, d.limit)
+			}
+			return err
+		})
+		replica.Close()
+		if err != nil {
+			return err
+		}
+	}
+	asked := false
+	err = await(ctx, func() error {
+		disk, err := master.Info(ctx, "persistence")
+		switch {
+		case err != nil:
+			return err
+		case disk["aof_enabled"] == "1":
+			if disk["aof_buffer_length"] == "0" {
+				return nil
+			}
+		case d.noSave || disk["rdb_changes_since_last_save"] == "0":
+			return nil
+		case disk["rdb_bgsave_in_progress"] == "0" && !asked:
+			asked = true
+			if _, err := master.Do(ctx, "BGSAVE"); err != nil {
+				return err
+			}
+		}
+		return notYet("the master did not save its data within %v; see its log, and --max-wait or --no-save", d.limit)
+	})
+	return cmp.Or(err, ctx.Err())
+}
+
+// awaitDeath waits until the master's process is gone. It gives up where the command has failed, and after --max-wait.
+func (d *drill) awaitDeath(ctx context.Context, process string, ended <-chan error) error {
+	within, cancel := context.WithTimeout(ctx, d.limit)
+	defer cancel()
+	return await(within, func() error {
+		var failed error
+		select {
+		case failed = <-ended:
+		default:
+		}
+		if d.runID(ctx) != process {
+			return ctx.Err()
+		}
+		return cmp.Or(failed, notYet("the master's process still ran %v after the command was started; writes go on", d.limit))
+	})
+}
+
+// awaitSuccessor waits until the cluster has replaced the master, or another process at its address is the master and has its replicas again.
+func (d *drill) awaitSuccessor(ctx context.Context, s *stage, crashed string) error {
+	ctx, cancel := context.WithTimeout(ctx, ms(d.m.GetOptions().GetDownAfterMs())+drillWait)
+	defer cancel()
+	s.Happened = "the master's process stopped answering"
+	return await(ctx, func() error {
+		past, err := call(ctx, d.app, calls.ListFailovers, &sentinelv1.ListFailoversRequest{Name: d.Master})
+		if err != nil {
+			return err
+		}
+		since := slices.DeleteFunc(past.GetFailovers(), func(f *sentinelv1.Failover) bool { return f.GetBegunRevision() <= d.m.GetRevision() })
+		if slices.ContainsFunc(since, (*sentinelv1.Failover).GetSwitched) {
+			for _, f := range slices.Backward(since) {
+				d.mark(ctx, s, f)
+			}
+			return nil
+		}
+		// No failover comes once a replica is in sync with the new process.
+		e, err := call(ctx, d.app, calls.ExplainMaster, &sentinelv1.ExplainMasterRequest{Name: d.Master})
+		if err != nil {
+			return err
+		}
+		answer, err := call(ctx, d.app, calls.GetMaster, &sentinelv1.GetMasterRequest{Name: d.Master})
+		m := answer.GetMaster()
+		if err == nil && e.GetCanSwitchover() && m.GetEpoch() == d.m.GetEpoch() && m.GetFailover() == nil && render.InstanceAt(m, m.GetAddress()).GetRunId() != crashed {
+			s.Happened = "Redis was started again before the failover, and stays the master"
+			return checkf("no failover was tried, for the service manager was faster; have the command keep Redis stopped")
+		}
+		return cmp.Or(err, notYet("no replica has taken over; see sentinelctl status"))
+	})
+}

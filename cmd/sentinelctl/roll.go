@@ -1,0 +1,210 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/render"
+	"github.com/raftsentinel/raftsentinel/internal/roll"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// usesPort finds the variable by which a command restarts one instance.
+var usesPort = regexp.MustCompile(`\$\{?PORT\b`)
+
+// rolling is one run of roll.
+type rolling struct {
+	*app
+	roll.Options
+	command, host, since string
+	all, force, dryRun   bool
+	limit                time.Duration
+	// operation begins the ids of its switchovers.
+	operation string
+}
+
+func (a *app) rollCmd() *cobra.Command {
+	r := &rolling{app: a}
+	cmd := &cobra.Command{
+		Use:   "roll NAME... | --host ADDR | --all",
+		Short: "Restart or upgrade instances one after another, without losing a write",
+		Long: `Restart or upgrade instances one after another, without losing a write. Each replica goes into maintenance, the command of --exec
+runs, and the roll goes on once the replica is another process and has everything. The master is switched over before its turn.
+
+The command is run by sh, with HOST and PORT in its environment. Unless it has $PORT it counts for the whole host: all masters there
+are switched over first, of whatever name.
+
+Exit status: 0 done; 4 refused, nothing changed; 1 the command failed; 5 something was not as it should be. After a stop it prints
+the command that goes on.`,
+		Example:           `  sentinelctl roll mymaster --exec 'ssh "$HOST" systemctl restart redis'`,
+		Args:              args(0, -1),
+		ValidArgsFunction: a.completeMaster,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.Names = args
+			if err := r.checkFlags(cmd); err != nil {
+				return err
+			}
+			return r.run(cmd.Context(), r.goOn(cmd))
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&r.command, "exec", "", "the shell `COMMAND` that restarts Redis")
+	f.StringVar(&r.host, "host", "", "only the instances on the host `ADDR`")
+	f.BoolVar(&r.all, "all", false, "all masters")
+	f.IntVar(&r.Parallel, "parallel", 1, "how many commands run at a time, never two for one master")
+	f.BoolVar(&r.Return, "return", false, "bring each master back to where it was")
+	f.StringVar(&r.since, "since", "", "processes that started at `TIME` or later are done; such as 2026-01-31T08:00:00Z")
+	f.DurationVar(&r.limit, "max-wait", 10*time.Minute, "how long a step may take; its maintenance ends by itself then")
+	f.BoolVar(&r.force, "force", false, "go on although no replica could take over meanwhile")
+	f.BoolVar(&r.dryRun, "dry-run", false, "print the plan and change nothing")
+	return cmd
+}
+
+func (r *rolling) checkFlags(cmd *cobra.Command) (err error) {
+	switch {
+	case r.all == (len(r.Names) > 0 || r.host != ""):
+		return usagef("usage: %s: give names, --host or --all", usage(cmd))
+	case strings.TrimSpace(r.command) == "" || render.Printable(r.command) != r.command:
+		return usagef(`--exec: want one line that restarts Redis, such as 'ssh "$HOST" systemctl restart redis'`)
+	case r.Parallel < 1:
+		return usagef("--parallel %d: want 1 or more", r.Parallel)
+	case r.limit < time.Second:
+		return usagef("--max-wait %v: want 1s or more", r.limit)
+	}
+	began := time.Now().Add(-time.Second) // Redis counts its uptime in whole seconds
+	if r.since != "" {
+		if r.Since, err = time.Parse(time.RFC3339, r.since); err != nil || r.Since.After(time.Now()) {
+			return usagef("--since %s: want a past time such as %s", r.since, began.UTC().Format(time.RFC3339))
+		}
+		began = r.Since
+	}
+	r.since, r.ByInstance = began.UTC().Format(time.RFC3339), usesPort.MatchString(r.command)
+	r.Reason, r.operation = "sentinelctl roll --since "+r.since, fmt.Sprintf("roll-%d-", began.Unix())
+	return nil
+}
+
+// goOn is the command line that goes on with this roll.
+func (r *rolling) goOn(cmd *cobra.Command) string {
+	words := []string{cmd.CommandPath(), "--since", r.since}
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		if f.Name != "since" {
+			words = append(words, "--"+f.Name+"="+text.Shell(f.Value.String()))
+		}
+	})
+	if slices.ContainsFunc(r.Names, func(name string) bool { return strings.HasPrefix(name, "-") }) {
+		words = append(words, "--")
+	}
+	for _, name := range r.Names {
+		words = append(words, text.Shell(name))
+	}
+	return strings.Join(words, " ")
+}
+
+func (r *rolling) run(ctx context.Context, goOn string) error {
+	masters, err := r.read(ctx)
+	if err != nil {
+		return err
+	}
+	plan, err := roll.New(masters, r.Options, time.Now())
+	if err != nil {
+		return &exitError{exitRefused, fmt.Errorf("nothing changed: %w", err)}
+	}
+	if err := r.printPlan(plan); err != nil {
+		return err
+	}
+	for _, s := range plan.Steps {
+		if len(s.Unprotected) > 0 && !r.force {
+			return &exitError{exitRefused, fmt.Errorf("nothing changed: during step %d no replica could take over should the master of %s die; accept that by --force",
+				s.Number, text.Few(s.Unprotected, ", "))}
+		}
+	}
+	if r.dryRun {
+		return nil
+	}
+	r.brief = true
+	r.progress("should this be cut off, go on with: %s", goOn)
+	if err := r.carryOut(ctx, plan, masters); err != nil {
+		if ctx.Err() != nil {
+			r.say("go on with: %s", goOn)
+			return ctx.Err()
+		}
+		return &exitError{exitStatus(err, false, false), fmt.Errorf("the roll has stopped: %s\ngo on with: %s", r.words(err), goOn)}
+	}
+	r.progress("done: every instance was restarted, and every replica has everything")
+	return nil
+}
+
+// read reads all masters, since any of them may have an instance on a host, and completes the options.
+func (r *rolling) read(ctx context.Context) ([]*sentinelv1.Master, error) {
+	state := r.reading()
+	all, err := state.masters(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if state.local() {
+		return nil, &exitError{exitUnreachable, errors.New("nothing changed: a roll needs a leader, and no --local; see sentinelctl status")}
+	}
+	for _, name := range r.Names {
+		if _, err := state.master(ctx, name); err != nil {
+			return nil, err
+		}
+	}
+	if r.host != "" {
+		ctx, cancel := r.request(ctx)
+		defer cancel()
+		found, _ := net.DefaultResolver.LookupHost(ctx, r.host) // the cluster may know it by a name that only the nodes resolve
+		r.Host = append(found, r.host)
+	}
+	if !r.Return || r.Since.IsZero() {
+		return all.GetMasters(), nil
+	}
+	past, err := state.failovers(ctx, &sentinelv1.ListFailoversRequest{PageSize: pageSize}, 0)
+	r.First = map[string]string{}
+	for _, f := range past.GetFailovers() { // newest first
+		if strings.HasPrefix(f.GetOperationId(), r.operation) {
+			r.First[f.GetMaster()] = client.HostPort(f.GetFrom())
+		}
+	}
+	return all.GetMasters(), err
+}
+
+func (r *rolling) printPlan(plan roll.Plan) error {
+	if len(plan.Steps)+len(plan.Done) == 0 {
+		return &exitError{exitRefused, fmt.Errorf("nothing changed: none of these masters has an instance on %s; see sentinelctl masters", cmp.Or(r.host, "any host"))}
+	}
+	if r.set.json() {
+		return r.writeValue(plan)
+	}
+	t := render.NewTable("STEP", "MASTER", "WHAT IS DONE")
+	for _, in := range plan.Done {
+		t.Add("done", in.Master, in.Address+" was restarted already")
+	}
+	for _, s := range plan.Steps {
+		for _, w := range s.Switchovers {
+			t.Add(s.Number, w.Master, "switch over from "+w.From+" to "+w.To)
+		}
+		for _, in := range s.Members {
+			what := "restart " + in.Address
+			if !in.Restarts {
+				what = "maintenance of " + in.Address + ", which shares the host"
+			}
+			if slices.Contains(s.Unprotected, in.Master) {
+				what += "; nobody can take over meanwhile"
+			}
+			t.Add(s.Number, in.Master, what)
+		}
+	}
+	return t.Write(r.stdout)
+}

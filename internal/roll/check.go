@@ -1,0 +1,123 @@
+package roll
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// check says why no instance of a group may be restarted now.
+func (p *planner) check(g *group) error {
+	if err := CheckMaster(g.Master); err != nil {
+		return err
+	}
+	for _, in := range g.instances {
+		o, at := in.GetObservation(), in.Member.Address
+		switch {
+		case p.setAside(in.Instance) && in.Restarts:
+			return fmt.Errorf("%s of %s is in maintenance (%s); if nobody works on it, end that: sentinelctl maintenance end %s",
+				at, g.GetName(), in.GetMaintenance().GetReason(), text.Args(at))
+		case p.setAside(in.Instance):
+		case !o.GetConnected() || o.GetDown() || o.GetAuthRejected() || o.GetInfoAgeMs() < 0:
+			return fmt.Errorf("%s of %s gives no answer; start it, or if it is gone for good: sentinelctl forget %s", at, g.GetName(), text.Args(at))
+		case o.GetRunId() == "":
+			return fmt.Errorf("the node that was asked does not tell which process %s is; upgrade the nodes to v0.12.0 or later", at)
+		}
+	}
+	return nil
+}
+
+// CheckMaster says why the cluster would not take care of a group while one of its instances is restarted.
+func CheckMaster(m *sentinelv1.Master) error {
+	state := ""
+	switch {
+	case m.GetHold() != nil:
+		state = "is held"
+	case m.GetPause() != nil:
+		state = "is paused"
+	case m.GetStatus() != sentinelv1.MasterStatus_MASTER_STATUS_OK:
+		state = "does not answer every node"
+	default:
+		return nil
+	}
+	return fmt.Errorf("master %s %s; see sentinelctl explain %s", m.GetName(), state, text.Args(m.GetName()))
+}
+
+// setAside reports whether somebody else has put an instance into maintenance.
+func (p *planner) setAside(in *sentinelv1.Instance) bool {
+	return in.GetMaintenance() != nil && in.GetMaintenance().GetReason() != p.Reason
+}
+
+// mayBeMaster reports whether nothing lasting keeps an instance from being promoted. A master does not tell its priority.
+func (p *planner) mayBeMaster(in *instance) bool {
+	return !p.setAside(in.Instance) && (in.GetObservation().GetFollows() == nil || in.GetObservation().GetPriority() > 0)
+}
+
+// CheckVersions says which replica would be older than a master at an address, and so could load no full copy of it. The members that are about to
+// be restarted do not count.
+func CheckVersions(m *sentinelv1.Master, master string, restarted []Member) error {
+	at := slices.IndexFunc(m.GetInstances(), func(in *sentinelv1.Instance) bool { return address(in) == master })
+	if at < 0 {
+		return fmt.Errorf("%s is no instance of %s any more", master, m.GetName())
+	}
+	return checkVersions(m.GetName(), m.GetInstances()[at], slices.DeleteFunc(slices.Clone(m.GetInstances()), func(in *sentinelv1.Instance) bool {
+		return slices.Contains(restarted, Member{m.GetName(), address(in), true})
+	}))
+}
+
+func checkVersions(name string, master *sentinelv1.Instance, replicas []*sentinelv1.Instance) error {
+	for _, in := range replicas {
+		if Older(in, master) {
+			return fmt.Errorf("%s of %s runs %s and could load no full copy of %s, which runs %s; upgrade it before that one is the master",
+				address(in), name, Version(in), address(master), Version(master))
+		}
+	}
+	return nil
+}
+
+// Older reports whether a runs an older release than b. The last number of a version changes no format.
+func Older(a, b *sentinelv1.Instance) bool {
+	release := func(in *sentinelv1.Instance) []int {
+		n := make([]int, 4) // what is not there stays 0
+		_, _ = fmt.Sscanf(in.GetObservation().GetVersion(), "%d.%d", &n[0], &n[1])
+		_, _ = fmt.Sscanf(in.GetObservation().GetValkeyVersion(), "%d.%d", &n[2], &n[3])
+		return n
+	}
+	return a.GetObservation().GetVersion() != "" && slices.Compare(release(a), release(b)) < 0
+}
+
+// Version names the program of an instance.
+func Version(in *sentinelv1.Instance) string {
+	if v := in.GetObservation().GetValkeyVersion(); v != "" {
+		return "Valkey " + v
+	}
+	return "Redis " + in.GetObservation().GetVersion()
+}
+
+// startedSince reports whether a process started at a time or later. It goes by ages, so that no other clock counts.
+func startedSince(o *sentinelv1.Observation, since, now time.Time) bool {
+	age := time.Duration(o.GetUptimeMs()+o.GetInfoAgeMs()) * time.Millisecond
+	return !since.IsZero() && o.GetRunId() != "" && o.GetConnected() && !now.Add(-age).Before(since)
+}
+
+// Host is the machine of an instance: its IP address where that is known.
+func Host(in *sentinelv1.Instance) string {
+	return strings.ToLower(cmp.Or(in.GetResolvedIp(), in.GetAddress().GetHost()))
+}
+
+// IsOn reports whether an instance is on the host with these names and addresses.
+func IsOn(in *sentinelv1.Instance, host ...string) bool {
+	return slices.ContainsFunc(host, func(h string) bool {
+		return strings.EqualFold(h, Host(in)) || strings.EqualFold(h, in.GetAddress().GetHost())
+	})
+}
+
+func address(in *sentinelv1.Instance) string {
+	return net.JoinHostPort(in.GetAddress().GetHost(), fmt.Sprint(in.GetAddress().GetPort()))
+}

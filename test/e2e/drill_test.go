@@ -1,0 +1,188 @@
+package e2e
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// drillReport is the JSON of a drill.
+type drillReport struct {
+	Passed bool
+	Stages []struct {
+		Name, Happened string
+		Operations     []string
+		Clients        []struct {
+			Via           string
+			LongestWaitMs int64 `json:"longest_wait_ms"`
+			Acknowledged  int
+			Lost          *int
+		}
+	}
+}
+
+// report reads what a drill has printed, and fails the test where a client has written nothing or lost something.
+func (r *running) report() (report drillReport) {
+	r.t.Helper()
+	if err := json.Unmarshal(r.stdout.Bytes(), &report); err != nil || len(report.Stages) == 0 {
+		r.t.Fatalf("got %v; want a report in\n%s", err, &r.stdout)
+	}
+	for _, s := range report.Stages {
+		for _, c := range s.Clients {
+			if c.Acknowledged == 0 || c.Lost == nil || *c.Lost > 0 {
+				r.t.Errorf("%s, by %s: want writes, and none lost:\n%s", s.Name, c.Via, &r.stdout)
+			}
+		}
+	}
+	return report
+}
+
+// withProxy opens a proxy for a group on one node.
+func (s *group) withProxy(n *node, master *server) *front {
+	s.t.Helper()
+	f := s.newFront()
+	f.Client = s.client(f.at, s.password)
+	n.configure(s.lab, "proxy "+s.name+" "+f.port())
+	f.leadsTo(master)
+	return f
+}
+
+// free waits until nothing is wrong with a group, as a drill wants it.
+func (s *group) free(master *server) {
+	s.t.Helper()
+	s.settled(master)
+	s.eventually("nothing is wrong", soon, func(ctx context.Context) error {
+		for _, n := range s.nodes {
+			status, err := n.cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
+			if v := status.GetVerdict(); err != nil || v.GetProblems() > 0 || !status.GetHealthy() {
+				return fmt.Errorf("%v, %w", v, err)
+			}
+		}
+		return nil
+	})
+}
+
+// TestDrill: a switchover and back, by a login that may do nothing but a drill's writes. A doubt, a wrong login and a proxy that leads elsewhere change nothing.
+func TestDrill(t *testing.T) {
+	l := newLab(t)
+	s := l.newGroup("m", groupOptions{
+		password: "secret", downAfter: 5 * time.Second,
+		config: []string{"user drill on >its-own ~sentineld:drill:* +sadd +expire +smembers +del +info"},
+	})
+	master := s.servers[0]
+	front := s.withProxy(l.nodes[2], master)
+	file := filepath.Join(t.TempDir(), "password")
+	l.must(os.WriteFile(file, []byte("its-own\n"), 0o600))
+	drill := func(more ...string) *running {
+		return l.start(append([]string{"drill", "m", "--redis-user", "drill", "--redis-password-file", file}, more...)...)
+	}
+	s.free(master)
+	l.start("drill", "m").ends(7, "REDISCLI_AUTH")
+	other := &group{lab: l}
+	drill("--proxy", other.add(redisOptions("other", "", "user drill on >its-own ~* +@all")).at).ends(4, "lacks")
+	drill("--crash", "true").ends(2, "nobody can write for about", "--yes")
+	drill("--crash", "true", "--yes").ends(4, "nothing changed", "client|pause")
+	l.start("pause", "m").ends(0)
+	drill().ends(4, "no drill", "paused")
+	l.start("resume", "m").ends(0)
+	s.quiet()
+
+	s.free(master)
+	report := drill("-o", "json").ends(0).report()
+	if c := report.Stages[0].Clients; !report.Passed || len(report.Stages) != 2 || len(c) != 2 || c[0].Via != "sentinel" || c[1].Via != "proxy "+front.at {
+		t.Errorf("got %+v; want two stages, each by Sentinel and by the proxy", report)
+	}
+	s.free(master)
+	s.switches(2)
+	if history := l.start("history").ends(0).stdout.String(); strings.Count(history, "planned (drill)") != 2 {
+		t.Errorf("want two marks in\n%s", history)
+	}
+	t.Logf("\n%s", &drill().ends(0, "LONGEST WAIT", "passed: no acknowledged write was lost").stdout)
+	if keys, err := master.client.Keys(t.Context(), "sentineld:*").Result(); err != nil || len(keys) > 0 {
+		t.Errorf("got %v, %v; want no key left", keys, err)
+	}
+}
+
+// TestDrillCrash: no acknowledged write is lost, no pause is left, and the outage that is reported is that of an application beside it. In every
+// fourth round, from the second on, the leader dies with the master. E2E_ROUNDS sets how many there are.
+func TestDrillCrash(t *testing.T) {
+	l := newLab(t)
+	s := l.newGroup("m", groupOptions{downAfter: 30 * time.Second})
+	l.start("set", "m", "crash-after-milliseconds=2000").ends(0)
+	master := s.servers[0]
+	for round := range rounds(t, 2) {
+		s.free(master)
+		victims := []string{fmt.Sprint(master.PID())}
+		leader, follower := l.leader(), l.follower()
+		if round%4 == 1 {
+			victims = append(victims, fmt.Sprint(leader.PID()))
+		}
+		front := s.withProxy(follower, master)
+		a := s.newApp(l.nodes...)
+		r := l.start("drill", "m", "--crash", "kill -KILL "+strings.Join(victims, " "), "--proxy", front.at, "--yes", "-o", "json").ends(0)
+		report := r.report()
+		a.goesOn()
+		outage, successor := a.outage(), s.switched(master)
+		a.kept(successor)
+		a.stop()
+		for _, c := range report.Stages[0].Clients {
+			t.Logf("round %d, %d killed: %s waited %d ms, the application %d ms", round+1, len(victims), c.Via, c.LongestWaitMs, outage.Milliseconds())
+			// A client may be up to one time-out later than another.
+			if waited := time.Duration(c.LongestWaitMs) * time.Millisecond; waited < 2*time.Second || (waited-outage).Abs() > 1500*time.Millisecond {
+				t.Errorf("%s: got %v; want the application's outage of %v", c.Via, waited, outage)
+			}
+		}
+		if f := s.failovers()[0]; !f.GetDrill() || f.GetKind() != sentinelv1.FailoverKind_FAILOVER_KIND_AUTOMATIC || f.GetOperationId() != report.Stages[0].Operations[0] {
+			t.Errorf("got %v; want the automatic failover of the report, marked as a drill", f)
+		}
+		if len(victims) > 1 {
+			l.must(leader.Restart(t.Context()))
+			l.formed()
+		}
+		l.must(master.Restart(t.Context()))
+		master = successor
+	}
+	s.settled(master)
+	for _, v := range s.servers { // a paused replica applies no write
+		l.must(master.client.Set(t.Context(), "last", v.at, 0).Err())
+		l.eventually(v.Name()+" is not paused", time.Second, func(ctx context.Context) error {
+			if got := v.client.Get(ctx, "last").Val(); got != v.at {
+				return fmt.Errorf("got %q", got)
+			}
+			return nil
+		})
+	}
+}
+
+// TestDrillWithoutFailover: the command fails, or leaves the process alone, or a service manager starts Redis again at once, which would load an old dump.
+// Each is reported as it was, writes go on, and none is lost.
+func TestDrillWithoutFailover(t *testing.T) {
+	l := newLab(t)
+	s := l.newGroup("m", groupOptions{downAfter: 30 * time.Second, config: []string{"save 3600 1000000"}})
+	l.start("set", "m", "crash-after-milliseconds=10000").ends(0)
+	master := s.servers[0]
+	a := s.newApp(l.nodes...)
+	for _, tt := range []struct{ command, limit, says string }{
+		{"exit 3", "20s", "failed: exit status 3"},
+		{"true", "3s", "still ran 3s after the command"},
+		{l.manager("", func(string) error { return master.Restart(t.Context()) }), "20s", "the service manager was faster"},
+	} {
+		s.free(master)
+		report := l.start("drill", "m", "--crash", tt.command, "--max-wait", tt.limit, "--yes", "-o", "json").ends(5, tt.says).report()
+		if waited := report.Stages[0].Clients[0].LongestWaitMs; report.Passed || tt.limit == "3s" && waited > 7000 || waited > 20000 {
+			t.Errorf("%s: got %+v; want it not passed, and the pause lifted before it ends by itself", tt.command, report)
+		}
+		l.must(master.client.Set(t.Context(), "key", "value", 0).Err())
+	}
+	a.goesOn()
+	a.outage()
+	a.kept(master)
+	s.quiet()
+}

@@ -1,0 +1,332 @@
+package e2e
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/harness"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// manager is the service manager of a lab. It returns a shell command that tells it what the variables expand to, and fails where do does.
+func (l *lab) manager(variables string, do func(told string) error) (command string) {
+	l.t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	l.must(err)
+	var work sync.WaitGroup
+	l.t.Cleanup(func() {
+		_ = listener.Close()
+		work.Wait()
+	})
+	work.Go(func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			work.Go(func() {
+				defer conn.Close()
+				told, _ := bufio.NewReader(conn).ReadString('\n')
+				if err := do(strings.TrimSpace(told)); err != nil {
+					fmt.Fprintln(conn, strings.ReplaceAll(err.Error(), "\n", " "))
+				}
+			})
+		}
+	})
+	return fmt.Sprintf(`bash -c 'exec 3<>/dev/tcp/%s; echo "%s" >&3; ! grep . <&3'`, strings.Replace(listener.Addr().String(), ":", "/", 1), variables)
+}
+
+// running is a sentinelctl that may take minutes.
+type running struct {
+	*exec.Cmd
+	t              *testing.T
+	stdout, stderr bytes.Buffer
+}
+
+func (l *lab) start(args ...string) *running {
+	l.t.Helper()
+	var endpoints []string
+	for _, n := range l.nodes {
+		endpoints = append(endpoints, n.GRPCAddr())
+	}
+	return l.startProgram(programs.ctl, append([]string{"--endpoints", strings.Join(endpoints, ","), "--timeout", "20s"}, args...)...)
+}
+
+func (l *lab) startProgram(path string, args ...string) *running {
+	l.t.Helper()
+	ctx, cancel := context.WithTimeout(l.t.Context(), 4*soon)
+	l.t.Cleanup(cancel)
+	r := &running{Cmd: exec.CommandContext(ctx, path, args...), t: l.t}
+	r.Stdout, r.Stderr, r.WaitDelay = &r.stdout, &r.stderr, time.Second
+	r.Env = append(os.Environ(), "PATH="+filepath.Dir(programs.ctl)+":"+os.Getenv("PATH"))
+	l.must(r.Start())
+	return r
+}
+
+// ends waits for an exit status, and for words in what was printed.
+func (r *running) ends(status int, words ...string) *running {
+	r.t.Helper()
+	_ = r.Wait() // the status says all
+	printed := r.stdout.String() + r.stderr.String()
+	if r.ProcessState.ExitCode() != status || slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(printed, w) }) {
+		r.t.Fatalf("%v: got exit %d; want %d and %q in\n%s", r.Args[1:], r.ProcessState.ExitCode(), status, words, printed)
+	}
+	return r
+}
+
+// goOn runs the command that a roll has printed last, as it stands there.
+func (l *lab) goOn(r *running) *running {
+	l.t.Helper()
+	lines := strings.Split(r.stderr.String(), "go on with: ")
+	command, _, _ := strings.Cut(lines[len(lines)-1], "\n")
+	return l.startProgram("sh", "-c", "exec "+command)
+}
+
+// aged waits until the servers are older than a roll that begins now can take them for.
+func (s *group) aged() {
+	s.t.Helper()
+	for _, v := range s.servers {
+		s.eventually(v.Name()+" has run for some seconds", soon, func(ctx context.Context) error {
+			info, err := v.client.InfoMap(ctx, "server").Result()
+			if up := info["Server"]["uptime_in_seconds"]; err == nil && len(up) == 1 && up < "4" {
+				return fmt.Errorf("%s s", up)
+			}
+			return err
+		})
+	}
+}
+
+// untouched fails the test if anything of a roll is left, or a master was replaced otherwise than by a switchover.
+func (s *group) untouched() {
+	s.t.Helper()
+	r, err := s.leader().masters.GetMaster(s.t.Context(), &sentinelv1.GetMasterRequest{Name: s.name})
+	s.must(err)
+	for _, in := range r.GetMaster().GetInstances() {
+		if in.GetMaintenance() != nil {
+			s.t.Errorf("%s is still in maintenance", text(in.GetAddress()))
+		}
+	}
+	for _, f := range s.failovers() {
+		if f.GetKind() != sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED || !f.GetSwitched() {
+			s.t.Errorf("%s: got %v; want switchovers alone", s.name, f)
+		}
+	}
+}
+
+// TestRollHosts: three masters on three hosts, each host with a master and two replicas, are restarted by a command for the host while clients write.
+// E2E_NEWER names a server of a newer version, to which they are upgraded; make test-servers gives one.
+func TestRollHosts(t *testing.T) {
+	l := newLab(t)
+	hosts, newer := []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}, os.Getenv("E2E_NEWER")
+	var groups []*group
+	var apps []*app
+	for i := range hosts {
+		s := &group{lab: l, name: fmt.Sprint("m", i)}
+		master := s.add(harness.RedisOptions{Name: s.name + "-0", Host: hosts[i]})
+		for k := 1; k < 3; k++ {
+			s.add(harness.RedisOptions{Name: fmt.Sprint(s.name, "-", k), Host: hosts[(i+k)%3], ReplicaOf: master.at})
+		}
+		s.monitor(l.nodes[0], groupOptions{downAfter: 5 * time.Second})
+		groups = append(groups, s)
+	}
+	for _, s := range groups {
+		apps = append(apps, s.newApp(l.nodes...))
+		s.settled(s.servers[0])
+	}
+	var mu sync.Mutex
+	var restarted []string
+	command := l.manager("$HOST", func(host string) error {
+		mu.Lock()
+		defer mu.Unlock()
+		restarted = append(restarted, host)
+		var errs []error
+		for _, s := range groups {
+			for _, v := range s.servers {
+				role, err := v.role(t.Context())
+				at, _, _ := strings.Cut(v.at, ":")
+				switch {
+				case err != nil || role == "master" && (at == host || len(restarted) < 3 && slices.Contains(restarted, at)):
+					errs = append(errs, fmt.Errorf("%s says %q, %w, when %v are restarted", v.Name(), role, err, restarted))
+				case at == host:
+					if newer != "" {
+						v.SetProgram(newer)
+					}
+					errs = append(errs, v.Stop(), v.Start(t.Context()))
+				}
+			}
+		}
+		return errors.Join(errs...)
+	})
+	l.start("roll", "--all", "--exec", command, "--dry-run").ends(0, "switch over from "+groups[0].servers[0].at, "restart "+groups[2].servers[2].at)
+	if len(restarted) > 0 || len(groups[0].failovers()) > 0 {
+		t.Fatal("a dry run has done something")
+	}
+	r := l.start("roll", "--all", "--exec", command, "--return").ends(0)
+	t.Logf("\n%s%s", &r.stdout, &r.stderr)
+	if slices.Sort(restarted); !slices.Equal(restarted, hosts) {
+		t.Errorf("the command ran for %v; want %v", restarted, hosts)
+	}
+	for i, s := range groups {
+		l.must(s.follow(t.Context(), s.servers[0]))
+		s.untouched()
+		t.Logf("%s: %d switchovers, longest pause %v, %d writes", s.name, len(s.failovers()), apps[i].outage(), len(apps[i].writes()))
+		apps[i].kept(s.servers[0])
+		apps[i].unharmed()
+	}
+	if newer == "" {
+		return
+	}
+	older, err := harness.FindRedis(t.TempDir())
+	l.must(err)
+	s := groups[0]
+	command = l.manager("$HOST:$PORT", func(string) error {
+		s.servers[1].SetProgram(older)
+		return errors.Join(s.servers[1].Stop(), os.Remove(filepath.Join(s.servers[1].Dir(), "dump.rdb")), os.WriteFile(filepath.Join(s.servers[1].Dir(), "redis.conf"),
+			fmt.Appendf(nil, "bind %s\nport %d\n", hosts[1], s.servers[1].Port()), 0o600), s.servers[1].Start(t.Context()))
+	})
+	l.start("roll", s.name, "--exec", command).ends(5, "could load no full copy of its master")
+}
+
+// restarts counts how often each server of a group is restarted. before is called first; its error is the command's.
+func (s *group) restarts(before func(v *server) error) (command string, counts func() []int) {
+	var mu sync.Mutex
+	n := make([]int, len(s.servers))
+	command = s.manager("$HOST:$PORT", func(at string) error {
+		i := slices.IndexFunc(s.servers, func(v *server) bool { return v.at == at })
+		v := s.servers[i]
+		if role, err := v.role(s.t.Context()); role == "master" || err != nil {
+			return fmt.Errorf("%s says %q, %w", v.Name(), role, err)
+		}
+		if err := before(v); err != nil {
+			return err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		n[i]++
+		return errors.Join(v.Stop(), v.Start(s.t.Context()))
+	})
+	return command, func() []int {
+		mu.Lock()
+		defer mu.Unlock()
+		return slices.Clone(n)
+	}
+}
+
+// TestRollIsKilled between the switchover and the old master's restart. The printed command does what is left, and brings the first master back.
+func TestRollIsKilled(t *testing.T) {
+	l := newLab(t)
+	s := l.newGroup("it's", groupOptions{downAfter: 5 * time.Second})
+	a := s.newApp(l.nodes...)
+	s.aged()
+	first := make(chan *running, 1)
+	command, counts := s.restarts(func(v *server) error {
+		if v != s.servers[0] {
+			return nil
+		}
+		select {
+		case r := <-first:
+			return errors.Join(r.Process.Kill(), errors.New("killed"))
+		default:
+			return nil
+		}
+	})
+	r := l.start("roll", s.name, "--exec", command, "--return")
+	first <- r
+	r.ends(-1)
+	if in, err := s.instance(t.Context(), l.leader(), s.servers[0]); err != nil || in.GetMaintenance().GetUntil() == nil {
+		t.Errorf("got %v, %v; want a maintenance that ends by itself", in, err)
+	}
+	l.start("roll", s.name, "--exec", command).ends(4, "is in maintenance (sentinelctl roll --since")
+	l.goOn(r).ends(0, s.servers[1].at+" was restarted already")
+	if got := counts(); !slices.Equal(got, []int{1, 1, 1}) {
+		t.Errorf("got %v restarts; want one of each", got)
+	}
+	l.must(s.follow(t.Context(), s.servers[0]))
+	s.untouched()
+	a.outage()
+	a.kept(s.servers[0])
+	a.unharmed()
+}
+
+// TestRollStops where the command fails or does nothing, and where a replica does not come back. It goes on once that is mended.
+func TestRollStops(t *testing.T) {
+	l := newLab(t)
+	s := l.newGroup("m", groupOptions{downAfter: 5 * time.Second})
+	a := s.newApp(l.nodes...)
+	s.aged()
+	l.start("roll", "m", "--exec", "exit 3 # $PORT").ends(1, "failed: exit status 3", "go on with")
+	l.start("roll", "m", "--exec", "true # $PORT", "--max-wait", "3s").ends(5, "is still the same process")
+	l.start("roll", "m", "--exec", "true").ends(4, "no replica of m can be the master")
+	l.start("roll", "n", "--exec", "true").ends(4, "no master named")
+	l.start("roll", "--host", "127.0.0.9", "--exec", "true").ends(4, "has an instance on 127.0.0.9")
+	s.untouched()
+
+	broken := s.servers[2]
+	var once sync.Once
+	command := l.manager("$HOST:$PORT", func(at string) (err error) {
+		v := s.servers[slices.IndexFunc(s.servers, func(v *server) bool { return v.at == at })]
+		start := true
+		if v == broken {
+			once.Do(func() { start = false })
+		}
+		if err = v.Stop(); start {
+			err = errors.Join(err, v.Start(t.Context()))
+		}
+		return err
+	})
+	r := l.start("roll", "m", "--exec", command, "--max-wait", "10s").ends(5, broken.at+" of m has not come back")
+	s.untouched()
+	s.quiet()
+	l.goOn(r).ends(4, broken.at+" of m gives no answer")
+	l.must(broken.Start(t.Context()))
+	s.settled(s.servers[0])
+	l.goOn(r).ends(0)
+	master := s.switched(s.servers[0])
+	l.must(s.follow(t.Context(), master))
+	s.untouched()
+	a.outage()
+	a.kept(master)
+}
+
+// TestRollPairs: a master with one replica wants --force. Two masters are rolled at the same time, one of them with a fence.
+func TestRollPairs(t *testing.T) {
+	l := newLab(t)
+	groups := []*group{l.newGroup("m", groupOptions{replicas: 1, downAfter: 5 * time.Second}), l.newGroup("n", groupOptions{replicas: 1, downAfter: 5 * time.Second})}
+	l.start("set", "n", "fence=on").ends(0)
+	a := groups[1].newApp(l.nodes...)
+	both := &group{lab: l, servers: slices.Concat(groups[0].servers, groups[1].servers)}
+	meet := make(chan struct{})
+	command, counts := both.restarts(func(*server) error {
+		select {
+		case meet <- struct{}{}:
+		case <-meet:
+		case <-time.After(soon):
+			return errors.New("no other command runs")
+		}
+		return nil
+	})
+	l.start("roll", "m", "n", "--exec", command, "--parallel", "2").ends(4, "nobody can take over meanwhile", "--force")
+	l.start("roll", "m", "n", "--exec", command, "--parallel", "2", "--force").ends(0)
+	if got := counts(); !slices.Equal(got, []int{1, 1, 1, 1}) {
+		t.Errorf("got %v restarts; want one of each", got)
+	}
+	for _, s := range groups {
+		l.must(s.follow(t.Context(), s.servers[1]))
+		s.untouched()
+	}
+	a.outage()
+	a.kept(groups[1].servers[1])
+	a.unharmed()
+}
