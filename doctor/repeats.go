@@ -32,10 +32,10 @@ func switches(m *raftfsm.Master) (all []*raftfsm.Failover) {
 }
 
 // Repeated returns the automatic failovers of a master where they repeat, the newest first. An operator who has changed since how the master is
-// watched has dealt with them.
+// watched has dealt with them. Those of drills do not count.
 func Repeated(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
 	all := slices.DeleteFunc(switches(m), func(f *raftfsm.Failover) bool {
-		return f.Kind != raftfsm.KindAutomatic || since(f.SwitchedAtMs, now) > RepeatWithin
+		return f.Kind != raftfsm.KindAutomatic || f.Drill || since(f.SwitchedAtMs, now) > RepeatWithin
 	})
 	if len(all) < repeatFrom || m.Generation > all[0].SwitchedIndex {
 		return nil
