@@ -135,7 +135,7 @@ var compared = []string{
 // redis.conf. A password is reported as "set", or "" for none. One that it does not say is not in the answer; where the user may
 // not ask for them, unknown says so, and some are known by INFO all the same.
 func (c *Conn) Settings(ctx context.Context) (settings map[string]string, unknown error, err error) {
-	replies, err := c.exchange(ctx, maxReply, []string{"INFO", "memory"}, []string{"INFO", "persistence"})
+	replies, err := c.exchange(ctx, maxReply, []string{"INFO", "memory"}, []string{"INFO", "persistence"}, []string{"INFO", "replication"})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -157,6 +157,7 @@ func (c *Conn) Settings(ctx context.Context) (settings map[string]string, unknow
 
 // settingsOf reads what INFO says of settings.
 func settingsOf(text string, into map[string]string) {
+	yesOrNo := map[string]string{"1": "yes", "0": "no"}
 	for line := range strings.Lines(text) {
 		key, value, _ := strings.Cut(strings.TrimRight(line, "\r\n"), ":")
 		switch key {
@@ -167,7 +168,9 @@ func settingsOf(text string, into map[string]string) {
 		case "maxmemory_policy":
 			into["maxmemory-policy"] = value
 		case "aof_enabled":
-			into["appendonly"] = map[string]string{"1": "yes", "0": "no"}[value]
+			into["appendonly"] = yesOrNo[value]
+		case "slave_read_only":
+			into["replica-read-only"] = yesOrNo[value]
 		}
 	}
 }

@@ -104,7 +104,8 @@ func TestRights(t *testing.T) {
 		names = append(names, name)
 	}
 	slices.Sort(names)
-	if err != nil || unknown == nil || strings.Join(names, ",") != "appendonly,maxmemory,maxmemory-policy" || got["maxmemory"] != "104857600" {
-		t.Errorf("without CONFIG: %v, %v, %v; want appendonly, maxmemory and maxmemory-policy, and why the others are unknown", got, unknown, err)
+	if err != nil || unknown == nil || strings.Join(names, ",") != "appendonly,maxmemory,maxmemory-policy,replica-read-only" ||
+		got["maxmemory"] != "104857600" || got["replica-read-only"] != "yes" {
+		t.Errorf("without CONFIG: %v, %v, %v; want appendonly, maxmemory, maxmemory-policy and replica-read-only, and why the others are unknown", got, unknown, err)
 	}
 }
