@@ -16,6 +16,7 @@ const (
 	lostWrites    = "clients lose what they have written"
 	someClients   = "clients that use it fail, or get old answers"
 	noFailover    = "clients feel nothing until a master dies"
+	noSuccessor   = "clients wait for a new master"
 	afterFailover = "clients feel nothing until it becomes the master"
 	nothing       = "clients feel nothing"
 )

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -12,7 +13,8 @@ import (
 
 // Copies counts the full copies that a master has begun since a replica was first found without a link. It is zero while all have one.
 type Copies struct {
-	Since time.Time
+	// Since is when the count began, Active when a visit last found a new copy or one under way.
+	Since, Active time.Time
 	// First and Last are the master's sync_full then and at the last visit. Offset and Cut are its offset and its
 	// client_output_buffer_limit_disconnections then.
 	First, Last, Offset, Cut int64
@@ -20,7 +22,10 @@ type Copies struct {
 
 const cutOff = "client_output_buffer_limit_disconnections" // since Redis 7.4
 
-// Next returns the count after a visit. A link that is up between two copies does not end it; a visit without a new copy and with none under way does.
+// betweenCopies is how long a replica may be without a link and without a copy before the count ends. A visit may fall between two copies.
+const betweenCopies = 30 * time.Second
+
+// Next returns the count after a visit. A link that is up between two copies does not end it; one that is up without a new copy does.
 func (c Copies) Next(s Group, now time.Time) Copies {
 	master := s.master()
 	full, known := master.Figures["sync_full"]
@@ -29,7 +34,9 @@ func (c Copies) Next(s Group, now time.Time) Copies {
 	case !known:
 		return c
 	case !c.Since.IsZero() && (full > c.Last || full == c.Last && slices.ContainsFunc(s.Instances, func(in Instance) bool { return in.Copying })):
-		c.Last = full
+		c.Last, c.Active = full, now
+		return c
+	case unlinked && full == c.Last && now.Sub(c.Active) < betweenCopies:
 		return c
 	case unlinked:
 		return Copies{Since: now, First: full, Last: full, Offset: master.Offset, Cut: master.Figures[cutOff]}
@@ -55,10 +62,15 @@ func judgeCopies(say *reporter, s Group, now time.Time) {
 		return
 	}
 	what := fmt.Sprintf("has begun %d full copies since %s, and they never finish: %s", n, c.Since.UTC().Format("2006-01-02 15:04:05 UTC"), text.Few(s.unlinked(), ", "))
-	limit, timeout := replicaBuffer(master), time.Duration(bytesOf(master.Settings["repl-timeout"]))*time.Second
+	_, readable := master.Settings["client-output-buffer-limit"]
+	limit, ends := replicaBuffer(master), s.endsOfCopies()
 	cut, counted := master.Figures[cutOff]
 	written, took := (master.Offset-c.Offset)/n, now.Sub(c.Since)/time.Duration(n) // in each copy
 	switch {
+	case !readable:
+		say.of(master.Addr, "copies_repeat", "%s; sentineld may not read its limits", what).advise(
+			"the master's log says what ends each copy; or allow CONFIG GET to the user of sentineld there, and sentinelctl status then names the limit and its command",
+			say.allowing("config get").fill(master.Addr, "{redis-cli} ACL SETUSER {value}"), say.fill(master.Addr, "sentinelctl doctor {master}"))
 	case limit > 0 && (cut > c.Cut || !counted && written >= limit/2):
 		f := say.of(master.Addr, "copies_repeat", "%s; its client-output-buffer-limit of %s for replicas cuts them off", what, size(limit))
 		free := master.Figures["total_system_memory"] - master.Figures["used_memory_rss"]
@@ -69,18 +81,31 @@ func judgeCopies(say *reporter, s Group, now time.Time) {
 		}
 		f.advise(fmt.Sprintf("raise the limit to %s, in its file too; Redis leaves %s of its host's memory, of which other programs or a container's limit may take a part",
 			size(want), size(free)), say.with(fmt.Sprintf("replica %d 0 0", want)).fill(master.Addr, "{redis-cli} CONFIG SET client-output-buffer-limit {value}"))
-	case timeout > 0 && took >= timeout/2:
+	case len(ends) > 0 && took >= replTimeout(ends[0])/2:
+		timeout := replTimeout(ends[0])
+		want := max(10*timeout, time.Minute)
 		var commands []string
-		for _, in := range s.Instances {
-			if in.LinkDown || in.Addr == master.Addr {
-				commands = append(commands, say.with(strconv.Itoa(int(max(10*timeout, time.Minute).Seconds()))).fill(in.Addr, "{redis-cli} CONFIG SET repl-timeout {value}"))
+		for _, in := range ends {
+			if replTimeout(in) < want {
+				commands = append(commands, say.with(strconv.Itoa(int(want.Seconds()))).fill(in.Addr, "{redis-cli} CONFIG SET repl-timeout {value}"))
 			}
 		}
-		say.of(master.Addr, "copies_repeat", "%s; each takes %v, and its repl-timeout is %v", what, took.Round(time.Second), timeout).
-			advise("raise the time-out on both sides, in their files too; a link that is silent is then given up later", commands...)
+		say.of(master.Addr, "copies_repeat", "%s; each takes %v, and the repl-timeout of %s is %v", what, took.Round(time.Second), ends[0].Addr, timeout).
+			advise("raise the time-out, in the files too; a link that is silent is then given up later", commands...)
 	default:
 		say.of(master.Addr, "copies_repeat", "%s", what)
 	}
+}
+
+// endsOfCopies returns the master and the replicas without a link whose repl-timeout is known, the shortest first. Either end gives a copy up.
+func (s Group) endsOfCopies() []Instance {
+	ends := slices.DeleteFunc(slices.Clone(s.Instances), func(in Instance) bool { return replTimeout(in) == 0 || !in.LinkDown && in.Addr != s.Master.Address })
+	slices.SortStableFunc(ends, func(a, b Instance) int { return cmp.Compare(replTimeout(a), replTimeout(b)) })
+	return ends
+}
+
+func replTimeout(in Instance) time.Duration {
+	return time.Duration(bytesOf(in.Settings["repl-timeout"])) * time.Second
 }
 
 // replicaBuffer returns the lower of the hard and the soft limit of a replica's output buffer; 0 for none. The setting reads "... slave HARD SOFT SECONDS ...".

@@ -296,10 +296,20 @@ func TestFindings(t *testing.T) {
 			f.Groups[0].Master.History = flapped()
 			f.Groups[0].Instances[1].Slow = []Call{{"KEYS", "", "d", 3 * time.Second}, {"EVAL", `"k"`, "c", 9 * time.Second}}
 		}},
-		{"copies_repeat", "master m", "4 full copies since 2026-11-28 11:56:00 UTC, and they never finish: r2:6379; each takes 1m0s, and its repl-timeout is 1m0s", func(f *Facts) {
+		{"copies_repeat", "master m", "4 full copies since 2026-11-28 11:56:00 UTC, and they never finish: r2:6379; each takes 1m0s, and the repl-timeout of r1:6379 is 1m0s", func(f *Facts) {
 			g := &f.Groups[0]
 			g.Copies, g.Instances[1].LinkDown = Copies{Since: now.Add(-4 * time.Minute), First: 2, Last: 6}, true
 			g.Instances[0].Settings["repl-timeout"], g.Instances[0].Settings["client-output-buffer-limit"] = "60", "normal 0 0 0 slave 2000 1000 60"
+		}},
+		{"copies_repeat", "master m", "each takes 15s, and the repl-timeout of r2:6379 is 10s", func(f *Facts) {
+			g := &f.Groups[0]
+			g.Copies, g.Instances[1].LinkDown = Copies{Since: now.Add(-time.Minute), First: 2, Last: 6}, true
+			g.Instances[0].Settings["repl-timeout"], g.Instances[1].Settings["repl-timeout"] = "60", "10"
+			g.Instances[0].Settings["client-output-buffer-limit"] = "normal 0 0 0 slave 2000 1000 60"
+		}},
+		{"copies_repeat", "master m", "sentineld may not read its limits", func(f *Facts) {
+			g := &f.Groups[0]
+			g.Copies, g.Instances[1].LinkDown = Copies{Since: now.Add(-time.Minute), First: 2, Last: 6}, true
 		}},
 		{"masterauth_missing", "master m", "r1:6379 has no masterauth", func(f *Facts) { f.Groups[0].Instances[0].Settings["masterauth"] = "" }},
 	} {

@@ -117,8 +117,9 @@ func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 			at, instead), commands...)
 	case o.Info.AOF, o.Info.Dump && !o.SavesNothing && o.Info.Written == 0:
 		f.Advice = fmt.Sprintf("start Redis on %s first: its disk has the newest data; then mend what is wrong with each replica", at)
-	case o.Info.Dump && !o.SavesNothing:
-		f.advise(fmt.Sprintf("if it was stopped in order, start Redis on %s first: its dump has the newest data. After a crash the dump lacks %s or more, which its replicas would lose too: then %s",
+	case o.Info.Dump && !o.SavesNothing: // without a right to CONFIG GET, the dump may be that of a full copy, and an orderly stop may save nothing
+		f.advise(fmt.Sprintf(`start Redis on %s first only if it has saved as it ended (its log says "Saving the final RDB snapshot", then "DB saved on disk"): `+
+			"that dump has the newest data. Else the dump lacks %s or more, which its replicas would lose too: then %s",
 			at, text.Count(o.Info.Written, "change"), instead), commands...)
 	default:
 		f.advise(fmt.Sprintf("do not start Redis on %s: no file of it is known to have its data, and its replicas would copy the loss; %s", at, instead), commands...)

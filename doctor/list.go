@@ -66,7 +66,7 @@ func (f *Finding) rank() int {
 		return 6
 	case f.Code == "paused": // somebody has ordered it
 		return 5
-	case f.Code == "no_majority":
+	case f.Code == "no_majority", f.Code == "no_leader":
 		return 0
 	case f.Code == "master_down", f.Effect == noWrites:
 		return 1

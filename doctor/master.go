@@ -70,6 +70,11 @@ func JudgeMaster(w Watched) []Finding {
 		}
 		judgeProbed(say, w)
 	}
+	for i, f := range say.report.findings {
+		if m.IsODown() && f.Effect == noFailover {
+			say.report.findings[i].Effect = noSuccessor
+		}
+	}
 	return say.report.findings
 }
 

@@ -115,7 +115,8 @@ func masterCases() []judged {
 		{"dead in its first rewrite", kept(&detector.Info{AOF: true}), dead, "do not start Redis"},
 		{"hung", watch(down(time.Second), by("no_replica"), func(s *scene) { s.master.Cause = raftfsm.CauseTimeout })[:1], dead, "do not end it"},
 		{"a replica that cannot save", watch(func(s *scene) { s.replica.Down, s.replica.Fault = true, "MISCONF" }), "saving_fails/", ""},
-		{"dead with an old dump", kept(&detector.Info{Dump: true, Written: 7}), dead, "After a crash the dump lacks 7 changes"},
+		{"dead with an old dump", kept(&detector.Info{Dump: true, Written: 7}), dead, "only if it has saved as it ended"},
+		{"and what that lacks", kept(&detector.Info{Dump: true, Written: 7}), dead, "Else the dump lacks 7 changes"},
 		{"dead with nothing", kept(&detector.Info{}), dead, "would copy the loss; give r2:6379 a priority, and it takes over; redis-cli -h r2 -p 6379 CONFIG SET replica-priority 100"},
 		{"dead before this node started", kept(nil), dead, "does not know what r1:6379 has on its disk"},
 		{"dead and paused", watch(down(time.Second), paused, by("paused")), dead + " paused/", "fails over to r2:6379 now; sentinelctl resume '$(x){node}'"},
@@ -180,6 +181,25 @@ func memberCases() []judged {
 	}
 }
 
+// TestOrder: what all other problems wait for is read first, and nothing says of a dead master that clients feel nothing until it dies.
+func TestOrder(t *testing.T) {
+	var l List
+	l.Add(watch(func(s *scene) {
+		s.ODown, s.Pause, s.ready.Blockers = 1, &raftfsm.Pause{}, []failover.Blocker{{Code: failover.BlockNoGoodReplica}}
+	}))
+	l.Add(JudgeLeader(NodeStatus{}))
+	l.Order()
+	var got []string
+	for _, f := range l.Findings {
+		if got = append(got, f.Code); f.Subject.Master != "" && f.Effect == noFailover {
+			t.Errorf("%s says: %s", f.Code, f.Effect)
+		}
+	}
+	if want := "no_leader master_down no_promotable paused"; strings.Join(got, " ") != want {
+		t.Errorf("got %v, want %s", got, want)
+	}
+}
+
 func TestEachProblemHasACommand(t *testing.T) {
 	for code, entry := range Catalogue {
 		if entry.Severity == Problem && len(entry.Commands) == 0 && code != "master_smaller" { // whose check makes them
@@ -195,6 +215,20 @@ func TestEachProblemHasACommand(t *testing.T) {
 	}
 }
 
+// TestRoomForAFullMaster: the command is the same on every surface, although the memory in use differs a little from visit to visit.
+func TestRoomForAFullMaster(t *testing.T) {
+	for _, used := range []int64{12_490_608, 12_552_592} {
+		f := well()
+		master := &f.Groups[0].Instances[0]
+		master.Settings["maxmemory"], master.RightsUnknown, master.Figures = "4194304", "ping: OOM command not allowed", map[string]int64{"used_memory": used}
+		found := JudgeGroups(f)
+		got := found[slices.IndexFunc(found, func(x Finding) bool { return x.Code == "master_full" })].Commands
+		if want := "redis-cli -h r1 -p 6379 CONFIG SET maxmemory 15mb"; !slices.Equal(got, []string{want}) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 // TestCopies: copies are counted while they follow each other, and not over the weeks that a replica without the password has no link.
 func TestCopies(t *testing.T) {
 	var c Copies
@@ -202,10 +236,14 @@ func TestCopies(t *testing.T) {
 		full              int64
 		unlinked, copying bool
 		want              int64
-	}{{2, false, false, 0}, {3, true, true, 0}, {3, true, true, 0}, {5, false, false, 2}, {6, true, true, 3}, {6, true, true, 3}, {6, true, false, 0}, {7, false, false, 1}, {7, false, false, 0}} {
+	}{
+		{2, false, false, 0}, {3, true, true, 0}, {3, true, true, 0}, {5, false, false, 2}, {6, true, true, 3}, {6, true, true, 3},
+		{6, true, false, 3}, // in the second between two copies
+		{6, true, false, 3}, {6, true, false, 0}, {7, false, false, 1}, {7, false, false, 0},
+	} {
 		g := well().Groups[0]
 		g.Instances[0].Figures, g.Instances[1].LinkDown, g.Instances[1].Copying = map[string]int64{"sync_full": step.full}, step.unlinked, step.copying
-		if c = c.Next(g, now); c.Last-c.First != step.want {
+		if c = c.Next(g, now.Add(time.Duration(i)*10*time.Second)); c.Last-c.First != step.want {
 			t.Errorf("visit %d: got %+v, want %d copies", i, c, step.want)
 		}
 	}

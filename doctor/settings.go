@@ -80,7 +80,7 @@ func (in Instance) full() bool { return strings.Contains(in.RightsUnknown, "OOM 
 func judgeFull(say *reporter, master Instance) {
 	if limit := bytesOf(master.Settings["maxmemory"]); master.full() {
 		more := max(limit, master.Figures["used_memory"]) / 4 * 5
-		say.with(strconv.FormatInt(more, 10)).of(master.Addr, "master_full", "has reached its maxmemory %s with %s", memory(limit), master.Settings["maxmemory-policy"])
+		say.with(strconv.FormatInt(more>>20+1, 10)+"mb").of(master.Addr, "master_full", "has reached its maxmemory %s with %s", memory(limit), master.Settings["maxmemory-policy"])
 	}
 }
 
