@@ -3,12 +3,12 @@ package api
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -133,7 +133,7 @@ func mayRemove(st *raftfsm.State, id string, force bool) error {
 	if masters := st.Stranded(id); len(masters) > 0 && !force {
 		return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
 			"%d voters would be left without node %s, and these masters need more to be failed over: %s: nothing was changed; "+
-				"lower their quorum or add a voter first, or force", st.Voters()-1, st.NodeName(id), strings.Join(masters, ", "))
+				"lower their quorum or add a voter first, or force", st.Voters()-1, st.NodeName(id), text.Few(masters, ", "))
 	}
 	return nil
 }

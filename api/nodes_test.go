@@ -137,7 +137,7 @@ func TestDrainNode(t *testing.T) {
 // TestRemoveNodeKeepsQuorumsReachable: the masters are named, and force goes past them; what Raft needs is needed all the same.
 func TestRemoveNodeKeepsQuorumsReachable(t *testing.T) {
 	r := newHarness(t)
-	for name, quorum := range map[string]int32{"m": 2, "wide": 3, "wider": 3, "impossible": 4} {
+	for name, quorum := range map[string]int32{"m": 2, "wide": 3, "wider": 3, "x": 3, "y": 3, "impossible": 4} {
 		r.monitorAt(t, name, quorum)
 	}
 	remove := func(force bool) error {
@@ -146,7 +146,7 @@ func TestRemoveNodeKeepsQuorumsReachable(t *testing.T) {
 	}
 	err := remove(false)
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
-	if !strings.Contains(err.Error(), "2 voters would be left without node c, and these masters need more to be failed over: wide, wider: nothing was changed") {
+	if !strings.Contains(err.Error(), "2 voters would be left without node c, and these masters need more to be failed over: wide, wider, x and 1 more: nothing was changed") {
 		t.Error(err)
 	}
 	r.node.set(func(n *fakeNode) { n.refuses = errRefused })

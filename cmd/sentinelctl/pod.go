@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/internal/render"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -111,7 +112,7 @@ func (a *app) podReady(ctx context.Context, name, addr string) error {
 			return fmt.Errorf("%s: %w", addr, err)
 		}
 	}
-	return checkf("%s is neither the master nor in sync yet; if that lasts: sentinelctl explain %s", addr, name)
+	return checkf("%s is neither the master nor in sync yet; if that lasts: sentinelctl explain %s", addr, text.Args(name))
 }
 
 // podRedis dials the pod's Redis at loopback, as the nodes are dialled: a name server may still give the address of the pod before.
