@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -131,9 +132,9 @@ func (s *group) playsBack(file string, master *server, want map[string]bool) {
 	for key := range s.keys(master) {
 		want[key] = true
 	}
-	s.finds("lost_writes", file)
-	if out := s.ctl(n, 0, "status"); strings.HasPrefix(out, "Nothing") || !strings.Contains(out, "sentinelctl lost-writes play "+file+"\n") {
-		s.t.Errorf("status does not say how to play %s:\n%s", file, out)
+	commands := s.shows("lost_writes", file).GetCommands()
+	if !slices.Equal(commands, []string{"sentinelctl lost-writes show " + file, "sentinelctl lost-writes play " + file}) {
+		s.t.Fatalf("got %q; want the file shown, then played", commands)
 	}
 	defer s.eventually("status forgets the file", soon, func(ctx context.Context) error {
 		if v, err := s.verdict(ctx, n); err != nil || strings.Contains(v.String(), file) {
@@ -141,7 +142,10 @@ func (s *group) playsBack(file string, master *server, want map[string]bool) {
 		}
 		return nil
 	})
-	s.ctl(n, 0, "lost-writes", "play", file, "--yes", "--missing", "play", "--limit", "3")
+	s.paste(&sentinelv1.Finding{Commands: commands[:1]})
+	ctx, cancel := context.WithTimeout(s.t.Context(), soon)
+	defer cancel()
+	s.must(s.atTerminal(ctx, commands[1], "Play the missing keys too?", "y\ny\n"))
 	if got := s.keys(master); !reflect.DeepEqual(got, want) || waits() {
 		s.t.Errorf("after play the master has %q, and the file is listed: %t", differing(got, want), waits())
 	}

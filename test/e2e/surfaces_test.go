@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -43,11 +44,12 @@ func (s *group) finds(code string, words ...string) *sentinelv1.Finding {
 	return found
 }
 
-// shows is [group.finds], and waits until the metrics have the finding, and doctor and explain have its commands and the same first line.
+// shows is [group.finds], and waits until every surface has the finding and the verdict's first line.
 func (s *group) shows(code string, words ...string) *sentinelv1.Finding {
 	s.t.Helper()
 	f := s.finds(code, words...)
 	s.agree(code, []string{"doctor", s.name}, []string{"explain", s.name})
+	s.onScreens(s.running()[0], f)
 	return f
 }
 
@@ -76,50 +78,88 @@ func (s *group) agree(code string, commands ...[]string) {
 	})
 }
 
-// onScreens waits until top and the dashboard of a node have the headline of a cluster that has this group alone.
-func (s *group) onScreens(n *node) {
+// onScreens waits until each surface that shows the whole cluster has the headline of a node's verdict, while that has the finding. Other tests
+// may have incidents in the same cluster, so the verdict is asked for anew each time.
+func (s *group) onScreens(n *node, f *sentinelv1.Finding) {
 	s.t.Helper()
-	for _, screen := range []string{"top", "dashboard"} {
-		s.eventually(screen+" has the headline", soon, func(ctx context.Context) error {
-			v, err := s.verdict(ctx, n)
-			if err != nil {
-				return err
+	for name, screen := range map[string]func(context.Context, *node, string, *sentinelv1.Finding) error{
+		"status": s.onStatus, "masters": s.onMasters, "top": s.onTop, "the dashboard": onDashboard,
+	} {
+		s.eventually(name+" shows "+f.GetCode(), soon, func(ctx context.Context) error {
+			status, err := n.cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
+			v := status.GetVerdict()
+			i := slices.IndexFunc(v.GetFindings(), func(g *sentinelv1.Finding) bool {
+				return g.GetCode() == f.GetCode() && g.GetSubject() == f.GetSubject()
+			})
+			if i < 0 {
+				return fmt.Errorf("the verdict is %v, %w", v, err)
 			}
-			if screen == "dashboard" {
-				req, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.HTTPAddr()+"/dashboard/watch", nil)
-				resp, err := http.DefaultClient.Do(req)
-				if err != nil {
-					return err
-				}
-				defer resp.Body.Close()
-				return readUntil(resp.Body, `"headline":"`+v.GetHeadline()+`"`)
-			}
-			return s.atTerminal(ctx, "sentinelctl top", v.GetHeadline(), "q")
+			return screen(ctx, n, v.GetHeadline(), v.GetFindings()[i])
 		})
 	}
 }
 
+// onStatus wants the finding with its commands, unless other problems fill the screen.
+func (s *group) onStatus(_ context.Context, n *node, headline string, f *sentinelv1.Finding) error {
+	_, out, errs := execute(s.t, programs.ctl, "status", "--endpoints", n.GRPCAddr())
+	lacks := func(line string) bool { return !strings.Contains(out, " "+line+"\n") }
+	filled := !strings.Contains(out, "\nwarning  ") && !lacks("more: sentinelctl doctor")
+	if !strings.HasPrefix(out, headline+"\n") || !filled && (lacks(f.GetText()) || slices.ContainsFunc(f.GetCommands(), lacks)) {
+		return fmt.Errorf("it says:\n%s%s\nwant %q and %v", out, errs, headline, f)
+	}
+	return nil
+}
+
+// onMasters wants a row that is not ok for the finding's master.
+func (s *group) onMasters(_ context.Context, n *node, headline string, f *sentinelv1.Finding) error {
+	_, out, errs := execute(s.t, programs.ctl, "masters", "--endpoints", n.GRPCAddr())
+	row := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(s.name) + ` +(\S+)`).FindStringSubmatch(out)
+	if !strings.Contains("\n"+errs, "\n"+headline+": sentinelctl status\n") || row == nil || f.GetMaster() != "" && row[1] == "ok" {
+		return fmt.Errorf("it says:\n%s%s\nwant %q", errs, out, headline)
+	}
+	return nil
+}
+
+func (s *group) onTop(ctx context.Context, n *node, headline string, _ *sentinelv1.Finding) error {
+	return s.atTerminal(ctx, "sentinelctl top --endpoints "+n.GRPCAddr(), " "+headline, "q")
+}
+
+func onDashboard(ctx context.Context, n *node, headline string, f *sentinelv1.Finding) error {
+	req, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.HTTPAddr()+"/dashboard/watch", nil)
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	return readUntil(resp.Body, `"headline":"`+headline+`"`, `"code":"`+f.GetCode()+`"`)
+}
+
 // environment is that of an operator's shell.
-func (s *group) environment() []string {
-	return append(os.Environ(), "PATH="+filepath.Dir(programs.ctl)+":"+os.Getenv("PATH"), "SENTINELCTL_ENDPOINTS="+s.running()[0].GRPCAddr(), "TERM=xterm", "SHELL=/bin/sh")
+func (l *lab) environment() []string {
+	env := append(os.Environ(), "PATH="+filepath.Dir(programs.ctl)+":"+os.Getenv("PATH"), "TERM=xterm", "SHELL=/bin/sh")
+	if running := l.running(); len(running) > 0 {
+		env = append(env, "SENTINELCTL_ENDPOINTS="+running[0].GRPCAddr())
+	}
+	return env
 }
 
 // atTerminal runs a command at a terminal, waits until it shows the words, types the keys, and waits for its end.
-func (s *group) atTerminal(ctx context.Context, command, words, keys string) error {
+func (l *lab) atTerminal(ctx context.Context, command, words, keys string) error {
 	cmd := exec.CommandContext(ctx, "script", "-qec", "stty cols 160 rows 50; exec "+command, os.DevNull)
-	cmd.Env = s.environment()
+	cmd.Env = l.environment()
 	in, _ := cmd.StdinPipe()
 	out, _ := cmd.StdoutPipe()
-	s.must(cmd.Start())
+	l.must(cmd.Start())
 	err := readUntil(out, words)
 	_, _ = io.WriteString(in, keys)
 	return errors.Join(err, cmd.Wait())
 }
 
 // readUntil reads a stream until it has brought the words.
-func readUntil(r io.Reader, words string) error {
+func readUntil(r io.Reader, words ...string) error {
 	var all []byte
-	for part := make([]byte, 4096); !strings.Contains(string(all), words); {
+	lacks := func(w string) bool { return !strings.Contains(string(all), w) }
+	for part := make([]byte, 4096); slices.ContainsFunc(words, lacks); {
 		n, err := r.Read(part)
 		if all = append(all, part[:n]...); err != nil {
 			return fmt.Errorf("no %q in %q: %w", words, all, err)
@@ -152,7 +192,8 @@ func (s *group) paste(f *sentinelv1.Finding) {
 		sh.Dir, sh.Env = dir, s.environment()
 		out, err := sh.CombinedOutput()
 		s.t.Logf("%s\n%s\n$ %s\n%s", f.GetText(), f.GetAdvice(), command, out)
-		if err != nil && !strings.HasPrefix(command, "sentinelctl doctor") || strings.HasPrefix(string(out), "ERR") { // the doctor's 5 may be for another problem
+		looks := strings.HasPrefix(command, "sentinelctl doctor") || strings.HasPrefix(command, "sentinelctl explain") // and ends with 5 for what it finds
+		if err != nil && (!looks || sh.ProcessState.ExitCode() != 5) || strings.HasPrefix(string(out), "ERR") {
 			s.t.Fatalf("%s: %v", command, err)
 		}
 	}

@@ -40,9 +40,9 @@ func TestVerdictOnNodes(t *testing.T) {
 	l.formed()
 	s := l.newGroup("all", groupOptions{replicas: 1, quorum: 3, downAfter: steady.downAfter})
 	all := [][]string{{"status"}, {"doctor"}}
-	harmless := func() {
+	harmless := func(f *sentinelv1.Finding) {
 		t.Helper()
-		s.onScreens(l.nodes[2])
+		s.onScreens(l.nodes[2], f)
 		for _, args := range all {
 			began := time.Now()
 			_, out, _ := execute(t, programs.ctl, args[0], "--endpoints", l.nodes[2].GRPCAddr())
@@ -56,7 +56,7 @@ func TestVerdictOnNodes(t *testing.T) {
 	l.must(away.Stop())
 	f := s.shows("quorum_unheard")
 	s.agree("quorum_unheard", all...)
-	harmless()
+	harmless(f)
 	s.mends(f)
 
 	// The log's file has room in reserve, within it and beyond its end. That is taken from it as months of entries would.
@@ -67,10 +67,10 @@ func TestVerdictOnNodes(t *testing.T) {
 		_, _ = l.nodes[2].admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: s.name, Options: &sentinelv1.MasterOptions{FailoverTimeoutMs: &timeout}})
 	})
 	defer stop()
-	s.finds("no_majority", "the disk of "+full.Name()+" is full", away.Name()+" does not run", "start "+away.Name())
+	f = s.finds("no_majority", "the disk of "+full.Name()+" is full", away.Name()+" does not run", "start "+away.Name())
 	stop()
 	s.agree("no_majority", all...)
-	harmless()
+	harmless(f)
 	if code, out, _ := execute(t, programs.ctl, "ckquorum", s.name, "--endpoints", l.nodes[2].GRPCAddr()); code == 0 {
 		t.Errorf("ckquorum says that a failover would succeed:\n%s", out)
 	}
@@ -108,6 +108,16 @@ func TestVerdictOnACertificate(t *testing.T) {
 			return nil
 		})
 	}
+	f.eventually("masters counts it", soon, func(context.Context) error {
+		if out, _ := f.ctl("", "door", "masters"); !strings.HasPrefix(out, "1 problem needs you: ") {
+			return fmt.Errorf("it says:\n%s", out)
+		}
+		return nil
+	})
+	f.must(os.WriteFile(f.file("password"), []byte("door\n"), 0o600))
+	top := fmt.Sprintf("sentinelctl top --endpoints %s --password-file %s --cacert %s --cert %s --key %s",
+		f.endpoints[0], f.file("password"), f.file("ca.crt"), f.file("client", "client.crt"), f.file("client", "client.key"))
+	f.eventually("top has the command", soon, func(ctx context.Context) error { return f.atTerminal(ctx, top, command, "q") })
 	renew := exec.CommandContext(t.Context(), programs.ctl, strings.Fields(command)[1:]...)
 	renew.Dir = t.TempDir()
 	f.must(os.Symlink(f.certs, filepath.Join(renew.Dir, "sentineld-tls")))

@@ -25,6 +25,8 @@ func TestVerdictOnGroups(t *testing.T) {
 		"paused master dies":                  pausedMasterDies,
 		"client writes to a former master":    writesToFormerMaster,
 		"full copies never finish":            copiesNeverFinish,
+		"full copies time out":                copiesTimeOut,
+		"writable replica hides its settings": hiddenWritable,
 		"command blocks each master":          commandBlocksMasters,
 		"new master is smaller":               newMasterIsSmaller,
 		"Sentinel knows the former master":    forgottenSentinel,
@@ -67,6 +69,7 @@ func (l *lab) repeat(every time.Duration, do func(context.Context)) (stop func()
 
 func deadWithoutDisk(l *lab) {
 	s := l.newGroup("no-disk", groupOptions{replicas: 1, config: []string{"replica-priority 0"}})
+	s.knownFiles() // before Redis 7, INFO does not tell a full copy from a dump
 	l.must(s.servers[0].Kill())
 	s.mends(s.shows("master_down", "do not start Redis on "+s.servers[0].at, "priority"))
 	s.has(s.switched(s.servers[0]), "key")
@@ -75,7 +78,7 @@ func deadWithoutDisk(l *lab) {
 func deadWithDisk(l *lab) {
 	s := l.newGroup("disk", groupOptions{replicas: 1, config: []string{"replica-priority 0", "appendonly yes", "appendfsync always"}})
 	l.must(s.servers[0].Kill())
-	s.shows("master_down", "start Redis on "+s.servers[0].at+" first", "newest data", s.servers[1].at)
+	s.paste(s.shows("master_down", "start Redis on "+s.servers[0].at+" first", "newest data", s.servers[1].at))
 	l.must(s.servers[0].Start(l.t.Context()))
 	s.ends("master_down")
 	s.has(s.servers[0], "key")
@@ -105,6 +108,23 @@ func writesToFormerMaster(l *lab) {
 	}
 }
 
+// hideSettings takes CONFIG GET from the user of the nodes, as the rights that Redis documents for Sentinel do.
+func (s *group) hideSettings(v *server) {
+	s.t.Helper()
+	s.must(v.client.Do(s.t.Context(), "ACL", "SETUSER", "default", "-config", "+config|rewrite", "+config|set").Err())
+}
+
+func hiddenWritable(l *lab) {
+	s := l.spoiled("hidden", func(s *group, _, replica *server) {
+		s.configure(replica, "replica-read-only", "no")
+		s.hideSettings(replica)
+	})
+	s.ends("not_examined")
+	l.must(l.client(s.servers[1].at, "").Set(l.t.Context(), "only-here", "x", 0).Err())
+	s.mends(s.shows("replica_written", s.servers[1].at, "127.0.0.1 (SET)"))
+	s.has(s.servers[0], "only-here")
+}
+
 // With a password, and made read-only before anything was saved: the first command asks for the password at a terminal.
 func keysOfAReplica(l *lab) {
 	o := steady
@@ -132,8 +152,24 @@ func copiesNeverFinish(l *lab) {
 		l.must(master.client.Set(l.t.Context(), key, big, 0).Err())
 	}
 	defer l.repeat(100*time.Millisecond, func(ctx context.Context) { master.client.Set(ctx, "a", big, 0) })()
+	s.hideSettings(master)
 	s.join(replica)
+	s.paste(s.shows("copies_repeat", "full copies since", replica.at, "may not read its limits"))
 	s.mends(s.shows("copies_repeat", "full copies since", replica.at, "client-output-buffer-limit of 262144 bytes"))
+	s.settled(master)
+}
+
+func copiesTimeOut(l *lab) {
+	s := l.newGroup("timeout", steady)
+	master, replica := s.servers[0], s.servers[1]
+	s.sever(replica)
+	s.configure(master, "repl-backlog-size", "16kb", "repl-diskless-sync", "yes", "rdb-key-save-delay", "999000")
+	s.configure(replica, "repl-timeout", "1")
+	for _, key := range []string{"a", "b", "c", "d"} { // each takes a second to copy, and nothing is sent before the last
+		l.must(master.client.Set(l.t.Context(), key, strings.Repeat("x", 100_000), 0).Err())
+	}
+	s.join(replica)
+	s.mends(s.shows("copies_repeat", "full copies since", "repl-timeout of "+replica.at+" is 1s"))
 	s.settled(master)
 }
 
@@ -213,7 +249,7 @@ func (l *lab) spoiled(name string, spoil func(s *group, master, replica *server)
 
 func replicaDenies(l *lab) {
 	s := l.spoiled("denies", func(_ *group, _, replica *server) {
-		l.must(replica.client.Do(l.t.Context(), "ACL", "SETUSER", "default", "-config|rewrite").Err())
+		l.must(replica.client.Do(l.t.Context(), "ACL", "SETUSER", "default", "-config", "+config|get", "+config|set").Err())
 	})
 	s.mends(s.shows("command_denied", s.servers[1].at, "CONFIG REWRITE"))
 }
