@@ -45,8 +45,8 @@ until kubectl get --raw /readyz >/dev/null 2>&1; do sleep 0.3; done
 kube-controller-manager --kubeconfig=controller-manager.conf --leader-elect=false --use-service-account-credentials=true --root-ca-file="$pki/ca.crt" \
 	--service-account-private-key-file="$pki/sa.key" --allocate-node-cidrs=false >log/controllers 2>&1 &
 kube-scheduler --kubeconfig=scheduler.conf --leader-elect=false >log/scheduler 2>&1 &
-# Services are reached from here as from a node, so that tests are clients like others.
-kube-proxy --kubeconfig=super-admin.conf --cluster-cidr=10.91.0.0/16 --hostname-override=control --conntrack-max-per-core=0 --conntrack-tcp-timeout-established=0 \
+# Services are reached from here as from a node, so that tests are clients like others. This kube-proxy takes the name of a node: it waits 30 s for one that does not exist.
+kube-proxy --kubeconfig=super-admin.conf --cluster-cidr=10.91.0.0/16 --hostname-override=node1 --conntrack-max-per-core=0 --conntrack-tcp-timeout-established=0 \
 	--conntrack-tcp-timeout-close-wait=0 >log/proxy 2>&1 &
 # The name server is on no node, so that none takes it along. It caches nothing, as with kubeadm, and asks nobody else.
 cat >Corefile <<C
@@ -87,5 +87,7 @@ until [ "$(kubectl get nodes --no-headers 2>/dev/null | grep -c ' Ready')" = 3 ]
 until kubectl get serviceaccount default >/dev/null 2>&1 && [ -z "$(kubectl get nodes -o 'jsonpath={..taints}')" ]; do sleep 0.5; done
 kubectl label namespace default pod-security.kubernetes.io/enforce=restricted
 kubectl create clusterrolebinding exec-and-logs --clusterrole=system:kubelet-api-admin --user=kube-apiserver-kubelet-client
+# The name server answers, and a Service leads somewhere.
+until kubectl --server https://kubernetes.default.svc.cluster.local --request-timeout 1s get --raw /readyz; do sleep 0.2; done
 touch started
 wait
