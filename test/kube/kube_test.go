@@ -127,7 +127,8 @@ func TestOtherValues(t *testing.T) {
 // TestApart: one release has the nodes, another one Redis. A master that cannot be handed on stops without using up its grace period.
 func TestApart(t *testing.T) {
 	nodes, r := newRelease(t, "c", "chart"), newRelease(t, "d", "chart")
-	nodes.helm("redis.enabled=false,nodes.replicas=1")
+	// A Redis whose name has no address must not keep the proxies from their ports.
+	nodes.helm("redis.enabled=false,nodes.replicas=1,nodes.config=sentinel monitor other pending" + domain + " 6379 1")
 	r.helm("nodes.enabled=false,redis.replicas=1,redis.image=localhost/redis:8,redis.endpoints={c-sentinel:26479},existingSecret=c-sentineld")
 	r.password = r.secret("c-sentineld", "password")
 	monitor := strings.Replace(r.run("helm get notes d | grep ^kubectl"), "6379 2", "6379 1", 1)
@@ -138,6 +139,9 @@ func TestApart(t *testing.T) {
 		t.Logf("%s: the pod was gone after %d ms", why, time.Since(begun).Milliseconds())
 	}
 	r.ready()
+	if role := r.info("c-master"+domain, "Replication", "role"); role != "master" {
+		t.Errorf("the Service of the master leads to a %s", role)
+	}
 	stop("no replica")
 	r.ready()
 	r.master()

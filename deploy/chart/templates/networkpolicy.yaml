@@ -12,6 +12,6 @@ spec:
   - from: [{podSelector: {matchLabels: {{ $labels }}}}]
   {{- with .Values.networkPolicy.from }}
   - from: {{ toJson . }}
-    ports: [{port: 6379}, {port: 6380}, {port: 26379}, {port: 26479}, {port: 26679}]
+    ports: [{port: 6379}, {port: master}, {port: replicas}, {port: 26379}, {port: 26479}, {port: 26679}]
   {{- end }}
 {{- end }}

@@ -47,8 +47,8 @@ data:
         - {name: grpc, containerPort: 26479}
         - {name: raft, containerPort: 26579}
         - {name: http, containerPort: 26679}
-        - {name: master, containerPort: 6379}
-        - {name: replicas, containerPort: 6380}
+        - {name: master, containerPort: 26779}
+        - {name: replicas, containerPort: 26879}
         # An upgrade goes on once the pod votes. From then on it stays in the Services while it leads clients to a master, also without a majority.
         startupProbe: {httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}, periodSeconds: 1, timeoutSeconds: 2, failureThreshold: 1000000000}
         readinessProbe: {httpGet: {path: /proxyz, port: http, scheme: {{ $scheme }}}, periodSeconds: 1, timeoutSeconds: 2, failureThreshold: 2}
@@ -85,8 +85,9 @@ bind * -::*
 cluster-name {{ .Release.Name }}
 cluster-peers {{ .Release.Name }}-nodes.{{ include "sentineld.domain" . }}
 cluster-secret-file /secret/cluster-secret
-proxy {{ .Values.masterName }} 6379
-proxy {{ .Values.masterName }} 6380 replicas master
+{{- /* Not 6379: a node keeps the port of a Redis closed for as long as that one's name has no address, as with a pod that is new or pending. */}}
+proxy {{ .Values.masterName }} 26779
+proxy {{ .Values.masterName }} 26879 replicas master
 {{- if .Values.tlsSecret }}
 {{ include "sentineld.tls" 26379 }}
 tls-cluster yes
