@@ -1,5 +1,6 @@
 # Three nodes beside Redis Sentinels that run: they watch the same masters, all paused, and touch nothing. Dashboard, explain and doctor show your own installation.
 #
+#   make -C ../.. image ARCHES=amd64 VERSION=dev && docker load -i ../../dist/sentineld-dev-image-amd64.tar.gz     # once; or arm64
 #   export COMPOSE_FILE=beside-sentinels.yaml
 #   docker compose up -d --wait
 #   docker compose exec n1 sentinelctl import --from-sentinel 10.0.0.1:26379,10.0.0.2:26379,10.0.0.3:26379

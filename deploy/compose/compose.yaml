@@ -1,5 +1,6 @@
 # A master with two replicas, three nodes that watch them, and a proxy that leads any client to the master.
 #
+#   make -C ../.. image ARCHES=amd64 VERSION=dev && docker load -i ../../dist/sentineld-dev-image-amd64.tar.gz     # once; or arm64
 #   docker compose up -d --wait
 #   redis-cli -p 6379 set greeting hello           # by the proxy
 #   docker compose kill redis1                     # a crash of the master: 2 s later another one takes over

@@ -51,6 +51,8 @@ docker-compose up -d --wait --wait-timeout 40 --pull never
 all=$(address s1):26379,$(address s2):26379,$(address s3):26379
 until_ 20 ctl import --from-sentinel "$all"
 until_ 10 sh -c 'docker-compose exec -T n1 sentinelctl explain mymaster 2>/dev/null | grep -q "blocked (paused)"'
+ctl doctor || [ $? = 5 ] # it may find problems, such as the Sentinels
+podman run --rm --network sentineld-beside_default $REDIS_IMAGE wget -qO /dev/null http://n1:26679/
 if ctl resume mymaster; then echo "resumed although Sentinels are active"; exit 1; fi
 podman rm -f -t 0 s1 s2 s3
 until_ 10 ctl resume --all
