@@ -84,7 +84,7 @@ resolvConf: $dir/resolv.conf
 failSwapOn: false
 oomScoreAdj: 0
 volumePluginDir: $dir/plugins
-evictionHard: {memory.available: 100Mi, nodefs.available: 1%, imagefs.available: 1%, nodefs.inodesFree: 1%}
+evictionHard: {memory.available: 100Mi, nodefs.available: 100Mi, imagefs.available: 100Mi, nodefs.inodesFree: 1%}
 imageGCHighThresholdPercent: 100
 nodeStatusUpdateFrequency: 5s
 Y
