@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 )
@@ -140,6 +142,9 @@ func (f *follower) take(m client.Master) {
 }
 
 func (f *follower) unknown(why error) {
+	if status.Code(why) == codes.Unauthenticated {
+		why = fmt.Errorf("%w: the login at the nodes is client.WithLogin, an option of client.Dial", why)
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.why = why
@@ -220,6 +225,19 @@ func (f *follower) undialled(failed error) error {
 		return fmt.Errorf("the master of %s is not known: %w", f.name, f.why)
 	}
 	return fmt.Errorf("the master of %s at %s could not be reached in the time allowed", f.name, f.master.Addr)
+}
+
+// late adds the cause to the error of a command whose context has ended before any master was known: go-redis gives the context's error alone.
+func (f *follower) late(err error) error {
+	if !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.master.Addr != "" {
+		return err
+	}
+	return fmt.Errorf("%w: the master of %s is not known: %w", err, f.name, f.why)
 }
 
 // forget removes a connection that is closed.

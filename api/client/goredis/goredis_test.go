@@ -217,6 +217,30 @@ func TestFirstMaster(t *testing.T) {
 	})
 }
 
+// TestRefusedLogin: a command says why the nodes name no master, also where its context ends before DialTimeout.
+func TestRefusedLogin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newHarness(t)
+		r.cluster.change(func() { r.cluster.refuse = status.Error(codes.Unauthenticated, "this node wants a password") })
+		c := r.follow(redis.Options{})
+		for name, send := range map[string]func(context.Context) error{
+			"command": func(ctx context.Context) error { return c.Ping(ctx).Err() },
+			"pipeline": func(ctx context.Context) error {
+				_, err := c.Pipelined(ctx, func(p redis.Pipeliner) error { return p.Ping(ctx).Err() })
+				return err
+			},
+		} {
+			ctx, cancel := context.WithTimeout(t.Context(), askAfter/4)
+			err := send(ctx)
+			cancel()
+			const want = "this node wants a password: the login at the nodes is client.WithLogin"
+			if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: got %v; want %v, and %q", name, err, context.DeadlineExceeded, want)
+			}
+		}
+	})
+}
+
 // TestOutage: while the master refuses connections commands wait, and go on the moment another one is reported, whatever the
 // size of the pool: a failed dial would have go-redis wait for a second.
 func TestOutage(t *testing.T) {

@@ -20,16 +20,16 @@ func (e *unusedError) Error() string { return e.err.Error() }
 
 // used shows the application's command what has really happened to the handshake, so that it is repeated as it should be.
 // It is the client's first hook, and go-redis calls it for the handshake's commands too.
-type used struct{}
+type used struct{ follower *follower }
 
 func (used) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-func (used) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error { return unwrap(next(ctx, cmd)) }
+func (u used) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error { return u.follower.late(unwrap(next(ctx, cmd))) }
 }
 
-func (used) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return func(ctx context.Context, cmds []redis.Cmder) error { return unwrap(next(ctx, cmds)) }
+func (u used) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error { return u.follower.late(unwrap(next(ctx, cmds))) }
 }
 
 func unwrap(err error) error {
