@@ -337,7 +337,7 @@ func (p *parser) user(l line) {
 
 // access puts the users together: those of user lines or of the ACL file, and the default user with the password of requirepass.
 func (p *parser) access(in Input) {
-	if place := p.at("aclfile"); place.File != "" {
+	if place := p.at("aclfile"); p.config.ACLFile != "" {
 		if _, both := p.set["user"]; both {
 			p.fault(place, "aclfile and user lines exclude each other, as in Redis: move the users of %s into the file, or remove this line", p.at("user"))
 			return

@@ -91,6 +91,8 @@ func TestValues(t *testing.T) {
 		{"cluster-peers 127.0.0.1\nbootstrap-expect 0", func(c *Config) any { return c.BootstrapExpect }, 0},
 		{"node-role Observer\ncluster-peers localhost\nbootstrap-expect 1", func(c *Config) any { return c.NodeRole }, "observer"},
 		{"loglevel debug\nlogfile \"\"\nlog-format json", func(c *Config) any { return c.LogLevel + c.LogFile + c.LogFormat }, "debugjson"},
+		{"log-format json\nlog-format legacy", func(c *Config) any { return c.LogFormat }, "text"}, // Valkey's words
+		{"log-format json\nlog-format LOGFMT", func(c *Config) any { return c.LogFormat }, "text"},
 		{"protected-mode no", func(c *Config) any { return c.ProtectedMode }, false},
 		{"raft-timing lan", func(c *Config) any { return c.RaftTiming }, "lan"},
 		{"raft-timing wan", func(c *Config) any { return c.RaftTiming }, "wan"},
@@ -166,6 +168,8 @@ func TestFaults(t *testing.T) {
 		{"user bob on #hush ~* +@all", `a.conf:1: user bob: Error in ACL SETUSER modifier '#***': The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters`},
 		{"user bob on >hush +get", `a.conf:1: user bob: Error in ACL SETUSER modifier '+get': Unknown command or category name in ACL`},
 		{"user bob on\nuser bob off", `a.conf:2: user bob: Duplicate user found. A user can only be defined once in config files`},
+		{"log-format xml", `a.conf:1: log-format: "xml" is not allowed; want one of text, json`},
+		{"aclfile \"\"", `a.conf:1: aclfile: "" is not allowed; want a path`},
 		{"aclfile /none", `a.conf:1: aclfile /none: file does not exist`},
 		{"user bob on\naclfile /none", `a.conf:2: aclfile and user lines exclude each other, as in Redis: move the users of a.conf:1 into the file, or remove this line`},
 		{"dev yes", `a.conf:1: dev is a flag only`},

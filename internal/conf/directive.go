@@ -58,7 +58,7 @@ var table = slices.Concat([]directive{
 		name: "logfile", least: 1, most: 1, words: "a path, or an empty word for stderr", show: func(c *Config) []string { return []string{c.LogFile} },
 		set: func(c *Config, v []string) error { c.LogFile = v[0]; return nil },
 	},
-	choice("log-format", func(c *Config) *string { return &c.LogFormat }, FormatText, FormatJSON),
+	logFormat(),
 	yesOrNo("protected-mode", func(c *Config) *bool { return &c.ProtectedMode }),
 	choice("raft-timing", func(c *Config) *string { return &c.RaftTiming }, TimingDefault, TimingLAN, TimingWAN),
 	one("cluster-secret-file", wantFile, func(c *Config) *string { return &c.ClusterSecretFile }, setText),
@@ -119,6 +119,19 @@ func choice(name string, at func(*Config) *string, allowed ...string) directive 
 		*to = v
 		return nil
 	})
+}
+
+// logFormat takes Valkey's two formats of plain lines for text.
+func logFormat() directive {
+	d := choice("log-format", func(c *Config) *string { return &c.LogFormat }, FormatText, FormatJSON)
+	set := d.set
+	d.set = func(c *Config, v []string) error {
+		if strings.EqualFold(v[0], "legacy") || strings.EqualFold(v[0], "logfmt") {
+			v = []string{FormatText}
+		}
+		return set(c, v)
+	}
+	return d
 }
 
 // upTo sets whole numbers.

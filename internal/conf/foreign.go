@@ -31,9 +31,11 @@ var foreign = map[string]string{
 		state-config-file`,
 	"it is no Redis server": `
 		acl-pubsub-default enable-debug-command enable-protected-configs enable-module-command enable-debug-assert loadmodule ignore-warnings
+		debug-context use-exit-on-panic watchdog-period key-load-delay rdb-key-save-delay loading-process-events-interval-bytes
 		set-proc-title proc-title-template locale-collate oom-score-adj oom-score-adj-values disable-thp jemalloc-bg-thread
 		server_cpulist server-cpulist bio_cpulist bio-cpulist aof_rewrite_cpulist aof-rewrite-cpulist bgsave_cpulist bgsave-cpulist
 		io-threads io-threads-do-reads io-threads-always-active events-per-io-thread prefetch-batch-max-size
+		min-io-threads-avoid-copy-reply min-string-size-avoid-copy-reply-threaded
 		min-string-size-avoid-copy-reply hz dynamic-hz databases latency-tracking latency-tracking-info-percentiles
 		latency-monitor-threshold slowlog-log-slower-than slowlog-max-len slowlog-entry-max-argc slowlog-entry-max-string-len
 		commandlog-execution-slower-than
@@ -46,7 +48,7 @@ var foreign = map[string]string{
 		replica-ignore-disk-write-errors repl-diskless-sync repl-diskless-sync-delay repl-diskless-sync-max-replicas
 		repl-diskless-load repl-ping-replica-period repl-ping-slave-period repl-timeout repl-disable-tcp-nodelay repl-backlog-size
 		repl-backlog-ttl repl-mptcp replica-full-sync-buffer-limit dual-channel-replication-enabled min-replicas-to-write min-slaves-to-write min-replicas-max-lag
-		min-slaves-max-lag propagation-error-behavior
+		min-slaves-max-lag repl-rdb-channel propagation-error-behavior
 		save stop-writes-on-bgsave-error rdbcompression rdbchecksum rdb-version-check dbfilename rdb-del-sync-files
 		rdb-save-incremental-fsync sanitize-dump-payload appendonly appendfilename appenddirname appendfsync
 		no-appendfsync-on-rewrite auto-aof-rewrite-percentage auto-aof-rewrite-min-size aof-load-truncated
@@ -66,7 +68,7 @@ var foreign = map[string]string{
 		cluster-preferred-endpoint-type cluster-require-full-coverage cluster-allow-reads-when-down
 		cluster-allow-pubsubshard-when-down cluster-allow-replica-migration cluster-migration-barrier cluster-link-sendbuf-limit
 		cluster-replica-validity-factor cluster-slave-validity-factor cluster-replica-no-failover cluster-slave-no-failover
-		cluster-ping-interval cluster-blacklist-ttl cluster-manual-failover-timeout cluster-slot-stats-enabled
+		cluster-ping-interval cluster-message-gossip-perc cluster-blacklist-ttl cluster-manual-failover-timeout cluster-slot-stats-enabled
 		cluster-databases slot-migration-max-failover-repl-bytes cluster-slot-migration-log-max-len cluster-config-save-behavior
 		cluster-compatibility-sample-ratio cluster-slot-migration-handoff-max-lag-bytes cluster-slot-migration-write-pause-timeout`,
 }

@@ -120,7 +120,7 @@ var manual = []Chapter{
 			"working directory."},
 		initial("loglevel", "notice", "debug, verbose, notice, warning or nothing."),
 		initial("logfile", `""`, "A path, opened anew at a reload; an empty word is stderr, which systemd keeps in its journal."),
-		initial("log-format", "text", "text or json."),
+		initial("log-format", "text", "text or json. Valkey's legacy and logfmt stand for text."),
 	}},
 	{"Scripts and webhooks", "", []Entry{
 		example("scripts-dir", "/etc/sentineld/scripts", "Scripts of masters must lie in this directory, and whatever lies there may run. "+

@@ -161,3 +161,13 @@ func TestUnknownNamesAreListedOnce(t *testing.T) {
 		}
 	}
 }
+
+// TestHiddenDirectives: Redis 8.0 and Valkey 9.1 take these, though CONFIG GET * lists none of them.
+func TestHiddenDirectives(t *testing.T) {
+	for name := range strings.FieldsSeq(`cluster-message-gossip-perc debug-context key-load-delay loading-process-events-interval-bytes
+		min-io-threads-avoid-copy-reply min-string-size-avoid-copy-reply-threaded rdb-key-save-delay repl-rdb-channel use-exit-on-panic watchdog-period`) {
+		if _, warnings, err := Parse(input(name + " 1")); err != nil || len(warnings) != 1 || !warnings[0].PassedOver {
+			t.Errorf("%s: got %v, %v; want it passed over with a warning", name, warnings, err)
+		}
+	}
+}
