@@ -132,8 +132,8 @@ func mayRemove(st *raftfsm.State, id string, force bool) error {
 	}
 	if masters := st.Stranded(id); len(masters) > 0 && !force {
 		return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
-			"%d voters would be left without node %s, and these masters need more to be failed over: %s: nothing was changed; "+
-				"lower their quorum or add a voter first, or force", st.Voters()-1, st.NodeName(id), text.Few(masters, ", "))
+			"%s would be left without node %s, and these masters need more to be failed over: %s: nothing was changed; "+
+				"lower their quorum or add a voter first, or force", text.Count(st.Voters()-1, "voter"), st.NodeName(id), text.Few(masters, ", "))
 	}
 	return nil
 }

@@ -168,8 +168,8 @@ func TestRemoveNodeBesideAnother(t *testing.T) {
 	r.node.meanwhile = func() { r.node.servers("a-1", "c-1") }
 	_, err := r.cluster.RemoveNode(t.Context(), &sentinelv1.RemoveNodeRequest{Node: "c"})
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
-	if len(r.node.removed) != 0 || !strings.Contains(err.Error(), "1 voters would be left without node c") {
-		t.Errorf("got %v, removed %v; want number of removed 0, %q in it", err, r.node.removed, "1 voters would be left without node c")
+	if len(r.node.removed) != 0 || !strings.Contains(err.Error(), "1 voter would be left without node c") {
+		t.Errorf("got %v, removed %v; want number of removed 0, %q in it", err, r.node.removed, "1 voter would be left without node c")
 	}
 }
 

@@ -286,6 +286,6 @@ func quorumWarning(st *raftfsm.State, name string) []string {
 	if !ok || m.Options.Quorum <= st.Voters() {
 		return nil
 	}
-	return []string{fmt.Sprintf("the quorum of %s is %d and the cluster has %d voters: it can never be reached",
-		name, m.Options.Quorum, st.Voters())}
+	return []string{fmt.Sprintf("the quorum of %s is %d and the cluster has %s: it can never be reached",
+		name, m.Options.Quorum, text.Count(st.Voters(), "voter"))}
 }

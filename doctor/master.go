@@ -44,7 +44,7 @@ func JudgeMaster(w Watched) []Finding {
 	}
 	judgeOpen(say, w, blockers)
 	if voters := w.State.Voters(); m.Options.Quorum > voters {
-		say.with(majority(voters)).line(raftfsm.Addr{}, "quorum_unreachable", "quorum_impossible", "master %s has quorum %d and the cluster %d voters", m.Name, m.Options.Quorum, voters)
+		say.with(majority(voters)).line(raftfsm.Addr{}, "quorum_unreachable", "quorum_impossible", "master %s has quorum %d and the cluster %s", m.Name, m.Options.Quorum, text.Count(voters, "voter"))
 	}
 	for _, vote := range m.Votes {
 		if vote.Cause == raftfsm.CauseAuth {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -64,6 +66,33 @@ func TestFirstMistakes(t *testing.T) {
 		f.says(command, "connection refused", func(context.Context) string {
 			out, _ := f.ctl("", "door", strings.Fields(command)...)
 			return out
+		})
+	}
+}
+
+// TestOneNodeWithAPassword: a proxy without a login is told its own flags, and one of a thing is no plural.
+func TestOneNodeWithAPassword(t *testing.T) {
+	t.Parallel()
+	f := &fort{lab: &lab{t: t, stage: newStage(t)}}
+	t.Cleanup(f.close)
+	grpc, dir := fmt.Sprint(f.port()), t.TempDir()
+	password, backup := filepath.Join(dir, "password"), filepath.Join(dir, "backup")
+	f.must(os.WriteFile(password, []byte("door"), 0o600))
+	f.logs("node", "feature level raised", "--dev", "--requirepass", "door", "--port", "0", "--http-port", "0", "--grpc-port", grpc, "--raft-port", fmt.Sprint(f.port()))
+	f.logs("proxy", "this node wants a password, and a user unless that is the default one: --password-file FILE, and --login USER",
+		"proxy", "--endpoints", "127.0.0.1:"+grpc, "--proxy", "m", fmt.Sprint(f.port()))
+
+	for _, step := range []struct {
+		args []string
+		want string
+	}{
+		{[]string{"monitor", "m", "127.0.0.1", fmt.Sprint(f.port()), "2"}, "the cluster has 1 voter: "},
+		{[]string{"status"}, "the cluster 1 voter\n"},
+		{[]string{"backup", backup}, "1 master of cluster"},
+	} {
+		f.says(step.args[0], step.want, func(context.Context) string {
+			_, stdout, stderr := execute(t, programs.ctl, append(step.args, "--endpoints", "127.0.0.1:"+grpc, "--password-file", password)...)
+			return stdout + stderr
 		})
 	}
 }

@@ -10,6 +10,9 @@ import (
 	"sync"
 	"time"
 
+	grpccodes "google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -125,6 +128,9 @@ func (f *followed) run(ctx context.Context) {
 		var replicas sync.WaitGroup
 		replicas.Go(func() { f.watchReplicas(watch, c) })
 		err := f.watchMasters(watch, c)
+		if status.Code(err) == grpccodes.Unauthenticated {
+			err = fmt.Errorf("%s: --password-file FILE, and --login USER", status.Convert(err).Message())
+		}
 		if watch.Err() == nil {
 			f.mu.Lock()
 			f.refused = fmt.Errorf("the nodes do not say who the masters are: %w", err)
