@@ -34,7 +34,7 @@ func TestRenew(t *testing.T) {
 		}
 		accepted := func(cert *x509.Certificate, roots *x509.CertPool) {
 			t.Helper()
-			for _, name := range []string{"a", "10.0.0.1", "127.0.0.1"} {
+			for _, name := range []string{"a", "10.0.0.1", "127.0.0.1", "::1", "localhost"} {
 				if _, err := cert.Verify(x509.VerifyOptions{Roots: roots, DNSName: name, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}); err != nil {
 					t.Error(err)
 				}
@@ -43,8 +43,9 @@ func TestRenew(t *testing.T) {
 		tlsInit(exitUsage, 0, "usage")
 		tlsInit(exitUsage, 0, "usage", "--renew", "a")
 		tlsInit(exitFailed, 0, "where tls init was run", "--renew")
-		tlsInit(exitDone, 0, "made", "a,10.0.0.1")
-		_, first := files()
+		tlsInit(exitDone, 0, "run chown -R sentineld: /etc/sentineld/tls", "a,10.0.0.1")
+		made, first := files()
+		accepted(made, first)
 		time.Sleep(794 * day)
 		tlsInit(exitDone, 0, "made", "b")
 		tlsInit(exitDone, 0, "Nothing here ends", "--renew")

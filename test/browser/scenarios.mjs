@@ -339,9 +339,10 @@ const scenarios = {
     }
     await open("c")
     await overview([problem("master_silent", "c", "master c at 10.0.0.1:1 has not answered for 8 s; it counts as down after 30 s", { settling: true })])
-    await detail("c", { instances: [instance(1, { connected: false, last_reply_age_ms: 8000 }), instance(2, follows(1))] })
+    await detail("c", { instances: [instance(1, { connected: false, last_reply_age_ms: 8000, last_error: "connection refused" }), instance(2, follows(1))] })
     await explain()
     await see("The master does not answer.")
+    await see("Last error: connection refused")
     await see("It had everything when last read")
     await look("silent")
 
