@@ -184,4 +184,4 @@ type Instance struct {
 }
 
 // Figures are the numbers of INFO that checks read.
-var Figures = []string{"used_memory", "used_memory_rss", "total_system_memory", "evicted_keys", "sync_full", cutOff}
+var Figures = []string{"used_memory", "mem_not_counted_for_evict", "used_memory_rss", "total_system_memory", "evicted_keys", "sync_full", cutOff}

@@ -229,6 +229,31 @@ func TestRoomForAFullMaster(t *testing.T) {
 	}
 }
 
+// TestFullByItsFigures: Redis 8 and Valkey queue commands while they are full, so that only their figures tell.
+func TestFullByItsFigures(t *testing.T) {
+	for _, c := range []struct {
+		limit, policy      string
+		uncounted, evicted int64
+		want               bool
+	}{
+		{"1000", "noeviction", 0, 0, true},
+		{"1000", "volatile-lru", 0, 0, true},
+		{"1000", "volatile-lru", 0, 7, false},
+		{"1000", "allkeys-lru", 0, 0, false},
+		{"1000", "noeviction", 500, 0, false},
+		{"2000", "noeviction", 0, 0, false},
+		{"0", "noeviction", 0, 0, false},
+	} {
+		in := Instance{
+			Settings: map[string]string{"maxmemory": c.limit, "maxmemory-policy": c.policy},
+			Figures:  map[string]int64{"used_memory": 1100, "mem_not_counted_for_evict": c.uncounted, "evicted_keys": c.evicted},
+		}
+		if in.full() != c.want {
+			t.Errorf("%+v: got %t", c, !c.want)
+		}
+	}
+}
+
 // TestCopies: copies are counted while they follow each other, and not over the weeks that a replica without the password has no link.
 func TestCopies(t *testing.T) {
 	var c Copies

@@ -74,8 +74,14 @@ func judgeWritable(say *reporter, master, in Instance) {
 	}
 }
 
-// full reports whether an instance refuses writes for want of memory, as it then does the commands by which its rights are tried.
-func (in Instance) full() bool { return strings.Contains(in.RightsUnknown, "OOM command not allowed") }
+// full reports whether an instance refuses writes for want of memory. Redis up to 7.0 then refuses the commands by which its rights are tried, too.
+// Redis 8 and Valkey queue them: they are full where they are above their limit and evict nothing.
+func (in Instance) full() bool {
+	limit, policy := bytesOf(in.Settings["maxmemory"]), in.Settings["maxmemory-policy"]
+	above := limit > 0 && in.Figures["used_memory"]-in.Figures["mem_not_counted_for_evict"] > limit
+	keeps := policy == "noeviction" || strings.HasPrefix(policy, "volatile") && in.Figures["evicted_keys"] == 0
+	return above && keeps || strings.Contains(in.RightsUnknown, "OOM command not allowed")
+}
 
 func judgeFull(say *reporter, master Instance) {
 	if limit := bytesOf(master.Settings["maxmemory"]); master.full() {
