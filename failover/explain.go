@@ -45,7 +45,7 @@ func Explain(v observed.View) Explanation {
 	return e
 }
 
-// takesOverAtOnce reports whether the best replica would not wait for the master if that died now.
+// takesOverAtOnce reports whether the best replica would not wait for the master if that died now. It asks what [open] asks then.
 func takesOverAtOnce(v observed.View, best raftfsm.Addr) bool {
 	m := *v.Master
 	m.ODown, v.Master = 1, &m

@@ -227,12 +227,27 @@ func successors(v observed.View) (blockers, warnings []Blocker) {
 		}
 	}
 	if able {
-		return nil, broken
+		return beyondMaxLoss(v), broken
 	}
 	blockers = noCandidate(v, candidates.Select(v, raftfsm.Addr{}), raftfsm.Addr{})
 	return append(blockers, slices.DeleteFunc(broken, func(b Blocker) bool {
 		return len(blockers) > 0 && b.Code == BlockReplicaDown // which that says already
 	})...), nil
+}
+
+// beyondMaxLoss returns a blocker where the best replica has lost its link and lacks more than max-failover-loss-milliseconds allows. One that has a link
+// is not judged: what it lacked when it was read has come since.
+func beyondMaxLoss(v observed.View) []Blocker {
+	most := v.Master.Options.MaxFailoverLoss
+	if most == 0 || v.Master.IsODown() {
+		return nil
+	}
+	best := candidates.Select(v, raftfsm.Addr{}).Best
+	if i, _ := v.Info(best); i == nil || i.MasterLinkUp || takesOverAtOnce(v, best) {
+		return nil
+	}
+	return []Blocker{{BlockReplication, fmt.Sprintf("replica %s has no link to the master, and lacks more writes than max-failover-loss-milliseconds (%d) allows: "+
+		"it would take over by an order alone", best, most.Milliseconds())}}
 }
 
 // faulty is what somebody has to repair at a replica, whether or not it could be promoted for want of a better one.
