@@ -155,9 +155,13 @@ func HasAllData(v observed.View, master *detector.Info) bool {
 	return true
 }
 
-// OnlyMaster is the one member beside the committed master that says it is a master, and has data; false where it must not be adopted.
+// OnlyMaster is the one member beside the committed master that says it is a master, and has data; false where it must not be adopted. One that was
+// restarted and has no key does not count.
 func OnlyMaster(v observed.View) (raftfsm.Addr, bool) {
-	masters := Masters(v)
+	masters := slices.DeleteFunc(Masters(v), func(a raftfsm.Addr) bool {
+		i, fresh := v.Info(a)
+		return fresh && i.Keys == 0 && !i.Loading && v.Untouched(a, i)
+	})
 	if len(masters) != 1 || v.HeldDown(masters[0]) || v.Master.InMaintenance(masters[0]) || !v.Master.Belongs(masters[0]) {
 		return raftfsm.Addr{}, false
 	}
