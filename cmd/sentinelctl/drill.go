@@ -23,6 +23,7 @@ const drillWait = 30 * time.Second
 type drill struct {
 	*app
 	login       redisLogin
+	sentinels   []string
 	proxies     []string
 	crash       string
 	limit       time.Duration
@@ -30,6 +31,8 @@ type drill struct {
 	// m is the master at the beginning, and routes are the ways of clients to it.
 	m      *sentinelv1.Master
 	routes []route
+	// saved: the master was told to write a dump.
+	saved bool
 
 	Master string  `json:"master"`
 	ID     string  `json:"id"`
@@ -77,6 +80,7 @@ Exit status: 0 passed; 4 refused, nothing changed; 5 not passed.`,
 	f.StringVar(&d.crash, "crash", "", "end the master's process by this shell `COMMAND`, in place of the switchovers")
 	f.DurationVar(&d.limit, "max-wait", 5*time.Second, "with --crash: how long writes are held for replicas and disk, and then for the command")
 	f.BoolVar(&d.noSave, "no-save", false, "with --crash: write no dump first; loses data if Redis is started again before the failover")
+	f.StringSliceVar(&d.sentinels, "sentinel", nil, "ask `HOST:PORT,...` in place of the Sentinel ports that the nodes announce; '' for none")
 	f.StringSliceVar(&d.proxies, "proxy", nil, "write through `HOST:PORT,...` in place of the nodes' proxies; '' for none")
 	d.login.register(cmd)
 	yesFlag(cmd, &d.yes)
@@ -182,6 +186,9 @@ func (d *drill) report(ctx context.Context, failed error) error {
 	if failed != nil {
 		d.Result = "not passed: " + words(failed)
 	}
+	if exitStatus(failed, false, false) == exitInterrupted {
+		d.Result = "not passed: interrupted"
+	}
 	story.Add("result", d.Result)
 	var err error
 	if d.set.json() {
@@ -193,6 +200,8 @@ func (d *drill) report(ctx context.Context, failed error) error {
 	now, _ := call(context.WithoutCancel(ctx), d.app, calls.GetMaster, &sentinelv1.GetMasterRequest{Name: d.Master}) // without it there is no advice
 	if first := client.HostPort(d.m.GetAddress()); now != nil && client.HostPort(now.GetMaster().GetAddress()) != first {
 		d.say("once %s runs and is in sync, this makes it the master again: sentinelctl switchover %s", first, text.Args(d.Master, "--to", first))
+	} else if d.saved && d.runID(context.WithoutCancel(ctx)) != "" { // a dead master still needs its dump
+		d.say(`warning: %s has written a dump, and loads it at every start. If it runs with save "", delete that file: after a crash its replicas would copy the old data`, first)
 	}
 	if failed != nil {
 		return cmp.Or(ctx.Err(), error(&exitError{exitCheck, errors.New("the drill was not passed")}))

@@ -68,23 +68,29 @@ func (d *drill) findRoutes(ctx context.Context) error {
 	}
 	sentinels, proxies := map[string]*tls.Config{}, d.proxies
 	f := redis.FailoverOptions{
-		MasterName: d.Master, SentinelUsername: d.set.user, Username: o.Username, Password: o.Password,
+		MasterName: d.Master, SentinelAddrs: d.sentinels, SentinelUsername: d.set.user, Username: o.Username, Password: o.Password,
 		MaxRetries: -1, DialerRetries: 1, ReadTimeout: writeLimit, DisableIdentity: true,
 	}
 	if f.SentinelPassword, err = d.password(); err != nil {
 		return err
 	}
 	for _, n := range nodes.GetNodes() {
-		if at := client.HostPort(n.GetResp()); n.GetResp() != nil {
-			f.SentinelAddrs = append(f.SentinelAddrs, at)
-			if sentinels[at], err = d.tlsConfig(n.GetResp().GetHost()); err != nil {
-				return err
-			}
+		if d.sentinels == nil && n.GetResp() != nil {
+			f.SentinelAddrs = append(f.SentinelAddrs, client.HostPort(n.GetResp()))
 		}
 		if d.proxies == nil {
 			if proxies, err = d.appendProxies(ctx, proxies, n); err != nil {
 				return fmt.Errorf("the proxies of node %s are not known: %s; name them by --proxy", n.GetNodeId(), words(err))
 			}
+		}
+	}
+	for _, at := range f.SentinelAddrs {
+		node, err := parseAddress(at)
+		if err != nil {
+			return err
+		}
+		if sentinels[at], err = d.tlsConfig(node.GetHost()); err != nil {
+			return err
 		}
 	}
 	f.Dialer = func(ctx context.Context, network, at string) (net.Conn, error) {
@@ -136,7 +142,7 @@ func (d *drill) appendProxies(ctx context.Context, proxies []string, n *sentinel
 
 // measure acts while a client writes by each route, and adds a stage to the report. It does not act unless the writes of all clients reach the master.
 func (d *drill) measure(ctx context.Context, name string, act func(context.Context, *stage) error) error {
-	s := stage{Name: name}
+	s := stage{Name: name, Operations: []string{}}
 	writing, stop := context.WithCancel(ctx)
 	var clients sync.WaitGroup
 	end := func() { stop(); clients.Wait() }
@@ -148,7 +154,7 @@ func (d *drill) measure(ctx context.Context, name string, act func(context.Conte
 	if err := cmp.Or(awaitWrites(ctx, s.Clients, d.set.timeout), d.countLost(ctx, s.Clients, false)); err != nil {
 		end()
 		_ = d.countLost(ctx, s.Clients, true) // only to delete the keys, which expire otherwise
-		return &exitError{exitRefused, fmt.Errorf("no %s: %s; a drill needs a login that may write sentineld:drill:*, and --proxy names other proxies", name, words(err))}
+		return &exitError{exitRefused, fmt.Errorf("no %s: %s; a drill needs a login that may write sentineld:drill:*, and --sentinel and --proxy name other ports", name, words(err))}
 	}
 	err := act(ctx, &s)
 	if exitStatus(err, false, false) == exitRefused && len(d.Stages) == 0 {
@@ -159,7 +165,11 @@ func (d *drill) measure(ctx context.Context, name string, act func(context.Conte
 	err = cmp.Or(err, awaitWrites(ctx, s.Clients, drillWait))
 	end()
 	d.Stages = append(d.Stages, s)
-	return cmp.Or(d.countLost(context.WithoutCancel(ctx), s.Clients, true), err)
+	lost := d.countLost(context.WithoutCancel(ctx), s.Clients, true)
+	if exitStatus(lost, false, false) == exitCheck {
+		return lost
+	}
+	return cmp.Or(err, lost) // that no master can be asked follows from err
 }
 
 // write adds one number after the other to a set. After an error it connects anew, and so asks anew where the master is.

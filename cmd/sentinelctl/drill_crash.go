@@ -14,6 +14,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites/replay"
 	"github.com/raftsentinel/raftsentinel/internal/render"
+	"github.com/raftsentinel/raftsentinel/internal/roll"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -23,6 +25,14 @@ func (d *drill) crashMaster(ctx context.Context) error {
 	down := ms(min(cmp.Or(o.GetCrashAfterMs(), o.GetDownAfterMs()), o.GetDownAfterMs()))
 	what := fmt.Sprintf("end the process of %s, the master of %s; nobody can write for about %v, and for up to %v more if replicas, disk or the command are slow",
 		client.HostPort(d.m.GetAddress()), d.Master, down, 2*d.limit)
+	others, err := d.otherMasters(ctx)
+	if err != nil {
+		return err
+	}
+	if len(others) > 0 && !usesPort.MatchString(d.crash) {
+		return &exitError{exitRefused, fmt.Errorf("no drill, nothing changed: a command without $PORT counts for the whole host, and the master of %s is there too, "+
+			"whose writes would not be held; switch that over first, or have the command end one instance by $PORT", text.Few(others, ", "))}
+	}
 	if err := d.confirm(d.yes, "%s", what); err != nil {
 		return err
 	}
@@ -81,6 +91,18 @@ func (d *drill) crashMaster(ctx context.Context) error {
 	})
 }
 
+// otherMasters names the masters that share the host of the drill's.
+func (d *drill) otherMasters(ctx context.Context) (names []string, err error) {
+	all, err := d.reading().masters(ctx)
+	host := roll.Host(render.InstanceAt(d.m, d.m.GetAddress()))
+	for _, m := range all.GetMasters() {
+		if m.GetName() != d.Master && roll.IsOn(render.InstanceAt(m, m.GetAddress()), host) {
+			names = append(names, m.GetName())
+		}
+	}
+	return names, err
+}
+
 // runID is that of the master's process at the first master's address; "" where none answers as a master.
 func (d *drill) runID(ctx context.Context) string {
 	s, err := d.dialRedis(ctx, &d.login, d.m, d.m.GetAddress(), "master")
@@ -103,7 +125,8 @@ func (d *drill) awaitCopies(ctx context.Context, master *replay.Server) error {
 	}
 	goal, _ := strconv.ParseInt(has["master_repl_offset"], 10, 64)
 	for _, in := range d.m.GetInstances() {
-		if in.GetRole() == sentinelv1.Role_ROLE_MASTER || in.GetMaintenance() != nil || in.GetObservation().GetPriority() == 0 {
+		o := in.GetObservation() // which has no priority unless the node has read the instance as a replica
+		if in.GetRole() == sentinelv1.Role_ROLE_MASTER || in.GetMaintenance() != nil || o.GetFollows() != nil && o.GetPriority() == 0 {
 			continue
 		}
 		replica, err := d.dialRedis(ctx, &d.login, d.m, in.GetAddress(), "slave")
@@ -122,7 +145,6 @@ func (d *drill) awaitCopies(ctx context.Context, master *replay.Server) error {
 			return err
 		}
 	}
-	asked := false
 	err = await(ctx, func() error {
 		disk, err := master.Info(ctx, "persistence")
 		switch {
@@ -134,11 +156,11 @@ func (d *drill) awaitCopies(ctx context.Context, master *replay.Server) error {
 			}
 		case d.noSave || disk["rdb_changes_since_last_save"] == "0":
 			return nil
-		case disk["rdb_bgsave_in_progress"] == "0" && !asked:
-			asked = true
+		case disk["rdb_bgsave_in_progress"] == "0" && !d.saved:
 			if _, err := master.Do(ctx, "BGSAVE"); err != nil {
 				return err
 			}
+			d.saved = true
 		}
 		return notYet("the master did not save its data within %v; see its log, and --max-wait or --no-save", d.limit)
 	})

@@ -42,6 +42,9 @@ func await(ctx context.Context, ask func() error) error {
 		}
 		select {
 		case <-ctx.Done():
+			if errors.Is(ctx.Err(), context.Canceled) { // the last answer would say that the time was over
+				return ctx.Err()
+			}
 			return cmp.Or(last, err)
 		case <-time.After(askAgain):
 		}
@@ -121,7 +124,7 @@ func (a *app) shell(ctx context.Context, command, host string, port uint32) erro
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, time.Second
 	switch err := cmd.Run(); {
 	case err != nil && ctx.Err() != nil:
-		return failedf("the command with HOST=%s PORT=%d had not ended in time (--max-wait), and was stopped", host, port)
+		return failedf("the command with HOST=%s PORT=%d had not ended in time (--max-wait); its shell was stopped, but what that has started may still run", host, port)
 	case err != nil:
 		return failedf("the command with HOST=%s PORT=%d failed: %w", host, port, err)
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/render"
 	"github.com/raftsentinel/raftsentinel/internal/roll"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -19,7 +21,7 @@ func (r *rolling) carryOut(ctx context.Context, plan roll.Plan, masters []*senti
 			if in.GetMaintenance().GetReason() != r.Reason {
 				continue
 			}
-			if _, err := call(ctx, r.app, calls.EndMaintenance, &sentinelv1.EndMaintenanceRequest{Instance: in.GetAddress()}); err != nil {
+			if err := r.endMaintenance(ctx, in.GetAddress()); err != nil {
 				return err
 			}
 		}
@@ -92,10 +94,7 @@ func (r *rolling) restart(ctx context.Context, s roll.Step) (err error) {
 	defer func() {
 		// The cluster has to take care of them again, for a restarted replica may not know its master.
 		for _, in := range before {
-			_, failed := call(context.WithoutCancel(ctx), r.app, calls.EndMaintenance, &sentinelv1.EndMaintenanceRequest{Instance: in.GetAddress()})
-			if err == nil {
-				err = failed
-			}
+			err = cmp.Or(err, r.endMaintenance(ctx, in.GetAddress()))
 		}
 	}()
 	for _, in := range s.Members {
@@ -112,10 +111,10 @@ func (r *rolling) restart(ctx context.Context, s roll.Step) (err error) {
 			return checkf("%s of %s was put into maintenance or forgotten by somebody else", in.Address, in.Master)
 		}
 		q := &sentinelv1.StartMaintenanceRequest{Instance: at, Reason: r.Reason, DurationMs: r.limit.Milliseconds(), Force: slices.Contains(s.Unprotected, in.Master)}
-		if _, err := call(ctx, r.app, calls.StartMaintenance, q); err != nil {
+		before[in] = now // a request without an answer may have been carried out
+		if err := await(ctx, func() error { _, err := call(ctx, r.app, calls.StartMaintenance, q); return err }); err != nil {
 			return err
 		}
-		before[in] = now
 	}
 	if err := r.awaitFree(ctx, s, roll.Host(before[s.Members[0]])); err != nil {
 		return err
@@ -132,6 +131,20 @@ func (r *rolling) restart(ctx context.Context, s roll.Step) (err error) {
 		}
 	}
 	return nil
+}
+
+// endMaintenance ends one of this roll, also after an interrupt and during an election, or says that it is left.
+func (r *rolling) endMaintenance(ctx context.Context, at *sentinelv1.Address) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.set.timeout)
+	defer cancel()
+	err := await(ctx, func() error {
+		_, err := call(ctx, r.app, calls.EndMaintenance, &sentinelv1.EndMaintenanceRequest{Instance: at})
+		return err
+	})
+	if err != nil {
+		r.say("warning: %s may stay in maintenance for up to %v; end that by: sentinelctl maintenance end %s", client.HostPort(at), r.limit, text.Args(client.HostPort(at)))
+	}
+	return err
 }
 
 // awaitFree waits until no master needs a member of a step to take writes, as one with a fence does. It fails where the command is for a host, and

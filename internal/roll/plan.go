@@ -85,7 +85,7 @@ const never = math.MaxInt
 
 // New plans a roll over all masters as they are now, or says why there can be none.
 func New(masters []*sentinelv1.Master, o Options, now time.Time) (Plan, error) {
-	p := planner{Options: o, mastersOn: map[string]int{}, taken: map[int]int{}}
+	p := planner{Options: o, Plan: Plan{[]Step{}, []Member{}}, mastersOn: map[string]int{}, taken: map[int]int{}}
 	units, err := p.units(masters, now)
 	if err != nil {
 		return Plan{}, err
@@ -97,7 +97,7 @@ func New(masters []*sentinelv1.Master, o Options, now time.Time) (Plan, error) {
 	}
 	for _, g := range p.groups {
 		if g.home != nil && g.master != g.home {
-			p.add(Step{Switchovers: []Switchover{p.move(g, g.home)}}, g)
+			p.add(Step{Switchovers: []Switchover{p.move(g, g.home)}, Members: []Member{}, Unprotected: []string{}}, g)
 		}
 	}
 	return p.Plan, nil
@@ -185,7 +185,7 @@ func (p *planner) newGroup(m *sentinelv1.Master, now time.Time) *group {
 // restart adds the step for one unit.
 func (p *planner) restart(turn int, unit []*instance) error {
 	first := unit[slices.IndexFunc(unit, restarts)].GetAddress()
-	s := Step{Host: first.GetHost(), Port: first.GetPort()}
+	s := Step{Host: first.GetHost(), Port: first.GetPort(), Switchovers: []Switchover{}, Unprotected: []string{}}
 	var groups []*group
 	for _, in := range unit {
 		s.Members = append(s.Members, in.Member)

@@ -1,6 +1,7 @@
 package roll
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -133,6 +134,9 @@ func TestNew(t *testing.T) {
 			p, err := New(masters, tt.o, now)
 			if got := written(p); got != tt.want || (err != nil) != (tt.refusal != "") || err != nil && !strings.Contains(err.Error(), tt.refusal) {
 				t.Errorf("got  %q, %v\nwant %q, %q", got, err, tt.want, tt.refusal)
+			}
+			if printed, _ := json.Marshal(p); err == nil && strings.Contains(string(printed), "null") {
+				t.Errorf("got %s; want [] for an empty list", printed)
 			}
 		})
 	}

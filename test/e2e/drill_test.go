@@ -87,6 +87,7 @@ func TestDrill(t *testing.T) {
 	l.start("drill", "m").ends(7, "REDISCLI_AUTH")
 	other := &group{lab: l}
 	drill("--proxy", other.add(redisOptions("other", "", "user drill on >its-own ~* +@all")).at).ends(4, "lacks")
+	drill("--sentinel", "", "--proxy", "").ends(2, "no node has a Sentinel port")
 	drill("--crash", "true").ends(2, "nobody can write for about", "--yes")
 	drill("--crash", "true", "--yes").ends(4, "nothing changed", "client|pause")
 	l.start("pause", "m").ends(0)
@@ -175,7 +176,7 @@ func TestDrillWithoutFailover(t *testing.T) {
 		{l.manager("", func(string) error { return master.Restart(t.Context()) }), "20s", "the service manager was faster"},
 	} {
 		s.free(master)
-		report := l.start("drill", "m", "--crash", tt.command, "--max-wait", tt.limit, "--yes", "-o", "json").ends(5, tt.says).report()
+		report := l.start("drill", "m", "--crash", tt.command, "--max-wait", tt.limit, "--yes", "-o", "json").ends(5, tt.says, "has written a dump").report()
 		if waited := report.Stages[0].Clients[0].LongestWaitMs; report.Passed || tt.limit == "3s" && waited > 7000 || waited > 20000 {
 			t.Errorf("%s: got %+v; want it not passed, and the pause lifted before it ends by itself", tt.command, report)
 		}
@@ -185,4 +186,8 @@ func TestDrillWithoutFailover(t *testing.T) {
 	a.outage()
 	a.kept(master)
 	s.quiet()
+
+	l.newGroup("beside", groupOptions{downAfter: 30 * time.Second})
+	s.free(master)
+	l.start("drill", "m", "--crash", "true", "--yes").ends(4, "the master of beside is there too")
 }
