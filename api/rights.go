@@ -65,9 +65,10 @@ var rights = map[string]string{
 	sentinelv1.ClusterService_CreateBackup_FullMethodName:       "shutdown", // it holds the passwords of all masters
 	sentinelv1.ClusterService_RestoreBackup_FullMethodName:      "shutdown",
 
-	sentinelv1.DiagnoseService_Diagnose_FullMethodName:      "info",
-	sentinelv1.DiagnoseService_ExamineNode_FullMethodName:   "info",
-	sentinelv1.DiagnoseService_CollectBundle_FullMethodName: "sentinel|debug",
+	sentinelv1.DiagnoseService_Diagnose_FullMethodName:         "info",
+	sentinelv1.DiagnoseService_ExamineNode_FullMethodName:      "info",
+	sentinelv1.DiagnoseService_CompareInstances_FullMethodName: "acl|list", // it shows the users of Redis
+	sentinelv1.DiagnoseService_CollectBundle_FullMethodName:    "sentinel|debug",
 
 	healthv1.Health_Check_FullMethodName:                             free,
 	healthv1.Health_List_FullMethodName:                              free,

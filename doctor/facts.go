@@ -3,6 +3,7 @@ package doctor
 import (
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -171,6 +172,8 @@ type Instance struct {
 	Masteruser              string
 	// CertificateEnds is zero without TLS.
 	CertificateEnds time.Time
+	// Setup is read for [Compare] alone.
+	Setup detector.Setup
 
 	// Copying: it gives, gets or loads a full copy.
 	Copying bool

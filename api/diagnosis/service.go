@@ -47,6 +47,8 @@ const (
 	Everything Scope = iota
 	SentinelsOnly
 	SettingsOnly
+	// Comparison asks for what [doctor.Compare] needs.
+	Comparison
 )
 
 // Process is this node's process and the machine that it runs on.

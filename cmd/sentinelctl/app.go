@@ -69,7 +69,7 @@ Exit status: 0 done, 1 failed, 2 wrong usage, 3 no node reachable or no leader, 
 		a.applyCmd(), a.importCmd(),
 		a.maintenanceCmd(), a.hostCmd(), a.podCmd(), a.rollCmd(), a.drillCmd(),
 		a.switchoverCmd(), a.failoverCmd(), a.operationCmd(), a.pauseCmd(), a.resumeCmd(), a.ckquorumCmd(), a.explainCmd(),
-		a.topCmd(), a.eventsCmd(), a.historyCmd(), a.statusCmd(), a.nodesCmd(), a.nodeCmd(), a.doctorCmd(), a.debugCmd(), a.settingsCmd(),
+		a.topCmd(), a.eventsCmd(), a.historyCmd(), a.statusCmd(), a.nodesCmd(), a.nodeCmd(), a.doctorCmd(), a.compareCmd(), a.debugCmd(), a.settingsCmd(),
 		a.backupCmd(), a.inspectCmd(), a.restoreCmd(), a.userCmd(), a.proxyCmd(), a.tlsCmd(), a.lostWritesCmd(),
 		a.versionCmd(), a.completionCmd(), a.docsCmd(), a.demoCmd(),
 	)

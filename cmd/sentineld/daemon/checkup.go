@@ -105,6 +105,10 @@ func (c *checkUp) ask(ctx context.Context, conn *instance.Conn) error {
 	if out.Figures, err = conn.Figures(ctx, doctor.Figures...); err != nil {
 		return err
 	}
+	if c.visit.Scope == diagnosis.Comparison {
+		out.Setup, err = conn.Setup(ctx, doctor.Compared()...)
+		return err
+	}
 	c.askSentinels(ctx, conn)
 	c.askCalls(ctx, conn)
 	c.askRights(ctx, conn) // the last: it leaves the connection useless

@@ -1219,6 +1219,309 @@ func (x *CollectBundleResponse) GetError() string {
 	return ""
 }
 
+// CompareInstancesRequest names the master whose instances are compared.
+type CompareInstancesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// LOCAL: no leader is asked; the asked node's own state is taken.
+	Consistency Consistency `protobuf:"varint,1,opt,name=consistency,proto3,enum=sentinel.v1.Consistency" json:"consistency,omitempty"`
+	Name        string      `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// The words of a shell that the commands begin with; empty: redis-cli.
+	RedisCli      string `protobuf:"bytes,3,opt,name=redis_cli,json=redisCli,proto3" json:"redis_cli,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CompareInstancesRequest) Reset() {
+	*x = CompareInstancesRequest{}
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CompareInstancesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CompareInstancesRequest) ProtoMessage() {}
+
+func (x *CompareInstancesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CompareInstancesRequest.ProtoReflect.Descriptor instead.
+func (*CompareInstancesRequest) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *CompareInstancesRequest) GetConsistency() Consistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
+func (x *CompareInstancesRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CompareInstancesRequest) GetRedisCli() string {
+	if x != nil {
+		return x.RedisCli
+	}
+	return ""
+}
+
+// CompareInstancesResponse holds no password and no hash of one.
+type CompareInstancesResponse struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Revision  uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	// As in DiagnoseResponse.
+	AgeMs int64 `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	Local bool  `protobuf:"varint,4,opt,name=local,proto3" json:"local,omitempty"`
+	// HOST:PORT of the master, which the others are compared with.
+	Master      string                `protobuf:"bytes,5,opt,name=master,proto3" json:"master,omitempty"`
+	Differences []*InstanceDifference `protobuf:"bytes,6,rep,name=differences,proto3" json:"differences,omitempty"`
+	// In the order in which they are to be run.
+	Steps []*ComparisonStep `protobuf:"bytes,7,rep,name=steps,proto3" json:"steps,omitempty"`
+	// What was not compared, and what no command does.
+	Notes         []string `protobuf:"bytes,8,rep,name=notes,proto3" json:"notes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CompareInstancesResponse) Reset() {
+	*x = CompareInstancesResponse{}
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CompareInstancesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CompareInstancesResponse) ProtoMessage() {}
+
+func (x *CompareInstancesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CompareInstancesResponse.ProtoReflect.Descriptor instead.
+func (*CompareInstancesResponse) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *CompareInstancesResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *CompareInstancesResponse) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *CompareInstancesResponse) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+func (x *CompareInstancesResponse) GetLocal() bool {
+	if x != nil {
+		return x.Local
+	}
+	return false
+}
+
+func (x *CompareInstancesResponse) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *CompareInstancesResponse) GetDifferences() []*InstanceDifference {
+	if x != nil {
+		return x.Differences
+	}
+	return nil
+}
+
+func (x *CompareInstancesResponse) GetSteps() []*ComparisonStep {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *CompareInstancesResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
+// InstanceDifference is what an instance has, and what it should.
+type InstanceDifference struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// HOST:PORT.
+	Instance string `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
+	// A setting, "version", "modules", "user NAME", or "answer" for an instance that could not be asked.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// For people; empty for nothing.
+	Has           string `protobuf:"bytes,3,opt,name=has,proto3" json:"has,omitempty"`
+	Wants         string `protobuf:"bytes,4,opt,name=wants,proto3" json:"wants,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InstanceDifference) Reset() {
+	*x = InstanceDifference{}
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InstanceDifference) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InstanceDifference) ProtoMessage() {}
+
+func (x *InstanceDifference) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InstanceDifference.ProtoReflect.Descriptor instead.
+func (*InstanceDifference) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *InstanceDifference) GetInstance() string {
+	if x != nil {
+		return x.Instance
+	}
+	return ""
+}
+
+func (x *InstanceDifference) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *InstanceDifference) GetHas() string {
+	if x != nil {
+		return x.Has
+	}
+	return ""
+}
+
+func (x *InstanceDifference) GetWants() string {
+	if x != nil {
+		return x.Wants
+	}
+	return ""
+}
+
+// ComparisonStep is a line for a shell.
+type ComparisonStep struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// HOST:PORT of the instance that it changes.
+	Instance string `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
+	Command  string `protobuf:"bytes,2,opt,name=command,proto3" json:"command,omitempty"`
+	// What it may delete, cut off or leave unprotected; empty for nothing.
+	Risk          string `protobuf:"bytes,3,opt,name=risk,proto3" json:"risk,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ComparisonStep) Reset() {
+	*x = ComparisonStep{}
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ComparisonStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ComparisonStep) ProtoMessage() {}
+
+func (x *ComparisonStep) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_diagnose_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ComparisonStep.ProtoReflect.Descriptor instead.
+func (*ComparisonStep) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ComparisonStep) GetInstance() string {
+	if x != nil {
+		return x.Instance
+	}
+	return ""
+}
+
+func (x *ComparisonStep) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
+func (x *ComparisonStep) GetRisk() string {
+	if x != nil {
+		return x.Risk
+	}
+	return ""
+}
+
 var File_proto_sentinel_v1_diagnose_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
@@ -1324,17 +1627,41 @@ const file_proto_sentinel_v1_diagnose_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04data\x18\x03 \x01(\fR\x04data\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error*y\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\x86\x01\n" +
+	"\x17CompareInstancesRequest\x12:\n" +
+	"\vconsistency\x18\x01 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
+	"\tredis_cli\x18\x03 \x01(\tR\bredisCli\"\xa6\x02\n" +
+	"\x18CompareInstancesResponse\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x15\n" +
+	"\x06age_ms\x18\x03 \x01(\x03R\x05ageMs\x12\x14\n" +
+	"\x05local\x18\x04 \x01(\bR\x05local\x12\x16\n" +
+	"\x06master\x18\x05 \x01(\tR\x06master\x12A\n" +
+	"\vdifferences\x18\x06 \x03(\v2\x1f.sentinel.v1.InstanceDifferenceR\vdifferences\x121\n" +
+	"\x05steps\x18\a \x03(\v2\x1b.sentinel.v1.ComparisonStepR\x05steps\x12\x14\n" +
+	"\x05notes\x18\b \x03(\tR\x05notes\"l\n" +
+	"\x12InstanceDifference\x12\x1a\n" +
+	"\binstance\x18\x01 \x01(\tR\binstance\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x10\n" +
+	"\x03has\x18\x03 \x01(\tR\x03has\x12\x14\n" +
+	"\x05wants\x18\x04 \x01(\tR\x05wants\"Z\n" +
+	"\x0eComparisonStep\x12\x1a\n" +
+	"\binstance\x18\x01 \x01(\tR\binstance\x12\x18\n" +
+	"\acommand\x18\x02 \x01(\tR\acommand\x12\x12\n" +
+	"\x04risk\x18\x03 \x01(\tR\x04risk*y\n" +
 	"\bPortKind\x12\x19\n" +
 	"\x15PORT_KIND_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12PORT_KIND_SENTINEL\x10\x01\x12\x12\n" +
 	"\x0ePORT_KIND_GRPC\x10\x02\x12\x12\n" +
 	"\x0ePORT_KIND_RAFT\x10\x03\x12\x12\n" +
-	"\x0ePORT_KIND_HTTP\x10\x042\x88\x02\n" +
+	"\x0ePORT_KIND_HTTP\x10\x042\xe9\x02\n" +
 	"\x0fDiagnoseService\x12I\n" +
 	"\bDiagnose\x12\x1c.sentinel.v1.DiagnoseRequest\x1a\x1d.sentinel.v1.DiagnoseResponse0\x01\x12P\n" +
 	"\vExamineNode\x12\x1f.sentinel.v1.ExamineNodeRequest\x1a .sentinel.v1.ExamineNodeResponse\x12X\n" +
-	"\rCollectBundle\x12!.sentinel.v1.CollectBundleRequest\x1a\".sentinel.v1.CollectBundleResponse0\x01BCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
+	"\rCollectBundle\x12!.sentinel.v1.CollectBundleRequest\x1a\".sentinel.v1.CollectBundleResponse0\x01\x12_\n" +
+	"\x10CompareInstances\x12$.sentinel.v1.CompareInstancesRequest\x1a%.sentinel.v1.CompareInstancesResponseBCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
 
 var (
 	file_proto_sentinel_v1_diagnose_proto_rawDescOnce sync.Once
@@ -1349,56 +1676,65 @@ func file_proto_sentinel_v1_diagnose_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_sentinel_v1_diagnose_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_proto_sentinel_v1_diagnose_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_proto_sentinel_v1_diagnose_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_proto_sentinel_v1_diagnose_proto_goTypes = []any{
-	(PortKind)(0),                 // 0: sentinel.v1.PortKind
-	(*DiagnoseRequest)(nil),       // 1: sentinel.v1.DiagnoseRequest
-	(*DiagnoseResponse)(nil),      // 2: sentinel.v1.DiagnoseResponse
-	(*DiagnosisSummary)(nil),      // 3: sentinel.v1.DiagnosisSummary
-	(*ExamineNodeRequest)(nil),    // 4: sentinel.v1.ExamineNodeRequest
-	(*ExamineNodeResponse)(nil),   // 5: sentinel.v1.ExamineNodeResponse
-	(*ConfigExamination)(nil),     // 6: sentinel.v1.ConfigExamination
-	(*ProxyExamination)(nil),      // 7: sentinel.v1.ProxyExamination
-	(*DiskExamination)(nil),       // 8: sentinel.v1.DiskExamination
-	(*PortExamination)(nil),       // 9: sentinel.v1.PortExamination
-	(*NameExamination)(nil),       // 10: sentinel.v1.NameExamination
-	(*InstanceExamination)(nil),   // 11: sentinel.v1.InstanceExamination
-	(*CollectBundleRequest)(nil),  // 12: sentinel.v1.CollectBundleRequest
-	(*CollectBundleResponse)(nil), // 13: sentinel.v1.CollectBundleResponse
-	(Consistency)(0),              // 14: sentinel.v1.Consistency
-	(*Finding)(nil),               // 15: sentinel.v1.Finding
-	(NodeRole)(0),                 // 16: sentinel.v1.NodeRole
-	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
-	(*Address)(nil),               // 18: sentinel.v1.Address
+	(PortKind)(0),                    // 0: sentinel.v1.PortKind
+	(*DiagnoseRequest)(nil),          // 1: sentinel.v1.DiagnoseRequest
+	(*DiagnoseResponse)(nil),         // 2: sentinel.v1.DiagnoseResponse
+	(*DiagnosisSummary)(nil),         // 3: sentinel.v1.DiagnosisSummary
+	(*ExamineNodeRequest)(nil),       // 4: sentinel.v1.ExamineNodeRequest
+	(*ExamineNodeResponse)(nil),      // 5: sentinel.v1.ExamineNodeResponse
+	(*ConfigExamination)(nil),        // 6: sentinel.v1.ConfigExamination
+	(*ProxyExamination)(nil),         // 7: sentinel.v1.ProxyExamination
+	(*DiskExamination)(nil),          // 8: sentinel.v1.DiskExamination
+	(*PortExamination)(nil),          // 9: sentinel.v1.PortExamination
+	(*NameExamination)(nil),          // 10: sentinel.v1.NameExamination
+	(*InstanceExamination)(nil),      // 11: sentinel.v1.InstanceExamination
+	(*CollectBundleRequest)(nil),     // 12: sentinel.v1.CollectBundleRequest
+	(*CollectBundleResponse)(nil),    // 13: sentinel.v1.CollectBundleResponse
+	(*CompareInstancesRequest)(nil),  // 14: sentinel.v1.CompareInstancesRequest
+	(*CompareInstancesResponse)(nil), // 15: sentinel.v1.CompareInstancesResponse
+	(*InstanceDifference)(nil),       // 16: sentinel.v1.InstanceDifference
+	(*ComparisonStep)(nil),           // 17: sentinel.v1.ComparisonStep
+	(Consistency)(0),                 // 18: sentinel.v1.Consistency
+	(*Finding)(nil),                  // 19: sentinel.v1.Finding
+	(NodeRole)(0),                    // 20: sentinel.v1.NodeRole
+	(*timestamppb.Timestamp)(nil),    // 21: google.protobuf.Timestamp
+	(*Address)(nil),                  // 22: sentinel.v1.Address
 }
 var file_proto_sentinel_v1_diagnose_proto_depIdxs = []int32{
-	14, // 0: sentinel.v1.DiagnoseRequest.consistency:type_name -> sentinel.v1.Consistency
-	15, // 1: sentinel.v1.DiagnoseResponse.findings:type_name -> sentinel.v1.Finding
+	18, // 0: sentinel.v1.DiagnoseRequest.consistency:type_name -> sentinel.v1.Consistency
+	19, // 1: sentinel.v1.DiagnoseResponse.findings:type_name -> sentinel.v1.Finding
 	3,  // 2: sentinel.v1.DiagnoseResponse.summary:type_name -> sentinel.v1.DiagnosisSummary
-	16, // 3: sentinel.v1.ExamineNodeResponse.role:type_name -> sentinel.v1.NodeRole
-	17, // 4: sentinel.v1.ExamineNodeResponse.asked_at:type_name -> google.protobuf.Timestamp
-	17, // 5: sentinel.v1.ExamineNodeResponse.answered_at:type_name -> google.protobuf.Timestamp
+	20, // 3: sentinel.v1.ExamineNodeResponse.role:type_name -> sentinel.v1.NodeRole
+	21, // 4: sentinel.v1.ExamineNodeResponse.asked_at:type_name -> google.protobuf.Timestamp
+	21, // 5: sentinel.v1.ExamineNodeResponse.answered_at:type_name -> google.protobuf.Timestamp
 	6,  // 6: sentinel.v1.ExamineNodeResponse.config:type_name -> sentinel.v1.ConfigExamination
 	8,  // 7: sentinel.v1.ExamineNodeResponse.disk:type_name -> sentinel.v1.DiskExamination
 	9,  // 8: sentinel.v1.ExamineNodeResponse.ports:type_name -> sentinel.v1.PortExamination
 	10, // 9: sentinel.v1.ExamineNodeResponse.unresolved:type_name -> sentinel.v1.NameExamination
 	11, // 10: sentinel.v1.ExamineNodeResponse.unreached:type_name -> sentinel.v1.InstanceExamination
-	17, // 11: sentinel.v1.ConfigExamination.certificate_end:type_name -> google.protobuf.Timestamp
+	21, // 11: sentinel.v1.ConfigExamination.certificate_end:type_name -> google.protobuf.Timestamp
 	7,  // 12: sentinel.v1.ConfigExamination.proxies:type_name -> sentinel.v1.ProxyExamination
 	0,  // 13: sentinel.v1.PortExamination.kind:type_name -> sentinel.v1.PortKind
-	18, // 14: sentinel.v1.PortExamination.address:type_name -> sentinel.v1.Address
-	18, // 15: sentinel.v1.InstanceExamination.address:type_name -> sentinel.v1.Address
-	1,  // 16: sentinel.v1.DiagnoseService.Diagnose:input_type -> sentinel.v1.DiagnoseRequest
-	4,  // 17: sentinel.v1.DiagnoseService.ExamineNode:input_type -> sentinel.v1.ExamineNodeRequest
-	12, // 18: sentinel.v1.DiagnoseService.CollectBundle:input_type -> sentinel.v1.CollectBundleRequest
-	2,  // 19: sentinel.v1.DiagnoseService.Diagnose:output_type -> sentinel.v1.DiagnoseResponse
-	5,  // 20: sentinel.v1.DiagnoseService.ExamineNode:output_type -> sentinel.v1.ExamineNodeResponse
-	13, // 21: sentinel.v1.DiagnoseService.CollectBundle:output_type -> sentinel.v1.CollectBundleResponse
-	19, // [19:22] is the sub-list for method output_type
-	16, // [16:19] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	22, // 14: sentinel.v1.PortExamination.address:type_name -> sentinel.v1.Address
+	22, // 15: sentinel.v1.InstanceExamination.address:type_name -> sentinel.v1.Address
+	18, // 16: sentinel.v1.CompareInstancesRequest.consistency:type_name -> sentinel.v1.Consistency
+	16, // 17: sentinel.v1.CompareInstancesResponse.differences:type_name -> sentinel.v1.InstanceDifference
+	17, // 18: sentinel.v1.CompareInstancesResponse.steps:type_name -> sentinel.v1.ComparisonStep
+	1,  // 19: sentinel.v1.DiagnoseService.Diagnose:input_type -> sentinel.v1.DiagnoseRequest
+	4,  // 20: sentinel.v1.DiagnoseService.ExamineNode:input_type -> sentinel.v1.ExamineNodeRequest
+	12, // 21: sentinel.v1.DiagnoseService.CollectBundle:input_type -> sentinel.v1.CollectBundleRequest
+	14, // 22: sentinel.v1.DiagnoseService.CompareInstances:input_type -> sentinel.v1.CompareInstancesRequest
+	2,  // 23: sentinel.v1.DiagnoseService.Diagnose:output_type -> sentinel.v1.DiagnoseResponse
+	5,  // 24: sentinel.v1.DiagnoseService.ExamineNode:output_type -> sentinel.v1.ExamineNodeResponse
+	13, // 25: sentinel.v1.DiagnoseService.CollectBundle:output_type -> sentinel.v1.CollectBundleResponse
+	15, // 26: sentinel.v1.DiagnoseService.CompareInstances:output_type -> sentinel.v1.CompareInstancesResponse
+	23, // [23:27] is the sub-list for method output_type
+	19, // [19:23] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_diagnose_proto_init() }
@@ -1415,7 +1751,7 @@ func file_proto_sentinel_v1_diagnose_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sentinel_v1_diagnose_proto_rawDesc), len(file_proto_sentinel_v1_diagnose_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   13,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,9 +19,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	DiagnoseService_Diagnose_FullMethodName      = "/sentinel.v1.DiagnoseService/Diagnose"
-	DiagnoseService_ExamineNode_FullMethodName   = "/sentinel.v1.DiagnoseService/ExamineNode"
-	DiagnoseService_CollectBundle_FullMethodName = "/sentinel.v1.DiagnoseService/CollectBundle"
+	DiagnoseService_Diagnose_FullMethodName         = "/sentinel.v1.DiagnoseService/Diagnose"
+	DiagnoseService_ExamineNode_FullMethodName      = "/sentinel.v1.DiagnoseService/ExamineNode"
+	DiagnoseService_CollectBundle_FullMethodName    = "/sentinel.v1.DiagnoseService/CollectBundle"
+	DiagnoseService_CompareInstances_FullMethodName = "/sentinel.v1.DiagnoseService/CompareInstances"
 )
 
 // DiagnoseServiceClient is the client API for DiagnoseService service.
@@ -39,6 +40,8 @@ type DiagnoseServiceClient interface {
 	ExamineNode(ctx context.Context, in *ExamineNodeRequest, opts ...grpc.CallOption) (*ExamineNodeResponse, error)
 	// CollectBundle returns the files of a bug report, of every node or of the asked one, each in one or more parts.
 	CollectBundle(ctx context.Context, in *CollectBundleRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CollectBundleResponse], error)
+	// CompareInstances has the asked node visit the instances of a master, and returns how they differ from it, with the commands that make them alike.
+	CompareInstances(ctx context.Context, in *CompareInstancesRequest, opts ...grpc.CallOption) (*CompareInstancesResponse, error)
 }
 
 type diagnoseServiceClient struct {
@@ -97,6 +100,16 @@ func (c *diagnoseServiceClient) CollectBundle(ctx context.Context, in *CollectBu
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type DiagnoseService_CollectBundleClient = grpc.ServerStreamingClient[CollectBundleResponse]
 
+func (c *diagnoseServiceClient) CompareInstances(ctx context.Context, in *CompareInstancesRequest, opts ...grpc.CallOption) (*CompareInstancesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CompareInstancesResponse)
+	err := c.cc.Invoke(ctx, DiagnoseService_CompareInstances_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // DiagnoseServiceServer is the server API for DiagnoseService service.
 // All implementations must embed UnimplementedDiagnoseServiceServer
 // for forward compatibility.
@@ -112,6 +125,8 @@ type DiagnoseServiceServer interface {
 	ExamineNode(context.Context, *ExamineNodeRequest) (*ExamineNodeResponse, error)
 	// CollectBundle returns the files of a bug report, of every node or of the asked one, each in one or more parts.
 	CollectBundle(*CollectBundleRequest, grpc.ServerStreamingServer[CollectBundleResponse]) error
+	// CompareInstances has the asked node visit the instances of a master, and returns how they differ from it, with the commands that make them alike.
+	CompareInstances(context.Context, *CompareInstancesRequest) (*CompareInstancesResponse, error)
 	mustEmbedUnimplementedDiagnoseServiceServer()
 }
 
@@ -130,6 +145,9 @@ func (UnimplementedDiagnoseServiceServer) ExamineNode(context.Context, *ExamineN
 }
 func (UnimplementedDiagnoseServiceServer) CollectBundle(*CollectBundleRequest, grpc.ServerStreamingServer[CollectBundleResponse]) error {
 	return status.Error(codes.Unimplemented, "method CollectBundle not implemented")
+}
+func (UnimplementedDiagnoseServiceServer) CompareInstances(context.Context, *CompareInstancesRequest) (*CompareInstancesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CompareInstances not implemented")
 }
 func (UnimplementedDiagnoseServiceServer) mustEmbedUnimplementedDiagnoseServiceServer() {}
 func (UnimplementedDiagnoseServiceServer) testEmbeddedByValue()                         {}
@@ -192,6 +210,24 @@ func _DiagnoseService_CollectBundle_Handler(srv interface{}, stream grpc.ServerS
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type DiagnoseService_CollectBundleServer = grpc.ServerStreamingServer[CollectBundleResponse]
 
+func _DiagnoseService_CompareInstances_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CompareInstancesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DiagnoseServiceServer).CompareInstances(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: DiagnoseService_CompareInstances_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DiagnoseServiceServer).CompareInstances(ctx, req.(*CompareInstancesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // DiagnoseService_ServiceDesc is the grpc.ServiceDesc for DiagnoseService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -202,6 +238,10 @@ var DiagnoseService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ExamineNode",
 			Handler:    _DiagnoseService_ExamineNode_Handler,
+		},
+		{
+			MethodName: "CompareInstances",
+			Handler:    _DiagnoseService_CompareInstances_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -1,0 +1,38 @@
+package diagnosis
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/doctor"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// CompareInstances visits the instances of a master, and says how they differ.
+func (s *Service) CompareInstances(ctx context.Context, req *sentinelv1.CompareInstancesRequest) (*sentinelv1.CompareInstancesResponse, error) {
+	confirm, confirmed := context.WithTimeout(ctx, stateLimit)
+	st, age, local := s.api.Freshest(confirm, req.GetConsistency())
+	confirmed()
+	masters, err := api.MastersNamed(st, []string{req.GetName()})
+	if err != nil {
+		return nil, err
+	}
+	m := masters[0]
+	g := visit(ctx, m, func(a raftfsm.Addr) doctor.Instance { return s.inspector.CheckUp(ctx, m, a, Visit{Scope: Comparison}) })
+	c := doctor.Compare(g, cmp.Or(req.GetRedisCli(), "redis-cli"))
+	out := &sentinelv1.CompareInstancesResponse{ClusterId: st.Cluster().PublicID, Revision: st.Index(), AgeMs: age, Local: local, Master: m.Address.String()}
+	valid := func(text string) string { return strings.ToValidUTF8(text, "?") } // an instance may answer any bytes
+	for _, d := range c.Differences {
+		out.Differences = append(out.Differences, &sentinelv1.InstanceDifference{Instance: d.Instance.String(), Name: valid(d.Name), Has: valid(d.Has), Wants: valid(d.Wants)})
+	}
+	for _, step := range c.Steps {
+		out.Steps = append(out.Steps, &sentinelv1.ComparisonStep{Instance: step.Instance.String(), Command: valid(step.Command), Risk: valid(step.Risk)})
+	}
+	for _, note := range c.Notes {
+		out.Notes = append(out.Notes, valid(note))
+	}
+	return out, nil
+}

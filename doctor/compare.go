@@ -1,0 +1,255 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// Comparison says how the replicas of a group differ from its master. It holds no password and no hash of one.
+type Comparison struct {
+	Differences []Difference
+	// Steps make them alike, in this order.
+	Steps []Step
+	// Notes say what was not compared, and what no command does.
+	Notes []string
+}
+
+// Difference is what an instance has, and what it should.
+type Difference struct {
+	Instance         raftfsm.Addr
+	Name, Has, Wants string
+}
+
+// Step is a line for a shell. Risk is what it may delete, cut off or leave unprotected; "" for nothing.
+type Step struct {
+	Instance      raftfsm.Addr
+	Command, Risk string
+}
+
+// comparer collects a comparison. cli begins each command.
+type comparer struct {
+	Comparison
+	group  Group
+	master Instance
+	cli    string
+	// users are the instances at which a step changes a user.
+	users []raftfsm.Addr
+}
+
+// Compare compares each replica with the master. cli is how the reader calls redis-cli, as words of a shell.
+func Compare(g Group, cli string) Comparison {
+	c := &comparer{group: g, master: g.master(), cli: cli}
+	var met []Instance
+	for _, in := range g.Instances {
+		if !in.met() {
+			c.differs(in, "answer", "none: "+cmp.Or(in.Silent, in.Rejected, map[bool]string{true: "it is a Sentinel"}[in.Sentinel], "no time was left"), "")
+			continue
+		}
+		met = append(met, in)
+		if in.SettingsUnknown != "" {
+			c.note("most settings of %s are not compared, for which the nodes' user needs +config|get: %s", in.Addr, in.SettingsUnknown)
+		}
+		if in.Setup.Users == nil {
+			c.note("the users of %s are not compared, for which the nodes' user needs +acl|list: %s", in.Addr, cmp.Or(in.Setup.UsersUnknown, "INFO is refused"))
+		}
+	}
+	if !c.master.met() {
+		c.note("nothing is compared without the master %s", g.Master.Address)
+		return c.Comparison
+	}
+	c.replicationLogins(met) // before any password
+	for _, in := range met {
+		if in.Addr != c.master.Addr {
+			c.programs(in)
+			c.settings(in)
+			c.logins(in)
+		}
+	}
+	risky := func(s Step) int { return min(len(s.Risk), 1) }
+	slices.SortStableFunc(c.Steps, func(a, b Step) int { return risky(a) - risky(b) })
+	for _, in := range met {
+		c.keep(in)
+	}
+	return c.Comparison
+}
+
+func (c *comparer) differs(in Instance, name, has, wants string) {
+	c.Differences = append(c.Differences, Difference{in.Addr, name, has, wants})
+}
+
+func (c *comparer) note(format string, args ...any) {
+	c.Notes = append(c.Notes, fmt.Sprintf(format, args...))
+}
+
+// called is what the instances call a command.
+func (c *comparer) called(command string) string {
+	return cmp.Or(c.group.Master.Options.RenameCommand[strings.ToLower(command)], command)
+}
+
+// at is a call of redis-cli. It has no --askpass, which would take the next pasted line for the password.
+func (c *comparer) at(in Instance, words ...string) string {
+	where := redisCLI(nil, in.Addr)[1:]
+	if !in.CertificateEnds.IsZero() {
+		where = append(where, "--tls")
+	}
+	return c.cli + " " + shell(append(where, words...)...)
+}
+
+func (c *comparer) run(in Instance, risk, command string, args ...string) {
+	c.Steps = append(c.Steps, Step{in.Addr, c.at(in, append([]string{c.called(command)}, args...)...), risk})
+}
+
+// pipe takes a secret from one instance to another in the reader's shell: sed makes a command of the answer's line that begins with from. Where the
+// question fails there is no such line, and nothing is set.
+func (c *comparer) pipe(question string, in Instance, risk, from, to string) {
+	escape := strings.NewReplacer(`\`, `\\`, "/", `\/`, "&", `\&`).Replace
+	script := "s/^" + strings.ReplaceAll(from, ".", `\.`) + "/" + escape(to) + "/p"
+	c.Steps = append(c.Steps, Step{in.Addr, question + " | sed -n " + shell(script) + " | " + c.at(in), risk})
+}
+
+// keep has an instance write down what the steps change.
+func (c *comparer) keep(in Instance) {
+	if slices.Contains(c.users, in.Addr) && in.Setup.Settings["aclfile"] != "" {
+		c.run(in, "", "ACL", "SAVE")
+	}
+	switch {
+	case !slices.ContainsFunc(c.Steps, func(s Step) bool { return s.Instance == in.Addr }):
+	case in.Setup.File:
+		c.run(in, "", "CONFIG", "REWRITE")
+	default:
+		c.note("%s has no configuration file: its next start undoes the commands, unless its command line is changed too", in.Addr)
+	}
+}
+
+func program(in Instance) string {
+	if in.Setup.Valkey != "" {
+		return "Valkey " + in.Setup.Valkey
+	}
+	return "Redis " + in.Version
+}
+
+func (c *comparer) programs(in Instance) {
+	if in.Version == "" || c.master.Version == "" { // INFO is refused
+		return
+	}
+	if has, wants := program(in), program(c.master); has != wants {
+		c.differs(in, "version", has, wants)
+	}
+	if has, wants := strings.Join(in.Setup.Modules, ", "), strings.Join(c.master.Setup.Modules, ", "); has != wants {
+		c.differs(in, "modules", has, wants)
+	}
+}
+
+// alike are the settings that are compared, in the order in which they are set. A risk holds where when does. One without when has no command.
+var alike = []struct {
+	name string
+	when func(has, wants string) bool
+	risk string
+}{
+	{"maxmemory", never, ""}, // see memoryRisk
+	{"maxmemory-policy", never, ""},
+	{"replica-ignore-maxmemory", becomes("no"), "it evicts keys that the master has"},
+	{"appendfsync", func(has, wants string) bool { return has == "always" || wants == "no" }, "a power failure loses more writes"},
+	{"appendonly", becomes("no"), "it stops writing its append-only file"},
+	{"save", becomes(""), "it stops saving dumps"},
+	{"stop-writes-on-bgsave-error", becomes("no"), "as the master it takes writes that it cannot save"},
+	{"maxclients", lower, "it refuses clients beyond the limit"},
+	{"maxmemory-clients", lower, cutsOff},
+	{"client-output-buffer-limit", lower, cutsOff},
+	{"client-query-buffer-limit", lower, cutsOff},
+	{"proto-max-bulk-len", lower, "it refuses longer values"},
+	{"repl-backlog-size", lower, "a short break of a link ends in a full copy sooner"},
+	{"repl-backlog-ttl", never, ""},
+	{"repl-timeout", lower, "it gives up a slow link or full copy sooner"},
+	{"timeout", lower, "it disconnects idle clients"},
+	{"tcp-keepalive", never, ""},
+	{"lua-time-limit", never, ""},
+	{"notify-keyspace-events", func(has, _ string) bool { return has != "" }, "its subscribers may miss events"},
+	{"replica-read-only", always, "yes refuses the writes of its clients; no lets them write what a full copy deletes"},
+	{"protected-mode", always, "without a password, yes refuses other hosts and no lets everybody in"},
+	{"databases", nil, ""},
+	{"tls-replication", nil, ""},
+	{"tls-auth-clients", nil, ""},
+}
+
+const cutsOff = "it disconnects clients beyond the limit"
+
+// Compared are the settings that [Compare] wants in an instance's Setup.
+func Compared() []string {
+	names := []string{"aclfile"}
+	for _, s := range alike {
+		names = append(names, s.name)
+	}
+	return names
+}
+
+func never(_, _ string) bool  { return false }
+func always(_, _ string) bool { return true }
+
+func becomes(value string) func(_, _ string) bool {
+	return func(_, wants string) bool { return wants == value }
+}
+
+// lower reports whether any of the limits in a value is lowered, or may be. 0 is no limit.
+func lower(has, wants string) bool {
+	return !slices.EqualFunc(strings.Fields(has), strings.Fields(wants), func(a, b string) bool {
+		return a == b || b == "0" || bytesOf(a) != 0 && bytesOf(b) > bytesOf(a)
+	})
+}
+
+// settingsOf has the settings of an instance as every version writes them, with those that INFO tells where CONFIG GET is refused.
+func settingsOf(in Instance) map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, in.Settings)
+	maps.Copy(all, in.Setup.Settings)
+	if flags, known := all["notify-keyspace-events"]; known {
+		all["notify-keyspace-events"] = string(slices.Sorted(slices.Values([]byte(flags))))
+	}
+	return all
+}
+
+func (c *comparer) settings(in Instance) {
+	own, masters := settingsOf(in), settingsOf(c.master)
+	for _, s := range alike {
+		has, known := own[s.name]
+		wants, too := masters[s.name]
+		if !known || !too || has == wants {
+			continue
+		}
+		c.differs(in, s.name, has, wants)
+		switch {
+		case s.when == nil:
+			c.note("%s of %s is to be changed in its file, for its next start", s.name, in.Addr)
+		case s.when(has, wants):
+			c.run(in, s.risk, "CONFIG", "SET", s.name, wants)
+		default:
+			risk := memoryRisk(in, s.name, wants, bytesOf(own["maxmemory"]))
+			if risk == "" {
+				own[s.name] = wants // the next steps find it so
+			}
+			c.run(in, risk, "CONFIG", "SET", s.name, wants)
+		}
+	}
+}
+
+// memoryRisk is the risk of giving a setting to an instance that has a limit of memory. A tenth is left for what is written until the command runs.
+func memoryRisk(in Instance, name, wants string, limit int64) string {
+	used, host := in.Figures["used_memory"], in.Figures["total_system_memory"]
+	reached := func(limit int64) bool { return limit != 0 && limit-limit/10 < used }
+	switch to := bytesOf(wants); {
+	case name == "maxmemory" && reached(to) && (limit == 0 || to < limit):
+		return "it uses " + size(used) + ": it evicts keys or refuses writes, at the latest as the master"
+	case name == "maxmemory" && to == 0:
+		return "it has no limit of memory any more"
+	case name == "maxmemory" && host != 0 && to > host && limit != 0:
+		return "its host has only " + size(host)
+	case name == "maxmemory-policy" && wants != "noeviction" && reached(limit):
+		return "it is at its maxmemory: it evicts keys, at the latest as the master"
+	}
+	return ""
+}

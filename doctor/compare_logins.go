@@ -1,0 +1,160 @@
+package doctor
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// passwordRule is how ACL LIST writes a password.
+func passwordRule(pass raftfsm.Secret) string {
+	if pass.IsZero() {
+		return "nopass"
+	}
+	return fmt.Sprintf("#%x", sha256.Sum256([]byte(pass.Reveal())))
+}
+
+// secretWords says how a password differs from the one that is wanted.
+func secretWords(has, wants bool) (string, string) {
+	word := map[bool]string{true: "a password", false: "no password"}
+	if has && wants {
+		return "another password", word[wants]
+	}
+	return word[has], word[wants]
+}
+
+func (c *comparer) copyPassword(from Instance, source string, to Instance, name, risk string) {
+	config := c.called("CONFIG")
+	c.pipe(c.at(from, "--csv", config, "GET", source), to, risk, `"`+source+`",`, config+" SET "+name+" ")
+}
+
+// takes reports whether the master takes the login by which a replica follows it. A link that is up may be older than the password.
+func (c *comparer) takes(in Instance) bool {
+	switch users := c.master.Setup.Users; {
+	case in.Masterauth.IsZero():
+		return false
+	case users != nil:
+		return slices.Contains(strings.Fields(users[cmp.Or(in.Masteruser, "default")].Reveal()), passwordRule(in.Masterauth))
+	}
+	return in.Masteruser != "" || c.master.Requirepass.IsZero() || in.Masterauth == c.master.Requirepass
+}
+
+// replicationLogins gives every instance the login of a replica that follows the master, or else the master's requirepass. The master's own masterauth is
+// no model: it is not in use, and often missing.
+func (c *comparer) replicationLogins(all []Instance) {
+	from, source, user, pass := c.master, "requirepass", "", c.master.Requirepass
+	if i := slices.IndexFunc(all, func(in Instance) bool { return in.Role == raftfsm.RoleReplica && !in.LinkDown && c.takes(in) }); i >= 0 {
+		from, source, user, pass = all[i], "masterauth", all[i].Masteruser, all[i].Masterauth
+	}
+	if _, known := from.Settings[source]; !known {
+		return
+	}
+	for _, in := range all {
+		if _, known := in.Settings["masterauth"]; !known || in.Masterauth == pass && in.Masteruser == user {
+			continue
+		}
+		has, wants := secretWords(!in.Masterauth.IsZero(), !pass.IsZero())
+		if in.Masterauth != pass {
+			c.differs(in, "masterauth", has, wants)
+		}
+		if in.Masteruser != user {
+			c.differs(in, "masteruser", in.Masteruser, user)
+		}
+		if !c.takes(Instance{Masteruser: user, Masterauth: pass}) {
+			c.note("masterauth of %s has no command: no instance has a password that the master is known to take", in.Addr)
+			continue
+		}
+		if in.Masterauth != pass {
+			c.copyPassword(from, source, in, "masterauth", "")
+		}
+		if in.Masteruser != user {
+			c.run(in, "", "CONFIG", "SET", "masteruser", user)
+		}
+	}
+}
+
+// rulesOf splits a user into its passwords and its other rules, both in an order of their own: Redis writes them in any. Without all, those are left out that
+// versions write differently: channels, commands and databases.
+func rulesOf(user raftfsm.Secret, all bool) (passwords, rules string) {
+	var p, r []string
+	for _, word := range slices.Sorted(strings.FieldsSeq(user.Reveal())) {
+		switch {
+		case word == "nopass" || word[0] == '#':
+			p = append(p, word)
+		case word == "on" || word == "off" || word[0] == '~' || word[0] == '%' || all && !strings.HasSuffix(word, "sanitize-payload"):
+			r = append(r, word)
+		}
+	}
+	return strings.Join(p, " "), strings.Join(r, " ")
+}
+
+var plainName = regexp.MustCompile(`^[\w.:@-]+$`)
+
+const locksOut = "its clients then need the password and have the rights that they have at the master"
+
+// logins compares requirepass and the users.
+func (c *comparer) logins(in Instance) {
+	own, masters := in.Setup.Users, c.master.Setup.Users
+	series := func(in Instance) string { p := program(in); return p[:max(strings.LastIndex(p, "."), 0)] }
+	same, both := series(in) == series(c.master), own != nil && masters != nil
+	passwords := func(user raftfsm.Secret) string { p, _ := rulesOf(user, false); return p }
+	_, known := in.Settings["requirepass"]
+	_, too := c.master.Settings["requirepass"]
+	// Where users are known, requirepass counts only as far as it is the one password of the master's user default, and not of this one.
+	pass := c.master.Requirepass
+	required := known && too && in.Requirepass != pass && (!both || passwords(masters["default"]) == passwordRule(pass) && passwords(own["default"]) != passwordRule(pass))
+	if required {
+		has, wants := secretWords(!in.Requirepass.IsZero(), !pass.IsZero())
+		c.differs(in, "requirepass", has, wants)
+		risk := map[bool]string{true: "it lets everybody in", false: "its clients then need the password of the master, and so do the next commands"}[pass.IsZero()]
+		c.users = append(c.users, in.Addr)
+		c.copyPassword(c.master, "requirepass", in, "requirepass", risk)
+	}
+	if !both {
+		return
+	}
+	if !same {
+		c.note("the users of %s are compared by passwords and keys alone: its version writes channels and commands differently", in.Addr)
+	}
+	names := maps.Clone(own)
+	maps.Copy(names, masters)
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		hasPass, has := rulesOf(own[name], same)
+		wantsPass, wants := rulesOf(masters[name], same)
+		risk := locksOut
+		switch {
+		case has == "" || wants == "":
+			c.differs(in, "user "+name, map[bool]string{true: "present"}[has != ""], map[bool]string{true: "present"}[wants != ""])
+		case has != wants:
+			c.differs(in, "user "+name, has, wants)
+		case hasPass != wantsPass && (name != "default" || !required):
+			has, wants := secretWords(hasPass != "nopass", wantsPass != "nopass")
+			c.differs(in, "user "+name, has, wants)
+		default:
+			continue
+		}
+		switch {
+		case wantsPass == "nopass":
+			risk = "it lets everybody in as " + name + ", as the master does"
+		case !same:
+			risk = locksOut + "; its version may refuse the rules, or read them as other rights"
+		case has == "":
+			risk = ""
+		}
+		c.users = append(c.users, in.Addr)
+		switch {
+		case wants == "":
+			c.run(in, "it disconnects the clients of "+name+", and forgets its password", "ACL", "DELUSER", name)
+		case !plainName.MatchString(name) || strings.ContainsAny(masters[name].Reveal(), `"'`):
+			c.note("user %s of %s has no command: redis-cli would not read its name or rules as they are", name, in.Addr)
+		default:
+			c.pipe(c.at(c.master, "--raw", c.called("ACL"), "LIST"), in, risk, "user "+name+" ", c.called("ACL")+" SETUSER "+name+" reset ")
+		}
+	}
+}

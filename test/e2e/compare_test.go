@@ -1,0 +1,91 @@
+package e2e
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/raftsentinel/raftsentinel/internal/harness"
+)
+
+// TestCompare: the commands that are printed make the instances alike as they are pasted, also after a restart. They lose no key and no link.
+func TestCompare(t *testing.T) {
+	const password, appPassword, former = "open-sesame", "app-sesame", "former-sesame"
+	l := newLab(t)
+	ctx := t.Context()
+	s := l.newServers("alike", groupOptions{replicas: 1, password: password})
+	users := filepath.Join(t.TempDir(), "users.acl")
+	master, small := s.servers[0], s.servers[1]
+	list, err := master.client.Do(ctx, "ACL", "LIST").StringSlice()
+	l.must(err)
+	l.must(os.WriteFile(users, []byte(list[0]+"\n"), 0o600))
+	other := s.add(harness.RedisOptions{Name: "alike-2", ReplicaOf: master.at, Config: []string{"aclfile " + users, "requirepass " + password, "masterauth " + password}})
+	s.monitor(l.nodes[0], groupOptions{downAfter: steady.downAfter})
+	s.settled(master)
+	s.fill(master)
+	s.configure(master, "maxmemory", "100mb", "maxmemory-policy", "allkeys-lru", "save", "3600 1", "masterauth", "", "min-replicas-max-lag", "7")
+	s.configure(small, "maxmemory", "50mb", "timeout", "300", "masterauth", former, "replica-priority", "50")
+	s.configure(other, "appendonly", "yes", "client-output-buffer-limit", "replica 1mb 1mb 60")
+	l.must(master.client.Do(ctx, "ACL", "SETUSER", "app", "on", ">"+appPassword, "~app:*", "+get", "+set", "+ping").Err())
+	l.must(small.client.Do(ctx, "ACL", "SETUSER", "app", "on", ">"+former, "~app:*", "+get", "+set", "+ping").Err())
+	l.must(other.client.Do(ctx, "ACL", "SETUSER", "left", "on", ">"+former).Err())
+
+	compare := func(exit int, wants ...string) (out string) {
+		t.Helper()
+		out = l.ctl(l.nodes[1], exit, "compare", s.name)
+		t.Logf("%s", out)
+		all := out + l.ctl(l.nodes[1], exit, "compare", s.name, "-o", "json")
+		for _, secret := range []string{password, appPassword, former} {
+			if strings.Contains(all, secret) || strings.Contains(all, fmt.Sprintf("%x", sha256.Sum256([]byte(secret)))[:12]) {
+				t.Errorf("%s or its hash is in\n%s", secret, all)
+			}
+		}
+		for _, want := range wants {
+			if !strings.Contains(out, want) {
+				t.Fatalf("%q is missing", want)
+			}
+		}
+		return out
+	}
+	paste := func(out string) {
+		t.Helper()
+		sh := exec.CommandContext(ctx, "sh")
+		sh.Stdin = strings.NewReader(out[strings.Index(out, "# In this order"):strings.LastIndex(out, "sentinelctl: ")])
+		sh.Env = append(os.Environ(), "REDISCLI_AUTH="+password)
+		said, err := sh.CombinedOutput()
+		if rest := strings.Trim(strings.ReplaceAll(string(said), "OK", ""), "1\n"); err != nil || rest != "" {
+			t.Fatalf("the commands said %q, %v", said, err)
+		}
+	}
+	paste(compare(5, "maxmemory-policy", "masterauth", "ACL SAVE"))
+	out := compare(5, "3 differences", "appendonly", "user app", "user left") // those with a risk
+	paste(strings.ReplaceAll(out, "\n#   ", "\n"))
+	compare(0, "no instance differs")
+
+	l.must(other.Stop())
+	compare(5, "1 difference", "none: ")
+	l.must(other.Restart(ctx))
+	l.must(small.Stop())
+	l.must(small.Restart(ctx))
+	s.settled(master)
+	compare(0, "no instance differs")
+	l.ctl(l.nodes[0], 0, "switchover", s.name, "--to", other.at) // the master needs its masterauth now
+	s.settled(other)
+	for _, v := range s.servers {
+		l.eventually(v.Name()+" has the keys", soon, func(ctx context.Context) error { return v.holds(ctx) })
+		l.must(l.client(v.at, password).Do(ctx, "AUTH", "app", appPassword).Err())
+	}
+	if got := small.client.ConfigGet(ctx, "replica-priority").Val()["replica-priority"]; got != "50" {
+		t.Errorf("replica-priority is %s, want 50 as before", got)
+	}
+
+	for _, v := range s.servers {
+		l.must(v.client.Do(ctx, "ACL", "SETUSER", "default", "-config", "-acl").Err())
+	}
+	compare(0, "+config|get", "+acl|list")
+}
