@@ -153,6 +153,15 @@ func nothingPast(back, promoted *detector.Info) bool {
 // restartedAsReplica is how long a master is left a replica that a restart has made one: by its configuration, and by nobody's order.
 const restartedAsReplica = time.Second
 
+// crossedByHand is how long a master is left a replica that somebody has made one during a failover, or within crossedFor of its end. That order was meant for
+// the roles of before. A new master is read every second, so that nobody takes writes for less than two.
+const crossedByHand, crossedFor = 500 * time.Millisecond, 10 * time.Second
+
+func crossed(v observed.View) bool {
+	all := v.Failovers()
+	return v.Master.Failover != nil || len(all) > 0 && v.Memory.ReplicaSince.Sub(time.UnixMilli(all[0].EndedAtMs)) < crossedFor
+}
+
 // contradicted returns what to do where the committed master says that it is a replica.
 func contradicted(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
 	m := v.Master
@@ -178,6 +187,9 @@ func contradicted(v observed.View, master *detector.Info, masters []raftfsm.Addr
 	patience := m.Options.DownAfter // somebody may be in the midst of moving it by hand
 	if v.Fact().RoleBefore == raftfsm.RoleMaster {
 		patience = min(patience, restartedAsReplica)
+	}
+	if crossed(v) {
+		patience = min(patience, crossedByHand)
 	}
 	if wait := v.Now.Sub(v.Memory.ReplicaSince); wait < patience {
 		return steps.Measure{

@@ -79,11 +79,12 @@ func TestMasterEnds(t *testing.T) {
 }
 
 // TestFailoverIsCrossedByHand: somebody moves the master himself while the cluster does, and makes the new one a replica of the other. One of the two takes
-// writes again after down-after and a second.
+// writes again within two seconds, whatever down-after is.
 func TestFailoverIsCrossedByHand(t *testing.T) {
 	l := newLab(t)
 	for _, after := range []time.Duration{0, 150 * time.Millisecond, 2 * time.Second} {
-		s := l.newGroup(fmt.Sprint("crossed-", after.Milliseconds()), groupOptions{})
+		s := l.newGroup(fmt.Sprint("crossed-", after.Milliseconds()), groupOptions{downAfter: 30 * time.Second})
+		s.crashAfter(500)
 		old := s.servers[0]
 		s.must(old.Kill())
 		to := s.switched(old)
@@ -94,7 +95,7 @@ func TestFailoverIsCrossedByHand(t *testing.T) {
 		l.last(after)
 		s.must(to.replicaOf(t.Context(), other))
 		began := time.Now()
-		s.eventually("one of them takes writes", 3*downAfter+time.Second, func(ctx context.Context) error {
+		s.eventually("one of them takes writes", 4*time.Second, func(ctx context.Context) error {
 			err := to.client.Set(ctx, "crossed", "", 0).Err()
 			if err != nil {
 				err = other.client.Set(ctx, "crossed", "", 0).Err()
