@@ -17,6 +17,9 @@ const linksEvery = 50 * time.Millisecond
 // have taken the master's place. The caller holds mu.
 func (w *watch) limits() detector.Limits {
 	l := w.plan.limits
+	if w.track.Down() {
+		l.Crash = w.plan.group.Options.CrashAfter // also where it is the master no more
+	}
 	if since, gone := w.track.Gone(); l.Crash > 0 && !w.track.Down() && (!gone || !w.f.unlinked(w.plan.group, since)) {
 		l.Crash = 0
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
 // A crash counts only if the port still refuses at the end of the time.
@@ -66,6 +68,30 @@ func TestCrashCounts(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		if !r.observe(master).Down {
 			t.Error("up again because its host fell silent")
+		}
+	})
+}
+
+// A master that crashed stays down when another one has its place. What it said last would count as its present word otherwise.
+func TestCrashOutlastsTheSwitch(t *testing.T) {
+	withGroup(t, func(r *harness) {
+		r.fakeCluster.setOption("m", "down-after-milliseconds", "30000", "crash-after-milliseconds", "200")
+		time.Sleep(3 * time.Second)
+		r.at(master).Crash()
+		r.downAfter(master, 5*time.Second)
+		m, _ := r.fakeCluster.State().Master("m")
+		adopt := &raftlogv1.Adopt{Master: "m", Generation: m.Generation, Address: m.Replicas()[0].Addr.Proto()}
+		if err := r.fakeCluster.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: adopt}}).Err(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(3 * time.Second)
+		if !r.observe(master).Down {
+			t.Error("up again because it is the master no more")
+		}
+		r.at(master).Restart(false)
+		time.Sleep(3 * time.Second)
+		if r.observe(master).Down {
+			t.Error("down though it answers")
 		}
 	})
 }
