@@ -27,7 +27,7 @@ const (
 	BlockSaving           = "saving"            // the same, and one of them could be once it has saved its data
 	BlockSyncing          = "syncing"           // the same, and one of them could be once it has the master's data
 	BlockHistory          = "lineage"           // the same, because all hold data of another history
-	BlockReplication      = "replication"       // a replica has had no link to the master for a while
+	BlockReplication      = "replication"       // a replica has got nothing of the master for a while
 	BlockRights           = "rights"            // our user may not do there what a failover needs
 	BlockFormerLogin      = "former_login"      // an instance does not accept the login that was set
 	BlockWritesRefused    = "writes_refused"    // the master needs more replicas in sync than it has

@@ -42,8 +42,10 @@ type Readiness struct {
 	Warnings []Blocker
 	// Quorum is who could agree on it.
 	Quorum QuorumCheck
-	// Complete: no replica has a link, and the best one lacks nothing yet. Somebody has to repair that, and a failover would succeed all the same.
+	// Complete: no replica gets data, and the best one lacks nothing yet. Somebody has to repair that, and a failover would succeed all the same.
 	Complete bool
+	// lossy: the best one lacks writes, and would take over at once all the same.
+	lossy bool
 }
 
 // Faults are the blockers of a group that is to have a successor: that it has no replica at all is what an operator may want.
@@ -56,7 +58,11 @@ func (r Readiness) Faults() []Blocker {
 // CheckQuorum is the answer to SENTINEL CKQUORUM in Redis Sentinel's form, without the leading OK or NOQUORUM.
 func (r Readiness) CheckQuorum() (ok bool, text string) {
 	var why []string
+	verdict := "A failover would lose writes now"
 	for _, b := range r.Faults() {
+		if b.Code != BlockReplication || !r.lossy {
+			verdict = "No failover could succeed now"
+		}
 		if b.Code != BlockVotersUnheard && b.Code != BlockQuorumImpossible && b.Code != BlockNoLeader { // which Sentinel has words for
 			why = append(why, b.Detail)
 		}
@@ -68,7 +74,7 @@ func (r Readiness) CheckQuorum() (ok bool, text string) {
 	if r.Quorum.OK() { // who reads that it can be reached reads no further
 		text = fmt.Sprintf("%d usable Sentinels", r.Quorum.Usable)
 	}
-	return false, text + ". No failover could succeed now: " + strings.Join(why, "; ")
+	return false, text + ". " + verdict + ": " + strings.Join(why, "; ")
 }
 
 // Ready judges a group by the state and by what was read last. It is cheap where nothing is amiss.
@@ -82,7 +88,8 @@ func Ready(v observed.View) Readiness {
 	if slices.ContainsFunc(without, func(b Blocker) bool { return b.Code == BlockReplication }) {
 		if best := candidates.Select(v, raftfsm.Addr{}).Best; !best.IsZero() {
 			lacks, known := candidates.Missing(v, best)
-			r.Complete = known && lacks <= candidates.Tolerated
+			r.Complete = known && lacks <= candidates.Bearable(v.Master.Options)
+			r.lossy = known && takesOverAtOnce(v, best)
 		}
 	}
 	if candidates.HoldEnds(v) && candidates.HeldBy(v, candidates.Select(v, raftfsm.Addr{})) == "" { // a failover would come all the same
@@ -259,6 +266,10 @@ func faulty(v observed.View, a raftfsm.Addr, o detector.Observation) (Blocker, b
 		return Blocker{BlockReplication, fmt.Sprintf("replica %s gets no data: its link to %s:%d has been down for %s; "+
 			"it does not reach the master or cannot log in there: look at its log, and at its masterauth and masteruser",
 			a, o.Info.MasterHost, o.Info.MasterPort, cut.Truncate(time.Second))}, true
+	case o.Info != nil && o.Info.MasterLinkUp && v.AnsweredLately(v.Master.Address) && candidates.FallsBehind(v, o):
+		lacks, _ := candidates.Missing(v, a)
+		return Blocker{BlockReplication, fmt.Sprintf("replica %s lacks the writes of the last %s, though it says that its link to %s:%d is up: "+
+			"look at the network between the two, and at its load", a, lacks.Round(time.Second), o.Info.MasterHost, o.Info.MasterPort)}, true
 	case len(o.Denied) > 0:
 		return Blocker{BlockRights, fmt.Sprintf("replica %s does not let sentineld use %s, which a failover needs: allow its user to",
 			a, strings.ToUpper(strings.Join(o.Denied, ", ")))}, true

@@ -33,6 +33,7 @@ type redis struct {
 	lost   time.Time    // when the link broke; zero where it never was up
 	heard  time.Time    // when the last byte came from the master
 	barred bool         // the master does not accept it
+	deaf   bool         // what the master sends is dropped
 
 	copying   time.Duration // how long a full copy takes; below 0 it never ends
 	copyUntil time.Time     // zero where none is under way
@@ -169,7 +170,7 @@ func (r *redis) replicate(m *redis, now time.Time) {
 	if !r.up || r.hangs || r.loads(now) || r.role != raftfsm.RoleReplica {
 		return
 	}
-	serves := m != nil && m.answers() && !m.loads(now) && !r.cut && !r.barred && (m.role == raftfsm.RoleMaster || m.link)
+	serves := m != nil && m.answers() && !m.loads(now) && !r.cut && !r.barred && !r.deaf && (m.role == raftfsm.RoleMaster || m.link)
 	switch {
 	case serves && r.link && r.id == m.id:
 		r.take(m, now)

@@ -130,6 +130,7 @@ var events = []event{
 	{form("I crashes"), func(_ *cluster, w words) { w.redis(0).up = false }},
 	{form("I hangs"), func(_ *cluster, w words) { w.redis(0).hangs = true }},
 	{form("I goes on"), func(_ *cluster, w words) { w.redis(0).hangs = false }},
+	{form("I hears nothing of its master"), func(_ *cluster, w words) { w.redis(0).deaf = true }},
 	{form("I is cut off"), func(_ *cluster, w words) { w.redis(0).cut = true }},
 	{form("I is reached again"), func(_ *cluster, w words) { w.redis(0).cut = false }},
 	{form("I is started"), func(c *cluster, w words) { w.redis(0).start(c.now) }},

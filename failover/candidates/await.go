@@ -40,6 +40,19 @@ func Missing(v observed.View, replica raftfsm.Addr) (lacks time.Duration, ok boo
 	return max(o.LastPong.Sub(first), 0), true
 }
 
+// Bearable is how much a replica may lack to take over at once, whatever the master has on its disk.
+func Bearable(o raftfsm.Options) time.Duration {
+	return min(Tolerated, cmp.Or(o.MaxFailoverLoss, Tolerated))
+}
+
+// FallsBehind reports whether a replica lacked more than that for certain when it was read. [Missing] grows with the age of the reading, also where the write was
+// only on its way.
+func FallsBehind(v observed.View, replica detector.Observation) bool {
+	master, _ := v.Observe(v.Master.Address)
+	first, _ := master.Writes.Lacks(replica.Info.History(), replica.InfoAt.Add(-Bearable(v.Master.Options)))
+	return !first.IsZero()
+}
+
 // holder is who may have on its disk what a replica lacks: the master, or a replica that is away, too; zero for nobody.
 func holder(v observed.View, i *detector.Info) raftfsm.Addr {
 	master, _ := v.Observe(v.Master.Address)
