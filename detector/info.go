@@ -26,7 +26,7 @@ const (
 const MaxInfoText = 4096
 
 // KeepText is what is kept of a text: whole lines of it, without the sections Persistence, which is as long as both others
-// together, and Keyspace.
+// together, Memory and Keyspace.
 func KeepText(text []byte) string {
 	size := 0
 	for line := range kept(text) {
@@ -51,7 +51,7 @@ func kept(text []byte) iter.Seq[[]byte] {
 		for line := range bytes.Lines(text) {
 			if bytes.HasPrefix(line, []byte("# ")) {
 				section := string(bytes.TrimRight(line, "\r\n"))
-				skip = section == "# Persistence" || section == "# Keyspace"
+				skip = section == "# Persistence" || section == "# Memory" || section == "# Keyspace"
 			}
 			if skip {
 				continue
@@ -66,7 +66,7 @@ func kept(text []byte) iter.Seq[[]byte] {
 // emptyAOF bounds the size of an append-only file without a key: from Redis 7.0 on it begins with an RDB file that holds nothing.
 const emptyAOF = 512
 
-// ParseInfo reads the text of INFO: sections server, replication, persistence and keyspace, in any order, together with any
+// ParseInfo reads the text of INFO: sections server, replication, persistence, keyspace and memory, in any order, together with any
 // others, which it skips. A field that is missing or cannot be read has its zero value, or -1 for offsets and times; it
 // fails only where the text does not say the role, because then nothing else in it can be judged. What it keeps of the text it copies.
 func ParseInfo(text []byte) (*Info, error) {
@@ -96,6 +96,7 @@ func ParseInfo(text []byte) (*Info, error) {
 	i.LastSave, i.LoadedNothing = kept.lastSave, !kept.aof && kept.loaded == 0
 	i.Dump = kept.saves > 0 || kept.loaded > 0 || kept.saved && !From7(i.Version) // saved counts a copy without a disk, too
 	i.Written, i.AOFEmpty = max(0, kept.changes), kept.aof && kept.size >= 0 && kept.size < emptyAOF
+	i.AOFNew = kept.aof && kept.base == 0 && !i.Rewriting
 	if i.AOF && (From7(i.Version) || i.Expiring > 0) { // keys that expire make the file grow, too
 		i.Changes = max(0, kept.changes)
 	}
@@ -139,6 +140,8 @@ func (i *Info) set(name, value []byte) {
 		i.Role = roleOf(string(value))
 	case "uptime_in_seconds":
 		i.Uptime = max(0, seconds(value, 0))
+	case "used_memory_dataset":
+		i.Size = number(value, 0)
 	case "loading":
 		i.Loading = string(value) == "1"
 	case "async_loading":

@@ -230,3 +230,16 @@ func TestWhatWasLoadedOrSaved(t *testing.T) {
 		}
 	}
 }
+
+// TestParseInfoOfSize: the texts are of Redis 7.0 that has begun an append-only file, and of one that has loaded it.
+func TestParseInfoOfSize(t *testing.T) {
+	for base, want := range map[string]bool{"0": true, "89": false} {
+		text := []byte("role:master\r\n# Memory\r\nused_memory_dataset:90192\r\n# Persistence\r\naof_enabled:1\r\naof_base_size:" + base + "\r\n")
+		if i, err := ParseInfo(text); err != nil || i.Size != 90192 || i.AOFNew != want {
+			t.Errorf("base %s: got %+v, %v; want 90192 bytes, and a new file: %t", base, i, err, want)
+		}
+		if got := KeepText(text); got != "role:master\r\n" {
+			t.Errorf("kept %q; want neither section", got)
+		}
+	}
+}

@@ -122,7 +122,7 @@ const (
 	ReplyOther                 // any other error: not acceptable
 )
 
-// Info is what an instance says of itself in INFO (sections server, replication, persistence, keyspace; a missing field has its
+// Info is what an instance says of itself in INFO (sections server, replication, persistence, keyspace, memory; a missing field has its
 // zero value, -1 for offsets and times).
 type Info struct {
 	// Version is the redis_version. A Valkey says 7.2.4 there for ever, and its own version in Valkey.
@@ -152,6 +152,8 @@ type Info struct {
 	// holds nothing.
 	Written  int64
 	AOFEmpty bool
+	// AOFNew: that file began with this process, or with no key and without a preamble (aof-use-rdb-preamble no).
+	AOFNew bool
 	// LoadedNothing: its process has no append-only file and found no key in an RDB file, as Redis says since 7.0. All that it has was written since its start.
 	LoadedNothing bool
 	// Dump: its process has written an RDB file, or loaded keys from one.
@@ -162,6 +164,8 @@ type Info struct {
 	Database, Databases int
 	// Keys are those of all databases; -1 where it does not say. Expiring are those of them that expire.
 	Keys, Expiring int64
+	// Size is how many bytes of memory its data takes, roughly; 0 where that was not read.
+	Size int64
 
 	ReplID       string
 	ReplID2      string

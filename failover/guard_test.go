@@ -13,6 +13,14 @@ import (
 // What a restarted master says of its data, and what its replicas have, decides whether it is replaced though it answers.
 func TestAMasterThatLostItsData(t *testing.T) {
 	own := "c" + replID[1:] // of the new process
+	sized := func(size int64, and func(*detector.Info)) func(*detector.Info) {
+		return func(i *detector.Info) {
+			i.Keys, i.Written, i.Untouched, i.Size = 1000, 1000, false, size
+			and(i)
+		}
+	}
+	newAOF := func(i *detector.Info) { i.AOF, i.AOFNew = true, true }
+	large := func(i *detector.Info) { i.Size = 10 << 20 }
 	for _, c := range []struct {
 		name             string
 		master, replicas func(i *detector.Info)
@@ -42,6 +50,15 @@ func TestAMasterThatLostItsData(t *testing.T) {
 			master: func(i *detector.Info) { i.Keys, i.Written, i.Untouched, i.LoadedNothing = 1, 1, false, true },
 		},
 		{name: "it has as many keys, and may have loaded them", master: func(i *detector.Info) { i.Keys, i.Written, i.Untouched = 1000, 1000, false }},
+		{name: "it has as many keys, and a tenth of the data", master: sized(1<<20, func(*detector.Info) {}), replicas: large, replaced: true},
+		{name: "its append-only file is new, with a tenth of the data", master: sized(1<<20, newAOF), replicas: large, replaced: true},
+		{name: "a new leader sees a tenth of the data", newLeader: true, master: sized(1<<20, newAOF), replicas: large, replaced: true},
+		{name: "a new leader sees all data", newLeader: true, master: sized(9<<20, newAOF), replicas: large},
+		{name: "its append-only file seems new, with all data", master: sized(9<<20, newAOF), replicas: large},
+		{name: "its data takes less memory once it was loaded", master: sized(1<<20, func(i *detector.Info) { i.AOF = true }), replicas: large},
+		{name: "its size is not known", master: sized(0, newAOF), replicas: large},
+		{name: "both have little data", master: sized(50<<10, newAOF), replicas: func(i *detector.Info) { i.Size = 900 << 10 }},
+		{name: "a large key may have run out", master: sized(1<<20, newAOF), replicas: func(i *detector.Info) { i.Size, i.Expiring = 10<<20, 1 }},
 		{name: "its file is complete", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 1000, replID, 1001 }},
 		{name: "its dump is old", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 400, replID, 500 }, replaced: true},
 		{name: "its dump is of a history before that of the replicas", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 400, foreignID, 9000 }, replaced: true},

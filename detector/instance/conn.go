@@ -41,10 +41,12 @@ type Conn struct {
 	waiting int // replies of the exchange whose deadline fired while reading; 0 = none
 	// sections: it takes several sections in one INFO.
 	sections bool
-	failed   error   // why the connection is useless
-	name     string  // under which the instance lists it; "" for none
-	former   bool    // the instance rejected the login, and the former one is in use
-	refused  Refused // nil where refusals are not kept
+	// unsized: the size of its data is not asked for.
+	unsized bool
+	failed  error   // why the connection is useless
+	name    string  // under which the instance lists it; "" for none
+	former  bool    // the instance rejected the login, and the former one is in use
+	refused Refused // nil where refusals are not kept
 }
 
 // FormerLogin reports whether the instance has rejected the login, so that the connection goes by the one before it.

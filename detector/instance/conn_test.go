@@ -147,8 +147,8 @@ func TestPartialInfoIsTakenUpAgain(t *testing.T) {
 	section := func(text string) string { return fmt.Sprintf("$%d\r\n%s\r\n", len(text), text) }
 	long := strings.Repeat("slave0:ip=10.0.0.9,port=6379,state=online,offset=1,lag=0\r\n", 200) // more than a pooled buffer
 	whole := section("# Server\r\nredis_version:6.2.0\r\nrun_id:abc\r\n") + section("# Replication\r\nrole:master\r\n"+long) +
-		section("# Persistence\r\nloading:0\r\n") + section("# Keyspace\r\n")
-	refused := section("# Server\r\nredis_version:6.2.0\r\n") + "-NOPERM no\r\n" + section("# Persistence\r\nloading:0\r\n") + section("# Keyspace\r\n")
+		section("# Persistence\r\nloading:0\r\n") + section("# Keyspace\r\n") + section("# Memory\r\n")
+	refused := section("# Server\r\nredis_version:6.2.0\r\n") + "-NOPERM no\r\n" + section("# Persistence\r\nloading:0\r\n") + section("# Keyspace\r\n") + section("# Memory\r\n")
 	for _, c := range []struct {
 		reply string
 		cut   []int // where it stops for a second
@@ -252,7 +252,7 @@ func TestCancelledBeforeLeavesTheConnectionWhole(t *testing.T) {
 
 // All that a promotion asks goes out in one write: this server reads once.
 func TestPromotedAndDemotedAgainAtOnce(t *testing.T) {
-	_, err := scripted(t, "+OK\r\n$0\r\n\r\n$52\r\nrole:slave\r\nmaster_host:10.0.0.9\r\nmaster_port:6379\r\n\r\n$0\r\n\r\n$0\r\n\r\n", 100, false).Promote(bounded(t))
+	_, err := scripted(t, "+OK\r\n$0\r\n\r\n$52\r\nrole:slave\r\nmaster_host:10.0.0.9\r\nmaster_port:6379\r\n\r\n$0\r\n\r\n$0\r\n\r\n$0\r\n\r\n", 100, false).Promote(bounded(t))
 	if err == nil || !strings.Contains(err.Error(), "replica of 10.0.0.9:6379") {
 		t.Error(err)
 	}
@@ -312,11 +312,12 @@ func FuzzReader(f *testing.F) {
 	})
 }
 
-// From Redis 7.0 on one INFO has everything, once the version is known.
+// From Redis 7.0 on one INFO has everything, once the version is known. The first reading asks for the size, too; with many keys no other does.
 func TestInfoInOneCommand(t *testing.T) {
-	for version, want := range map[string]int{"6.2.7": 8, "7.0.15": 5, "8.0.0": 5, "?": 8} {
+	for version, want := range map[string]int{"6.2.7": 9, "7.0.15": 6, "8.0.0": 6, "?": 9} {
 		synctest.Test(t, func(t *testing.T) {
-			n, _, replica := pair(t)
+			n, master, replica := pair(t)
+			master.Write(100 * fewKeys)
 			replica.SetVersion(version)
 			c := control(t, n, replica)
 			var texts []string

@@ -22,11 +22,25 @@ var (
 	infoCommand  = [][]string{{"INFO", "server", "replication", "persistence", "keyspace"}}
 )
 
+// The section memory is half as long as all of those. It is read where the number of keys says little of how much data there is: up to fewKeys, and in the first
+// reading, which may be of a process that was restarted.
+var (
+	sizedCommands = append(slices.Clip(infoCommands), []string{"INFO", "memory"})
+	sizedCommand  = [][]string{append(slices.Clip(infoCommand[0]), "memory")}
+)
+
+const fewKeys = 1000
+
 func (c *Conn) infos() [][]string {
-	if c.sections {
+	switch {
+	case c.sections && c.unsized:
 		return infoCommand
+	case c.sections:
+		return sizedCommand
+	case c.unsized:
+		return infoCommands
 	}
-	return infoCommands
+	return sizedCommands
 }
 
 // Ping sends PING and classes the reply; err is for a connection that failed.
@@ -107,7 +121,7 @@ func (c *Conn) parseInfo(replies []any) (*detector.Info, error) {
 		return nil, c.fault(infoCommands[0], err)
 	}
 	info.Text = detector.KeepText(text)
-	c.sections = detector.From7(info.Version)
+	c.sections, c.unsized = detector.From7(info.Version), !info.Loading && (info.Keys <= 0 || info.Keys > fewKeys)
 	return info, nil
 }
 

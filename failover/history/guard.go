@@ -47,7 +47,7 @@ func LostData(v observed.View) Lost {
 		all = true
 	case back.Restarted && back.Back.RunID == master.RunID && now.Sub(back.Ended) <= GuardTime:
 		first = back.Back
-	case back.Restarted || (!beganEmpty(master) || !wasRestarted(v, o)) && (!master.Untouched || master.Keys != 0) || master.Uptime > GuardTime: // a new leader knows of a restart only by that
+	case back.Restarted || (!mayHaveBegunEmpty(master) || !wasRestarted(v, o)) && (!master.Untouched || master.Keys != 0) || master.Uptime > GuardTime: // a new leader knows of a restart only by that
 		return Lost{}
 	default:
 		seen, back.Had = o.InfoAt.Add(-master.Uptime-GuardTime), o.Writes.KeysBefore()
@@ -70,6 +70,9 @@ func LostData(v observed.View) Lost {
 				had = 0
 			}
 			out.What = fmt.Sprintf("%s was restarted and came back with %d keys; %s has %d", m.Address, had, in.Addr, o.Info.Keys)
+			if 2*had >= o.Info.Keys && isSmaller(first, o.Info) {
+				out.What = fmt.Sprintf("%s was restarted and came back with %d KiB of data; %s has %d KiB", m.Address, first.Size>>10, in.Addr, o.Info.Size>>10)
+			}
 		}
 	}
 	if most == 0 {
@@ -81,6 +84,12 @@ func LostData(v observed.View) Lost {
 // beganEmpty reports whether clients have written all that a master has. A replica that was promoted has loaded nothing either, where its first copy was empty.
 func beganEmpty(master *detector.Info) bool {
 	return master.LoadedNothing && !observed.Known(master.ReplID2)
+}
+
+// mayHaveBegunEmpty is the same with what hints at it where Redis does not say what it has loaded: before 7.0, and with an append-only file.
+func mayHaveBegunEmpty(master *detector.Info) bool {
+	unsaid := !master.AOF && !detector.From7(master.Version)
+	return beganEmpty(master) || (master.AOFNew || unsaid && master.Keys <= master.Written) && !observed.Known(master.ReplID2)
 }
 
 // wasRestarted reports whether the master's process is not the group's first: this node has read one before it, or a replica is older.
@@ -111,7 +120,7 @@ func wasLinked(o detector.Observation, seen time.Time) bool {
 // lacking returns how many of a replica's keys a restarted master has lost; 0 for none. first is the master's first INFO after the restart.
 //
 // A master that has loaded nothing has lost all keys, whatever clients have written since: one key may be a hash with all data.
-// Any other one must have fewer than half of the replica's keys, and no file or an older one.
+// Any other one must have less than half of the replica's data, by keys or by size, and no file or an older one.
 // Keys that expire do not count where it has loaded a file: it has dropped those that ran out, and its replicas have not.
 // A replica that has copied the present process shows no loss.
 func lacking(first, now, replica *detector.Info) int64 {
@@ -126,10 +135,21 @@ func lacking(first, now, replica *detector.Info) int64 {
 	if first.AOF && !first.AOFEmpty || observed.Known(first.ReplID2) || !fresh { // it has loaded a file
 		own, its = own-now.Expiring, its-replica.Expiring
 	}
-	if (fresh || isOlder(first, replica)) && 2*own < its {
+	switch older := fresh || isOlder(first, replica); {
+	case older && 2*own < its:
 		return its - own
+	case (older || mayHaveBegunEmpty(first)) && isSmaller(first, replica):
+		return replica.Keys
 	}
 	return 0
+}
+
+// sizeSlack is by how much the sizes of the same data may differ: Redis counts some of its buffers and statistics as data.
+const sizeSlack = 1 << 20
+
+// isSmaller reports whether a restarted master has less than half of a replica's data by size. Where it has fewer keys that expire, those may have run out.
+func isSmaller(master, replica *detector.Info) bool {
+	return master.Size > 0 && 2*master.Size+sizeSlack < replica.Size && master.Expiring >= replica.Expiring
 }
 
 // isOlder reports whether the file that a restarted master has loaded is older than the data of a replica that followed it until then. Redis 7.0 and later

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -66,23 +65,42 @@ func TestEmptyRestart(t *testing.T) {
 // TestEmptyRestartOfOneLargeKey: a client has written the master's only key anew before any node reads it, so that it has as many keys as its replica.
 func TestEmptyRestartOfOneLargeKey(t *testing.T) {
 	l := newLab(t)
-	s := l.newGroup("large", groupOptions{replicas: 1, config: usualCopies, downAfter: 30 * time.Second})
-	master, replica := s.servers[0], s.servers[1]
-	if !strings.Contains(master.client.Info(t.Context(), "persistence").Val(), "rdb_last_load_keys_loaded") {
-		t.Skip("Redis before 7.0 does not say what it has loaded")
+	const large = 4 << 20
+	var groups []*group
+	for _, aof := range []string{"no", "yes"} {
+		s := l.newGroup("aof-"+aof, groupOptions{replicas: 1, config: append([]string{"appendonly " + aof}, usualCopies...), downAfter: 30 * time.Second})
+		l.must(s.servers[0].client.SetRange(t.Context(), "key", large-1, "x").Err())
+		l.eventually("the replica has the value", soon, func(ctx context.Context) error {
+			if n, err := s.servers[1].client.StrLen(ctx, "key").Result(); err != nil || n != large {
+				return fmt.Errorf("%d bytes, %w", n, err)
+			}
+			return nil
+		})
+		s.known(s.servers[0])
+		l.must(s.servers[0].client.ConfigSet(t.Context(), "repl-diskless-sync-delay", "60").Err()) // the nodes are frozen for a part of it
+		l.must(s.servers[0].client.ConfigRewrite(t.Context()).Err())
+		groups = append(groups, s)
 	}
 	for _, n := range l.nodes {
 		l.must(n.Freeze())
 	}
-	l.must(master.Kill())
-	l.must(master.Restart(t.Context()))
-	l.must(l.client(master.at, "").Set(t.Context(), "key", "anew", 0).Err())
+	for _, s := range groups {
+		master := s.servers[0]
+		l.must(master.Kill())
+		for _, name := range []string{"appendonly.aof", "appendonlydir"} {
+			l.must(os.RemoveAll(filepath.Join(master.Dir(), name)))
+		}
+		s.restartsEmpty(master)
+		l.must(l.client(master.at, "").Set(t.Context(), "key", "anew", 0).Err())
+	}
 	for _, n := range l.nodes {
 		l.must(n.Thaw())
 	}
-	s.settled(replica)
-	if got := replica.client.Get(t.Context(), "key").Val(); got != "value" {
-		t.Errorf("got %q, want the value from before the restart", got)
+	for _, s := range groups {
+		s.settled(s.servers[1])
+		if got := s.servers[1].client.StrLen(t.Context(), "key").Val(); got != large {
+			t.Errorf("%s: got %d bytes, want the value from before the restart", s.name, got)
+		}
 	}
 }
 
