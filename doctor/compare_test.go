@@ -57,25 +57,30 @@ func TestCompare(t *testing.T) {
 		{"a setting that one version lacks", func(m, _ *Instance) { m.Setup.Settings["maxmemory-clients"] = "5" }, "", nil, ""},
 		{
 			"the limit is raised before keys may be evicted", values("maxmemory-policy", "allkeys-lru", "noeviction", "maxmemory", "9000000", "1000"), "maxmemory maxmemory-policy",
-			[]string{"r CONFIG SET maxmemory 9000000", "r CONFIG SET maxmemory-policy allkeys-lru", keep}, "",
+			[]string{"r CONFIG SET maxmemory 9000000", "r CONFIG SET maxmemory-policy allkeys-lru", keep},
+			"",
 		},
 		{
 			"a limit below what is used comes last", values("maxmemory", "1000", "0", "maxmemory-policy", "noeviction", "allkeys-lru"), "maxmemory maxmemory-policy",
-			[]string{"r CONFIG SET maxmemory-policy noeviction", "!r CONFIG SET maxmemory 1000", keep}, "",
+			[]string{"r CONFIG SET maxmemory-policy noeviction", "!r CONFIG SET maxmemory 1000", keep},
+			"",
 		},
 		{
 			"eviction at a limit that stays", values("maxmemory", "0", "1000", "maxmemory-policy", "allkeys-lru", "noeviction"), "maxmemory maxmemory-policy",
-			[]string{"!r CONFIG SET maxmemory 0", "!r CONFIG SET maxmemory-policy allkeys-lru", keep}, "",
+			[]string{"!r CONFIG SET maxmemory 0", "!r CONFIG SET maxmemory-policy allkeys-lru", keep},
+			"",
 		},
 		{"more than the host has", values("maxmemory", "9000000000", "9000000"), "maxmemory", []string{"!r CONFIG SET maxmemory 9000000000", keep}, ""},
 		{
 			"one way to save begins before the other ends", values("appendonly", "no", "yes", "save", "60 1", ""), "appendonly save",
-			[]string{"r CONFIG SET save '60 1'", "!r CONFIG SET appendonly no", keep}, "",
+			[]string{"r CONFIG SET save '60 1'", "!r CONFIG SET appendonly no", keep},
+			"",
 		},
 		{
 			"limits up and down", values("maxclients", "10", "20", "timeout", "0", "5", "client-output-buffer-limit", "normal 0 0 0 slave 9 5 60", "normal 0 0 0 slave 8 0 60"),
 			"maxclients client-output-buffer-limit timeout",
-			[]string{"r CONFIG SET timeout 0", "!r CONFIG SET maxclients 10", "!r CONFIG SET client-output-buffer-limit 'normal 0 0 0 slave 9 5 60'", keep}, "",
+			[]string{"r CONFIG SET timeout 0", "!r CONFIG SET maxclients 10", "!r CONFIG SET client-output-buffer-limit 'normal 0 0 0 slave 9 5 60'", keep},
+			"",
 		},
 		{"not at run time", values("databases", "32", "16"), "databases", nil, "databases of r:1 is to be changed in its file"},
 		{"no file", func(m, r *Instance) { values("timeout", "0", "5")(m, r); r.Setup.File = false }, "timeout", []string{"r CONFIG SET timeout 0"}, "r:1 has no configuration file"},
@@ -90,7 +95,8 @@ func TestCompare(t *testing.T) {
 		}, "version modules", nil, "by passwords and keys alone"},
 		{
 			"the master has no masterauth", func(m, _ *Instance) { m.Masterauth = raftfsm.Secret{} }, "masterauth",
-			[]string{`r --csv CONFIG GET masterauth | sed -n 's/^"masterauth",/CONFIG SET masterauth /p' | m`, "m CONFIG REWRITE"}, "",
+			[]string{`r --csv CONFIG GET masterauth | sed -n 's/^"masterauth",/CONFIG SET masterauth /p' | m`, "m CONFIG REWRITE"},
+			"",
 		},
 		{"a link from before the password", func(_, r *Instance) {
 			r.Masterauth, r.Requirepass, r.Setup.Users["default"] = raftfsm.NewSecret("former"), raftfsm.NewSecret("former"), userWith("former", "~* &* +@all")
