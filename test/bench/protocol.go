@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	// lookupReach is the ratio to redis-sentinel that look-ups are to reach.
+	// lookupReach is the ratio to redis-sentinel that look-ups are to reach, plainReach the one without a pipeline and TLS.
 	lookupReach = 0.9
+	plainReach  = 0.95
 	subscribers = 10000
 	// subscribersReach bounds a node's resident memory with all of them, in MiB.
 	subscribersReach = 300
@@ -131,9 +132,12 @@ func (l *lookups) how() string {
 }
 
 func (l *lookups) String() string {
-	ratio := median(l.ours) / median(l.theirs)
-	return fmt.Sprintf("| `redis-benchmark -c 50 -n %d %s` | %s | %s | **%.2f** | ≥ %.1f: %s |\n", l.requests, l.how(),
-		thousands(l.ours), thousands(l.theirs), ratio, lookupReach, verdict(ratio >= lookupReach))
+	ratio, reach := median(l.ours)/median(l.theirs), lookupReach
+	if l.pipeline == 1 && l.tls == nil {
+		reach = plainReach
+	}
+	return fmt.Sprintf("| `redis-benchmark -c 50 -n %d %s` | %s | %s | **%.2f** | ≥ %g: %s |\n", l.requests, l.how(),
+		thousands(l.ours), thousands(l.theirs), ratio, reach, verdict(ratio >= reach))
 }
 
 // idleSubscribers subscribes on one node, reads its memory, and looks up beside them.
