@@ -256,7 +256,7 @@ func TestFindings(t *testing.T) {
 		{"min_replicas_unmet", "master m", "r1:6379 has min-replicas-to-write 3, and there are 2", func(f *Facts) {
 			f.Groups[0].Instances[0].Settings["min-replicas-to-write"] = "3"
 		}},
-		{"min_replicas_unmet", "master m", "r1:6379 has min-replicas-to-write 2, and 1 replicas", func(f *Facts) {
+		{"min_replicas_unmet", "master m", "r1:6379 has min-replicas-to-write 2, and a link to 1 replica", func(f *Facts) {
 			f.Groups[0].Instances[0].Settings["min-replicas-to-write"] = "2"
 			f.Groups[0].Instances[2].LinkDown = true
 		}},

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
 // Limits between what is well and what is not.
@@ -77,7 +79,7 @@ func (f *Facts) begin() *report {
 func judgeCluster(r *report, f Facts) {
 	var of Subject
 	r.check(of, "leader", "node "+f.Leader+" leads", func(say *reporter) { say.unmade = f.Leader == "" })
-	r.check(of, "voters", fmt.Sprintf("%d voters: %d may fail", f.Voters, (f.Voters-1)/2), func(say *reporter) {
+	r.check(of, "voters", fmt.Sprintf("%s: %d may fail", text.Count(f.Voters, "voter"), (f.Voters-1)/2), func(say *reporter) {
 		say.unmade = f.Voters == 0
 		switch {
 		case f.Voters == 1:

@@ -194,10 +194,10 @@ func judgeMinReplicas(say *reporter, s Group, in Instance) {
 			f.Effect = afterFailover
 		}
 	case in.Addr == s.Master.Address && least > linked:
-		say.of(in.Addr, "min_replicas_unmet", "has min-replicas-to-write %d, and %d replicas have a link to it", least, linked)
+		say.of(in.Addr, "min_replicas_unmet", "has min-replicas-to-write %d, and a link to %s", least, text.Count(linked, "replica"))
 	case least > others-1:
-		say.of(in.Addr, "min_replicas_after_failover", "has min-replicas-to-write %d, and after a failover the new master has %d replicas left",
-			least, others-1)
+		say.of(in.Addr, "min_replicas_after_failover", "has min-replicas-to-write %d, and after a failover the new master has %s left",
+			least, text.Count(others-1, "replica"))
 	}
 }
 

@@ -27,7 +27,7 @@ func refusal(v observed.View) []Blocker {
 	mend := fmt.Sprintf("To have it take writes as it is: CONFIG SET min-replicas-to-write 0 on %s", m.Address)
 	switch good := master.GoodReplicas; {
 	case good < needs:
-		return []Blocker{{BlockWritesRefused, fmt.Sprintf("%s refuses all writes (NOREPLICAS): its min-replicas-to-write needs more than the %d replicas in sync. %s", m.Address, good, mend)}}
+		return []Blocker{{BlockWritesRefused, fmt.Sprintf("%s refuses all writes (NOREPLICAS): its min-replicas-to-write needs more than the %s in sync. %s", m.Address, text.Count(good, "replica"), mend)}}
 	case m.Fence == nil && good < len(m.Replicas()):
 		return []Blocker{{BlockWritesLimited, fmt.Sprintf("%s refuses all writes (NOREPLICAS) if its min-replicas-to-write is above %d, for no more replicas are in sync. %s", m.Address, good, mend)}}
 	}
@@ -148,7 +148,7 @@ func uncommittable(v observed.View, quorum int) []Blocker {
 	var out []Blocker
 	q := voting(v, quorum)
 	if q.Quorum > q.Voters {
-		out = append(out, Blocker{BlockQuorumImpossible, fmt.Sprintf("quorum %d can never be reached by %d voters", q.Quorum, q.Voters)})
+		out = append(out, Blocker{BlockQuorumImpossible, fmt.Sprintf("quorum %d can never be reached by %s", q.Quorum, text.Count(q.Voters, "voter"))})
 	}
 	switch {
 	case v.Heard == nil && v.Leader == "":

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
@@ -58,8 +59,12 @@ func (d *draft) restore(c *raftlogv1.Restore) verdict {
 	for _, m := range before {
 		d.announceRestored(m, was)
 	}
-	d.emit(Event{Kind: EventRestored, Epoch: d.s.epoch, Detail: fmt.Sprintf("%d masters from a backup of cluster %s taken at revision %d on %s",
-		len(masters), c.GetClusterId(), c.GetRevision(), moment(c.GetTakenAtMs()))})
+	count := text.Count(len(masters), "master")
+	if d.s.level < 11 { // events are part of the state
+		count = fmt.Sprint(len(masters), " masters")
+	}
+	d.emit(Event{Kind: EventRestored, Epoch: d.s.epoch, Detail: fmt.Sprintf("%s from a backup of cluster %s taken at revision %d on %s",
+		count, c.GetClusterId(), c.GetRevision(), moment(c.GetTakenAtMs()))})
 	return done()
 }
 
@@ -82,7 +87,7 @@ func (d *draft) mayRestore(c *raftlogv1.Restore) verdict {
 	case c.GetEpoch() > maxEpoch:
 		return refuse(InvalidArgument, "the backup's epoch is %d; at most %d is allowed", c.GetEpoch(), uint64(maxEpoch))
 	case n > 0 && !c.GetReplace():
-		return refuse(NotEmpty, "the cluster has %d masters: a backup is restored into one without any, unless it is told to replace them (restore --replace)", n)
+		return refuse(NotEmpty, "the cluster has %s: a backup is restored into one without any, unless it is told to replace them (restore --replace)", text.Count(n, "master"))
 	}
 	for m := range d.s.Masters() {
 		// Between the demotion and the switch of a switchover the group has no master, and only its failover knows whom to make one.

@@ -199,7 +199,7 @@ func (d *drill) report(ctx context.Context, failed error) error {
 	}
 	now, _ := call(context.WithoutCancel(ctx), d.app, calls.GetMaster, &sentinelv1.GetMasterRequest{Name: d.Master}) // without it there is no advice
 	if first := client.HostPort(d.m.GetAddress()); now != nil && client.HostPort(now.GetMaster().GetAddress()) != first {
-		d.say("once %s runs and is in sync, this makes it the master again: sentinelctl switchover %s", first, text.Args(d.Master, "--to", first))
+		d.say("once %s runs, is in sync and has a replica-priority above 0, this makes it the master again: sentinelctl switchover %s", first, text.Args(d.Master, "--to", first))
 	} else if d.saved && d.runID(context.WithoutCancel(ctx)) != "" { // a dead master still needs its dump
 		d.say(`warning: %s has written a dump, and loads it at every start. If it runs with save "", delete that file: after a crash its replicas would copy the old data`, first)
 	}

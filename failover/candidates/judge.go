@@ -6,6 +6,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/history"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -28,7 +29,7 @@ func judgeReach(v observed.View, in raftfsm.Instance, o detector.Observation) (c
 	case o.AuthRejected:
 		return RejectAuth, o.Rejects()
 	case votes >= v.Master.Options.Quorum:
-		return RejectVotedDown, fmt.Sprintf("seen as down by %d nodes", votes)
+		return RejectVotedDown, "seen as down by " + text.Count(votes, "node")
 	case o.Info == nil:
 		return RejectUnseen, "this node has read nothing of it yet"
 	case age > v.MaxInfoAge():

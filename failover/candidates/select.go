@@ -11,6 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/history"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -191,7 +192,7 @@ func outranked(best, c contender) string {
 	case c.failed != best.failed:
 		return fmt.Sprintf("an attempt to promote it has failed %d times", c.failed)
 	case c.votes != best.votes:
-		return fmt.Sprintf("seen as down by %d nodes, %s by %d", c.votes, best.Addr, best.votes)
+		return fmt.Sprintf("seen as down by %s, %s by %d", text.Count(c.votes, "node"), best.Addr, best.votes)
 	case c.late != best.late:
 		return fmt.Sprintf("it was cut off from the master before %s", best.Addr)
 	case c.keys != best.keys:
