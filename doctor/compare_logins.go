@@ -24,7 +24,7 @@ func passwordRule(pass raftfsm.Secret) string {
 func secretWords(has, wants bool) (string, string) {
 	word := map[bool]string{true: "a password", false: "no password"}
 	if has && wants {
-		return "another password", word[wants]
+		return "another password", "its password"
 	}
 	return word[has], word[wants]
 }
@@ -79,19 +79,34 @@ func (c *comparer) replicationLogins(all []Instance) {
 	}
 }
 
-// rulesOf splits a user into its passwords and its other rules, both in an order of their own: Redis writes them in any. Without all, those are left out that
-// versions write differently: channels, commands and databases.
+// rulesOf splits a user into its passwords and its other rules, both in an order of their own. Without all, those are left out that versions write
+// differently: channels, commands and databases. Each selector stays a list of rules by itself.
 func rulesOf(user raftfsm.Secret, all bool) (passwords, rules string) {
-	var p, r []string
-	for _, word := range slices.Sorted(strings.FieldsSeq(user.Reveal())) {
-		switch {
-		case word == "nopass" || word[0] == '#':
-			p = append(p, word)
-		case word == "on" || word == "off" || word[0] == '~' || word[0] == '%' || all && !strings.HasSuffix(word, "sanitize-payload"):
-			r = append(r, word)
+	var p, selectors []string
+	for i, selector := range strings.Split(user.Reveal(), " (") {
+		if i > 0 {
+			selector = strings.TrimSuffix(selector, ")")
 		}
+		// Redis writes rules in any order but this: a command counts against the categories before it. So it is sorted with their number.
+		var r []string
+		categories := 0
+		for word := range strings.FieldsSeq(selector) {
+			switch command := word[0] == '+' || word[0] == '-'; {
+			case word == "nopass" || word[0] == '#':
+				p = append(p, word)
+			case command && all:
+				categories += strings.Count(word, "@")
+				r = append(r, fmt.Sprint(categories, word))
+			case word == "on" || word == "off" || word[0] == '~' || word[0] == '%' || all && !strings.HasSuffix(word, "sanitize-payload"):
+				r = append(r, word)
+			}
+		}
+		slices.Sort(r)
+		selectors = append(selectors, strings.Join(r, " "))
 	}
-	return strings.Join(p, " "), strings.Join(r, " ")
+	slices.Sort(p)
+	slices.Sort(selectors)
+	return strings.Join(p, " "), strings.Join(selectors, "; ")
 }
 
 var plainName = regexp.MustCompile(`^[\w.:@-]+$`)

@@ -107,6 +107,15 @@ func TestCompare(t *testing.T) {
 		{"rules in another order", func(m, r *Instance) {
 			m.Setup.Users["app"], r.Setup.Users["app"] = userWith("secret", "+get +set"), userWith("secret", "sanitize-payload +set +get")
 		}, "", nil, ""},
+		{"a command before the category that takes it away", func(m, r *Instance) {
+			m.Setup.Users["app"], r.Setup.Users["app"] = userWith("secret", "+@all -@write +set"), userWith("secret", "+@all +set -@write")
+		}, "user app", []string{"!" + copyApp, keep}, ""},
+		{"selectors that have swapped their commands", func(m, r *Instance) {
+			m.Setup.Users["app"], r.Setup.Users["app"] = userWith("secret", "(~a +get) (~b +set)"), userWith("secret", "(~a +set) (~b +get)")
+		}, "user app", []string{"!" + copyApp, keep}, ""},
+		{"selectors in another order", func(m, r *Instance) {
+			m.Setup.Users["app"], r.Setup.Users["app"] = userWith("secret", "(~a +get) (~b +set)"), userWith("secret", "(~b +set) (~a +get)")
+		}, "", nil, ""},
 		{"a user is missing", func(m, r *Instance) {
 			m.Setup.Users["app"], r.Setup.Settings["aclfile"] = userWith("secret", "+get"), "users.acl"
 		}, "user app", []string{copyApp, "r ACL SAVE", keep}, ""},
