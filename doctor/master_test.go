@@ -262,9 +262,17 @@ func TestCopies(t *testing.T) {
 		unlinked, copying bool
 		want              int64
 	}{
-		{2, false, false, 0}, {3, true, true, 0}, {3, true, true, 0}, {5, false, false, 2}, {6, true, true, 3}, {6, true, true, 3},
+		{2, false, false, 0},
+		{3, true, true, 0},
+		{3, true, true, 0},
+		{5, false, false, 2},
+		{6, true, true, 3},
+		{6, true, true, 3},
 		{6, true, false, 3}, // in the second between two copies
-		{6, true, false, 3}, {6, true, false, 0}, {7, false, false, 1}, {7, false, false, 0},
+		{6, true, false, 3},
+		{6, true, false, 0},
+		{7, false, false, 1},
+		{7, false, false, 0},
 	} {
 		g := well().Groups[0]
 		g.Instances[0].Figures, g.Instances[1].LinkDown, g.Instances[1].Copying = map[string]int64{"sync_full": step.full}, step.unlinked, step.copying

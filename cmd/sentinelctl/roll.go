@@ -165,7 +165,7 @@ func (r *rolling) read(ctx context.Context) ([]*sentinelv1.Master, error) {
 		ctx, cancel := r.request(ctx)
 		defer cancel()
 		found, _ := net.DefaultResolver.LookupHost(ctx, r.host) // the cluster may know it by a name that only the nodes resolve
-		r.Host = append(found, r.host)
+		r.Host = append([]string{r.host}, found...)
 	}
 	if !r.Return || r.Since.IsZero() {
 		return all.GetMasters(), nil
