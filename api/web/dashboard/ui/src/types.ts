@@ -133,6 +133,7 @@ export interface Failover {
   switched_at: string | null
   actor: string
   kept_writes: string
+  drill: boolean
 }
 
 export interface Master {

@@ -57,7 +57,7 @@ export const stepDetail = (s: Step) => s.detail ? s.detail.replace(/^1 connectio
 export const isOpen = (f: Failover) => f.outcome === "FAILOVER_OUTCOME_UNSPECIFIED"
 
 /** A switchover is ordered and loses nothing; any other is a failover. */
-export const kindOf = (f: Failover) => (f.kind === "FAILOVER_KIND_PLANNED" ? "switchover" : f.kind === "FAILOVER_KIND_FORCED" ? "forced failover" : "failover")
+export const kindOf = (f: Failover) => (f.kind === "FAILOVER_KIND_PLANNED" ? "switchover" : f.kind === "FAILOVER_KIND_FORCED" ? "forced failover" : "failover") + (f.drill ? " (drill)" : "")
 
 /** From the decision to the new master, as sentinelctl history has it. */
 export const took = (f: Failover) => (f.switched_at ? span(Date.parse(f.switched_at) - Date.parse(f.begun_at)) : "")
