@@ -1,0 +1,295 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/api/client"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// Operators change and look up masters at any node, and watch the events, while nodes and Redis fail as in TestRandomFaults. What they were answered is
+// linearizable, and each watch has every event once and in order. SIM_SEED, SIM_SEEDS and SIM_MINUTES hold here too.
+func TestHistories(t *testing.T) {
+	first, count := setting("SIM_SEED", 1), setting("SIM_SEEDS", 1)
+	for seed := first; seed < first+count; seed++ {
+		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
+			h := &history{}
+			play(t, 3+2*(1-seed%2), func(t *testing.T, w *harness) {
+				w.start()
+				w.addRedis(2)
+				w.watch(2)
+				ctx, stop := context.WithCancel(t.Context())
+				var operators sync.WaitGroup
+				defer operators.Wait()
+				defer stop()
+				h.began = time.Now()
+				watched := w.watchEvents(t.Context())
+				defer watched.stop()
+				for id := range 4 {
+					operators.Go(func() { h.operate(ctx, w, id, rand.New(rand.NewPCG(uint64(seed), uint64(id)))) })
+				}
+				r := random(t, uint64(seed))
+				for end := time.Now().Add(time.Duration(minutes(1)) * time.Minute); time.Now().Before(end) && !t.Failed(); {
+					w.trouble(r, 20*time.Second+r.Duration(20*time.Second))
+					watched.check()
+				}
+			})
+			h.check(t) // outside of the bubble, for its limit is in real time
+		})
+	}
+}
+
+// call is what an operator asks for. The value of a master is its failover-timeout, which no two calls give alike; 0 stands for no master.
+type call struct {
+	verb, name string
+	value      int64
+}
+
+// answer is what an operator is told: the value or epoch that was read, and whether a change was made. unknown: it may be made, now or at any later time.
+type answer struct {
+	value            int64
+	changed, unknown bool
+}
+
+// model is one master: its value, or for "m" the highest epoch that was told.
+var model = porcupine.Model{
+	Partition: func(all []porcupine.Operation) [][]porcupine.Operation {
+		of := map[string][]porcupine.Operation{}
+		for _, o := range all {
+			of[o.Input.(call).name] = append(of[o.Input.(call).name], o)
+		}
+		return slices.Collect(maps.Values(of))
+	},
+	Init: func() any { return int64(0) },
+	Step: func(state, input, output any) (bool, any) {
+		was, c, a := state.(int64), input.(call), output.(answer)
+		now := was
+		switch {
+		case c.verb == "epoch":
+			return a.value >= was, a.value
+		case c.verb == "get":
+			return a.value == was, was
+		case c.verb == "monitor" && was == 0, c.verb == "set" && was != 0:
+			now = c.value
+		case c.verb == "remove":
+			now = 0
+		}
+		return a.unknown || a.changed == (now != was), now
+	},
+}
+
+// The model has to refuse what the test is there to find.
+func TestModel(t *testing.T) {
+	monitor := porcupine.Operation{Input: call{"monitor", "a", 7}, Output: answer{changed: true}, Call: 1, Return: 2}
+	for name, tt := range map[string]struct {
+		call   call
+		answer answer
+		at     int64
+		want   bool
+	}{
+		"a fresh read":              {call{"get", "a", 0}, answer{value: 7}, 3, true},
+		"an old read meanwhile":     {call{"get", "a", 0}, answer{}, 1, true},
+		"an old read afterwards":    {call{"get", "a", 0}, answer{}, 3, false},
+		"a master is added twice":   {call{"monitor", "a", 8}, answer{changed: true}, 3, false},
+		"a change finds no master":  {call{"set", "a", 8}, answer{}, 3, false},
+		"a removal finds no master": {call{"remove", "a", 0}, answer{}, 3, false},
+	} {
+		next := porcupine.Operation{Input: tt.call, Output: tt.answer, Call: tt.at, Return: 4}
+		if got := porcupine.CheckOperations(model, []porcupine.Operation{monitor, next}); got != tt.want {
+			t.Errorf("%s: got linearizable %t; want %t", name, got, tt.want)
+		}
+	}
+}
+
+// history is all that was asked and answered.
+type history struct {
+	began  time.Time
+	values atomic.Int64
+	mu     sync.Mutex
+	all    []porcupine.Operation
+}
+
+func (w *harness) dialOption() grpc.DialOption {
+	return grpc.WithContextDialer(func(ctx context.Context, at string) (net.Conn, error) { return w.net.From("10.2.0.2")(ctx, "tcp", at) })
+}
+
+// operate makes one call after the other, each at one node and only once.
+func (h *history) operate(ctx context.Context, w *harness, id int, r *rand.Rand) {
+	var conns []*grpc.ClientConn
+	for _, n := range w.nodes {
+		conn, err := grpc.NewClient("passthrough:///"+n.host+":26479", w.dialOption(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+		if err != nil {
+			w.t.Error(err)
+			return
+		}
+		defer conn.Close()
+		conns = append(conns, conn)
+	}
+	verbs := []string{"epoch", "epoch", "get", "get", "get", "get", "set", "set", "set", "monitor", "monitor", "remove"}
+	for ; ctx.Err() == nil; time.Sleep(time.Duration(r.Int64N(int64(100 * time.Millisecond)))) {
+		conn := conns[r.IntN(len(conns))]
+		if conn.GetState() != connectivity.Ready {
+			conn.Connect()
+			conn.ResetConnectBackoff()
+			continue
+		}
+		// The names change, so that the calls of unknown outcome do not add up for one master: each doubles the orders that have to be tried.
+		c := call{verbs[r.IntN(len(verbs))], fmt.Sprint("h", int(time.Since(h.began)/(10*time.Second))), 1000 + h.values.Add(1)}
+		if c.verb == "epoch" {
+			c.name = "m"
+		}
+		o := porcupine.Operation{ClientId: id, Input: c, Call: int64(time.Since(h.began))}
+		a, err := ask(ctx, conn, c)
+		o.Return = int64(time.Since(h.began))
+		switch reason := api.ReasonOf(err); {
+		case err == nil, reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND, reason == sentinelv1.ErrorReason_ERROR_REASON_DUPLICATE_MASTER:
+		case c.verb == "get" || c.verb == "epoch" || slices.Contains(unchanged, reason):
+			continue
+		default:
+			a, o.Return = answer{unknown: true}, math.MaxInt64
+		}
+		o.Output = a
+		h.mu.Lock()
+		h.all = append(h.all, o)
+		h.mu.Unlock()
+	}
+}
+
+// unchanged are the errors that promise that nothing was changed. They are left out of the history, where a change that was made nevertheless shows.
+var unchanged = []sentinelv1.ErrorReason{
+	sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER, sentinelv1.ErrorReason_ERROR_REASON_LOADING, sentinelv1.ErrorReason_ERROR_REASON_TIMEOUT,
+	sentinelv1.ErrorReason_ERROR_REASON_CONFLICT, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH,
+}
+
+func ask(ctx context.Context, conn *grpc.ClientConn, c call) (answer, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	admin, options := sentinelv1.NewAdminServiceClient(conn), &sentinelv1.MasterOptions{FailoverTimeoutMs: &c.value}
+	switch c.verb {
+	case "monitor":
+		options.Quorum = new(int32(2))
+		r, err := admin.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
+			Name: c.name, Address: &sentinelv1.Address{Host: "10.8.0." + c.name[1:], Port: 6379}, Options: options, PausedReason: "no Redis is there", Force: true,
+		})
+		return answer{changed: r.GetChanged()}, err
+	case "set":
+		r, err := admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: c.name, Options: options})
+		return answer{changed: r.GetChanged()}, err
+	case "remove":
+		r, err := admin.RemoveMaster(ctx, &sentinelv1.RemoveMasterRequest{Name: c.name})
+		return answer{changed: r.GetChanged()}, err
+	}
+	r, err := sentinelv1.NewSentinelServiceClient(conn).GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: c.name})
+	if c.verb == "epoch" {
+		return answer{value: int64(r.GetMaster().GetEpoch())}, err
+	}
+	return answer{value: r.GetMaster().GetOptions().GetFailoverTimeoutMs()}, err
+}
+
+func (h *history) check(t *testing.T) {
+	t.Helper()
+	changes, unknown := 0, 0
+	for _, o := range h.all {
+		switch a := o.Output.(answer); {
+		case a.unknown:
+			unknown++
+		case a.changed:
+			changes++
+		}
+	}
+	t.Logf("%d operations: %d changes were acknowledged, %d have an unknown outcome", len(h.all), changes, unknown)
+	if changes < 10 {
+		t.Errorf("%d changes were acknowledged; want many", changes)
+	}
+	for _, part := range model.Partition(h.all) {
+		if result := porcupine.CheckOperationsTimeout(model, part, time.Minute); result != porcupine.Ok {
+			t.Errorf("got %v; want a linearizable history:", result)
+			for _, o := range part {
+				t.Logf("%v to %v: %+v: %+v", time.Duration(o.Call), time.Duration(o.Return), o.Input, o.Output)
+			}
+		}
+	}
+}
+
+// watches are one watch of all events for each node, which begins there and moves by itself.
+type watches struct {
+	w    *harness
+	stop func()
+	mu   sync.Mutex
+	seen [][]*sentinelv1.Event
+}
+
+func (w *harness) watchEvents(ctx context.Context) *watches {
+	ctx, cancel := context.WithCancel(ctx)
+	var each sync.WaitGroup
+	s := &watches{w: w, seen: make([][]*sentinelv1.Event, len(w.nodes)), stop: func() { cancel(); each.Wait() }}
+	for i := range w.nodes {
+		var endpoints []string
+		for k := range w.nodes {
+			endpoints = append(endpoints, w.nodes[(i+k)%len(w.nodes)].host)
+		}
+		c, err := client.Dial(endpoints, w.dialOption())
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		each.Go(func() {
+			defer c.Close()
+			for r, err := range c.WatchEvents(ctx, &sentinelv1.EventCursor{}, "") {
+				if ctx.Err() == nil && (err != nil || r.GetCompacted() != nil || r.GetReset_() != nil) {
+					w.t.Errorf("watch %d: got %v, %v; want events", i+1, r, err)
+				}
+				s.mu.Lock()
+				s.seen[i] = append(s.seen[i], r.GetBatch().GetEvents()...)
+				s.mu.Unlock()
+			}
+		})
+	}
+	return s
+}
+
+// check holds each watch against the events that the state keeps now.
+func (s *watches) check() {
+	s.w.t.Helper()
+	kept := s.w.events(s.w.freshest(), "")
+	last := kept[len(kept)-1].Cursor
+	s.w.until("every watch has the last event", time.Minute, func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return !slices.ContainsFunc(s.seen, func(seen []*sentinelv1.Event) bool {
+			return len(seen) == 0 || seen[len(seen)-1].GetCursor().GetIndex() < last.Index
+		})
+	})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i, seen := range s.seen {
+		from := slices.IndexFunc(seen, func(e *sentinelv1.Event) bool {
+			return e.GetCursor().GetIndex() == kept[0].Cursor.Index && e.GetCursor().GetOrdinal() == kept[0].Cursor.Ordinal
+		})
+		if from < 0 || len(seen)-from < len(kept) {
+			s.w.t.Fatalf("watch %d lacks events: it has %d, from %d on those of the %d that are kept", i+1, len(seen), from, len(kept))
+		}
+		for k, want := range kept {
+			got := seen[from+k]
+			if at := got.GetCursor(); !proto.Equal(at, &sentinelv1.EventCursor{ClusterId: at.GetClusterId(), Index: want.Cursor.Index, Ordinal: want.Cursor.Ordinal}) || got.GetKind() != want.Kind {
+				s.w.t.Fatalf("watch %d: got %v; want %+v", i+1, got, want)
+			}
+		}
+	}
+}
