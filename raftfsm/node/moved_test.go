@@ -191,6 +191,7 @@ func TestMembersSwapAddresses(t *testing.T) {
 				}
 				for i, m := range h.members {
 					m.host, m.peers = hosts[i], peers
+					m.trans = nil // or a member that starts early may be connected to this one at its former address
 					m.create(m.id, m.hooks.voters)
 				}
 				for _, m := range h.members {
