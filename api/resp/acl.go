@@ -45,7 +45,7 @@ func (s *Server) aclCat(_ context.Context, _ *conn, args []string) reply {
 	}
 	wanted := strings.ToLower(args[0])
 	if !slices.Contains(acl.Categories(), wanted) {
-		return failure("ERR Unknown category '" + shorten(args[0], 128) + "'")
+		return failure("ERR Unknown category '" + echo(args[0]) + "'")
 	}
 	for _, e := range s.catalogue.all {
 		if slices.Contains(e.categories, wanted) {
@@ -110,7 +110,7 @@ func (s *Server) aclLoad(context.Context, *conn, []string) reply {
 func (s *Server) aclDryRun(_ context.Context, _ *conn, args []string) reply {
 	user, exists := s.o.Access.Users().Get(args[0])
 	if !exists {
-		return failure("ERR User '" + shorten(args[0], 128) + "' not found")
+		return failure("ERR User '" + echo(args[0]) + "' not found")
 	}
 	cmd, known := find(s.catalogue.commands, args[1])
 	words := len(args) - 1
@@ -119,7 +119,7 @@ func (s *Server) aclDryRun(_ context.Context, _ *conn, args []string) reply {
 	}
 	switch {
 	case !known:
-		return failure("ERR Command '" + shorten(args[1], 128) + "' not found")
+		return failure("ERR Command '" + echo(args[1]) + "' not found")
 	case !fits(cmd.arity, words):
 		return arity(cmd.name)
 	case !user.May(cmd.name):
@@ -294,7 +294,7 @@ func (l *denials) add(d denial) {
 	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	d.object, d.user, d.count, d.created, d.at = shorten(d.object, 128), shorten(d.user, 128), 1, now, now
+	d.object, d.user, d.count, d.created, d.at = echo(d.object), echo(d.user), 1, now, now
 	alike := func(o denial) bool {
 		return o.reason == d.reason && o.object == d.object && o.user == d.user && now.Sub(o.created) <= denialSpan
 	}

@@ -60,7 +60,7 @@ func (s *Server) clientSetName(_ context.Context, c *conn, args []string) reply 
 func (s *Server) clientSetInfo(_ context.Context, c *conn, args []string) reply {
 	attribute, value := strings.ToLower(args[0]), args[1]
 	if attribute != "lib-name" && attribute != "lib-ver" {
-		return failure("ERR Unrecognized option '" + shorten(args[0], 128) + "'")
+		return failure("ERR Unrecognized option '" + echo(args[0]) + "'")
 	}
 	if !printable(value) {
 		return failure("ERR " + attribute + " cannot contain spaces, newlines or special characters.")

@@ -53,7 +53,7 @@ func (s *Server) describe(c *conn) string {
 }
 
 func (s *Server) clientInfo(_ context.Context, c *conn, _ []string) reply {
-	return text(s.describe(c) + "\n")
+	return verbatim(s.describe(c) + "\n")
 }
 
 // clientTypes are the types of connections. There are no replication links.
@@ -64,7 +64,7 @@ func (c client) is(kind string) bool {
 }
 
 func unknownType(word string) reply {
-	return failure("ERR Unknown client type '" + shorten(word, 128) + "'")
+	return failure("ERR Unknown client type '" + echo(word) + "'")
 }
 
 // clientList lists all, or those of one type, or those with the ids given.
@@ -100,7 +100,7 @@ func (s *Server) clientList(_ context.Context, c *conn, args []string) reply {
 			b.WriteByte('\n')
 		}
 	}
-	return text(b.String())
+	return verbatim(b.String())
 }
 
 // clientKill ends connections: the one from an address, in the old form, or all that meet every filter.
@@ -148,7 +148,7 @@ func killFilters(self *conn, args []string) (filters []func(client) bool, bad re
 			meets = func(v client) bool { return v.laddr == value }
 		case "user":
 			if _, known := self.s.o.Access.Users().Get(value); !known {
-				return nil, failure("ERR No such user '" + shorten(value, 128) + "'")
+				return nil, failure("ERR No such user '" + echo(value) + "'")
 			}
 			meets = func(v client) bool { return v.shown.user == value }
 		case "skipme":

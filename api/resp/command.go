@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"strings"
+
+	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
 // command is an entry of a table of commands.
@@ -138,7 +140,7 @@ func resolve(args []string) (cmd command, rest []string, bad reply) {
 	cmd, ok = find(parent.subcommands, rest[0])
 	switch {
 	case !ok:
-		return cmd, nil, failure(fmt.Sprintf("ERR unknown subcommand '%s'. Try %s HELP.", shorten(rest[0], 128), strings.ToUpper(parent.name)))
+		return cmd, nil, failure(fmt.Sprintf("ERR unknown subcommand '%s'. Try %s HELP.", echo(rest[0]), strings.ToUpper(parent.name)))
 	case !fits(cmd.arity, len(args)):
 		return cmd, nil, arity(cmd.name)
 	}
@@ -179,15 +181,19 @@ func wrongUse(container, name string) reply {
 func unknownCommand(args []string) reply {
 	var b strings.Builder
 	for _, a := range args[1:] {
-		if b.Len() >= 128 {
+		if b.Len() >= maxEcho {
 			break
 		}
-		fmt.Fprintf(&b, "'%s' ", shorten(a, 128-b.Len()))
+		fmt.Fprintf(&b, "'%s' ", text.CutBytes(a, maxEcho-b.Len()))
 	}
-	return failure(fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s", shorten(args[0], 128), b.String()))
+	return failure(fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s", echo(args[0]), b.String()))
 }
 
-func shorten(s string, n int) string { return s[:min(len(s), n)] }
+// maxEcho is how many bytes of a client's word Redis repeats.
+const maxEcho = 128
+
+// echo returns a client's word as Redis repeats it.
+func echo(word string) string { return text.CutBytes(word, maxEcho) }
 
 const (
 	errSyntax   = failure("ERR syntax error")

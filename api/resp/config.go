@@ -161,7 +161,7 @@ func readParameters(args []string) (map[string]string, reply) {
 		_, twice := values[name]
 		switch {
 		case !slices.Contains(parameters, name):
-			return nil, failure(fmt.Sprintf("ERR Invalid argument '%s' to SENTINEL CONFIG SET", shorten(args[0], 128)))
+			return nil, failure(fmt.Sprintf("ERR Invalid argument '%s' to SENTINEL CONFIG SET", echo(args[0])))
 		case twice:
 			return nil, failure(fmt.Sprintf("ERR Duplicate argument '%s' to SENTINEL CONFIG SET", args[0]))
 		case len(args) == 1:
@@ -204,7 +204,7 @@ func readParameter(name, asked, value string) (string, reply) {
 		good = true
 	}
 	if !good {
-		return "", failure(fmt.Sprintf("ERR Invalid value '%s' to SENTINEL CONFIG SET '%s'", shorten(value, 128), asked))
+		return "", failure(fmt.Sprintf("ERR Invalid value '%s' to SENTINEL CONFIG SET '%s'", echo(value), asked))
 	}
 	return value, nil
 }

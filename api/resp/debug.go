@@ -120,11 +120,11 @@ func (s *Server) debug(_ context.Context, _ *conn, args []string) reply {
 	for ; len(args) > 0; args = args[2:] {
 		v, known := findSetting(args[0])
 		if !known || len(args) == 1 {
-			return failure(fmt.Sprintf("ERR Unknown option or number of arguments for SENTINEL DEBUG '%s'", shorten(args[0], 128)))
+			return failure(fmt.Sprintf("ERR Unknown option or number of arguments for SENTINEL DEBUG '%s'", echo(args[0])))
 		}
 		n, err := strconv.ParseInt(args[1], 10, 64)
 		if err != nil || n < 1 || n > math.MaxInt64/int64(time.Millisecond) {
-			return failure(fmt.Sprintf("ERR Invalid argument '%s' for SENTINEL DEBUG '%s'", shorten(args[1], 128), args[0]))
+			return failure(fmt.Sprintf("ERR Invalid argument '%s' for SENTINEL DEBUG '%s'", echo(args[1]), args[0]))
 		}
 		changes = append(changes, change{v, time.Duration(n) * time.Millisecond})
 	}

@@ -12,9 +12,9 @@ type (
 	// failure is an error: its first word is the code.
 	failure string
 	bulk    string
-	// text is a text for people, such as INFO's, which RESP3 marks as such.
-	text    string
-	integer int64
+	// verbatim is a text for people, such as CLIENT LIST's, which RESP3 marks as such.
+	verbatim string
+	integer  int64
 	// double is a number with a fraction: a bulk string in RESP2.
 	double float64
 	null   struct{}
@@ -48,7 +48,7 @@ func (r double) append(b []byte, proto int) []byte {
 
 func (r bulk) append(b []byte, _ int) []byte { return appendBulk(b, string(r)) }
 
-func (r text) append(b []byte, proto int) []byte {
+func (r verbatim) append(b []byte, proto int) []byte {
 	if proto < 3 {
 		return appendBulk(b, string(r))
 	}

@@ -323,6 +323,7 @@ func TestLargeCommands(t *testing.T) {
 	large := strings.Repeat("x", 1<<20-64)
 	for _, v := range []struct{ sent, want string }{
 		{words("PING", 50_000), "-ERR wrong number of arguments for 'ping' command"},
+		{strings.Repeat("€", 50) + "\r\n", "-ERR unknown command '" + strings.Repeat("€", 42) + "\xe2\x82', with args beginning with: "}, // Redis cuts within a character
 		{words("GET", 1025), "-ERR unknown command 'GET', with args beginning with: " + strings.Repeat("'x' ", 32)},
 		{string(fields(append([]string{"COMMAND", "DOCS"}, slices.Repeat([]string{"sentinel"}, 1025)...)).append(nil, 2)), "-" + string(errTooManyNamed)},
 		{string(fields(append([]string{"COMMAND", "INFO"}, slices.Repeat([]string{"sentinel"}, 1025)...)).append(nil, 2)), "-" + string(errTooManyNamed)},

@@ -151,7 +151,7 @@ func (s *Server) hello(ctx context.Context, c *conn, args []string) reply {
 			}
 			name, args = &args[1], args[2:]
 		default:
-			return failure("ERR Syntax error in HELLO option '" + shorten(args[0], 128) + "'")
+			return failure("ERR Syntax error in HELLO option '" + echo(args[0]) + "'")
 		}
 	}
 	if user != nil {

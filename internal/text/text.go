@@ -19,6 +19,9 @@ func Cut(s string, most int) string {
 	return s[:most]
 }
 
+// CutBytes returns at most so many bytes of s, as Redis cuts a word that it repeats in an error. It may end within a character.
+func CutBytes(s string, most int) string { return s[:min(len(s), most)] }
+
 // Shorten is [Cut] for people: "..." follows what was cut.
 func Shorten(s string, most int) string {
 	if len(s) <= most {
