@@ -174,7 +174,7 @@ func (s *Server) restoreHere(ctx context.Context, wish *sentinelv1.RestoreBackup
 		command:  &raftlogv1.Command{Op: &raftlogv1.Command_Restore{Restore: restore}},
 		validate: wish.GetValidateOnly(),
 		preflight: func(ctx context.Context, now *raftfsm.State) error {
-			return s.awaitUnfenced(ctx, now, b.State)
+			return s.awaitOwnLimits(ctx, now, b.State)
 		},
 	})
 	if err != nil {
@@ -197,8 +197,8 @@ func (s *Server) restoreHere(ctx context.Context, wish *sentinelv1.RestoreBackup
 // inheritLevel is the feature level from which masters that a backup has, too, keep what their instances are still to get back.
 const inheritLevel = 9
 
-// awaitUnfenced waits until the instances that a restore forgets have the settings again that a fence had changed. Nobody would change them later.
-func (s *Server) awaitUnfenced(ctx context.Context, now, backup *raftfsm.State) error {
+// awaitOwnLimits waits until the instances that a restore forgets have the settings again that a fence had changed. Nobody would change them later.
+func (s *Server) awaitOwnLimits(ctx context.Context, now, backup *raftfsm.State) error {
 	ctx, cancel := visitBound(ctx)
 	defer cancel()
 	for m := range now.Masters() {

@@ -275,7 +275,7 @@ func TestARestoreLeavesNoFenceBehind(t *testing.T) {
 				if c.back {
 					time.AfterFunc(inspectLimit/2, func() { limits(&raftlogv1.Fence{PutBack: []*raftlogv1.Address{at}}) })
 				}
-				err := (&Server{node: n}).awaitUnfenced(t.Context(), n.State(), backup)
+				err := (&Server{node: n}).awaitOwnLimits(t.Context(), n.State(), backup)
 				if (err != nil) != c.refused || err != nil && !strings.Contains(err.Error(), "10.0.0.1:6379 keeps min-replicas-to-write") {
 					t.Errorf("got %v; want it refused: %t", err, c.refused)
 				}

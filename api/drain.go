@@ -153,7 +153,7 @@ func (d *drain) group(ctx context.Context, name string) error {
 func (d *drain) look(ctx context.Context, name string) (*raftfsm.Master, []raftfsm.Addr, error) {
 	var m *raftfsm.Master
 	var able []raftfsm.Addr
-	err := d.insist(ctx, func(ctx context.Context) error {
+	err := d.retry(ctx, func(ctx context.Context) error {
 		st, err := d.fresh(ctx)
 		if err != nil {
 			return err
@@ -205,7 +205,7 @@ func (d *drain) order(ctx context.Context, m *raftfsm.Master, able []raftfsm.Add
 			Name: m.Name, To: address(to), RequestId: drainOperation(d.id, m.Name), MaxWaitMs: d.req.GetMaxWaitMs(), ValidateOnly: d.req.GetValidateOnly(),
 		}
 		var first *sentinelv1.SwitchoverMasterResponse
-		err := d.insist(ctx, func(ctx context.Context) (err error) {
+		err := d.retry(ctx, func(ctx context.Context) (err error) {
 			first, err = d.Switchover(ctx, q)
 			return err
 		})
@@ -273,7 +273,7 @@ func (d *drain) take(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, abl
 		return nil, err
 	}
 	var out *sentinelv1.StartMaintenanceResponse
-	err = d.insist(ctx, func(ctx context.Context) (err error) {
+	err = d.retry(ctx, func(ctx context.Context) (err error) {
 		// A maintenance that ends later, or never, was begun by somebody else: the drain must not shorten it.
 		out, err = d.startMaintenance(ctx, &sentinelv1.StartMaintenanceRequest{
 			Instance: address(a), Reason: d.req.GetReason(), ValidateOnly: d.req.GetValidateOnly(),
@@ -303,8 +303,8 @@ func (d *drain) send(ctx context.Context, result *sentinelv1.DrainHostResponse) 
 	}
 }
 
-// insist retries while there is no leader, or no answer.
-func (d *drain) insist(ctx context.Context, try func(context.Context) error) error {
+// retry tries again while there is no leader, or no answer.
+func (d *drain) retry(ctx context.Context, try func(context.Context) error) error {
 	limit := time.Now().Add(drainLimit)
 	for {
 		bounded, cancel := bound(ctx)

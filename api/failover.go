@@ -19,7 +19,7 @@ func (s *Server) FailoverMaster(ctx context.Context, req *sentinelv1.FailoverMas
 	if err != nil {
 		return nil, err
 	}
-	return s.place(ctx, order, terms{
+	return s.beginOrdered(ctx, order, terms{
 		expected: req.GetExpectedRevision(), validate: req.GetValidateOnly(),
 		may: func(m *raftfsm.Master) error {
 			// Where this node alone gets no answer, clients may still write to the master, and a failover would lose that.
@@ -78,8 +78,8 @@ type terms struct {
 	may func(m *raftfsm.Master) error
 }
 
-// place carries out an order up to the point where its failover is committed.
-func (s *Server) place(ctx context.Context, order Order, t terms) (*sentinelv1.FailoverMasterResponse, error) {
+// beginOrdered carries out an order up to the point where its failover is committed.
+func (s *Server) beginOrdered(ctx context.Context, order Order, t terms) (*sentinelv1.FailoverMasterResponse, error) {
 	st, err := s.fresh(ctx)
 	if err != nil {
 		return nil, err

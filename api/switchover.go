@@ -66,7 +66,7 @@ func (s *Server) Switchover(ctx context.Context, req *sentinelv1.SwitchoverMaste
 		return nil, err
 	}
 	var warnings []string
-	placed, err := s.place(ctx, order, terms{
+	begun, err := s.beginOrdered(ctx, order, terms{
 		expected: req.GetExpectedRevision(), validate: req.GetValidateOnly(),
 		may: func(m *raftfsm.Master) error {
 			if err := s.maySwitchOver(m); err != nil {
@@ -80,8 +80,8 @@ func (s *Server) Switchover(ctx context.Context, req *sentinelv1.SwitchoverMaste
 		return nil, err
 	}
 	return &sentinelv1.SwitchoverMasterResponse{
-		ClusterId: placed.GetClusterId(), Revision: placed.GetRevision(), Changed: placed.GetChanged(),
-		OperationId: placed.GetOperationId(), Epoch: placed.GetEpoch(), Failover: placed.GetFailover(), Warnings: warnings,
+		ClusterId: begun.GetClusterId(), Revision: begun.GetRevision(), Changed: begun.GetChanged(),
+		OperationId: begun.GetOperationId(), Epoch: begun.GetEpoch(), Failover: begun.GetFailover(), Warnings: warnings,
 	}, nil
 }
 

@@ -56,7 +56,7 @@ func (o *opener) NewStream(ctx context.Context, desc *grpc.StreamDesc, method st
 // feed is a kind of stream that goes on at another node.
 type feed[T any] struct {
 	open func(context.Context, grpc.ClientConnInterface) (grpc.ServerStreamingClient[T], error)
-	// note learns from each message where to resume.
+	// note learns from each message where to go on.
 	note     func(*T)
 	progress func(*T) *sentinelv1.WatchProgress
 }

@@ -241,7 +241,7 @@ func mastersFeed(names []string) feed[sentinelv1.WatchMastersResponse] {
 		},
 		progress: (*sentinelv1.WatchMastersResponse).GetProgress,
 		note: func(r *sentinelv1.WatchMastersResponse) {
-			// Between the first message and synced the state is incomplete: only from synced on can a watch resume.
+			// Between the first message and synced the state is incomplete: only from synced on can a watch be continued elsewhere.
 			if r.GetSynced() != nil || q.GetAfterClusterId() != "" {
 				q.AfterClusterId, q.AfterRevision = r.GetClusterId(), r.GetRevision()
 			}

@@ -100,7 +100,7 @@ func (a *app) apply(ctx context.Context, w *conf.Wanted, dryRun, prune, yes bool
 }
 
 // carryOut creates and sets, then removes, unless something went wrong before: no master is given up for a file that cannot be
-// carried out. What needs the address of a master that is removed is created after the removal, and that master restored if it fails.
+// carried out. What needs the address of a master that is removed is created after the removal, and that master is put back if it fails.
 func (a *app) carryOut(ctx context.Context, first, removals []*plan.Change, dryRun bool) {
 	a.attemptAll(ctx, a.try, first, dryRun)
 	var renamed, failed []*plan.Change

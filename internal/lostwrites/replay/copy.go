@@ -37,7 +37,7 @@ func (c *Copy) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return c.restore(ctx, missing)
+		return c.copyMissing(ctx, missing)
 	})
 	if err != nil {
 		return err
@@ -97,8 +97,8 @@ func (c *Copy) catchUp(ctx context.Context) error {
 	return fmt.Errorf("%s has not caught up with %s within %v, so %w", c.Replica.Addr, c.Master.Addr, c.Wait, ErrNotInSync)
 }
 
-// restore copies keys that the master lacks from before the replica catches up until they are written. So no deletion of them is on its way.
-func (c *Copy) restore(ctx context.Context, keys []Key) error {
+// copyMissing copies keys that the master lacks from before the replica catches up until they are written. So no deletion of them is on its way.
+func (c *Copy) copyMissing(ctx context.Context, keys []Key) error {
 	if len(keys) == 0 {
 		return nil
 	}
@@ -118,7 +118,7 @@ func (c *Copy) restore(ctx context.Context, keys []Key) error {
 		return err
 	}
 	if half := len(keys) / 2; len(replies) < len(commands) && half > 0 { // a client of the master has written one of them, which is left out in the end
-		return cmp.Or(c.restore(ctx, keys[:half]), c.restore(ctx, keys[half:]))
+		return cmp.Or(c.copyMissing(ctx, keys[:half]), c.copyMissing(ctx, keys[half:]))
 	}
 	c.Copied += len(flat(replies))
 	return c.Master.refusal(commands, replies)
