@@ -42,6 +42,10 @@ if [ ${#need[@]} -gt 0 ]; then
 	get apt-get install -y --no-install-recommends "${need[@]}"
 fi
 
+# Some packages bring Go files, which ./... would take for ours.
+mkdir -p "${root%/*}"
+echo "module rootfs" >"${root%/*}/go.mod"
+
 # What is inside is part of the name of the mark, so that another list makes another root.
 mark=$root/var/lib/complete-$(echo "$inside" | md5sum | cut -c1-8)
 if [ -e "$mark" ]; then
@@ -51,7 +55,6 @@ fi
 mirror=${ROOTFS_MIRROR:-$(scripts/debian-mirror.sh)}
 echo "making ${root#"$PWD/"} from $mirror" >&2
 rm -rf "$root"
-mkdir -p "${root%/*}"
 if ! debootstrap --variant=minbase --include="$inside" "$release" "$root" "$mirror" >"$log" 2>&1; then
 	tail -n 20 "$log" >&2
 	exit 1
