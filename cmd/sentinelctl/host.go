@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -222,30 +223,25 @@ was begun with this very reason ends.`,
 	return cmd
 }
 
-// awaitFollowing looks at instances until each follows its master.
+// awaitFollowing waits until each of the instances follows its master. Unlike [app.awaitInSync] it asks for no offset, and gives up where no node is there.
 func (a *app) awaitFollowing(ctx context.Context, instances []*sentinelv1.Address, limit time.Duration) error {
-	for end := time.Now().Add(limit); ; {
+	within, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	var failed error
+	err := await(within, func() error {
 		all, err := a.reading().masters(ctx)
 		if err != nil && !leaderless(err) {
-			return err
+			failed = err
+		} else if left := notFollowing(all.GetMasters(), instances); err != nil || len(left) > 0 {
+			return notYet("not following after %v: %s", limit, text.Few(left, ", "))
 		}
-		left := unsynced(all.GetMasters(), instances)
-		if err == nil && len(left) == 0 {
-			return nil
-		}
-		if time.Now().After(end) {
-			return checkf("not following after %v: %s", limit, text.Few(left, ", "))
-		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(askAgain):
-		}
-	}
+		return nil
+	})
+	return cmp.Or(failed, err)
 }
 
-// unsynced are those of the instances that a node does not see following their master. One that was removed is awaited no more.
-func unsynced(masters []*sentinelv1.Master, instances []*sentinelv1.Address) []string {
+// notFollowing returns those of the instances that a node does not see following their master. One that was removed is awaited no more.
+func notFollowing(masters []*sentinelv1.Master, instances []*sentinelv1.Address) []string {
 	var left []string
 	for _, m := range masters {
 		for _, a := range instances {

@@ -128,6 +128,15 @@ func TestMaintenanceCommands(t *testing.T) {
 	}
 }
 
+func TestUndrainWaitsInVain(t *testing.T) {
+	y := newDrainingNode()
+	y.masters[0].Instances[1].Observation.LinkUp = false
+	r := ctl(t.Context(), t, serveNode(t, y), nil, "host", "undrain", "10.0.0.2", "--wait", "--max-wait", "1ms")
+	if want := "not following after 1ms: 10.0.0.2:6379"; r.status != exitCheck || !strings.Contains(r.stderr, want) {
+		t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exitCheck, want)
+	}
+}
+
 func TestHostDrain(t *testing.T) {
 	y := newDrainingNode()
 	endpoint := serveNode(t, y)
