@@ -59,7 +59,7 @@ func (c *contacts) noteAnswers(answers map[raft.ServerID]time.Time) {
 	}
 }
 
-// HeardWithin is for how long a member counts as heard after its last acknowledgement.
+// HeardWithin returns for how long a member counts as heard after its last acknowledgement.
 func (t Timing) HeardWithin() time.Duration { return max(time.Second, 2*t.Heartbeat) }
 
 // Contacts returns this node's contacts with the members, by Raft id: on the leader from their acknowledgements, and on a node that hears no

@@ -17,9 +17,9 @@ const timedWrites = 128
 type disk struct {
 	// limit is how long a write of the log may take before the log store counts as hanging.
 	limit time.Duration
+	calls tally
 
 	mu     sync.Mutex
-	calls  int             // under way
 	moved  time.Time       // when the last call ended
 	writes []time.Time     // when each write of the log that is under way began; Raft has one at a time
 	took   []time.Duration // the latest writes of the log
@@ -28,13 +28,11 @@ type disk struct {
 
 // call counts a call until end is called.
 func (d *disk) call() (end func()) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.calls++
+	d.calls.add()
 	return func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.calls--
+		d.calls.done()
 		d.moved = time.Now()
 	}
 }
@@ -46,7 +44,7 @@ func (d *disk) write() (end func()) {
 	defer d.mu.Unlock()
 	d.writes = append(d.writes, begun)
 	return func() {
-		done()
+		defer done()
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		i := slices.Index(d.writes, begun)
@@ -64,7 +62,7 @@ func (d *disk) idle() time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {
-	case d.calls > 0:
+	case d.calls.busy():
 		return 0
 	case d.moved.IsZero():
 		return math.MaxInt64

@@ -111,6 +111,24 @@ func TestAdmittedNodeOnFullDisk(t *testing.T) {
 	})
 }
 
+// A heartbeat writes a new term outside of Raft's main loop, and waits there while the disk is full. A node that stops closes its stores after that write.
+func TestStopAwaitsWriteOfTerm(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		m := h.others(h.leader())[0]
+		go func() {
+			_ = m.keepTerm(func() error {
+				time.Sleep(endLimit / 2)
+				return syscall.ENOSPC
+			})
+		}()
+		time.Sleep(3*(diskFullRetry+endLimit/2) + time.Millisecond) // a write has just begun
+		if err := m.halt(); err != nil {
+			t.Errorf("stop: %v; want no error", err)
+		}
+		m.restart()
+	})
+}
+
 // A leader that cannot write a later term stops sending, so that another node leads.
 func TestLeaderOnFullDiskStopsSending(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {

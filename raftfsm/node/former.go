@@ -17,22 +17,22 @@ func (n *Node) forgetFormer(ctx context.Context, r *raft.Raft) {
 	every(ctx, formerEvery, func() {
 		present := &members{servers: r.GetConfiguration().Configuration().Servers}
 		commits := n.commitNotifier.Load()
-		forget(&n.acks.mu, n.acks.peers, present)
-		forget(&n.contacts.mu, n.contacts.at, present)
-		forget(&commits.mu, commits.peers, present)
+		forget(&n.acks.mu, &n.acks.peers, present)
+		forget(&n.contacts.mu, &n.contacts.at, present)
+		forget(&commits.mu, &commits.peers, present)
 		n.moves.forget(present)
 		if l := n.leads.get(); l != nil {
-			forget(&l.mu, l.renewed, present)
-			forget(&l.mu, l.probes, present)
+			forget(&l.mu, &l.renewed, present)
+			forget(&l.mu, &l.probes, present)
 		}
 	})
 }
 
-// forget deletes the entries of a map that are not of a member. mu guards the map.
-func forget[ID ~string, V any](mu *sync.Mutex, m map[ID]V, present *members) {
+// forget deletes the entries of a map that are not of a member. mu guards the map and the field that holds it, which others may set.
+func forget[ID ~string, V any](mu *sync.Mutex, m *map[ID]V, present *members) {
 	mu.Lock()
 	defer mu.Unlock()
-	maps.DeleteFunc(m, func(id ID, _ V) bool {
+	maps.DeleteFunc(*m, func(id ID, _ V) bool {
 		_, member := present.find(raft.ServerID(id))
 		return !member
 	})

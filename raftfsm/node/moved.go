@@ -33,7 +33,7 @@ func (v move) applies(id raft.ServerID, configured raft.ServerAddress) bool {
 	return configured == v.from || configured == nowhere(id)
 }
 
-// nowhere is the address of a member that has given up its own and cannot have its new one yet. The domain is reserved (RFC 2606).
+// nowhere returns the address of a member that has given up its own and cannot have its new one yet. The domain is reserved (RFC 2606).
 func nowhere(id raft.ServerID) raft.ServerAddress { return raft.ServerAddress(id) + ".invalid:1" }
 
 func (m *moves) note(id raft.ServerID, from, to raft.ServerAddress) {

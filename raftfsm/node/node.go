@@ -100,7 +100,9 @@ type Options struct {
 	ConfirmsVote func(raftfsm.Vote) bool
 	// Probes returns what this node reports to the leader about its probes of the masters in a state; nil = it reports nothing.
 	Probes func(*raftfsm.State) Probes
-	Log    *slog.Logger
+	// WrapStores lets a test make the stores in Dir slow or faulty; nil = they are used as they are.
+	WrapStores WrapStores
+	Log        *slog.Logger
 }
 
 // Node is a member of a cluster, or a node that joins or founds one.

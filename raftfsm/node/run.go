@@ -266,9 +266,13 @@ func (n *Node) shutdown(ctx context.Context, r *raft.Raft) {
 	notified, cancelNotified := context.WithTimeout(context.WithoutCancel(ctx), drainLimit)
 	defer cancelNotified()
 	_ = n.commitNotifier.Load().inFlight.wait(notified) // notifications have ended with the transport
+	ended, cancelEnded := context.WithTimeout(context.WithoutCancel(ctx), endLimit)
+	defer cancelEnded()
 	if err := within(endLimit, end.Error); err != nil {
 		n.log.Warn("raft did not end", "error", err)
 	}
+	// A heartbeat of a new term writes that term in a goroutine of the transport, which Raft does not wait for.
+	_ = n.disk.calls.wait(ended)
 }
 
 func (n *Node) closeStores(st *stores) error {

@@ -69,6 +69,12 @@ func (t *tally) done() {
 	}
 }
 
+func (t *tally) busy() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.n > 0
+}
+
 // wait returns when nothing is under way, or with ctx's error.
 func (t *tally) wait(ctx context.Context) error {
 	t.mu.Lock()

@@ -56,6 +56,8 @@ type Options struct {
 	// Listen opens the ports, and DialContext reaches other nodes; nil is the system's TCP.
 	Listen      func(ctx context.Context, network, address string) (net.Listener, error)
 	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
+	// WrapStores lets a test make Raft's stores slow or faulty; nil uses them as they are.
+	WrapStores node.WrapStores
 	// LookupHost resolves host names of Redis instances; nil is the system's resolver.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	// Exit ends the process at once, for SENTINEL SIMULATE-FAILURE; nil cannot.
@@ -180,6 +182,7 @@ func New(o Options) (_ *Daemon, err error) {
 	}
 	options := nodeOptions(o.Config, d.log, host, secret, raftListener)
 	options.DialContext = d.reachNodes(o.DialContext)
+	options.WrapStores = o.WrapStores
 	options.ConfirmsVote = func(v raftfsm.Vote) bool { return d.fleet.StandsBy(v) }
 	if o.Config.NodeRole != conf.RoleObserver {
 		options.Probes = func(st *raftfsm.State) node.Probes {

@@ -16,7 +16,7 @@ const resolveLimit = time.Second
 // Resolver looks up the addresses of a host. It keeps no earlier answer.
 type Resolver func(ctx context.Context, host string) ([]netip.Addr, error)
 
-// SystemResolver is the resolver of the operating system.
+// SystemResolver returns the resolver of the operating system.
 func SystemResolver(ctx context.Context, host string) ([]netip.Addr, error) {
 	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 }

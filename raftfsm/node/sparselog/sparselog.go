@@ -81,7 +81,7 @@ func (s *Logger) due(key string, now time.Time) (leftOut int, due bool) {
 	return before.leftOut, true
 }
 
-// Key is the first clause of a reason, which identifies it. What follows a colon may be times, which differ each time.
+// Key returns the first clause of a reason, which identifies it. What follows a colon may be times, which differ each time.
 func Key(reason string) string {
 	clause, _, _ := strings.Cut(reason, ": ")
 	return clause
