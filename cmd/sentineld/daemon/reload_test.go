@@ -103,19 +103,40 @@ func (r *record) take() string {
 	return s
 }
 
+// fileOfTest stands for a node's configuration file. The node reads it at any time, to examine itself.
+type fileOfTest struct {
+	mu       sync.Mutex
+	config   *conf.Config
+	warnings []conf.Warning
+	err      error
+}
+
+func (f *fileOfTest) set(c *conf.Config, err error, warnings ...conf.Warning) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.config, f.warnings, f.err = c, warnings, err
+}
+
+func (f *fileOfTest) read() (*conf.Config, []conf.Warning, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.config, f.warnings, f.err
+}
+
 // reloaded is a node that is made to read configurations of the test.
 type reloaded struct {
 	*runner
 	t    *testing.T
 	log  *record
-	read func() (*conf.Config, []conf.Warning, error)
+	file fileOfTest
 }
 
 func (w *harness) reloadable(lines ...string) *reloaded {
-	r := &reloaded{t: w.t, log: &record{}}
-	r.runner = w.run(w.config(1, 1, lines...), func(o *Options) {
+	c := w.config(1, 1, lines...)
+	r := &reloaded{t: w.t, log: &record{}, file: fileOfTest{config: c}}
+	r.runner = w.run(c, func(o *Options) {
 		o.Stderr = r.log
-		o.Reload = func() (*conf.Config, []conf.Warning, error) { return r.read() }
+		o.Reload = r.file.read
 	})
 	w.until("the node has registered", func() bool {
 		_, ok := r.State().Node(r.node.RaftID())
@@ -127,8 +148,7 @@ func (w *harness) reloadable(lines ...string) *reloaded {
 
 // with reloads a configuration and returns what was logged.
 func (r *reloaded) with(lines ...string) string {
-	c := r.w.config(1, 1, lines...)
-	r.read = func() (*conf.Config, []conf.Warning, error) { return c, nil, nil }
+	r.file.set(r.w.config(1, 1, lines...), nil)
 	r.reload(context.Background())
 	return r.log.take()
 }
@@ -221,15 +241,13 @@ func TestReloadRefuses(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		dir := t.TempDir()
 		r := w.reloadable("port 26379")
-		r.read = func() (*conf.Config, []conf.Warning, error) {
-			return nil, []conf.Warning{{Text: "odd"}}, conf.Faults{{Text: "one"}, {Text: "two"}}
-		}
+		r.file.set(nil, conf.Faults{{Text: "one"}, {Text: "two"}}, conf.Warning{Text: "odd"})
 		r.reload(context.Background())
 		if log := r.log.take(); strings.Count(log, "level=ERROR") != 2 || !strings.Contains(log, "one") || !strings.Contains(log, "two") ||
 			!strings.Contains(log, "odd") {
 			t.Errorf("faults: got %s; want %q in it, %q in it, %q in it", log, "one", "two", "odd")
 		}
-		r.read = func() (*conf.Config, []conf.Warning, error) { return nil, nil, errors.New("no directory") }
+		r.file.set(nil, errors.New("no directory"))
 		r.reload(context.Background())
 		if log := r.log.take(); !strings.Contains(log, "no directory") {
 			t.Errorf("not read: got %s; want %q in it", log, "no directory")
@@ -304,7 +322,7 @@ func TestReloadOfTheRest(t *testing.T) {
 		if err := os.Rename(file, file+".1"); err != nil {
 			t.Fatal(err)
 		}
-		r.read = func() (*conf.Config, []conf.Warning, error) { return nil, nil, errors.New("no directory") }
+		r.file.set(nil, errors.New("no directory"))
 		r.reload(context.Background())
 		if text, err = os.ReadFile(file); err != nil || !strings.Contains(string(text), "no directory") {
 			t.Errorf("rotated: got %s, %v; want no error, %q in it", text, err, "no directory")

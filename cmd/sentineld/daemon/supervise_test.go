@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/web"
-	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
 // manager is a service manager that keeps what it is sent.
@@ -181,10 +180,8 @@ func TestReloadIsReported(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
 		var m manager
 		good := w.config(1, 1)
-		var err error
-		r := w.run(good, m.supervises(0), func(o *Options) {
-			o.Reload = func() (*conf.Config, []conf.Warning, error) { return good, nil, err }
-		})
+		file := fileOfTest{config: good}
+		r := w.run(good, m.supervises(0), func(o *Options) { o.Reload = file.read })
 		reload := func() { r.supervised.reload(func() bool { return r.reload(context.Background()) }) }
 		reload() // not reported, because the node is not up yet
 		w.until("it is at work", func() bool { return strings.HasPrefix(m.status(), "leads; ") })
@@ -200,7 +197,7 @@ func TestReloadIsReported(t *testing.T) {
 			{nil, "leads; "},
 		} {
 			before := len(m.all())
-			err = c.err
+			file.set(good, c.err)
 			reload()
 			if got := m.all()[before:]; len(got) < 2 || got[0] != "RELOADING=1\nMONOTONIC_USEC=N" || !strings.HasPrefix(got[1], "READY=1") {
 				t.Errorf("%v: got %q, want RELOADING=1, then READY=1", c.err, got)
