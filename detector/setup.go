@@ -2,9 +2,8 @@ package detector
 
 import "github.com/raftsentinel/raftsentinel/raftfsm"
 
-// Setup is what an instance is compared by. Valkey is its version as that, and File says that it was started with a configuration file.
+// Setup is what an instance is compared by. File says that it was started with a configuration file.
 type Setup struct {
-	Valkey   string
 	File     bool
 	Modules  []string
 	Settings map[string]string

@@ -163,6 +163,12 @@ func TestTrack(t *testing.T) {
 			{at: 1050, do: doubt, want: "unknown", due: 2050},
 			{at: 2050, do: nothing, want: "down timeout since 1050"},
 		}},
+		{name: "doubt counts a crash from then too", limits: Limits{DownAfter: 30 * time.Second, Crash: 100 * time.Millisecond}, steps: []step{
+			{at: 10, do: refused, want: "unknown", due: 30010},
+			{at: 5000, do: doubt, want: "unknown", due: 35000},
+			{at: 5099, do: refused, want: "unknown", due: 35000},
+			{at: 5100, do: refused, want: "down refused since 5000"},
+		}},
 		{name: "doubt opens no silence and takes no verdict back", steps: []step{
 			{at: 0, do: sent, want: "unknown", due: 1000},
 			{at: 1, do: pong, want: "up"},

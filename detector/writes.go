@@ -104,6 +104,11 @@ func isPings(bytes int64, within time.Duration) bool {
 	return bytes >= 0 && bytes%pingSize == 0 && bytes/pingSize <= mostPings(within)
 }
 
+// MayBePings reports whether so many bytes of a master's stream may be the PINGs of a day at most, one in ten seconds.
+func MayBePings(bytes int64) bool {
+	return bytes%pingSize == 0 && bytes/pingSize <= int64(24*time.Hour/(10*time.Second))
+}
+
 // Lacks is when the first write had come that is missing in data of the given history, which was read at a moment: what the master showed later says nothing of it.
 // It is zero where none is missing; ok is false where that cannot be known.
 func (w Writes) Lacks(h History, read time.Time) (first time.Time, ok bool) {
@@ -128,6 +133,9 @@ func (w Writes) Lacks(h History, read time.Time) (first time.Time, ok bool) {
 func (w Writes) comparable(h History) bool {
 	return known(h.ReplID) && h.Offset >= 0 && (h.ReplID == w.replID || h.ReplID == w.former && h.Offset < w.formerEnd)
 }
+
+// ReplID returns the history of the master's writes. That of its former process stays until a replica has taken over the new one.
+func (w Writes) ReplID() string { return w.replID }
 
 // KeysBefore returns how many keys the master had when it was last read before its restart; 0 where none was seen.
 func (w Writes) KeysBefore() int64 { return w.keysBefore }

@@ -127,8 +127,8 @@ func (c *comparer) keep(in Instance) {
 }
 
 func program(in Instance) string {
-	if in.Setup.Valkey != "" {
-		return "Valkey " + in.Setup.Valkey
+	if in.Valkey != "" {
+		return "Valkey " + in.Valkey
 	}
 	return "Redis " + in.Version
 }

@@ -91,7 +91,7 @@ func TestCompare(t *testing.T) {
 			m.Setup.Settings["appendonly"] = "yes"
 		}, "appendonly", []string{"r CONFIG SET appendonly yes", keep}, "+config|get"},
 		{"versions and modules", func(m, r *Instance) {
-			r.Setup.Valkey, m.Setup.Modules, r.Setup.Users["default"] = "8.0.2", []string{"search 1"}, userWith("sesame", "~* alldbs +@all")
+			r.Valkey, m.Setup.Modules, r.Setup.Users["default"] = "8.0.2", []string{"search 1"}, userWith("sesame", "~* alldbs +@all")
 		}, "version modules", nil, "by passwords and keys alone"},
 		{
 			"the master has no masterauth", func(m, _ *Instance) { m.Masterauth = raftfsm.Secret{} }, "masterauth",

@@ -150,8 +150,9 @@ type Instance struct {
 	Rejected string
 	Sentinel bool
 
-	Role    raftfsm.Role
-	Version string
+	Role raftfsm.Role
+	// Version and Valkey are those of [detector.Info].
+	Version, Valkey string
 	// Priority is what a replica says; -1 for unknown.
 	Priority int
 	// Denied are commands that a failover needs and that the user may not use, Missing those that it needs and that are not known

@@ -9,23 +9,20 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// awaits is what to do where the best replica does not take over yet; nil where it does.
+// awaits returns what to do where the best replica does not take over yet; nil where it does.
 func awaits(v observed.View, best raftfsm.Addr) steps.Step {
 	m := v.Master
 	a := candidates.Await(v, best)
 	switch {
-	case a == nil:
+	case a == nil, a.UntilMs != 0 && a.UntilMs <= v.Now.UnixMilli():
 		return nil
 	case (m.Await == nil || *m.Await != *a) && v.State.FeatureLevel() >= candidates.AwaitLevel:
 		return steps.Await{Await: a, Reason: candidates.Awaited(v, a)}
 	case a.UntilMs == 0:
-		return steps.Measure{Instances: v.ReplicaAddrs(), Reason: candidates.Awaited(v, a), For: time.Second}
+		return steps.Measure{Instances: v.ReplicaAddrs(), Reason: candidates.Awaited(v, a), For: time.Second, Awaits: true}
 	}
 	left := time.UnixMilli(a.UntilMs).Sub(v.Now)
-	if left <= 0 {
-		return nil
-	}
-	return steps.Measure{Instances: v.ReplicaAddrs(), Reason: candidates.Awaited(v, a), For: min(v.ProbePeriod(), left)}
+	return steps.Measure{Instances: v.ReplicaAddrs(), Reason: candidates.Awaited(v, a), For: min(v.ProbePeriod(), left), Awaits: true}
 }
 
 // endAwait ends the wait once the master takes writes again: another death is another matter. nil where it does not, or nobody waits.

@@ -1,9 +1,10 @@
 package failover
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -21,17 +22,17 @@ func begin(v observed.View) steps.Step {
 	if resting(v) {
 		return nil
 	}
-	if l := history.LostData(v); l.RunID != "" && !m.IsODown() {
-		if len(l.Stale) > 0 {
-			return steps.Measure{Instances: l.Stale, Reason: l.What, For: v.ProbePeriod(), Urgent: true}
-		}
-		return open(v, v.Memory.Absence.Ended, l.What, l.RunID)
-	}
 	if m.IsODown() {
 		if confirmed(v) < m.Options.Quorum {
 			return nil
 		}
-		return open(v, v.Memory.DownSince, fmt.Sprintf("objectively down: %d votes, quorum %d", v.State.DownVotes(m, m.Address), m.Options.Quorum), "")
+		return open(v, v.Memory.Master.DownSince, fmt.Sprintf("objectively down: %d votes, quorum %d", v.State.DownVotes(m, m.Address), m.Options.Quorum), "")
+	}
+	switch l := history.LostData(v); {
+	case len(l.Stale) > 0:
+		return steps.Measure{Instances: l.Stale, Reason: cmp.Or(l.What, "the master was restarted"), For: history.ReplyTime, Urgent: true}
+	case l.RunID != "":
+		return open(v, v.Memory.Master.Absence.Ended, l.What, l.RunID)
 	}
 	if to, ok := betterLeader(v, m.Address); ok && v.State.DownVotes(m, m.Address) > 0 && longInMinority(v) {
 		return steps.Transfer{To: to, Reason: fmt.Sprintf("this node alone cannot reach master %s", m.Address)}
@@ -39,7 +40,7 @@ func begin(v observed.View) steps.Step {
 	return nil
 }
 
-// open is the failover to open. It waits, up to one probe period, for the INFO of replicas that answer and were not read
+// open returns the failover to open. It waits, up to one probe period, for the INFO of replicas that answer and were not read
 // lately: the one with the freshest data could be among them. lostRunID is the process of the master that came back without its data; "" for none.
 func open(v observed.View, due time.Time, reason, lostRunID string) steps.Step {
 	if wait := v.Memory.Attempts.Again.Sub(v.Now); wait > 0 {
@@ -48,6 +49,9 @@ func open(v observed.View, due time.Time, reason, lostRunID string) steps.Step {
 	period := v.ProbePeriod()
 	sel := candidates.Select(v, raftfsm.Addr{})
 	if len(sel.Stale) > 0 && v.Now.Sub(due) < period {
+		if lostRunID != "" {
+			period = history.ReplyTime // one that is silent for so long is not waited for
+		}
 		return steps.Measure{Instances: sel.Stale, Reason: "a failover is due", For: period}
 	}
 	if why := candidates.HeldBy(v, sel); why != "" {
@@ -66,7 +70,7 @@ func open(v observed.View, due time.Time, reason, lostRunID string) steps.Step {
 		return stuck(v, sel)
 	}
 	if until, why := candidates.Waits(v, sel); !until.IsZero() {
-		return steps.Measure{Instances: v.ReplicaAddrs(), Reason: why + " until " + until.UTC().Format(observed.Clock), For: min(v.ProbePeriod(), until.Sub(v.Now))}
+		return steps.Measure{Instances: v.ReplicaAddrs(), Reason: why + ", until " + until.UTC().Format(observed.Clock), For: min(v.ProbePeriod(), until.Sub(v.Now)), Awaits: true}
 	}
 	if step := awaits(v, sel.Best); step != nil && lostRunID == "" {
 		return step
@@ -83,13 +87,41 @@ func open(v observed.View, due time.Time, reason, lostRunID string) steps.Step {
 	return b
 }
 
-// cooling is for how long the state machine lets no automatic failover begin. Neither a failover that a person orders nor one that
+// rememberAttempts makes the next failover wait longer after each one that was given up. It forgets all attempts once the master is well, and those on a replica
+// once an operator names it.
+func rememberAttempts(v observed.View) observed.Attempts {
+	m, mem := v.Master, v.Memory.Attempts
+	if !m.IsODown() && (m.Failover == nil || m.Failover.Switched) && !v.MasterIsReplica() {
+		return observed.Attempts{}
+	}
+	if f := m.Failover; f != nil && f.Epoch != v.Memory.Open.Epoch && candidates.IsNamedOrder(f) {
+		mem.Failed = maps.Clone(mem.Failed)
+		delete(mem.Failed, f.To)
+	}
+	if justEnded(v) && gaveUp(v, v.Memory.Open.Epoch) {
+		mem.Again = v.Now.Add(min(time.Second<<min(mem.Aborted, 10), observed.FailoverTimeout(m.Options)))
+		mem.Aborted++
+	}
+	return mem
+}
+
+// gaveUp reports whether the failover with the epoch was the last one, automatic, and ended without a switch.
+func gaveUp(v observed.View, epoch uint64) bool {
+	h := v.Master.History
+	if len(h) == 0 {
+		return false
+	}
+	last := h[len(h)-1]
+	return last.Epoch == epoch && !last.Switched && last.Kind == raftfsm.KindAutomatic
+}
+
+// cooling returns for how long the state machine lets no automatic failover begin. Neither a failover that a person orders nor one that
 // replaces another waits for it.
 func cooling(v observed.View) time.Duration {
 	return time.Duration(v.Master.Cooling(v.Now.UnixMilli())) * time.Millisecond
 }
 
-// succeeded is what to do where somebody else has put another member in the place of a master that is down: Sentinels that
+// succeeded returns what to do where somebody else has put another member in the place of a master that is down: Sentinels that
 // were in charge until now, or an operator. Clients write there already, and to promote a second one would lose that. Where
 // another member holds what the promoted one never had, nobody but an operator can choose. nil: nobody has.
 func succeeded(v observed.View) steps.Step {
@@ -154,7 +186,7 @@ func lacks(v observed.View, successor raftfsm.Instance, i *detector.Info, other 
 	return fmt.Sprintf("%d bytes that it never had", had-taken)
 }
 
-// stuck is what to do where a failover is due and no replica can be promoted: hand over to a node that sees more, or
+// stuck returns what to do where a failover is due and no replica can be promoted: hand over to a node that sees more, or
 // look again.
 func stuck(v observed.View, sel candidates.Selection) steps.Step {
 	for _, c := range sel.Candidates {
@@ -168,18 +200,23 @@ func stuck(v observed.View, sel candidates.Selection) steps.Step {
 	return steps.Measure{Instances: v.ReplicaAddrs(), Reason: "a failover is due and no replica can be promoted", For: v.ProbePeriod()}
 }
 
-// NewBegin is the failover that promotes the best of a selection, which must be OK.
+// NewBegin returns the failover that promotes the best of a selection, which must be OK.
 func NewBegin(v observed.View, sel candidates.Selection, kind raftfsm.FailoverKind, reason string) steps.Begin {
 	m := v.Master
 	b := steps.Begin{
 		Kind: kind, Generation: m.Generation, From: m.Address, To: sel.Best, Candidates: recorded(v, sel.Candidates), Reason: reason,
 		OldOffset: -1, OldOffsetAgeMs: -1, OldReplID: v.Fact().ReplID,
 	}
-	if o, ok := v.Observe(m.Address); ok && o.Info != nil {
+	if o, ok := v.Observe(m.Address); ok && o.Info != nil && !isOutdated(o.Info, v.Fact()) {
 		b.OldOffset, b.OldOffsetAgeMs = o.Info.Offset, v.Now.Sub(o.InfoAt).Milliseconds()
 		b.OldReplID = o.Info.ReplID
 	}
 	return b
+}
+
+// isOutdated reports whether a reading of the master is from before its promotion: another node has led since, and this one has not read it again.
+func isOutdated(i *detector.Info, fact raftfsm.Instance) bool {
+	return i.Role == raftfsm.RoleReplica && fact.Role == raftfsm.RoleMaster && i.ReplID != fact.ReplID
 }
 
 // behindLevel is the feature level from which a failover says how far its candidates are behind.
@@ -195,22 +232,4 @@ func recorded(v observed.View, all []raftfsm.Candidate) []raftfsm.Candidate {
 		out[i].BehindBytes, out[i].BehindMs = -1, -1
 	}
 	return out
-}
-
-// replacing stands in the reason of a failover between why its chain began and what it replaces.
-const replacing = "; replaces epoch "
-
-// replace is the failover that takes over from the open one, which keeps what was seen of the old master before it was opened.
-func replace(v observed.View, sel candidates.Selection, why string) steps.Begin {
-	f := v.Master.Failover
-	first, _, _ := strings.Cut(f.Reason, replacing)
-	b := NewBegin(v, sel, f.Kind, fmt.Sprintf("%s%s%d: %s", first, replacing, f.Epoch, why))
-	b.Replaces, b.LostRunID = f.Epoch, f.LostRunID
-	if b.LostRunID == "" && !v.Master.IsODown() {
-		b.LostRunID = history.LostData(v).RunID // it has come back without its data meanwhile
-	}
-	if f.OldOffset >= 0 && b.OldReplID == f.OldReplID && b.OldOffset <= f.OldOffset {
-		b.OldOffset, b.OldOffsetAgeMs = f.OldOffset, f.OldOffsetAgeMs+v.Now.Sub(v.Memory.Open.Since).Milliseconds()
-	}
-	return b
 }

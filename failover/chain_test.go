@@ -36,7 +36,7 @@ func TestFailoversOfAChainAreFewAndBounded(t *testing.T) {
 			continue
 		case steps.Promote:
 			s.fail()
-			s.v.Memory.Attempts.Avoid = nil
+			s.v.Memory.Follow.Avoid = nil
 		case steps.Rest:
 			wait = max(step.For, wait)
 		case steps.End:

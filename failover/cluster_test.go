@@ -36,14 +36,16 @@ type cluster struct {
 	restless   bool      // after every step another node leads
 	failures   int       // steps in a row that did not come to their end
 	notBefore  time.Time // when the next one is tried
-	// played are the events of a random schedule that happened, settled is for how long nothing has been wrong since.
-	played  []string
-	settled time.Duration
+	// played are the events of a random schedule that happened, faultless is for how long nothing has been wrong since.
+	played    []string
+	faultless time.Duration
 	// log is what was done. once: nothing more is done when it says anything.
 	log  strings.Builder
 	once bool
 	// given: the old master of the open failover gave way first.
 	given bool
+	// emptyChosen: an operator has ended the last hold, which said that the master has no keys, in favour of that master.
+	emptyChosen bool
 }
 
 // warmUp is for how long a group is watched before a scenario begins: it is found in order then.
@@ -212,13 +214,15 @@ func (c *cluster) act() {
 		c.now = c.now.Add(time.Millisecond)
 		c.look()
 	}
-	c.t.Fatalf("the leader does not come to rest: %#v", c.next())
+	if !c.restless { // each new leader makes its first attempt at once, so that elections alone set the pace
+		c.t.Fatalf("the leader does not come to rest: %#v", c.next())
+	}
 }
 
 // step does the next thing, and reports whether there was any but to wait.
 func (c *cluster) step() bool {
 	step := c.next()
-	if p, is := step.(steps.Promote); is && c.v.Memory.Avoids(p.Failover.To, c.now) {
+	if p, is := step.(steps.Promote); is && c.v.Memory.Follow.Avoids(p.Failover.To, c.now) {
 		step = steps.Rest{Reason: "the candidate failed and no other is better"}
 	}
 	c.wait, c.cared, c.lookAt = "", failover.NeedsCare(c.master()), c.now.Add(5*time.Second)

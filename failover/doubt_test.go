@@ -157,3 +157,25 @@ func TestTheLeadersOwnVoteIsWhatItSees(t *testing.T) {
 	s.see(addr(1), func(o *detector.Observation) { o.Down = true })
 	is[steps.Begin](t, s.next())
 }
+
+// The master follows a stranger, and an operator makes it a master again. Its replica shows the new history before the master itself is read: nobody takes its place.
+func TestMasterIsReadAfterItsReplicaBeforeItIsReplaced(t *testing.T) {
+	s := newScene(t, 1)
+	s.see(addr(1), func(o *detector.Observation) {
+		o.Info = replicaInfo()
+		o.Info.RunID, o.Info.MasterHost, o.Info.ReplID = s.view().Fact().RunID, "10.9.9.9", foreignID
+	})
+	s.see(addr(2), func(o *detector.Observation) { o.Info.ReplID = foreignID })
+	s.fact(addr(1), raftfsm.RoleReplica, foreignID, "")
+	s.next()
+	s.pass(5 * time.Second)
+	is[steps.Measure](t, s.next())
+
+	s.now = s.now.Add(time.Millisecond)
+	s.see(addr(2), func(o *detector.Observation) {
+		o.Info.ReplID, o.Info.ReplID2, o.Info.SecondOffset = "e"+replID[1:], foreignID, o.Info.Offset+1
+	})
+	if step := is[steps.Measure](t, s.next()); !step.Urgent || !slices.Contains(step.Instances, addr(1)) {
+		t.Errorf("got %+v; want the master read again", step)
+	}
+}

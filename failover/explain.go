@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -30,30 +31,26 @@ func Explain(v observed.View) Explanation {
 	e.Planned, e.Switchover = Preflight(v, raftfsm.Addr{})
 	e.Switchover = append(uncommittable(v, 0), e.Switchover...)
 	r := Ready(v)
+	if b, begins := r.next.(steps.Begin); begins && b.To != e.Choice.Best { // else the master's own words tell more of the others
+		e.Choice = candidates.Select(afterDeath(v), raftfsm.Addr{})
+	}
 	for _, b := range r.Blockers {
-		if b.Code == BlockReplication && takesOverAtOnce(v, e.Choice.Best) {
+		if b.Code == BlockReplication && e.Choice.OK && waitsFor(r.next) == "" {
 			e.Warnings = append(e.Warnings, b)
 		} else {
 			e.Failover = append(e.Failover, b)
 		}
 	}
 	e.Warnings = append(e.Warnings, r.Warnings...)
-	e.Loss = predicted(e.Choice)
+	e.Loss = lossOf(e.Choice)
 	if o, ok := v.Observe(v.Master.Address); ok && o.Info != nil {
 		e.MasterAgeMs = v.Now.Sub(o.InfoAt).Milliseconds()
 	}
 	return e
 }
 
-// takesOverAtOnce reports whether the best replica would not wait for the master if that died now. It asks what [open] asks then.
-func takesOverAtOnce(v observed.View, best raftfsm.Addr) bool {
-	m := *v.Master
-	m.ODown, v.Master = 1, &m
-	return !best.IsZero() && candidates.Await(v, best) == nil
-}
-
-// predicted is what promoting the best would lose.
-func predicted(sel candidates.Selection) raftfsm.Loss {
+// lossOf returns what promoting the best would lose.
+func lossOf(sel candidates.Selection) raftfsm.Loss {
 	for _, c := range sel.Candidates {
 		if c.Chosen && c.BehindBytes >= 0 {
 			return raftfsm.Loss{Kind: raftfsm.LossLowerBound, Bytes: c.BehindBytes}

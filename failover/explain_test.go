@@ -31,7 +31,7 @@ func set(s *scene, name, value string) {
 	s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: name, Value: value}}}}})
 }
 
-// Everything that stands in the way is reported by its code: of a failover first, then of a switchover.
+// What stands in the way is reported by its code: of a failover first, then of a switchover. The scenarios have the ordinary cases.
 func TestBlockers(t *testing.T) {
 	see := func(n int, change func(*scene, *detector.Observation)) func(*scene) {
 		return func(s *scene) { s.see(addr(n), func(o *detector.Observation) { change(s, o) }) }
@@ -44,7 +44,6 @@ func TestBlockers(t *testing.T) {
 			i.Replicas = []detector.ReplicaLine{{Addr: addr(2), State: state, Offset: offset}}
 		})
 	}
-	pause := &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "disks"}}}
 	type list = []string
 	for _, c := range []struct {
 		name       string
@@ -54,7 +53,6 @@ func TestBlockers(t *testing.T) {
 		switchover list
 	}{
 		{"nothing", 1, func(*scene) {}, nil, nil},
-		{"paused: a switchover by hand stays possible", 1, func(s *scene) { s.apply(pause) }, list{"paused"}, nil},
 		{"held, and its death would end that", 1, func(s *scene) {
 			s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{Name: "m", Generation: s.master().Generation, Reason: "two masters"}}})
 		}, nil, list{"held"}},
@@ -66,8 +64,6 @@ func TestBlockers(t *testing.T) {
 			s.down(addr(1), "a", "b")
 			s.begin()
 		}, list{"in_progress"}, list{"in_progress", "master_down"}},
-		{"no replica", 0, func(*scene) {}, list{"no_replica"}, list{"no_replica"}},
-		{"none is good", 1, info(2, func(i *detector.Info) { i.Priority = 0 }), list{"no_good_replica"}, list{"no_good_replica"}},
 		{"another lineage", 1, info(2, func(i *detector.Info) { i.ReplID = foreignID }), list{"lineage"}, list{"lineage"}},
 		{"quorum", 1, func(s *scene) { set(s, "quorum", "4") }, list{"quorum_impossible"}, nil},
 		{"unheard", 1, func(s *scene) { s.v.Heard = list{"a"} }, list{"voters_unheard"}, list{"voters_unheard"}},
@@ -94,22 +90,15 @@ func TestBlockers(t *testing.T) {
 			s.v.Renewed, s.v.Heard, s.v.Leader = nil, nil, "b"
 		}, nil, list{"master_down"}},
 		{"brake", 1, func(s *scene) { s.v.Braked = "it doubts itself" }, list{"brake"}, nil},
-		{"the master is down for this node", 1, func(s *scene) { s.down(addr(1), "a") }, nil, list{"master_down"}},
-		{"the master rejects us", 1, see(1, func(_ *scene, o *detector.Observation) { o.AuthRejected = true }), nil, list{"master_down"}},
 		{"the master was never read", 1, see(1, func(_ *scene, o *detector.Observation) { o.Info = nil }), nil, list{"master_unseen"}},
 		{"the master was read long ago", 1, see(1, func(s *scene, o *detector.Observation) { o.InfoAt = s.now.Add(-time.Minute) }), nil, list{"master_unseen"}},
 		{"the master says that it is a replica", 1, info(1, func(i *detector.Info) { i.Role = raftfsm.RoleReplica }), nil, list{"master_role"}},
-		{"the master loads", 1, info(1, func(i *detector.Info) { i.Loading = true }), nil, list{"master_loading"}},
-		{"the master moves by itself", 1, info(1, func(i *detector.Info) { i.FailoverState = "waiting-for-sync" }), nil, list{"master_busy"}},
-		{"it does not", 1, info(1, func(i *detector.Info) { i.FailoverState = "no-failover" }), nil, nil},
-		{"the link is down", 1, info(2, func(i *detector.Info) { i.MasterLinkUp, i.MasterLinkDown = false, time.Second }), nil, list{"no_good_replica"}},
+		{"the master does not move by itself", 1, info(1, func(i *detector.Info) { i.FailoverState = "no-failover" }), nil, nil},
 		{"a full copy", 1, info(2, func(i *detector.Info) { i.SyncInProgress = true }), list{"syncing"}, list{"syncing"}},
 		{"online", 1, listed("online", 1000), nil, nil},
 		{"not online", 1, listed("wait_bgsave", 0), nil, list{"no_good_replica"}},
 		{"lags by the bound", 1, info(1, func(i *detector.Info) { i.Offset += 64 << 20 }), nil, nil},
 		{"lags by more", 1, info(1, func(i *detector.Info) { i.Offset += 64<<20 + 1 }), nil, list{"no_good_replica"}},
-		{"saves", 1, info(2, func(i *detector.Info) { i.Saving = true }), nil, list{"saving"}},
-		{"rewrites its AOF", 1, info(2, func(i *detector.Info) { i.Rewriting = true }), nil, list{"saving"}},
 		{"saves beside one that is no good", 2, func(s *scene) {
 			info(3, func(i *detector.Info) { i.MasterLinkUp = false })(s)
 			info(2, func(i *detector.Info) { i.Saving = true })(s)
@@ -138,10 +127,6 @@ func TestBlockers(t *testing.T) {
 				}
 			}
 		})
-	}
-	s := newScene(t, 1)
-	if _, b := failover.Preflight(s.view(), raftfsm.Addr{}); !slices.Equal(codes(t, b), list{"feature_level"}) {
-		t.Errorf("at level 1: %v; want %v", b, list{"feature_level"})
 	}
 }
 

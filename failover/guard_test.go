@@ -24,12 +24,12 @@ func TestAMasterThatLostItsData(t *testing.T) {
 	for _, c := range []struct {
 		name             string
 		master, replicas func(i *detector.Info)
-		off, newLeader   bool
+		newLeader        bool
 		later            time.Duration
 		replaced         bool
 	}{
-		{name: "no key is left", replaced: true},
-		{name: "a new leader sees it", newLeader: true, replaced: true},
+		{name: "a new leader sees that no key is left", newLeader: true, replaced: true},
+		{name: "a new leader sees that no key is left, and no replica is older", newLeader: true, replicas: func(i *detector.Info) { i.Uptime = 0 }, replaced: true},
 		{name: "it was written to since", master: func(i *detector.Info) { i.Keys, i.Written = 3, 3 }, replaced: true},
 		{
 			name: "it has loaded nothing, and as many keys were written since", replaced: true,
@@ -54,19 +54,23 @@ func TestAMasterThatLostItsData(t *testing.T) {
 		{name: "its append-only file is new, with a tenth of the data", master: sized(1<<20, newAOF), replicas: large, replaced: true},
 		{name: "a new leader sees a tenth of the data", newLeader: true, master: sized(1<<20, newAOF), replicas: large, replaced: true},
 		{name: "a new leader sees all data", newLeader: true, master: sized(9<<20, newAOF), replicas: large},
+		{name: "its append-only file is new, and it was written to since", master: func(i *detector.Info) { i.Keys, i.Written, i.Untouched = 3, 3, false; newAOF(i) }, replaced: true},
 		{name: "its append-only file seems new, with all data", master: sized(9<<20, newAOF), replicas: large},
 		{name: "its data takes less memory once it was loaded", master: sized(1<<20, func(i *detector.Info) { i.AOF = true }), replicas: large},
 		{name: "its size is not known", master: sized(0, newAOF), replicas: large},
 		{name: "both have little data", master: sized(50<<10, newAOF), replicas: func(i *detector.Info) { i.Size = 900 << 10 }},
 		{name: "a large key may have run out", master: sized(1<<20, newAOF), replicas: func(i *detector.Info) { i.Size, i.Expiring = 10<<20, 1 }},
 		{name: "its file is complete", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 1000, replID, 1001 }},
-		{name: "its dump is old", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 400, replID, 500 }, replaced: true},
 		{name: "its dump is of a history before that of the replicas", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 400, foreignID, 9000 }, replaced: true},
 		{name: "its dump is from before it had replicas", master: func(i *detector.Info) { i.Keys, i.Version = 400, "7.0.0" }, replaced: true},
 		{name: "its dump is of another history, and complete", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 1000, foreignID, 9000 }},
 		{name: "an old Redis does not say of which history its dump is", master: func(i *detector.Info) { i.Keys, i.Version = 400, "6.2.0" }},
 		{name: "its append-only file does not say it, either", master: func(i *detector.Info) { i.Keys, i.Version, i.AOF = 400, "7.0.0", true }},
-		{name: "its dump is a little old", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 900, replID, 500 }},
+		{name: "its dump is a little old", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 900, replID, 500 }, replaced: true},
+		{name: "its dump has all keys, and lacks changes of them", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 1000, replID, 500 }, replaced: true},
+		{name: "its dump lacks two PINGs", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 1000, replID, 973 }},
+		{name: "its dump lacks a key, which took as many bytes", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 999, replID, 973 }, replaced: true},
+		{name: "its append-only file begins with an older dump", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset, i.AOF = 1000, replID, 500, true }},
 		{
 			name: "keys ran out meanwhile", master: func(i *detector.Info) { i.Keys, i.ReplID2, i.SecondOffset = 0, replID, 1001 },
 			replicas: func(i *detector.Info) { i.Expiring = 1000 },
@@ -88,20 +92,12 @@ func TestAMasterThatLostItsData(t *testing.T) {
 		{name: "a minute has passed", later: time.Minute},
 		{name: "it loads its data", master: func(i *detector.Info) { i.Loading = true }},
 		{name: "the replicas were emptied, too", replicas: func(i *detector.Info) { i.Keys = 0 }},
-		{name: "the replicas have copied it", replicas: func(i *detector.Info) { i.ReplID, i.MasterLinkUp = own, true }},
 		{name: "the copy is under way", replicas: func(i *detector.Info) { i.SyncInProgress, i.Offset = true, 0 }, replaced: true},
 		{name: "a copy is being loaded", replicas: func(i *detector.Info) { i.SyncInProgress, i.Loading = true, true }},
-		{name: "the guard is off", off: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newScene(t, 2)
 			s.raise(raftfsm.Level)
-			if c.off {
-				s.apply(&raftlogv1.Command{
-					Header: &raftlogv1.Header{Level: raftfsm.Level},
-					Op:     &raftlogv1.Command_Set{Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: "restart-guard", Value: "no"}}}},
-				})
-			}
 			for n := 1; n <= 3; n++ {
 				s.see(addr(n), func(o *detector.Observation) { o.Info.Keys, o.Info.Uptime = 1000, time.Hour })
 			}

@@ -269,5 +269,5 @@ func (s *scene) switched() {
 			Address: f.To.Proto(), RunId: i.RunID, Role: i.Role, ReplId: i.ReplID, ReplId2: i.ReplID2, SecondOffset: i.SecondOffset, SyncedReplId: replID,
 		},
 	}}})
-	s.v.Memory.Open.Saved = f.Epoch
+	s.v.Memory.Follow.Saved = f.Epoch
 }

@@ -1,7 +1,9 @@
 package failover
 
 import (
+	"maps"
 	"slices"
+	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover/history"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
@@ -34,8 +36,8 @@ func pending(v observed.View) []raftfsm.Addr {
 }
 
 // readPending reads these instances again: the master may still step down, and a candidate become a master. A command waits in the connection of a
-// process that stands still, and is executed once that goes on, after the failover has ended; an earlier leader may send one late where an instance
-// cannot be fenced; and what was read before this leadership says nothing of what the last one did. Each is read twice, because the first answer of a
+// process that stands still, and is executed once that goes on, after the failover has ended; an earlier leader may send one late where it
+// cannot be locked out; and what was read before this leadership says nothing of what the last one did. Each is read twice, because the first answer of a
 // process that goes on may come before the command is executed. One that is down, or tells us nothing, is not waited for.
 func readPending(v observed.View) steps.Step {
 	var out []raftfsm.Addr
@@ -51,6 +53,27 @@ func readPending(v observed.View) steps.Step {
 		return nil
 	}
 	return steps.Measure{Instances: out, Reason: "what the last failover gave up is read again", For: v.ProbePeriod()}
+}
+
+// rememberLast notes when each instance of [pending] was first read since the failover ended.
+func rememberLast(v observed.View) observed.Last {
+	mem := v.Memory.Last
+	if mem.Since.IsZero() || justEnded(v) {
+		return observed.Last{Since: v.Now}
+	}
+	instances := pending(v)
+	if len(instances) == 0 {
+		mem.Reread = nil
+	}
+	for _, a := range instances {
+		o, _ := v.Observe(a)
+		if _, once := mem.Reread[a]; !once && o.InfoAt.After(mem.Since) {
+			reread := map[raftfsm.Addr]time.Time{a: o.InfoAt}
+			maps.Copy(reread, mem.Reread)
+			mem.Reread = reread
+		}
+	}
+	return mem
 }
 
 // undoStepDown makes a master of the committed one where a person has paused the group and it stepped down in a switchover that was

@@ -50,13 +50,13 @@ func (c *cluster) perform(step steps.Step) {
 	case steps.Save:
 		if r, ok := c.reach(m.Address); ok {
 			r.rewrite()
-			c.v.Memory.Open.Saved = step.Failover.Epoch
+			c.v.Memory.Follow.Saved = step.Failover.Epoch
 		} else {
-			c.v.Memory.Open.Unsaved++
+			c.v.Memory.Follow.Unsaved++
 			c.fail()
 		}
 	case steps.Move:
-		c.v.Memory.Open.Moved, c.v.Memory.Open.MovedEarly = step.Failover.Epoch, len(c.v.Unaware) > 0
+		c.v.Memory.Move.Epoch, c.v.Memory.Move.Early = step.Failover.Epoch, len(c.v.Unaware) > 0
 	case steps.Repoint:
 		for _, a := range step.Actions {
 			c.repoint(a)
@@ -149,6 +149,9 @@ func (c *cluster) promote(f *raftfsm.Failover) {
 			c.stepDown(v, f, old, r)
 		}
 	}
+	if old := c.server(f.From); f.LostRunID != "" && f.LostRunID == old.runID && r.keys < old.keys-old.written && !r.flushed {
+		c.t.Fatalf("%s has %d keys, and is to save the data of %s, which has loaded %d", r.addr, r.keys, old.addr, old.keys-old.written)
+	}
 	r.promote()
 	if c.interrupted(promoted) {
 		return
@@ -182,7 +185,7 @@ func (c *cluster) blame(a raftfsm.Addr, why string) {
 	mem := &c.v.Memory
 	mem.Attempts.Failed = with(mem.Attempts.Failed, a, mem.Attempts.Failed[a]+1)
 	mem.Attempts.At, mem.Attempts.Why = c.now, fmt.Sprintf("%s: %s", a, why)
-	mem.Attempts.Avoid = with(mem.Attempts.Avoid, a, c.now.Add(10*time.Millisecond<<min(mem.Attempts.Failed[a]-1, 7)))
+	mem.Follow.Avoid = with(mem.Follow.Avoid, a, c.now.Add(10*time.Millisecond<<min(mem.Attempts.Failed[a]-1, 7)))
 	c.say("%s is not promoted: it %s", a, why)
 }
 
@@ -204,7 +207,9 @@ func (c *cluster) stepDown(v observed.View, f *raftfsm.Failover, old, to *redis)
 		return why
 	}
 	if stage == candidates.StageBegin {
-		to.replicate(old, c.now)
+		if to.replicate(old, c.now); to.offset < old.offset {
+			return to.addr.String() + " lacks writes that the old master has"
+		}
 		c.lead(old, to)
 		c.say("%s gives way to %s, which has all of its writes", f.From, f.To)
 	}
@@ -290,20 +295,20 @@ func (c *cluster) repoint(a steps.Follow) {
 	r, ok := c.reach(a.Addr)
 	head, there := c.reach(c.master().Address)
 	if !ok || !there {
-		c.v.Memory.Attempts.Avoid = with(c.v.Memory.Attempts.Avoid, a.Addr, c.now.Add(100*time.Millisecond))
+		c.v.Memory.Follow.Avoid = with(c.v.Memory.Follow.Avoid, a.Addr, c.now.Add(100*time.Millisecond))
 		return
 	}
 	v, was, is := c.view(), r.info(c.servers, c.now), head.info(c.servers, c.now)
 	m := v.Master
 	c.ask(a.Addr, m.Address)
 	if _, wrong := topology.Misdirected(v, a.Addr, was, is); !wrong {
-		c.v.Memory.Attempts.Avoid = with(c.v.Memory.Attempts.Avoid, a.Addr, c.now.Add(100*time.Millisecond))
+		c.v.Memory.Follow.Avoid = with(c.v.Memory.Follow.Avoid, a.Addr, c.now.Add(100*time.Millisecond))
 		return
 	}
 	taken := history.Taken(v, a.Addr, was)
 	c.lead(r, head)
 	r.rewrite()
-	c.v.Memory.Repointed = with(c.v.Memory.Repointed, a.Addr, c.now)
+	c.v.Memory.Follow.Repointed = with(c.v.Memory.Follow.Repointed, a.Addr, c.now)
 	f := lastFrom(m, a.Addr)
 	lost := ""
 	if a.Demote && m.Options.KeepLostWrites {
@@ -314,7 +319,7 @@ func (c *cluster) repoint(a steps.Follow) {
 	correct := &raftlogv1.Correct{Master: "m", Generation: m.Generation, Instance: a.Addr.Proto(), Kind: raftfsm.CorrectionRepointed, Taken: taken}
 	switch {
 	case a.Demote && f != nil && f == m.Failover:
-		c.v.Memory.Open.OldMaster = was
+		c.v.Memory.Follow.OldMaster = was
 		c.record(raftfsm.StepDemote, a.Addr)
 	case a.Demote && f != nil:
 		promoted, _ := m.Instance(f.To)
@@ -328,12 +333,19 @@ func (c *cluster) repoint(a steps.Follow) {
 	c.say("%s is told to follow %s: %s%s", a.Addr, m.Address, a.Reason, lost)
 }
 
-// lead tells an instance to follow a master, which must not cost it its data.
+// lead tells an instance to follow a master, which must not cost it its data unless an operator has ordered that.
 func (c *cluster) lead(r, master *redis) {
-	if r.keys > 0 && master.keys == 0 && !master.flushed {
+	if r.keys > 0 && master.keys == 0 && !master.flushed && !c.emptyChosen {
 		c.t.Fatalf("%s has %d keys, and is told to follow %s, which has none", r.addr, r.keys, master.addr)
 	}
 	r.follow(master.addr)
+}
+
+// choose notes which master an operator wants for a group that is held.
+func (c *cluster) choose(master raftfsm.Addr) {
+	if m := c.master(); m.Hold != nil {
+		c.emptyChosen = master == m.Address && strings.Contains(m.Hold.Reason, "which has none")
+	}
 }
 
 // try applies a command that may be refused.

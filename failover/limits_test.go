@@ -7,7 +7,6 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover"
-	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -90,17 +89,4 @@ func (s *scene) fence(replicas ...raftfsm.Addr) {
 		c.Found = append(c.Found, &raftlogv1.WriteLimits{Instance: in.Addr.Proto(), MaxLag: 10})
 	}
 	s.apply(&raftlogv1.Command{Header: &raftlogv1.Header{Level: 7}, Op: &raftlogv1.Command_Fence{Fence: c}})
-}
-
-// A replica that was given up is promoted only where a person orders it.
-func TestWhoIsNotInTheFenceIsNotPromoted(t *testing.T) {
-	s := newScene(t, 2)
-	s.raise(7)
-	s.fence(addr(3))
-	if sel := candidates.Select(s.view(), raftfsm.Addr{}); sel.Best != addr(3) || sel.Candidates[1].Rejection != candidates.RejectFence {
-		t.Errorf("got %+v; want %s alone", sel, addr(3))
-	}
-	if sel := candidates.SelectOrdered(s.view(), addr(2)); !sel.OK {
-		t.Errorf("got %+v; want %s, as ordered", sel, addr(2))
-	}
 }

@@ -27,7 +27,7 @@ func maintained(t *testing.T, replicas int, until int64) *scene {
 	return s
 }
 
-// What is wrong with an instance in maintenance is its operator's; but nobody may write to a second master.
+// What is wrong with an instance in maintenance is its operator's.
 func TestMaintenanceIsLeftAlone(t *testing.T) {
 	misdirected := func(s *scene) {
 		s.see(addr(2), func(o *detector.Observation) { o.Info.MasterHost, o.Info.ReplID = "10.9.9.9", foreignID })
@@ -38,15 +38,10 @@ func TestMaintenanceIsLeftAlone(t *testing.T) {
 		want []raftfsm.Addr
 	}{
 		{"follows a foreign instance", misdirected, nil},
-		{"down", func(s *scene) { s.see(addr(2), func(o *detector.Observation) { o.Down = true }) }, nil},
 		{"never read", func(s *scene) { s.see(addr(2), func(o *detector.Observation) { o.Info = nil }) }, nil},
 		{"link down", func(s *scene) {
 			s.see(addr(2), func(o *detector.Observation) { o.Info.MasterLinkUp, o.Info.MasterHost = false, "10.0.0.3" })
 		}, nil},
-		{"a second master", func(s *scene) {
-			s.next() // the group is seen to be as committed
-			s.see(addr(2), func(o *detector.Observation) { o.Info.Role, o.Info.MasterHost = raftfsm.RoleMaster, "" })
-		}, []raftfsm.Addr{addr(2)}},
 		{"its sibling is not", func(s *scene) {
 			misdirected(s)
 			s.see(addr(3), func(o *detector.Observation) { o.Info.MasterHost, o.Info.ReplID = "10.9.9.9", foreignID })

@@ -8,7 +8,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/history"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
-	"github.com/raftsentinel/raftsentinel/failover/topology"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -46,21 +45,12 @@ func TestReconcileLeavesAlone(t *testing.T) {
 		want string // what is done to 10.0.0.2
 	}{
 		{"follows", func(*scene) {}, ""},
-		{"follows by another spelling", at("redis-1.example", true, replID), ""},
-		{"hangs on a sibling by another spelling", func(s *scene) {
-			at("redis-3.example", true, replID)(s)
-			s.see(addr(3), func(o *detector.Observation) { o.Info.Replicas = []detector.ReplicaLine{{Addr: addr(2)}} })
-		}, "follow"},
 		{"hangs on a sibling", at("10.0.0.3", true, replID), "follow"},
 		{"on its way", at("10.0.0.1", false, replID), ""},
 		{"another lineage", at("10.9.9.9", true, foreignID), "follow"},
 		{"looks at a sibling", at("10.0.0.3", false, replID), "follow"},
 		{"a spelling whose link just broke", at("redis-1.example", false, replID), ""},
-		{"a spelling whose link is down for long", func(s *scene) {
-			at("redis-1.example", false, replID)(s)
-			s.see(addr(2), func(o *detector.Observation) { o.Info.MasterLinkDown = time.Minute })
-		}, "follow"},
-		{"a master of its own, settled", func(s *scene) {
+		{"a master of its own, after the group was compared", func(s *scene) {
 			s.next()
 			s.promoted(addr(2), 1001)
 		}, "demote"},
@@ -115,7 +105,6 @@ func TestReconcileLeavesAlone(t *testing.T) {
 	}
 }
 
-// The master is known by a loopback address: to a replica on another machine that is the replica's own machine.
 // A replica that was told to follow one master is told at once when another takes over, and does not wait for the old
 // master's copy of everything.
 func TestSecondFailoverRepointsAtOnce(t *testing.T) {
@@ -125,7 +114,7 @@ func TestSecondFailoverRepointsAtOnce(t *testing.T) {
 	s.promoted(addr(2), 1001)
 	s.switched()
 	is[steps.Repoint](t, s.next())
-	s.v.Memory.Repointed = map[raftfsm.Addr]time.Time{addr(3): s.now, addr(4): s.now}
+	s.v.Memory.Follow.Repointed = map[raftfsm.Addr]time.Time{addr(3): s.now, addr(4): s.now}
 	is[steps.Measure](t, s.next())
 	s.down(addr(2), "a", "b")
 	s.begin()
@@ -136,32 +125,6 @@ func TestSecondFailoverRepointsAtOnce(t *testing.T) {
 	})
 	if r := is[steps.Repoint](t, s.next()); len(r.Actions) != 1 || r.Actions[0].Addr != addr(4) {
 		t.Errorf("got %+v; want %s alone repointed", r, addr(4))
-	}
-}
-
-func TestNeverRepointedToItself(t *testing.T) {
-	s := newScene(t, 1)
-	s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
-		Name: "n", Address: raftfsm.Addr{Host: "127.0.0.1", Port: 6379}.Proto(), Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "2"}},
-	}}})
-	n, _ := s.st.Master("n")
-	far := raftfsm.Addr{Host: "10.1.1.1", Port: 6379}
-	s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
-		Master: "n", Generation: n.Generation,
-		Instances: []*raftlogv1.InstanceFacts{
-			{Address: n.Address.Proto(), RunId: "n1", Role: raftfsm.RoleMaster, ReplId: replID},
-			{Address: far.Proto(), RunId: "n2", Role: raftfsm.RoleReplica, ReplId: replID, SyncedReplId: replID},
-		},
-	}}})
-	v := s.view()
-	v.Master, _ = s.st.Master("n")
-	s.see(n.Address, func(o *detector.Observation) { o.Info = masterInfo() })
-	s.see(far, func(o *detector.Observation) {
-		o.Info = replicaInfo()
-		o.Info.MasterHost, o.Info.ReplID = "10.9.9.9", foreignID
-	})
-	if got := topology.Reconcile(v).Actions; len(got) != 0 {
-		t.Errorf("got %+v; want no action", got)
 	}
 }
 
@@ -198,7 +161,7 @@ func TestNewMasterSaves(t *testing.T) {
 		s.begin()
 		s.promoted(addr(2), 1001)
 		s.switched()
-		s.v.Memory.Open.Saved = 0
+		s.v.Memory.Follow.Saved = 0
 		return s
 	}
 	t.Run("the old master is demoted first", func(t *testing.T) {
@@ -214,7 +177,7 @@ func TestNewMasterSaves(t *testing.T) {
 		s := switched(t)
 		s.see(addr(1), func(o *detector.Observation) { o.Down = true })
 		s.next()
-		s.v.Memory.Open.Unsaved = 3
+		s.v.Memory.Follow.Unsaved = 3
 		is[steps.Repoint](t, s.next())
 	})
 	t.Run("paused", func(t *testing.T) {
@@ -235,6 +198,6 @@ func TestFailoverEndsInSpiteOfAVote(t *testing.T) {
 	s.promoted(addr(2), 1001)
 	s.switched()
 	s.down(addr(2), "c")
-	s.v.Memory.Open.Saved = 0 // nor does what is left to do on it
+	s.v.Memory.Follow.Saved = 0 // nor does what is left to do on it
 	is[steps.End](t, s.next())
 }

@@ -36,9 +36,9 @@ func (n *node) forget(now time.Time) {
 	n.asked, n.readAt, n.turned = map[raftfsm.Addr]bool{}, map[raftfsm.Addr]uint64{}, map[raftfsm.Addr]time.Time{}
 }
 
-// infoEvery is how often an instance is read where nothing happens: a new master every second, for a minute.
+// infoEvery is how often an instance is read where nothing happens: a new master every second for a minute, and one with max-failover-loss-milliseconds always.
 func (n *node) infoEvery(a raftfsm.Addr, c *cluster) time.Duration {
-	if turned, ok := n.turned[a]; ok && a == c.master().Address && c.now.Sub(turned) < time.Minute {
+	if turned, ok := n.turned[a]; a == c.master().Address && (ok && c.now.Sub(turned) < time.Minute || c.master().Options.MaxFailoverLoss > 0) {
 		return time.Second
 	}
 	return 10 * time.Second

@@ -73,7 +73,7 @@ func Preflight(v observed.View, to raftfsm.Addr) (candidates.Selection, []Blocke
 	return sel, append(blockers, noCandidate(v, sel, to)...)
 }
 
-// standing are the blockers that both kinds have in common.
+// standing returns the blockers that both kinds have in common.
 func standing(v observed.View) []Blocker {
 	var out []Blocker
 	m := v.Master
@@ -90,7 +90,7 @@ func standing(v observed.View) []Blocker {
 	return out
 }
 
-// masterUnfit is why nobody can switch over from the master without loss.
+// masterUnfit returns why nobody can switch over from the master without loss.
 func masterUnfit(v observed.View) (Blocker, bool) {
 	m := v.Master
 	o, seen := v.Observe(m.Address)
@@ -141,7 +141,7 @@ func noCandidate(v observed.View, sel candidates.Selection, to raftfsm.Addr) []B
 			code = BlockNoGoodReplica
 		}
 		if to.IsZero() || c.Addr == to {
-			why = append(why, c.Addr.String()+" "+c.Detail)
+			why = append(why, c.Addr.String()+": "+c.Detail)
 		}
 	}
 	return []Blocker{{code, "no replica can be promoted: " + text.Few(why, "; ")}}

@@ -9,11 +9,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// refusal is why the master refuses all writes, or may. INFO says how many replicas are in sync, and of min-replicas-to-write only that it is not 0: how many the
+// refusal returns why the master refuses all writes, or may. INFO says how many replicas are in sync, and of min-replicas-to-write only that it is not 0: how many the
 // fence needs is known.
 func refusal(v observed.View) []Blocker {
 	m, needs := v.Master, 1
@@ -46,16 +47,18 @@ type Readiness struct {
 	Complete bool
 	// lossy: the best one lacks writes, and would take over at once all the same.
 	lossy bool
+	// next is what the rules would do.
+	next steps.Step
 }
 
-// Faults are the blockers of a group that is to have a successor: that it has no replica at all is what an operator may want.
+// Faults returns the blockers of a group that is to have a successor: that it has no replica at all is what an operator may want.
 func (r Readiness) Faults() []Blocker {
 	return slices.DeleteFunc(slices.Clone(r.Blockers), func(b Blocker) bool {
 		return b.Code == BlockNoReplica || b.Code == BlockReplication && r.Complete
 	})
 }
 
-// CheckQuorum is the answer to SENTINEL CKQUORUM in Redis Sentinel's form, without the leading OK or NOQUORUM.
+// CheckQuorum returns the answer to SENTINEL CKQUORUM in Redis Sentinel's form, without the leading OK or NOQUORUM.
 func (r Readiness) CheckQuorum() (ok bool, text string) {
 	var why []string
 	verdict := "A failover would lose writes now"
@@ -77,41 +80,37 @@ func (r Readiness) CheckQuorum() (ok bool, text string) {
 	return false, text + ". " + verdict + ": " + strings.Join(why, "; ")
 }
 
-// Ready judges a group by the state and by what was read last. It is cheap where nothing is amiss.
+// Ready judges a group by the state and by what was read last. The rules decide: it finds nothing in the way only where [Next] would replace the master. They
+// stop at the first obstacle, and Ready names all.
 func Ready(v observed.View) Readiness {
 	r := Readiness{Blockers: unwilling(v), Quorum: voting(v, v.Master.Options.Quorum)}
 	if v.Master.Unverified {
 		return r
 	}
+	r.next = predict(v)
 	without, broken := successors(v)
 	r.Blockers, r.Warnings = append(r.Blockers, without...), slices.Concat(broken, formerLogin(v), copiedAddresses(v), refusal(v))
+	switch why := waitsFor(r.next); {
+	case takesOver(r.next): // also of a group that is held
+		if i := slices.IndexFunc(r.Blockers, func(b Blocker) bool { return b.Code == BlockHeld }); i >= 0 {
+			r.Warnings, r.Blockers = append(r.Warnings, r.Blockers[i]), slices.Delete(r.Blockers, i, i+1)
+		}
+	case why != "" && v.Master.IsODown():
+		r.Blockers = append(r.Blockers, Blocker{BlockWaiting, why})
+	case len(r.Blockers) == 0 && !v.Master.IsODown():
+		r.Blockers = heldBack(v, r.next)
+	}
 	if slices.ContainsFunc(without, func(b Blocker) bool { return b.Code == BlockReplication }) {
 		if best := candidates.Select(v, raftfsm.Addr{}).Best; !best.IsZero() {
 			lacks, known := candidates.Missing(v, best)
 			r.Complete = known && lacks <= candidates.Bearable(v.Master.Options)
-			r.lossy = known && takesOverAtOnce(v, best)
-		}
-	}
-	if candidates.HoldEnds(v) && candidates.HeldBy(v, candidates.Select(v, raftfsm.Addr{})) == "" { // a failover would come all the same
-		r.Blockers = slices.DeleteFunc(r.Blockers, func(b Blocker) bool {
-			if b.Code == BlockHeld {
-				r.Warnings = append(r.Warnings, b)
-			}
-			return b.Code == BlockHeld
-		})
-	}
-	if v.Master.IsODown() {
-		sel := candidates.Select(v, raftfsm.Addr{})
-		if until, why := candidates.Waits(v, sel); !until.IsZero() {
-			r.Blockers = append(r.Blockers, Blocker{BlockWaiting, why + ", until " + until.UTC().Format(observed.Clock)})
-		} else if a := candidates.Await(v, sel.Best); a != nil && (a.UntilMs == 0 || a.UntilMs > v.Now.UnixMilli()) {
-			r.Blockers = append(r.Blockers, Blocker{BlockWaiting, candidates.Awaited(v, a)})
+			r.lossy = known && waitsFor(r.next) == ""
 		}
 	}
 	return r
 }
 
-// unwilling is what stands in the way of an automatic failover apart from the replicas.
+// unwilling returns what stands in the way of an automatic failover apart from the replicas.
 func unwilling(v observed.View) []Blocker {
 	m := v.Master
 	out := append(standing(v), unverifiedBlocker(v)...)
@@ -143,7 +142,7 @@ func unwilling(v observed.View) []Blocker {
 	return out
 }
 
-// uncommittable is what keeps the voters from agreeing on a decision that takes so many of them, and a majority in any case.
+// uncommittable returns what keeps the voters from agreeing on a decision that takes so many of them, and a majority in any case.
 func uncommittable(v observed.View, quorum int) []Blocker {
 	var out []Blocker
 	q := voting(v, quorum)
@@ -164,7 +163,7 @@ func uncommittable(v observed.View, quorum int) []Blocker {
 	return out
 }
 
-// voting is who could agree on a decision that takes so many voters.
+// voting returns who could agree on a decision that takes so many voters.
 func voting(v observed.View, quorum int) QuorumCheck {
 	heard := Usable(v.State, v.Self, v.Leader, v.Heard)
 	return CheckQuorum(heard, heard-len(notProbing(v)), v.State.Voters(), quorum)
@@ -193,7 +192,7 @@ func notProbing(v observed.View) []string {
 	return out
 }
 
-// unlisted is why a master of which the state knows no replica may have one.
+// unlisted returns why a master of which the state knows no replica may have one.
 func unlisted(v observed.View) (Blocker, bool) {
 	m := v.Master
 	o, _ := v.Observe(m.Address)
@@ -234,7 +233,7 @@ func successors(v observed.View) (blockers, warnings []Blocker) {
 		}
 	}
 	if able {
-		return beyondMaxLoss(v), broken
+		return nil, broken
 	}
 	blockers = noCandidate(v, candidates.Select(v, raftfsm.Addr{}), raftfsm.Addr{})
 	return append(blockers, slices.DeleteFunc(broken, func(b Blocker) bool {
@@ -242,22 +241,7 @@ func successors(v observed.View) (blockers, warnings []Blocker) {
 	})...), nil
 }
 
-// beyondMaxLoss returns a blocker where the best replica has lost its link and lacks more than max-failover-loss-milliseconds allows. One that has a link
-// is not judged: what it lacked when it was read has come since.
-func beyondMaxLoss(v observed.View) []Blocker {
-	most := v.Master.Options.MaxFailoverLoss
-	if most == 0 || v.Master.IsODown() {
-		return nil
-	}
-	best := candidates.Select(v, raftfsm.Addr{}).Best
-	if i, _ := v.Info(best); i == nil || i.MasterLinkUp || takesOverAtOnce(v, best) {
-		return nil
-	}
-	return []Blocker{{BlockReplication, fmt.Sprintf("replica %s has no link to the master, and lacks more writes than max-failover-loss-milliseconds (%d) allows: "+
-		"it would take over by an order alone", best, most.Milliseconds())}}
-}
-
-// faulty is what somebody has to repair at a replica, whether or not it could be promoted for want of a better one.
+// faulty returns what somebody has to repair at a replica, whether or not it could be promoted for want of a better one.
 func faulty(v observed.View, a raftfsm.Addr, o detector.Observation) (Blocker, bool) {
 	switch cut := cutOff(v, a, o); {
 	case o.Down:
@@ -277,7 +261,7 @@ func faulty(v observed.View, a raftfsm.Addr, o detector.Observation) (Blocker, b
 	return Blocker{}, false
 }
 
-// formerLogin is what has to be done where the login that was set is not accepted.
+// formerLogin returns what has to be done where the login that was set is not accepted.
 func formerLogin(v observed.View) []Blocker {
 	var at []string
 	for _, in := range v.Master.Instances {
@@ -319,7 +303,7 @@ func copiedAddresses(v observed.View) []Blocker {
 // linkTimeout is for how long a replica may be without a link before somebody has to look at it: Redis connects anew every second.
 const linkTimeout = 10 * time.Second
 
-// cutOff is for how long a replica has had no link to a master that answers; 0 where it has one, or nothing is known of it. A master
+// cutOff returns for how long a replica has had no link to a master that answers; 0 where it has one, or nothing is known of it. A master
 // that is silent leaves none of them a link.
 func cutOff(v observed.View, a raftfsm.Addr, o detector.Observation) time.Duration {
 	i := o.Info

@@ -93,7 +93,7 @@ func TestReady(t *testing.T) {
 				o.Info = replicaInfo()
 				o.Info.MasterLinkUp, o.Info.MasterLinkDown, o.Info.SyncInProgress, o.Info.Uptime = false, -1, true, time.Hour
 			})
-		}, list{"syncing"}, nil, bad + "no replica can be promoted: 10.0.0.2:6379 is getting its first copy"},
+		}, list{"syncing"}, nil, bad + "no replica can be promoted: 10.0.0.2:6379: is getting its first copy"},
 		{"it waits for the copy to begin", 0, func(s *scene) {
 			s.fact(addr(2), raftfsm.RoleReplica, foreignID, "")
 			s.see(addr(2), func(o *detector.Observation) {
@@ -103,7 +103,7 @@ func TestReady(t *testing.T) {
 			s.see(addr(1), func(o *detector.Observation) {
 				o.Info.Replicas = []detector.ReplicaLine{{Addr: addr(2), State: "wait_bgsave"}}
 			})
-		}, list{"syncing"}, nil, bad + "no replica can be promoted: 10.0.0.2:6379 waits for a full copy"},
+		}, list{"syncing"}, nil, bad + "no replica can be promoted: 10.0.0.2:6379: waits for a full copy"},
 		{"one copies, another is there", 2, func(s *scene) { s.see(addr(2), func(o *detector.Observation) { o.Info.SyncInProgress = true }) }, nil, nil, well},
 		{"paused", 2, func(s *scene) {
 			s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "disks"}}})

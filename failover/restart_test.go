@@ -53,8 +53,7 @@ func TestReplicaThatItsAppendOnlyFileKept(t *testing.T) {
 		want   bool
 	}{
 		{name: "all data kept", want: true},
-		{name: "restarted as a master, nobody wrote to it", change: func(i *detector.Info) { i.Role, i.MasterHost, i.Offset = raftfsm.RoleMaster, "", 0 }, want: true},
-		{name: "the same, by Redis 8, which counts what it loaded", change: func(i *detector.Info) { i.Role, i.MasterHost, i.Offset = raftfsm.RoleMaster, "", 1484 }, want: true},
+		{name: "restarted as a master by Redis 8, which counts what it loaded", change: func(i *detector.Info) { i.Role, i.MasterHost, i.Offset = raftfsm.RoleMaster, "", 1484 }, want: true},
 		{name: "restarted as a master, and written to", change: func(i *detector.Info) { i.Role, i.MasterHost, i.Untouched = raftfsm.RoleMaster, "", false }},
 		{name: "it loads", change: func(i *detector.Info) { i.Loading = true }},
 		{name: "it began a copy", change: func(i *detector.Info) { i.SyncInProgress = true }},

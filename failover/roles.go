@@ -2,6 +2,7 @@ package failover
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -44,7 +45,7 @@ func compareRoles(v observed.View) steps.Step {
 	if all := history.NeverHad(v, master); len(all) > 0 {
 		return topology.Hold(v, all, fmt.Sprintf("%s came back with keys that the committed master %s never had, which took over because nobody had any", observed.Join(all), m.Address))
 	}
-	if v.Memory.Alone {
+	if v.Memory.Roles.Alone {
 		return nil
 	}
 	var rivals []raftfsm.Addr
@@ -68,6 +69,19 @@ func compareRoles(v observed.View) steps.Step {
 	return topology.Hold(v, rivals, fmt.Sprintf("%s and the committed master %s both say that they are masters, and both take writes", observed.Join(rivals), m.Address))
 }
 
+// rememberRoles notes whether the committed master was seen to be the only one since its last absence.
+func rememberRoles(v observed.View, absence observed.Absence) observed.Roles {
+	if v.Master.Resting() {
+		return observed.Roles{Rested: v.Now, HeldEmpty: topology.RememberEmpty(v)}
+	}
+	mem := v.Memory.Roles
+	mem.HeldEmpty = topology.RememberEmpty(v)
+	still := mem.Alone && absence.Ended.Equal(v.Memory.Master.Absence.Ended)
+	v.Memory.Master.Absence = absence
+	mem.Alone = !absence.Away && (still || alone(v))
+	return mem
+}
+
 // alone reports whether the committed master says that it is one, and none of the others that answer does, as read since it was away last. In a
 // restored group one that does not answer may be the true master, unless the committed one has listed it since.
 func alone(v observed.View) bool {
@@ -80,7 +94,7 @@ func alone(v observed.View) bool {
 			if m.Restored && !m.Enforce && in.Unconfirmed && in.Maintenance == nil {
 				return false
 			}
-		case !ok || o.Info == nil || v.Now.Sub(o.InfoAt) > observed.RestAge || o.InfoAt.Before(v.Memory.Absence.Ended), o.InfoAt.Before(v.Memory.Rested):
+		case !ok || o.Info == nil || v.Now.Sub(o.InfoAt) > observed.RestAge || o.InfoAt.Before(v.Memory.Master.Absence.Ended), o.InfoAt.Before(v.Memory.Roles.Rested):
 			return false
 		case !primary && history.Foreign(v, in, o.Info):
 		case (o.Info.Role == raftfsm.RoleMaster) != primary:
@@ -90,7 +104,7 @@ func alone(v observed.View) bool {
 	return v.Answers(m.Address)
 }
 
-// beyond are the replicas of a restored group that hold what the committed master may never have had, and do not look for it: their
+// beyond returns the replicas of a restored group that hold what the committed master may never have had, and do not look for it: their
 // master may be one that was promoted since, and out of reach. To have them follow the committed one would throw that away.
 func beyond(v observed.View, master *detector.Info) []raftfsm.Addr {
 	if !v.Master.Restored {
@@ -116,7 +130,7 @@ func beyond(v observed.View, master *detector.Info) []raftfsm.Addr {
 // replacedWhileAway adopts the one other master, which was promoted while the committed one was away, where neither that one, as it came back, nor a
 // replica has anything that it lacks. nil where it is not so: then only a person can choose.
 func replacedWhileAway(v observed.View, rivals []raftfsm.Addr) steps.Step {
-	away := v.Memory.Absence
+	away := v.Memory.Master.Absence
 	if len(rivals) != 1 || away.Back == nil || v.Now.Sub(away.Ended) > topology.ConnectTime {
 		return nil
 	}
@@ -153,13 +167,16 @@ func nothingPast(back, promoted *detector.Info) bool {
 // restartedAsReplica is how long a master is left a replica that a restart has made one: by its configuration, and by nobody's order.
 const restartedAsReplica = time.Second
 
+// withdrawnWithin is how long votes against another master that answers are waited for to be withdrawn. Clients are named a replica meanwhile.
+const withdrawnWithin = 10 * time.Second
+
 // crossedByHand is how long a master is left a replica that somebody has made one during a failover, or within crossedFor of its end. That order was meant for
 // the roles of before. A new master is read every second, so that nobody takes writes for less than two.
 const crossedByHand, crossedFor = 500 * time.Millisecond, 10 * time.Second
 
 func crossed(v observed.View) bool {
 	all := v.Failovers()
-	return v.Master.Failover != nil || len(all) > 0 && v.Memory.ReplicaSince.Sub(time.UnixMilli(all[0].EndedAtMs)) < crossedFor
+	return v.Master.Failover != nil || len(all) > 0 && v.Memory.Master.ReplicaSince.Sub(time.UnixMilli(all[0].EndedAtMs)) < crossedFor
 }
 
 // contradicted returns what to do where the committed master says that it is a replica.
@@ -171,8 +188,14 @@ func contradicted(v observed.View, master *detector.Info, masters []raftfsm.Addr
 	if successor, ok := history.Successor(v); ok && !v.HeldDown(successor) {
 		return steps.Adopt{Address: successor, Reason: fmt.Sprintf("it was promoted from among the replicas, and %s is a replica", m.Address)}
 	}
+	if !slices.ContainsFunc(masters, func(a raftfsm.Addr) bool { return !awaitsDemotion(v, a, master) }) {
+		masters = nil // all or none: beside a further master an old one may have the most data
+	}
 	if step := swapped(v, master, masters); step != nil {
 		return step
+	}
+	if slices.ContainsFunc(masters, v.HeldDown) && !m.Enforce && v.Now.Sub(v.Memory.Master.ReplicaSince) < withdrawnWithin {
+		return steps.Measure{Instances: masters, Reason: "votes against an instance that answers may be about to be withdrawn", For: v.ProbePeriod()}
 	}
 	if len(masters) > 0 && (!m.Enforce || history.Emptied(v, m.Address, master)) {
 		return topology.Hold(v, masters, fmt.Sprintf("%s says that it is a master, the committed master %s that it is a replica, and it was not promoted from among the replicas",
@@ -191,7 +214,7 @@ func contradicted(v observed.View, master *detector.Info, masters []raftfsm.Addr
 	if crossed(v) {
 		patience = min(patience, crossedByHand)
 	}
-	if wait := v.Now.Sub(v.Memory.ReplicaSince); wait < patience {
+	if wait := v.Now.Sub(v.Memory.Master.ReplicaSince); wait < patience {
 		return steps.Measure{
 			Instances: v.Members(), Reason: "the master says that it is a replica",
 			For: min(v.ProbePeriod(), patience-wait),
@@ -199,15 +222,24 @@ func contradicted(v observed.View, master *detector.Info, masters []raftfsm.Addr
 	}
 	at, _ := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
 	if owner, known := v.State.Owner(at); known && owner.Name != m.Name && v.Fact().Replaced {
-		return open(v, v.Memory.ReplicaSince, fmt.Sprintf("another process has the address of %s and is a replica of %s, which belongs to master %s", m.Address, at, owner.Name), "")
+		return open(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("another process has the address of %s and is a replica of %s, which belongs to master %s", m.Address, at, owner.Name), "")
 	}
-	if stale := v.Unread(); len(stale) > 0 && v.Now.Sub(v.Memory.ReplicaSince) < 2*m.Options.DownAfter {
+	if stale := v.Unread(); len(stale) > 0 && v.Now.Sub(v.Memory.Master.ReplicaSince) < 2*m.Options.DownAfter {
 		return steps.Measure{Instances: stale, Reason: "the master says that it is a replica", For: v.ProbePeriod()}
 	}
-	return appoint(v, v.Memory.ReplicaSince, fmt.Sprintf("%s says that it is a replica", m.Address))
+	return appoint(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("%s says that it is a replica", m.Address))
 }
 
-// swapped is what to do where a restart has changed the roles: the committed master follows another member that says it is a master, as the files of
+// awaitsDemotion reports whether the master at a was left over by a failover, and nobody has failed back to it: the committed master follows a different member, and has
+// not copied its data.
+func awaitsDemotion(v observed.View, a raftfsm.Addr, master *detector.Info) bool {
+	i, _ := v.Info(a)
+	at, _ := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
+	_, member := v.Master.Instance(at)
+	return member && at != a && !master.History().SameHistory(i.History()) && history.LeftByFailover(v, a)
+}
+
+// swapped returns what to do where a restart has changed the roles: the committed master follows another member that says it is a master, as the files of
 // both have it. Redis has copied the data of that one, or is about to; nil where it is not so.
 func swapped(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
 	at, err := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
@@ -222,7 +254,7 @@ func swapped(v observed.View, master *detector.Info, masters []raftfsm.Addr) ste
 		return steps.Reappoint{Reason: fmt.Sprintf("it was restarted as a replica of %s, which has no data", at)}
 	case master.InSync() && master.History().SameHistory(i.History()):
 		return steps.Adopt{Address: at, Reason: fmt.Sprintf("a restart has made it the master and %s its replica, which has its data", v.Master.Address)}
-	case v.Now.Sub(v.Memory.ReplicaSince) < observed.FailoverTimeout(v.Master.Options):
+	case v.Now.Sub(v.Memory.Master.ReplicaSince) < observed.FailoverTimeout(v.Master.Options):
 		return steps.Measure{Instances: v.Members(), Reason: fmt.Sprintf("a restart has made the master a replica of %s, whose data it copies", at), For: v.ProbePeriod()}
 	}
 	return nil
@@ -231,18 +263,28 @@ func swapped(v observed.View, master *detector.Info, masters []raftfsm.Addr) ste
 // Where nobody is the master, one is appointed: the committed one where no replica has better data, else the best replica. An instance that has, or had since it
 // started, a link to a master outside the group is left to an operator, and so is whoever copied its data.
 
-// appoint is what to do about a group whose committed master answers, and says that it is a replica.
+// appoint returns what to do about a group whose committed master answers, and says that it is a replica.
 func appoint(v observed.View, since time.Time, reason string) steps.Step {
 	master, _ := v.Info(v.Master.Address)
 	own, sel := candidates.Claim(v, master), candidates.Select(v, raftfsm.Addr{})
 	best, _ := v.Info(sel.Best)
+	if best != nil && best.MasterLinkUp && history.LooksFor(v.Master, best) && best.ReplID != master.ReplID && readBefore(v, v.Master.Address, sel.Best) {
+		return steps.Measure{Instances: []raftfsm.Addr{v.Master.Address}, Reason: "the master may have been promoted since it was read", For: v.ProbePeriod(), Urgent: true}
+	}
 	if its := candidates.RelationOf(v, sel); own == history.None || own > its || own == history.Older && its == history.Older && 2*master.Keys < best.Keys {
 		return open(v, since, reason, "")
 	}
 	if deadline := since.Add(observed.FailoverTimeout(v.Master.Options)); own > history.Kept && v.Now.Before(deadline) {
 		if until, why := candidates.Resorts(v, v.Master.Address, own, deadline); !until.IsZero() {
-			return steps.Measure{Instances: v.Members(), Reason: why + " until " + until.UTC().Format(observed.Clock), For: min(v.ProbePeriod(), until.Sub(v.Now))}
+			return steps.Measure{Instances: v.Members(), Reason: why + ", until " + until.UTC().Format(observed.Clock), For: min(v.ProbePeriod(), until.Sub(v.Now))}
 		}
 	}
 	return steps.Reappoint{Reason: fmt.Sprintf("%s, and %s", reason, candidates.Claims[own])}
+}
+
+// readBefore reports whether the last INFO of a is older than that of b.
+func readBefore(v observed.View, a, b raftfsm.Addr) bool {
+	first, _ := v.Observe(a)
+	second, _ := v.Observe(b)
+	return first.InfoAt.Before(second.InfoAt)
 }

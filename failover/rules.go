@@ -33,7 +33,7 @@ func NeedsCare(m *raftfsm.Master) bool {
 	return false
 }
 
-// Next is what to do now about a group. It is derived from the state and the observations alone, so that a new leader goes
+// Next returns what to do now about a group. It is derived from the state and the observations alone, so that a new leader goes
 // on wherever the last one stopped.
 func Next(v observed.View) steps.Step {
 	for _, rule := range rules {
@@ -97,10 +97,10 @@ func limitWrites(v observed.View) steps.Step {
 	return fence.LimitWrites(v)
 }
 
-// confirm is the end of a restore, or of an order to enforce the state, once the instances are as committed.
+// confirm returns the end of a restore, or of an order to enforce the state, once the instances are as committed.
 func confirm(v observed.View) steps.Step {
 	m := v.Master
-	if (m.Enforce || m.Restored) && !m.Resting() && m.Failover == nil && len(m.VotesAgainst(m.Address)) == 0 && alone(v) {
+	if (m.Enforce || m.Restored) && !m.Resting() && m.Failover == nil && len(m.VotesAgainst(m.Address)) == 0 && alone(v) && !topology.Enforcing(v) {
 		return steps.Confirm{}
 	}
 	return nil
@@ -122,7 +122,19 @@ func follow(v observed.View) steps.Step {
 	return nil
 }
 
-// lookAgain is when to look again where nothing can be done.
+// rememberFollow forgets what was done for another master, or in another failover.
+func rememberFollow(v observed.View) observed.Follow {
+	mem := v.Memory.Follow
+	if v.MasterIsNew() {
+		mem.Repointed = nil
+	}
+	if f := v.Master.Failover; f != nil && f.Epoch != v.Memory.Open.Epoch {
+		mem.OldMaster, mem.Unsaved = nil, 0
+	}
+	return mem
+}
+
+// lookAgain returns when to look again where nothing can be done.
 func lookAgain(v observed.View) steps.Step {
 	m, plan := v.Master, topology.Reconcile(v)
 	ask := plan.Stale

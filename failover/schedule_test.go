@@ -1,6 +1,7 @@
 package failover_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -24,12 +25,12 @@ var (
 	seed      = flag.Uint64("seed", 1, "the seed of the first one; each further one has the next")
 )
 
-// TestSchedules plays random schedules of events, in the words of the scenarios. What each must hold to is in [cluster.check] and [cluster.settle]. One that does not
+// TestSchedules plays random schedules of events, in the words of the scenarios. What each must hold to is in [cluster.lead], [cluster.promote], [cluster.converge], [cluster.rescue] and [cluster.predict]. One that does not
 // is shortened, and printed as a scenario for testdata. `go test ./failover -run TestSchedules -schedules 10000` plays more of them.
 func TestSchedules(t *testing.T) {
 	var next atomic.Uint64
 	var mu sync.Mutex
-	flaws := map[string]int{}
+	flaws := map[string][]uint64{} // the seeds of each kind
 	for range 2 {
 		t.Run("", func(t *testing.T) {
 			t.Parallel()
@@ -44,8 +45,8 @@ func TestSchedules(t *testing.T) {
 					continue
 				}
 				mu.Lock()
-				flaws[f.kind]++
-				first := flaws[f.kind] == 1
+				flaws[f.kind] = append(flaws[f.kind], *seed+n)
+				first := len(flaws[f.kind]) == 1
 				mu.Unlock()
 				if first {
 					s = s.shorten(f.kind)
@@ -56,8 +57,8 @@ func TestSchedules(t *testing.T) {
 		})
 	}
 	t.Cleanup(func() {
-		for kind, n := range flaws {
-			t.Logf("%d schedules: %s", n, kind)
+		for kind, seeds := range flaws {
+			t.Logf("seeds %v: %s", seeds, kind)
 		}
 	})
 }
@@ -139,8 +140,11 @@ var chances = formed([]chance{
 	{2, "I writes its dump", isUp, nil},
 	{2, "I cannot replicate", always, nil},
 	{2, "I can replicate again", always, nil},
+	{2, "I hears nothing of its master", always, nil},
+	{2, "I hears its master again", always, nil},
 	{2, "full copies take T", always, nil},
 	{1, "I is flushed", isMaster, nil},
+	{1, "I publishes a message", isMaster, nil},
 	{1, "I refuses to be promoted", always, nil},
 	{2, "I is promoted by hand", isUp, nil},
 	{2, "I is told by hand to follow I", isAnother, nil},
@@ -184,9 +188,9 @@ func random(seed uint64) schedule {
 	names := []string{"A", "B", "C"}[:2+rnd.IntN(2)]
 	kept := pick("", ", append-only file", ", save points")
 	for i, name := range names {
-		line := name + pick(" replica", " replica", " replica", " replica, priority 0")
+		line := name + pick(" replica", " replica", " replica, priority 10", " replica, priority 0")
 		if i == 0 {
-			line = name + " master, 1000 keys"
+			line = name + " master, " + pick("1000", "1000", "1000", "1000", "1000", "0") + " keys"
 		}
 		if rnd.IntN(8) == 0 {
 			kept = pick("", ", append-only file", ", save points")
@@ -248,7 +252,8 @@ func (s schedule) play() (c *cluster, f *flaw) {
 		}
 	}
 	c.mend()
-	c.settle()
+	c.converge()
+	c.rescue()
 	c.predict()
 	return c, nil
 }
@@ -286,6 +291,7 @@ func (c *cluster) mend() {
 		say(r.up && r.hangs, "%s goes on", r.name)
 		say(r.cut, "%s is reached again", r.name)
 		say(r.barred, "%s can replicate again", r.name)
+		say(r.deaf, "%s hears its master again", r.name)
 		say(r.unfit, "%s can be promoted again", r.name)
 		say(r.copying > 5*time.Second, "%s copies its master in 5s", r.name)
 		say(c.master().InMaintenance(r.addr), "an operator ends maintenance of %s", r.name)
@@ -297,19 +303,52 @@ func (c *cluster) mend() {
 	}
 }
 
-// settle holds the group to what it must come to once no fault is left: a master, and all others follow it.
-func (c *cluster) settle() {
+// converge holds the group to what it must come to once no fault is left: a master, and all others follow it.
+func (c *cluster) converge() {
 	timeout := c.master().Options.FailoverTimeout
 	for began := c.now; ; c.pass(time.Second) {
-		c.settled = c.now.Sub(began).Round(time.Second)
+		c.faultless = c.now.Sub(began).Round(time.Second)
 		wrong := c.unwell()
 		if wrong == "" {
 			return
 		}
-		if c.settled > 2*timeout+time.Minute {
-			c.t.Fatalf("nothing is wrong any more, and after %v %s", c.settled, wrong)
+		if c.faultless > 2*timeout+time.Minute {
+			c.t.Fatalf("nothing is wrong any more, and after %v %s", c.faultless, wrong)
 		}
 	}
+}
+
+// rescue has an operator name the replica with the most keys where the cluster promotes nobody by itself. That order must give the group a master with these keys.
+func (c *cluster) rescue() {
+	if len(c.leftToOperator()) > 0 {
+		c.pass(2*c.master().Options.FailoverTimeout + 30*time.Second) // it may find a way all the same, and all have loaded their data then
+	}
+	all := c.leftToOperator()
+	if len(all) == 0 {
+		return
+	}
+	r := slices.MaxFunc(all, func(a, b *redis) int { return cmp.Compare(a.keys, b.keys) })
+	c.played = append(c.played, "an operator orders a failover to "+r.name, "5s later")
+	c.play(c.played[len(c.played)-2])
+	c.pass(5 * time.Second)
+	if c.master().Address != r.addr || r.role != raftfsm.RoleMaster || r.keys == 0 {
+		c.t.Fatalf("the group has no master, and an order does not make %s one", r.addr)
+	}
+}
+
+// leftToOperator returns the replicas with keys of a group that has no master, and gets none by itself.
+func (c *cluster) leftToOperator() []*redis {
+	m := c.master()
+	if head := c.server(m.Address); head.up && head.role == raftfsm.RoleMaster || m.Hold != nil || m.Unverified || !c.unpromotable() {
+		return nil
+	}
+	var out []*redis
+	for _, in := range m.Replicas() {
+		if r := c.server(in.Addr); r.up && r.role == raftfsm.RoleReplica && r.keys > 0 && !r.link {
+			out = append(out, r)
+		}
+	}
+	return out
 }
 
 // predict holds the prediction to what then happens: the master dies, and the replica takes over that [failover.Explain] names, or none where it says why.
@@ -324,7 +363,7 @@ func (c *cluster) predict() {
 	c.measure()
 	e := failover.Explain(c.view())
 	for _, b := range e.Failover {
-		if slices.Contains([]string{failover.BlockInProgress, failover.BlockBackoff, failover.BlockCooldown, failover.BlockSyncing}, b.Code) { // which ends by itself
+		if slices.Contains([]string{failover.BlockInProgress, failover.BlockBackoff, failover.BlockCooldown, failover.BlockSyncing, failover.BlockMasterRole, failover.BlockUnverified}, b.Code) { // which ends by itself
 			return
 		}
 		e.Choice.Best = m.Address
@@ -350,14 +389,15 @@ func (c *cluster) unwell() string {
 		return ""
 	case m.Hold != nil, m.Unverified, c.unpromotable():
 		return "" // only a person can settle it
-	case head.role != raftfsm.RoleMaster:
-		return "the master is a replica"
 	case !head.up:
 		return "the master is down"
+	case head.role != raftfsm.RoleMaster:
+		return "the master is a replica"
 	}
 	for _, in := range m.Replicas() {
 		r := c.server(in.Addr)
-		if r.absent || in.Maintenance != nil || in.Unconfirmed && r.role == raftfsm.RoleMaster { // a reset has the cluster forget it
+		followed, _ := m.Instance(r.of)
+		if r.absent || in.Maintenance != nil || in.Unconfirmed && (r.role == raftfsm.RoleMaster || r.link && followed.Unconfirmed) { // a reset has the cluster forget it
 			continue
 		}
 		if r.role != raftfsm.RoleReplica || r.of != head.addr || !r.link || r.id != head.id {
@@ -367,18 +407,26 @@ func (c *cluster) unwell() string {
 	return ""
 }
 
-// unpromotable reports whether the only keys are where nobody can be promoted: at an instance that may never be the master, that the fence does not count, or that
-// is gone for good.
+// unpromotable reports whether the cluster promotes nobody by itself. That is so where the master has copied an instance outside the group, and where all
+// instances, or all with keys, are unfit: they may never be the master, the fence does not count them, they are gone for good, or they have come to a new
+// address and never finished a copy there.
 func (c *cluster) unpromotable() bool {
-	lost, m := false, c.master()
+	m := c.master()
+	head := c.server(m.Address)
+	if _, member := m.Instance(head.of); head.up && head.role == raftfsm.RoleReplica && !member && !head.lost.IsZero() {
+		return true
+	}
+	lost, anyFit := false, false
 	for _, in := range m.Instances {
 		r := c.server(in.Addr)
-		if r.keys > 0 && r.priority > 0 && (in.Addr == m.Address || m.Fence == nil || m.Fence.Counts(in.Addr)) {
+		able := r.priority > 0 && m.Belongs(in.Addr)
+		fit := able && (in.Addr == m.Address || m.Fence == nil || m.Fence.Counts(in.Addr))
+		if r.keys > 0 && fit {
 			return false
 		}
-		lost = lost || r.absent || r.keys > 0 && r.priority == 0
+		lost, anyFit = lost || r.absent || r.keys > 0 && !able, anyFit || fit
 	}
-	return lost
+	return lost || !anyFit
 }
 
 // scenario is what was played, as testdata has it.
@@ -388,7 +436,7 @@ func (c *cluster) scenario(s schedule) string {
 	}
 	log := strings.SplitAfter(c.named(c.log.String()), "\n")
 	return fmt.Sprintf("group %s\n%s\n----\n\nnext %v\n%s\n----\n%s\ninstances\n----\n%s", s.options, strings.Join(s.instances, "\n"),
-		max(c.settled, time.Second), strings.Join(c.played, "\n"), strings.Join(log[:min(len(log), 40)], ""), c.named(c.instances()))
+		max(c.faultless, time.Second), strings.Join(c.played, "\n"), strings.Join(log[:min(len(log), 40)], ""), c.named(c.instances()))
 }
 
 // shorten leaves out of a schedule what is not needed for its flaw.

@@ -11,7 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Why the only replica cannot be promoted.
+// Why the only replica cannot be promoted. The scenarios have the words, and this the codes that the API carries.
 func TestReject(t *testing.T) {
 	info := func(change func(i *detector.Info)) func(s *scene) {
 		return func(s *scene) { s.see(addr(2), func(o *detector.Observation) { change(o.Info) }) }
@@ -37,7 +37,6 @@ func TestReject(t *testing.T) {
 			s.see(addr(2), func(o *detector.Observation) { o.InfoAt = s.now.Add(-201 * time.Millisecond) })
 		}, candidates.RejectStale},
 		{"a master", info(func(i *detector.Info) { i.Role = raftfsm.RoleMaster }), candidates.RejectRole},
-		{"loading", info(func(i *detector.Info) { i.Loading = true }), candidates.RejectLoading},
 		{"loading aside", info(func(i *detector.Info) { i.AsyncLoading = true }), candidates.RejectLoading},
 		{"full copy under way", info(func(i *detector.Info) { i.SyncInProgress, i.MasterLinkUp = true, false }), candidates.RejectSyncing},
 		{"never synced", func(s *scene) {
@@ -56,6 +55,7 @@ func TestReject(t *testing.T) {
 		{"another lineage", info(func(i *detector.Info) { i.ReplID = foreignID }), candidates.RejectHistory},
 		{"the master came back without its data", func(s *scene) { s.fact(addr(1), raftfsm.RoleMaster, foreignID, "") }, ""},
 		{"priority 0", info(func(i *detector.Info) { i.Priority = 0 }), candidates.RejectPriority},
+		{"not in the fence", func(s *scene) { s.raise(7); s.fence() }, candidates.RejectFence},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -109,7 +109,6 @@ func TestRank(t *testing.T) {
 		do   func(s *scene)
 		want raftfsm.Addr
 	}{
-		{"run id", func(*scene) {}, addr(2)},
 		{"address", both(func(i *detector.Info) { i.RunID = "x" }, func(i *detector.Info) { i.RunID = "x" }), addr(2)},
 		{"offset", both(same, func(i *detector.Info) { i.Offset++ }), addr(3)},
 		{"priority before offset", both(func(i *detector.Info) { i.Priority, i.Offset = 10, 500 }, func(i *detector.Info) { i.Priority = 20 }), addr(2)},
@@ -190,14 +189,4 @@ func keyOf(i *detector.Info) *struct {
 		run      string
 		down     time.Duration
 	}{i.Offset, i.Priority, i.RunID, i.MasterLinkDown}
-}
-
-func TestAskedForOne(t *testing.T) {
-	s := newScene(t, 2)
-	if sel := candidates.Select(s.view(), addr(3)); sel.Best != addr(3) || !sel.OK {
-		t.Errorf("got %+v; want %s chosen", sel, addr(3))
-	}
-	if sel := candidates.Select(s.view(), addr(7)); sel.OK {
-		t.Errorf("got %+v; want nobody chosen", sel)
-	}
 }

@@ -15,8 +15,8 @@ import (
 // Where the leader was lost in between, the record of a switchover does not say that the old one gave way. Those that a member has sent
 // there since, which did not know of the switch, follow once every member does.
 func moveClients(v observed.View) steps.Step {
-	f, open := v.Master.Failover, v.Memory.Open
-	if f != nil && (f.HandedOver() || f.Kind == raftfsm.KindPlanned) && v.Answers(f.From) && (open.Moved != f.Epoch || open.MovedEarly && len(v.Unaware) == 0) {
+	f, moved := v.Master.Failover, v.Memory.Move
+	if f != nil && (f.HandedOver() || f.Kind == raftfsm.KindPlanned) && v.Answers(f.From) && (moved.Epoch != f.Epoch || moved.Early && len(v.Unaware) == 0) {
 		return steps.Move{Failover: f}
 	}
 	return nil
@@ -27,7 +27,7 @@ const learnLimit = 10 * time.Second
 
 // missent reports whether clients may still come to the old master.
 func missent(v observed.View, f *raftfsm.Failover) bool {
-	return v.Memory.Open.Moved == f.Epoch && v.Memory.Open.MovedEarly && v.Now.Sub(v.Memory.Open.SwitchedSince) < learnLimit
+	return v.Memory.Move.Epoch == f.Epoch && v.Memory.Move.Early && v.Now.Sub(v.Memory.Open.SwitchedSince) < learnLimit
 }
 
 // saveAttempts are made to have a new master keep its role, in one leadership.
@@ -36,10 +36,10 @@ const saveAttempts = 3
 // unsaved reports whether the new master is to be told to keep its role. Each leadership sees to it: it does no harm twice.
 func unsaved(v observed.View, f *raftfsm.Failover) bool {
 	m := v.Master
-	return v.Memory.Open.Unsaved < saveAttempts && v.Memory.Open.Saved != f.Epoch && v.Answers(m.Address) && len(m.VotesAgainst(m.Address)) == 0 && !topology.AtRest(m)
+	return v.Memory.Follow.Unsaved < saveAttempts && v.Memory.Follow.Saved != f.Epoch && v.Answers(m.Address) && len(m.VotesAgainst(m.Address)) == 0 && !topology.AtRest(m)
 }
 
-// finish is the next step of a failover that has switched, apart from repointing; nil where it has to wait.
+// finish returns the next step of a failover that has switched, apart from repointing; nil where it has to wait.
 func finish(v observed.View, r topology.Plan) steps.Step {
 	m, f := v.Master, v.Master.Failover
 	if limit := observed.FailoverTimeout(m.Options); !r.Done && v.Now.Sub(v.Memory.Open.SwitchedSince) > limit {
@@ -62,7 +62,7 @@ func finish(v observed.View, r topology.Plan) steps.Step {
 	return nil
 }
 
-// unrecorded are the instances that follow and of which the failover's history does not say so, as far as it has room.
+// unrecorded returns the instances that follow and of which the failover's history does not say so, as far as it has room.
 func unrecorded(f *raftfsm.Failover, following []raftfsm.Addr) []raftfsm.Addr {
 	recorded := map[raftfsm.Addr]bool{}
 	for _, s := range f.Steps {

@@ -3,6 +3,7 @@ package failover
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
@@ -12,7 +13,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// beforeSwitch is the next step of a failover whose master is not switched yet.
+// beforeSwitch returns the next step of a failover whose master is not switched yet.
 func beforeSwitch(v observed.View) steps.Step {
 	m, f := v.Master, v.Master.Failover
 	if f == nil || f.Switched {
@@ -24,7 +25,7 @@ func beforeSwitch(v observed.View) steps.Step {
 	candidate, _ := v.Info(f.To)
 	promoted := history.Promoted(v, f.To) && !history.CandidateIsEmpty(f, candidate)
 	if f.LostRunID != "" && (unread(v, m.Address) || history.LostData(v).RunID == "" && slices.ContainsFunc(v.Members(), func(a raftfsm.Addr) bool { return unread(v, a) })) {
-		return steps.Measure{Instances: v.Members(), Reason: "what the master has lost is read again", For: v.ProbePeriod()}
+		return steps.Measure{Instances: v.Members(), Reason: "what the master has lost is read again", For: v.ProbePeriod(), Urgent: true}
 	}
 	if reason := calledOff(v, f, promoted); reason != "" {
 		return steps.End{Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted, Reason: reason, Late: late(v)}
@@ -45,7 +46,7 @@ func beforeSwitch(v observed.View) steps.Step {
 	return another(v, f, sel, fmt.Sprintf("%s belongs to this master no more", f.To))
 }
 
-// calledOff is why a failover that has not switched must end; "" where it goes on.
+// calledOff returns why a failover that has not switched must end; "" where it goes on.
 func calledOff(v observed.View, f *raftfsm.Failover, promoted bool) string {
 	m := v.Master
 	switch {
@@ -85,7 +86,7 @@ func carryOn(v observed.View, f *raftfsm.Failover, c raftfsm.Candidate, sel cand
 	case c.Rejection == candidates.RejectOutranked:
 		return another(v, f, sel, fmt.Sprintf("promoting %s failed", f.To))
 	}
-	return another(v, f, sel, fmt.Sprintf("%s %s", f.To, c.Detail))
+	return another(v, f, sel, fmt.Sprintf("%s: %s", f.To, c.Detail))
 }
 
 // namedAttempts are made on a replica that the operator named.
@@ -97,7 +98,9 @@ func another(v observed.View, f *raftfsm.Failover, sel candidates.Selection, why
 	if candidates.Named(f) {
 		return steps.End{Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted, Reason: "no other replica was asked for: " + why}
 	}
-	if !sel.OK || sel.Best == f.To {
+	// The state machine lets no automatic failover begin against a master that answers, but for restart-guard.
+	answers := f.Kind == raftfsm.KindAutomatic && !v.Master.IsODown() && v.Fact().Role != raftfsm.RoleReplica && !history.GuardActs(v)
+	if !sel.OK || sel.Best == f.To || answers {
 		return stuck(v, sel)
 	}
 	if failed := v.Memory.Attempts.Failed[sel.Best]; failed > 0 {
@@ -108,12 +111,12 @@ func another(v observed.View, f *raftfsm.Failover, sel candidates.Selection, why
 	return replace(v, sel, why)
 }
 
-// chainPause is the pause before a candidate is named anew on which so many attempts have failed.
+// chainPause returns the pause before a candidate is named anew on which so many attempts have failed.
 func chainPause(failed int) time.Duration {
 	return min(100*time.Millisecond<<min(failed-1, 7), 10*time.Second)
 }
 
-// switching is the next step of a switchover that is before its switch: forward where the candidate is promoted already, back
+// switching returns the next step of a switchover that is before its switch: forward where the candidate is promoted already, back
 // where it cannot be finished in its time, else the hand-over, from wherever it stands.
 func switching(v observed.View, f *raftfsm.Failover) steps.Step {
 	if history.Promoted(v, f.To) {
@@ -121,14 +124,14 @@ func switching(v observed.View, f *raftfsm.Failover) steps.Step {
 	}
 	if reason := turnBack(v, f); reason != "" {
 		if unread(v, f.To) {
-			return steps.Measure{Instances: []raftfsm.Addr{f.To}, Reason: "an earlier leader may have promoted the candidate", For: v.ProbePeriod()}
+			return steps.Measure{Instances: []raftfsm.Addr{f.To}, Reason: "an earlier leader may have promoted the candidate", For: v.ProbePeriod(), Urgent: true}
 		}
 		return steps.RollBack{Failover: f, Reason: reason}
 	}
 	return steps.HandOver{Failover: f}
 }
 
-// turnBack is why a switchover must be rolled back; "" where it goes on.
+// turnBack returns why a switchover must be rolled back; "" where it goes on.
 func turnBack(v observed.View, f *raftfsm.Failover) string {
 	m := v.Master
 	o, _ := v.Observe(m.Address)
@@ -155,4 +158,22 @@ func unread(v observed.View, a raftfsm.Addr) bool {
 // do. One that has been silent for half of down-after would only cost time.
 func MayGiveWay(v observed.View, f *raftfsm.Failover) bool {
 	return f.Kind == raftfsm.KindAutomatic && f.LostRunID == "" && v.Answers(f.From) && !v.Silent(f.From)
+}
+
+// replacing stands in the reason of a failover between why its chain began and what it replaces.
+const replacing = "; replaces epoch "
+
+// replace returns the failover that takes over from the open one, which keeps what was seen of the old master before it was opened.
+func replace(v observed.View, sel candidates.Selection, why string) steps.Begin {
+	f := v.Master.Failover
+	first, _, _ := strings.Cut(f.Reason, replacing)
+	b := NewBegin(v, sel, f.Kind, fmt.Sprintf("%s%s%d: %s", first, replacing, f.Epoch, why))
+	b.Replaces, b.LostRunID = f.Epoch, f.LostRunID
+	if b.LostRunID == "" && !v.Master.IsODown() {
+		b.LostRunID = history.LostData(v).RunID // it has come back without its data meanwhile
+	}
+	if f.OldOffset >= 0 && b.OldReplID == f.OldReplID && b.OldOffset <= f.OldOffset {
+		b.OldOffset, b.OldOffsetAgeMs = f.OldOffset, f.OldOffsetAgeMs+v.Now.Sub(v.Memory.Open.Since).Milliseconds()
+	}
+	return b
 }

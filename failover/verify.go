@@ -20,7 +20,7 @@ const (
 	appointAfter, appointWithData = 4 * time.Second, 10 * time.Second
 )
 
-// findMaster is what to do about an unverified group.
+// findMaster returns what to do about an unverified group.
 func findMaster(v observed.View) steps.Step {
 	if !v.Master.Unverified || v.Master.Resting() {
 		return nil
@@ -49,7 +49,7 @@ func findMaster(v observed.View) steps.Step {
 	return steps.Rest{For: wait}
 }
 
-// first is who becomes the first master of a group, and what that waits for; nil as long as whom its instances follow may be about to start.
+// first returns who becomes the first master of a group, and what that waits for; nil as long as whom its instances follow may be about to start.
 func first(v observed.View) steps.Step {
 	since, wait := v.Memory.Search.NobodySince, appointWithData
 	i, _ := v.Info(v.Master.Address)
@@ -90,7 +90,7 @@ func unverified(v observed.View) string {
 	return text + fmt.Sprintf("%s is looked at", a)
 }
 
-// unverifiedBlocker is what an unverified group waits for, as a blocker of its failover.
+// unverifiedBlocker returns what an unverified group waits for, as a blocker of its failover.
 func unverifiedBlocker(v observed.View) []Blocker {
 	i, _ := v.Info(v.Master.Address)
 	switch {

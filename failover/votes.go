@@ -13,7 +13,7 @@ import (
 // no answer from the master either.
 func confirmed(v observed.View) int {
 	o, _ := v.Observe(v.Master.Address)
-	stood := !v.Memory.DownSince.IsZero() && v.Now.Sub(v.Memory.DownSince) >= observed.Doubt
+	stood := !v.Memory.Master.DownSince.IsZero() && v.Now.Sub(v.Memory.Master.DownSince) >= observed.Doubt
 	believed := o.Down || stood && !v.AnsweredLately(v.Master.Address)
 	n := 0
 	for _, vote := range v.Master.VotesAgainst(v.Master.Address) {
@@ -29,10 +29,10 @@ func confirmed(v observed.View) int {
 	return n
 }
 
-// confirming is how soon to look again where only the confirmation of votes is missing. It changes nothing in the state and
+// confirming returns how soon to look again where only the confirmation of votes is missing. It changes nothing in the state and
 // nothing that is observed, and a master is down meanwhile.
 func confirming(v observed.View) time.Duration {
-	if v.Now.Sub(v.Memory.DownSince) < 200*time.Millisecond {
+	if v.Now.Sub(v.Memory.Master.DownSince) < 200*time.Millisecond {
 		return 5 * time.Millisecond
 	}
 	return min(v.ProbePeriod(), 100*time.Millisecond)
@@ -47,19 +47,19 @@ func inMinority(v observed.View) bool {
 // longInMinority reports whether that has lasted so long that the other nodes would have noticed a dead master, too.
 func longInMinority(v observed.View) bool {
 	wait := max(v.Master.Options.DownAfter, 2*time.Second)
-	return !v.Memory.MinoritySince.IsZero() && v.Now.Sub(v.Memory.MinoritySince) >= wait
+	return !v.Memory.Master.MinoritySince.IsZero() && v.Now.Sub(v.Memory.Master.MinoritySince) >= wait
 }
 
 // longWithoutCandidate reports whether a candidate has been missing for so long that the other nodes know which instances are down.
 func longWithoutCandidate(v observed.View) bool {
-	began := v.Memory.DownSince
+	began := v.Memory.Master.DownSince
 	if began.IsZero() || !v.Memory.Open.Since.IsZero() && v.Memory.Open.Since.Before(began) {
 		began = v.Memory.Open.Since
 	}
 	return !began.IsZero() && v.Now.Sub(began) >= max(2*v.ProbePeriod(), time.Second)
 }
 
-// betterLeader is who should lead where the instance a is needed and this node gets no reply from it: of the other voters that are heard, may lead and hold no
+// betterLeader returns who should lead where the instance a is needed and this node gets no reply from it: of the other voters that are heard, may lead and hold no
 // verdict against it the one with the fewest verdicts against the group.
 func betterLeader(v observed.View, a raftfsm.Addr) (to string, ok bool) {
 	if v.Answers(a) {

@@ -6,7 +6,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// Announced is what clients are given for an address. It is the address itself, unless that is a host name, names are not announced,
+// Announced returns what clients are given for an address. It is the address itself, unless that is a host name, names are not announced,
 // and the IP address of the instance's host was committed.
 func (s *State) Announced(a Addr) Addr {
 	if s.Settings().AnnounceHostnames {
@@ -28,7 +28,7 @@ func (s *State) Located(a Addr) Addr {
 	return in.located()
 }
 
-// announced is what clients are given for an instance.
+// announced returns what clients are given for an instance.
 func (t Settings) announced(in Instance) Addr {
 	if t.AnnounceHostnames {
 		return in.Addr

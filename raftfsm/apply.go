@@ -107,7 +107,7 @@ func (d *draft) apply(c *raftlogv1.Command) verdict {
 	case *raftlogv1.Command_Hold:
 		return d.hold(op.Hold)
 	case *raftlogv1.Command_Settle:
-		return d.settle(op.Settle)
+		return d.confirm(op.Settle)
 	case *raftlogv1.Command_Maintain:
 		return d.maintain(op.Maintain)
 	case *raftlogv1.Command_Configure:

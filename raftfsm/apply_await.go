@@ -49,7 +49,7 @@ func (a *Await) text() string {
 	return fmt.Sprintf("%s lacks the writes of the last %v, and is promoted at %s", a.Replica, lacks, time.UnixMilli(a.UntilMs).UTC().Format(time.RFC3339))
 }
 
-// Proto is the command that commits a for the group m; a nil one ends the wait.
+// Proto returns the command that commits a for the group m; a nil one ends the wait.
 func (a *Await) Proto(m *Master) *raftlogv1.Await {
 	c := awaitRecord(a)
 	if c == nil {

@@ -88,7 +88,7 @@ func (d *draft) makeRoom(m *Master, a Addr) bool {
 	return true
 }
 
-// longestDown is the replica that as many voters as the quorum hold down, and the first of them longest. One that a failover is about stays.
+// longestDown returns the replica that as many voters as the quorum hold down, and the first of them longest. One that a failover is about stays.
 func (s *State) longestDown(m *Master) (longest Addr, ok bool) {
 	var since int64
 	for _, in := range m.Replicas() {
@@ -266,7 +266,7 @@ func (m *Master) hasHistoryOf(in *Instance) bool {
 	return m.OwnHistory(in.ReplID) || in.ReplID2 != zeroReplID && m.OwnHistory(in.ReplID2)
 }
 
-// roleBefore is the role that an instance has lost in a restart.
+// roleBefore returns the role that an instance has lost in a restart.
 func (m *Master) roleBefore(was, now Instance) Role {
 	before := was.RoleBefore
 	if was.RunID != "" && was.RunID != now.RunID && before == RoleUnknown {

@@ -150,7 +150,7 @@ func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) verdict {
 	return done()
 }
 
-// atMs is the end of the last step, in milliseconds from the decision.
+// atMs returns the end of the last step, in milliseconds from the decision.
 func (f *Failover) atMs() float64 {
 	if len(f.Steps) == 0 {
 		return 0

@@ -331,7 +331,9 @@ func (d *draft) resume(c *raftlogv1.Resume) verdict {
 	return done()
 }
 
-func (d *draft) settle(c *raftlogv1.Settle) verdict {
+// confirm records that the instances of a group were seen to be as committed, which ends a restore or an order to enforce the state. Of a group that
+// nobody had seen yet, it records what was found.
+func (d *draft) confirm(c *raftlogv1.Settle) verdict {
 	m, v := d.masterAt(c.GetName(), c.GetGeneration())
 	if m == nil {
 		return v

@@ -128,6 +128,20 @@ func TestVotesOfNonVotersDoNotCount(t *testing.T) {
 	l.ok(monitor("m", 1))
 	l.ok(l.down("a", "m", 1, raftfsm.CauseTimeout))
 	l.ok(l.down("b", "m", 1, raftfsm.CauseTimeout))
+	s := l.state
+	for _, votes := range []bool{false, true} {
+		s = raftfsm.ApplyServers(s, s.Index()+1, []raftfsm.Server{{ID: "a", Voter: true}, {ID: "b", Voter: votes}, {ID: "c", Voter: true}})
+		if m := must(s.Master("m")); m.IsODown() != votes || len(m.Votes) != 2 {
+			t.Fatalf("b is a voter: %t; got objectively down %t with %d verdicts, want %[1]t with 2", votes, m.IsODown(), len(m.Votes))
+		}
+	}
+}
+
+func TestVotesOfRemovedNodesAreDropped(t *testing.T) {
+	l := newLog(t)
+	l.ok(monitor("m", 1))
+	l.ok(l.down("a", "m", 1, raftfsm.CauseTimeout))
+	l.ok(l.down("b", "m", 1, raftfsm.CauseTimeout))
 	l.servers("a", "c")
 	m := l.master("m")
 	if m.IsODown() || len(m.Votes) != 1 {
@@ -493,7 +507,7 @@ func TestAConflictFollowsTheOwner(t *testing.T) {
 	}
 }
 
-func TestEnforceEndsWhenTheGroupIsSettled(t *testing.T) {
+func TestEnforceEndsWhenTheGroupIsConfirmed(t *testing.T) {
 	l := newLog(t)
 	l.ok(monitor("m", 1))
 	generation := l.master("m").Generation
@@ -504,7 +518,7 @@ func TestEnforceEndsWhenTheGroupIsSettled(t *testing.T) {
 	}
 	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Settle{Settle: &raftlogv1.Settle{Name: "m", Generation: generation}}})
 	if l.master("m").Enforce {
-		t.Fatal("enforce outlives the settling")
+		t.Fatal("enforce outlives the confirmation")
 	}
 }
 

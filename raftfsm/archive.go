@@ -107,7 +107,7 @@ func (f *Failover) size(level uint32) int {
 	return n
 }
 
-// names is how many bytes the names and codes of a record take.
+// names returns how many bytes the names and codes of a record take.
 func (f *Failover) names() int {
 	n := len(f.OperationID) + len(f.From.Host) + len(f.To.Host) + len(f.Leader) + len(f.OldReplID) + len(f.Actor)
 	for _, v := range f.Votes {

@@ -81,7 +81,7 @@ func ReadBackup(r io.Reader) (*Backup, error) {
 	}, nil
 }
 
-// Tombstones are the names that were removed by hand, in their order.
+// Tombstones returns the names that were removed by hand, in their order.
 func (s *State) Tombstones() []string {
 	var out []string
 	it := s.tombstones.Root().Iterator()
@@ -91,10 +91,10 @@ func (s *State) Tombstones() []string {
 	return out
 }
 
-// GivenSettings are the settings that were given a value, in name order.
+// GivenSettings returns the settings that were given a value, in name order.
 func (s *State) GivenSettings() []*raftlogv1.OptionValue { return s.settings.values() }
 
-// Restore is the command that brings a backup back under the name of a new era. Verdicts, conflicts and events are of their
+// Restore returns the command that brings a backup back under the name of a new era. Verdicts, conflicts and events are of their
 // moment and stay behind, and so do the nodes: who is a member is Raft's alone.
 func (b *Backup) Restore(publicID string, replace bool) (*raftlogv1.Restore, error) {
 	s := b.State
@@ -113,7 +113,7 @@ func (b *Backup) Restore(publicID string, replace bool) (*raftlogv1.Restore, err
 	return c, err
 }
 
-// packMasters is how records stand in a Restore.
+// packMasters returns how records stand in a Restore.
 func packMasters(records []*raftlogv1.MasterRecord) ([]byte, error) {
 	var out bytes.Buffer
 	z, err := flate.NewWriter(&out, flate.BestSpeed)

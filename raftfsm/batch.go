@@ -20,10 +20,10 @@ type collected struct {
 	changes []change
 }
 
-// NewBatch begins with a state.
+// NewBatch returns a batch that applies entries to s, and leaves s itself unchanged.
 func NewBatch(s *State) *Batch { return &Batch{s: s} }
 
-// Index is the index of the last entry.
+// Index returns the index of the last entry.
 func (b *Batch) Index() uint64 { return b.s.index }
 
 // Apply applies one more entry, as [Apply] does. A panic leaves the batch as it was.

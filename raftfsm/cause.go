@@ -16,7 +16,7 @@ const (
 	CauseReboot      = raftlogv1.Cause_CAUSE_REBOOT
 )
 
-// CauseWord is the lower-case word for c: "timeout", "refused", ...
+// CauseWord returns the lower-case word for c: "timeout", "refused", ...
 func CauseWord(c Cause) string {
 	switch c {
 	case CauseTimeout:

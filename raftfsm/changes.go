@@ -21,7 +21,7 @@ func sorted(changes []change) chunks[change] {
 	return chunks[change]{}.with(changes...)
 }
 
-// noted is the list with changes added, the newest; where more than half of it is overtaken, without what is.
+// noted returns the list with changes added, the newest; where more than half of it is overtaken, without what is.
 func (s *State) noted(changes []change) chunks[change] {
 	list := s.changes.with(changes...)
 	if known := s.masters.Len() + s.tombstones.Len(); list.size <= 2*known+chunkSize {

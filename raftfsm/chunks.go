@@ -16,7 +16,7 @@ type chunks[T any] struct {
 	size int
 }
 
-// with is the list with items added.
+// with returns the list with items added.
 func (c chunks[T]) with(items ...T) chunks[T] {
 	if len(items) == 0 {
 		return c
@@ -36,7 +36,7 @@ func (c chunks[T]) with(items ...T) chunks[T] {
 	return chunks[T]{append(list, last), c.size + len(items)}
 }
 
-// cut is the list without its n oldest items.
+// cut returns the list without its n oldest items.
 func (c chunks[T]) cut(n int) chunks[T] {
 	list, size := c.list, c.size-n
 	for n > 0 && n >= len(list[0]) {
@@ -48,7 +48,7 @@ func (c chunks[T]) cut(n int) chunks[T] {
 	return chunks[T]{list, size}
 }
 
-// at is the item at a place, 0 for the oldest.
+// at returns the item at a place, 0 for the oldest.
 func (c chunks[T]) at(i int) T {
 	for _, chunk := range c.list {
 		if i < len(chunk) {
@@ -59,7 +59,7 @@ func (c chunks[T]) at(i int) T {
 	panic("raftfsm: no such item")
 }
 
-// from are the items from the first one on for which late holds, as it does for all behind it.
+// from returns the items from the first one on for which late holds, as it does for all behind it.
 func (c chunks[T]) from(late func(T) bool) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		at := sort.Search(len(c.list), func(i int) bool { return late(c.list[i][len(c.list[i])-1]) })

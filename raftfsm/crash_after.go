@@ -15,7 +15,7 @@ const (
 // Patient reports whether down-after is above its default: somebody wants no quick failover.
 func (o Options) Patient() bool { return o.DownAfter > defaultOptions.DownAfter }
 
-// CrashAfterOfNew is the crash-after-milliseconds of a master that is added with these options and names none.
+// CrashAfterOfNew returns the crash-after-milliseconds of a master that is added with these options and names none.
 func (o Options) CrashAfterOfNew() time.Duration {
 	if o.Patient() {
 		return 0

@@ -11,14 +11,14 @@ import (
 // Level is the feature level of this build: the highest command level it can apply.
 const Level = 11
 
-// LevelOf is the lowest feature level at which a command may be proposed. Nodes of every release that knows the level apply
+// LevelOf returns the lowest feature level at which a command may be proposed. Nodes of every release that knows the level apply
 // it alike, so that a command is never given a higher one.
 func LevelOf(c *raftlogv1.Command) uint32 {
 	level, _ := featureOf(c)
 	return level
 }
 
-// featureOf is the level that a command needs, and in words what for.
+// featureOf returns the level that a command needs, and in words what for.
 func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
 	switch op := c.GetOp().(type) {
 	case *raftlogv1.Command_DrainNode:
@@ -105,7 +105,7 @@ func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
 	return 1, "the command"
 }
 
-// levelOfOptions is the level that the values of options need, and in words what for.
+// levelOfOptions returns the level that the values of options need, and in words what for.
 func levelOfOptions(values []*raftlogv1.OptionValue) (level uint32, feature string) {
 	level, feature = 1, "the command"
 	for _, o := range optionTable {
@@ -160,7 +160,7 @@ func (s *State) ToReach(level uint32) string {
 	return "upgrade every node first"
 }
 
-// SupportedLevel is the highest level that the cluster can be raised to: every voter has registered with it or a higher one,
+// SupportedLevel returns the highest level that the cluster can be raised to: every voter has registered with it or a higher one,
 // and so has every other member that has registered. It is 0 while a voter has not.
 func (s *State) SupportedLevel() uint32 {
 	level := uint32(Level)

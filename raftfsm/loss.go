@@ -19,7 +19,7 @@ func (f *Failover) hasStep(step string) bool {
 	return slices.ContainsFunc(f.Steps, func(s Step) bool { return s.Name == step && s.Instance == f.From })
 }
 
-// LossSeen is what a failover may have lost by what its record says; promoted is the new master, as it was promoted. It is
+// LossSeen returns what a failover may have lost by what its record says; promoted is the new master, as it was promoted. It is
 // nothing where the old one gave way first, unless that had to be demoted afterwards: it came back as a master, restarted, and
 // may have been written to before the switch was known.
 func (f *Failover) LossSeen(promoted Instance) Loss {
@@ -29,7 +29,7 @@ func (f *Failover) LossSeen(promoted Instance) Loss {
 	return f.LossBound(promoted)
 }
 
-// LossBound is what was lost at least, of what the old master was last seen to have: it may have gone on unseen. It is unknown
+// LossBound returns what was lost at least, of what the old master was last seen to have: it may have gone on unseen. It is unknown
 // where the promoted one did not leave that very history, or left it further on. Like all of the state machine it is spelled out here.
 func (f *Failover) LossBound(promoted Instance) Loss {
 	left := promoted.SecondOffset - 1
@@ -40,7 +40,7 @@ func (f *Failover) LossBound(promoted Instance) Loss {
 	return Loss{Kind: LossLowerBound, Bytes: f.OldOffset - left}
 }
 
-// lossAtEnd is the loss of a failover that ends, where whoever ends it reports none: what was kept of it, and of a master that was
+// lossAtEnd returns the loss of a failover that ends, where whoever ends it reports none: what was kept of it, and of a master that was
 // switched never nothing at all.
 func (d *draft) lossAtEnd(f *Failover, reported Loss) Loss {
 	switch {

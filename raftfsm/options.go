@@ -176,7 +176,7 @@ var optionTable = []Option{
 	},
 	{
 		Name: "restart-guard", Field: "restart_guard", Default: "yes", Level: 6, words: yesNo, At: func(o *Options) any { return &o.RestartGuard },
-		Help: "yes replaces a master that comes back from a restart without its data, by a replica that still has it.",
+		Help: "yes replaces a master that comes back from a restart without its data, or with an older dump, by a replica that still has it.",
 	},
 	{
 		Name: "tls", Field: "tls", words: []string{"", "no", "yes"}, want: "yes, no, or empty for the node's tls-replication", At: func(o *Options) any { return &o.TLS },
@@ -215,7 +215,7 @@ func (opt Option) Want() string {
 	return what
 }
 
-// Switch is the value for yes or no of an option that is one of the two.
+// Switch returns the value for yes or no of an option that is one of the two.
 func (opt Option) Switch(on bool) string {
 	if on {
 		return opt.words[1]
@@ -223,7 +223,7 @@ func (opt Option) Switch(on bool) string {
 	return opt.words[0]
 }
 
-// Values are those that the option has in o: one, but for a repeated option.
+// Values returns those that the option has in o: one, but for a repeated option.
 func (opt Option) Values(o *Options) []string {
 	switch v := opt.At(o).(type) {
 	case *int:
@@ -339,7 +339,7 @@ func (o Options) Set(name, value string) (Options, error) {
 	return o.With([]*raftlogv1.OptionValue{OptionValue(name, value)})
 }
 
-// OptionValue is the value of an option for the log. A password may be any bytes, and text in the log is UTF-8.
+// OptionValue returns the value of an option for the log. A password may be any bytes, and text in the log is UTF-8.
 func OptionValue(name, value string) *raftlogv1.OptionValue {
 	if !utf8.ValidString(value) {
 		return &raftlogv1.OptionValue{Name: name, Raw: []byte(value)}
@@ -355,7 +355,7 @@ func TextOf(v *raftlogv1.OptionValue) string {
 	return v.GetValue()
 }
 
-// Values are the option values that recreate o, in table order, secrets included: for the log and for snapshots.
+// Values returns the option values that recreate o, in table order, secrets included: for the log and for snapshots.
 func (o Options) Values() []*raftlogv1.OptionValue {
 	var out []*raftlogv1.OptionValue
 	for _, opt := range optionTable {

@@ -38,7 +38,7 @@ func (p Proxy) At() string {
 	return net.JoinHostPort(p.Host, strconv.Itoa(p.Port))
 }
 
-// String is the proxy as a line of a file has it.
+// String returns the proxy as a line of a file has it.
 func (p Proxy) String() string { return p.Name + " " + p.At() + " " + p.To }
 
 // Overlaps reports whether two proxies cannot both have their ports.
@@ -46,7 +46,7 @@ func (p Proxy) Overlaps(other Proxy) bool {
 	return p.Port == other.Port && (p.Host == other.Host || p.Host == "" || other.Host == "")
 }
 
-// Proxies are those of every node, in the order of their ports. The slice is the state's own.
+// Proxies returns those of every node, in the order of their ports. The slice is the state's own.
 func (s *State) Proxies() []Proxy { return s.proxies }
 
 func (d *draft) setProxy(c *raftlogv1.SetProxy) verdict {
@@ -96,7 +96,7 @@ func proxyOf(r *raftlogv1.SetProxy) Proxy {
 	return Proxy{Name: r.GetName(), Host: r.GetHost(), Port: int(r.GetPort()), To: r.GetTo()}
 }
 
-// Command is the log command that opens the port of a proxy.
+// Command returns the log command that opens the port of a proxy.
 func (p Proxy) Command() *raftlogv1.SetProxy {
 	return &raftlogv1.SetProxy{Name: p.Name, Host: p.Host, Port: uint32(p.Port), To: p.To}
 }

@@ -12,7 +12,7 @@ type eventRing struct {
 	dropped Cursor
 }
 
-// with is the ring with events added, which are newer than all in it and in order. Each is kept by itself: the slice, which may have room for many more,
+// with returns the ring with events added, which are newer than all in it and in order. Each is kept by itself: the slice, which may have room for many more,
 // would stay for as long as its last event does.
 func (r eventRing) with(events []Event) eventRing {
 	added := make([]*Event, len(events))
@@ -27,7 +27,7 @@ func (r eventRing) with(events []Event) eventRing {
 	return r
 }
 
-// since are the events after a cursor.
+// since returns the events after a cursor.
 func (r eventRing) since(c Cursor) iter.Seq[Event] {
 	return func(yield func(Event) bool) {
 		for e := range r.events.from(func(e *Event) bool { return e.Compare(c) > 0 }) {
@@ -38,7 +38,7 @@ func (r eventRing) since(c Cursor) iter.Seq[Event] {
 	}
 }
 
-// EventsSince are the events after the cursor, in order. ok is false where some of them have already fallen out of the
+// EventsSince returns the events after the cursor, in order. ok is false where some of them have already fallen out of the
 // ring ("compacted"); the sequence then starts with the oldest one left.
 func (s *State) EventsSince(c Cursor) (events iter.Seq[Event], ok bool) {
 	return s.events.since(c), c.Compare(s.events.dropped) >= 0

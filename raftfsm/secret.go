@@ -13,7 +13,7 @@ type Secret struct{ text string }
 // NewSecret wraps a password; "" is no password.
 func NewSecret(text string) Secret { return Secret{text} }
 
-// Reveal is the password itself, for the wire to Redis and for the replicated state, and for nothing else.
+// Reveal returns the password itself, for the wire to Redis and for the replicated state, and for nothing else.
 func (s Secret) Reveal() string { return s.text }
 
 // IsZero reports whether there is no password.

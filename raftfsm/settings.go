@@ -61,7 +61,7 @@ func SettingValue(name, value string) (normal string, allowed bool) {
 // settings are the values given, in the order of their names; "" for never.
 type settings [len(settingNames)]string
 
-// Settings are the present ones; what was never given a value is at its default.
+// Settings returns the present ones; what was never given a value is at its default.
 func (s *State) Settings() Settings {
 	number := func(i int) int {
 		value, _ := s.Setting(settingNames[i])
@@ -76,7 +76,7 @@ func (s *State) Settings() Settings {
 	}
 }
 
-// Setting is the value of a setting, by its name in lower case, and whether it was ever given one.
+// Setting returns the value of a setting, by its name in lower case, and whether it was ever given one.
 func (s *State) Setting(name string) (value string, given bool) {
 	i := slices.Index(settingNames[:], name)
 	switch number, is := settingNumbers[name]; {
@@ -115,7 +115,7 @@ func parseSetting(v *raftlogv1.OptionValue) (i int, value string, err error) {
 	return i, value, nil
 }
 
-// values are the settings that were given a value, in name order.
+// values returns the settings that were given a value, in name order.
 func (t settings) values() []*raftlogv1.OptionValue {
 	var out []*raftlogv1.OptionValue
 	for i, v := range t {

@@ -264,7 +264,7 @@ type Loss struct {
 	Bytes int64
 }
 
-// New is the state before the first entry.
+// New returns the state before the first entry.
 func New() *State {
 	return &State{
 		nodes:      iradix.New[*Node](),
@@ -280,22 +280,22 @@ func New() *State {
 // Index is that of the last entry applied.
 func (s *State) Index() uint64 { return s.index }
 
-// FeatureLevel is the level at which commands may be proposed; 0 before the cluster is founded.
+// FeatureLevel returns the level at which commands may be proposed; 0 before the cluster is founded.
 func (s *State) FeatureLevel() uint32 { return s.level }
 
-// Cluster is the cluster's identity; zero before it is founded.
+// Cluster returns the cluster's identity; zero before it is founded.
 func (s *State) Cluster() Cluster { return s.cluster }
 
 // WasCluster reports whether the cluster with the id was lost, and went on as this one.
 func (s *State) WasCluster(id string) bool { return id != "" && slices.Contains(s.former, id) }
 
-// Epoch is the highest failover epoch ever given.
+// Epoch returns the highest failover epoch ever given.
 func (s *State) Epoch() uint64 { return s.epoch }
 
-// Delivered is the cursor of the webhooks: every event up to it has been delivered.
+// Delivered returns the cursor of the webhooks: every event up to it has been delivered.
 func (s *State) Delivered() Cursor { return s.delivered }
 
-// Servers are the members by Raft's configuration, in id order. The caller must not change the slice.
+// Servers returns the members by Raft's configuration, in id order. The caller must not change the slice.
 func (s *State) Servers() []Server { return s.servers }
 
 // IsVoter reports whether the Raft server id votes.
@@ -314,7 +314,7 @@ func (s *State) Voters() int {
 	return n
 }
 
-// Stranded are the masters, in name order, whose quorum the voters can reach now and could not without the given member.
+// Stranded returns the masters, in name order, whose quorum the voters can reach now and could not without the given member.
 func (s *State) Stranded(without string) []string {
 	if !s.IsVoter(without) {
 		return nil
@@ -332,7 +332,7 @@ func (s *State) Stranded(without string) []string {
 // Node finds a member by its Raft server id.
 func (s *State) Node(raftID string) (*Node, bool) { return s.nodes.Get([]byte(raftID)) }
 
-// NodeName is the operators' name of a Raft server id, or the id itself where it is not registered.
+// NodeName returns the operators' name of a Raft server id, or the id itself where it is not registered.
 func (s *State) NodeName(raftID string) string {
 	if n, ok := s.Node(raftID); ok {
 		return n.NodeID
@@ -346,7 +346,7 @@ func (s *State) Drained(raftID string) bool {
 	return ok && n.Drain != nil
 }
 
-// DrainedNodes are the operators' names of the members that are drained, in Raft id order.
+// DrainedNodes returns the operators' names of the members that are drained, in Raft id order.
 func (s *State) DrainedNodes() []string {
 	var out []string
 	for n := range s.Nodes() {
@@ -357,7 +357,7 @@ func (s *State) DrainedNodes() []string {
 	return out
 }
 
-// Nodes are the registered members in Raft id order.
+// Nodes returns the registered members in Raft id order.
 func (s *State) Nodes() iter.Seq[*Node] { return values(s.nodes) }
 
 // Master finds a master by name.
@@ -366,7 +366,7 @@ func (s *State) Master(name string) (*Master, bool) { return s.masters.Get([]byt
 // Masters are all of them in name order.
 func (s *State) Masters() iter.Seq[*Master] { return values(s.masters) }
 
-// MastersWithVotes are the masters with a verdict against an instance of theirs, in name order.
+// MastersWithVotes returns the masters with a verdict against an instance of theirs, in name order.
 func (s *State) MastersWithVotes() iter.Seq[*Master] { return values(s.withVotes) }
 
 // MasterCount counts them.
@@ -418,7 +418,7 @@ func (m *Master) Instance(a Addr) (Instance, bool) {
 	return Instance{}, false
 }
 
-// Record is the group's own record of an instance, nobody's to change; nil where it has none.
+// Record returns the group's own record of an instance, nobody's to change; nil where it has none.
 func (m *Master) Record(a Addr) *Instance {
 	i, ok := slices.BinarySearchFunc(m.Instances, a, func(in Instance, a Addr) int { return in.Addr.Compare(a) })
 	if !ok {
@@ -427,12 +427,12 @@ func (m *Master) Record(a Addr) *Instance {
 	return &m.Instances[i]
 }
 
-// Replicas are the instances other than the committed master.
+// Replicas returns the instances other than the committed master.
 func (m *Master) Replicas() []Instance {
 	return slices.DeleteFunc(slices.Clone(m.Instances), func(in Instance) bool { return in.Addr == m.Address })
 }
 
-// VotesAgainst are the verdicts held against one instance, in node order.
+// VotesAgainst returns the verdicts held against one instance, in node order.
 func (m *Master) VotesAgainst(a Addr) []Vote {
 	return slices.DeleteFunc(slices.Clone(m.Votes), func(v Vote) bool { return v.Instance != a })
 }
@@ -448,7 +448,7 @@ func (s *State) DownVotes(m *Master, a Addr) int {
 	return n
 }
 
-// Disputed are the addresses that the master lists as replicas and another group owns.
+// Disputed returns the addresses that the master lists as replicas and another group owns.
 func (m *Master) Disputed() []Conflict {
 	return slices.DeleteFunc(slices.Clone(m.Conflicts), func(c Conflict) bool { return c.Other == m.Name })
 }

@@ -16,7 +16,7 @@ const (
 	maxUserLine = 16 << 10
 )
 
-// Users are those of the whole cluster, in name order. The slice is the state's own.
+// Users returns those of the whole cluster, in name order. The slice is the state's own.
 func (s *State) Users() []User { return s.users }
 
 func userAt(users []User, name string) (i int, known bool) {

@@ -247,7 +247,7 @@ func TestFollow(t *testing.T) {
 		if beside != nil || err != nil || had < 500 || had != master.State().Offset {
 			t.Fatalf("got %v, %v, %v; want no error, and the offset of the master: %d, which is 500 or more", had, beside, err, master.State().Offset)
 		}
-		want := []string{"REPLICAOF 10.0.0.3 6379", "INFO replication", "CONFIG REWRITE", "CLIENT KILL TYPE normal", "CLIENT KILL TYPE pubsub"}
+		want := []string{"REPLICAOF 10.0.0.3 6379", "CONFIG REWRITE", "CLIENT KILL TYPE normal", "CLIENT KILL TYPE pubsub"}
 		if got := executed(n); !slices.Equal(got, want) {
 			t.Errorf("executed %q; want %q", got, want)
 		}

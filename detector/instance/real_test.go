@@ -498,3 +498,34 @@ func TestDemoteClosesClients(t *testing.T) {
 		}
 	}
 }
+
+// A former master has the replication offsets of its new master. Redis 6.0 adds an EXEC to its backlog where the order's transaction has a command such as
+// INFO; once it is promoted again, its replicas get a stream that begins within a command.
+func TestDemotionKeepsOffsets(t *testing.T) {
+	s := newStage(t)
+	for name, demote := range map[string]func(*Conn, raftfsm.Addr) (int64, error){
+		"Demote": func(c *Conn, a raftfsm.Addr) (int64, error) { return c.Demote(bounded(t), a) },
+		"Follow": func(c *Conn, a raftfsm.Addr) (int64, error) {
+			had, _, err := c.Follow(bounded(t), a, true)
+			return had, err
+		},
+	} {
+		quiet := []string{"repl-ping-replica-period 3600", "repl-timeout 3600"}
+		first := realRedis(t, s, harness.RedisOptions{Config: quiet})
+		second := realRedis(t, s, harness.RedisOptions{Config: quiet, ReplicaOf: first.Addr()})
+		old, next := mustDial(t, &Dialer{}, target(t, first.Addr()), ""), mustDial(t, &Dialer{}, target(t, second.Addr()), "")
+		eventually(t, "the replica has a link", func() bool { return infoOf(t, next).MasterLinkUp })
+		write(t, old, "set a 1")
+		want := infoOf(t, old).Offset
+		eventually(t, "the replica has the write", func() bool { return infoOf(t, next).Offset == want })
+		write(t, next, "REPLICAOF NO ONE")
+		if had, err := demote(old, target(t, second.Addr()).Addr); err != nil || had != want {
+			t.Fatalf("%s: it had %d, %v; want %d", name, had, err, want)
+		}
+		eventually(t, "the old master has a link", func() bool { return infoOf(t, old).MasterLinkUp })
+		write(t, old, "REPLICAOF NO ONE")
+		if got := infoOf(t, old).Offset; got != want {
+			t.Errorf("%s: the old master is at offset %d, want %d", name, got, want)
+		}
+	}
+}

@@ -22,8 +22,6 @@ func (c *Conn) Setup(ctx context.Context, names ...string) (s detector.Setup, er
 	modules, _ := replies[1].(string)
 	for line := range strings.Lines(server + "\n" + modules) {
 		switch name, value, _ := strings.Cut(strings.TrimSpace(line), ":"); name {
-		case "valkey_version":
-			s.Valkey = value
 		case "config_file":
 			s.File = value != ""
 		case "module": // name=search,ver=20809,api=1,...

@@ -11,27 +11,26 @@ import (
 type step struct {
 	args     []string
 	optional bool
-	// text takes the reply, where that is one.
-	text *string
 }
 
 func replicaOf(args ...string) step { return step{args: append([]string{"REPLICAOF"}, args...)} }
 
 func rewrite() step { return step{args: []string{"CONFIG", "REWRITE"}, optional: true} }
 
-// transact runs the steps in one MULTI, sent in one write. beside joins the refusals of optional steps; err is the refusal
-// of another one, or a failed connection.
+// transact runs the steps in one MULTI, sent in one write. had is the replication offset right after them, -1 where the instance does not say: an
+// instant before, clients may have written still. beside joins the refusals of optional steps; err is the refusal of another one, or a failed connection.
 //
 // A command refused while it was queued discards the whole transaction (EXECABORT), so nothing has happened and it is
 // sent again without that command, or with the order under its other name. Where MULTI itself is refused, the rest of the
 // write has run by itself, and its replies are the outcome.
-func (c *Conn) transact(ctx context.Context, steps ...step) (beside error, err error) {
+func (c *Conn) transact(ctx context.Context, steps ...step) (had int64, beside error, err error) {
 	for {
-		replies, err := c.exchange(ctx, maxReply, inMulti(steps)...)
+		// INFO stays outside: within the transaction it has Redis 6.0 add an EXEC to the backlog of a master that steps down, which shifts its offsets.
+		replies, err := c.exchange(ctx, maxReply, append(inMulti(steps), []string{"INFO", "replication"})...)
 		if err != nil {
-			return beside, err
+			return -1, beside, err
 		}
-		queued, exec := replies[1:len(replies)-1], replies[len(replies)-1]
+		queued, exec := replies[1:len(steps)+1], replies[len(steps)+1]
 		outcome, ran := exec.([]any)
 		if _, refused := replies[0].(ReplyError); refused {
 			outcome, ran = queued, true
@@ -41,7 +40,8 @@ func (c *Conn) transact(ctx context.Context, steps ...step) (beside error, err e
 			if err != nil && asSlaveOf(steps, outcome) {
 				continue // without MULTI: the others ran, and run again
 			}
-			return errors.Join(beside, failed), err
+			info, _ := replies[len(replies)-1].(string)
+			return offsetIn(info), errors.Join(beside, failed), err
 		}
 		if asSlaveOf(steps, queued) {
 			continue
@@ -53,20 +53,20 @@ func (c *Conn) transact(ctx context.Context, steps ...step) (beside error, err e
 			case !refused:
 				kept = append(kept, s)
 			case !s.optional:
-				return beside, refusal
+				return -1, beside, refusal
 			default:
 				beside = errors.Join(beside, s.refused(refusal))
 			}
 		}
 		if len(kept) == len(steps) {
-			return beside, c.execRefusal(exec)
+			return -1, beside, c.execRefusal(exec)
 		}
 		steps = kept
 	}
 }
 
 func inMulti(steps []step) [][]string {
-	commands := make([][]string, 0, len(steps)+2)
+	commands := make([][]string, 0, len(steps)+3)
 	commands = append(commands, []string{"MULTI"})
 	for _, s := range steps {
 		commands = append(commands, s.args)
@@ -83,9 +83,6 @@ func (c *Conn) outcome(steps []step, replies []any) (beside error, err error) {
 		refusal, refused := replies[i].(ReplyError)
 		switch {
 		case !refused:
-			if s.text != nil {
-				*s.text, _ = replies[i].(string)
-			}
 		case s.optional:
 			beside = errors.Join(beside, s.refused(refusal))
 		default:

@@ -168,14 +168,8 @@ func (c *Conn) promoted(replies []any) (*detector.Info, error) {
 // connection anew that was closed. After an error it may or may not have happened, unless the error holds a [ReplyError]: then it has not. had is as in
 // [Conn.Follow].
 func (c *Conn) Demote(ctx context.Context, a raftfsm.Addr) (had int64, err error) {
-	var replication string
-	_, err = c.transact(ctx, killNormal, replicaOf(a.Host, strconv.Itoa(int(a.Port))), state(&replication))
-	return offsetIn(replication), err
-}
-
-// state reads what an instance has as it is told to follow another: an instant before, clients may have written still.
-func state(replication *string) step {
-	return step{args: []string{"INFO", "replication"}, optional: true, text: replication}
+	had, _, err = c.transact(ctx, killNormal, replicaOf(a.Host, strconv.Itoa(int(a.Port))))
+	return had, err
 }
 
 // offsetIn is the replication offset in an INFO; -1 for none.
@@ -256,13 +250,11 @@ func (c *Conn) SaveConfig(ctx context.Context) error {
 // written to it; -1 where it does not say. rewriteErr says why the configuration file could not be rewritten, or the
 // clients not be disconnected; the instance follows all the same.
 func (c *Conn) Follow(ctx context.Context, a raftfsm.Addr, disconnect bool) (had int64, rewriteErr error, err error) {
-	var replication string
-	steps := []step{replicaOf(a.Host, strconv.Itoa(int(a.Port))), state(&replication), rewrite()}
+	steps := []step{replicaOf(a.Host, strconv.Itoa(int(a.Port))), rewrite()}
 	if disconnect {
 		steps = append(steps, killNormal, killSubscribers)
 	}
-	rewriteErr, err = c.transact(ctx, steps...)
-	return offsetIn(replication), rewriteErr, err
+	return c.transact(ctx, steps...)
 }
 
 // Client is a connection to the instance, as CLIENT LIST shows it.

@@ -85,7 +85,8 @@ func (w *watch) read(now time.Time, asked *plan, sent time.Time, r reply) {
 		switch {
 		case !asked.sameFacts(w.plan):
 			w.infoDue = now
-		case i.Role == raftfsm.RoleReplica && !i.MasterLinkUp, i.Lags(), w.plan.primary && now.Sub(w.turnedAt) < turning:
+		case i.Role == raftfsm.RoleReplica && !i.MasterLinkUp, i.Lags(), w.plan.primary && now.Sub(w.turnedAt) < turning,
+			w.plan.primary && w.plan.group.Options.MaxFailoverLoss > 0: // writes since its last reading would not count against that bound
 			w.infoDue = now.Add(infoSoon)
 		default:
 			w.infoDue = now.Add(InfoEvery)

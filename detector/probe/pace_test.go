@@ -102,6 +102,19 @@ func TestReplicaWithoutItsLinkIsReadOften(t *testing.T) {
 	})
 }
 
+// max-failover-loss-milliseconds counts the writes that were read of the master.
+func TestMasterWithABoundOfLossIsReadOften(t *testing.T) {
+	withHarness(t, nil, func(r *harness) {
+		r.net.Add(master)
+		r.fakeCluster.monitor("m", master, "down-after-milliseconds", "1000", "max-failover-loss-milliseconds", "1000")
+		r.start()
+		time.Sleep(2 * turning)
+		if _, infos := r.asked(master, 30*time.Second); infos < 28 {
+			t.Errorf("got %d INFOs in 30 s; want one a second", infos)
+		}
+	})
+}
+
 // However instances are lost, they are counted for as long as they are watched.
 func TestTheLostAreCounted(t *testing.T) {
 	for what, lose := range map[string]func(*harness, string){

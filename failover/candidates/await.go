@@ -21,13 +21,16 @@ const AwaitLevel = 9
 // Tolerated is how much a replica may lack to take over at once: how long before the master's last answer the first write came that is missing.
 const Tolerated = 10 * time.Second
 
-// Missing is how much the data of a replica lacks in that sense; 0 for nothing. ok is false where this node has not read enough to know.
+// Missing returns how much the data of a replica lacks in that sense; 0 for nothing. ok is false where this node has not read enough to know.
 func Missing(v observed.View, replica raftfsm.Addr) (lacks time.Duration, ok bool) {
 	r, _ := v.Observe(replica)
 	o, _ := v.Observe(v.Master.Address)
 	first, ok := o.Writes.Lacks(r.Info.History(), r.InfoAt)
 	if !ok || first.IsZero() {
 		return 0, ok
+	}
+	if v.Predicted && r.Info.MasterLinkUp && !FallsBehind(v, r) { // what it lacked when it was read has come since
+		return 0, true
 	}
 	if h := r.Info.History(); o.Info != nil && observed.Known(h.ReplID) && h.ReplID == o.Info.ReplID2 { // what the master had when it was promoted came to a former one
 		for _, in := range v.Master.Replicas() {
@@ -40,7 +43,7 @@ func Missing(v observed.View, replica raftfsm.Addr) (lacks time.Duration, ok boo
 	return max(o.LastPong.Sub(first), 0), true
 }
 
-// Bearable is how much a replica may lack to take over at once, whatever the master has on its disk.
+// Bearable returns how much a replica may lack to take over at once, whatever the master has on its disk.
 func Bearable(o raftfsm.Options) time.Duration {
 	return min(Tolerated, cmp.Or(o.MaxFailoverLoss, Tolerated))
 }
@@ -53,7 +56,7 @@ func FallsBehind(v observed.View, replica detector.Observation) bool {
 	return !first.IsZero()
 }
 
-// holder is who may have on its disk what a replica lacks: the master, or a replica that is away, too; zero for nobody.
+// holder returns who may have on its disk what a replica lacks: the master, or a replica that is away, too; zero for nobody.
 func holder(v observed.View, i *detector.Info) raftfsm.Addr {
 	master, _ := v.Observe(v.Master.Address)
 	if master.Info == nil || keepsData(master) || master.Writes.Dumped(i.History()) {
@@ -77,7 +80,7 @@ func Await(v observed.View, best raftfsm.Addr) *raftfsm.Await {
 	if !m.IsODown() || i == nil {
 		return nil
 	}
-	out := raftfsm.Await{Replica: best, SinceMs: v.Memory.DownSince.UnixMilli()}
+	out := raftfsm.Await{Replica: best, SinceMs: v.Memory.Master.DownSince.UnixMilli()}
 	if m.Await != nil {
 		out.SinceMs = m.Await.SinceMs
 	}
@@ -105,7 +108,7 @@ func Awaited(v observed.View, a *raftfsm.Await) string {
 	m := v.Master
 	until := "until " + time.UnixMilli(a.UntilMs).UTC().Format(observed.Clock)
 	if a.UntilMs == 0 {
-		until = "for good, by its option max-failover-loss-milliseconds"
+		until = "without end, by its option max-failover-loss-milliseconds"
 	}
 	has := m.Address
 	if i, _ := v.Info(a.Replica); i != nil {
@@ -115,17 +118,17 @@ func Awaited(v observed.View, a *raftfsm.Await) string {
 		a.Replica, (time.Duration(a.LacksMs) * time.Millisecond).Round(time.Second), has, until, text.Args(m.Name, "--force", "--to", a.Replica.String()))
 }
 
-// Resorts is until when a replica of the last resort waits for those that may have more; zero where it takes over.
+// Resorts returns until when a replica of the last resort waits for those that may have more; zero where it takes over.
 func Resorts(v observed.View, best raftfsm.Addr, r history.Relation, deadline time.Time) (until time.Time, why string) {
 	for _, in := range v.Master.Instances {
-		if !v.Answers(in.Addr) && !history.IsGone(v, in.Addr) {
+		if i, _ := v.Info(in.Addr); i != nil && i.Loading || !v.Answers(in.Addr) && !history.IsGone(v, in.Addr) {
 			return deadline, fmt.Sprintf("the data of %s is %s; %s may have more and is waited for", best, r, in.Addr)
 		}
 	}
 	return time.Time{}, ""
 }
 
-// Waits is until when the best of a selection is not promoted by itself, and why; zero where it may be now. One whose data is certain never waits. One
+// Waits returns until when the best of a selection is not promoted by itself, and why; zero where it may be now. One whose data is certain never waits. One
 // that has it by its file alone waits until every other replica has answered, for the best copy may be the last to start; a former master, which lacks
 // what was written since, for the one that has it.
 func Waits(v observed.View, sel Selection) (until time.Time, why string) {

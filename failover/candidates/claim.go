@@ -8,7 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 )
 
-// RelationOf is how the data of the best of a selection is related to the group's; None where there is none.
+// RelationOf returns how the data of the best of a selection is related to the group's; None where there is none.
 func RelationOf(v observed.View, sel Selection) history.Relation {
 	in, _ := v.Master.Instance(sel.Best)
 	i, _ := v.Info(sel.Best)
@@ -27,7 +27,7 @@ var Claims = map[history.Relation]string{
 	history.Empty:      "no member has any data",
 }
 
-// Claim is how the data of the committed master, which says that it is a replica, is related to the group's; None where it cannot be the master again.
+// Claim returns how the data of the committed master, which says that it is a replica, is related to the group's; None where it cannot be the master again.
 func Claim(v observed.View, master *detector.Info) history.Relation {
 	switch {
 	case history.FromOutside(v, v.Master.Address, master), v.Master.Unverified && master.Priority == 0:
@@ -40,7 +40,7 @@ func Claim(v observed.View, master *detector.Info) history.Relation {
 	return history.Uncertain(v, v.Fact(), master)
 }
 
-// Unfit is why only an operator can make the committed master one again that is a replica; "" where the cluster may.
+// Unfit returns why only an operator can make the committed master one again that is a replica; "" where the cluster may.
 func Unfit(v observed.View, master *detector.Info) string {
 	if _, is := history.MasterOutside(v, v.Master.Address, master); is {
 		return fmt.Sprintf("it has the data of that one, which is not of %s", v.Master.Name)
@@ -49,12 +49,12 @@ func Unfit(v observed.View, master *detector.Info) string {
 		return "its replica-priority is 0"
 	}
 	if master.Keys == 0 && Claim(v, master) == history.None && !history.NoneHasData(v) {
-		return "it has no data, and others may have some"
+		return "it has no data, and others may have some, which they lose once they copy it"
 	}
 	return ""
 }
 
-// HeldBy is why a hold keeps a group that may leave it from failing over; "" where it does not.
+// HeldBy returns why a hold keeps a group that may leave it from failing over; "" where it does not.
 func HeldBy(v observed.View, sel Selection) string {
 	m := v.Master
 	switch {

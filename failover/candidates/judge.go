@@ -45,6 +45,8 @@ func judgeInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 	switch {
 	case code != "" && history.Uncertain(v, in, i) == history.None:
 		return code, detail
+	case history.HasNoMoreThanDump(v, in.Addr):
+		return RejectHistory, "has nothing that the dump of the restarted master lacks"
 	case in.Addr.IsLoopback() != v.Master.Address.IsLoopback():
 		return RejectLoopback, fmt.Sprintf("master %s and replica %s do not mean the same machine to everybody: "+
 			"monitor the master by addresses that every machine can reach", v.Master.Address, in.Addr)
@@ -54,7 +56,8 @@ func judgeInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 	return "", ""
 }
 
-// judgeData says why the data of an instance, by what it says of it, is not what the master's place needs.
+// judgeData says why the data of an instance, by what it says of it, is not what the master's place needs. [judgeInfo] overrules that where the state shows
+// that the data is the group's all the same ([history.Uncertain]).
 func judgeData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
 	follows, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	switch {
@@ -114,7 +117,7 @@ func maintained(p *raftfsm.Pause) string {
 // writesWithout says why an automatic failover must not promote a replica: the master may take writes without it; "" where it may.
 func writesWithout(v observed.View, a raftfsm.Addr) string {
 	m := v.Master
-	if m.Fence == nil || m.Fence.Counts(a) || history.SavesData(v) {
+	if m.Fence == nil || m.Fence.Counts(a) || history.GuardActs(v) {
 		return ""
 	}
 	return fmt.Sprintf("was not in sync lately, and master %s may take writes without it (option fence)", m.Address)

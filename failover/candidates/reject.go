@@ -7,7 +7,7 @@ import (
 // Why a replica cannot be, or was not, chosen.
 const (
 	RejectMaintenance = "maintenance"  // somebody is at work on it
-	RejectDown        = "down"         // this node holds it down
+	RejectDown        = "down"         // this node holds it down, or cannot wait for its reply
 	RejectVotedDown   = "voted-down"   // as many nodes as the quorum hold it down
 	RejectAuth        = "auth"         // it rejects our password or rights
 	RejectUnseen      = "unseen"       // this node has read no INFO of it
@@ -29,7 +29,7 @@ const (
 	RejectSaving      = "saving"       // of a switchover: it writes its data to disk; wait
 )
 
-// notAsked is why a replica is not chosen where the operator asked for another, with what else is against it.
+// notAsked returns why a replica is not chosen where the operator asked for another, with what else is against it.
 func notAsked(to raftfsm.Addr, detail string) (code, _ string) {
 	if detail != "" {
 		detail = "; it " + detail

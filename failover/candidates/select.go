@@ -40,7 +40,7 @@ type contender struct {
 }
 
 // Select chooses the replica to promote and says why each other one is not. Where to is not zero, only that one may be
-// chosen. The order of the instances does not matter, and no two replicas are ever equal: how its data is related to the master's, a link
+// chosen. The order of the instances does not matter, and no two replicas are ever equal: the writes that it lacks beyond [Tolerated], how its data is related to the master's, a link
 // that broke long before the others', failed attempts, votes against it, the state and age of its link, its keys where nothing else tells how new its data is, priority (the
 // lowest wins), the freshest offset of one history, run id, and the address last.
 func Select(v observed.View, to raftfsm.Addr) Selection {
@@ -49,7 +49,11 @@ func Select(v observed.View, to raftfsm.Addr) Selection {
 
 // JudgeAutomatic is judge where nobody orders the failover.
 func JudgeAutomatic(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
-	if code, detail = judge(v, in, o); code != "" {
+	code, detail = judge(v, in, o)
+	if (code == "" || code == RejectStale) && slices.Contains(history.LostData(v).Skipped, in.Addr) {
+		return RejectDown, "has not answered since the master came back without its data"
+	}
+	if code != "" {
 		return code, detail
 	}
 	if why := writesWithout(v, in.Addr); why != "" {
@@ -114,7 +118,7 @@ func Choose(v observed.View, to raftfsm.Addr, judge func(observed.View, raftfsm.
 	return sel
 }
 
-// candidate is the measurement, as the failover keeps it.
+// candidate returns the measurement, as the failover keeps it.
 func candidate(v observed.View, in raftfsm.Instance, o detector.Observation) raftfsm.Candidate {
 	c := raftfsm.Candidate{Addr: in.Addr, RunID: in.RunID, Offset: -1, AgeMs: -1, BehindBytes: behindBytes(v, in, o), BehindMs: behindMs(v, o)}
 	if o.Info != nil {
@@ -126,7 +130,7 @@ func candidate(v observed.View, in raftfsm.Instance, o detector.Observation) raf
 	return c
 }
 
-// linkDown is for how long the replica's link to its master has been down; 0 while it is up.
+// linkDown returns for how long the replica's link to its master has been down; 0 while it is up.
 func linkDown(v observed.View, o detector.Observation) time.Duration {
 	switch {
 	case o.Info.MasterLinkUp:

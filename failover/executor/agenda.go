@@ -31,7 +31,7 @@ func (a *agenda) take(now time.Time) *group {
 	return heap.Pop(&a.byTime).(*group)
 }
 
-// wait is how long it is until the next one.
+// wait returns how long it is until the next one.
 func (a *agenda) wait(now time.Time) time.Duration {
 	if len(a.byTime) == 0 {
 		return time.Hour

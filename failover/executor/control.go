@@ -33,9 +33,9 @@ func (d *duties) isOvertaken(st *raftfsm.State, name string) bool {
 	return ours && !strings.HasSuffix(rest, ":"+strconv.FormatUint(d.term, 10))
 }
 
-// control gives a fenced connection to an instance, and what the instance said on it afterwards.
+// control gives a control connection to an instance, and what the instance said on it afterwards.
 //
-// Redis knows no epoch, so the connection is the fence: it stands and bears its name first, then a quorum confirms that
+// Redis knows no epoch, so the connection ties a command to a term: it stands and bears its name first, then a quorum confirms that
 // this node still leads in its term, and then commands go over that very connection, which never dials again by itself. A
 // node that is frozen between the confirmation and a command finds its connection killed by the next leader, whose first
 // act at an instance is to kill the control connections of other terms.
@@ -96,8 +96,8 @@ func (d *duties) borrow(ctx context.Context, a raftfsm.Addr, undialled error) (C
 	return &borrowed{Conn: c, giveBack: giveBack}, nil
 }
 
-// confirm makes a connection a fenced one, and reads who is at its end. What the instance refuses of the fence is noted in the group, and is no
-// reason not to go on.
+// confirm makes a connection a control connection, locks former leaders out, and reads who is at its end. What the instance refuses of that is noted in
+// the group, and is no reason not to go on.
 func (d *duties) confirm(ctx context.Context, s *group, a raftfsm.Addr, c Conn) (*detector.Info, error) {
 	unnamed, err := d.name(ctx, c)
 	if err != nil {
@@ -110,7 +110,7 @@ func (d *duties) confirm(ctx context.Context, s *group, a raftfsm.Addr, c Conn) 
 	d.e.point(AfterFence)
 	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
 	defer cancel()
-	unfenced, err := d.fence(ctx, s, a, c, unnamed)
+	refused, err := d.lockOut(ctx, s, a, c, unnamed)
 	if err != nil {
 		return nil, fmt.Errorf("clients of %s: %w", a, err)
 	}
@@ -122,7 +122,7 @@ func (d *duties) confirm(ctx context.Context, s *group, a raftfsm.Addr, c Conn) 
 		return nil, fmt.Errorf("%s: its probe is connected to process %s: %w", a, info.RunID, errOtherProcess)
 	}
 	s.saw(a, info)
-	s.fence(a, unfenced) // not before: what was seen over a connection that is dead by now may be another instance's
+	s.noteLockout(a, refused) // not before: what was seen over a connection that is dead by now may be another instance's
 	return info, nil
 }
 
@@ -162,10 +162,10 @@ func (d *duties) verify(ctx context.Context) error {
 	return nil
 }
 
-// fence closes, once in a term, this cluster's control connections of other terms at an instance. refused is why the instance does not let it; unnamed
+// lockOut closes, once in a term, this cluster's control connections of other terms at an instance. refused is why the instance does not let it; unnamed
 // is why it does not take the names by which they are found.
-func (d *duties) fence(ctx context.Context, s *group, a raftfsm.Addr, c Conn, unnamed error) (refused, err error) {
-	if tried, refused := s.fencing(a); tried && refused == nil {
+func (d *duties) lockOut(ctx context.Context, s *group, a raftfsm.Addr, c Conn, unnamed error) (refused, err error) {
+	if tried, refused := s.lockout(a); tried && refused == nil {
 		return nil, nil
 	}
 	clients, err := c.ControlClients(ctx, controlPrefix)
@@ -211,12 +211,12 @@ func (d *duties) reachable(a raftfsm.Addr) bool {
 	return ok && !o.Down && !o.AuthRejected
 }
 
-// fenceAll fences the instances of a group that answer, before a failover that an earlier leadership opened is continued, and
-// before any is closed. One that cannot be reached is fenced before the first command to it.
-func (d *duties) fenceAll(ctx context.Context, s *group, m *raftfsm.Master) {
+// lockOutAll locks former leaders out of the instances of a group that answer, before a failover that an earlier leadership opened is continued, and
+// before any is closed. At one that cannot be reached, that is done before the first command to it.
+func (d *duties) lockOutAll(ctx context.Context, s *group, m *raftfsm.Master) {
 	var each sync.WaitGroup
 	for _, in := range m.Instances {
-		if tried, _ := s.fencing(in.Addr); tried || !d.reachable(in.Addr) {
+		if tried, _ := s.lockout(in.Addr); tried || !d.reachable(in.Addr) {
 			continue
 		}
 		each.Go(func() {

@@ -23,8 +23,8 @@ var (
 	errOptions = errors.New("executor: Cluster, Fleet, Dial, LookupHost and Log must be set")
 	// errChanged: the group changed between a decision and its execution; it is decided anew.
 	errChanged = errors.New("the master has changed meanwhile")
-	// errUnfenced: an earlier leader may still hold a connection to the candidate.
-	errUnfenced = errors.New("the candidate is not fenced yet, the failover is not closed before")
+	// errNotLockedOut says that an earlier leader may still hold a connection to the candidate.
+	errNotLockedOut = errors.New("the candidate is not fenced yet, the failover is not closed before")
 	// errOtherProcess: another process has the instance's address by now, or it was restarted and the group does not know it yet.
 	errOtherProcess = errors.New("it is known by another run id")
 )
@@ -179,7 +179,7 @@ func New(o Options) (*Executor, error) {
 	return &Executor{o: o, looks: map[string]look{}, refused: map[string]time.Time{}, steps: map[*group]time.Time{}}, nil
 }
 
-// Stuck is for how long the duties have been looking at what is due without coming to an end, or a worker has been at one step beyond stepLimit.
+// Stuck returns for how long the duties have been looking at what is due without coming to an end, or a worker has been at one step beyond stepLimit.
 func (e *Executor) Stuck() time.Duration {
 	stuck := e.loop.Stuck()
 	e.mu.Lock()
@@ -273,7 +273,7 @@ func (e *Executor) taken(o operation) (at time.Time, ok bool) {
 	return at, ok
 }
 
-// view is what a decision looks at when nothing is remembered.
+// view returns what a decision looks at when nothing is remembered.
 func (e *Executor) view(s *raftfsm.State, m *raftfsm.Master) observed.View {
 	v := observed.View{
 		State: s, Master: m, Observe: frozen(e.o.Fleet.Observe), Now: time.Now(), Self: e.o.Cluster.Self(), Renewed: e.o.Cluster.Renewed(),
@@ -291,7 +291,7 @@ func (e *Executor) view(s *raftfsm.State, m *raftfsm.Master) observed.View {
 // observer gives what is seen of an instance.
 type observer = func(raftfsm.Addr) (detector.Observation, bool)
 
-// frozen is what an observer gives, the same for as long as one decision asks: a reading that came between two of its questions
+// frozen returns what an observer gives, the same for as long as one decision asks: a reading that came between two of its questions
 // would make it one about two different moments. It is for one goroutine.
 func frozen(observe observer) observer {
 	type seen struct {
@@ -325,7 +325,7 @@ func (e *Executor) forget(name string) {
 	delete(e.looks, name)
 }
 
-// explained is what an explanation looks at: what the duties would, where they are at work, so that it says what they do.
+// explained returns what an explanation looks at: what the duties would, where they are at work, so that it says what they do.
 func (e *Executor) explained(s *raftfsm.State, m *raftfsm.Master) observed.View {
 	v := e.view(s, m)
 	e.mu.Lock()

@@ -367,7 +367,7 @@ func TestStrayReplicaIsBroughtBack(t *testing.T) {
 	})
 }
 
-func TestMasterTurnedReplicaIsRestored(t *testing.T) {
+func TestMasterTurnedReplicaIsReappointed(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
 		w.lead("a", nil)

@@ -43,10 +43,10 @@ type group struct {
 
 	mu    sync.Mutex
 	conns map[raftfsm.Addr]Conn
-	// fenced are the instances that this leadership has looked at for control connections of other terms. None is left that can do harm where there
+	// lockouts are the instances that this leadership has looked at for control connections of other terms. None is left that can do harm where there
 	// is no error; else that is why the instance did not let them be found or closed.
-	fenced map[raftfsm.Addr]error
-	read   map[raftfsm.Addr]reading
+	lockouts map[raftfsm.Addr]error
+	read     map[raftfsm.Addr]reading
 }
 
 // reading is an INFO that came over a control connection; it counts while it is newer than the fleet's.
@@ -59,7 +59,7 @@ func newGroup(name string) *group {
 	return &group{
 		name: name, misses: map[raftfsm.Addr]int{}, undialled: map[raftfsm.Addr]time.Time{}, refreshed: map[raftfsm.Addr]time.Time{},
 		corrected: map[raftfsm.Addr]raftfsm.Addr{}, conns: map[raftfsm.Addr]Conn{},
-		fenced: map[raftfsm.Addr]error{}, read: map[raftfsm.Addr]reading{},
+		lockouts: map[raftfsm.Addr]error{}, read: map[raftfsm.Addr]reading{},
 	}
 }
 
@@ -101,7 +101,7 @@ func (d *duties) decide(s *group) steps.Step {
 			return nil
 		}
 	case steps.Promote:
-		if until := v.Memory.Attempts.Avoid[step.Failover.To]; now.Before(until) {
+		if until := v.Memory.Follow.Avoid[step.Failover.To]; now.Before(until) {
 			d.rest(s, m, "the candidate failed and no other is better", until.Sub(now))
 			return nil
 		}
@@ -119,7 +119,7 @@ func (d *duties) decide(s *group) steps.Step {
 func (s *group) forget(m *raftfsm.Master) {
 	s.refreshed, s.misses, s.undialled = of(m, s.refreshed), of(m, s.misses), of(m, s.undialled)
 	mem := &s.memory
-	mem.Attempts.Avoid, mem.Repointed, mem.Fence.Own, mem.Fence.Again = of(m, mem.Attempts.Avoid), of(m, mem.Repointed), of(m, mem.Fence.Own), of(m, mem.Fence.Again)
+	mem.Follow.Avoid, mem.Follow.Repointed, mem.Fence.Own, mem.Fence.Again = of(m, mem.Follow.Avoid), of(m, mem.Follow.Repointed), of(m, mem.Fence.Own), of(m, mem.Fence.Again)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for a, c := range s.conns {
@@ -127,7 +127,7 @@ func (s *group) forget(m *raftfsm.Master) {
 			_ = c.Close() // nothing was in flight on it
 		}
 	}
-	s.conns, s.fenced, s.read = of(m, s.conns), of(m, s.fenced), of(m, s.read)
+	s.conns, s.lockouts, s.read = of(m, s.conns), of(m, s.lockouts), of(m, s.read)
 }
 
 // of returns what a map has of the instances of a group: the map itself where it has nothing else, else a copy.
@@ -192,20 +192,26 @@ func (s *group) lookIn(wait time.Duration) {
 // urgentRefresh is how often an instance is asked for INFO at most where that is urgent.
 const urgentRefresh = 50 * time.Millisecond
 
-// refresh asks for INFO, each instance at most once in half a probe period, unless it is urgent.
+// refresh asks for INFO, each instance at most once in half a probe period, unless it is urgent. An urgent request within [urgentRefresh] of the last one is
+// put off, and the next look at the group is scheduled for the end of that time.
 func (d *duties) refresh(s *group, m *raftfsm.Master, instances []raftfsm.Addr, urgent bool) {
 	now, least := time.Now(), detector.ProbePeriod(m.Options.DownAfter)/2
 	for _, a := range instances {
 		o, ok := d.e.o.Fleet.Observe(a)
-		if asked := now.Sub(s.refreshed[a]); !ok || urgent && asked < urgentRefresh || !urgent && (asked < least || now.Sub(o.InfoAt) < least) {
-			continue
+		switch asked := now.Sub(s.refreshed[a]); {
+		case !ok:
+		case urgent && asked < urgentRefresh:
+			if again := s.refreshed[a].Add(urgentRefresh); s.lookAt.IsZero() || again.Before(s.lookAt) {
+				s.lookAt = again
+			}
+		case urgent || asked >= least && now.Sub(o.InfoAt) >= least:
+			s.refreshed[a] = now
+			d.e.o.Fleet.Refresh(a)
 		}
-		s.refreshed[a] = now
-		d.e.o.Fleet.Refresh(a)
 	}
 }
 
-// viewOf is the group as this leadership sees it: the fleet's observations, and what was read since over control connections.
+// viewOf returns the group as this leadership sees it: the fleet's observations, and what was read since over control connections.
 func (d *duties) viewOf(s *group, st *raftfsm.State, m *raftfsm.Master) observed.View {
 	v := d.e.view(st, m)
 	v.Memory, v.Since = s.memory, d.since
@@ -235,22 +241,24 @@ func (s *group) saw(a raftfsm.Addr, i *detector.Info) {
 	s.read[a] = reading{info: i, at: time.Now()}
 }
 
-func (s *group) fence(a raftfsm.Addr, refused error) {
+// noteLockout records that former leaders were locked out of an instance, or why it refused that.
+func (s *group) noteLockout(a raftfsm.Addr, refused error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.fenced[a] = refused
+	s.lockouts[a] = refused
 }
 
-func (s *group) fencing(a raftfsm.Addr) (tried bool, refused error) {
+// lockout returns what noteLockout has recorded of an instance.
+func (s *group) lockout(a raftfsm.Addr) (tried bool, refused error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	refused, tried = s.fenced[a]
+	refused, tried = s.lockouts[a]
 	return tried, refused
 }
 
-// unfenced says in a failover's history that an earlier leader's connection may have been left.
-func (s *group) unfenced(a raftfsm.Addr) string {
-	if _, refused := s.fencing(a); refused != nil {
+// lockoutDetail returns what a failover's history says where an earlier leader's connection may have been left; "" where none was.
+func (s *group) lockoutDetail(a raftfsm.Addr) string {
+	if _, refused := s.lockout(a); refused != nil {
 		return "not fenced: " + refused.Error()
 	}
 	return ""
@@ -310,12 +318,12 @@ func (s *group) miss(a raftfsm.Addr) {
 }
 
 func (s *group) avoid(a raftfsm.Addr, wait time.Duration) {
-	s.memory.Attempts.Avoid = with(s.memory.Attempts.Avoid, a, time.Now().Add(wait))
+	s.memory.Follow.Avoid = with(s.memory.Follow.Avoid, a, time.Now().Add(wait))
 }
 
 // repointed notes that an instance was told to follow.
 func (s *group) repointed(a raftfsm.Addr, at time.Time) {
-	s.memory.Repointed = with(s.memory.Repointed, a, at)
+	s.memory.Follow.Repointed = with(s.memory.Follow.Repointed, a, at)
 }
 
 // with is a copy of m that has v for a. The maps of a memory are shared with views that others may read at the same time.
@@ -328,7 +336,7 @@ func with[V any](m map[raftfsm.Addr]V, a raftfsm.Addr, v V) map[raftfsm.Addr]V {
 	return m
 }
 
-// stepName is the lower-case name of a step's type.
+// stepName returns the lower-case name of a step's type.
 func stepName(s steps.Step) string {
 	name := fmt.Sprintf("%T", s)
 	return strings.ToLower(name[strings.LastIndexByte(name, '.')+1:])

@@ -29,7 +29,7 @@ func TestFormerInstancesAreForgotten(t *testing.T) {
 	for _, a := range []raftfsm.Addr{addr(1), addr(2), addr(3)} {
 		conns[a] = &closable{}
 		s.keep(a, conns[a])
-		s.fence(a, errors.New("refused"))
+		s.noteLockout(a, errors.New("refused"))
 		s.saw(a, &detector.Info{})
 		s.miss(a)
 		s.repointed(a, now)
@@ -40,9 +40,9 @@ func TestFormerInstancesAreForgotten(t *testing.T) {
 	shared := s.memory
 	s.forget(m)
 	kept := func(mem observed.Memory) []int {
-		return []int{len(mem.Attempts.Avoid), len(mem.Repointed), len(mem.Fence.Own), len(mem.Fence.Again)}
+		return []int{len(mem.Follow.Avoid), len(mem.Follow.Repointed), len(mem.Fence.Own), len(mem.Fence.Again)}
 	}
-	for _, n := range append(kept(s.memory), len(s.conns), len(s.fenced), len(s.read), len(s.misses), len(s.refreshed), len(s.undialled)) {
+	for _, n := range append(kept(s.memory), len(s.conns), len(s.lockouts), len(s.read), len(s.misses), len(s.refreshed), len(s.undialled)) {
 		if n != 2 {
 			t.Errorf("%d entries in a map; want those of the two instances", n)
 		}

@@ -71,3 +71,47 @@ func TestAnEmptyRestartLosesNothing(t *testing.T) {
 func at(all []*fakeredis.Instance, a raftfsm.Addr) *fakeredis.Instance {
 	return all[slices.IndexFunc(all, func(i *fakeredis.Instance) bool { return i.Addr() == a })]
 }
+
+// A copy by way of the disk takes the replicas' data within a part of a probe period. So the failover waits for no turn of the probe, also where the master
+// was read, or asked for, just before the leader needs it anew, and for no replica that is silent.
+func TestAnEmptyRestartWaitsForNoProbe(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		late  time.Duration             // the leader's look at a failover, after the probes have seen it
+		fault func(*fakeredis.Instance) // of the replica with the better priority
+	}{
+		{name: "the leader looks at once"},
+		{name: "the leader looks later", late: 5 * time.Millisecond},
+		{name: "the first candidate refuses", late: 5 * time.Millisecond, fault: func(i *fakeredis.Instance) { i.Deny("replicaof", "slaveof") }},
+		{name: "a replica has died with the master", fault: (*fakeredis.Instance).Crash},
+		{name: "a replica hangs", fault: (*fakeredis.Instance).Hang},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			play(t, func(t *testing.T, w *harness) {
+				all := w.redis(2, "down-after-milliseconds", "30000")
+				for _, i := range all { // it counts from when the link broke
+					i.SetLinkDelay(10*time.Millisecond, 150*time.Millisecond)
+				}
+				all[1].SetPriority(1)
+				w.lead("a", func(p Point) {
+					if p == AfterBegin {
+						time.Sleep(c.late)
+					}
+				})
+				w.pass(12 * time.Second)
+				want := all[1]
+				if c.fault != nil {
+					c.fault(all[1])
+					want = all[2]
+				}
+				all[0].Crash()
+				w.pass(10 * time.Millisecond)
+				all[0].Restart(true)
+				w.pass(20 * time.Second)
+				if now := w.master().Address; now != want.Addr() || want.State().Empty {
+					t.Errorf("the master is %s; want %s, with the data\n%s", now, want.Addr(), w.describe())
+				}
+			})
+		})
+	}
+}

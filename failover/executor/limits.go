@@ -53,7 +53,7 @@ func (s *group) tryLimitsAgain(a raftfsm.Addr) {
 	s.memory.Fence.Again = with(s.memory.Fence.Again, a, time.Now().Add(limitsRetry))
 }
 
-// limitsOn are the settings of what is at the end of a connection.
+// limitsOn returns the settings of what is at the end of a connection.
 func (d *duties) limitsOn(ctx context.Context, c Conn) (raftfsm.WriteLimits, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
 	defer cancel()

@@ -173,7 +173,7 @@ func fileName(name string) string {
 	return strings.ToValidUTF8(name[max(0, len(name)-maxFileName):], "") + ".resp" // without half a character
 }
 
-// describe is what history says of them; "" where none are lost.
+// describe returns what history says of them; "" where none are lost.
 func (l lostWrites) describe(node string) string {
 	var files []string
 	if l.file != "" {

@@ -12,8 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// An order is carried out by the leadership that committed it as a failover of its own: nothing is resumed, nobody but the two is
-// fenced before, and its steps are reported by the monotonic clock, whatever the wall clock says meanwhile.
+// An order is carried out by the leadership that committed it as a failover of its own: nothing is taken over, former leaders are locked out
+// of none but the two before, and its steps are reported by the monotonic clock, whatever the wall clock says meanwhile.
 func TestAnOrderIsThisLeaderships(t *testing.T) {
 	for _, kind := range []raftfsm.FailoverKind{raftfsm.KindPlanned, raftfsm.KindForced} {
 		t.Run(kind.String(), func(t *testing.T) {
@@ -55,7 +55,7 @@ func TestAnOrderIsThisLeaderships(t *testing.T) {
 	}
 }
 
-// What was ordered in one leadership is resumed by the next, though it is of the same node: somebody else may have led in between.
+// What was ordered in one leadership is continued by the next, though it is of the same node: somebody else may have led in between.
 func TestAnOrderIsNotTheNextLeaderships(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		w.redis(2)

@@ -34,7 +34,7 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 	case steps.HandOver:
 		return d.switchOver(ctx, s, m, step.Failover)
 	case steps.RollBack:
-		d.fenceAll(ctx, s, m) // an earlier leader may be about to promote the candidate
+		d.lockOutAll(ctx, s, m) // an earlier leader may be about to promote the candidate
 		return d.rollBack(ctx, s, m, step.Failover, nil, step.Reason)
 	case steps.Move:
 		return d.move(ctx, s, m, step.Failover)
@@ -198,10 +198,10 @@ func described(cs []raftfsm.Candidate) []string {
 // end closes the failover, after the connections of other terms are gone from its instances. A failover that is given up stays open
 // until that is so at its candidate, where it can be reached: somebody may still be about to promote it.
 func (d *duties) end(ctx context.Context, s *group, m *raftfsm.Master, step steps.End) error {
-	d.fenceAll(ctx, s, m)
+	d.lockOutAll(ctx, s, m)
 	if f := m.Failover; f != nil && !f.Switched && d.reachable(f.To) && !step.Late {
-		if tried, _ := s.fencing(f.To); !tried {
-			return fmt.Errorf("%s: %w", f.To, errUnfenced)
+		if tried, _ := s.lockout(f.To); !tried {
+			return fmt.Errorf("%s: %w", f.To, errNotLockedOut)
 		}
 	}
 	d.e.point(BeforeEnd)
@@ -232,7 +232,7 @@ func (d *duties) propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Res
 	return res, nil
 }
 
-// sinceBegin is how long ago the failover was decided, in milliseconds: by this node's monotonic clock where it opened the failover
+// sinceBegin returns how long ago the failover was decided, in milliseconds: by this node's monotonic clock where it opened the failover
 // in this leadership, else by the wall clocks of the two nodes, and never below 0.
 func (s *group) sinceBegin(f *raftfsm.Failover, now time.Time) float64 {
 	if s.begun == f.Epoch {

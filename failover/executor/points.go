@@ -5,7 +5,8 @@ package executor
 // SIGKILL, NAME:freeze SIGSTOP.
 type Point string
 
-// The points, in the order of a failover: before and after each command to Redis, and before and after each commit.
+// The points, in the order of a failover: before and after each command to Redis, and before and after each commit. A name begins with the step of the
+// history in which the point lies: "fence" is the one that locks former leaders out.
 const (
 	BeforeBegin     Point = "begin.before-commit"
 	AfterBegin      Point = "begin.after-commit"

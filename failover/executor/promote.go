@@ -22,10 +22,10 @@ func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step 
 	f := step.Failover
 	if s.begun != f.Epoch {
 		d.e.o.Log.Info("failover resumed", "master", m.Name, "epoch", f.Epoch, "to", f.To.String(), "promoted", step.Already)
-		d.fenceAll(ctx, s, m)
+		d.lockOutAll(ctx, s, m)
 	}
 	stepLog := &stepLog{group: s, f: f}
-	c, info, err := d.fencedCandidate(ctx, s, m, f, stepLog)
+	c, info, err := d.controlCandidate(ctx, s, m, f, stepLog)
 	if err != nil || c == nil {
 		return err
 	}
@@ -70,9 +70,9 @@ func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step 
 	return d.recordSteps(ctx, s, f, stepLog.step(raftfsm.StepSwitch, f.To, began, ""))
 }
 
-// fencedCandidate is the connection over which the candidate is promoted; nil where the candidate failed, or where the
+// controlCandidate returns the connection over which the candidate is promoted; nil where the candidate failed, or where the
 // failover was called off while the connection was made.
-func (d *duties) fencedCandidate(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover, t *stepLog) (Conn, *detector.Info, error) {
+func (d *duties) controlCandidate(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover, t *stepLog) (Conn, *detector.Info, error) {
 	began := time.Now()
 	c, info, err := d.control(ctx, s, m, f.To)
 	if err != nil {
@@ -83,7 +83,7 @@ func (d *duties) fencedCandidate(ctx context.Context, s *group, m *raftfsm.Maste
 		d.e.o.Log.Warn("candidate cannot be reached", "master", m.Name, "epoch", f.Epoch, "candidate", f.To.String(), "error", err)
 		return nil, nil, nil
 	}
-	t.add(raftfsm.StepFence, f.To, began, s.unfenced(f.To))
+	t.add(raftfsm.StepFence, f.To, began, s.lockoutDetail(f.To))
 	if !d.wanted(s, f) {
 		s.keep(f.To, c)
 		return nil, nil, nil
@@ -194,10 +194,10 @@ func (d *duties) save(ctx context.Context, s *group, m *raftfsm.Master, f *raftf
 	}
 	d.e.point(AfterSave)
 	if _, refused := errors.AsType[instance.ReplyError](err); err != nil && !refused {
-		s.memory.Open.Unsaved++
+		s.memory.Follow.Unsaved++
 		return fmt.Errorf("configuration of %s: %w", f.To, err)
 	}
-	s.memory.Open.Saved = f.Epoch
+	s.memory.Follow.Saved = f.Epoch
 	if err != nil {
 		d.e.o.Log.Warn("configuration not saved", "master", m.Name, "epoch", f.Epoch, "instance", f.To.String(), "error", err)
 	}

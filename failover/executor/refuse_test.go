@@ -245,7 +245,7 @@ func (w *harness) cutControl(a raftfsm.Addr) {
 }
 
 // A failover that was called off stays open while its candidate could be reached and an earlier leader's connection to it may stand.
-func TestAbortedFailoverWaitsForTheFence(t *testing.T) {
+func TestAbortedFailoverWaitsForTheLockout(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
 		w.lendNothing()

@@ -77,7 +77,7 @@ func (d *duties) recordRepoint(ctx context.Context, s *group, a raftfsm.Addr, o 
 	return d.correct(ctx, s, m, a, &raftlogv1.Correct{Kind: raftfsm.CorrectionRepointed, Detail: plain(o.detail), Taken: o.taken})
 }
 
-// follow makes one instance follow the committed master, if it still has to by what both say on fenced connections.
+// follow makes one instance follow the committed master, if it still has to by what both say on control connections.
 func (d *duties) follow(ctx context.Context, s *group, m *raftfsm.Master, act steps.Follow) outcome {
 	c, info, err := d.control(ctx, s, m, act.Addr)
 	if err != nil {
@@ -164,7 +164,7 @@ func (d *duties) judge(ctx context.Context, s *group, m *raftfsm.Master, a raftf
 	return v, master, reason, nil
 }
 
-// withMore is what an instance said of itself, and that it had more by the time it was told to follow: clients wrote to it
+// withMore returns what an instance said of itself, and that it had more by the time it was told to follow: clients wrote to it
 // until then.
 func withMore(was *detector.Info, had int64) *detector.Info {
 	if had <= was.Offset {
@@ -175,7 +175,7 @@ func withMore(was *detector.Info, had int64) *detector.Info {
 	return &more
 }
 
-// stillMaster is what the committed master says of itself. Before another one is demoted, which costs it its data, the
+// stillMaster returns what the committed master says of itself. Before another one is demoted, which costs it its data, the
 // master is asked at this moment; otherwise the last reading will do.
 func (d *duties) stillMaster(ctx context.Context, s *group, m *raftfsm.Master, ask bool) (*detector.Info, error) {
 	if !ask {
@@ -208,7 +208,7 @@ func (d *duties) demoted(ctx context.Context, s *group, m *raftfsm.Master, a raf
 	d.e.o.Log.Warn("old master demoted", "master", s.name, "epoch", f.Epoch, "instance", a.String(), "offset", o.was.Offset,
 		"loss", loss.Kind.String(), "lost_bytes", loss.Bytes)
 	if m.Failover != nil && m.Failover.Epoch == f.Epoch {
-		s.memory.Open.OldMaster = o.was
+		s.memory.Follow.OldMaster = o.was
 		t := &stepLog{group: s, f: f}
 		if err := d.recordSteps(ctx, s, f, t.step(raftfsm.StepDemote, a, o.began, detail)); err != nil || o.kept == "" {
 			return err
@@ -240,7 +240,7 @@ func (d *duties) correct(ctx context.Context, s *group, m *raftfsm.Master, a raf
 	return err
 }
 
-// lastSwitchFrom is the newest failover that took the mastership from an instance; nil for none.
+// lastSwitchFrom returns the newest failover that took the mastership from an instance; nil for none.
 func lastSwitchFrom(m *raftfsm.Master, a raftfsm.Addr) *raftfsm.Failover {
 	if f := m.Failover; f != nil && f.Switched && f.From == a {
 		return f
@@ -270,7 +270,7 @@ func (d *duties) record(ctx context.Context, s *group, m *raftfsm.Master, follow
 		return nil
 	}
 	for _, a := range following {
-		began, repointed := s.memory.Repointed[a]
+		began, repointed := s.memory.Follow.Repointed[a]
 		if !repointed {
 			began = time.Now()
 		}

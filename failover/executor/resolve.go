@@ -138,7 +138,7 @@ func (r *resolver) lookUp(ctx context.Context, host string) []string {
 	return ips
 }
 
-// usable are the addresses of an answer that a client can be given, in the resolver's order. A foreign name has no loopback
+// usable returns the addresses of an answer that a client can be given, in the resolver's order. A foreign name has no loopback
 // address.
 func usable(found []string, foreign bool) []string {
 	var out []string
@@ -160,7 +160,7 @@ func foreign(host string, st *raftfsm.State) bool {
 	})
 }
 
-// pick is the address to commit in the place of one; "" for none. One that all machines can reach gives way to no loopback.
+// pick returns the address to commit in the place of one; "" for none. One that all machines can reach gives way to no loopback.
 func pick(committed string, ips []string) string {
 	if slices.Contains(ips, committed) {
 		return ""
@@ -210,7 +210,7 @@ func resolveCommand(master string, generation uint64, hosts []*raftlogv1.Resolve
 	}}}
 }
 
-// toFollow is the address by which replicas are told of an instance: its own, or, where that is a name with several addresses and not all of them answer,
+// toFollow returns the address by which replicas are told of an instance: its own, or, where that is a name with several addresses and not all of them answer,
 // the first that does. Redis tries one address of a name only, and stays without a master where nobody listens there.
 func (d *duties) toFollow(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) raftfsm.Addr {
 	if !a.IsName() {
@@ -226,7 +226,7 @@ func (d *duties) toFollow(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr
 	return a
 }
 
-// answering are those of the addresses of a host at which an instance answers; all where it answers at none, or there is no choice.
+// answering returns those of the addresses of a host at which an instance answers; all where it answers at none, or there is no choice.
 func (d *duties) answering(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, ips []string) []string {
 	if len(ips) < 2 {
 		return ips

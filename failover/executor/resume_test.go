@@ -40,7 +40,7 @@ func (w *harness) leaderless() bool {
 }
 
 // The leader dies at each point of a failover; another goes on from the replicated state alone.
-func TestResumeByANewLeaderAtEveryPoint(t *testing.T) {
+func TestANewLeaderGoesOnFromEveryPoint(t *testing.T) {
 	for _, target := range failoverPoints {
 		t.Run(string(target), func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {

@@ -17,8 +17,8 @@ import (
 // documented are the rights that the documentation of Redis and Valkey gives to Sentinel, in the version without ROLE.
 var documented = []string{"multi", "slaveof", "ping", "exec", "subscribe", "config|rewrite", "publish", "info", "client|setname", "client|kill", "script|kill"}
 
-// unfenced are they without the one by which the connections of earlier leaders are closed.
-var unfenced = slices.DeleteFunc(slices.Clone(documented), func(r string) bool { return r == "client|kill" })
+// withoutKill are they without the one by which the connections of earlier leaders are closed.
+var withoutKill = slices.DeleteFunc(slices.Clone(documented), func(r string) bool { return r == "client|kill" })
 
 // restrict has the nodes log in as a user with few rights, "" for the default one.
 func (w *harness) restrict(all []*fakeredis.Instance, user string, rights ...string) {
@@ -33,8 +33,8 @@ func (w *harness) restrict(all []*fakeredis.Instance, user string, rights ...str
 	w.pass(11 * time.Second)
 }
 
-// fences are the details of the steps by which the newest failover was fenced.
-func fences(f *raftfsm.Failover) (out []string) {
+// lockouts returns the details of the steps by which a failover locked former leaders out.
+func lockouts(f *raftfsm.Failover) (out []string) {
 	for _, s := range f.Steps {
 		if s.Name == raftfsm.StepFence {
 			out = append(out, s.Detail)
@@ -58,11 +58,11 @@ func TestFailoverWithDocumentedRights(t *testing.T) {
 		name   string
 		user   string
 		rights []string
-		fence  string // in the history
+		detail string // in the history
 		kills  int    // of all connections of the user
 	}{
 		{"as documented", "sentinel", documented, "", 3},
-		{"and no CLIENT KILL", "sentinel", unfenced, "not fenced: NOPERM", 0},
+		{"and no CLIENT KILL", "sentinel", withoutKill, "not fenced: NOPERM", 0},
 		{"of the user default", "", documented, "not fenced: NOPERM", 0},
 		{"of the user default, by its name", "default", documented, "not fenced: NOPERM", 0},
 		{"no CLIENT at all", "sentinel", slices.DeleteFunc(slices.Clone(documented), func(r string) bool { return strings.HasPrefix(r, "client|") }), "not fenced: NOPERM", 0},
@@ -79,8 +79,8 @@ func TestFailoverWithDocumentedRights(t *testing.T) {
 				}
 				w.until("converged", 10*time.Second, w.converged)
 				f := w.last()
-				if got := fences(f); f.Outcome != raftfsm.OutcomeCompleted || len(got) != 1 || !strings.HasPrefix(got[0], c.fence) || c.fence == "" && got[0] != "" {
-					t.Errorf("got %v, fences %q; want %v, and one that begins with %q", f.Outcome, got, raftfsm.OutcomeCompleted, c.fence)
+				if got := lockouts(f); f.Outcome != raftfsm.OutcomeCompleted || len(got) != 1 || !strings.HasPrefix(got[0], c.detail) || c.detail == "" && got[0] != "" {
+					t.Errorf("got %v, lockouts %q; want %v, and one that begins with %q", f.Outcome, got, raftfsm.OutcomeCompleted, c.detail)
 				}
 				w.pass(5 * time.Second)
 				all[0].Restart(false)
@@ -132,8 +132,8 @@ func TestStaleReplicaOfOldRedisIsPromoted(t *testing.T) {
 			all[0].Crash()
 			w.until("switched", 3*time.Second, func() bool { return w.master().Address != addr(1) })
 			w.until("converged", 10*time.Second, w.converged)
-			if f := fences(w.last()); len(f) != 1 || !strings.HasPrefix(f[0], "not fenced: MASTERDOWN") {
-				t.Errorf("%s: fences %q; want one that says that it was not fenced because of MASTERDOWN", version, f)
+			if f := lockouts(w.last()); len(f) != 1 || !strings.HasPrefix(f[0], "not fenced: MASTERDOWN") {
+				t.Errorf("%s: lockouts %q; want one that says that it was not fenced because of MASTERDOWN", version, f)
 			}
 		})
 	}
@@ -197,8 +197,8 @@ func TestFailoverWithoutNewConnections(t *testing.T) {
 						t.Errorf("connections to %s: %v; want %q", i.Addr(), got, []string{"sentineld-probe", "sentineld-probe", "sentineld-probe"})
 					}
 				}
-				if w.begins() != 1 || !slices.Equal(fences(w.last()), []string{""}) {
-					t.Errorf("got %d failovers, fences %q; want one failover and %q", w.begins(), fences(w.last()), []string{""})
+				if w.begins() != 1 || !slices.Equal(lockouts(w.last()), []string{""}) {
+					t.Errorf("got %d failovers, lockouts %q; want one failover and %q", w.begins(), lockouts(w.last()), []string{""})
 				}
 			})
 		})
@@ -248,9 +248,9 @@ func TestLentConnectionIsClosedAfterAnError(t *testing.T) {
 	})
 }
 
-// A leader stands still just before it promotes a replica that refuses the next leader, which cannot fence it. When the first one goes on, another is the
+// A leader stands still just before it promotes a replica that refuses the next leader, which cannot lock the first one out. When the first one goes on, another is the
 // master: what it promotes late is made a replica again.
-func TestLateOrderThatNothingFencesIsUndone(t *testing.T) {
+func TestLateOrderThatIsNotLockedOutIsUndone(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
 		all[2].SetPriority(200)
@@ -262,7 +262,7 @@ func TestLateOrderThatNothingFencesIsUndone(t *testing.T) {
 			}
 		})
 		defer end()
-		w.restrict(all, "sentinel", unfenced...)
+		w.restrict(all, "sentinel", withoutKill...)
 		all[0].Crash()
 		w.until("frozen", 3*time.Second, frozen.Load)
 		o.cutOff()
@@ -275,13 +275,13 @@ func TestLateOrderThatNothingFencesIsUndone(t *testing.T) {
 		close(thaw)
 		w.until("promoted late", time.Second, func() bool { return len(w.commands()) > orders })
 		w.until("a replica again", 11*time.Second, w.converged)
-		if f := fences(w.last()); w.master().Address != addr(3) || !slices.ContainsFunc(f, func(s string) bool { return strings.HasPrefix(s, "not fenced: NOPERM") }) {
-			t.Errorf("got %s, fences %q; want %s, and one that was not fenced because of NOPERM", w.master().Address, f, addr(3))
+		if f := lockouts(w.last()); w.master().Address != addr(3) || !slices.ContainsFunc(f, func(s string) bool { return strings.HasPrefix(s, "not fenced: NOPERM") }) {
+			t.Errorf("got %s, lockouts %q; want %s, and one that was not fenced because of NOPERM", w.master().Address, f, addr(3))
 		}
 	})
 }
 
-// With few rights, a fence on a borrowed connection would close the other nodes' for good: they would hold the new master down.
+// With few rights, a lockout on a borrowed connection would close the other nodes' for good: they would hold the new master down.
 func TestFullInstanceWithDocumentedRights(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -291,8 +291,8 @@ func TestFullInstanceWithDocumentedRights(t *testing.T) {
 		all[0].Crash()
 		w.until("converged", 10*time.Second, func() bool { return w.master().Address != addr(1) && w.converged() })
 		w.pass(time.Minute)
-		if f := fences(w.last()); w.begins() != 1 || w.executed("client kill user") != 0 || len(f) != 1 || !strings.HasPrefix(f[0], "not fenced: NOPERM") {
-			t.Errorf("got %d failovers, fences %q; want one failover, and one that was not fenced because of NOPERM", w.begins(), f)
+		if f := lockouts(w.last()); w.begins() != 1 || w.executed("client kill user") != 0 || len(f) != 1 || !strings.HasPrefix(f[0], "not fenced: NOPERM") {
+			t.Errorf("got %d failovers, lockouts %q; want one failover, and one that was not fenced because of NOPERM", w.begins(), f)
 		}
 	})
 }

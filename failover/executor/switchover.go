@@ -37,7 +37,7 @@ const (
 	moveEach = time.Millisecond
 )
 
-// handover is the old master of a failover on its way to give way to the candidate. Nothing is committed in it: it can be broken
+// handover is the old master of a failover on its way to give way to the candidate. Nothing is committed while clients wait: it can be broken
 // off anywhere, and whoever leads then goes on from what the two instances say of themselves.
 type handover struct {
 	d         *duties
@@ -65,7 +65,7 @@ type pair struct{ old, cand *detector.Info }
 func (d *duties) switchOver(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover) error {
 	if s.begun != f.Epoch {
 		d.e.o.Log.Info("switchover carried on", "master", m.Name, "epoch", f.Epoch, "to", f.To.String())
-		d.fenceAll(ctx, s, m)
+		d.lockOutAll(ctx, s, m)
 	}
 	h := &handover{d: d, s: s, m: m, f: f, t: &stepLog{group: s, f: f}}
 	defer h.keep()
@@ -127,7 +127,7 @@ func (d *duties) giveWay(ctx context.Context, s *group, m *raftfsm.Master, f *ra
 	return h.cand, nil
 }
 
-// open gets fenced connections to both at the same time. Where an earlier leader has promoted the candidate already, the old
+// open gets control connections to both at the same time. Where an earlier leader has promoted the candidate already, the old
 // one is not needed.
 func (h *handover) open(ctx context.Context) (pair, error) {
 	var both pair
@@ -144,7 +144,7 @@ func (h *handover) open(ctx context.Context) (pair, error) {
 	if oldErr != nil && !h.promoted(both.cand) {
 		return both, fmt.Errorf("master %s cannot be reached: %w", h.f.From, oldErr)
 	}
-	h.t.add(raftfsm.StepFence, h.f.To, began, h.s.unfenced(h.f.To))
+	h.t.add(raftfsm.StepFence, h.f.To, began, h.s.lockoutDetail(h.f.To))
 	return both, nil
 }
 
@@ -184,6 +184,9 @@ func (h *handover) proceed(ctx context.Context, limit time.Duration, both pair) 
 	}
 	switch stage {
 	case candidates.StageBegin:
+		if err := h.commitHistory(ctx, both.old); err != nil {
+			return nil, err
+		}
 		if err := h.stepDown(ctx, limit); err != nil {
 			return nil, err
 		}
@@ -236,6 +239,26 @@ func (h *handover) startOver(ctx context.Context, why error) (both pair, err err
 		}
 		time.Sleep(followEvery)
 	}
+}
+
+// commitHistory commits the replication id of an old master that was made the master again, by this leader or an earlier one. The next leader knows by
+// that id alone that the candidate was promoted from this group.
+func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error {
+	m, ok := h.d.e.o.Cluster.State().Master(h.m.Name)
+	if !ok {
+		return errChanged
+	}
+	in, _ := m.Instance(h.f.From)
+	if old.ReplID == h.f.OldReplID || old.ReplID == in.ReplID {
+		return nil
+	}
+	_, err := h.d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
+		Master: m.Name, Generation: m.Generation, Instances: []*raftlogv1.InstanceFacts{{
+			Address: h.f.From.Proto(), RunId: plain(old.RunID), Role: old.Role, ReplId: plain(old.ReplID), ReplId2: plain(old.ReplID2),
+			SecondOffset: old.SecondOffset, SyncedReplId: in.SyncedReplID, KeptReplId: in.KeptReplID,
+		}},
+	}}})
+	return err
 }
 
 // stepDown pauses writes, waits until the candidate is level, and makes the old master its replica.
@@ -428,16 +451,16 @@ func (d *duties) rollBack(ctx context.Context, s *group, m *raftfsm.Master, f *r
 // applications are closed, some at a time, so that they come back to the new master. Its configuration is saved, too. Where a member that
 // did not know of the switch may have sent some of them back, those are closed later.
 func (d *duties) move(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover) error {
-	again := s.memory.Open.Moved == f.Epoch
+	again := s.memory.Move.Epoch == f.Epoch
 	if !again {
 		s.lastClient = 0
 	}
-	s.memory.Open.Moved = f.Epoch
+	s.memory.Move.Epoch = f.Epoch
 	t, began := &stepLog{group: s, f: f}, time.Now()
 	d.e.point(BeforeMove)
 	closed, err := d.moveFrom(ctx, s, m, f.From, again)
 	d.e.point(AfterMove)
-	s.memory.Open.MovedEarly = !again && len(d.e.o.Cluster.Behind(f.SwitchedIndex)) > 0
+	s.memory.Move.Early = !again && len(d.e.o.Cluster.Behind(f.SwitchedIndex)) > 0
 	if again && closed == 0 {
 		return nil
 	}

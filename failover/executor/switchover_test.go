@@ -564,3 +564,38 @@ func TestSwitchoverWithoutAPauseWantsALevelCandidate(t *testing.T) {
 		}
 	})
 }
+
+// The master of a switchover that is tried once more has another replication id. The leader dies once it has promoted the candidate, and the next one
+// knows whose history that one goes on with.
+func TestSecondTryOfASwitchoverByANewLeader(t *testing.T) {
+	play(t, func(t *testing.T, w *harness) {
+		all := w.redis(2)
+		all[0].SetVersion("6.0.16")
+		var tries atomic.Int32
+		died := make(chan struct{})
+		var end context.CancelFunc
+		end = w.lead("a", func(p Point) {
+			switch {
+			case p == BeforeDown && tries.Add(1) == 1:
+				all[1].SetLag(100)
+				all[0].Write(100)
+			case p == AfterDown:
+				all[1].SetLag(0)
+			case p == AfterPromote:
+				w.depose()
+				end()
+				close(died)
+			}
+		})
+		w.pass(6 * time.Second)
+		w.mustOrder("a", addr(2))
+		<-died
+		w.pass(800 * time.Millisecond) // the election
+		w.lead("b", nil)
+		w.until("ended", 20*time.Second, func() bool { return w.master().Failover == nil })
+		w.pass(10 * time.Second)
+		if f := w.last(); tries.Load() != 2 || !f.Switched || masters(all) != 1 || w.master().Hold != nil {
+			t.Errorf("tried %d times, and ended by: %s; want two tries, a switch, one master and no hold\n%s", tries.Load(), f.EndReason, w.describe())
+		}
+	})
+}

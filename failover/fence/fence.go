@@ -35,13 +35,13 @@ const (
 // Slack is for how long beyond its min-replicas-max-lag a master takes writes at most: Redis compares whole seconds, once a second.
 const Slack = 2100 * time.Millisecond
 
-// MaxLag is the min-replicas-max-lag of a master with the option fence: it refuses writes before a replica takes its place, as far as that is possible.
+// MaxLag returns the min-replicas-max-lag of a master with the option fence: it refuses writes before a replica takes its place, as far as that is possible.
 // A replica that is silent is to be noticed before.
 func MaxLag(o raftfsm.Options) time.Duration {
 	return min(max(o.DownAfter.Truncate(time.Second)-Slack.Truncate(time.Second), 4*time.Second), 10*time.Second)
 }
 
-// silentLag is the lag from which on a replica is silent, if it still has it at the next reading: a master that was busy has heard nobody.
+// silentLag returns the lag from which on a replica is silent, if it still has it at the next reading: a master that was busy has heard nobody.
 func silentLag(o raftfsm.Options) time.Duration { return MaxLag(o) - 2*time.Second }
 
 // lags reports whether the master has not heard one of the replicas for that long on which its writes depend.
@@ -52,8 +52,12 @@ func lags(v observed.View) bool {
 	})
 }
 
-// Remember is the memory of the fence after one more look at the group.
-func Remember(v observed.View, mem observed.Fence) observed.Fence {
+// Remember returns the memory of the fence after one more look at the group.
+func Remember(v observed.View) observed.Fence {
+	mem := v.Memory.Fence
+	if v.MasterIsNew() {
+		mem.Own = nil
+	}
 	if cut := cut(v); cut != mem.Cut {
 		mem.Cut, mem.CutAt = cut, v.Now
 	}
@@ -61,7 +65,7 @@ func Remember(v observed.View, mem observed.Fence) observed.Fence {
 	return mem
 }
 
-// LimitWrites is what brings the settings of the group's instances in line with the option fence; nil where they are.
+// LimitWrites returns what brings the settings of the group's instances in line with the option fence; nil where they are.
 func LimitWrites(v observed.View) steps.Step {
 	m := v.Master
 	if v.State.FeatureLevel() < fenceLevel || m.Failover != nil && !m.Failover.Switched {
@@ -89,7 +93,7 @@ func LimitWrites(v observed.View) steps.Step {
 	return nil
 }
 
-// limitMaster is what the master's own settings lack; nil for nothing. Until a replica is in sync with a new master none was given up, and it takes writes
+// limitMaster returns what the master's own settings lack; nil for nothing. Until a replica is in sync with a new master none was given up, and it takes writes
 // on its own. From then on its own min-replicas-to-write holds, too.
 func limitMaster(v observed.View, master *detector.Info) steps.Step {
 	m := v.Master
@@ -126,7 +130,7 @@ func liftFence(v observed.View) steps.Step {
 	return nil
 }
 
-// answering are the instances that answer, and of which something holds.
+// answering returns the instances that answer, and of which something holds.
 func answering(v observed.View, holds func(raftfsm.Addr) bool) []raftfsm.Addr {
 	var out []raftfsm.Addr
 	for _, in := range v.Master.Instances {
@@ -137,7 +141,7 @@ func answering(v observed.View, holds func(raftfsm.Addr) bool) []raftfsm.Addr {
 	return out
 }
 
-// counted are the replicas on which the writes of the master are to depend; none where none of them could be promoted. Those that are lost are given up before others are added, and none is while
+// counted returns the replicas on which the writes of the master are to depend; none where none of them could be promoted. Those that are lost are given up before others are added, and none is while
 // most nodes do not reach the master: it may be on their side.
 func counted(v observed.View, master *detector.Info) []raftfsm.Addr {
 	m := v.Master
@@ -192,7 +196,7 @@ func cut(v observed.View) bool {
 	})
 }
 
-// WatchLinks is when to read a master with the option fence again, where step has nothing sooner to do.
+// WatchLinks returns when to read a master with the option fence again, where step has nothing sooner to do.
 func WatchLinks(v observed.View, step steps.Step) steps.Step {
 	rest, idle := step.(steps.Rest)
 	m := v.Master

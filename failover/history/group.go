@@ -24,6 +24,13 @@ func OfGroup(v observed.View, i *detector.Info) bool {
 	return master != nil && i.History().Related(master.History())
 }
 
+// OfOldMaster reports whether a replica has the history of a master that a failover has replaced. The new master may not show that history: an append-only file keeps none.
+func OfOldMaster(v observed.View, i *detector.Info) bool {
+	return i.Role == raftfsm.RoleReplica && slices.ContainsFunc(v.Failovers(), func(f *raftfsm.Failover) bool {
+		return f.Switched && observed.Known(f.OldReplID) && f.OldReplID == i.ReplID
+	})
+}
+
 // Belongs reports whether data of the group was read at an address, now or before, or it was the committed master's.
 func Belongs(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	return OfGroup(v, i) || v.Master.Belongs(in.Addr)
@@ -55,7 +62,7 @@ func AddressReused(v observed.View, in raftfsm.Instance, i *detector.Info) bool 
 }
 
 // Foreign reports whether the Redis at an address of the group is none of the group's: the master merely lists it, or another cluster has taken it and this one
-// has let it go. Nothing is done to it, and nothing waits for it. A replica that waits for its first copy from the master is not apart.
+// has let it go. Nothing is done to it, and nothing waits for it. A replica that waits for its first copy from the master is not foreign.
 func Foreign(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	switch {
 	case i == nil || OfGroup(v, i), NeverLinked(v, in, i), FirstCopy(v, in, i):
@@ -107,7 +114,7 @@ func sameMaster(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	})
 }
 
-// MasterOutside is the master outside the group whose data an instance has, because it follows that one or did until the link broke; false where there is none. A link
+// MasterOutside returns the master outside the group whose data an instance has, because it follows that one or did until the link broke; false where there is none. A link
 // that is down may be one of before it was a master itself: Redis 6.0 does not tell. A full copy would have taken its second history.
 func MasterOutside(v observed.View, a raftfsm.Addr, i *detector.Info) (raftfsm.Addr, bool) {
 	if i == nil || i.Role != raftfsm.RoleReplica || !i.MasterLinkUp && (i.MasterLinkDown < 0 || observed.Known(i.ReplID2)) || a != v.Master.Address && v.Master.OwnHistory(i.ReplID) {

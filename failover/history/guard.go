@@ -19,11 +19,16 @@ const guardLevel = 6
 // GuardTime is how long after its return a master is looked at: by then its replicas have copied it, unless they are kept from it.
 const GuardTime = 10 * time.Second
 
+// ReplyTime is how long a replica's reply is waited for where another one has what the master lost. A copy by way of the disk may begin after that time.
+const ReplyTime = 100 * time.Millisecond
+
 // Lost is a restart that took the data of the committed master.
 type Lost struct {
-	RunID string // the process that came back; "" for no such restart
-	What  string
-	Stale []raftfsm.Addr // replicas to be read before anything is done: what they had may have been deleted since
+	RunID   string // the process that came back; "" for no such restart
+	What    string
+	Holders []raftfsm.Addr // those that have what was lost
+	Stale   []raftfsm.Addr // replicas to be read before anything is done: what they had may have been deleted since, and they may have got more
+	Skipped []raftfsm.Addr // replicas that are not waited for: see [skipped]
 }
 
 // LostData reports whether the committed master came back from a restart without data that a replica still has.
@@ -35,10 +40,11 @@ func LostData(v observed.View) Lost {
 		return Lost{}
 	}
 	first := master // of what it said first: clients may have written to it since
-	back, now := v.Memory.Absence, v.Now
+	back, now := v.Memory.Master.Absence, v.Now
 	open := IsReplaced(v, m.Failover)
 	seen, all := back.Seen, open // all: it does not matter how long a replica has been without its link
-	switch o, _ := v.Observe(m.Address); {
+	own, _ := v.Observe(m.Address)
+	switch {
 	case open:
 		empty := *master
 		empty.Keys, empty.Expiring = 0, 0
@@ -47,38 +53,83 @@ func LostData(v observed.View) Lost {
 		all = true
 	case back.Restarted && back.Back.RunID == master.RunID && now.Sub(back.Ended) <= GuardTime:
 		first = back.Back
-	case back.Restarted || (!mayHaveBegunEmpty(master) || !wasRestarted(v, o)) && (!master.Untouched || master.Keys != 0) || master.Uptime > GuardTime: // a new leader knows of a restart only by that
+	case back.Restarted || master.Uptime > GuardTime || !looksRestarted(v, own):
 		return Lost{}
 	default:
-		seen, back.Had = o.InfoAt.Add(-master.Uptime-GuardTime), o.Writes.KeysBefore()
+		seen, back.Had = own.InfoAt.Add(-master.Uptime-GuardTime), own.Writes.KeysBefore()
 	}
 	out := Lost{RunID: master.RunID}
 	var most int64
+	var linked *detector.Info // of the holder that has come furthest, among those that have a priority, had their link until the restart and were read since
 	for _, in := range m.Replicas() {
 		o, _ := v.Observe(in.Addr)
 		if !v.Answers(in.Addr) || o.Info == nil || in.Maintenance != nil || !m.Belongs(in.Addr) || o.Info.Role != raftfsm.RoleReplica && !ReplacedAsMaster(v, in.Addr) ||
-			!all && !wasLinked(o, seen) && 2*back.Had < o.Info.Keys || lacking(first, master, o.Info) == 0 || hasCopied(v, master, o.Info) {
+			!all && !wasLinked(o, seen) && 2*back.Had < o.Info.Keys || hasCopied(v, master, o.Info) {
 			continue
 		}
-		if _, fresh := v.Info(in.Addr); !fresh || o.InfoAt.Before(v.Memory.Absence.Ended) {
-			out.Stale = append(out.Stale, in.Addr)
+		n := lacking(first, master, o.Info)
+		if n == 0 && hasLaterWrites(own, o, seen) {
+			n = 1
 		}
-		if n := lacking(first, master, o.Info); n > most {
-			most = n
-			had := first.Keys
-			if beganEmpty(first) {
-				had = 0
-			}
-			out.What = fmt.Sprintf("%s was restarted and came back with %d keys; %s has %d", m.Address, had, in.Addr, o.Info.Keys)
-			if 2*had >= o.Info.Keys && isSmaller(first, o.Info) {
-				out.What = fmt.Sprintf("%s was restarted and came back with %d KiB of data; %s has %d KiB", m.Address, first.Size>>10, in.Addr, o.Info.Size>>10)
-			}
+		if n == 0 {
+			continue
+		}
+		out.Holders = append(out.Holders, in.Addr)
+		if !readSinceReturn(v, in.Addr) {
+			out.Stale = append(out.Stale, in.Addr)
+		} else if o.Info.Priority > 0 && wasLinked(o, seen) && !overdue(v, o) && (linked == nil || o.Info.Offset > linked.Offset) {
+			linked = o.Info
+		}
+		if n > most {
+			most, out.What = n, fmt.Sprintf("%s was restarted and came back with %s", m.Address, compared(first, in.Addr, o.Info))
 		}
 	}
 	if most == 0 {
-		return Lost{}
+		return Lost{Stale: unreadSinceStart(v)}
+	}
+	if linked != nil && !open {
+		out.Skipped = skipped(v, linked)
+		out.Stale = slices.DeleteFunc(out.Stale, func(a raftfsm.Addr) bool { return slices.Contains(out.Skipped, a) })
 	}
 	return out
+}
+
+// readSinceReturn reports whether an instance was read lately, and since the master came back.
+func readSinceReturn(v observed.View, a raftfsm.Addr) bool {
+	o, _ := v.Observe(a)
+	_, fresh := v.Info(a)
+	return fresh && !o.InfoAt.Before(v.Memory.Master.Absence.Ended)
+}
+
+// overdue reports whether this node has no connection to an instance, or has waited for its reply for [ReplyTime].
+func overdue(v observed.View, o detector.Observation) bool {
+	return !o.Connected || !o.LastPingSent.IsZero() && v.Now.Sub(o.LastPingSent) >= ReplyTime
+}
+
+// skipped returns the replicas that have not answered since the master came back and are not waited for. Such a replica may have died with the master, and is held
+// down only after down-after: by then the others have copied the loss. One that was seen with more than the linked one has is waited for, until the copy of
+// the linked one begins.
+func skipped(v observed.View, linked *detector.Info) []raftfsm.Addr {
+	return slices.DeleteFunc(v.ReplicaAddrs(), func(a raftfsm.Addr) bool {
+		o, _ := v.Observe(a)
+		return o.Info == nil || o.Info.Role != raftfsm.RoleReplica || readSinceReturn(v, a) || !overdue(v, o) ||
+			!linked.SyncInProgress && o.Info.ReplID == linked.ReplID && o.Info.Offset > linked.Offset
+	})
+}
+
+// compared says in words what a restarted master has, and what the replica at an address has more.
+func compared(master *detector.Info, a raftfsm.Addr, replica *detector.Info) string {
+	had := master.Keys
+	if beganEmpty(master) {
+		had = 0
+	}
+	switch {
+	case 2*had >= replica.Keys && isSmaller(master, replica):
+		return fmt.Sprintf("%d KiB of data; %s has %d KiB", master.Size>>10, a, replica.Size>>10)
+	case had >= replica.Keys:
+		return fmt.Sprintf("an older dump; %s has later writes", a)
+	}
+	return fmt.Sprintf("%d keys; %s has %d", had, a, replica.Keys)
 }
 
 // beganEmpty reports whether clients have written all that a master has. A replica that was promoted has loaded nothing either, where its first copy was empty.
@@ -92,10 +143,17 @@ func mayHaveBegunEmpty(master *detector.Info) bool {
 	return beganEmpty(master) || (master.AOFNew || unsaid && master.Keys <= master.Written) && !observed.Known(master.ReplID2)
 }
 
-// wasRestarted reports whether the master's process is not the group's first: this node has read one before it, or a replica is older.
-func wasRestarted(v observed.View, master detector.Observation) bool {
+// looksRestarted reports whether a young master may have lost data, by what a new leader knows: this node has read a master with keys there before, or it has
+// begun empty.
+func looksRestarted(v observed.View, master detector.Observation) bool {
+	i := master.Info
+	return master.Writes.KeysBefore() > 0 || mayHaveBegunEmpty(i) && hasOlderReplica(v, master) || i.Untouched && i.Keys == 0
+}
+
+// hasOlderReplica reports whether the process of a replica was started before the master's.
+func hasOlderReplica(v observed.View, master detector.Observation) bool {
 	started := master.InfoAt.Add(-master.Info.Uptime - LinkSlack)
-	return master.Writes.KeysBefore() > 0 || slices.ContainsFunc(v.Master.Replicas(), func(in raftfsm.Instance) bool {
+	return slices.ContainsFunc(v.Master.Replicas(), func(in raftfsm.Instance) bool {
 		o, _ := v.Observe(in.Addr)
 		return o.Info != nil && o.InfoAt.Add(-o.Info.Uptime).Before(started)
 	})
@@ -135,10 +193,11 @@ func lacking(first, now, replica *detector.Info) int64 {
 	if first.AOF && !first.AOFEmpty || observed.Known(first.ReplID2) || !fresh { // it has loaded a file
 		own, its = own-now.Expiring, its-replica.Expiring
 	}
-	switch older := fresh || isOlder(first, replica); {
-	case older && 2*own < its:
+	switch {
+	case !fresh && !isOlder(first, replica) && !mayHaveBegunEmpty(first):
+	case 2*own < its:
 		return its - own
-	case (older || mayHaveBegunEmpty(first)) && isSmaller(first, replica):
+	case isSmaller(first, replica):
 		return replica.Keys
 	}
 	return 0
@@ -152,16 +211,6 @@ func isSmaller(master, replica *detector.Info) bool {
 	return master.Size > 0 && 2*master.Size+sizeSlack < replica.Size && master.Expiring >= replica.Expiring
 }
 
-// isOlder reports whether the file that a restarted master has loaded is older than the data of a replica that followed it until then. Redis 7.0 and later
-// say as their second id of which history a file was. One that the replica does not know ended before its own began; a file without any was saved before the
-// master had a replica. An append-only file never says.
-func isOlder(master, replica *detector.Info) bool {
-	if replica.History().Continues(master.ReplID2) {
-		return master.SecondOffset <= replica.Offset
-	}
-	return observed.Known(master.ReplID2) || !master.AOF && detector.From7(master.Version)
-}
-
 // IsReplaced reports whether a failover replaces the process that the committed master is now, because that came back without its data.
 func IsReplaced(v observed.View, f *raftfsm.Failover) bool {
 	if f == nil || f.Switched || f.LostRunID == "" {
@@ -171,8 +220,14 @@ func IsReplaced(v observed.View, f *raftfsm.Failover) bool {
 	return master == nil || master.RunID == f.LostRunID
 }
 
-// SavesData reports whether data is to be saved that the committed master has lost.
+// SavesData reports whether data is to be saved that the committed master has lost. An automatic failover that is open already does so without restart-guard, too.
 func SavesData(v observed.View) bool {
+	f := v.Master.Failover
+	return GuardActs(v) || f != nil && !f.Switched && f.Kind == raftfsm.KindAutomatic && MasterLostData(v, f)
+}
+
+// GuardActs reports whether restart-guard replaces the committed master. The state machine lets only such a failover promote a replica that the fence gave up.
+func GuardActs(v observed.View) bool {
 	return IsReplaced(v, v.Master.Failover) || LostData(v).RunID != ""
 }
 

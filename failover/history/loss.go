@@ -6,7 +6,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Loss is what a failover may have lost of the old master's writes, in bytes of the replication stream. old is what the
+// Loss returns what a failover may have lost of the old master's writes, in bytes of the replication stream. old is what the
 // old master says of itself when it is seen again, before it follows anybody; nil while it was not.
 //
 // It is exact only where the old master's process survived and still has its offset. Otherwise the offset last seen of it
@@ -34,11 +34,11 @@ func Loss(f *raftfsm.Failover, promoted raftfsm.Instance, old *detector.Info) ra
 // LossOf is that of the open failover, with what this leadership has seen of the old master; else as it was when the new one was
 // promoted, which may have been restarted since.
 func LossOf(v observed.View, f *raftfsm.Failover) raftfsm.Loss {
-	if v.Memory.Open.OldMaster == nil && f.Loss != (raftfsm.Loss{}) {
+	if v.Memory.Follow.OldMaster == nil && f.Loss != (raftfsm.Loss{}) {
 		return f.Loss
 	}
 	promoted, _ := v.Master.Instance(f.To)
-	return Loss(f, promoted, v.Memory.Open.OldMaster)
+	return Loss(f, promoted, v.Memory.Follow.OldMaster)
 }
 
 // LostFrom returns where in the replication stream of a master beside the committed one the part begins that the committed one never had, and an earlier offset that

@@ -8,7 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Masters are the members other than the committed one that say they are masters.
+// Masters returns the members other than the committed one that say they are masters.
 func Masters(v observed.View) []raftfsm.Addr {
 	var out []raftfsm.Addr
 	for _, in := range v.Master.Replicas() {
@@ -19,7 +19,7 @@ func Masters(v observed.View) []raftfsm.Addr {
 	return out
 }
 
-// Successor is the one other member that is a master, by a fresh reading, and was promoted from this group since the last switch.
+// Successor returns the one other member that is a master, by a fresh reading, and was promoted from this group since the last switch.
 func Successor(v observed.View) (raftfsm.Addr, bool) {
 	masters := Masters(v)
 	if len(masters) != 1 || !Promoted(v, masters[0]) || isFormerMaster(v, masters[0]) {
@@ -84,16 +84,22 @@ func ReplacedAsMaster(v observed.View, a raftfsm.Addr) bool {
 			later = append(later, f.OldReplID)
 			continue
 		}
-		return i != nil && !slices.ContainsFunc(later, func(id string) bool {
+		return i != nil && (in.Role == raftfsm.RoleMaster && isStillMaster(f, i) || !slices.ContainsFunc(later, func(id string) bool {
 			return observed.Known(id) && (in.SyncedReplID == id || i.History().Continues(id))
-		})
+		}))
 	}
 	return false
 }
 
-// abandonedCandidate reports whether an instance is a candidate that the last failover promoted and went on without. Nobody was ever
-// sent to it: one that holds what was written since is somebody else's doing, and would lose it. Nor is it abandoned where the master came back without
-// the data that it has.
+// isStillMaster reports whether the old master of a failover has been a master ever since. Its histories alone do not tell where the failover went back to
+// its own predecessor, which had never been demoted.
+func isStillMaster(f *raftfsm.Failover, old *detector.Info) bool {
+	return old.Role == raftfsm.RoleMaster && (observed.Known(f.OldReplID) && old.ReplID == f.OldReplID || f.LostRunID != "" && old.RunID == f.LostRunID && !observed.Known(old.ReplID2))
+}
+
+// abandonedCandidate reports whether an instance is a candidate that was promoted and given up, by the last failover or by one since the switch before that.
+// Nobody was ever sent to it: one that holds what was written since is somebody else's doing, and would lose it. Nor is it abandoned where the master came back without
+// the data that it has, or where a later failover has chosen a master with less.
 func abandonedCandidate(v observed.View, a raftfsm.Addr) bool {
 	i, _ := v.Info(a)
 	failovers := v.Failovers()
@@ -101,24 +107,29 @@ func abandonedCandidate(v observed.View, a raftfsm.Addr) bool {
 		return false
 	}
 	master, _ := v.Info(v.Master.Address)
-	epoch := failovers[0].Epoch
-	for _, f := range failovers {
-		if f.Epoch != epoch {
+	last := true // f is the last failover, or was replaced by that
+	for n, f := range failovers {
+		if n > 0 && f.Switched {
 			return false
 		}
+		last = last && (n == 0 || failovers[n-1].Replaces == f.Epoch)
 		if !f.Switched && f.To == a {
 			if f.LostRunID != "" && Emptied(v, a, i) {
 				return true // it has copied the loss that it was to make good, and has nothing to lose
 			}
 			return i.History().PromotedFrom(f.OldReplID) && i.SecondOffset > measured(f) && i.Offset < i.SecondOffset &&
-				!hasWhatMasterLost(i, master, f.OldReplID)
+				!hasWhatMasterLost(i, master, f.OldReplID) && (last || hasAllBefore(master, i))
 		}
-		epoch = f.Replaces
 	}
 	return false
 }
 
-// measured is the offset at which the candidate of a failover was chosen; -1 for unknown.
+// hasAllBefore reports whether the master has all that another instance had when its present history began, by a promotion or a restart.
+func hasAllBefore(master, other *detector.Info) bool {
+	return master != nil && master.History().HasAllOf(detector.History{ReplID: other.ReplID2, Offset: other.SecondOffset - 1})
+}
+
+// measured returns the offset at which the candidate of a failover was chosen; -1 for unknown.
 func measured(f *raftfsm.Failover) int64 {
 	for _, c := range f.Candidates {
 		if c.Addr == f.To {
@@ -155,7 +166,7 @@ func HasAllData(v observed.View, master *detector.Info) bool {
 	return true
 }
 
-// OnlyMaster is the one member beside the committed master that says it is a master, and has data; false where it must not be adopted. One that was
+// OnlyMaster returns the one member beside the committed master that says it is a master, and has data; false where it must not be adopted. One that was
 // restarted and has no key does not count.
 func OnlyMaster(v observed.View) (raftfsm.Addr, bool) {
 	masters := slices.DeleteFunc(Masters(v), func(a raftfsm.Addr) bool {
@@ -175,7 +186,7 @@ func IsMasterBeside(v observed.View, a raftfsm.Addr) bool {
 	return a != v.Master.Address && i != nil && i.Role == raftfsm.RoleMaster
 }
 
-// Unswitched is the last failover of the group, where it was from the committed master and ended without a switch; else nil.
+// Unswitched returns the last failover of the group, where it was from the committed master and ended without a switch; else nil.
 func Unswitched(v observed.View) *raftfsm.Failover {
 	m := v.Master
 	if m.Failover != nil || len(m.History) == 0 {

@@ -14,22 +14,22 @@ import (
 type Relation int
 
 const (
-	// Present: it is of the master's present history, or left it.
+	// Present data is of the master's present history, or has branched off from it.
 	Present Relation = iota
-	// Former: it is a beginning of that history, from before the master was promoted.
+	// Former data is a beginning of that history, from before the master was promoted.
 	Former
-	// Orphaned: it is of the history under which the replica was last in sync here, and the master has begun another that
+	// Orphaned data is of the history under which the replica was last in sync here. The master has begun another that
 	// nobody has taken over: it came back without its data, and the replicas alone still have the group's.
 	Orphaned
-	// Kept: it was restarted, and its append-only file alone holds the group's data (see keeps).
+	// Kept data is what the append-only file of a restarted instance holds: the group's, without its history (see keeps).
 	Kept
-	// Superseded: it is a former master, and lacks what was written since another took its place.
+	// Superseded data is that of a former master, and lacks what was written since another took its place.
 	Superseded
-	// Older: it was to get a full copy that never came to its end, and has what it had before.
+	// Older data is what a replica had before a full copy that never came to its end.
 	Older
-	// Empty: it has no data, and neither has anybody else that answers.
+	// Empty means that the replica has no data, and neither has anybody else that answers.
 	Empty
-	// None: it is not known to be the group's.
+	// None means that the data is not known to be the group's.
 	None
 )
 
@@ -76,10 +76,10 @@ func Of(v observed.View, in raftfsm.Instance, i *detector.Info) Data {
 	case whole && l.PromotedFrom(master.ReplID):
 		out.Relation, out.Shared = Present, min(l.Offset, l.SecondOffset-1)
 	case whole && observed.Known(master.ReplID2) && l.Continues(master.ReplID2) && !ReplacedAsMaster(v, in.Addr):
-		if l.IsPrefixOf(detector.History{ReplID2: master.ReplID2, SecondOffset: master.SecondOffset}) {
-			out.Relation, out.Shared = Former, l.Offset
-		} else if SavesData(v) { // the master came back with an older part of it
+		if SavesData(v) { // the master came back with an older part of it
 			out.Relation = Orphaned
+		} else if l.IsPrefixOf(detector.History{ReplID2: master.ReplID2, SecondOffset: master.SecondOffset}) {
+			out.Relation, out.Shared = Former, l.Offset
 		}
 	case whole && l.Continues(in.SyncedReplID) && (!takenOver(v) || SavesData(v)):
 		out.Relation = Orphaned
@@ -124,7 +124,7 @@ func takenOver(v observed.View) bool {
 	return false
 }
 
-// Reached is the offset that the master is known to have come to in the history of the replica's data, -1 for unknown. What was read of it
+// Reached returns the offset that the master is known to have come to in the history of the replica's data, -1 for unknown. What was read of it
 // long before it fell silent does not say: a node that has just begun to lead may have read it a minute ago.
 func Reached(v observed.View, i *detector.Info) int64 {
 	o, ok := v.Observe(v.Master.Address)
@@ -136,6 +136,11 @@ func Reached(v observed.View, i *detector.Info) int64 {
 
 // Names reports whether a replica had a link to the instance at the group's address since it started: that one was the master then, also where it is gone.
 func Names(m *raftfsm.Master, i *detector.Info) bool {
+	return LooksFor(m, i) && (i.MasterLinkUp || i.MasterLinkDown >= 0)
+}
+
+// LooksFor reports whether an instance is a replica of the committed master, with or without a link.
+func LooksFor(m *raftfsm.Master, i *detector.Info) bool {
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
-	return i.Role == raftfsm.RoleReplica && err == nil && at == m.Address && (i.MasterLinkUp || i.MasterLinkDown >= 0)
+	return i.Role == raftfsm.RoleReplica && err == nil && at == m.Address
 }

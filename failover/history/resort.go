@@ -11,7 +11,7 @@ import (
 
 // Where no replica has data that is known to be the master's, one is left that has older data, or none at all. It takes over once nobody else can have more.
 
-// lastResort is how the data of such an instance is related while nobody is the master, or that is back without its data; None where it is not such a one.
+// lastResort returns how the data of such an instance is related while nobody is the master, or that is back without its data; None where it is not such a one.
 func lastResort(v observed.View, in raftfsm.Instance, i *detector.Info) Relation {
 	m := v.Master
 	master, _ := v.Info(m.Address)
@@ -19,12 +19,24 @@ func lastResort(v observed.View, in raftfsm.Instance, i *detector.Info) Relation
 	case !m.IsODown() && !SavesData(v) && !v.MasterIsReplica() || !m.Belongs(in.Addr) && !NeverLinked(v, in, i) || i.MasterLinkUp:
 	case i.Keys == 0 && v.Untouched(in.Addr, i) && NoneHasData(v):
 		return Empty
-	case i.Keys > 0 && i.Role == raftfsm.RoleReplica && (in.Addr == m.Address || CameBackEmpty(v, master) || NeverLinked(v, in, i) && sameMaster(v, in.Addr, i) || i.Offset <= 1 && (observed.Known(in.SyncedReplID) || observed.Known(in.KeptReplID))):
-		return Older
-	case i.Keys > 0 && i.Role == raftfsm.RoleReplica && i.History().PromotedFrom(in.SyncedReplID): // it was promoted by hand, and has not got its copy since
+	case i.Keys <= 0 || i.Role != raftfsm.RoleReplica:
+	case in.Addr == m.Address, CameBackEmpty(v, master),
+		NeverLinked(v, in, i) && sameMaster(v, in.Addr, i),                                  // the configuration file names it
+		i.Offset <= 1 && (observed.Known(in.SyncedReplID) || observed.Known(in.KeptReplID)), // a full copy broke off
+		i.History().PromotedFrom(in.SyncedReplID),                                           // it was promoted by hand, and has not got its copy since
+		aloneHasKeys(v, in.Addr, i):
 		return Older
 	}
 	return None
+}
+
+// aloneHasKeys reports whether a replica of the master is the only member with keys among those that answer. Nothing tells how old these are, so that it
+// does not count where max-failover-loss-milliseconds is set.
+func aloneHasKeys(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
+	return v.Master.Options.MaxFailoverLoss == 0 && LooksFor(v.Master, i) && !i.SyncInProgress && !slices.ContainsFunc(v.Master.Instances, func(in raftfsm.Instance) bool {
+		o, _ := v.Observe(in.Addr)
+		return in.Addr != a && v.Answers(in.Addr) && (o.Info == nil || o.Info.Loading || o.Info.Keys != 0)
+	})
 }
 
 // NoneHasData reports whether nobody else can have any data: each other member answers and has none, had none when it was last read, or is gone and kept

@@ -1,6 +1,8 @@
 package history
 
 import (
+	"slices"
+
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -56,7 +58,8 @@ func CameBackEmpty(v observed.View, master *detector.Info) bool {
 func MasterLostData(v observed.View, f *raftfsm.Failover) bool {
 	master, _ := v.Info(v.Master.Address)
 	candidate, _ := v.Info(f.To)
-	return CameBackEmpty(v, master) || hasWhatMasterLost(candidate, master, f.OldReplID)
+	return CameBackEmpty(v, master) || hasWhatMasterLost(candidate, master, f.OldReplID) ||
+		candidate != nil && master != nil && master.ReplID != f.OldReplID && candidate.History().Continues(f.OldReplID) && dumpLacksWrites(master, candidate, true)
 }
 
 // hasWhatMasterLost reports whether a candidate has the data of a history that the master has lost.
@@ -75,6 +78,13 @@ func LacksMost(master, other *detector.Info, history string) bool {
 func RestartedAsMaster(v observed.View, a raftfsm.Addr, master *detector.Info) bool {
 	in, _ := v.Master.Instance(a)
 	i, fresh := v.Info(a)
-	return fresh && i.Role == raftfsm.RoleMaster && v.Untouched(a, i) && in.RoleBefore == raftfsm.RoleReplica && v.Master.Belongs(a) &&
-		!CameBackEmpty(v, master) && !LacksMost(master, i, in.SyncedReplID)
+	return fresh && i.Role == raftfsm.RoleMaster && v.Untouched(a, i) && (in.RoleBefore == raftfsm.RoleReplica || followedUnseen(v, in, i, master)) &&
+		v.Master.Belongs(a) && !CameBackEmpty(v, master) && !LacksMost(master, i, in.SyncedReplID)
+}
+
+// followedUnseen reports whether an old master followed its successor and was restarted before the state had it as a replica. Its dump is of a history in which
+// it was never seen in sync, and the committed master has all of that dump. A replica that is promoted by hand has the same offsets, but was seen in sync.
+func followedUnseen(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
+	return i.Offset < i.SecondOffset && in.SyncedReplID != i.ReplID2 && hasAllBefore(master, i) &&
+		slices.ContainsFunc(v.Failovers(), func(f *raftfsm.Failover) bool { return f.Switched && f.From == in.Addr })
 }

@@ -12,34 +12,36 @@ import (
 // Memory is what one leadership remembers of a group between two decisions. All of it may be lost: a new leader begins with
 // the zero value and comes to the same end, only more slowly.
 type Memory struct {
-	// Led is when this leadership first looked at the group. The committed master was Head then, and is so since HeadSince.
-	Led       time.Time
-	Head      raftfsm.Addr
-	HeadSince time.Time
-	// DownSince is when the master was first seen objectively down, ReplicaSince when it was first seen to call itself a
+	// Master and Open say since when things are as they are. Every rule may read them.
+	Master Master
+	Open   Open
+
+	// Each further part belongs to the rule that stands beside it. The executor notes there what came of that rule's steps.
+	Search   Search   // findMaster
+	Attempts Attempts // begin, and beforeSwitch where it begins another failover
+	Roles    Roles    // compareRoles, and confirm, which ends its doubt
+	Fence    Fence    // limitWrites
+	Move     Move     // moveClients
+	Follow   Follow   // follow
+	Last     Last     // readPending
+}
+
+// Master is what was seen of the committed master over time.
+type Master struct {
+	// Addr is the committed master, as it has been since Since.
+	Addr  raftfsm.Addr
+	Since time.Time
+	// DownSince is when it was first seen objectively down, ReplicaSince when it was first seen to call itself a
 	// replica, MinoritySince when this node was first seen to hold it down against the majority.
 	DownSince     time.Time
 	ReplicaSince  time.Time
 	MinoritySince time.Time
-	// Rested is when the group was last seen at rest. Somebody may have changed its roles until then.
-	Rested time.Time
-	// Alone: in this leadership, and since it was away last, the committed master was seen to be the only one.
-	Alone bool
-	// Repointed is when each instance was last told to follow the committed master.
-	Repointed map[raftfsm.Addr]time.Time
-
-	Absence  Absence
-	Open     Open
-	Attempts Attempts
-	Last     Last
-	Fence    Fence
-	Search   Search
+	Absence       Absence
+	// HadKeys is the run id of its last process that was read as a master with keys.
+	HadKeys string
 }
 
-// Avoids reports whether an instance is to be left alone for now.
-func (m Memory) Avoids(a raftfsm.Addr, now time.Time) bool { return now.Before(m.Attempts.Avoid[a]) }
-
-// Open is what is remembered of the open failover.
+// Open is what was seen of the open failover over time.
 type Open struct {
 	// Epoch is that of the failover last seen, Since when this leadership first saw it and SwitchedSince when it first saw it switched. ChainSince is when it first
 	// saw the failover at the beginning of the chain that replaced each other.
@@ -47,15 +49,39 @@ type Open struct {
 	Since         time.Time
 	SwitchedSince time.Time
 	ChainSince    time.Time
-	// Moved is the epoch of the failover whose old master's clients were let go; MovedEarly: some members sent clients to it still.
-	Moved      uint64
-	MovedEarly bool
+}
+
+// Roles is what is remembered of the roles of the instances.
+type Roles struct {
+	// Rested is when the group was last seen at rest. Somebody may have changed its roles until then.
+	Rested time.Time
+	// Alone: in this leadership, and since it was away last, the committed master was seen to be the only one.
+	Alone bool
+	// HeldEmpty is the run id of the empty master because of which the group is held. It stays until the order that ends the hold is carried out.
+	HeldEmpty string
+}
+
+// Move names the failover whose old master's clients were let go. Early: some members still sent clients to it.
+type Move struct {
+	Epoch uint64
+	Early bool
+}
+
+// Follow is what the instances were told since the switch.
+type Follow struct {
+	// Repointed is when each instance was last told to follow the committed master.
+	Repointed map[raftfsm.Addr]time.Time
+	// Avoid is until when an instance is told nothing, because the last attempt failed.
+	Avoid map[raftfsm.Addr]time.Time
 	// Saved is the epoch of the failover whose new master was told to save its configuration; Unsaved counts the attempts at that which never came to it.
 	Saved   uint64
 	Unsaved int
 	// OldMaster is what the old master said of itself before it was demoted; nil while it was not seen.
 	OldMaster *detector.Info
 }
+
+// Avoids reports whether an instance is to be left alone for now.
+func (f Follow) Avoids(a raftfsm.Addr, now time.Time) bool { return now.Before(f.Avoid[a]) }
 
 // Attempts are those that failed since the master was last well.
 type Attempts struct {
@@ -66,13 +92,12 @@ type Attempts struct {
 	// Aborted counts the automatic failovers that were given up. The next one begins at Again.
 	Aborted int
 	Again   time.Time
-	// Avoid is until when an instance is left alone after a failed attempt.
-	Avoid map[raftfsm.Addr]time.Time
 }
 
-// Last is what is remembered of the failover that ended last, at Ended. Each instance that it gave up was first read since at Reread.
+// Last is what is remembered of the failover that ended last.
 type Last struct {
-	Ended  time.Time
+	// Since is when it ended, or when this leadership began. Each instance that it gave up was first read after that at Reread.
+	Since  time.Time
 	Reread map[raftfsm.Addr]time.Time
 }
 
@@ -124,7 +149,7 @@ type Limits struct {
 	At time.Time
 }
 
-// Since is when a condition began to hold: its former value, now, or never.
+// Since returns when a condition began to hold: its former value, now, or never.
 func Since(holds bool, began, now time.Time) time.Time {
 	switch {
 	case !holds:

@@ -8,7 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Info is the INFO that this node last read of an instance that it does not hold down; fresh reports whether it is young
+// Info returns the INFO that this node last read of an instance that it does not hold down; fresh reports whether it is young
 // enough to act on.
 func (v View) Info(a raftfsm.Addr) (i *detector.Info, fresh bool) {
 	o, ok := v.Observe(a)
@@ -18,7 +18,7 @@ func (v View) Info(a raftfsm.Addr) (i *detector.Info, fresh bool) {
 	return o.Info, v.Now.Sub(o.InfoAt) <= v.MaxInfoAge()
 }
 
-// MaxInfoAge is how old INFO may be to decide by: two probe periods.
+// MaxInfoAge returns how old INFO may be to decide by: two probe periods.
 func (v View) MaxInfoAge() time.Duration {
 	if v.Glance {
 		return RestAge
@@ -35,7 +35,7 @@ func (v View) ProbePeriod() time.Duration { return detector.ProbePeriod(v.Master
 // ReadSince reports whether the last INFO of an instance came in this leadership, and since the committed master is this one.
 func (v View) ReadSince(a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
-	return !o.InfoAt.Before(v.Memory.HeadSince)
+	return !o.InfoAt.Before(v.Memory.Master.Since)
 }
 
 // Answers reports whether this node gets replies from an instance.
@@ -67,7 +67,7 @@ func (v View) Untouched(a raftfsm.Addr, i *detector.Info) bool {
 	return o.Untouched()
 }
 
-// ReplicaLine is what the master says of a replica, where it lists it by its address.
+// ReplicaLine returns what the master says of a replica, where it lists it by its address.
 func ReplicaLine(master *detector.Info, a raftfsm.Addr) (detector.ReplicaLine, bool) {
 	i := slices.IndexFunc(master.Replicas, func(l detector.ReplicaLine) bool { return l.Addr == a })
 	if i < 0 {

@@ -35,7 +35,7 @@ func Short(id string) string {
 // zeroReplID is what Redis shows for no history.
 const zeroReplID = "0000000000000000000000000000000000000000"
 
-// HistoryOf is what the state holds of the history of an instance's data.
+// HistoryOf returns what the state holds of the history of an instance's data.
 func HistoryOf(in raftfsm.Instance) detector.History {
 	return detector.History{ReplID: in.ReplID, ReplID2: in.ReplID2, SecondOffset: in.SecondOffset, Offset: -1}
 }

@@ -33,12 +33,14 @@ type View struct {
 	Braked string
 	// Glance: INFO may be as old as it is where nothing happens. That is enough to tell what would be, and not to act on.
 	Glance bool
+	// Predicted: the master lives, and the view shows it dead to tell what would be. The replicas were not read since.
+	Predicted bool
 	// Since is the index of the state with which the present leadership began; votes up to it are older than it.
 	Since  uint64
 	Memory Memory
 }
 
-// Fact is what the state knows of the committed master.
+// Fact returns what the state knows of the committed master.
 func (v View) Fact() raftfsm.Instance {
 	in, _ := v.Master.Instance(v.Master.Address)
 	return in
@@ -51,7 +53,7 @@ func (v View) MasterIsReplica() bool {
 	return i != nil && i.Role == raftfsm.RoleReplica && v.Fact().Role == raftfsm.RoleReplica
 }
 
-// Members are the addresses of all instances, the master among them.
+// Members returns the addresses of all instances, the master among them.
 func (v View) Members() []raftfsm.Addr {
 	var out []raftfsm.Addr
 	for _, in := range v.Master.Instances {
@@ -60,7 +62,7 @@ func (v View) Members() []raftfsm.Addr {
 	return out
 }
 
-// ReplicaAddrs are the addresses of all but the master.
+// ReplicaAddrs returns the addresses of all but the master.
 func (v View) ReplicaAddrs() []raftfsm.Addr {
 	var out []raftfsm.Addr
 	for _, in := range v.Master.Replicas() {
@@ -69,7 +71,7 @@ func (v View) ReplicaAddrs() []raftfsm.Addr {
 	return out
 }
 
-// Unread are those that answer and were not read lately.
+// Unread returns those that answer and were not read lately.
 func (v View) Unread() []raftfsm.Addr {
 	var out []raftfsm.Addr
 	for _, in := range v.Master.Instances {
@@ -80,7 +82,7 @@ func (v View) Unread() []raftfsm.Addr {
 	return out
 }
 
-// Failovers are those of the group, the newest first.
+// Failovers returns those of the group, the newest first.
 func (v View) Failovers() []*raftfsm.Failover {
 	var out []*raftfsm.Failover
 	if v.Master.Failover != nil {
@@ -107,10 +109,13 @@ func (v View) Holds(node string, a raftfsm.Addr) bool {
 	return false
 }
 
-// NobodySince is since when the group has had no master; zero where it has one.
+// NobodySince returns since when the group has had no master; zero where it has one.
 func (v View) NobodySince() time.Time {
-	if v.Memory.DownSince.IsZero() {
-		return v.Memory.ReplicaSince
+	if v.Memory.Master.DownSince.IsZero() {
+		return v.Memory.Master.ReplicaSince
 	}
-	return v.Memory.DownSince
+	return v.Memory.Master.DownSince
 }
+
+// MasterIsNew reports whether the committed master is another one than at the last look.
+func (v View) MasterIsNew() bool { return v.Memory.Master.Addr != v.Master.Address }

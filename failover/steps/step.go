@@ -11,7 +11,7 @@ import (
 // observations each time, so that whoever leads goes on from wherever things stand.
 type Step interface{ step() }
 
-// Rest: nothing is to be done until something changes, or until For has passed where that is not 0.
+// Rest does nothing until something changes, or until For has passed where that is not 0.
 type Rest struct {
 	Reason string
 	For    time.Duration
@@ -19,28 +19,30 @@ type Rest struct {
 
 func (Rest) step() {}
 
-// Measure: the instances are to be asked for INFO again; look again when it is there, at the latest after For.
+// Measure asks the instances for INFO again. The group is looked at again when that is there, at the latest after For.
 type Measure struct {
 	Instances []raftfsm.Addr
 	Reason    string
 	For       time.Duration
-	// Urgent: the last reading does not count, however young it is.
+	// Urgent says that the last reading does not count, however young it is.
 	Urgent bool
+	// Awaits says that a replica could be promoted, and an instance that may have more data is waited for.
+	Awaits bool
 }
 
 func (Measure) step() {}
 
-// Prepare: a failover may be near. A named connection to the candidate may be opened ahead; nothing may be changed.
+// Prepare gets ready for a failover that may be near. It may open a named connection to the candidate ahead, and changes nothing.
 type Prepare struct {
 	Candidate raftfsm.Addr
-	// Instances whose INFO is kept fresh meanwhile, once every For.
+	// Instances are asked for INFO meanwhile, once every For.
 	Instances []raftfsm.Addr
 	For       time.Duration
 }
 
 func (Prepare) step() {}
 
-// Begin: a failover is to be opened, or, where Replaces is not 0, to take over from the open one.
+// Begin opens a failover. Where Replaces is not 0, that takes over from the open one.
 type Begin struct {
 	Kind       raftfsm.FailoverKind
 	Generation uint64
@@ -60,22 +62,22 @@ type Begin struct {
 
 func (Begin) step() {}
 
-// Promote: the failover's candidate is to become a master, where it is not one already, and then the committed one.
+// Promote makes the failover's candidate a master, where it is not one already, and then the committed one.
 type Promote struct {
 	Failover *raftfsm.Failover
-	// Already: the candidate was seen to be promoted; only the commit is missing.
+	// Already says that the candidate was seen to be promoted; only the commit is missing.
 	Already bool
 }
 
 func (Promote) step() {}
 
-// HandOver: the old master of a switchover is to give way to the candidate, from wherever that stands: writes paused, the
-// candidate level, the old one demoted, level once more, the candidate promoted, and the commit.
+// HandOver has the old master of a switchover give way to the candidate, from wherever that stands. It pauses writes, waits until the
+// candidate is level, demotes the old master, checks the level once more, promotes the candidate, and commits that.
 type HandOver struct{ Failover *raftfsm.Failover }
 
 func (HandOver) step() {}
 
-// RollBack: a switchover is to be given up, and its old master to be the master as before.
+// RollBack gives a switchover up, and makes its old master the master as before.
 type RollBack struct {
 	Failover *raftfsm.Failover
 	Reason   string
@@ -83,17 +85,17 @@ type RollBack struct {
 
 func (RollBack) step() {}
 
-// Move: the clients of the open failover's old master are to be let go, so that they find the new one.
+// Move lets the clients of the open failover's old master go, so that they find the new one.
 type Move struct{ Failover *raftfsm.Failover }
 
 func (Move) step() {}
 
-// Save: the new master of the open failover is to keep its role in its configuration file.
+// Save has the new master of the open failover keep its role in its configuration file.
 type Save struct{ Failover *raftfsm.Failover }
 
 func (Save) step() {}
 
-// Repoint: the instances are to follow the committed master. There are never more of them than parallel-syncs leaves room
+// Repoint tells instances to follow the committed master. There are never more of them than parallel-syncs leaves room
 // for, the masters that are to be demoted apart: an old master must not keep taking writes for want of room.
 type Repoint struct{ Actions []Follow }
 
@@ -102,17 +104,17 @@ func (Repoint) step() {}
 // Follow is one instance that is to follow the committed master.
 type Follow struct {
 	Addr raftfsm.Addr
-	// Demote: it says that it is a master. Its offsets are recorded first and its clients disconnected.
+	// Demote is set where the instance says that it is a master. Its offsets are recorded first and its clients disconnected.
 	Demote bool
 	Reason string
 }
 
-// ReadLimits: the settings of instances are to be committed before anything changes them.
+// ReadLimits commits the settings of instances before anything changes them.
 type ReadLimits struct{ Instances []raftfsm.Addr }
 
 func (ReadLimits) step() {}
 
-// LimitWrites: the writes of the master are to depend on the replicas of the fence; nil for none, until one is in sync. Limits are the master's settings then.
+// LimitWrites makes the writes of the master depend on the replicas of Fence, which is nil for none, until one is in sync. Limits are the master's settings then.
 type LimitWrites struct {
 	Fence  *raftfsm.Fence
 	Limits raftfsm.WriteLimits
@@ -120,34 +122,34 @@ type LimitWrites struct {
 
 func (LimitWrites) step() {}
 
-// LiftFence: every replica may be promoted again.
+// LiftFence lets every replica be promoted again.
 type LiftFence struct{}
 
 func (LiftFence) step() {}
 
-// PutBackLimits: instances are to have their own settings again.
+// PutBackLimits gives instances their own settings again.
 type PutBackLimits struct{ Instances []raftfsm.Addr }
 
 func (PutBackLimits) step() {}
 
-// Record: the instances follow, and the open failover does not say it yet.
+// Record notes in the open failover that the instances follow.
 type Record struct{ Following []raftfsm.Addr }
 
 func (Record) step() {}
 
-// End: the failover is to be closed.
+// End closes the failover.
 type End struct {
 	Epoch   uint64
 	Outcome raftfsm.FailoverOutcome
 	Reason  string
 	Loss    raftfsm.Loss
-	// Late: failover-timeout has passed; nothing is waited for any more.
+	// Late says that failover-timeout has passed; nothing is waited for any more.
 	Late bool
 }
 
 func (End) step() {}
 
-// Adopt: another member is the master already, and was promoted from this group.
+// Adopt commits as the master another member that is one already, and was promoted from this group.
 type Adopt struct {
 	Address raftfsm.Addr
 	Reason  string
@@ -155,22 +157,22 @@ type Adopt struct {
 
 func (Adopt) step() {}
 
-// Hold: the instances contradict the state in a way that only an operator can settle.
+// Hold holds a group whose instances contradict the state in a way that only an operator can settle.
 type Hold struct{ Reason string }
 
 func (Hold) step() {}
 
-// Reappoint: the committed master calls itself a replica and has all that its siblings have; it is to be a master again.
+// Reappoint makes the committed master a master again, where it calls itself a replica and has all that its siblings have.
 type Reappoint struct{ Reason string }
 
 func (Reappoint) step() {}
 
-// EndPause: the pause that ends at UntilMs has run out.
+// EndPause ends the pause that has run out at UntilMs.
 type EndPause struct{ UntilMs int64 }
 
 func (EndPause) step() {}
 
-// BeginMaintenance: the Redis at the address is none of the group's, and is to be left alone. Revision is the group's that this was judged by.
+// BeginMaintenance has the Redis at the address left alone, because it is none of the group's. Revision is the group's that this was judged by.
 type BeginMaintenance struct {
 	Instance raftfsm.Addr
 	Revision uint64
@@ -179,7 +181,7 @@ type BeginMaintenance struct {
 
 func (BeginMaintenance) step() {}
 
-// EndMaintenance: the maintenance of the instance that ends at UntilMs is over: it has run out, or the cluster itself began it and, by the group's
+// EndMaintenance ends the instance's maintenance that lasts until UntilMs. It has run out, or the cluster itself began it and, by the group's
 // Revision, its reason is gone.
 type EndMaintenance struct {
 	Instance raftfsm.Addr
@@ -189,7 +191,7 @@ type EndMaintenance struct {
 
 func (EndMaintenance) step() {}
 
-// Await: until when the master is waited for, instead of a failover, is to be committed; nil where it serves again.
+// Await commits until when the master is waited for instead of a failover. Its Await is nil where the master serves again.
 type Await struct {
 	Await  *raftfsm.Await
 	Reason string
@@ -197,12 +199,12 @@ type Await struct {
 
 func (Await) step() {}
 
-// Confirm: the instances of a group that was enforced or restored are as committed.
+// Confirm commits that the instances of a group that was enforced or restored are as committed.
 type Confirm struct{}
 
 func (Confirm) step() {}
 
-// Transfer: this node cannot reach what the group needs and another voter can; it is to lead.
+// Transfer gives leadership to a voter that reaches what the group needs, where this node cannot.
 type Transfer struct {
 	To     string
 	Reason string
@@ -213,7 +215,7 @@ func (Transfer) step() {}
 // A group may be known before its instance was seen, as by the configuration file of a new cluster. That may not be up yet, be a replica or be watched by Redis
 // Sentinels. So nobody gets an order until the leader has found the master. Where there is none, the instance at the group's address becomes it.
 
-// Verify: the master of an unverified group is to be looked for, from its address on.
+// Verify looks for the master of an unverified group, from its address on.
 type Verify struct{}
 
 func (Verify) step() {}

@@ -121,22 +121,21 @@ func (r *Plan) look(v observed.View, in raftfsm.Instance, master *detector.Info)
 		return nil, true
 	case !wrong:
 		return nil, syncing || (i.MasterLinkDown >= 0 && i.MasterLinkDown < ConnectTime)
-	case !mayRepoint(v, in, i) || v.Memory.Avoids(in.Addr, v.Now):
+	case !mayRepoint(v, in, i) || v.Memory.Follow.Avoids(in.Addr, v.Now):
 		return nil, false
 	}
 	if step := takenTooOften(v, in, i); step != nil {
 		r.Instead = step
 		return nil, false
 	}
-	if wouldEmpty(i, master) {
-		r.Instead = Hold(v, []raftfsm.Addr{in.Addr}, fmt.Sprintf("%s has %d keys, and would have to copy master %s, which has none and never had these",
-			in.Addr, i.Keys, v.Master.Address))
+	if wouldEmpty(v, i, master) && !emptyChosen(v, master) {
+		r.Instead = holdForEmpty(v, in.Addr, i)
 		return nil, false
 	}
 	return &steps.Follow{Addr: in.Addr, Demote: i.Role == raftfsm.RoleMaster, Reason: reason}, false
 }
 
-// formerMaster is the master that the last failover replaced. It may have to copy everything, and serves nobody meanwhile
+// formerMaster returns the master that the last failover replaced. It may have to copy everything, and serves nobody meanwhile
 // that was served before: the others, which go on from where they are, do not wait for it.
 func formerMaster(m *raftfsm.Master) raftfsm.Addr {
 	f := m.Failover
@@ -161,13 +160,6 @@ func AtRest(m *raftfsm.Master) bool {
 func leftHold(m *raftfsm.Master) bool {
 	f := m.Failover
 	return m.Hold != nil && f != nil && f.Switched && m.Hold.SinceMs <= f.BegunAtMs
-}
-
-// wouldEmpty reports whether an instance would lose all that it has by following the master, and nobody has deleted that: the master has no key, and never had the
-// instance's data. That data is of another history, or was written since the instance was promoted from the master's.
-func wouldEmpty(i, master *detector.Info) bool {
-	writtenSince := i.History().PromotedFrom(master.ReplID) && i.Offset >= i.SecondOffset
-	return master.Keys == 0 && i.Keys > 0 && (writtenSince || !i.History().Related(master.History()))
 }
 
 // LeftAlone reports whether an instance is in maintenance and nothing is to be done about it. One that says it is a master is
@@ -201,7 +193,7 @@ func listedElsewhere(v observed.View, a raftfsm.Addr, master *detector.Info) boo
 
 // repointedLately reports whether an instance was told to follow within [ConnectTime].
 func repointedLately(v observed.View, a raftfsm.Addr) bool {
-	at, ok := v.Memory.Repointed[a]
+	at, ok := v.Memory.Follow.Repointed[a]
 	return ok && v.Now.Sub(at) < ConnectTime
 }
 
@@ -243,7 +235,8 @@ func mayRepoint(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	if m.Address.IsLoopback() && !in.Addr.IsLoopback() {
 		return false
 	}
-	return !history.Foreign(v, in, i) && (history.Belongs(v, in, i) && (!in.Unconfirmed || history.OfGroup(v, i) || history.ReplacedAsMaster(v, in.Addr)) || history.NeverLinked(v, in, i))
+	known := !in.Unconfirmed || history.OfGroup(v, i) || history.OfOldMaster(v, i) || history.ReplacedAsMaster(v, in.Addr)
+	return !history.Foreign(v, in, i) && (history.Belongs(v, in, i) && known || history.NeverLinked(v, in, i))
 }
 
 // Misdirected reports whether the instance a must be told to follow the committed master by what both say of themselves at this
@@ -251,7 +244,8 @@ func mayRepoint(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 // it was away, and who is a master beside it must be judged anew.
 func Misdirected(v observed.View, a raftfsm.Addr, i, master *detector.Info) (reason string, wrong bool) {
 	in, member := v.Master.Instance(a)
-	if !member || LeftAlone(in, i) || Follows(v, a, i, master) || !mayRepoint(v, in, i) || i.Role == raftfsm.RoleMaster && master.Restarted(v.Memory.Absence.RunID) {
+	if !member || LeftAlone(in, i) || Follows(v, a, i, master) || !mayRepoint(v, in, i) || wouldEmpty(v, i, master) && !emptyChosen(v, master) ||
+		i.Role == raftfsm.RoleMaster && master.Restarted(v.Memory.Master.Absence.RunID) {
 		return "", false
 	}
 	return misdirected(v, a, i, master)

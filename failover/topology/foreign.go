@@ -32,7 +32,7 @@ func listedOnly(v observed.View, in raftfsm.Instance) steps.Step {
 // takenWithin is the time in which a replica is told to come back once; the second time it is let go.
 const takenWithin = time.Hour
 
-// takenTooOften is the maintenance of a replica that was taken once more within an hour: two clusters that pull at one replica have it copy everything
+// takenTooOften returns the maintenance of a replica that was taken once more within an hour: two clusters that pull at one replica have it copy everything
 // each time. nil where it is to be told to come back.
 func takenTooOften(v observed.View, in raftfsm.Instance, i *detector.Info) steps.Step {
 	before := in.TakenAtMs[0]
@@ -46,7 +46,7 @@ func takenTooOften(v observed.View, in raftfsm.Instance, i *detector.Info) steps
 	}
 }
 
-// Return is the end of a maintenance that the cluster itself has begun, of an instance that shows the history of the group; nil where there is none.
+// Return returns the end of a maintenance that the cluster itself has begun, of an instance that shows the history of the group; nil where there is none.
 func Return(v observed.View) steps.Step {
 	for _, in := range v.Master.Instances {
 		if i, _ := v.Info(in.Addr); i != nil && history.MaintainedByCluster(v, in) && !i.Loading && history.OfGroup(v, i) && !history.Taken(v, in.Addr, i) {

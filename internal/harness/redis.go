@@ -11,6 +11,8 @@ import (
 type RedisOptions struct {
 	// Name is unique in the harness; empty: redis-PORT.
 	Name string
+	// Binary is the server's program; empty: as FindRedis finds it.
+	Binary string
 	// Host is the address that it serves at and announces; empty: 127.0.0.1. Another one, such as 127.0.0.2, stands
 	// for another machine.
 	Host string
@@ -33,9 +35,11 @@ type Redis struct {
 
 // Redis makes a server that does not run yet.
 func (s *Harness) Redis(o RedisOptions) (*Redis, error) {
-	path, err := s.redisServer()
-	if err != nil {
-		return nil, err
+	var err error
+	if o.Binary == "" {
+		if o.Binary, err = s.redisServer(); err != nil {
+			return nil, err
+		}
 	}
 	if o.Port == 0 {
 		if o.Port, err = s.block.single(); err != nil {
@@ -77,7 +81,7 @@ func (s *Harness) Redis(o RedisOptions) (*Redis, error) {
 	}
 	r := &Redis{host: o.Host, port: o.Port, dir: dir}
 	r.Process = &Process{
-		name: o.Name, path: path, args: []string{conf}, dir: dir,
+		name: o.Name, path: o.Binary, args: []string{conf}, dir: dir,
 		logPath: filepath.Join(dir, "log"), ready: []string{r.Addr()},
 	}
 	return r, s.add(r.Process)

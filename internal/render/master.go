@@ -43,8 +43,8 @@ func MasterNote(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *
 	if f := m.GetFailover(); f != nil {
 		notes = append(notes, "failover to "+client.HostPort(f.GetTo()))
 	}
-	if m.GetHold() != nil {
-		notes = append(notes, "held: "+m.GetHold().GetReason())
+	if h := m.GetHold(); h != nil && !strings.Contains(strings.Join(notes, ""), "held: "+h.GetReason()) { // the problem may have said it
+		notes = append(notes, "held: "+h.GetReason())
 	}
 	if p := m.GetPause(); p != nil {
 		notes = append(notes, strings.TrimSuffix("paused: "+p.GetReason(), ": "))

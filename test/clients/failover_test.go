@@ -85,13 +85,20 @@ func TestCopyTakesLong(t *testing.T) {
 	writing(t, clients)
 	for _, r := range l.Servers() {
 		c := redis.NewClient(lab.Plain(r))
-		if err := errors.Join(c.ConfigSet(t.Context(), "repl-diskless-sync-delay", "25").Err(), c.Close()); err != nil {
+		if err := errors.Join(
+			c.ConfigSet(t.Context(), "repl-diskless-sync-delay", "25").Err(),
+			c.ACLSetUser(t.Context(), "replica", "on", ">secret", "+psync", "+replconf", "+ping").Err(),
+			c.ConfigSet(t.Context(), "masteruser", "replica").Err(),
+			c.ConfigSet(t.Context(), "masterauth", "secret").Err(),
+			c.Close(),
+		); err != nil {
 			t.Fatal(err)
 		}
 	}
 	old, begun := l.Master, time.Now()
-	// The master takes a write that no replica gets, so that it needs a full copy afterwards.
-	for _, command := range [][]any{{"ACL", "SETUSER", "default", "-psync", "-sync"}, {"CLIENT", "KILL", "TYPE", "replica"}, {"INCR", "diverging"}} {
+	// The master takes a write that no replica gets, so that it needs a full copy afterwards. The replicas are refused at their login: one that
+	// is refused only its SYNC says between two tries that it is getting a copy, and is no candidate then.
+	for _, command := range [][]any{{"ACL", "SETUSER", "replica", "off"}, {"CLIENT", "KILL", "TYPE", "replica"}, {"INCR", "diverging"}} {
 		if err := l.Client(old).Do(t.Context(), command...).Err(); err != nil {
 			t.Fatal(err)
 		}

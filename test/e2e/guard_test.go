@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -62,6 +63,21 @@ func TestEmptyRestart(t *testing.T) {
 	}
 }
 
+// TestEmptyRestartBesideASilentReplica: a replica dies or hangs with the master, and is held down only long after the other one would have copied the loss.
+func TestEmptyRestartBesideASilentReplica(t *testing.T) {
+	l := newLab(t)
+	for name, silence := range map[string]func(*server) error{"dies": (*server).Kill, "hangs": (*server).Freeze} {
+		s := l.newGroup(name, groupOptions{config: usualCopies, downAfter: 30 * time.Second})
+		master := s.servers[0]
+		s.fill(master)
+		s.known(master)
+		l.must(silence(s.servers[1]))
+		l.must(master.Kill())
+		s.restartsEmpty(master)
+		l.must(s.switched(master).holds(t.Context()))
+	}
+}
+
 // TestEmptyRestartOfOneLargeKey: a client has written the master's only key anew before any node reads it, so that it has as many keys as its replica.
 func TestEmptyRestartOfOneLargeKey(t *testing.T) {
 	l := newLab(t)
@@ -100,6 +116,29 @@ func TestEmptyRestartOfOneLargeKey(t *testing.T) {
 		s.settled(s.servers[1])
 		if got := s.servers[1].client.StrLen(t.Context(), "key").Val(); got != large {
 			t.Errorf("%s: got %d bytes, want the value from before the restart", s.name, got)
+		}
+	}
+}
+
+// TestRestartWithTheLastDump: the master is killed and comes back with a dump that has every key, and lacks the last change of one.
+func TestRestartWithTheLastDump(t *testing.T) {
+	l := newLab(t)
+	s := l.newGroup("dump", groupOptions{config: usualCopies, downAfter: 30 * time.Second})
+	master := s.servers[0]
+	s.fill(master)
+	for round := range rounds(t, 2) {
+		l.must(master.client.Save(t.Context()).Err())
+		pipe := master.client.Pipeline()
+		pipe.Set(t.Context(), "kept-0", round+1, 0)
+		pipe.Do(t.Context(), "WAIT", 2, 0)
+		_, err := pipe.Exec(t.Context())
+		l.must(err)
+		l.must(master.Kill())
+		l.must(master.Restart(t.Context()))
+		master = s.switched(master)
+		s.settled(master)
+		if got, err := master.client.Get(t.Context(), "kept-0").Int(); err != nil || got != round+1 {
+			t.Fatalf("round %d: got %d, %v; want what was written after the dump", round, got, err)
 		}
 	}
 }
@@ -223,4 +262,21 @@ func rounds(t *testing.T, usual int) int {
 		t.Fatalf("E2E_ROUNDS: %v", err)
 	}
 	return n
+}
+
+// TestHistoryTellsOfARestart: without restart-guard the replicas copy a master that is back empty. No failover tells of that loss, and history does.
+func TestHistoryTellsOfARestart(t *testing.T) {
+	l := newLab(t)
+	s := l.newGroup("unguarded", groupOptions{replicas: 1, downAfter: 30 * time.Second})
+	l.ctl(l.nodes[0], 0, "set", s.name, "restart-guard=no")
+	master := s.servers[0]
+	s.fill(master)
+	l.must(master.Kill())
+	s.restartsEmpty(master)
+	l.eventually("history names the restart", soon, func(context.Context) error {
+		if got := l.ctl(l.nodes[1], 0, "history", s.name); !strings.Contains(got, "master unguarded at "+master.at+" was restarted and stayed the master") {
+			return fmt.Errorf("it says %q", got)
+		}
+		return nil
+	})
 }

@@ -71,11 +71,11 @@ func (c *client) client(args []string) string {
 		if err != nil || ms < 0 || (mode != "all" && mode != "write") {
 			return fail("ERR timeout is not an integer or out of range")
 		}
-		c.instance.settle(0)
+		c.instance.catchUp(0)
 		p.pausedUntil, p.pausedAll = time.Now().Add(time.Duration(ms)*time.Millisecond), mode == "all"
 		return ok
 	case sub == "unpause" && len(args) == 2 && c.instance.version >= "6.2":
-		c.instance.settle(0)
+		c.instance.catchUp(0)
 		p.pausedUntil, p.pausedAll = time.Time{}, false
 		c.instance.accrued = time.Now()
 		return ok

@@ -159,7 +159,7 @@ func (c *client) refuse(name string, cmd command, found bool, args []string) str
 var staleSince = map[string]string{"client": "6.2", "multi": "6", "exec": "6", "discard": "6"}
 
 func (i *Instance) up() bool {
-	i.settle(0)
+	i.catchUp(0)
 	return i.link.up
 }
 
@@ -193,6 +193,7 @@ func (c *client) record(args []string, reply string) {
 	}
 	entry := Command{
 		At: time.Now(), Instance: c.instance.addr, Host: c.host, Client: c.name, ClientID: c.id, Args: args, InMulti: c.inExec,
+		Offset: c.instance.offset,
 	}
 	if text, isError := strings.CutPrefix(reply, "-"); isError {
 		entry.Err = strings.TrimRight(text, "\r\n")

@@ -276,6 +276,33 @@ func TestNetworkFaults(t *testing.T) {
 	})
 }
 
+func TestSlowLink(t *testing.T) {
+	lab(t, func(t *testing.T, n *Net) {
+		t.Helper()
+		m, r := n.Add("10.0.0.1:6379"), n.Add("10.0.0.2:6379")
+		r.Replicate(m.Addr())
+		n.SetDelay(func(from, _ string) time.Duration {
+			if from == "n1" {
+				return 300 * time.Millisecond
+			}
+			return 100 * time.Millisecond
+		})
+		c, began := connect(t, n, r, ""), time.Now()
+		if do(t, c, "PING"); time.Since(began) != 400*time.Millisecond {
+			t.Errorf("PING took %v; want 400ms", time.Since(began))
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		if _, err := c.Do(ctx, "REPLICAOF", "NO", "ONE"); err == nil || r.State().Master {
+			t.Errorf("got %v and %+v; want a timeout and a replica", err, r.State())
+		}
+		_ = c.Close()
+		if time.Sleep(time.Second); !r.State().Master {
+			t.Error("a command was lost whose client had given up; want it to arrive late")
+		}
+	})
+}
+
 func TestClientsAndPublish(t *testing.T) {
 	lab(t, func(t *testing.T, n *Net) {
 		t.Helper()

@@ -23,7 +23,7 @@ func (c *client) info(args []string) string {
 			return s == name || s == "default" || s == "all" || s == "everything"
 		})
 	}
-	i.settle(0)
+	i.catchUp(0)
 	var b infoText
 	b.Grow(infoSize)
 	if wants("server") {
@@ -128,7 +128,7 @@ func (i *Instance) infoReplication(b *infoText) {
 	now := time.Now()
 	connected := 0
 	for _, r := range i.replicas() {
-		r.settle(0)
+		r.catchUp(0)
 		state := "online"
 		switch {
 		case r.link.copying:
@@ -211,11 +211,11 @@ func (i *Instance) silentFor(now time.Time) time.Duration {
 
 func (c *client) role([]string) string {
 	i := c.instance
-	i.settle(0)
+	i.catchUp(0)
 	if i.follows.IsZero() {
 		var list []string
 		for _, r := range i.replicas() {
-			r.settle(0)
+			r.catchUp(0)
 			if r.link.up {
 				list = append(list, array(bulk(r.addr.Host), bulk(fmt.Sprint(r.addr.Port)), bulk(fmt.Sprint(r.shownOffset()))))
 			}

@@ -120,9 +120,9 @@ func (i *Instance) kill() {
 func (i *Instance) change(f func()) {
 	i.net.mu.Lock()
 	defer i.net.mu.Unlock()
-	i.net.settleAll()
+	i.net.catchUpAll()
 	f()
-	i.net.settleAll()
+	i.net.catchUpAll()
 }
 
 // Addr is where it is.
@@ -322,7 +322,7 @@ func (i *Instance) SetWriteRate(bytesPerSecond int64) { i.change(func() { i.rate
 func (i *Instance) Write(bytes int64) {
 	i.net.mu.Lock()
 	defer i.net.mu.Unlock()
-	i.settle(0)
+	i.catchUp(0)
 	if i.takesWrites(time.Now()) {
 		i.take(bytes)
 	}
@@ -412,7 +412,7 @@ type State struct {
 func (i *Instance) State() State {
 	i.net.mu.Lock()
 	defer i.net.mu.Unlock()
-	i.settle(0)
+	i.catchUp(0)
 	s := State{
 		Running: i.process != nil, Master: i.follows.IsZero(), Follows: i.follows, LinkUp: i.link.up,
 		Syncing: i.link.copying, Offset: i.offset, ReplID: i.replID, ReplID2: i.replID2, Second: i.second, Empty: i.keys == 0, Keys: i.keys,

@@ -29,6 +29,7 @@ type Net struct {
 	closed    bool
 	log       []Command
 	keep      func(args []string) bool
+	delay     func(from, to string) time.Duration
 	name      string
 	ids       uint64
 	ports     uint16
@@ -54,6 +55,8 @@ type Command struct {
 	Err string
 	// InMulti: it ran inside EXEC.
 	InMulti bool
+	// Offset is the instance's replication offset after it.
+	Offset int64
 }
 
 // NewNet makes an empty network.
@@ -148,8 +151,20 @@ func (n *Net) tryDial(host string, a raftfsm.Addr) (net.Conn, <-chan struct{}, e
 		from.IP = ip
 	}
 	client, server := newPipe(from, tcpAddr(a))
+	if delay := n.delay; delay != nil {
+		client.delay = func() time.Duration { return delay(host, a.Host) }
+		server.delay = func() time.Duration { return delay(a.Host, host) }
+	}
 	i.accept(server, host)
 	return client, nil, nil
+}
+
+// SetDelay has each write on the connections that are dialled from now on take as long as delay returns for its two hosts. Writes keep their order.
+// Replication is not delayed. delay must not call the Net.
+func (n *Net) SetDelay(delay func(from, to string) time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.delay = delay
 }
 
 // Drop discards all packets between a host ("*" = every host) and the instance at addr: dials hang, and connections fall
@@ -163,7 +178,7 @@ func (n *Net) Heal(host string, addr raftfsm.Addr) { n.setCut(host, addr, false)
 func (n *Net) setCut(host string, addr raftfsm.Addr, on bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.settleAll()
+	n.catchUpAll()
 	if on {
 		n.cuts[cut{host, addr}] = true
 	} else {
@@ -184,7 +199,7 @@ func (n *Net) setCut(host string, addr raftfsm.Addr, on bool) {
 		}
 	}
 	n.wakeDials()
-	n.settleAll()
+	n.catchUpAll()
 }
 
 // Reaches reports whether a host gets answers from an instance.
@@ -205,10 +220,13 @@ func (n *Net) wakeDials() {
 }
 
 // Log is every command that was executed, in order, of all instances.
-func (n *Net) Log() []Command {
+func (n *Net) Log() []Command { return n.LogFrom(0) }
+
+// LogFrom returns the log without its first commands.
+func (n *Net) LogFrom(first int) []Command {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.Clone(n.log)
+	return slices.Clone(n.log[first:])
 }
 
 // LogOnly bounds the log from now on to commands for which keep is true; long runs leave out PING and INFO.

@@ -4,6 +4,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -23,11 +24,19 @@ type end struct {
 	peer   *end
 	local  net.Addr
 	in     []byte
-	eof    bool // the peer closed
-	reset  bool // the peer reset
+	late   []packet             // what is on its way here, in the order it was sent
+	delay  func() time.Duration // of what is written here; nil = none
+	eof    bool                 // the peer closed
+	reset  bool                 // the peer reset
 	closed bool
 	read   deadline
 	write  deadline
+}
+
+// packet is what one Write has sent over a slow link.
+type packet struct {
+	due  time.Time
+	data []byte
 }
 
 type deadline struct {
@@ -57,6 +66,12 @@ func (p *pipe) wake() {
 	p.changed = make(chan struct{})
 }
 
+func (p *pipe) lockAndWake() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.wake()
+}
+
 func (p *pipe) setCut(on bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -80,6 +95,9 @@ func (e *end) Read(b []byte) (int, error) {
 }
 
 func (e *end) tryRead(b []byte) (n int, ready bool, err error) {
+	for len(e.late) > 0 && !time.Now().Before(e.late[0].due) {
+		e.in, e.late = append(e.in, e.late[0].data...), e.late[1:]
+	}
 	switch {
 	case e.closed:
 		return 0, true, e.fault("read", net.ErrClosed)
@@ -91,6 +109,8 @@ func (e *end) tryRead(b []byte) (n int, ready bool, err error) {
 		n = copy(b, e.in)
 		e.in = e.in[n:]
 		return n, true, nil
+	case len(e.late) > 0:
+		return 0, false, nil
 	case e.reset:
 		return 0, true, e.fault("read", os.NewSyscallError("read", syscall.ECONNRESET))
 	case e.eof:
@@ -107,13 +127,31 @@ func (e *end) Write(b []byte) (int, error) {
 		return 0, e.fault("write", net.ErrClosed)
 	case e.write.passed():
 		return 0, e.fault("write", os.ErrDeadlineExceeded)
-	case !e.cut && (e.reset || e.eof):
+	case !e.cut && len(e.late) == 0 && (e.reset || e.eof):
 		return 0, e.fault("write", os.NewSyscallError("write", syscall.EPIPE))
 	case !e.peer.closed:
-		e.peer.in = append(e.peer.in, b...)
-		e.wake()
+		e.send(b)
 	}
 	return len(b), nil
+}
+
+// send hands bytes to the peer, at once or after the link's delay; mu is held.
+func (e *end) send(b []byte) {
+	var delay time.Duration
+	if e.delay != nil {
+		delay = e.delay()
+	}
+	if delay == 0 && len(e.peer.late) == 0 {
+		e.peer.in = append(e.peer.in, b...)
+		e.wake()
+		return
+	}
+	e.peer.late = append(e.peer.late, packet{time.Now().Add(delay), slices.Clone(b)})
+	if delay == 0 {
+		e.wake()
+		return
+	}
+	time.AfterFunc(delay, e.lockAndWake)
 }
 
 // Close closes with a FIN.
@@ -169,11 +207,7 @@ func (e *end) arm(t time.Time, deadlines ...*deadline) error {
 		// it is made.
 		e.wake()
 	default:
-		deadlines[0].timer = time.AfterFunc(left, func() {
-			e.mu.Lock()
-			defer e.mu.Unlock()
-			e.wake()
-		})
+		deadlines[0].timer = time.AfterFunc(left, e.lockAndWake)
 	}
 	return nil
 }

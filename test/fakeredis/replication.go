@@ -22,15 +22,15 @@ type link struct {
 // maxChain bounds chains of replicas, and ends cycles.
 const maxChain = 16
 
-func (n *Net) settleAll() {
+func (n *Net) catchUpAll() {
 	for _, i := range n.order {
-		i.settle(0)
+		i.catchUp(0)
 	}
 }
 
-// settle brings offset and link up to the present. It is called with the lock, before and after every change, so that
+// catchUp brings offset and link up to the present. It is called with the lock, before and after every change, so that
 // between two calls nothing but time has changed.
-func (i *Instance) settle(depth int) {
+func (i *Instance) catchUp(depth int) {
 	now := time.Now()
 	if i.process == nil || depth > maxChain {
 		return
@@ -41,7 +41,7 @@ func (i *Instance) settle(depth int) {
 	}
 	m := i.net.instances[i.follows]
 	if m != nil {
-		m.settle(depth + 1)
+		m.catchUp(depth + 1)
 	}
 	switch {
 	case i.link.up:
@@ -123,7 +123,7 @@ func (i *Instance) connect(m *Instance, now time.Time) {
 	i.attach(m)
 }
 
-// later settles again when the next thing is due.
+// later catches up again when the next thing is due.
 func (i *Instance) later(d time.Duration) {
 	if i.link.timer != nil {
 		i.link.timer.Stop()
@@ -131,7 +131,7 @@ func (i *Instance) later(d time.Duration) {
 	i.link.timer = time.AfterFunc(d, func() {
 		i.net.mu.Lock()
 		defer i.net.mu.Unlock()
-		i.settle(0)
+		i.catchUp(0)
 	})
 }
 
@@ -162,14 +162,14 @@ func (i *Instance) attach(m *Instance) {
 
 // follow is REPLICAOF HOST PORT; the replicas of its own must ask anew. The offset and ids stay, to resume from.
 func (i *Instance) follow(master raftfsm.Addr) {
-	i.settle(0)
+	i.catchUp(0)
 	if i.link.up {
 		i.disconnect(time.Now())
 	}
 	i.setFollows(master)
 	i.link = link{timer: i.link.timer, dropped: i.link.dropped, downAt: i.link.downAt}
 	i.disconnectReplicas()
-	i.settle(0)
+	i.catchUp(0)
 }
 
 // promote is REPLICAOF NO ONE.
@@ -177,7 +177,7 @@ func (i *Instance) promote() {
 	if i.follows.IsZero() {
 		return
 	}
-	i.settle(0)
+	i.catchUp(0)
 	i.setFollows(raftfsm.Addr{})
 	i.link, i.accrued = link{timer: i.link.timer}, time.Now()
 	i.newHistory()
@@ -189,7 +189,7 @@ func (i *Instance) disconnectReplicas() {
 		if r.link.up {
 			r.disconnect(time.Now())
 		}
-		r.settle(0)
+		r.catchUp(0)
 	}
 }
 

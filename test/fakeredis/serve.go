@@ -86,7 +86,7 @@ func (c *client) execute(args []string) (reply []byte, closing bool) {
 	n := c.instance.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if c.instance.process != c.process {
+	if c.instance.process != c.process || c.process.clients[c.id] != c { // CLIENT KILL ends what was received, too
 		return nil, true
 	}
 	reply = c.dispatch(args)

@@ -33,7 +33,7 @@ func TestAForeignInstanceGetsNoOrder(t *testing.T) {
 			w.lead("a", nil)
 			w.until("listed", 30*time.Second, func() bool { _, known := w.master().Instance(other.Addr()); return known })
 			w.pass(time.Minute)
-			if got := w.details(raftfsm.EventMaintenance); level >= apartLevel && (len(got) != 1 || !strings.Contains(got[0], "another Redis may live")) {
+			if got := w.details(raftfsm.EventMaintenance); level >= foreignLevel && (len(got) != 1 || !strings.Contains(got[0], "another Redis may live")) {
 				t.Errorf("events %q; want one that says that another Redis may live there", got)
 			}
 			all[0].Crash()
@@ -51,7 +51,7 @@ func TestAForeignInstanceGetsNoOrder(t *testing.T) {
 	}
 }
 
-const apartLevel = 5
+const foreignLevel = 5
 
 // Another cluster makes a replica follow its own master every 10 s: this one gives in at the second time, and takes it back once the other one does.
 func TestTwoClustersDoNotPullForEver(t *testing.T) {

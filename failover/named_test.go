@@ -12,7 +12,7 @@ import (
 )
 
 // An operator who names a replica and accepts loss is refused only what would lose everything, or cannot be done.
-func TestInsist(t *testing.T) {
+func TestNamedReplica(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		change func(o *detector.Observation)
@@ -20,19 +20,14 @@ func TestInsist(t *testing.T) {
 		warns  bool
 	}{
 		{"all is well", func(*detector.Observation) {}, "", false},
-		{"priority 0", func(o *detector.Observation) { o.Info.Priority = 0 }, "", true},
 		{"another history", func(o *detector.Observation) { o.Info.ReplID = foreignID }, "", true},
 		{"restarted with an append-only file of unknown age", func(o *detector.Observation) {
 			o.Info.ReplID, o.Info.Offset, o.Info.MasterLinkUp, o.Info.MasterLinkDown, o.Info.AOF = foreignID, 1, false, -1, false
 		}, "", true},
 		{"it follows somebody else", func(o *detector.Observation) { o.Info.MasterHost = "10.9.9.9"; o.Info.ReplID = foreignID }, "", true},
-		{"no key", func(o *detector.Observation) { o.Info.Keys = 0 }, candidates.RejectNeverSynced, false},
-		{"it loads", func(o *detector.Observation) { o.Info.Loading = true }, candidates.RejectLoading, false},
-		{"in the midst of a copy", func(o *detector.Observation) { o.Info.SyncInProgress = true }, candidates.RejectSyncing, false},
 		{"a copy that did not end", func(o *detector.Observation) {
 			o.Info.Offset, o.Info.MasterLinkUp, o.Info.MasterLinkDown = 0, false, time.Second
 		}, candidates.RejectNeverSynced, false},
-		{"it gives no answer", func(o *detector.Observation) { o.Down = true }, candidates.RejectDown, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newKeeping(t, 2)

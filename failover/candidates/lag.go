@@ -8,7 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Behind is how much of the master's stream the replica a lacks by what was last read of both, -1 for unknown. The two were not
+// Behind returns how much of the master's stream the replica a lacks by what was last read of both, -1 for unknown. The two were not
 // read at the same moment. Where the master was read later, what it says of the replica counts too, lest what was written in
 // between passes for a lag. Where the replica was, and is ahead of what was read of the master, only the master's own word on
 // the replica is left, of a master that answers and was read at most maxAge ago: how far the master has come since, nobody knows.
@@ -38,7 +38,7 @@ func behindBytes(v observed.View, in raftfsm.Instance, o detector.Observation) i
 	return Behind(in.Addr, master, o, v.Now, v.MaxInfoAge())
 }
 
-// behindMs is for how long a replica has received nothing of the master's stream, -1 for unknown. A master that nobody writes
+// behindMs returns for how long a replica has received nothing of the master's stream, -1 for unknown. A master that nobody writes
 // to sends a PING every 10 s, so that less says nothing.
 func behindMs(v observed.View, o detector.Observation) int64 {
 	var silent time.Duration

@@ -20,8 +20,8 @@ func (s *scene) states(a raftfsm.Addr) {
 	})
 }
 
-// settles is what is done about a second master.
-func settles(s *scene) string {
+// secondMaster returns what is done about a second master.
+func secondMaster(s *scene) string {
 	switch step := s.next().(type) {
 	case steps.Adopt:
 		if step.Address == addr(2) {
@@ -55,7 +55,7 @@ func TestAnAbsenceThatWasNotSeen(t *testing.T) {
 		s.promoted(addr(2), 901)
 		s.see(addr(3), func(o *detector.Observation) { o.Info.Offset = 900 })
 		want := map[bool]string{false: "hold", true: "demote"}[seen]
-		if got := settles(s); got != want {
+		if got := secondMaster(s); got != want {
 			t.Errorf("seen to follow %t: %q, want %q: %#v", seen, got, want, s.next())
 		}
 	}
@@ -66,7 +66,7 @@ func TestNobodyIsDemotedForAnotherProcess(t *testing.T) {
 	s := newScene(t, 2)
 	s.next()
 	s.promoted(addr(2), 1001)
-	if got := settles(s); got != "demote" {
+	if got := secondMaster(s); got != "demote" {
 		t.Fatalf("got %q; want demote", got)
 	}
 	again := *s.obs[addr(1)].Info

@@ -25,7 +25,7 @@ func judgeNamed(v observed.View, in raftfsm.Instance, o detector.Observation) (c
 func judgeNamedData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
 	_, detail = judgeInfo(v, in, i)
 	switch {
-	case !history.Belongs(v, in, i):
+	case !history.Belongs(v, in, i) && !(i.Keys > 0 && history.LooksFor(v.Master, i)):
 		return RejectHistory, "is listed by the master, and none of its data was ever read there"
 	case i.Loading || i.AsyncLoading:
 		return RejectLoading, "loads its data"
@@ -52,7 +52,7 @@ func Named(f *raftfsm.Failover) bool {
 	return f.Kind != raftfsm.KindAutomatic
 }
 
-// SelectFor is the selection that the failover was opened with, made anew.
+// SelectFor returns the selection that the failover was opened with, made anew.
 func SelectFor(v observed.View, f *raftfsm.Failover) Selection {
 	switch {
 	case IsNamedOrder(f):

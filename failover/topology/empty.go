@@ -1,0 +1,62 @@
+package topology
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// wouldEmpty reports whether an instance would lose all that it has by following the master, and nobody has deleted that: the master has no key, and the
+// instance's data is of another history, or was written since the two parted. A master that was seen with keys was emptied in use: for example a cache that was
+// flushed while its old master was away. Its offset does not tell that, for PINGs and PUBLISH raise it.
+func wouldEmpty(v observed.View, i, master *detector.Info) bool {
+	if master.Keys != 0 || i.Keys <= 0 {
+		return false
+	}
+	its, own := i.History(), master.History()
+	parted, known := its.Departs(own)
+	unused := v.Memory.Master.HadKeys != master.RunID
+	return !its.Related(own) || known && i.Offset >= parted && (its.PromotedFrom(master.ReplID) || unused)
+}
+
+// hasNone ends the reason of a hold for an empty master. The state keeps a hold as text, so that [RememberEmpty] knows it by this.
+const hasNone = ", which has none"
+
+func holdForEmpty(v observed.View, a raftfsm.Addr, i *detector.Info) steps.Step {
+	return Hold(v, []raftfsm.Addr{a}, fmt.Sprintf("%s has %d keys, and would have to copy master %s%s", a, i.Keys, v.Master.Address, hasNone))
+}
+
+// RememberEmpty returns [observed.Roles.HeldEmpty] after one more look at the group.
+func RememberEmpty(v observed.View) string {
+	switch m := v.Master; {
+	case m.Hold != nil && strings.HasSuffix(m.Hold.Reason, hasNone):
+		return v.Fact().RunID
+	case m.Hold == nil && m.Enforce:
+		return v.Memory.Roles.HeldEmpty
+	}
+	return ""
+}
+
+// emptyChosen reports whether an operator has chosen this master although the hold said that it is empty. An order that ends another hold empties nobody. Under a
+// leader that has not seen the hold the group is held again.
+func emptyChosen(v observed.View, master *detector.Info) bool {
+	return v.Master.Enforce && v.Memory.Roles.HeldEmpty != "" && v.Memory.Roles.HeldEmpty == master.RunID
+}
+
+// Enforcing reports whether an instance is still to be told to follow an empty master, as an operator has ordered. Without that order the group would be held again.
+func Enforcing(v observed.View) bool {
+	master, _ := v.Info(v.Master.Address)
+	return master != nil && emptyChosen(v, master) && slices.ContainsFunc(v.Master.Replicas(), func(in raftfsm.Instance) bool {
+		i, _ := v.Info(in.Addr)
+		if i == nil || !v.Answers(in.Addr) || !wouldEmpty(v, i, master) {
+			return false
+		}
+		_, wrong := Misdirected(v, in.Addr, i, master)
+		return wrong
+	})
+}
