@@ -32,6 +32,9 @@ func (a *app) historyCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if !a.set.json() && limit == 0 {
+				defer a.sayRestarts(cmd.Context(), q.GetName(), all.GetFailovers())
+			}
 			if steps && !a.set.json() {
 				defer r.mark()
 				return a.printSteps(all.GetFailovers())

@@ -63,6 +63,24 @@ func TestNotesOfAMaster(t *testing.T) {
 	}
 }
 
+func TestTheReasonOfAHoldIsToldOnce(t *testing.T) {
+	const reason = "h:1 and h:2 both say that they are masters"
+	m := &sentinelv1.Master{Address: addr("h", 1), Status: sentinelv1.MasterStatus_MASTER_STATUS_OK, Hold: &sentinelv1.Pause{Reason: reason}}
+	held := &sentinelv1.FailoverCheck{Blockers: []*sentinelv1.Blocker{{Code: "held", Detail: "the master is held: " + reason}}}
+	for _, problem := range []*sentinelv1.Finding{
+		nil,
+		{Code: "held", Text: "master m is held: " + reason},
+		{Code: "master_down", Text: "master m at h:1 is down; it is not replaced: the master is held: " + reason},
+		{Code: "master_silent", Text: "master m at h:1 gives no answer"},
+	} {
+		for _, check := range []*sentinelv1.FailoverCheck{nil, held} {
+			if got := render.MasterNote(m, check, problem); strings.Count(got, reason) != 1 {
+				t.Errorf("with the problem %q: got %q; want the reason once", problem.GetCode(), got)
+			}
+		}
+	}
+}
+
 // TestUnknownIsAQuestionMark: what was never read is not shown as zero.
 func TestUnknownIsAQuestionMark(t *testing.T) {
 	var out strings.Builder
