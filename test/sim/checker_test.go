@@ -1,85 +1,114 @@
 package sim
 
 import (
-	"bytes"
+	"crypto/sha256"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// checker holds what must be true at every moment of every run.
+// invariants hold at every moment of every run. A check returns what is wrong, or "".
+var invariants = []struct {
+	breach string
+	check  func(*harness) string
+}{
+	{"acknowledged changes lost", (*harness).keepsChanges},
+	{"two masters for one epoch", (*harness).oneMasterPerEpoch},
+	{"two states at one index", (*harness).sameStateAtSameIndex},
+	{"commands of a former leader obeyed", (*harness).termsRise},
+	{"switchovers that lost writes", (*harness).switchoversLoseNothing},
+	{"masters replaced that answered and had more data", (*harness).keepsData},
+}
+
+// checker holds what the invariants need of earlier looks.
 type checker struct {
-	// masters is the one committed master of each epoch.
-	masters map[uint64]raftfsm.Addr
-	// epochs is the highest that each node has shown since it started, and indexes likewise.
-	epochs map[*simNode]uint64
-	// states are snapshots by index, of any node.
-	states   map[uint64][]byte
+	// masters is the one committed master of each epoch of each group.
+	masters map[groupEpoch]raftfsm.Addr
+	// epochs is the highest that each node has shown of each group.
+	epochs map[nodeGroup]uint64
+	// states are hashes of snapshots by index, of any node; hashed is the last state of each.
+	states   map[uint64][sha256.Size]byte
+	hashed   map[*simNode]*raftfsm.State
 	compared time.Time
+	// commands are the REPLICAOF commands that instances have obeyed since the last look, and logged is the length of their log.
+	commands []fakeredis.Command
 	logged   int
 	terms    map[raftfsm.Addr]uint64
+	// steppedDown is the last REPLICAOF of each instance by which it followed another.
+	steppedDown map[raftfsm.Addr]fakeredis.Command
 	// answering is since when each node has had answers from each instance that was a master all the time, by the node's host.
-	answering map[string]map[raftfsm.Addr]time.Time
-	failed    bool
+	answering map[way]time.Time
+	// broken is the first invariant that did not hold.
+	broken string
+}
+
+type groupEpoch struct {
+	group string
+	epoch uint64
+}
+
+type nodeGroup struct {
+	node  *simNode
+	group string
 }
 
 func newChecker() checker {
 	return checker{
-		masters: map[uint64]raftfsm.Addr{}, epochs: map[*simNode]uint64{}, states: map[uint64][]byte{}, terms: map[raftfsm.Addr]uint64{},
-		answering: map[string]map[raftfsm.Addr]time.Time{},
+		masters: map[groupEpoch]raftfsm.Addr{}, epochs: map[nodeGroup]uint64{}, states: map[uint64][sha256.Size]byte{}, hashed: map[*simNode]*raftfsm.State{},
+		terms: map[raftfsm.Addr]uint64{}, steppedDown: map[raftfsm.Addr]fakeredis.Command{}, answering: map[way]time.Time{},
 	}
 }
 
 // look checks all invariants now. It reports the first violation alone.
 func (w *harness) look() {
 	w.t.Helper()
-	if w.checker.failed {
+	c := &w.checker
+	if c.broken != "" {
 		return
 	}
-	for _, fault := range []string{w.oneMasterPerEpoch(), w.sameStateAtSameIndex(), w.keepsData(), w.termsRise()} {
-		if fault != "" {
-			w.checker.failed = true
-			w.t.Errorf("%s\n%s", fault, w.describe())
+	c.commands = w.redis.LogFrom(c.logged)
+	c.logged += len(c.commands)
+	c.commands = slices.DeleteFunc(c.commands, func(cmd fakeredis.Command) bool { return !changesRole(cmd) })
+	for _, i := range invariants {
+		if wrong := i.check(w); wrong != "" {
+			c.broken = i.breach
+			w.t.Errorf("%s: %s\n%s", i.breach, wrong, w.describe())
+			return
 		}
 	}
 }
 
-func (w *harness) oneMasterPerEpoch() string {
-	c := &w.checker
+// changesRole reports whether a command is a REPLICAOF that was obeyed.
+func changesRole(cmd fakeredis.Command) bool {
+	return cmd.Err == "" && (strings.EqualFold(cmd.Args[0], "replicaof") || strings.EqualFold(cmd.Args[0], "slaveof"))
+}
+
+// isPromotion reports whether a REPLICAOF is REPLICAOF NO ONE.
+func isPromotion(cmd fakeredis.Command) bool { return strings.EqualFold(cmd.Args[1], "no") }
+
+// keepsChanges checks that each node has every change that was acknowledged, once it has the revision of the answer.
+func (w *harness) keepsChanges() string {
 	for _, n := range w.alive() {
-		m, ok := n.State().Master("m")
-		if !ok {
-			continue
+		s := n.State()
+		if o := w.orders.lost(s); o != nil {
+			return fmt.Sprintf("%v lacks at index %d what was acknowledged at %d: %s, %s", n, s.Index(), o.revision, o.kind, o.subject)
 		}
-		if m.Epoch < c.epochs[n] {
-			return fmt.Sprintf("n%d: epoch fell from %d to %d", n.number, c.epochs[n], m.Epoch)
-		}
-		c.epochs[n] = m.Epoch
-		if m.Epoch == 0 {
-			continue
-		}
-		seen := func(epoch uint64, at raftfsm.Addr) string {
-			if was, ok := c.masters[epoch]; ok && was != at {
-				return fmt.Sprintf("n%d: epoch %d has master %s, and had %s", n.number, epoch, at, was)
-			}
-			c.masters[epoch] = at
-			return ""
-		}
-		if fault := seen(m.Epoch, m.Address); fault != "" {
-			return fault
-		}
-		last := uint64(0)
-		for _, f := range m.History {
-			if f.Epoch <= last {
-				return fmt.Sprintf("n%d: the history's epochs do not rise: %d after %d", n.number, f.Epoch, last)
-			}
-			last = f.Epoch
-			if f.Switched {
-				if fault := seen(f.Epoch, f.To); fault != "" {
-					return fault
+	}
+	return ""
+}
+
+// oneMasterPerEpoch checks that all nodes and their histories have the same master for an epoch, and that no node's epoch falls.
+func (w *harness) oneMasterPerEpoch() string {
+	for _, n := range w.alive() {
+		for _, g := range w.groups {
+			if m, ok := n.State().Master(g.name); ok {
+				if wrong := w.checker.epochsOf(n, m); wrong != "" {
+					return fmt.Sprintf("%v, %s: %s", n, g.name, wrong)
 				}
 			}
 		}
@@ -87,69 +116,68 @@ func (w *harness) oneMasterPerEpoch() string {
 	return ""
 }
 
-// sameStateAtSameIndex compares snapshots about once a second.
+func (c *checker) epochsOf(n *simNode, m *raftfsm.Master) string {
+	// A node that is loading answers nothing: after a restart its log may be behind the leader's state that it had answered with.
+	was := c.epochs[nodeGroup{n, m.Name}]
+	if m.Epoch < was && !n.Status().Loading {
+		return fmt.Sprintf("epoch fell from %d to %d", was, m.Epoch)
+	}
+	c.epochs[nodeGroup{n, m.Name}] = max(was, m.Epoch)
+	seen := func(epoch uint64, at raftfsm.Addr) string {
+		if was, ok := c.masters[groupEpoch{m.Name, epoch}]; ok && was != at {
+			return fmt.Sprintf("epoch %d has master %s, and had %s", epoch, at, was)
+		}
+		c.masters[groupEpoch{m.Name, epoch}] = at
+		return ""
+	}
+	if wrong := seen(m.Epoch, m.Address); wrong != "" {
+		return wrong
+	}
+	last := uint64(0)
+	for _, f := range m.History {
+		if f.Epoch <= last {
+			return fmt.Sprintf("the history's epochs do not rise: %d after %d", f.Epoch, last)
+		}
+		last = f.Epoch
+		if f.Switched {
+			if wrong := seen(f.Epoch, f.To); wrong != "" {
+				return wrong
+			}
+		}
+	}
+	return ""
+}
+
+// sameStateAtSameIndex compares snapshots about once a second, with all that were taken before.
 func (w *harness) sameStateAtSameIndex() string {
 	c := &w.checker
 	if time.Since(c.compared) < time.Second {
 		return ""
 	}
 	c.compared = time.Now()
-	clear(c.states)
 	for _, n := range w.alive() {
 		s := n.State()
-		var b bytes.Buffer
-		if err := raftfsm.WriteSnapshot(&b, s); err != nil {
-			return fmt.Sprintf("n%d: %v", n.number, err)
-		}
-		if was, ok := c.states[s.Index()]; ok && !bytes.Equal(was, b.Bytes()) {
-			return fmt.Sprintf("n%d has another state than another node at index %d", n.number, s.Index())
-		}
-		c.states[s.Index()] = b.Bytes()
-	}
-	return ""
-}
-
-// keepsData: no replica is promoted that has less data than the committed master, where that has answered whoever promotes it for a while.
-func (w *harness) keepsData() string {
-	c := &w.checker
-	now := time.Now()
-	for _, cmd := range w.redis.Log()[c.logged:] {
-		if cmd.Err != "" || len(cmd.Args) != 3 || !strings.EqualFold(cmd.Args[1], "no") {
+		if c.hashed[n] == s {
 			continue
 		}
-		promoted := w.redis.Instance(cmd.Instance).State()
-		for a, since := range c.answering[cmd.Host] {
-			if held := w.redis.Instance(a).State(); a != cmd.Instance && !since.IsZero() && cmd.At.Sub(since) > 2*downAfter && held.Master && held.Keys > promoted.Keys+1 {
-				return fmt.Sprintf("%s was promoted with %d keys, and %s had %d and answered since %v", cmd.Instance, promoted.Keys, a, held.Keys, since)
-			}
+		c.hashed[n] = s
+		h := sha256.New()
+		if err := raftfsm.WriteSnapshot(h, s); err != nil {
+			return fmt.Sprintf("%v: %v", n, err)
 		}
-	}
-	for _, n := range w.nodes {
-		if c.answering[n.host] == nil {
-			c.answering[n.host] = map[raftfsm.Addr]time.Time{}
+		sum := [sha256.Size]byte(h.Sum(nil))
+		if was, ok := c.states[s.Index()]; ok && was != sum {
+			return fmt.Sprintf("%v has another state than another node at index %d", n, s.Index())
 		}
-		for _, in := range w.instances {
-			a := in.Addr()
-			m, known := n.State().Master("m")
-			if !known || m.Address != a || !in.State().Master || !w.redis.Reaches(n.host, a) {
-				delete(c.answering[n.host], a)
-			} else if c.answering[n.host][a].IsZero() {
-				c.answering[n.host][a] = now
-			}
-		}
+		c.states[s.Index()] = sum
 	}
 	return ""
 }
 
-// termsRise: once a term has spoken at an instance, no earlier one changes anything there.
+// termsRise checks that no earlier term changes a role at an instance once a later one has.
 func (w *harness) termsRise() string {
 	c := &w.checker
-	log := w.redis.Log()
-	for _, cmd := range log[c.logged:] {
-		word := strings.ToLower(cmd.Args[0])
-		if cmd.Err != "" || word != "replicaof" && word != "slaveof" {
-			continue
-		}
+	for _, cmd := range c.commands {
 		parts := strings.Split(cmd.Client, ":")
 		if len(parts) != 4 || parts[0] != "sentineld-control" {
 			return fmt.Sprintf("%s: %v came over a connection named %q", cmd.Instance, cmd.Args, cmd.Client)
@@ -163,6 +191,73 @@ func (w *harness) termsRise() string {
 		}
 		c.terms[cmd.Instance] = term
 	}
-	c.logged = len(log)
+	return ""
+}
+
+// promotes returns the failover for which a command has promoted its instance; nil where it is no promotion, or for none.
+func (w *harness) promotes(cmd fakeredis.Command) *raftfsm.Failover {
+	m, ok := w.state().Owner(cmd.Instance)
+	if !ok || !isPromotion(cmd) {
+		return nil
+	}
+	for _, f := range slices.Backward(failoversOf(m)) {
+		if at := cmd.At.UnixMilli(); f.To == cmd.Instance && f.BegunAtMs <= at && (!f.Switched || at <= f.SwitchedAtMs) && (f.EndedAtMs == 0 || at <= f.EndedAtMs) {
+			return f
+		}
+	}
+	return nil
+}
+
+// switchoversLoseNothing checks that the candidate of a switchover is promoted after the old master has stepped down, and with all that this one had then.
+func (w *harness) switchoversLoseNothing() string {
+	c := &w.checker
+	for _, cmd := range c.commands {
+		if !isPromotion(cmd) {
+			c.steppedDown[cmd.Instance] = cmd
+		}
+		f := w.promotes(cmd)
+		if f == nil || f.Kind != raftfsm.KindPlanned {
+			continue
+		}
+		if down := c.steppedDown[f.From]; down.At.UnixMilli() < f.BegunAtMs || down.Offset > cmd.Offset {
+			return fmt.Sprintf("%s was promoted at offset %d, and the last that %s obeyed is %+v", cmd.Instance, cmd.Offset, f.From, down)
+		}
+	}
+	return ""
+}
+
+// keepsData checks that no replica is promoted without an order that has less data than the committed master, where that has answered whoever promotes it for a while,
+// and so many nodes that the others are no quorum.
+func (w *harness) keepsData() string {
+	c := &w.checker
+	for _, cmd := range c.commands {
+		f := w.promotes(cmd)
+		if f == nil || f.Kind != raftfsm.KindAutomatic {
+			continue
+		}
+		promoted, held := w.redis.Instance(cmd.Instance).State(), w.redis.Instance(f.From).State()
+		answered := func(host string) bool {
+			since, ok := c.answering[way{f.From.Host, host}]
+			return ok && cmd.At.Sub(since) > 2*downAfter
+		}
+		m, _ := w.state().Owner(f.From)
+		unanswered := slices.DeleteFunc(w.nodeHosts(), answered)
+		if answered(cmd.Host) && len(unanswered) < m.Options.Quorum && held.Master && held.Keys > promoted.Keys+1 {
+			return fmt.Sprintf("%s was promoted with %d keys, and %s had %d and answered all but %v", cmd.Instance, promoted.Keys, f.From, held.Keys, unanswered)
+		}
+	}
+	for _, g := range w.groups {
+		for _, in := range g.instances {
+			a, master := in.Addr(), in.State().Master
+			for _, n := range w.nodes {
+				m, known := n.State().Master(g.name)
+				if !known || m.Address != a || !master || !w.redis.Reaches(n.host, a) || !w.links.sound(n.host, a.Host) || n.process.isPaused() {
+					delete(c.answering, way{a.Host, n.host})
+				} else if c.answering[way{a.Host, n.host}].IsZero() {
+					c.answering[way{a.Host, n.host}] = time.Now()
+				}
+			}
+		}
+	}
 	return ""
 }

@@ -1,176 +1,259 @@
 package sim
 
 import (
-	"fmt"
-	"testing"
+	"maps"
+	"slices"
+	"syscall"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// fault is something that went wrong and can be mended.
+// fault is one kind of thing that goes wrong.
 type fault struct {
 	name string
-	mend func()
+	// begin makes it happen. mend ends it, and reports whether it took effect; it is nil where the fault cannot happen now.
+	begin func(w *harness, at target) (mend func() bool)
+	// alone says how the time without a master is measured for it.
+	alone alone
 }
 
-// Nodes and Redis crash, freeze, restart and lose each other at random, all at once too. At every moment the checker's
-// invariants hold, and a minute after the last fault is mended everything is whole again. SIM_SEEDS and SIM_MINUTES make
-// it longer, SIM_SEED is the first seed.
-func TestRandomFaults(t *testing.T) {
-	first, count := setting("SIM_SEED", 1), setting("SIM_SEEDS", 2)
-	for seed := first; seed < first+count; seed++ {
-		nodes := 3
-		if seed%4 == 0 {
-			nodes = 5
+// target is whom a fault is aimed at. dice choose the rest.
+type target struct {
+	node     *simNode
+	instance *fakeredis.Instance
+	dice     dice
+}
+
+// alone says how a fault is tried in a cluster that has no other.
+type alone int
+
+const (
+	// never: it may leave no majority that reaches a replica.
+	never alone = iota
+	// atMaster: it is aimed at a master.
+	atMaster
+	// atLeader: it is aimed at the leader, and a master crashes at the same moment.
+	atLeader
+)
+
+var faults = []fault{
+	{"Redis crashes", crashRedis, atMaster},
+	{"Redis hangs", hangRedis, atMaster},
+	{"Redis is cut off", isolateRedis, atMaster},
+	{"Redis restarts without data", emptyRedis, atMaster},
+	{"node crashes", crashNode, atLeader},
+	{"node stops", stopNode, atLeader},
+	{"node pauses", pauseNode, atLeader},
+	{"node restarts without data", emptyNode, atLeader},
+	{"node is replaced at another address", replaceNode, atLeader},
+	{"member is added, another removed", addNode, atLeader},
+	{"all nodes crash", crashAll, never},
+	{"node is cut off", isolateNode, atLeader},
+	{"node is cut off one way", deafenNode, atLeader},
+	{"node reaches no Redis", blindNode, atLeader},
+	{"hosts are split in two", splitHosts, never},
+	{"random links are cut one way", cutAtRandom, never},
+	{"links are slow", slowLinks, atLeader},
+	{"links lose packets", lossyLinks, atLeader},
+	{"disk is slow", slowDisk, atLeader},
+	{"disk hangs", hangDisk, atLeader},
+	{"disk is full", failDisk(syscall.ENOSPC), atLeader},
+	{"disk fails writes", failDisk(syscall.EIO), atLeader},
+}
+
+// ranked returns the nodes, with the one first that leads in the highest term. Faults are aimed by this order, because a seed does not fix who is elected.
+func (w *harness) ranked() []*simNode {
+	first, term := 0, uint64(0)
+	for i, n := range w.nodes {
+		if st := n.Status(); n.up && st.Role == api.RoleLeader && st.Term > term {
+			first, term = i, st.Term
 		}
-		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
-			play(t, nodes, func(t *testing.T, w *harness) {
-				w.visited = true
-				w.start()
-				w.addRedis(2)
-				if seed%2 == 0 {
-					w.watch(2, "fence", "on", "crash-after-milliseconds", "200")
-				} else {
-					w.watch(2)
-				}
-				r := random(t, uint64(seed))
-				for end := time.Now().Add(time.Duration(minutes(2)) * time.Minute); time.Now().Before(end) && !t.Failed(); {
-					w.trouble(r, 20*time.Second+r.Duration(40*time.Second))
-				}
-				if w.visits.Load() == 0 {
-					t.Error("no client reached a master through a proxy; want many")
-				}
-			})
-		})
 	}
+	return slices.Concat(w.nodes[first:], w.nodes[:first])
 }
 
-// trouble makes faults for a while, mends them all, and waits until everything is whole.
-func (w *harness) trouble(r dice, d time.Duration) {
+// aim chooses a node and an instance: the leader and a master in half of the cases at least.
+func (w *harness) aim(r dice) target {
+	g := w.groups[r.IntN(len(w.groups))]
+	at := target{node: w.ranked()[r.IntN(2)*r.IntN(len(w.nodes))], instance: g.instances[r.IntN(len(g.instances))], dice: r}
+	if r.IntN(2) == 0 {
+		at.instance = w.masterOf(g)
+	}
+	return at
+}
+
+// masterOf returns the committed master of a group.
+func (w *harness) masterOf(g *group) *fakeredis.Instance {
 	w.t.Helper()
-	open := []fault{}
-	busy := map[string]bool{}
-	for end := time.Now().Add(d); time.Now().Before(end); {
-		w.pass(10*time.Millisecond + r.Duration(3*time.Second))
-		if len(open) > 0 && r.IntN(3) == 0 || len(open) >= 4 {
-			i := r.IntN(len(open))
-			w.note("mend " + open[i].name)
-			delete(busy, open[i].name)
-			open[i].mend()
-			open = append(open[:i], open[i+1:]...)
-			continue
-		}
-		if f := w.fault(r, busy); f.name != "" {
-			w.note("fault " + f.name)
-			busy[f.name] = true
-			open = append(open, f)
-		}
+	m, ok := w.state().Master(g.name)
+	if !ok {
+		w.t.Fatalf("no node knows %s\n%s", g.name, w.describe())
 	}
-	for _, f := range open {
-		w.note("mend " + f.name)
-		delete(busy, f.name)
-		f.mend()
-	}
-	w.converge(time.Minute)
-	w.checkRest()
+	return w.redis.Instance(m.Address)
 }
 
-func (w *harness) note(what string) {
-	fmt.Fprintf(w.log, "%s %s\n", time.Now().Format("15:04:05.000000"), what)
-}
-
-// checkRest holds what must be true when everything is whole: all nodes have the same state.
-func (w *harness) checkRest() {
-	w.t.Helper()
-	w.until("all nodes have applied the same", 10*time.Second, func() bool {
-		for _, n := range w.alive() {
-			if n.State().Index() != w.nodes[0].State().Index() {
-				return false
-			}
-		}
+// tookEffect returns a mend for a fault that takes effect as it begins.
+func tookEffect(mend func()) func() bool {
+	return func() bool {
+		mend()
 		return true
-	})
-	w.checker.compared = time.Time{}
-	w.look()
+	}
 }
 
-// fault does one thing at random that is not under way; its name is empty where it found none.
-func (w *harness) fault(r dice, busy map[string]bool) fault {
-	n := w.nodes[r.IntN(len(w.nodes))]
-	o := w.others(n)[r.IntN(len(w.nodes)-1)]
-	in := w.instances[r.IntN(len(w.instances))]
-	node, redis := fmt.Sprint("n", n.number), in.Addr().String()
-	free := func(name string, f func() func()) fault {
-		if busy[name] {
-			return fault{}
-		}
-		return fault{name, f()}
+func crashRedis(_ *harness, at target) func() bool {
+	if !at.instance.State().Running {
+		return nil
 	}
-	switch r.IntN(9) {
-	case 0, 1:
-		return free("crash "+node, func() func() {
-			n.crash()
-			return n.start
-		})
-	case 2:
-		if busy["crash "+node] {
-			return fault{}
-		}
-		w.note("restart " + node)
+	at.instance.Crash()
+	return tookEffect(func() { at.instance.Restart(false) })
+}
+
+func hangRedis(w *harness, at target) func() bool {
+	if !w.redis.Reaches("", at.instance.Addr()) {
+		return nil
+	}
+	at.instance.Hang()
+	return tookEffect(at.instance.Resume)
+}
+
+func emptyRedis(_ *harness, at target) func() bool {
+	if s := at.instance.State(); !s.Running || s.Empty {
+		return nil
+	}
+	at.instance.Restart(true)
+	return tookEffect(func() {})
+}
+
+func isolateRedis(w *harness, at target) func() bool {
+	return w.cut(waysBetween([]string{at.instance.Addr().Host}, w.allHosts()))
+}
+
+func crashNode(w *harness, at target) func() bool {
+	if !at.node.up {
+		return nil
+	}
+	at.node.crash()
+	return tookEffect(func() { w.revive(at.node) })
+}
+
+func stopNode(w *harness, at target) func() bool {
+	if !at.node.up || at.node.impaired() {
+		return nil
+	}
+	at.node.halt()
+	return tookEffect(func() { w.revive(at.node) })
+}
+
+func crashAll(w *harness, _ target) func() bool {
+	all := w.alive()
+	if len(all) == 0 {
+		return nil
+	}
+	for _, n := range all {
+		n.kill()
+	}
+	for _, n := range all {
 		n.halt()
-		n.start()
-		return fault{}
-	case 3: // all of its links: to the nodes and to Redis
-		return free("isolate "+node, func() func() {
-			w.separate([]*simNode{n}, w.others(n))
-			for _, in := range w.instances {
-				w.lostTo(n, in.Addr(), true)
-			}
-			return func() {
-				w.rejoin([]*simNode{n}, w.others(n))
-				for _, in := range w.instances {
-					w.lostTo(n, in.Addr(), busy["lost "+node+" "+in.Addr().String()])
-				}
-			}
-		})
-	case 4: // one direction of one link
-		return free(fmt.Sprintf("deaf %s n%d", node, o.number), func() func() {
-			w.net.Cut(n.host, o.host)
-			return func() { w.net.Heal(n.host, o.host) }
-		})
-	case 5, 6:
-		return w.redisFault(r, in, free, len(busy) == 0)
-	case 7:
-		return free("lost "+node+" "+redis, func() func() {
-			w.lostTo(n, in.Addr(), true)
-			return func() { w.lostTo(n, in.Addr(), false) }
-		})
 	}
-	return free("drop "+redis, func() func() {
-		in.Drop()
-		return in.Heal
-	})
+	return tookEffect(func() { w.revive(all...) })
 }
 
-func (w *harness) redisFault(r dice, in *fakeredis.Instance, free func(string, func() func()) fault, whole bool) fault {
-	redis := in.Addr().String()
-	switch r.IntN(5) {
-	case 0, 1:
-		return free("down "+redis, func() func() {
-			in.Crash()
-			return func() { in.Restart(false) }
-		})
-	case 2:
-		if !whole { // with nobody there to save it, the data is gone
-			return fault{}
+// revive starts the nodes that were not replaced or removed meanwhile.
+func (w *harness) revive(nodes ...*simNode) {
+	for _, n := range nodes {
+		if slices.Contains(w.nodes, n) {
+			n.start()
 		}
-		w.note("restart without data " + redis)
-		in.Restart(true)
-		return fault{}
 	}
-	return free("hang "+redis, func() func() {
-		in.Hang()
-		return in.Resume
-	})
+}
+
+func pauseNode(_ *harness, at target) func() bool {
+	if !at.node.up || at.node.process.isPaused() {
+		return nil
+	}
+	return at.node.process.pause()
+}
+
+func (w *harness) cut(ways map[way]bool) func() bool {
+	return w.breakLinks(&linkFault{ways: ways, cut: true})
+}
+
+// isolateNode cuts a node off from the other nodes, and in half of the cases from the instances too.
+func isolateNode(w *harness, at target) func() bool {
+	from := w.nodeHosts()
+	if at.dice.IntN(2) == 0 {
+		from = w.allHosts()
+	}
+	return w.cut(waysBetween([]string{at.node.host}, from))
+}
+
+// deafenNode has a node hear no other, or no other hear it.
+func deafenNode(w *harness, at target) func() bool {
+	ways, inward := waysBetween([]string{at.node.host}, w.nodeHosts()), at.dice.IntN(2) == 0
+	maps.DeleteFunc(ways, func(way way, _ bool) bool { return (way.from == at.node.host) == inward })
+	return w.cut(ways)
+}
+
+func blindNode(w *harness, at target) func() bool {
+	return w.cut(waysBetween([]string{at.node.host}, w.allHosts()[len(w.nodes):]))
+}
+
+func splitHosts(w *harness, at target) func() bool {
+	var sides [2][]string
+	for _, host := range w.allHosts() {
+		side := at.dice.IntN(2)
+		sides[side] = append(sides[side], host)
+	}
+	return w.cut(waysBetween(sides[0], sides[1]))
+}
+
+// cutAtRandom cuts each way by itself, which makes partitions of any shape.
+func cutAtRandom(w *harness, at target) func() bool {
+	ways, share, hosts := map[way]bool{}, 0.05+0.3*at.dice.Float64(), w.allHosts()
+	for _, from := range hosts {
+		for _, to := range hosts {
+			if at.dice.Float64() < share && from != to {
+				ways[way{from, to}] = true
+			}
+		}
+	}
+	return w.cut(ways)
+}
+
+// slowLinks has the packets from and to a node take 10 to 600 ms.
+func slowLinks(w *harness, at target) func() bool {
+	latency := 10*time.Millisecond + at.dice.Duration(590*time.Millisecond)
+	return w.breakLinks(&linkFault{ways: waysBetween([]string{at.node.host}, w.allHosts()), latency: latency})
+}
+
+// lossyLinks loses 5 to 40 % of the packets from and to a node.
+func lossyLinks(w *harness, at target) func() bool {
+	return w.breakLinks(&linkFault{ways: waysBetween([]string{at.node.host}, w.allHosts()), loss: 0.05 + 0.35*at.dice.Float64(), dice: at.dice})
+}
+
+// slowDisk has each write take 20 to 800 ms.
+func slowDisk(_ *harness, at target) func() bool {
+	return breakDisk(at.node, &diskFault{wait: 20*time.Millisecond + at.dice.Duration(780*time.Millisecond)})
+}
+
+func hangDisk(_ *harness, at target) func() bool {
+	return breakDisk(at.node, &diskFault{wait: time.Hour})
+}
+
+func failDisk(err error) func(*harness, target) func() bool {
+	return func(_ *harness, at target) func() bool { return breakDisk(at.node, &diskFault{err: err}) }
+}
+
+func breakDisk(n *simNode, f *diskFault) func() bool {
+	f.over = make(chan struct{})
+	if !n.disk.fault.CompareAndSwap(nil, f) {
+		return nil
+	}
+	return func() bool {
+		n.disk.fault.Store(nil)
+		close(f.over)
+		return f.hits.Load() > 0
+	}
 }

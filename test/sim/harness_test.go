@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,9 +22,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api"
-	"github.com/raftsentinel/raftsentinel/cmd/sentineld/daemon"
 	"github.com/raftsentinel/raftsentinel/detector/instance"
-	"github.com/raftsentinel/raftsentinel/internal/conf"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
@@ -32,6 +31,7 @@ func TestMain(m *testing.M) {
 	// The runtime's goroutine for signals must not be born in a bubble.
 	hup := make(chan os.Signal, 1)
 	signal.Notify(hup, syscall.SIGHUP)
+	debug.SetGCPercent(400) // the heap is small, and each collection scans the stacks of thousands of goroutines
 	os.Exit(m.Run())
 }
 
@@ -40,30 +40,37 @@ type harness struct {
 	t     *testing.T
 	net   *Network
 	redis *fakeredis.Net
+	links links
 	log   *journal
+	dir   string
+	// nodes are the members, and those that are to become one. The cluster was founded by as many as size says.
 	nodes []*simNode
+	size  int
+	// leaving is the member that operators are to remove; removed are the nodes that they have removed.
+	leaving *simNode
+	removed []*simNode
+	// hosts counts the hosts that nodes were given.
+	hosts  int
+	groups []*group
 	// instances of the group "m", 10.9.0.1 first.
 	instances []*fakeredis.Instance
+	newest    *raftfsm.State
 	checker   checker
-	seeds     []string
+	orders    orders
+	figures   figures
+	// holds are those that operators had to settle.
+	holds map[groupEpoch]bool
 	// visited: clients go to the nodes' proxies; visits counts those that reached an instance.
 	visited bool
 	visits  atomic.Int64
+	// brief: a failure is reported without the state of everything.
+	brief bool
 }
 
-// simNode is one node and its host.
-type simNode struct {
-	w      *harness
-	number int
-	host   string
-	dir    string
-	peers  int
-	*daemon.Daemon
-	up     bool
-	stop   context.CancelFunc
-	done   chan error
-	reds   *redisConns
-	config *conf.Config
+// group is a master with its replicas.
+type group struct {
+	name      string
+	instances []*fakeredis.Instance
 }
 
 // journal takes the logs of all nodes.
@@ -92,7 +99,7 @@ func (p prefixed) Write(b []byte) (int, error) {
 	return len(b), err
 }
 
-// play runs a test in virtual time. SIM_LOG names a file that takes the logs of a test that fails.
+// play runs a test in virtual time. SIM_LOG names a directory that takes the logs of each test that fails.
 func play(t *testing.T, nodes int, test func(t *testing.T, w *harness)) {
 	t.Helper()
 	base := "/dev/shm"
@@ -108,7 +115,9 @@ func play(t *testing.T, nodes int, test func(t *testing.T, w *harness)) {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		w := &harness{t: t, net: NewNetwork(200 * time.Microsecond), redis: fakeredis.NewNet(), log: &journal{}}
+		w := &harness{t: t, net: NewNetwork(200 * time.Microsecond), redis: fakeredis.NewNet(), log: &journal{}, dir: dir, size: nodes, holds: map[groupEpoch]bool{}}
+		w.net.SetDelay(w.links.delay)
+		w.redis.SetDelay(w.links.delay)
 		w.checker = newChecker()
 		w.redis.LogOnly(func(args []string) bool {
 			switch strings.ToLower(args[0]) {
@@ -119,11 +128,7 @@ func play(t *testing.T, nodes int, test func(t *testing.T, w *harness)) {
 		})
 		defer w.close()
 		for i := range nodes {
-			n := &simNode{w: w, number: i + 1, host: fmt.Sprintf("10.1.0.%d", i+1), dir: filepath.Join(dir, fmt.Sprint("n", i+1)), peers: nodes}
-			if err := os.Mkdir(n.dir, 0o700); err != nil {
-				t.Fatal(err)
-			}
-			w.nodes = append(w.nodes, n)
+			w.nodes = append(w.nodes, w.newNode(i+1, w.newHost()))
 		}
 		test(t, w)
 	})
@@ -132,148 +137,24 @@ func play(t *testing.T, nodes int, test func(t *testing.T, w *harness)) {
 // close ends every node, and shows goroutines that remain by the bubble's own check.
 func (w *harness) close() {
 	w.log.mu.Lock()
-	if path := os.Getenv("SIM_LOG"); path != "" && w.t.Failed() {
-		_ = os.WriteFile(path, w.log.buf.Bytes(), 0o600)
+	if dir := os.Getenv("SIM_LOG"); dir != "" && w.t.Failed() {
+		_ = os.WriteFile(filepath.Join(dir, strings.ReplaceAll(w.t.Name(), "/", "-")+".log"), w.log.buf.Bytes(), 0o600)
 	}
 	w.log.mu.Unlock()
-	for _, n := range w.nodes {
-		if n.up {
+	for _, n := range slices.Concat(w.nodes, w.removed) {
+		switch {
+		case n.up && n.impaired():
+			n.crash()
+		case n.up:
 			n.halt()
 		}
 	}
+	w.orders.running.Wait()
 	w.redis.Close()
 	time.Sleep(time.Minute) // raft's last calls run into their time limits
 	synctest.Wait()
 	if c := w.net.Conns(); c != 0 && !w.t.Failed() {
 		w.t.Errorf("%d connections are open after the end", c)
-	}
-}
-
-func (n *simNode) configure() {
-	n.w.t.Helper()
-	peers := make([]string, n.peers)
-	for i := range peers {
-		peers[i] = fmt.Sprintf("10.1.0.%d:26479", i+1)
-	}
-	lines := []string{
-		"bind " + n.host, "dir " + n.dir, fmt.Sprint("node-id n", n.number), "cluster-name sim", "announce-ip " + n.host,
-		"cluster-peers " + strings.Join(peers, " "), fmt.Sprint("bootstrap-expect ", n.peers/2+1), "protected-mode no",
-		"loglevel debug", "cluster-secret-file " + filepath.Join(filepath.Dir(n.dir), "secret"),
-	}
-	lines = append(lines, n.w.seeds...)
-	if n.w.visited {
-		lines = append(lines, fmt.Sprint("proxy m ", proxyPort))
-	}
-	config, _, err := conf.Parse(conf.Input{
-		Args: []string{"sim.conf"}, HostName: "sim", WorkDir: n.dir,
-		Open: func(name string) ([]conf.File, error) {
-			return []conf.File{{Path: name, Text: strings.Join(lines, "\n")}}, nil
-		},
-	})
-	if err != nil {
-		n.w.t.Fatal(err)
-	}
-	n.config = config
-}
-
-func (n *simNode) start() {
-	n.w.t.Helper()
-	n.configure()
-	n.reds = &redisConns{open: map[net.Conn]bool{}}
-	n.w.net.Revive(n.host)
-	stamp := prefixed{n.w.log, fmt.Sprintf("n%d ", n.number)}
-	d, err := daemon.New(daemon.Options{
-		Config: n.config, Stderr: stamp, Dialer: instance.Dialer{DialContext: n.reds.dialer(n.w.redis.From(n.host))},
-		Listen: n.w.net.Listen, DialContext: n.w.net.From(n.host),
-	})
-	if err != nil {
-		n.w.t.Fatalf("n%d: %v", n.number, err)
-	}
-	ctx, stop := context.WithCancel(context.Background())
-	n.Daemon, n.stop, n.done, n.up = d, stop, make(chan error, 1), true
-	go func() { n.done <- d.Run(ctx) }()
-	if n.w.visited {
-		go n.w.visit(ctx, n.host, d)
-	}
-}
-
-// halt stops a node as SIGTERM does.
-func (n *simNode) halt() {
-	n.w.t.Helper()
-	began := time.Now()
-	n.stop()
-	err := <-n.done
-	n.up = false
-	if err != nil {
-		n.w.t.Errorf("n%d: Run: %v", n.number, err)
-	}
-	if took := time.Since(began); took > 3*time.Second {
-		n.w.t.Errorf("n%d: Run took %s to end; want at most %v", n.number, took, 3*time.Second)
-	}
-	if open := n.w.net.Listening(n.host); len(open) > 0 {
-		n.w.t.Errorf("n%d: ports %v are open after Run has ended; want none", n.number, open)
-	}
-}
-
-// crash ends a node as SIGKILL does, as far as anybody else can tell: its connections are reset before it learns anything.
-// What its process still does reaches nobody.
-func (n *simNode) crash() {
-	n.w.t.Helper()
-	n.w.net.Crash(n.host)
-	n.reds.crash()
-	n.halt()
-}
-
-func (n *simNode) restart() {
-	n.w.t.Helper()
-	if n.up {
-		n.crash()
-	}
-	n.start()
-}
-
-// redisConns are a node's connections to Redis, which die with its process.
-type redisConns struct {
-	mu   sync.Mutex
-	open map[net.Conn]bool
-	down bool
-}
-
-type redisConn struct {
-	net.Conn
-	of *redisConns
-}
-
-func (c *redisConn) Close() error {
-	c.of.mu.Lock()
-	delete(c.of.open, c.Conn)
-	c.of.mu.Unlock()
-	return c.Conn.Close()
-}
-
-func (r *redisConns) dialer(dial func(context.Context, string, string) (net.Conn, error)) func(context.Context, string, string) (net.Conn, error) {
-	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		c, err := dial(ctx, network, address)
-		if err != nil {
-			return nil, err
-		}
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if r.down {
-			_ = c.Close()
-			return nil, syscall.ENETUNREACH
-		}
-		r.open[c] = true
-		return &redisConn{c, r}, nil
-	}
-}
-
-func (r *redisConns) crash() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.down = true
-	for c := range r.open {
-		_ = c.Close()
 	}
 }
 
@@ -295,45 +176,75 @@ func (w *harness) start() {
 
 const downAfter = time.Second
 
-// address is that of the instance number i, from 1.
+// address is that of the instance number i of the group "m", from 1.
 func address(i int) raftfsm.Addr { return raftfsm.Addr{Host: fmt.Sprintf("10.9.0.%d", i), Port: 6379} }
 
-// addRedis makes a master and replicas.
-func (w *harness) addRedis(replicas int) {
-	w.instances = []*fakeredis.Instance{w.redis.Add(address(1).String())}
-	w.instances[0].Write(1000)
-	w.instances[0].SetWriteRate(100)
-	for i := range replicas {
-		r := w.redis.Add(address(i + 2).String())
-		r.Replicate(address(1))
-		w.instances = append(w.instances, r)
+// addRedis makes the group "m".
+func (w *harness) addRedis(replicas int) { w.instances = w.addGroup("m", replicas).instances }
+
+// addGroup makes a master and replicas, each on a host of its own.
+func (w *harness) addGroup(name string, replicas int) *group {
+	g := &group{name: name}
+	for i := range 1 + replicas {
+		in := w.redis.Add(fmt.Sprintf("10.9.%d.%d:6379", len(w.groups), i+1))
+		if i == 0 {
+			in.Write(1000)
+			in.SetWriteRate(100)
+		} else {
+			in.Replicate(g.instances[0].Addr())
+		}
+		g.instances = append(g.instances, in)
 	}
+	w.groups = append(w.groups, g)
+	return g
 }
 
-// watch has the cluster monitor the group and waits until all of it is known everywhere.
+// watch has the cluster monitor the group "m" and waits until all of it is known everywhere.
 func (w *harness) watch(quorum int, kv ...string) {
 	w.t.Helper()
+	w.monitor(w.groups[0], quorum, kv...)
+	w.awaitGroups()
+}
+
+// monitor has the cluster monitor a group with these options.
+func (w *harness) monitor(g *group, quorum int, kv ...string) {
+	w.t.Helper()
 	via := w.nodes[0]
-	w.must(via, "SENTINEL", "MONITOR", "m", address(1).Host, "6379", strconv.Itoa(quorum))
+	w.must(via, "SENTINEL", "MONITOR", g.name, g.instances[0].Addr().Host, "6379", strconv.Itoa(quorum))
 	w.must(via, append([]string{
-		"SENTINEL", "SET", "m", "down-after-milliseconds", strconv.Itoa(int(downAfter.Milliseconds())),
+		"SENTINEL", "SET", g.name, "down-after-milliseconds", strconv.Itoa(int(downAfter.Milliseconds())),
 		"failover-timeout", "60000",
 	}, kv...)...)
-	w.until("the group is known", 30*time.Second, func() bool {
-		for _, n := range w.nodes {
-			m, ok := n.State().Master("m")
-			if !ok || len(m.Instances) != len(w.instances) {
-				return false
-			}
-			for _, in := range m.Replicas() {
-				if in.SyncedReplID == "" {
+}
+
+// awaitGroups waits until every node knows all instances.
+func (w *harness) awaitGroups() {
+	w.t.Helper()
+	for _, g := range w.groups {
+		w.until("the group is known", 30*time.Second, func() bool {
+			for _, n := range w.nodes {
+				m, ok := n.State().Master(g.name)
+				if !ok || len(m.Instances) != len(g.instances) {
 					return false
 				}
+				for _, in := range m.Replicas() {
+					if in.SyncedReplID == "" {
+						return false
+					}
+				}
 			}
-		}
-		return true
-	})
-	w.pass(12 * time.Second) // each node has read INFO
+			return true
+		})
+	}
+	w.rest(12 * time.Second) // each node has read INFO
+}
+
+// allInstances returns the instances of all groups.
+func (w *harness) allInstances() (all []*fakeredis.Instance) {
+	for _, g := range w.groups {
+		all = append(all, g.instances...)
+	}
+	return all
 }
 
 // threeNodes runs a test with three nodes that watch a master with two replicas, quorum 2.
@@ -369,9 +280,12 @@ func (w *harness) must(n *simNode, args ...string) any {
 	return r
 }
 
-// lookup is get-master-addr-by-name on one node.
-func (w *harness) lookup(n *simNode) (raftfsm.Addr, error) {
-	r, err := w.ask(n, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "m")
+// lookup asks one node for the master of the group "m".
+func (w *harness) lookup(n *simNode) (raftfsm.Addr, error) { return w.lookupOf(n, "m") }
+
+// lookupOf is get-master-addr-by-name on one node.
+func (w *harness) lookupOf(n *simNode, name string) (raftfsm.Addr, error) {
+	r, err := w.ask(n, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", name)
 	if err != nil {
 		return raftfsm.Addr{}, err
 	}
@@ -480,6 +394,16 @@ func (w *harness) freshest() (best *simNode) {
 	return best
 }
 
+// state returns the newest state that any node was seen to have.
+func (w *harness) state() *raftfsm.State {
+	for _, n := range w.nodes {
+		if s := n.State(); w.newest == nil || s.Index() > w.newest.Index() {
+			w.newest = s
+		}
+	}
+	return w.newest
+}
+
 // separate cuts two groups of nodes from each other, both ways.
 func (w *harness) separate(a, b []*simNode) { w.between(a, b, w.net.Cut) }
 
@@ -495,12 +419,22 @@ func (w *harness) between(a, b []*simNode, f func(from, to string)) {
 	}
 }
 
-// converged says what is missing until exactly one instance is master, it is the committed one on every node, everybody
-// who runs follows it, and no failover is open; "" for nothing.
+// converged says what is missing until every group is whole; "" for nothing.
 func (w *harness) converged() string {
+	for _, g := range w.groups {
+		if missing := w.whole(g); missing != "" {
+			return g.name + ": " + missing
+		}
+	}
+	return ""
+}
+
+// whole says what is missing until exactly one instance of a group is master and takes writes, it is the committed one on every node, everybody
+// who runs follows it, and no failover is open; "" for nothing.
+func (w *harness) whole(g *group) string {
 	var at raftfsm.Addr
 	for _, n := range w.alive() {
-		m, ok := n.State().Master("m")
+		m, ok := n.State().Master(g.name)
 		switch {
 		case !ok:
 			return fmt.Sprintf("n%d does not know the group", n.number)
@@ -515,17 +449,17 @@ func (w *harness) converged() string {
 		}
 		at = m.Address
 	}
-	for _, in := range w.instances {
+	for _, in := range g.instances {
 		s := in.State()
 		switch {
-		case in.Addr() == at && !(s.Running && s.Master):
-			return fmt.Sprintf("committed master %s is not a running master", at)
+		case in.Addr() == at && !s.TakesWrites:
+			return fmt.Sprintf("committed master %s takes no writes: %+v", at, s)
 		case s.Running && in.Addr() != at && (s.Master || s.Follows != at || !s.LinkUp):
 			return fmt.Sprintf("%s does not follow %s: %+v", in.Addr(), at, s)
 		}
 	}
 	for _, n := range w.alive() {
-		if got, err := w.lookup(n); err != nil || got != at {
+		if got, err := w.lookupOf(n, g.name); err != nil || got != at {
 			return fmt.Sprintf("n%d answers %v %v, the master is %s", n.number, got, err, at)
 		}
 	}
@@ -550,7 +484,7 @@ func (w *harness) converge(limit time.Duration) {
 
 // controls are the commands that changed a role or would have, since the entry number from.
 func (w *harness) controls(from int) (out []fakeredis.Command) {
-	for _, c := range w.redis.Log()[from:] {
+	for _, c := range w.redis.LogFrom(from) {
 		switch strings.ToLower(c.Args[0]) {
 		case "replicaof", "slaveof", "failover", "debug", "shutdown", "config":
 			if strings.HasPrefix(c.Client, "sentineld") || strings.ToLower(c.Args[0]) != "config" {
@@ -575,7 +509,11 @@ func (w *harness) events(n *simNode, kind string) (out []raftfsm.Event) {
 // goroutines counts those of the whole process.
 func goroutines() int { return runtime.NumGoroutine() }
 
+// describe returns the state of the nodes, what they have of each group, and what its instances are and were told.
 func (w *harness) describe() string {
+	if w.brief {
+		return ""
+	}
 	var b strings.Builder
 	for _, n := range w.nodes {
 		if !n.up {
@@ -583,12 +521,12 @@ func (w *harness) describe() string {
 			continue
 		}
 		st := n.Status()
-		fmt.Fprintf(&b, "n%d (%s) %s term %d leader %s applied %d commit %d contact %s\n", n.number, st.RaftID, st.Role, st.Term, st.LeaderID,
-			st.AppliedIndex, st.CommitIndex, st.LastContact)
+		fmt.Fprintf(&b, "n%d (%s at %s) %s term %d leader %s applied %d commit %d contact %s %s\n", n.number, st.RaftID, n.host, st.Role, st.Term, st.LeaderID,
+			st.AppliedIndex, st.CommitIndex, st.LastContact, st.Waiting)
 	}
-	if n := w.freshest(); n != nil {
-		if m, ok := n.State().Master("m"); ok {
-			fmt.Fprintf(&b, "master %s epoch %d odown %d hold %+v votes %+v\nrow %+v\n", m.Address, m.Epoch, m.ODown, m.Hold, m.Votes, m.Failover)
+	for _, g := range w.groups {
+		if m, ok := w.state().Master(g.name); ok {
+			fmt.Fprintf(&b, "%s: master %s epoch %d odown %d pause %+v hold %+v votes %+v\nrow %+v\n", g.name, m.Address, m.Epoch, m.ODown, m.Pause, m.Hold, m.Votes, m.Failover)
 			for _, in := range m.Instances {
 				fmt.Fprintf(&b, "%s fact %+v\n", in.Addr, in)
 			}
@@ -596,9 +534,9 @@ func (w *harness) describe() string {
 				fmt.Fprintf(&b, "past %+v\n", f)
 			}
 		}
-	}
-	for _, in := range w.instances {
-		fmt.Fprintf(&b, "%s truth %+v\n", in.Addr(), in.State())
+		for _, in := range g.instances {
+			fmt.Fprintf(&b, "%s truth %+v\n", in.Addr(), in.State())
+		}
 	}
 	all := w.controls(0)
 	for _, c := range all[max(0, len(all)-30):] {
@@ -606,6 +544,11 @@ func (w *harness) describe() string {
 	}
 	fmt.Fprintf(&b, "now %s\n", time.Now().Format("15:04:05.000"))
 	return b.String()
+}
+
+// note writes a line among the logs of the nodes.
+func (w *harness) note(format string, args ...any) {
+	fmt.Fprintf(w.log, "sim %s %s\n", time.Now().Format("15:04:05.000000"), fmt.Sprintf(format, args...))
 }
 
 // catch waits in steps shorter than a message takes, for what lasts no longer.
@@ -625,8 +568,7 @@ func (w *harness) catch(what string, limit time.Duration, cond func() bool) {
 // killAll ends every node at the same moment.
 func (w *harness) killAll() {
 	for _, n := range w.nodes {
-		w.net.Crash(n.host)
-		n.reds.crash()
+		n.kill()
 	}
 	for _, n := range w.nodes {
 		n.halt()

@@ -5,8 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"math/rand/v2"
-	"net"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,7 +15,6 @@ import (
 	"github.com/anishathalye/porcupine"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftsentinel/raftsentinel/api"
@@ -24,36 +22,38 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// Operators change and look up masters at any node, and watch the events, while nodes and Redis fail as in TestRandomFaults. What they were answered is
-// linearizable, and each watch has every event once and in order. SIM_SEED, SIM_SEEDS and SIM_MINUTES hold here too.
+// Operators change and look up masters at any node, and watch the events, under the faults and orders of TestSchedules. What they were answered is
+// linearizable, and each watch has every event once and in order.
 func TestHistories(t *testing.T) {
-	first, count := setting("SIM_SEED", 1), setting("SIM_SEEDS", 1)
-	for seed := first; seed < first+count; seed++ {
-		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
-			h := &history{}
-			play(t, 3+2*(1-seed%2), func(t *testing.T, w *harness) {
-				w.start()
-				w.addRedis(2)
-				w.watch(2)
-				ctx, stop := context.WithCancel(t.Context())
-				var operators sync.WaitGroup
-				defer operators.Wait()
-				defer stop()
-				h.began = time.Now()
-				watched := w.watchEvents(t.Context())
-				defer watched.stop()
-				for id := range 4 {
-					operators.Go(func() { h.operate(ctx, w, id, rand.New(rand.NewPCG(uint64(seed), uint64(id)))) })
-				}
-				r := random(t, uint64(seed))
-				for end := time.Now().Add(time.Duration(minutes(1)) * time.Minute); time.Now().Before(end) && !t.Failed(); {
-					w.trouble(r, 20*time.Second+r.Duration(20*time.Second))
-					watched.check()
-				}
-			})
-			h.check(t) // outside of the bubble, for its limit is in real time
-		})
-	}
+	var sum figures
+	defer func() { sum.printHistories(os.Stdout) }()
+	playSeeds(t, "TestHistories", *firstSeed, *histories, &sum, playHistory)
+}
+
+func playHistory(t *testing.T, seed int, brief bool, sum *figures) {
+	t.Helper()
+	h := &history{}
+	play(t, nodesFor(seed), func(t *testing.T, w *harness) {
+		w.brief = brief
+		began := time.Now()
+		defer func() { sum.addSchedule(w, time.Since(began), true) }()
+		r := random(uint64(seed)).fork() // other faults than those of the schedule with this seed
+		w.setUp(r)
+		ctx, stop := context.WithCancel(t.Context())
+		var operators sync.WaitGroup
+		defer operators.Wait()
+		defer stop()
+		h.began = time.Now()
+		watched := w.watchEvents(t.Context())
+		defer watched.stop()
+		for id := range 4 {
+			own := r.fork()
+			operators.Go(func() { h.operate(ctx, w, id, own) })
+		}
+		w.trouble(r)
+		h.events = watched.check()
+	})
+	h.check(t, brief, sum) // outside of the bubble, for its limit is in real time
 }
 
 // call is what an operator asks for. The value of a master is its failover-timeout, which no two calls give alike; 0 stands for no master.
@@ -124,17 +124,15 @@ type history struct {
 	values atomic.Int64
 	mu     sync.Mutex
 	all    []porcupine.Operation
-}
-
-func (w *harness) dialOption() grpc.DialOption {
-	return grpc.WithContextDialer(func(ctx context.Context, at string) (net.Conn, error) { return w.net.From("10.2.0.2")(ctx, "tcp", at) })
+	// events counts those that the watches were checked for.
+	events int
 }
 
 // operate makes one call after the other, each at one node and only once.
-func (h *history) operate(ctx context.Context, w *harness, id int, r *rand.Rand) {
+func (h *history) operate(ctx context.Context, w *harness, id int, r dice) {
 	var conns []*grpc.ClientConn
-	for _, n := range w.nodes {
-		conn, err := grpc.NewClient("passthrough:///"+n.host+":26479", w.dialOption(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	for i := range w.size + spareHosts {
+		conn, err := w.connect(nodeHost(i + 1))
 		if err != nil {
 			w.t.Error(err)
 			return
@@ -143,7 +141,7 @@ func (h *history) operate(ctx context.Context, w *harness, id int, r *rand.Rand)
 		conns = append(conns, conn)
 	}
 	verbs := []string{"epoch", "epoch", "get", "get", "get", "get", "set", "set", "set", "monitor", "monitor", "remove"}
-	for ; ctx.Err() == nil; time.Sleep(time.Duration(r.Int64N(int64(100 * time.Millisecond)))) {
+	for ; ctx.Err() == nil; time.Sleep(r.Duration(100 * time.Millisecond)) {
 		conn := conns[r.IntN(len(conns))]
 		if conn.GetState() != connectivity.Ready {
 			conn.Connect()
@@ -151,7 +149,7 @@ func (h *history) operate(ctx context.Context, w *harness, id int, r *rand.Rand)
 			continue
 		}
 		// The names change, so that the calls of unknown outcome do not add up for one master: each doubles the orders that have to be tried.
-		c := call{verbs[r.IntN(len(verbs))], fmt.Sprint("h", int(time.Since(h.began)/(10*time.Second))), 1000 + h.values.Add(1)}
+		c := call{verbs[r.IntN(len(verbs))], fmt.Sprint("h", int(time.Since(h.began)/(5*time.Second))), 1000 + h.values.Add(1)}
 		if c.verb == "epoch" {
 			c.name = "m"
 		}
@@ -203,7 +201,24 @@ func ask(ctx context.Context, conn *grpc.ClientConn, c call) (answer, error) {
 	return answer{value: r.GetMaster().GetOptions().GetFailoverTimeoutMs()}, err
 }
 
-func (h *history) check(t *testing.T) {
+// withoutUnseen leaves out each "set" of unknown outcome whose value nobody has read. It fits at the end of any order, and would double those that are tried.
+func withoutUnseen(all []porcupine.Operation) []porcupine.Operation {
+	read := map[int64]bool{}
+	for _, o := range all {
+		if o.Input.(call).verb == "get" {
+			read[o.Output.(answer).value] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(o porcupine.Operation) bool {
+		c := o.Input.(call)
+		return c.verb == "set" && o.Output.(answer).unknown && !read[c.value]
+	})
+}
+
+const notLinearizable = "not linearizable"
+
+// check has Porcupine find an order for the operations, and adds them to sum.
+func (h *history) check(t *testing.T, brief bool, sum *figures) {
 	t.Helper()
 	changes, unknown := 0, 0
 	for _, o := range h.all {
@@ -214,17 +229,27 @@ func (h *history) check(t *testing.T) {
 			changes++
 		}
 	}
-	t.Logf("%d operations: %d changes were acknowledged, %d have an unknown outcome", len(h.all), changes, unknown)
 	if changes < 10 {
 		t.Errorf("%d changes were acknowledged; want many", changes)
 	}
-	for _, part := range model.Partition(h.all) {
+	linearizable := true
+	for _, part := range model.Partition(withoutUnseen(h.all)) {
 		if result := porcupine.CheckOperationsTimeout(model, part, time.Minute); result != porcupine.Ok {
-			t.Errorf("got %v; want a linearizable history:", result)
-			for _, o := range part {
-				t.Logf("%v to %v: %+v: %+v", time.Duration(o.Call), time.Duration(o.Return), o.Input, o.Output)
+			linearizable = false
+			t.Errorf("got %v; want a linearizable history", result)
+			for i := 0; i < len(part) && !brief; i++ {
+				t.Logf("%v to %v: %+v: %+v", time.Duration(part[i].Call), time.Duration(part[i].Return), part[i].Input, part[i].Output)
 			}
 		}
+	}
+	sum.mu.Lock()
+	defer sum.mu.Unlock()
+	sum.operations += len(h.all)
+	sum.changed += changes
+	sum.unknown += unknown
+	sum.events += h.events
+	if !linearizable {
+		count(&sum.broken, notLinearizable, 1)
 	}
 }
 
@@ -242,8 +267,8 @@ func (w *harness) watchEvents(ctx context.Context) *watches {
 	s := &watches{w: w, seen: make([][]*sentinelv1.Event, len(w.nodes)), stop: func() { cancel(); each.Wait() }}
 	for i := range w.nodes {
 		var endpoints []string
-		for k := range w.nodes {
-			endpoints = append(endpoints, w.nodes[(i+k)%len(w.nodes)].host)
+		for k := range w.size + spareHosts {
+			endpoints = append(endpoints, nodeHost(1+(i+k)%(w.size+spareHosts)))
 		}
 		c, err := client.Dial(endpoints, w.dialOption())
 		if err != nil {
@@ -264,8 +289,8 @@ func (w *harness) watchEvents(ctx context.Context) *watches {
 	return s
 }
 
-// check holds each watch against the events that the state keeps now.
-func (s *watches) check() {
+// check holds each watch against the events that the state keeps now, and returns how many it has compared.
+func (s *watches) check() int {
 	s.w.t.Helper()
 	kept := s.w.events(s.w.freshest(), "")
 	last := kept[len(kept)-1].Cursor
@@ -292,4 +317,5 @@ func (s *watches) check() {
 			}
 		}
 	}
+	return len(kept) * len(s.seen)
 }

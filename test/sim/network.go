@@ -22,6 +22,7 @@ type Network struct {
 	down      map[string]bool
 	healed    chan struct{} // closed and replaced when a cut ends
 	latency   time.Duration
+	delay     func(from, to string) time.Duration
 	ports     uint16
 }
 
@@ -34,6 +35,13 @@ func NewNetwork(latency time.Duration) *Network {
 		listeners: map[netip.AddrPort]*listener{}, conns: map[*conn]struct{}{}, cuts: map[way]bool{}, down: map[string]bool{},
 		healed: make(chan struct{}), latency: latency, ports: 40000,
 	}
+}
+
+// SetDelay has each write take longer by what delay returns for its two hosts. Writes keep their order. delay must not call the Network.
+func (n *Network) SetDelay(delay func(from, to string) time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.delay = delay
 }
 
 // Listen opens a port.
@@ -345,7 +353,14 @@ func (c *conn) Write(b []byte) (int, error) {
 	if cut && c.out.lost.IsZero() {
 		c.out.lost = now
 	}
-	c.out.chunks = append(c.out.chunks, chunk{now.Add(c.net.latency), slices.Clone(b)})
+	at := now.Add(c.net.latency)
+	if c.net.delay != nil {
+		at = at.Add(c.net.delay(c.out.way.from, c.out.way.to))
+	}
+	if before := c.out.chunks; len(before) > 0 && at.Before(before[len(before)-1].at) {
+		at = before[len(before)-1].at
+	}
+	c.out.chunks = append(c.out.chunks, chunk{at, slices.Clone(b)})
 	c.out.wake()
 	return len(b), nil
 }

@@ -16,7 +16,7 @@ const proxyPort = 6390
 // applied while it was handed over. It counts the visits that reached anybody.
 func (w *harness) visit(ctx context.Context, host string, d *daemon.Daemon) {
 	client := instance.Dialer{DialContext: w.net.From("10.2.0.1")}
-	for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+	for ; ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
 		before, known := d.State().Master("m")
 		if !known {
 			continue

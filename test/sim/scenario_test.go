@@ -249,7 +249,7 @@ func TestLeaderIsolatedWithTheMaster(t *testing.T) {
 // A link that comes and goes is no failure while each pause is shorter than down-after.
 func TestFlappingLink(t *testing.T) {
 	threeNodes(t, func(t *testing.T, w *harness) {
-		r := random(t, 6)
+		r := random(6)
 		w.must(w.nodes[0], "SENTINEL", "SET", "m", "down-after-milliseconds", "3200")
 		w.pass(45 * time.Second)
 		before, index := goroutines(), w.nodes[0].State().Index()
@@ -278,7 +278,7 @@ func TestFlappingLink(t *testing.T) {
 // and what is kept of them is bounded.
 func TestFlappingBeyondDownAfter(t *testing.T) {
 	threeNodes(t, func(t *testing.T, w *harness) {
-		r := random(t, 61)
+		r := random(61)
 		before, outages := goroutines(), 0
 		limit := time.Duration(minutes(2)) * time.Minute
 		for began := time.Now(); time.Since(began) < limit; {

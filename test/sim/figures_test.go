@@ -1,0 +1,151 @@
+package sim
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"sync"
+	"text/tabwriter"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// figures are what happened in one run, or in many.
+type figures struct {
+	mu                         sync.Mutex
+	counted, uncounted, failed int
+	// sizes counts the runs by their number of nodes.
+	sizes   map[int]int
+	virtual time.Duration
+	// faults counts those that took effect, and outages are the times without a master, both by the name of the fault.
+	faults  map[string]int
+	outages map[string][]time.Duration
+	// switched counts the failovers that have changed the master, and givenUp the others.
+	switched map[raftfsm.FailoverKind]int
+	givenUp  int
+	// holds counts the times that a group was held until an operator settled it.
+	holds int
+	// orders counts by kind and outcome, and changes those that were acknowledged and are checked in the state.
+	orders  map[orderCount]int
+	changes int
+	// broken counts the runs that broke an invariant, by its name.
+	broken map[string]int
+	// These count the operations of histories: all, the acknowledged changes, and the changes of unknown outcome; and the events that watches were checked for.
+	operations, changed, unknown, events int
+}
+
+type orderCount struct {
+	kind    string
+	outcome outcome
+}
+
+func count[K comparable](m *map[K]int, key K, n int) {
+	if *m == nil {
+		*m = map[K]int{}
+	}
+	(*m)[key] += n
+}
+
+func total[K comparable](m map[K]int) (sum int) {
+	for _, n := range m {
+		sum += n
+	}
+	return sum
+}
+
+// addSchedule adds what happened in a run.
+func (f *figures) addSchedule(w *harness, virtual time.Duration, counts bool) {
+	w.orders.running.Wait()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch {
+	case w.t.Failed():
+		f.failed++
+	case counts:
+		f.counted++
+	default:
+		f.uncounted++
+	}
+	count(&f.sizes, w.size, 1)
+	f.virtual += virtual
+	f.holds += len(w.holds)
+	for name, n := range w.figures.faults {
+		count(&f.faults, name, n)
+	}
+	for name, times := range w.figures.outages {
+		if f.outages == nil {
+			f.outages = map[string][]time.Duration{}
+		}
+		f.outages[name] = append(f.outages[name], times...)
+	}
+	for m := range w.state().Masters() {
+		for _, past := range m.History {
+			if past.Switched {
+				count(&f.switched, past.Kind, 1)
+			} else {
+				f.givenUp++
+			}
+		}
+	}
+	for _, o := range w.orders.all {
+		count(&f.orders, orderCount{o.kind, o.outcome}, 1)
+		if o.outcome == acknowledged && o.shows != nil {
+			f.changes++
+		}
+	}
+	if w.checker.broken != "" {
+		count(&f.broken, w.checker.broken, 1)
+	}
+}
+
+// print writes the summary of TestSchedules.
+func (f *figures) print(to io.Writer) {
+	out := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
+	defer func() { _ = out.Flush() }()
+	fmt.Fprintf(out, "schedules\t%d counted, %d not counted, %d failed; seeds %d to %d; %d with 3 nodes, %d with 5\n",
+		f.counted, f.uncounted, f.failed, *firstSeed, *firstSeed+total(f.sizes)-1, f.sizes[3], f.sizes[5])
+	fmt.Fprintf(out, "virtual time\t%.2f hours\n", f.virtual.Hours())
+	fmt.Fprintf(out, "faults that took effect\t%d\n", total(f.faults))
+	fmt.Fprintf(out, "failovers\t%d automatic, %d forced, %d switchovers; %d more were given up\n",
+		f.switched[raftfsm.KindAutomatic], f.switched[raftfsm.KindForced], f.switched[raftfsm.KindPlanned], f.givenUp)
+	fmt.Fprintf(out, "groups held until an operator settled them\t%d\n", f.holds)
+	fmt.Fprintf(out, "orders\t%d\n", total(f.orders))
+	fmt.Fprintf(out, "acknowledged changes\t%d\n", f.changes)
+	for _, i := range invariants {
+		fmt.Fprintf(out, "%s\t%d\n", i.breach, f.broken[i.breach])
+	}
+
+	fmt.Fprint(out, "\nfault\ttook effect\talone\tmedian without a master\tlongest\n")
+	for _, kind := range faults {
+		fmt.Fprintf(out, "%s\t%d\t", kind.name, f.faults[kind.name])
+		times := slices.Sorted(slices.Values(f.outages[kind.name]))
+		if len(times) == 0 {
+			fmt.Fprint(out, "0\t-\t-\n")
+			continue
+		}
+		fmt.Fprintf(out, "%d\t%.2f s\t%.2f s\n", len(times), times[len(times)/2].Seconds(), times[len(times)-1].Seconds())
+	}
+	fmt.Fprintf(out, "Alone, a fault of Redis hits a master. Any other hits the leader, and a master crashes at the same moment. down-after is %v.\n", downAfter)
+
+	fmt.Fprint(out, "\norder\tacknowledged\trefused\tunknown outcome\n")
+	kinds := map[string]bool{}
+	for o := range f.orders {
+		kinds[o.kind] = true
+	}
+	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
+		fmt.Fprintf(out, "%s\t%d\t%d\t%d\n", kind, f.orders[orderCount{kind, acknowledged}], f.orders[orderCount{kind, refused}], f.orders[orderCount{kind, unknown}])
+	}
+	fmt.Fprintln(out)
+}
+
+// printHistories writes the summary of TestHistories.
+func (f *figures) printHistories(to io.Writer) {
+	out := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
+	defer func() { _ = out.Flush() }()
+	fmt.Fprintf(out, "histories\t%d; seeds from %d; %.2f virtual hours, %d faults that took effect\n", total(f.sizes), *firstSeed, f.virtual.Hours(), total(f.faults))
+	fmt.Fprintf(out, "operations checked\t%d, of them %d acknowledged changes and %d of unknown outcome\n", f.operations, f.changed, f.unknown)
+	fmt.Fprintf(out, "events checked in watches\t%d\n", f.events)
+	fmt.Fprintf(out, "histories not shown to be linearizable\t%d\n\n", f.broken[notLinearizable])
+}

@@ -1,0 +1,194 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/raftsentinel/raftsentinel/api"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+)
+
+// order is what an operator asks of one node, once.
+type order struct {
+	kind string
+	// subject is what it changes. Of the orders for one subject the last one counts, and one at a time is under way.
+	subject string
+	send    func(context.Context, services) (revisioned, error)
+	// shows reports whether a state has the change; nil where the order leaves nothing there.
+	shows func(*raftfsm.State) bool
+
+	outcome  outcome
+	revision uint64
+}
+
+type revisioned interface{ GetRevision() uint64 }
+
+type services struct {
+	sentinelv1.AdminServiceClient
+	sentinelv1.ClusterServiceClient
+}
+
+type outcome int
+
+const (
+	pending outcome = iota
+	acknowledged
+	refused
+	unknown
+)
+
+// orders are all that were given.
+type orders struct {
+	running sync.WaitGroup
+	mu      sync.Mutex
+	all     []*order
+}
+
+// notRefusals are the reasons of errors after which a change may have been made.
+var notRefusals = []sentinelv1.ErrorReason{
+	sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME,
+}
+
+func (w *harness) dialOption() grpc.DialOption {
+	return grpc.WithContextDialer(func(ctx context.Context, at string) (net.Conn, error) { return w.net.From("10.2.0.2")(ctx, "tcp", at) })
+}
+
+// connect returns an operator's connection to a host.
+func (w *harness) connect(host string) (*grpc.ClientConn, error) {
+	return grpc.NewClient("passthrough:///"+host+":26479", w.dialOption(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+}
+
+// give sends an order to a node that runs, unless another for its subject is under way. It does not wait for the answer.
+func (w *harness) give(o *order, via *simNode) {
+	w.t.Helper()
+	s := &w.orders
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !via.up || slices.ContainsFunc(s.all, func(p *order) bool { return p.subject == o.subject && p.outcome == pending }) {
+		return
+	}
+	conn, err := w.connect(via.host)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	s.all = append(s.all, o)
+	w.note("order at %v: %s, %s", via, o.kind, o.subject)
+	s.running.Go(func() {
+		defer conn.Close()
+		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+		defer cancel()
+		r, err := o.send(ctx, services{sentinelv1.NewAdminServiceClient(conn), sentinelv1.NewClusterServiceClient(conn)})
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		switch {
+		case err == nil:
+			o.outcome, o.revision = acknowledged, r.GetRevision()
+		case slices.Contains(notRefusals, api.ReasonOf(err)):
+			o.outcome = unknown
+		default:
+			o.outcome = refused
+		}
+		w.note("answer of %v: %s, %s: revision %d, error %v", via, o.kind, o.subject, o.revision, err)
+	})
+}
+
+// lost returns an acknowledged order that a state at or after its revision does not show, or nil. An order may be undone by a later one that was not
+// refused, and by any whose outcome is unknown.
+func (s *orders) lost(state *raftfsm.State) *order {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+next:
+	for i, o := range s.all {
+		if o.outcome != acknowledged || o.shows == nil || state.Index() < o.revision || o.shows(state) {
+			continue
+		}
+		for k, p := range s.all {
+			if p.subject == o.subject && (p.outcome == unknown || k > i && p.outcome != refused) && p.shows(state) {
+				continue next
+			}
+		}
+		return o
+	}
+	return nil
+}
+
+// randomOrder chooses an order. id is a number that no other order has.
+func (w *harness) randomOrder(r dice, id int) *order {
+	g, n := w.groups[r.IntN(len(w.groups))], w.ranked()[r.IntN(len(w.nodes))]
+	in := g.instances[r.IntN(len(g.instances))].Addr()
+	text := fmt.Sprint("order-", id)
+	switch r.IntN(16) {
+	case 0, 1, 2:
+		return switchover(g.name, text)
+	case 3, 4:
+		return forceFailover(g.name, text)
+	case 5, 6, 7:
+		return setTimeout(g.name, failoverTimeout+time.Duration(id)*time.Millisecond)
+	case 8, 9:
+		if _, there := w.state().Master(spare); there {
+			return removeSpare()
+		}
+		return monitorSpare()
+	case 10:
+		return pauseGroup(g.name, text)
+	case 11:
+		return startMaintenance(g.name, in, text)
+	case 12:
+		return drain(n.Status().RaftID)
+	case 13:
+		return transferLeadership()
+	}
+	if open := w.outstanding(); len(open) > 0 {
+		return open[r.IntN(len(open))]
+	}
+	return switchover(g.name, text)
+}
+
+// outstanding returns the orders that operators have yet to give: they end each pause, maintenance and drain, settle the holds that may occur, and remove the
+// member that is to leave.
+func (w *harness) outstanding() (open []*order) {
+	s := w.state()
+	if w.leaving != nil && !slices.ContainsFunc(w.nodes, func(n *simNode) bool { return !w.votes(n) }) {
+		open = append(open, removeMember(w.leaving.Status().RaftID))
+	}
+	for _, g := range w.groups {
+		m, _ := s.Master(g.name)
+		switch {
+		case m.Hold != nil && g.mayBeHeld(m):
+			w.holds[groupEpoch{m.Name, m.Epoch}] = true
+			open = append(open, settle(m.Name))
+		case m.Hold == nil && m.Pause != nil:
+			open = append(open, resumeGroup(m.Name))
+		}
+		for _, in := range m.Instances {
+			if in.Maintenance != nil {
+				open = append(open, endMaintenance(m.Name, in.Addr))
+			}
+		}
+	}
+	for v := range s.Nodes() {
+		if v.Drain != nil {
+			open = append(open, undrain(v.RaftID))
+		}
+	}
+	return open
+}
+
+// mayBeHeld reports whether the candidate of a failover that was given up is a master, and was written to since its promotion. Both masters have writes of
+// their own then, between which the cluster has a person choose.
+func (g *group) mayBeHeld(m *raftfsm.Master) bool {
+	return slices.ContainsFunc(g.instances, func(in *fakeredis.Instance) bool {
+		is := in.State()
+		return in.Addr() != m.Address && is.Master && is.Offset >= is.Second &&
+			slices.ContainsFunc(failoversOf(m), func(f *raftfsm.Failover) bool { return !f.Switched && f.To == in.Addr() })
+	})
+}

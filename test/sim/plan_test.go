@@ -1,0 +1,265 @@
+package sim
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+)
+
+const (
+	failoverTimeout = 20 * time.Second
+	// troubleLasts is for how long faults begin and orders are given.
+	troubleLasts = 30 * time.Second
+	// healLimit is how long a cluster may take to be whole after the last fault. TCP sends again only after as long as a cut has lasted.
+	healLimit = 2 * time.Minute
+)
+
+// nodesFor returns the size of the cluster of a seed.
+func nodesFor(seed int) int {
+	if seed%3 == 0 {
+		return 5
+	}
+	return 3
+}
+
+// setUp starts the cluster, and has it watch two or three groups with options by dice.
+func (w *harness) setUp(r dice) {
+	w.t.Helper()
+	w.visited = true
+	w.start()
+	w.redis.Add(spareAddr.String())
+	w.addRedis(2)
+	for i := range 1 + r.IntN(2) {
+		w.addGroup("g"+strconv.Itoa(i+1), 1+r.IntN(3))
+	}
+	for _, g := range w.groups {
+		w.monitor(g, 2+r.IntN(w.size/2), "failover-timeout", strconv.Itoa(int(failoverTimeout.Milliseconds())),
+			"fence", []string{"on", "off"}[r.IntN(2)], "crash-after-milliseconds", []string{"200", "0"}[r.IntN(2)])
+	}
+	if r.IntN(10) == 0 {
+		w.fillLog()
+	}
+	w.awaitGroups()
+}
+
+// fillLog makes more entries than Raft keeps. Nodes restart from a snapshot then, and new members are sent one.
+func (w *harness) fillLog() {
+	var each sync.WaitGroup
+	for i := range 50 {
+		each.Go(func() {
+			for k := range 45 {
+				if _, err := w.ask(w.nodes[0], "SENTINEL", "SET", "m", "parallel-syncs", strconv.Itoa(2+45*i+k)); err != nil {
+					w.t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	each.Wait()
+	w.must(w.nodes[0], "SENTINEL", "SET", "m", "parallel-syncs", "1")
+	w.rest(8 * time.Second) // with the time of awaitGroups each node has written its snapshot
+}
+
+// step is what happens at one time of a plan.
+type step struct {
+	at time.Duration
+	do func()
+}
+
+// plan returns faults, their ends and orders, in the order of their times. It depends on the dice alone, and each step has dice of its own: a step that cannot
+// be taken changes no other.
+func (w *harness) plan(r dice) (steps []step) {
+	add := func(f fault, at, lasts time.Duration, aim func(dice) target) {
+		own, mend := r.fork(), func() {}
+		steps = append(steps, step{at, func() { mend = w.begin(f, aim(own)) }}, step{min(at+lasts, troubleLasts), func() { mend() }})
+	}
+	// One fault takes a master away for long enough.
+	add(faults[r.IntN(3)], r.Duration(troubleLasts*2/3), 3*downAfter+r.Duration(7*time.Second), w.aimAtMaster)
+	for at := r.Duration(time.Second); at < troubleLasts-time.Second; at += r.gap(5 * time.Second) {
+		add(faults[r.IntN(len(faults))], at, 100*time.Millisecond+r.Duration(8*time.Second), w.aim)
+	}
+	// Orders come at any time, and just before faults.
+	times := []time.Duration{}
+	for i := 0; i < len(steps); i += 2 {
+		if r.IntN(2) == 0 {
+			times = append(times, max(0, steps[i].at-r.Duration(3*time.Millisecond)))
+		}
+	}
+	for at := r.Duration(time.Second); at < troubleLasts; at += r.gap(3 * time.Second) {
+		times = append(times, at)
+	}
+	for _, at := range times {
+		own := r.fork()
+		steps = append(steps, step{at, func() { w.give(w.randomOrder(own, len(w.orders.all)+1), w.ranked()[own.IntN(len(w.nodes))]) }})
+	}
+	slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
+	return steps
+}
+
+// aimAtMaster chooses the leader and a master.
+func (w *harness) aimAtMaster(r dice) target {
+	return target{node: w.ranked()[0], instance: w.masterOf(w.groups[r.IntN(len(w.groups))]), dice: r}
+}
+
+// begin makes a fault happen where it can. mend ends it, and counts it if it took effect.
+func (w *harness) begin(f fault, at target) (mend func()) {
+	w.changingMembers()
+	if !slices.Contains(w.nodes, at.node) { // it was removed
+		at.node = w.nodes[0]
+	}
+	w.note("fault: %s (%v, %v)", f.name, at.node, at.instance.Addr())
+	end := f.begin(w, at)
+	if end == nil {
+		w.note("it cannot happen now")
+		return func() {}
+	}
+	return func() {
+		w.note("mend: %s (%v, %v)", f.name, at.node, at.instance.Addr())
+		if end() {
+			count(&w.figures.faults, f.name, 1)
+		}
+	}
+}
+
+// trouble plays a plan, and waits until everything is whole. It reports whether three faults took effect and a failover was due.
+func (w *harness) trouble(r dice) (counts bool) {
+	w.t.Helper()
+	began, before := time.Now(), total(w.figures.faults)
+	due := dueWatch{since: map[raftfsm.Addr]time.Time{}}
+	for _, s := range w.plan(r) {
+		for time.Since(began) < s.at {
+			w.pass(min(s.at-time.Since(began), 100*time.Millisecond))
+			w.directClients()
+			due.look(w)
+		}
+		s.do()
+	}
+	w.heal(r)
+	return total(w.figures.faults)-before >= 3 && due.was
+}
+
+// directClients has clients write to each instance that a running node names as the master, and to no other.
+func (w *harness) directClients() {
+	for _, g := range w.groups {
+		for _, in := range g.instances {
+			rate := int64(0)
+			if w.naming(g, in) > 0 {
+				rate = 100
+			}
+			in.SetWriteRate(rate)
+		}
+	}
+}
+
+// naming counts the running nodes that have an instance as the master of its group.
+func (w *harness) naming(g *group, in *fakeredis.Instance) (nodes int) {
+	for _, n := range w.alive() {
+		if m, ok := n.State().Master(g.name); ok && m.Address == in.Addr() {
+			nodes++
+		}
+	}
+	return nodes
+}
+
+// dueWatch finds out whether a failover was due, whatever the cluster did about it: a master with a running replica stopped to answer a quorum of running
+// nodes, and stayed so for down-after or crash-after, while its group was not paused.
+type dueWatch struct {
+	since map[raftfsm.Addr]time.Time
+	was   bool
+}
+
+func (d *dueWatch) look(w *harness) {
+	for _, g := range w.groups {
+		m, _ := w.state().Master(g.name)
+		hasReplica := slices.ContainsFunc(g.instances, func(in *fakeredis.Instance) bool {
+			s := in.State()
+			return s.Running && s.Follows == m.Address
+		})
+		for _, in := range g.instances {
+			a, limit := in.Addr(), downAfter
+			if m.Options.CrashAfter > 0 && !in.State().Running {
+				limit = m.Options.CrashAfter
+			}
+			unanswered := slices.DeleteFunc(w.alive(), func(n *simNode) bool { return w.redis.Reaches(n.host, a) })
+			switch since, away := d.since[a]; {
+			case len(unanswered) < m.Options.Quorum || m.Pause != nil:
+				delete(d.since, a)
+			case away:
+				d.was = d.was || time.Since(since) >= limit
+			case a == m.Address && hasReplica:
+				d.since[a] = time.Now()
+			}
+		}
+	}
+}
+
+// heal has operators give their outstanding orders, and waits until members and groups have been whole for three seconds, and all nodes have the same state.
+func (w *harness) heal(r dice) {
+	w.t.Helper()
+	r = r.fork()
+	w.note("all is mended")
+	began := time.Now()
+	for whole := began; ; w.pass(250 * time.Millisecond) {
+		w.directClients()
+		missing := w.changingMembers()
+		for _, o := range w.outstanding() {
+			w.give(o, w.nodes[r.IntN(len(w.nodes))])
+			missing = o.kind + " is outstanding"
+		}
+		if missing == "" {
+			missing = w.converged()
+		}
+		switch {
+		case missing != "" && time.Since(began) > healLimit:
+			w.t.Fatalf("not whole within %v: %s\n%s", healLimit, missing, w.describe())
+		case missing != "":
+			whole = time.Now()
+		case time.Since(whole) >= 3*time.Second:
+			w.orders.running.Wait()
+			w.checkRest()
+			return
+		}
+	}
+}
+
+// checkRest checks that all nodes come to the same state, and that it is as new as every revision that was acknowledged.
+func (w *harness) checkRest() {
+	w.t.Helper()
+	newest := uint64(0)
+	for _, o := range w.orders.all {
+		newest = max(newest, o.revision)
+	}
+	w.until("all nodes have applied the same, and all that was acknowledged", 10*time.Second, func() bool {
+		index := w.state().Index()
+		return index >= newest && !slices.ContainsFunc(w.nodes, func(n *simNode) bool { return n.State().Index() != index })
+	})
+	w.checker.compared = time.Time{}
+	w.look()
+}
+
+// outage makes one fault in a cluster that has no other, and measures how long a group is without a master: until most nodes name one that they reach,
+// that takes writes, and that has the data.
+func (w *harness) outage(f fault, r dice) {
+	w.t.Helper()
+	g := w.groups[r.IntN(len(w.groups))]
+	at := target{node: w.ranked()[0], instance: w.masterOf(g), dice: r.fork()}
+	w.pass(r.Duration(time.Second))
+	began, keys := time.Now(), at.instance.State().Keys
+	if f.alone == atLeader {
+		defer crashRedis(w, at)()
+	}
+	mend := w.begin(f, at)
+	w.until("a master after: "+f.name, time.Minute, func() bool {
+		return slices.ContainsFunc(g.instances, func(in *fakeredis.Instance) bool {
+			s := in.State()
+			return in != at.instance && s.TakesWrites && s.Keys >= keys && w.naming(g, in) > len(w.nodes)/2
+		})
+	})
+	w.figures.outages = map[string][]time.Duration{f.name: {time.Since(began)}}
+	mend()
+}
