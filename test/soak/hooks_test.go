@@ -30,17 +30,14 @@ func hooks(ctx context.Context, l *life) (int, error) {
 	go func() { _ = web.Serve(listener) }()
 	defer func() { _ = web.Close() }()
 
-	ran := filepath.Join(l.stage.Dir(), "ran")
-	secret := filepath.Join(l.stage.Dir(), "secret")
+	ran := l.file("ran")
 	if err := errors.Join(
-		os.WriteFile(l.script(), fmt.Appendf(nil, "#!/bin/sh\necho >>%s\n", ran), 0o700),
-		os.WriteFile(secret, []byte("0123456789abcdef0123456789abcdef"), 0o600),
 		os.WriteFile(ran, nil, 0o600),
-		l.configure(fmt.Sprintf("webhook http://%s/", listener.Addr()), "webhook-secret-file "+secret),
+		l.configure(fmt.Sprintf("webhook http://%s/", listener.Addr()), "webhook-secret-file "+l.file("secret")),
 	); err != nil {
 		return 0, err
 	}
-	script, none := l.script(), ""
+	script, none := l.file("script"), ""
 	err = lab.Until(ctx, func(ctx context.Context) error {
 		for range n {
 			timeout := int64(300000 + l.next())
@@ -57,5 +54,13 @@ func hooks(ctx context.Context, l *life) (int, error) {
 	return n, errors.Join(err, l.set(ctx, lab.MasterName, &sentinelv1.MasterOptions{NotificationScript: &none}), l.configure())
 }
 
-// script is the one that nodes may run.
-func (l *life) script() string { return filepath.Join(l.stage.Dir(), "script") }
+// writeHooks writes the script and the webhook's secret, once for all rounds: nodes still start the script of one round as the next begins, and
+// a file cannot be written while it is being executed (ETXTBSY).
+func (l *life) writeHooks() error {
+	return errors.Join(
+		os.WriteFile(l.file("script"), fmt.Appendf(nil, "#!/bin/sh\necho >>%s\n", l.file("ran")), 0o700),
+		os.WriteFile(l.file("secret"), []byte("0123456789abcdef0123456789abcdef"), 0o600),
+	)
+}
+
+func (l *life) file(name string) string { return filepath.Join(l.stage.Dir(), name) }

@@ -50,6 +50,7 @@ func (l *life) begin(t *testing.T, binary string) {
 	s, err := harness.New("")
 	must(t, err)
 	l.stage, l.binary = s, binary
+	must(t, l.writeHooks())
 	l.spare, err = s.Port()
 	must(t, err)
 	c, err := s.Cluster(len(hosts), harness.ClusterOptions{Binary: binary, Hosts: hosts, Config: []string{"failover-brake 0", "scripts-dir " + s.Dir(), "deny-scripts-reconfig no"}})
@@ -98,9 +99,11 @@ func (l *life) configure(lines ...string) error {
 	return each(len(l.nodes), func(i int) error { return l.nodes[i].configure(lines...) })
 }
 
+// configure replaces the file whole, for the node may still be reading it after the last signal.
 func (n *node) configure(lines ...string) error {
 	text := string(n.config) + strings.Join(lines, "\n") + "\n"
-	return errors.Join(os.WriteFile(n.ConfigPath(), []byte(text), 0o600), n.Signal(syscall.SIGHUP))
+	next := n.ConfigPath() + ".next"
+	return errors.Join(os.WriteFile(next, []byte(text), 0o600), os.Rename(next, n.ConfigPath()), n.Signal(syscall.SIGHUP))
 }
 
 // close ends all that was started. A nil life has ended.
