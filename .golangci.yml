@@ -127,3 +127,4 @@ formatters:
       local-prefixes: [github.com/raftsentinel/raftsentinel]
   exclusions:
     generated: strict
+    paths: [^bin/]

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 )
 
 // Enclose fails: only Linux has namespaces.
@@ -15,3 +16,6 @@ func Enclose(context.Context, io.Writer, io.Writer, []string, ...string) (int, e
 
 // SettleIn fails, too.
 func SettleIn() error { return errors.ErrUnsupported }
+
+// Dial fails, too.
+func Dial(context.Context, string, string) (net.Conn, error) { return nil, SettleIn() }

@@ -54,9 +54,16 @@ func On(name string) []string { return []string{"nsenter", "--net=/run/netns/" +
 
 // CutOff parts one host from others, in both directions and at once.
 func (n *Network) CutOff(name string, others ...string) error {
+	return n.Part([]string{name}, others)
+}
+
+// Part cuts every host of one side off from every host of the other, at once.
+func (n *Network) Part(side, others []string) error {
 	var pairs []string
-	for _, other := range others {
-		pairs = append(pairs, fmt.Sprintf("%[1]s . %[2]s, %[2]s . %[1]s", portOf(name), portOf(other)))
+	for _, name := range side {
+		for _, other := range others {
+			pairs = append(pairs, fmt.Sprintf("%[1]s . %[2]s, %[2]s . %[1]s", portOf(name), portOf(other)))
+		}
 	}
 	return nft(nil, "add element bridge lab cut { "+strings.Join(pairs, ", ")+" }")
 }
@@ -67,7 +74,7 @@ func (n *Network) Lose(name string) error {
 		portOf(name)))
 }
 
-// Heal ends CutOff and Lose.
+// Heal ends CutOff, Part and Lose.
 func (n *Network) Heal() error {
 	return nft(nil, "flush set bridge lab cut\nflush chain bridge lab loss")
 }

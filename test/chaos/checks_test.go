@@ -1,0 +1,125 @@
+package main
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+func at(second int64) time.Time { return time.Unix(second, 0) }
+
+func broken(all []violation) (out []promise) {
+	for _, v := range all {
+		out = append(out, v.promise)
+	}
+	return out
+}
+
+func TestExplain(t *testing.T) {
+	const (
+		unknown = sentinelv1.LossKind_LOSS_KIND_UNKNOWN
+		exact   = sentinelv1.LossKind_LOSS_KIND_EXACT
+	)
+	failover := func(from, to string, second int64, kind sentinelv1.LossKind, bytes int64) *sentinelv1.Failover {
+		return &sentinelv1.Failover{
+			Kind: sentinelv1.FailoverKind_FAILOVER_KIND_AUTOMATIC, Switched: true, SwitchedAt: timestamppb.New(at(second)), LossKind: kind, LossBytes: &bytes,
+			From: &sentinelv1.Address{Host: from, Port: 1}, To: &sentinelv1.Address{Host: to, Port: 1},
+		}
+	}
+	of := func(failovers ...*sentinelv1.Failover) history { return history{failovers: failovers} }
+	planned, aborted := failover("a", "b", 11, unknown, 0), failover("a", "b", 11, unknown, 0)
+	planned.Kind, aborted.Switched = sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED, false
+	w := write{key: "k", server: "a:1", sent: at(10)}
+	replicated := w
+	replicated.found = 1
+	for name, c := range map[string]struct {
+		lost    []write
+		history history
+		known   circumstances
+		by      [causes]int
+		broken  []promise
+	}{
+		"no failover":          {lost: []write{w}, by: [causes]int{untold: 1}, broken: []promise{lostUntold}},
+		"an unknown loss":      {lost: []write{w}, history: of(failover("a", "b", 11, unknown, 0)), by: [causes]int{toldByHistory: 1}},
+		"an aborted failover":  {lost: []write{w}, history: of(aborted), by: [causes]int{untold: 1}, broken: []promise{lostUntold}},
+		"another master's":     {lost: []write{w}, history: of(failover("b", "a", 9, unknown, 0)), by: [causes]int{untold: 1}, broken: []promise{lostUntold}},
+		"a later failover":     {lost: []write{w}, history: of(failover("a", "b", 11, exact, 0), failover("b", "c", 12, unknown, 0)), by: [causes]int{toldByHistory: 1}},
+		"a switchover":         {lost: []write{w}, history: of(planned), known: circumstances{planned: true}, by: [causes]int{bySwitchover: 1}, broken: []promise{switchoverLost}},
+		"what all servers had": {lost: []write{replicated}, history: of(failover("a", "b", 11, unknown, 0)), by: [causes]int{toldByHistory: 1}, broken: []promise{replicatedLost}},
+		"its master's earlier failover": {
+			lost: []write{w}, history: of(failover("a", "b", 8, unknown, 0), failover("b", "a", 9, unknown, 0)), by: [causes]int{untold: 1}, broken: []promise{lostUntold},
+		},
+		"one byte too few": {
+			lost: []write{w, w}, history: of(failover("a", "b", 11, exact, 2*w.bytes()-1)), by: [causes]int{toldByHistory: 1, untold: 1}, broken: []promise{lostUntold},
+		},
+		"not in the file": {
+			lost: []write{w}, history: of(failover("a", "b", 11, exact, 99)), known: circumstances{keeps: true}, by: [causes]int{toldByHistory: 1}, broken: []promise{notKept},
+		},
+		"a restart that is told": {
+			lost: []write{w, replicated}, history: history{restarted: []string{"a:1"}}, known: circumstances{restarted: "a:1", wiped: true}, by: [causes]int{toldAsRestart: 2},
+		},
+		"a restart with a disk that had the write": {
+			lost: []write{w, replicated}, history: history{restarted: []string{"a:1"}}, known: circumstances{restarted: "a:1"},
+			by: [causes]int{toldAsRestart: 1, untold: 1}, broken: []promise{lostUntold},
+		},
+		"a failover in a step of switchovers": {
+			lost: []write{w}, history: of(failover("a", "b", 11, unknown, 0)), known: circumstances{planned: true},
+			by: [causes]int{bySwitchover: 1}, broken: []promise{switchoverLost},
+		},
+		"a restart that is not told": {lost: []write{w}, known: circumstances{restarted: "a:1"}, by: [causes]int{untold: 1}, broken: []promise{lostUntold}},
+		"a restart that a guard covers": {
+			lost: []write{w}, history: history{restarted: []string{"a:1"}}, by: [causes]int{untold: 1}, broken: []promise{lostUntold},
+		},
+	} {
+		if got := explain(c.lost, c.history, c.known); got.by != c.by || !slices.Equal(broken(got.broken), c.broken) {
+			t.Errorf("%s: %v, %q; want %v, %q", name, got.by, broken(got.broken), c.by, c.broken)
+		}
+	}
+}
+
+func TestNamed(t *testing.T) {
+	by := &node{}
+	for name, c := range map[string]struct {
+		do   func(n *named)
+		want []promise
+	}{
+		"the master of its epoch":      {func(n *named) { n.led(arrival{"w", 1, "a"}) }, nil},
+		"the master of a later epoch":  {func(n *named) { n.led(arrival{"w", 1, "b"}) }, nil},
+		"a former master":              {func(n *named) { n.led(arrival{"w", 2, "a"}) }, []promise{misled}},
+		"a server that was not named":  {func(n *named) { n.led(arrival{"w", 0, "c"}) }, []promise{misled}},
+		"another master for one epoch": {func(n *named) { n.name("n2", 2, "c") }, []promise{twoMasters}},
+		"a node that goes back":        {func(n *named) { n.answered(by, answer{7, 2}); n.answered(by, answer{7, 1}) }, []promise{misled}},
+	} {
+		var n named
+		n.name("n1", 1, "a")
+		n.name("n1", 2, "b")
+		c.do(&n)
+		if got := broken(n.judge(n.takeArrivals(), 2)); !slices.Equal(got, c.want) {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestLongestGap(t *testing.T) {
+	writes := []write{{acked: at(1)}, {acked: at(15)}, {acked: at(12)}, {acked: at(14), route: byProxy}}
+	if got := longestGap(writes, bySentinel, at(10)); got != 3*time.Second {
+		t.Errorf("by Sentinel: %v, want 3s", got)
+	}
+	if got := longestGap(writes, byProxy, at(10)); got != 4*time.Second {
+		t.Errorf("through a proxy: %v, want 4s", got)
+	}
+}
+
+func TestRestartsIn(t *testing.T) {
+	got, err := restartsIn(`BEGUN  MASTER  EPOCH
+sentinelctl: 1970-01-01T00:00:11.000Z: master g1 at a:1 was restarted and stayed the master; writes that were not on its disk are lost
+sentinelctl: 1970-01-01T00:00:09.000Z: master g1 at b:1 was restarted and stayed the master; writes that were not on its disk are lost
+`, at(10))
+	if err != nil || !slices.Equal(got, []string{"a:1"}) {
+		t.Errorf("%q, %v; want a:1 alone", got, err)
+	}
+}

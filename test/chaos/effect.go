@@ -1,0 +1,71 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/raftsentinel/raftsentinel/test/network"
+)
+
+var (
+	errNoEffect = errors.New("the fault did not take effect")
+	// errMissed is of a fault that has to hit a short moment. It is tried again.
+	errMissed = fmt.Errorf("%w: no switchover was open", errNoEffect)
+)
+
+// kill kills processes at once, and returns an error unless they ran before and are gone now.
+func kill(victims ...*member) error {
+	var procs []*harness.Process
+	for _, m := range victims {
+		if !m.Running() {
+			return fmt.Errorf("%w: %s did not run", errNoEffect, m.Name())
+		}
+		procs = append(procs, m.Process)
+	}
+	return harness.KillAll(procs...)
+}
+
+// stop sends SIGSTOP, and waits until the kernel says that the processes are stopped.
+func stop(ctx context.Context, victims ...*member) error {
+	return together(victims, func(m *member) error {
+		if err := m.Freeze(); err != nil {
+			return err
+		}
+		return until(ctx, m.Name()+" is stopped", func() error {
+			status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", m.PID()))
+			if err == nil && !strings.Contains(string(status), "State:\tT") {
+				return errNoEffect
+			}
+			return err
+		})
+	})
+}
+
+// silent returns an error where one of the members accepts or refuses a connection from a host.
+func silent(ctx context.Context, from string, members []*member) error {
+	return together(members, func(m *member) error {
+		ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
+		defer cancel()
+		c, err := network.Dial(ctx, from, m.addr)
+		if err == nil {
+			_ = c.Close()
+		}
+		if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
+			return nil
+		}
+		return errors.Join(fmt.Errorf("%w: %s reaches %s", errNoEffect, from, m.addr), err)
+	})
+}
+
+func hostsOf(members []*member) []string {
+	var hosts []string
+	for _, m := range members {
+		hosts = append(hosts, m.host)
+	}
+	return hosts
+}

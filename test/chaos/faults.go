@@ -1,0 +1,297 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// fault is one kind of fault. It strikes all groups at once.
+type fault struct {
+	name string
+	// prepare comes before the writers write fast; nil for nothing.
+	prepare func(ctx context.Context, s *step) error
+	// strike brings it about, sees that it has taken effect, and returns when it is to end.
+	strike func(ctx context.Context, s *step) error
+	// planned: it does nothing to a server but switchovers, so no write may be lost.
+	planned bool
+}
+
+var faults = []fault{
+	{name: "kill: master", prepare: func(ctx context.Context, s *step) error { return s.setDownAfter(ctx, 10*patience) }, strike: killMasters},
+	{name: "kill: replica and node", strike: func(ctx context.Context, s *step) error {
+		victims, which := []*member{&s.node.member}, s.rand.IntN(2)
+		for _, g := range s.groups {
+			victims = append(victims, &g.replicas()[which].member)
+		}
+		s.away = s.node
+		return errors.Join(kill(victims...), s.served(ctx, func(*group, string) bool { return true }))
+	}},
+	{name: "kill: master, then leader", strike: func(ctx context.Context, s *step) error {
+		err := kill(s.masters()...)
+		s.aroundFailover(ctx)
+		s.away = s.leader
+		return errors.Join(err, kill(&s.leader.member), s.replaced(ctx))
+	}},
+	{name: "kill: leader in a switchover", strike: killInSwitchover, planned: true},
+	{name: "kill: all nodes", strike: func(ctx context.Context, s *step) error {
+		err := together(s.nodes, func(n *node) error { return kill(&n.member) })
+		pause(ctx, time.Second)
+		return err
+	}},
+	{name: "kill: host of master and node", strike: func(ctx context.Context, s *step) error {
+		// A host without power says nothing, not even that its ports are closed.
+		victims := append(s.masters(), &s.node.member)
+		s.away = s.node
+		err := s.net.Part(hostsOf(victims), s.hostsBut(hostsOf(victims)))
+		return errors.Join(err, kill(victims...), silent(ctx, s.node.app, victims), s.replaced(ctx))
+	}},
+	{name: "stop: master", strike: func(ctx context.Context, s *step) error {
+		return errors.Join(stop(ctx, s.masters()...), s.replaced(ctx))
+	}},
+	{name: "stop: leader, after master's kill", strike: func(ctx context.Context, s *step) error {
+		err := kill(s.masters()...)
+		s.aroundFailover(ctx)
+		s.away = s.leader
+		return errors.Join(err, stop(ctx, &s.leader.member), s.replaced(ctx))
+	}},
+	{name: "partition: master and writers", strike: func(ctx context.Context, s *step) error {
+		s.apart = s.node.app
+		return s.cutOffMasters(ctx, s.node.app)
+	}},
+	{name: "partition: master, leader and writers", strike: func(ctx context.Context, s *step) error {
+		s.apart = s.leader.app
+		return s.cutOffMasters(ctx, s.leader.app, s.leader.host)
+	}},
+	{name: "partition: master from nodes", strike: func(ctx context.Context, s *step) error {
+		err := s.net.Part(hostsOf(s.masters()), []string{s.nodes[0].host, s.nodes[1].host, s.nodes[2].host})
+		return errors.Join(err, silent(ctx, s.node.host, s.masters()), s.replaced(ctx))
+	}},
+	{name: "partition: replicas, then master's kill", prepare: prepareRestart, strike: killAheadOfReplicas},
+	{name: "full disk: all nodes, then master's kill", strike: func(ctx context.Context, s *step) error {
+		err := together(s.nodes, func(n *node) error { return n.disk.fill(ctx) })
+		return errors.Join(err, kill(s.masters()...), s.replaced(ctx))
+	}},
+	{name: "full disk: master", strike: fillMasters},
+	{name: "restart: master, with its disk", prepare: prepareRestart, strike: func(ctx context.Context, s *step) error {
+		return s.each(func(g *group) error { return restart(ctx, g, false) })
+	}},
+	{name: "restart: master, empty", prepare: prepareRestart, strike: func(ctx context.Context, s *step) error {
+		return s.each(func(g *group) error { return restart(ctx, g, true) })
+	}},
+}
+
+// killMasters kills the masters. Those with crash-after-milliseconds have a down-after that no wait outlasts, so that only their crash can count.
+func killMasters(ctx context.Context, s *step) error {
+	if err := kill(s.masters()...); err != nil {
+		return err
+	}
+	err := s.each(func(g *group) error {
+		p := unserved
+		if g.guards.has(crashAfter) {
+			p = crashIgnored
+		}
+		s.hold(g, p, s.servedIn(ctx, g, successor))
+		return context.Cause(ctx)
+	})
+	return errors.Join(err, s.setDownAfter(ctx, downAfter))
+}
+
+// setDownAfter sets down-after-milliseconds of the groups with crash-after-milliseconds.
+func (s *step) setDownAfter(ctx context.Context, d time.Duration) error {
+	return s.each(func(g *group) error {
+		if !g.guards.has(crashAfter) {
+			return nil
+		}
+		return until(ctx, "down-after is set", func() error {
+			return s.node.client.Do(ctx, "SENTINEL", "SET", g.name, "down-after-milliseconds", d.Milliseconds()).Err()
+		})
+	})
+}
+
+// aroundFailover waits for a moment at which some groups are likely to be in the midst of a failover.
+func (s *step) aroundFailover(ctx context.Context) {
+	pause(ctx, time.Duration(s.rand.Int64N(int64(downAfter+downAfter/4))))
+}
+
+// cutOffMasters parts the masters and some hosts from all others, until the masters are replaced and those with a fence refuse writes.
+func (s *step) cutOffMasters(ctx context.Context, with ...string) error {
+	side := append(hostsOf(s.masters()), with...)
+	others := s.hostsBut(side)
+	if err := errors.Join(s.net.Part(side, others), silent(ctx, others[0], s.masters()), s.replaced(ctx)); err != nil {
+		return err
+	}
+	return s.each(func(g *group) error {
+		if g.guards.has(fence) {
+			s.hold(g, unfenced, until(ctx, "the master that is cut off refuses writes", func() error {
+				if err := g.master.client.Set(ctx, "probe", value, 0).Err(); !redis.HasErrorPrefix(err, "NOREPLICAS") {
+					return errors.Join(errors.New("it does not say NOREPLICAS"), err)
+				}
+				return nil
+			}))
+		}
+		return nil
+	})
+}
+
+// killInSwitchover orders a switchover of every group, and kills the leader as soon as one has begun.
+func killInSwitchover(ctx context.Context, s *step) error {
+	begun := make(chan error, len(s.groups))
+	for _, g := range s.groups {
+		go func() { begun <- s.watcher.switchover(ctx, s.leader, g) }()
+	}
+	delay := time.Duration(s.rand.Int64N(int64(20 * time.Millisecond)))
+	var killed time.Time
+	for range s.groups {
+		if err := <-begun; err == nil && killed.IsZero() {
+			pause(ctx, delay)
+			killed, s.away = time.Now(), s.leader
+			if err := kill(&s.leader.member); err != nil {
+				return err
+			}
+		}
+	}
+	if killed.IsZero() {
+		return errMissed
+	}
+	s.openAt = killed
+	return s.served(ctx, func(*group, string) bool { return true })
+}
+
+// killAheadOfReplicas breaks replication for 2 s or more, and kills the masters. They stay down for twice down-after, and until those are replaced that no
+// guard protects. One with max-failover-loss-milliseconds must still be the master then.
+func killAheadOfReplicas(ctx context.Context, s *step) error {
+	err := s.each(func(g *group) error {
+		replicas := g.replicas()
+		if err := s.net.Refuse(g.master.host, false, replicas[0].host, replicas[1].host); err != nil {
+			return err
+		}
+		return together(replicas, func(r *server) error {
+			return until(ctx, "the replica loses its link", func() error {
+				info, err := r.replication(ctx)
+				if err == nil && info["master_link_status"] == "up" && info["master_host"] == g.master.host {
+					return errNoEffect
+				}
+				return err
+			})
+		})
+	})
+	if err != nil {
+		return err
+	}
+	pause(ctx, 2*time.Second)
+	// The guard goes by what the nodes have read, and a busy machine may have kept them from it.
+	if err := s.each(func(g *group) error {
+		if !g.guards.has(maxLoss) {
+			return nil
+		}
+		return until(ctx, "explain says that no replica may take over", func() error { return s.watcher.(*sentineld).forbidsFailover(ctx, g) })
+	}); err != nil {
+		return err
+	}
+	if err := errors.Join(kill(s.masters()...), s.each(func(g *group) error { return s.net.Admit(g.master.host) })); err != nil {
+		return err
+	}
+	pause(ctx, 2*downAfter)
+	_ = s.each(func(g *group) error {
+		if !g.guards.has(maxLoss) && !g.guards.has(fence) { // a fence may have given both replicas up
+			s.hold(g, unserved, s.servedIn(ctx, g, successor))
+		}
+		return nil
+	})
+	return s.each(func(g *group) error {
+		moved := g.named.agreed(s.nodes, g.master.addr)
+		if g.guards.has(maxLoss) {
+			s.hold(g, lossAllowed, moved)
+		}
+		if moved == nil && g.losesByRestart(false) {
+			g.restart = g.master
+		}
+		return context.Cause(ctx)
+	})
+}
+
+// fillMasters fills the masters' disks until they are replaced. Afterwards their append-only files are written anew: Redis 7.0 and Valkey 8.1 can
+// leave one behind that they do not start from.
+func fillMasters(ctx context.Context, s *step) error {
+	var damaged []*server
+	for _, g := range s.groups {
+		if g.appendOnly {
+			damaged = append(damaged, g.master)
+		}
+	}
+	s.afterRest = func() error { return together(damaged, func(v *server) error { return v.rewriteLog(ctx) }) }
+	return errors.Join(s.each(func(g *group) error { return fillMaster(ctx, g) }), s.replaced(ctx))
+}
+
+// fillMaster fills a master's disk, and waits until it refuses writes for that.
+func fillMaster(ctx context.Context, g *group) error {
+	m := g.master
+	if err := m.disk.fill(ctx); err != nil {
+		return err
+	}
+	return until(ctx, "the master finds its disk full", func() error {
+		// The last page of a file has some room left, and a dump is written only now and then.
+		if !m.Running() || redis.HasErrorPrefix(m.client.Set(ctx, "probe", make([]byte, 8<<10), 0).Err(), "MISCONF") ||
+			redis.HasErrorPrefix(m.client.Ping(ctx).Err(), "MISCONF") {
+			return nil
+		}
+		if !g.appendOnly {
+			m.client.BgSave(ctx)
+		}
+		return errNoEffect
+	})
+}
+
+// prepareRestart has the masters write their dumps, as at a save point. Their replicas will copy them after Redis's default delay, which is the time that
+// restart-guard has. Otherwise copies have no delay here.
+func prepareRestart(ctx context.Context, s *step) error {
+	var masters []*server
+	for _, g := range s.groups {
+		masters = append(masters, g.master)
+	}
+	s.afterRest = func() error { return together(masters, func(m *server) error { return delayCopies(ctx, m, "0") }) }
+	return s.each(func(g *group) error {
+		if err := delayCopies(ctx, g.master, "5"); err != nil || g.appendOnly {
+			return err
+		}
+		return until(ctx, "the dump is written", func() error { return g.master.client.Save(ctx).Err() })
+	})
+}
+
+// restart kills a master and starts it at once, as a service manager does.
+func restart(ctx context.Context, g *group, empty bool) error {
+	m := g.master
+	if err := kill(&m.member); err != nil {
+		return err
+	}
+	if empty {
+		if err := m.disk.wipe(); err != nil {
+			return err
+		}
+	}
+	if g.losesByRestart(empty) {
+		g.restart, g.wiped = m, empty
+	}
+	return m.Start(ctx)
+}
+
+func delayCopies(ctx context.Context, s *server, seconds string) error {
+	return until(ctx, "repl-diskless-sync-delay is set", func() error {
+		return errors.Join(s.client.ConfigSet(ctx, "repl-diskless-sync-delay", seconds).Err(), s.client.ConfigRewrite(ctx).Err())
+	})
+}
+
+// faultsNamed returns the faults whose names have the text.
+func faultsNamed(text string) ([]fault, error) {
+	some := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return !strings.Contains(f.name, text) })
+	if len(some) == 0 {
+		return nil, fmt.Errorf("no fault has %q in its name", text)
+	}
+	return some, nil
+}

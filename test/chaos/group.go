@@ -1,0 +1,181 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/raftsentinel/raftsentinel/test/lab"
+)
+
+// group is a master with two replicas, and its writers.
+type group struct {
+	plan
+	name      string
+	proxyPort int
+	servers   []*server
+	writers   []*writer
+	// master is who it was when the group was last at rest.
+	master *server
+
+	ledger ledger
+	named  named
+	// restart is the step's restart of a master that no guard promises to cover; nil for none. wiped: it has lost its disk.
+	restart *server
+	wiped   bool
+}
+
+// server is one Redis. Its port is unique in the run, so that a writer can tell who has answered.
+type server struct {
+	member
+	port   int
+	client *redis.Client
+}
+
+func (w *world) newGroup(ctx context.Context, place int, p plan) (*group, error) {
+	g := &group{plan: p, name: fmt.Sprint("g", place+1), proxyPort: 6401 + place}
+	for i := range 3 {
+		s := &server{port: 7011 + 10*place + i}
+		var err error
+		if s.host, err = w.newHost(); err != nil {
+			return nil, err
+		}
+		name := fmt.Sprint(g.name, "-", s.port)
+		data := filepath.Join(w.stage.Dir(), name, "data")
+		o := harness.RedisOptions{Name: name, Binary: p.program.path, Host: s.host, Port: s.port, Config: []string{fmt.Sprintf("dir %q", data), "save 86400 1"}}
+		if p.appendOnly {
+			o.Config = append(o.Config[:1], "appendonly yes", "auto-aof-rewrite-min-size 4mb")
+		}
+		if i > 0 {
+			o.ReplicaOf = g.servers[0].addr
+		}
+		r, err := w.stage.Redis(o)
+		if err != nil {
+			return nil, err
+		}
+		if err := s.place(ctx, r.Process, r.Addr(), data); err != nil {
+			return nil, err
+		}
+		s.client = redis.NewClient(direct(s.addr))
+		g.servers = append(g.servers, s)
+	}
+	g.master = g.servers[0]
+	return g, nil
+}
+
+// direct returns the options of the harness's own clients, which no partition cuts.
+func direct(addr string) *redis.Options {
+	o := lab.Plain(addr)
+	o.DialerRetries, o.PoolSize = 1, neverFull
+	return o
+}
+
+// neverFull is a size of go-redis's pool. After so many failed dials in a row it dials once a second only, which would count as time without a master.
+const neverFull = 1000
+
+// replicas returns the servers that were replicas when the group was last at rest.
+func (g *group) replicas() []*server {
+	var out []*server
+	for _, s := range g.servers {
+		if s != g.master {
+			out = append(out, s)
+		}
+	}
+	return out
+}
+
+// addrOf returns the address of the server with that port.
+func (g *group) addrOf(port string) string {
+	for _, s := range g.servers {
+		if strconv.Itoa(s.port) == port {
+			return s.addr
+		}
+	}
+	return "a stranger at port " + port
+}
+
+func (s *server) replication(ctx context.Context) (map[string]string, error) {
+	info, err := s.client.InfoMap(ctx, "replication").Result()
+	return info["Replication"], err
+}
+
+// replicating returns the master where the servers themselves say that they are one master and two replicas with a link to it.
+func (g *group) replicating(ctx context.Context) (*server, error) {
+	var master *server
+	follows := map[string]int{}
+	for _, s := range g.servers {
+		info, err := s.replication(ctx)
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("%s: %w", s.addr, err)
+		case info["role"] == "master" && master != nil:
+			return nil, fmt.Errorf("both %s and %s are masters", master.addr, s.addr)
+		case info["role"] == "master":
+			master = s
+		case info["master_link_status"] != "up":
+			return nil, fmt.Errorf("%s has no link to %s", s.addr, info["master_host"])
+		default:
+			follows[info["master_host"]]++
+		}
+	}
+	if master == nil {
+		return nil, errors.New("nobody is the master")
+	}
+	if follows[master.host] != 2 {
+		return nil, fmt.Errorf("%s is the master, and the replicas follow %v", master.addr, follows)
+	}
+	return master, nil
+}
+
+// fenced returns an error unless a master with a fence needs both replicas, and every other server needs none.
+func (g *group) fenced(ctx context.Context, master *server) error {
+	for _, s := range g.servers {
+		want := "0"
+		if s == master && g.guards.has(fence) {
+			want = "2"
+		}
+		c, err := s.client.ConfigGet(ctx, "min-replicas-to-write").Result()
+		if err != nil {
+			return err
+		}
+		if got := c["min-replicas-to-write"]; got != want {
+			return fmt.Errorf("%s has min-replicas-to-write %s, want %s", s.addr, got, want)
+		}
+	}
+	return nil
+}
+
+// revive does what a full disk leaves to do. It starts a server that has ended, as a replica does that cannot write, and has one save again whose last dump
+// has failed, as its next save point would.
+func (s *server) revive(ctx context.Context) error {
+	if !s.Running() {
+		if strings.Contains(s.Log(400), "Bad file format reading the append only file") { // see fillMasters
+			return errors.Join(s.disk.wipe(), s.Start(ctx))
+		}
+		return s.Start(ctx)
+	}
+	if redis.HasErrorPrefix(s.client.Ping(ctx).Err(), "MISCONF") {
+		s.client.BgSave(ctx) // refused while it saves
+	}
+	return nil
+}
+
+// rewriteLog has a server write its append-only file anew, and waits for that.
+func (s *server) rewriteLog(ctx context.Context) error {
+	if err := until(ctx, "BGREWRITEAOF is taken", func() error { return s.client.BgRewriteAOF(ctx).Err() }); err != nil {
+		return err
+	}
+	return until(ctx, "the append-only file is written", func() error {
+		info, err := s.client.InfoMap(ctx, "persistence").Result()
+		if p := info["Persistence"]; err == nil && (p["aof_rewrite_in_progress"] != "0" || p["aof_rewrite_scheduled"] != "0") {
+			return errors.New("it is being written")
+		}
+		return err
+	})
+}

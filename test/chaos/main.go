@@ -1,0 +1,102 @@
+// Command chaos puts real nodes, Redis servers and writers through faults, and checks what the documents promise. DESIGN.md says what is checked;
+// make chaos runs it.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/redis/go-redis/v9/logging"
+
+	"github.com/raftsentinel/raftsentinel/test/network"
+)
+
+// enclosed names the run's directory to the process that runs in namespaces of its own.
+const enclosed = "CHAOS_ENCLOSED"
+
+const needs = "make chaos needs Linux and root, with the right to make network, mount and PID namespaces, and the programs ip, nft, nsenter and mount"
+
+type options struct {
+	length        time.Duration
+	seed          uint64
+	only          string
+	node, ctl     string
+	servers       []string
+	redisSentinel bool
+	keep          bool
+}
+
+func main() {
+	var o options
+	flag.DurationVar(&o.length, "for", 0, "go on for so long; every kind of fault comes once at least")
+	flag.Uint64Var(&o.seed, "seed", 0, "chooses servers and faults; 0 for a new one")
+	flag.StringVar(&o.only, "only", "", "only the faults whose names have this text")
+	flag.StringVar(&o.node, "sentineld", "bin/sentineld", "the program of the nodes")
+	flag.StringVar(&o.ctl, "sentinelctl", "bin/sentinelctl", "the program that tells their history")
+	flag.BoolVar(&o.redisSentinel, "redis-sentinel", false, "run redis-sentinel in their place, and report what would fail")
+	flag.BoolVar(&o.keep, "keep", false, "keep the logs of a run that passes, too")
+	check := flag.Bool("check", false, "only say whether this machine can run it")
+	flag.Parse()
+	o.servers = flag.Args() // directories with a program redis-server
+	if o.seed == 0 {
+		o.seed = 1 + rand.Uint64N(1e9)
+	}
+	_ = os.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin:/sbin") // it fails for a name that is not valid only
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	var err error
+	if dir := os.Getenv(enclosed); dir != "" && os.Getpid() == 1 { // else it would mount over the machine's own folders
+		logging.Disable()
+		if err = network.SettleIn(); err == nil {
+			err = run(ctx, os.Stdout, dir, o)
+		}
+	} else if err = lacking(); err == nil && !*check {
+		err = enclose(ctx, os.Stdout, o)
+	}
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "FAIL:", err)
+		os.Exit(1)
+	}
+}
+
+// lacking returns what this machine or user lacks for a run.
+func lacking() error {
+	if os.Geteuid() != 0 {
+		return errors.New(needs + "; this user is not root")
+	}
+	for _, name := range []string{"ip", "nft", "nsenter", "mount"} {
+		if _, err := exec.LookPath(name); err != nil {
+			return fmt.Errorf("%s: %w", needs, err)
+		}
+	}
+	return nil
+}
+
+// enclose runs this program again in namespaces of its own, with which all processes, mounts and networks end. It keeps the logs of a run that fails.
+func enclose(ctx context.Context, out io.Writer, o options) error {
+	dir, err := os.MkdirTemp("", "sentineld-chaos-")
+	if err != nil {
+		return err
+	}
+	code, err := network.Enclose(ctx, out, out, os.Args[1:], enclosed+"="+dir)
+	if code != 0 {
+		return fmt.Errorf("the logs are in %s", dir)
+	}
+	if o.keep {
+		fmt.Fprintln(out, "The logs are in", dir)
+		return err
+	}
+	if errors.Is(err, os.ErrPermission) {
+		err = fmt.Errorf("%s: %w", needs, err)
+	}
+	return errors.Join(err, os.RemoveAll(dir))
+}

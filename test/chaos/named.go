@@ -1,0 +1,166 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// named holds whom the nodes have named as a group's master, and where writers have arrived.
+type named struct {
+	mu       sync.Mutex
+	masters  map[uint64]string
+	newest   map[*node]answer
+	atRest   uint64
+	arrivals map[arrival]bool
+	broken   []violation
+}
+
+// answer is the epoch that one process of a node has told.
+type answer struct {
+	pid   int
+	epoch uint64
+}
+
+// arrival says that a server has answered a writer who was owed the master of that epoch or of a later one.
+type arrival struct {
+	writer string
+	epoch  uint64
+	server string
+}
+
+// name records that somebody has named the master of an epoch.
+func (n *named) name(who string, epoch uint64, master string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.masters == nil {
+		n.masters = map[uint64]string{}
+	}
+	if other, ok := n.masters[epoch]; ok && other != master {
+		n.broken = append(n.broken, violation{twoMasters, fmt.Sprintf("%s names %s for epoch %d, which had %s", who, master, epoch, other)})
+	}
+	n.masters[epoch] = master
+}
+
+// answered records the epoch that a node has told.
+func (n *named) answered(by *node, a answer) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.newest == nil {
+		n.newest = map[*node]answer{}
+	}
+	if before := n.newest[by]; before.pid == a.pid && before.epoch > a.epoch {
+		n.broken = append(n.broken, violation{misled, fmt.Sprintf("%s tells epoch %d after %d", by.addr, a.epoch, before.epoch)})
+	}
+	n.newest[by] = a
+}
+
+// epochAt returns the epoch that a node has told last.
+func (n *named) epochAt(by *node) uint64 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.newest[by].epoch
+}
+
+// epochAtRest returns the epoch that all nodes had told when the group was last at rest.
+func (n *named) epochAtRest() uint64 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.atRest
+}
+
+// agreed returns an error unless all nodes have last named this master, for one epoch.
+func (n *named) agreed(nodes []*node, master string) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	first := n.newest[nodes[0]].epoch
+	for _, by := range nodes {
+		if e := n.newest[by].epoch; e != first || n.masters[e] != master {
+			return fmt.Errorf("%s names %s for epoch %d; the master is %s", by.addr, n.masters[e], e, master)
+		}
+	}
+	return nil
+}
+
+func (n *named) led(a arrival) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.arrivals == nil {
+		n.arrivals = map[arrival]bool{}
+	}
+	n.arrivals[a] = true
+}
+
+// takeArrivals returns those since it was last called.
+func (n *named) takeArrivals() map[arrival]bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	arrivals := n.arrivals
+	n.arrivals = nil
+	return arrivals
+}
+
+// judge returns what was wrong with the nodes' answers since it was last called, and with the arrivals. The group is at rest in that epoch.
+func (n *named) judge(arrivals map[arrival]bool, epoch uint64) []violation {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	broken := n.broken
+	n.broken, n.atRest = nil, epoch
+	for a := range arrivals {
+		right := false
+		for e, master := range n.masters {
+			right = right || e >= a.epoch && master == a.server
+		}
+		if !right {
+			broken = append(broken, violation{misled, fmt.Sprintf("%s arrived at %s, which is not the master of epoch %d or of a later one", a.writer, a.server, a.epoch)})
+		}
+	}
+	return broken
+}
+
+// ask asks a node for all masters by the Sentinel protocol, again and again until the context ends.
+func (w *world) ask(ctx context.Context, n *node) {
+	for ; ctx.Err() == nil; pause(ctx, 150*time.Millisecond) {
+		// The answer that clients use has no epoch, so that is asked for before and after it.
+		pid, p := n.PID(), n.client.Pipeline()
+		before := p.Do(ctx, "SENTINEL", "MASTERS")
+		var addrs []*redis.Cmd
+		for _, g := range w.groups {
+			addrs = append(addrs, p.Do(ctx, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", g.name))
+		}
+		after := p.Do(ctx, "SENTINEL", "MASTERS")
+		if _, err := p.Exec(ctx); err != nil || pid != n.PID() {
+			continue
+		}
+		first, second := fieldsByName(before), fieldsByName(after)
+		for i, g := range w.groups {
+			addr, _ := addrs[i].StringSlice()
+			epoch, err := strconv.ParseUint(first[g.name]["config-epoch"], 10, 64)
+			if err == nil && len(addr) == 2 && first[g.name]["config-epoch"] == second[g.name]["config-epoch"] {
+				g.named.name(n.addr, epoch, net.JoinHostPort(addr[0], addr[1]))
+				g.named.answered(n, answer{pid, epoch})
+			}
+		}
+	}
+}
+
+// fieldsByName returns the entries of SENTINEL MASTERS or SENTINEL REPLICAS.
+func fieldsByName(c *redis.Cmd) map[string]map[string]string {
+	out := map[string]map[string]string{}
+	entries, _ := c.Slice()
+	for _, e := range entries {
+		words, _ := e.([]any)
+		fields := map[string]string{}
+		for i := 0; i+1 < len(words); i += 2 {
+			key, _ := words[i].(string)
+			fields[key], _ = words[i+1].(string)
+		}
+		out[fields["name"]] = fields
+	}
+	return out
+}

@@ -1,0 +1,105 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/internal/harness"
+)
+
+// redisSentinel is three processes of Redis Sentinel. They have no proxy, no guards and no history.
+type redisSentinel struct{ nodes []*node }
+
+func newRedisSentinel(ctx context.Context, w *world, server program) (*redisSentinel, error) {
+	fmt.Fprintln(w.out, "redis-sentinel of", server.version)
+	for _, g := range w.groups {
+		w.addWriters(g, bySentinel)
+	}
+	for i, n := range w.nodes {
+		name := fmt.Sprint("n", i+1)
+		data := filepath.Join(w.stage.Dir(), name, "data")
+		conf := filepath.Join(data, "sentinel.conf")
+		p, err := w.stage.Program(harness.ProgramOptions{Name: name, Path: server.path, Args: []string{conf, "--sentinel"}})
+		if err != nil {
+			return nil, err
+		}
+		if err := n.place(ctx, p, n.host+":26379", data); err != nil {
+			return nil, err
+		}
+		if err := os.WriteFile(conf, fmt.Appendf(nil, "bind %s\nport 26379\nprotected-mode no\n", n.host), 0o600); err != nil {
+			return nil, err
+		}
+		n.client = redis.NewClient(direct(n.addr))
+	}
+	return &redisSentinel{w.nodes}, nil
+}
+
+func (r *redisSentinel) monitor(ctx context.Context, g *group) error {
+	return together(r.nodes, func(n *node) error {
+		err := n.client.Do(ctx, "SENTINEL", "MONITOR", g.name, g.master.host, g.master.port, 2).Err()
+		if err != nil && !strings.Contains(err.Error(), "Duplicate") {
+			return err
+		}
+		return n.client.Do(ctx, "SENTINEL", "SET", g.name, "down-after-milliseconds", downAfter.Milliseconds(), "failover-timeout", failoverTimeout.Milliseconds()).Err()
+	})
+}
+
+func (r *redisSentinel) leader(_ context.Context, otherwise *node) (*node, error) {
+	return otherwise, nil
+}
+
+func (r *redisSentinel) switchover(ctx context.Context, at *node, g *group) error {
+	return at.client.Do(ctx, "SENTINEL", "FAILOVER", g.name).Err()
+}
+
+func (r *redisSentinel) rested(ctx context.Context, g *group, master *server) error {
+	for _, n := range r.nodes {
+		m := fieldsByName(n.client.Do(ctx, "SENTINEL", "MASTERS"))[g.name]
+		if m["ip"] != master.host || m["flags"] != "master" || m["num-slaves"] != "2" || m["num-other-sentinels"] != "2" {
+			return fmt.Errorf("%s: %v", n.Name(), m)
+		}
+		for _, v := range fieldsByName(n.client.Do(ctx, "SENTINEL", "REPLICAS", g.name)) {
+			if v["flags"] != "slave" || v["master-link-status"] != "ok" || v["master-host"] != master.host {
+				return fmt.Errorf("%s: %v", n.Name(), v)
+			}
+		}
+		if err := n.client.Do(ctx, "SENTINEL", "CKQUORUM", g.name).Err(); err != nil {
+			return fmt.Errorf("%s: %w", n.Name(), err)
+		}
+	}
+	return nil
+}
+
+// history returns the event +reboot of a restarted master. A Sentinel notices a restart by its next INFO, which it sends every 10 s.
+func (r *redisSentinel) history(ctx context.Context, g *group, since time.Time) (history, error) {
+	for range 12 {
+		if g.restart == nil {
+			break
+		}
+		if slices.ContainsFunc(r.nodes, func(n *node) bool { return logsReboot(n, g.restart, since) }) {
+			return history{restarted: []string{g.restart.addr}}, nil
+		}
+		pause(ctx, time.Second)
+	}
+	return history{}, nil
+}
+
+// logsReboot reports whether a Sentinel has logged the restart of a server since then.
+func logsReboot(n *node, s *server, since time.Time) bool {
+	for line := range strings.Lines(n.Log(1 << 20)) {
+		// 7:X 02 Jan 2026 15:04:05.000 * +reboot master g1 10.77.0.7 7011
+		if words := strings.Fields(line); len(words) >= 11 && words[6] == "+reboot" && words[9] == s.host {
+			if at, err := time.ParseInLocation("02 Jan 2006 15:04:05.000", strings.Join(words[1:5], " "), time.Local); err == nil && at.After(since) {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,214 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/lab"
+)
+
+// callTimeout bounds one call to a node.
+const callTimeout = 5 * time.Second
+
+// sentineld is three nodes, each with a proxy for every group.
+type sentineld struct {
+	nodes []*node
+	api   map[*node]lab.API
+	// ctl is the program sentinelctl, and endpoints are the nodes as it takes them.
+	ctl, endpoints string
+}
+
+func newSentineld(ctx context.Context, w *world, binary, ctl string) (*sentineld, error) {
+	secret := filepath.Join(w.stage.Dir(), "secret")
+	if err := os.WriteFile(secret, []byte(strings.Repeat("secret", 8)), 0o600); err != nil {
+		return nil, err
+	}
+	o := harness.ClusterOptions{Binary: binary, Config: []string{"protected-mode no", "cluster-secret-file " + secret}}
+	for _, g := range w.groups {
+		o.Config = append(o.Config, fmt.Sprint("proxy ", g.name, " ", g.proxyPort))
+		w.addWriters(g, bySentinel)
+		w.addWriters(g, byProxy)
+	}
+	for _, n := range w.nodes {
+		o.Hosts = append(o.Hosts, n.host)
+	}
+	c, err := w.stage.Cluster(len(w.nodes), o)
+	if err != nil {
+		return nil, err
+	}
+	d := &sentineld{nodes: w.nodes, api: map[*node]lab.API{}, ctl: ctl, endpoints: strings.Join(c.GRPCAddrs(), ",")}
+	for i, n := range w.nodes {
+		p := c.Nodes[i]
+		if err := n.place(ctx, p.Process, p.Addr(), filepath.Join(p.Dir(), "data")); err != nil {
+			return nil, err
+		}
+		n.client = redis.NewClient(direct(n.addr))
+		if d.api[n], err = lab.Dial(p); err != nil {
+			return nil, err
+		}
+	}
+	return d, nil
+}
+
+func (d *sentineld) monitor(ctx context.Context, g *group) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	milliseconds := func(guard guards, on int64) *int64 {
+		if !g.guards.has(guard) {
+			on = 0
+		}
+		return &on
+	}
+	_, err := d.api[d.nodes[0]].Admin.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
+		Name: g.name, Address: &sentinelv1.Address{Host: g.master.host, Port: uint32(g.master.port)},
+		Options: &sentinelv1.MasterOptions{
+			Quorum: new(int32(2)), DownAfterMs: new(downAfter.Milliseconds()), FailoverTimeoutMs: new(failoverTimeout.Milliseconds()),
+			FailoverCooldownMs: new(int64(0)), // a master that fails every few seconds would count as flapping
+			CrashAfterMs:       milliseconds(crashAfter, 500), MaxFailoverLossMs: milliseconds(maxLoss, 1000),
+			RestartGuard: new(g.guards.has(restartGuard)), Fence: new(g.guards.has(fence)), KeepLostWrites: new(g.guards.has(keepLost)),
+		},
+	})
+	return err
+}
+
+func (d *sentineld) leader(ctx context.Context, _ *node) (*node, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	for _, n := range d.nodes {
+		s, err := d.api[n].Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
+		if err == nil && s.GetRole() == sentinelv1.NodeRole_NODE_ROLE_LEADER {
+			return n, nil
+		}
+	}
+	return nil, errors.New("no node leads")
+}
+
+func (d *sentineld) switchover(ctx context.Context, at *node, g *group) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	stream, err := d.api[at].Admin.SwitchoverMaster(ctx, &sentinelv1.SwitchoverMasterRequest{Name: g.name})
+	if err == nil {
+		_, err = stream.Recv()
+	}
+	return err
+}
+
+func (d *sentineld) rested(ctx context.Context, g *group, master *server) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	for _, n := range d.nodes {
+		r, err := d.api[n].Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: g.name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
+		if err != nil {
+			return fmt.Errorf("%s: %w", n.Name(), err)
+		}
+		m := r.GetMaster()
+		if client.HostPort(m.GetAddress()) != master.addr || m.GetFailover() != nil || m.GetHold() != nil || len(m.GetInstances()) != len(g.servers) {
+			return fmt.Errorf("%s names %s of %d instances; failover: %v; hold: %v", n.Name(), client.HostPort(m.GetAddress()), len(m.GetInstances()),
+				m.GetFailover(), m.GetHold())
+		}
+		for _, in := range m.GetInstances() {
+			if len(in.GetVotes()) > 0 || in.GetMaintenance() != nil || in.GetRole() == sentinelv1.Role_ROLE_REPLICA && in.GetSyncedReplId() == "" {
+				return fmt.Errorf("%s: %v", n.Name(), in)
+			}
+		}
+	}
+	q, err := d.api[d.nodes[0]].Admin.CheckQuorum(ctx, &sentinelv1.CheckQuorumRequest{Name: g.name})
+	if err == nil && (!q.GetOk() || int(q.GetUsable()) != len(d.nodes)) {
+		return errors.New(q.GetMessage())
+	}
+	return err
+}
+
+// forbidsFailover has every node read the group anew, and returns an error unless each says that max-failover-loss-milliseconds or the fence would let no
+// replica take over. Any of them may lead when the master dies.
+func (d *sentineld) forbidsFailover(ctx context.Context, g *group) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return together(d.nodes, func(n *node) error {
+		x, err := d.api[n].Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: g.name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+		if err == nil && !slices.ContainsFunc(x.GetFailoverBlockers(), func(b *sentinelv1.Blocker) bool {
+			return strings.Contains(b.GetDetail(), "max-failover-loss-milliseconds") || strings.Contains(b.GetDetail(), "option fence")
+		}) {
+			return fmt.Errorf("%s has in the way: %v", n.Name(), x.GetFailoverBlockers())
+		}
+		return err
+	})
+}
+
+// endHold has the instances of a group follow its committed master where it is held for a second master or a wiped one, and reports whether it was.
+func (d *sentineld) endHold(ctx context.Context, g *group) bool {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	api := d.api[d.nodes[0]]
+	m, _ := api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: g.name}) // without an answer there is no reason
+	if why := m.GetMaster().GetHold().GetReason(); !strings.Contains(why, "both say that they are masters") && !(g.wiped && strings.HasSuffix(why, "which has none")) {
+		return false
+	}
+	r, err := api.Admin.ResumeMaster(ctx, &sentinelv1.ResumeMasterRequest{Name: g.name, Enforce: true})
+	return err == nil && r.GetChanged()
+}
+
+func (d *sentineld) history(ctx context.Context, g *group, since time.Time) (history, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	var h history
+	r, err := d.api[d.nodes[0]].Admin.ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Name: g.name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
+	if err != nil {
+		return h, err
+	}
+	for _, f := range r.GetFailovers() {
+		if f.GetEndedAt() == nil || f.GetEndedAt().AsTime().After(since) {
+			h.failovers = append(h.failovers, f)
+		}
+	}
+	slices.SortFunc(h.failovers, func(a, b *sentinelv1.Failover) int { return int(a.GetEpoch()) - int(b.GetEpoch()) })
+	if g.restart != nil {
+		text, err := d.sentinelctl(ctx, "history", g.name)
+		if err != nil {
+			return h, err
+		}
+		if h.restarted, err = restartsIn(text, since); err != nil {
+			return h, err
+		}
+	}
+	h.kept, err = d.kept(g, since)
+	return h, err
+}
+
+// kept returns the keys in the files of lost writes that the nodes have written since then.
+func (d *sentineld) kept(g *group, since time.Time) (map[string]bool, error) {
+	kept := map[string]bool{}
+	for _, n := range d.nodes {
+		files, err := filepath.Glob(filepath.Join(string(n.disk), lostwrites.Dir, g.name+"-*.resp"))
+		if err != nil {
+			return nil, err
+		}
+		for _, path := range files {
+			if info, err := os.Stat(path); err != nil || info.ModTime().Before(since) {
+				continue
+			}
+			writes, err := lostwrites.Read(path, 0)
+			if err != nil {
+				return nil, err
+			}
+			for _, w := range writes {
+				if w.Args[0] == "SET" {
+					kept[w.Args[1]] = true
+				}
+			}
+		}
+	}
+	return kept, nil
+}

@@ -1,0 +1,237 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// step is one fault or one set of switchovers: from rest, under fast writes, back to rest and through all checks.
+type step struct {
+	*world
+	fault fault
+	rand  *rand.Rand
+	// node is the one that the seed has chosen.
+	node, leader *node
+	// since is when the last step began its checks, and struck when this one's fault began.
+	since, struck time.Time
+
+	// away is a node that the fault has taken, and apart a host of writers that it has cut off. Nothing is owed to their writers until it ends.
+	away  *node
+	apart string
+	// openAt is when a switchover must have been open for the fault to count; zero for no such need.
+	openAt time.Time
+	hit    atomic.Bool
+	// afterRest undoes what the fault has set up; nil for nothing.
+	afterRest func() error
+	lost      atomic.Int64
+}
+
+// leadIn is how many writes each writer must have acknowledged right before a fault.
+const leadIn = 5
+
+// take carries the step out, and returns when its checks began.
+func (s *step) take(ctx context.Context) (checked time.Time, err error) {
+	s.node = s.nodes[s.rand.IntN(len(s.nodes))]
+	if err := until(ctx, "a node leads", func() (err error) { s.leader, err = s.watcher.leader(ctx, s.node); return err }); err != nil {
+		return checked, err
+	}
+	if s.fault.prepare != nil {
+		if err := s.fault.prepare(ctx, s); err != nil {
+			return checked, err
+		}
+	}
+	s.busy.Store(true)
+	if err := s.each(func(g *group) error { return writing(ctx, g) }); err != nil {
+		return checked, err
+	}
+	s.struck = time.Now()
+	calm := time.AfterFunc(500*time.Millisecond, func() { s.busy.Store(false) })
+	defer func() { calm.Stop(); s.busy.Store(false) }()
+	struck := s.fault.strike(ctx, s)
+	if struck != nil && !errors.Is(struck, errMissed) {
+		return checked, struck
+	}
+	if err := errors.Join(s.heal(ctx), s.rest(ctx)); err != nil {
+		return checked, err
+	}
+	if s.afterRest != nil {
+		if err := s.afterRest(); err != nil {
+			return checked, err
+		}
+	}
+	checked = time.Now()
+	if err := s.each(func(g *group) error { return s.check(ctx, g) }); err != nil {
+		return checked, err
+	}
+	if _, hasHistory := s.watcher.(*sentineld); hasHistory && !s.openAt.IsZero() && !s.hit.Load() {
+		return checked, errMissed
+	}
+	return checked, struck
+}
+
+// writing waits until every writer of a group has had further writes acknowledged.
+func writing(ctx context.Context, g *group) error {
+	return together(g.writers, func(w *writer) error {
+		want := w.acknowledged() + leadIn
+		return until(ctx, "there is enough traffic", func() error {
+			if lacks := want - w.acknowledged(); lacks > 0 {
+				return fmt.Errorf("%s lacks %d writes", w, lacks)
+			}
+			return nil
+		})
+	})
+}
+
+func (s *step) masters() []*member {
+	var out []*member
+	for _, g := range s.groups {
+		out = append(out, &g.master.member)
+	}
+	return out
+}
+
+// replaced waits until the writers have writes acknowledged by another server than the former master.
+func (s *step) replaced(ctx context.Context) error { return s.served(ctx, successor) }
+
+func successor(g *group, server string) bool { return server != g.master.addr }
+
+// served waits until every writer that the fault leaves a way has a new write acknowledged by a server that is wanted.
+func (s *step) served(ctx context.Context, wanted func(g *group, server string) bool) error {
+	return s.each(func(g *group) error {
+		s.hold(g, unserved, s.servedIn(ctx, g, wanted))
+		return context.Cause(ctx)
+	})
+}
+
+// servedIn is that wait for one group.
+func (s *step) servedIn(ctx context.Context, g *group, wanted func(g *group, server string) bool) error {
+	since := time.Now()
+	return until(ctx, "writes go on while the fault lasts", func() error {
+		for _, w := range g.writers {
+			if w.node.app == s.apart || w.route == byProxy && w.node == s.away {
+				continue
+			}
+			if err := w.served(since, func(server string) bool { return wanted(g, server) }); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// hold records an error as a broken promise.
+func (s *step) hold(g *group, p promise, err error) {
+	if err != nil {
+		s.broke(g, violation{p, err.Error()})
+	}
+}
+
+func (s *step) broke(g *group, all ...violation) {
+	for _, v := range all {
+		b := &brokenError{v, g, s.fault.name}
+		s.tally.broke(b)
+		if _, expected := s.watcher.(*redisSentinel); expected && (v.promise == switchoverLost || v.promise == lostUntold) {
+			continue // the tables have them
+		}
+		fmt.Fprintln(s.out, clock(time.Now()), b)
+	}
+}
+
+// heal ends every fault.
+func (s *step) heal(ctx context.Context) error {
+	err := together(s.members(), func(m *member) error {
+		if m.Running() {
+			_ = m.Thaw() // it may just have ended
+		}
+		return m.disk.free(ctx)
+	})
+	for _, n := range s.nodes {
+		if code := n.ExitCode(); code >= 0 {
+			err = errors.Join(err, fmt.Errorf("%s has ended by itself with status %d:\n%s", n.Name(), code, n.Log(4000)))
+		}
+	}
+	err = errors.Join(err, s.net.Heal())
+	_ = s.start(ctx) // rest says which process does not run, and why
+	return err
+}
+
+// rest waits until every group is whole, all nodes name its master, and that takes the writes of all writers.
+func (s *step) rest(ctx context.Context) error {
+	since := time.Now()
+	return s.each(func(g *group) error {
+		err := until(ctx, "the group is at rest", func() error {
+			// A master that is back with less data while its replica is promoted leaves the choice to a person. No other hold is expected.
+			if d, ok := s.watcher.(*sentineld); ok && g.restart != nil && d.endHold(ctx, g) {
+				s.tally.holds.Add(1)
+			}
+			for _, n := range s.nodes {
+				if !n.Running() {
+					return fmt.Errorf("%s does not run:\n%s", n.Name(), n.Log(2000))
+				}
+			}
+			master, err := g.replicating(ctx)
+			if err != nil {
+				return errors.Join(err, together(g.servers, func(v *server) error { return v.revive(ctx) }))
+			}
+			for _, w := range g.writers {
+				if err := w.served(since, func(server string) bool { return server == master.addr }); err != nil {
+					return err
+				}
+			}
+			if err := errors.Join(g.named.agreed(s.nodes, master.addr), g.fenced(ctx, master)); err != nil {
+				return err
+			}
+			if err := s.watcher.rested(ctx, g, master); err != nil {
+				return err
+			}
+			g.master = master
+			return nil
+		})
+		if ctx.Err() == nil {
+			s.hold(g, restless, err)
+		}
+		return err
+	})
+}
+
+// check looks for the group's writes, and judges what was lost and where writers were led.
+func (s *step) check(ctx context.Context, g *group) error {
+	writes, arrivals := g.ledger.take(), g.named.takeArrivals()
+	var found, lost []write
+	if err := until(ctx, "all servers have the same writes", func() (err error) { found, lost, err = g.lookFor(ctx, writes); return err }); err != nil {
+		return err
+	}
+	var h history
+	if err := until(ctx, "history is read", func() (err error) { h, err = s.watcher.history(ctx, g, s.since); return err }); err != nil {
+		return err
+	}
+	for _, f := range h.failovers {
+		if f.GetSwitched() {
+			g.named.name("history", f.GetEpoch(), client.HostPort(f.GetTo()))
+		}
+	}
+	if slices.ContainsFunc(h.failovers, func(f *sentinelv1.Failover) bool {
+		return f.GetKind() == sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED && f.GetEndedAt().AsTime().After(s.openAt)
+	}) {
+		s.hit.Store(true)
+	}
+	c := circumstances{planned: s.fault.planned, keeps: g.guards.has(keepLost)}
+	if g.restart != nil {
+		c.restarted, c.wiped, g.restart, g.wiped = g.restart.addr, g.wiped, nil, false
+	}
+	l := explain(lost, h, c)
+	s.broke(g, l.broken...)
+	s.broke(g, g.named.judge(arrivals, g.named.epochAt(s.nodes[0]))...)
+	s.lost.Add(int64(len(lost)))
+	s.tally.add(s.fault.name, g.guards, writes, l, [routes]time.Duration{longestGap(found, bySentinel, s.struck), longestGap(found, byProxy, s.struck)})
+	g.keep(ctx, found)
+	return nil
+}

@@ -1,0 +1,190 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// tally holds the figures of a run.
+type tally struct {
+	// taken counts the steps by their names, ordered the switchovers, and switched those that moved a master. The runner alone writes these.
+	taken             map[string]int
+	ordered, switched int
+	// holds counts the groups that were held until the harness decided.
+	holds atomic.Int64
+
+	mu     sync.Mutex
+	cells  map[place]*cell
+	broken map[promise]int
+	// first is the promise that was broken first; nil for none.
+	first *brokenError
+}
+
+type place struct {
+	fault  string
+	guards guards
+}
+
+// cell holds the figures of one kind of fault with one set of guards.
+type cell struct {
+	// checks counts steps times groups.
+	checks, acked, kept int
+	lost                [causes]int
+	gap                 [routes]time.Duration
+}
+
+func (c *cell) add(o cell) {
+	c.checks += o.checks
+	c.acked += o.acked
+	c.kept += o.kept
+	for i, n := range o.lost {
+		c.lost[i] += n
+	}
+	for i, d := range o.gap {
+		c.gap[i] = max(c.gap[i], d)
+	}
+}
+
+func newTally() *tally {
+	return &tally{taken: map[string]int{}, cells: map[place]*cell{}, broken: map[promise]int{}}
+}
+
+func (t *tally) add(fault string, g guards, writes []write, l losses, gap [routes]time.Duration) {
+	c := cell{checks: 1, kept: l.kept, lost: l.by, gap: gap}
+	for _, w := range writes {
+		if w.found == 0 {
+			c.acked++
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := place{fault, g}
+	if t.cells[p] == nil {
+		t.cells[p] = &cell{}
+	}
+	t.cells[p].add(c)
+}
+
+func (t *tally) broke(b *brokenError) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.broken[b.promise]++
+	if t.first == nil {
+		t.first = b
+	}
+}
+
+// verdict returns the promise that was broken first; nil for none.
+func (t *tally) verdict() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.first == nil {
+		return nil
+	}
+	return t.first
+}
+
+func (t *tally) isBroken(p promise) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.broken[p] > 0
+}
+
+func (t *tally) faults() int {
+	n := 0
+	for _, f := range faults {
+		n += t.taken[f.name]
+	}
+	return n
+}
+
+// enough returns an error where most switchovers moved no master, so that the run says little about them.
+func (t *tally) enough() error {
+	if 2*t.switched < t.ordered {
+		return fmt.Errorf("only %d of %d switchovers moved the master", t.switched, t.ordered)
+	}
+	return nil
+}
+
+// sum returns the figures of a fault, or of all faults for "".
+func (t *tally) sum(fault string) (c cell) {
+	for p, one := range t.cells {
+		if fault == "" || p.fault == fault {
+			c.add(*one)
+		}
+	}
+	return c
+}
+
+// write writes the tables in Markdown.
+func (t *tally) write(out io.Writer, o options, took time.Duration) {
+	watcher, tellsRestart, columns := "sentineld", "history", everyGuard
+	if o.redisSentinel {
+		watcher, tellsRestart, columns = "redis-sentinel", "+reboot", []guards{noGuard}
+	}
+	fmt.Fprintf(out, "\n%s, seed %d, %v, down-after %v: %d faults; %d of %d switchovers moved the master; groups held for a person: %d\n",
+		watcher, o.seed, took.Round(time.Second), downAfter, t.faults(), t.switched, t.ordered, t.holds.Load())
+	var names []string
+	for _, f := range append([]fault{switchovers}, faults...) {
+		if t.taken[f.name] > 0 {
+			names = append(names, f.name)
+		}
+	}
+
+	head(out, "fault, in all groups at once", "times", "acknowledged writes", "lost by switchovers", "lost by a failover, told by history", "of these kept in a file",
+		"lost by a restart, told by "+tellsRestart, "lost, not told")
+	writes := func(name string, times int, c cell) {
+		row(out, name, times, c.acked, c.lost[bySwitchover], c.lost[toldByHistory], c.kept, c.lost[toldAsRestart], c.lost[untold])
+	}
+	for _, name := range names {
+		writes(name, t.taken[name], t.sum(name))
+	}
+	writes("all", t.faults()+t.taken[switchovers.name], t.sum(""))
+
+	byGuards := func(title string, show func(*cell) string) {
+		titles := []any{title}
+		for _, g := range columns {
+			titles = append(titles, g)
+		}
+		head(out, titles...)
+		for _, name := range names {
+			cells := []any{name}
+			for _, g := range columns {
+				cells = append(cells, show(t.cells[place{name, g}]))
+			}
+			row(out, cells...)
+		}
+	}
+	if o.redisSentinel {
+		byGuards("longest time without a master, s; guards:", func(c *cell) string { return fmt.Sprintf("%.1f", c.gap[bySentinel].Seconds()) })
+	} else {
+		byGuards("longest time without a master, s, by Sentinel / through a proxy; guards:", func(c *cell) string {
+			return fmt.Sprintf("%.1f / %.1f", c.gap[bySentinel].Seconds(), c.gap[byProxy].Seconds())
+		})
+		byGuards("writes that one fault lost in one group, on average; guards:", func(c *cell) string {
+			return fmt.Sprintf("%.0f", float64(c.lost[bySwitchover]+c.lost[toldByHistory]+c.lost[toldAsRestart]+c.lost[untold])/float64(c.checks))
+		})
+	}
+
+	head(out, "what must not happen", "times, in one group")
+	for _, p := range promises {
+		row(out, p, t.broken[p])
+	}
+}
+
+func head(out io.Writer, titles ...any) {
+	fmt.Fprintln(out)
+	row(out, titles...)
+	fmt.Fprintln(out, "|"+strings.Repeat("---|", len(titles)))
+}
+
+func row(out io.Writer, cells ...any) {
+	for _, c := range cells {
+		fmt.Fprint(out, "| ", c, " ")
+	}
+	fmt.Fprintln(out, "|")
+}

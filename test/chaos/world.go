@@ -1,0 +1,212 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/raftsentinel/raftsentinel/test/network"
+)
+
+const (
+	downAfter       = 2 * time.Second
+	failoverTimeout = 10 * time.Second
+	// patience bounds every wait. It is no promise of the product: what takes longer is taken for stuck.
+	patience = 90 * time.Second
+)
+
+// world is everything that runs. Every node, server and application has a host of its own, so that a fault can take any of them together.
+type world struct {
+	out   io.Writer
+	stage *harness.Harness
+	net   *network.Network
+	hosts []string
+
+	watcher watcher
+	nodes   []*node
+	groups  []*group
+	// busy has the writers write fast, as they do when a fault or a switchover begins.
+	busy atomic.Bool
+
+	tally *tally
+}
+
+// member is a process with a host and a disk of its own.
+type member struct {
+	*harness.Process
+	host string
+	addr string
+	disk disk
+}
+
+// node is a sentineld or a redis-sentinel.
+type node struct {
+	member
+	client *redis.Client
+	// app is the host of the writers that use this node's proxies.
+	app string
+}
+
+// watcher is what sentineld and redis-sentinel do differently.
+type watcher interface {
+	monitor(ctx context.Context, g *group) error
+	// leader returns the node that leads, or the given one where there is no such thing.
+	leader(ctx context.Context, otherwise *node) (*node, error)
+	// switchover orders one at a node and returns once it has begun.
+	switchover(ctx context.Context, at *node, g *group) error
+	// rested returns why the nodes are not done with a group that has this master.
+	rested(ctx context.Context, g *group, master *server) error
+	// history returns what the nodes tell of a group since then.
+	history(ctx context.Context, g *group, since time.Time) (history, error)
+}
+
+// newWorld starts nodes and servers, and has the nodes watch them.
+func newWorld(ctx context.Context, out io.Writer, dir string, o options) (*world, error) {
+	w := &world{out: out, tally: newTally()}
+	redises, valkeys, err := findPrograms(ctx, o.servers)
+	if err != nil {
+		return nil, err
+	}
+	if w.stage, err = harness.New(dir); err != nil {
+		return nil, err
+	}
+	if w.net, err = network.New(); err != nil {
+		return nil, fmt.Errorf("%s: %w", needs, err)
+	}
+	for range 3 {
+		n := &node{}
+		if n.host, err = w.newHost(); err != nil {
+			return nil, err
+		}
+		if n.app, err = w.newHost(); err != nil {
+			return nil, err
+		}
+		w.nodes = append(w.nodes, n)
+	}
+	for i, p := range plans(rand.New(rand.NewPCG(o.seed, 0)), redises, valkeys) {
+		if o.redisSentinel {
+			p.guards = noGuard
+		}
+		g, err := w.newGroup(ctx, i, p)
+		if err != nil {
+			return nil, err
+		}
+		fmt.Fprintf(out, "%s: %s\n", g.name, p)
+		w.groups = append(w.groups, g)
+	}
+	if o.redisSentinel {
+		w.watcher, err = newRedisSentinel(ctx, w, redises[len(redises)-1])
+	} else {
+		w.watcher, err = newSentineld(ctx, w, o.node, o.ctl)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := w.start(ctx); err != nil {
+		return nil, err
+	}
+	return w, w.each(func(g *group) error {
+		return until(ctx, "the master is watched", func() error {
+			if _, err := g.replicating(ctx); err != nil {
+				return err
+			}
+			return w.watcher.monitor(ctx, g)
+		})
+	})
+}
+
+// newHost adds a host to the network and returns its address, which is also its name.
+func (w *world) newHost() (string, error) {
+	place := len(w.hosts) + 1
+	host := fmt.Sprint(network.Subnet, place)
+	w.hosts = append(w.hosts, host)
+	return host, w.net.Join(host, place)
+}
+
+// place gives a process its host and its disk.
+func (m *member) place(ctx context.Context, p *harness.Process, addr, dir string) (err error) {
+	m.Process, m.addr = p, addr
+	if m.disk, err = newDisk(ctx, dir); err != nil {
+		return err
+	}
+	return p.Via(network.On(m.host)...)
+}
+
+func (w *world) members() []*member {
+	var all []*member
+	for _, n := range w.nodes {
+		all = append(all, &n.member)
+	}
+	for _, g := range w.groups {
+		for _, s := range g.servers {
+			all = append(all, &s.member)
+		}
+	}
+	return all
+}
+
+// start starts every process that does not run.
+func (w *world) start(ctx context.Context) error {
+	return together(w.members(), func(m *member) error {
+		if m.Running() {
+			return nil
+		}
+		return m.Start(ctx)
+	})
+}
+
+// hostsBut returns all hosts except the given ones.
+func (w *world) hostsBut(hosts []string) []string {
+	return slices.DeleteFunc(slices.Clone(w.hosts), func(h string) bool { return slices.Contains(hosts, h) })
+}
+
+// each does something for all groups side by side.
+func (w *world) each(do func(*group) error) error {
+	return together(w.groups, func(g *group) error {
+		if err := do(g); err != nil {
+			return fmt.Errorf("%s: %w", g.name, err)
+		}
+		return nil
+	})
+}
+
+func together[T any](all []T, do func(T) error) error {
+	errs := make([]error, len(all))
+	var wg sync.WaitGroup
+	for i, one := range all {
+		wg.Go(func() { errs[i] = do(one) })
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// until asks until the answer is no error.
+func until(ctx context.Context, what string, ask func() error) error {
+	for began := time.Now(); ; pause(ctx, 100*time.Millisecond) {
+		err := ask()
+		switch {
+		case err == nil:
+			return nil
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case time.Since(began) > patience:
+			return fmt.Errorf("not within %v: %s: %w", patience, what, err)
+		}
+	}
+}
+
+func pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}
