@@ -133,6 +133,19 @@ SOAK ?= 2m
 soak: redis ## everything comes and goes that does so in years, and nothing may be left of it; SOAK=2h for longer than 2 minutes
 	SOAK=$(SOAK) $(GO) test -count 1 -v -timeout 0 ./test/soak
 
+.PHONY: simulate
+SCHEDULES ?= 200
+SEED      ?= 1
+simulate: ## whole clusters under random faults and orders, in virtual time; SCHEDULES=200 from SEED=1, and a history for every tenth
+	$(GO) test -C test/sim -timeout 0 -run '^Test(Schedules|Histories)$$' -seed $(SEED) -schedules $(SCHEDULES) -histories $$(( ($(SCHEDULES) + 9) / 10 ))
+
+.PHONY: chaos
+CHAOS ?= 0s
+chaos: nft ## real nodes, Redis, Valkey and writers under faults, for two minutes; needs root. CHAOS=2h for longer, SEED, ONLY, RS=1 for redis-sentinel
+	@$(GO) run ./test/chaos -check
+	$(GO) build -tags $(TAGS) -ldflags '$(LDFLAGS)' -o bin/ ./cmd/sentineld ./cmd/sentinelctl ./test/chaos
+	@servers=$$(scripts/get-servers.sh) && bin/chaos -for $(CHAOS) -seed $(SEED) -only '$(ONLY)' $(if $(RS),-redis-sentinel) $$servers
+
 .PHONY: test-compose
 test-compose: ## deploy/compose by the real docker-compose; as root, on Debian, with micromamba
 	test/kube/lab.sh get
@@ -150,6 +163,7 @@ test-servers: ## the heart of e2e with real servers of five versions, which are 
 	@set -e; servers=$$(scripts/get-servers.sh); for dir in $$servers; do \
 		$$dir/redis-server --version; \
 		PATH=$$dir:$$PATH $(GO) test -count 1 -v -timeout 6m -run '$(HEART)' ./test/e2e; \
+		PATH=$$dir:$$PATH $(GO) test -count 1 -v -run '^TestDemotionKeepsOffsets$$' ./detector/instance; \
 	done
 	@set -e; for upgrade in bookworm-redis:trixie-redis trixie-valkey:sid-valkey; do \
 		echo "roll from $${upgrade%:*} to $${upgrade#*:}"; \
@@ -180,6 +194,10 @@ bench-switchover: redis ## what planned switchovers cost those who write, into d
 .PHONY: bench-proxy
 bench-proxy: redis clients ## clients that know one address, through a proxy and through HAProxy, into docs/benchmarks.md; ROUNDS=5 by default
 	$(GO) run ./test/bench -proxy -rounds $(or $(ROUNDS),5) -write docs/benchmarks.md
+
+.PHONY: mutants
+mutants: ## deliberate faults, one at a time, each of which a test must catch; writes test/mutants/README.md. ONLY=text for some
+	$(GO) run ./test/mutants -only '$(ONLY)'
 
 .PHONY: fuzz
 fuzz: ## each fuzz target for FUZZTIME

@@ -1,0 +1,99 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"strings"
+	"syscall"
+)
+
+// leftOut is a test that fails at nearly any change of raftfsm, without saying which promise is broken.
+const leftOut = "^TestKeptReleases$"
+
+var errSurvived = errors.New("no test fails")
+
+// source returns the file of m, in the module at root, with the fault in it.
+func (m mutant) source(root string) (string, error) {
+	data, err := os.ReadFile(filepath.Join(root, m.file))
+	if err != nil {
+		return "", err
+	}
+	if n := strings.Count(string(data), m.text); n != 1 {
+		return "", fmt.Errorf("%s has %q %d times, want once: bring test/mutants/mutants.go up to date", m.file, m.text, n)
+	}
+	return strings.Replace(string(data), m.text, m.replacement, 1), nil
+}
+
+// tests returns the package whose tests must catch m: its own. The tests of failover are those of the pure packages below it too.
+func (m mutant) tests() string {
+	dir := path.Dir(m.file)
+	if strings.HasPrefix(dir, "failover/") && dir != "failover/executor" {
+		return "failover"
+	}
+	return dir
+}
+
+// passes fails unless the tests of a package pass without a fault.
+func passes(ctx context.Context, root, pkg string) error {
+	test, err := firstFailure(ctx, root, pkg)
+	if test != "" {
+		return fmt.Errorf("%s fails without a fault", test)
+	}
+	return err
+}
+
+// try returns the first test that fails with the fault. The compiler reads it from an overlay, so the module's files stay as they are.
+func (m mutant) try(ctx context.Context, root string) (string, error) {
+	source, err := m.source(root)
+	if err != nil {
+		return "", err
+	}
+	dir, err := os.MkdirTemp("", "mutant")
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	faulty, overlay := filepath.Join(dir, filepath.Base(m.file)), filepath.Join(dir, "overlay.json")
+	replace, err := json.Marshal(map[string]map[string]string{"Replace": {m.file: faulty}})
+	if err := errors.Join(err, os.WriteFile(faulty, []byte(source), 0o600), os.WriteFile(overlay, replace, 0o600)); err != nil {
+		return "", err
+	}
+	test, err := firstFailure(ctx, root, m.tests(), "-overlay", overlay)
+	if test == "" && err == nil {
+		return "", errSurvived
+	}
+	return test, err
+}
+
+// firstFailure returns the first test of a package that fails; "" where all pass.
+// A package that fails without a failed test is an error: it does not compile, or its time is over.
+func firstFailure(ctx context.Context, root, pkg string, flags ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, "go", append([]string{"test", "./" + pkg, "-json", "-failfast", "-count", "1", "-skip", leftOut}, flags...)...)
+	cmd.Dir, cmd.Stderr = root, os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that an interrupt ends the test's program too
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) }
+	out, err := cmd.Output()
+	if err == nil {
+		return "", nil
+	}
+	var said strings.Builder
+	for events := json.NewDecoder(bytes.NewReader(out)); ; {
+		var e struct{ Action, Test, Output string }
+		if events.Decode(&e) != nil {
+			return "", fmt.Errorf("go test ./%s: %w\n%s", pkg, err, said.String())
+		}
+		if e.Action == "fail" && e.Test != "" {
+			return e.Test, nil
+		}
+		if e.Test == "" || strings.HasPrefix(e.Output, "panic:") {
+			said.WriteString(e.Output)
+		}
+	}
+}
