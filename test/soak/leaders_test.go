@@ -30,7 +30,22 @@ func leaders(ctx context.Context, l *life) (int, error) {
 	if err := os.Remove(profiles(last.Node)); err != nil {
 		return 0, err
 	}
-	return len(l.nodes) + 2, last.Start(ctx)
+	return len(l.nodes) + 2, last.rejoin(ctx)
+}
+
+// rejoin starts a node, and waits until it names the leader over the test's own connection. That connection refuses calls for up to 0.2 s
+// after the node listens again: gRPC waits so long between two attempts to connect.
+func (n *node) rejoin(ctx context.Context) error {
+	if err := n.Start(ctx); err != nil {
+		return err
+	}
+	return lab.Until(ctx, func(ctx context.Context) error {
+		s, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
+		if err == nil && s.GetLeaderNodeId() == "" {
+			return fmt.Errorf("%s knows no leader", n.Name())
+		}
+		return err
+	})
 }
 
 // lead has a node lead.
