@@ -82,7 +82,6 @@ func (l *life) soak(t *testing.T, k kind, end time.Time, r *result) {
 	for r.n < k.least || time.Now().Add(l.checked).Before(end) {
 		n, err := k.round(ctx, l)
 		if err != nil {
-			r.err = err
 			t.Fatalf("after %d %s: %v", r.n, k.name, err)
 		}
 		r.n += n

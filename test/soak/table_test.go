@@ -13,11 +13,9 @@ type result struct {
 	n             int // that came and went
 	before, after []holding
 	logged        int
-	err           error // of the round that failed
 }
 
-// table shows what each thing left at the node that holds most, as far as that is known. It repeats the errors of rounds, which are far above the
-// nodes' logs.
+// table shows what each thing left at the node that holds most, as far as that is known.
 func table(results []*result) string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', tabwriter.AlignRight)
@@ -34,11 +32,6 @@ func table(results []*result) string {
 		fmt.Fprintf(w, "%d\t\n", r.logged/max(r.n, 1))
 	}
 	_ = w.Flush()
-	for _, r := range results {
-		if r.err != nil {
-			fmt.Fprintf(&b, "%s failed: %v\n", r.kind, r.err)
-		}
-	}
 	return b.String()
 }
 
