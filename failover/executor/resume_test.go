@@ -280,3 +280,51 @@ func (w *harness) decidedBy(id string) int {
 		return c.GetHeader().GetProposer() == id && c.GetReport() == nil && c.GetStateFacts() == nil
 	})
 }
+
+// An instance hangs as the leader dies. The next leader waits for it as long as the deadlines of its control connections, and not for down-after.
+func TestANewLeaderMeetsAnInstanceThatHangs(t *testing.T) {
+	const old, candidate, other = 0, 1, 2
+	for _, c := range []struct {
+		name        string
+		planned     bool
+		dies        Point
+		hangs, want int
+	}{
+		{"another replica, in a failover", false, AfterBegin, other, candidate},
+		{"the candidate, after the master has stepped down", true, AfterDown, candidate, old},
+		{"the old master, after the promotion", true, AfterPromote, old, candidate},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			play(t, func(t *testing.T, w *harness) {
+				all := w.redis(2, "down-after-milliseconds", "30000")
+				all[candidate].SetPriority(1)
+				var fired atomic.Bool
+				var end context.CancelFunc
+				end = w.lead("a", func(p Point) {
+					if p == c.dies && fired.CompareAndSwap(false, true) {
+						w.depose()
+						end()
+					}
+				})
+				w.pass(12 * time.Second)
+				if c.planned {
+					w.mustOrder("a", all[candidate].Addr())
+				} else {
+					all[old].Crash()
+				}
+				w.until("fired", time.Minute, fired.Load)
+				all[c.hangs].Hang()
+				w.pass(800 * time.Millisecond) // the election
+				w.lead("b", nil)
+				want := all[c.want]
+				w.until("a master", 5*time.Second, func() bool { return w.master().Address == want.Addr() && want.State().Master })
+				all[c.hangs].Resume()
+				w.until("converged", time.Minute, w.converged)
+				if w.master().Address != want.Addr() || masters(all) != 1 || w.master().Hold != nil {
+					t.Errorf("want %s as the only master, and no hold; got\n%s", want.Addr(), w.describe())
+				}
+				w.checkEpochs(t)
+			})
+		})
+	}
+}
