@@ -84,7 +84,7 @@ func TestUnreadableUser(t *testing.T) {
 	for name, line := range map[string]string{"default": "user default on >door +later", "ada": "user ada on >hush +@all", "bob": "user eve on nopass +@all"} {
 		r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: name, Line: line}}})
 	}
-	users := SharedUsers(r.node.State())
+	users := sharedUsers(r.node.State())
 	if got := strings.Join(users.Lines(), "\n"); users.Default().Open() || strings.Contains(got, "eve") || strings.Count(got, " off ") != 2 {
 		t.Errorf("got\n%s; want open false, no %q in it", got, "eve")
 	}

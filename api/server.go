@@ -103,6 +103,11 @@ type Server struct {
 	watches     sync.Map // of *admitted
 	// lookupHost returns the addresses of a host name.
 	lookupHost func(ctx context.Context, host string) ([]string, error)
+	// shared are the users of the cluster as access has them.
+	shared struct {
+		sync.Mutex
+		users []raftfsm.User
+	}
 
 	scriptsReconfig bool
 	checkScript     func(path string) error

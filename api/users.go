@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -13,9 +14,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// SharedUsers returns the users of the whole cluster. A user whose rules this version cannot read is off, and not left out: without its
+// sharedUsers returns the users of the whole cluster. A user whose rules this version cannot read is off, and not left out: without its
 // line the default user would need no password.
-func SharedUsers(st *raftfsm.State) acl.Users {
+func sharedUsers(st *raftfsm.State) acl.Users {
 	var users acl.Users
 	for _, u := range st.Users() {
 		read, err := acl.Parse(u.Line)
@@ -57,7 +58,7 @@ func (s *Server) SetUser(ctx context.Context, req *sentinelv1.SetUserRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	shared := SharedUsers(base)
+	shared := sharedUsers(base)
 	u, _ := shared.Get(name)
 	if !shared.Defines(name) && name != acl.DefaultUser {
 		u = acl.New(name)
@@ -73,7 +74,7 @@ func (s *Server) SetUser(ctx context.Context, req *sentinelv1.SetUserRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	s.shareUsers(out, req.GetValidateOnly())
+	s.ShareUsers()
 	s.record(ctx, "set user "+name, "", out, req.GetValidateOnly())
 	return &sentinelv1.SetUserResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, User: s.userMessage(next),
@@ -96,15 +97,19 @@ func (s *Server) RemoveUser(ctx context.Context, req *sentinelv1.RemoveUserReque
 	if err != nil {
 		return nil, err
 	}
-	s.shareUsers(out, req.GetValidateOnly())
+	s.ShareUsers()
 	s.record(ctx, "remove user "+req.GetName(), "", out, req.GetValidateOnly())
 	return &sentinelv1.RemoveUserResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed}, nil
 }
 
-// shareUsers puts a change into effect on this node before it is answered.
-func (s *Server) shareUsers(o outcome, validate bool) {
-	if !validate {
-		s.access.Share(SharedUsers(o.st))
+// ShareUsers lets the users of the node's present state log in. It is called after each change of the state, and before a change of users is answered.
+// It reads the state under its lock, so that a caller who comes late does not bring back a user that was removed meanwhile.
+func (s *Server) ShareUsers() {
+	s.shared.Lock()
+	defer s.shared.Unlock()
+	if st := s.node.State(); !s.access.Known() || !slices.Equal(st.Users(), s.shared.users) {
+		s.shared.users = st.Users()
+		s.access.Share(sharedUsers(st))
 	}
 }
 

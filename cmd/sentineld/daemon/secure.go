@@ -7,13 +7,10 @@ import (
 	"crypto/x509"
 	"errors"
 	"net"
-	"slices"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
-	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
 )
 
@@ -134,16 +131,11 @@ func (d *Daemon) usersFile() string { return cmp.Or(d.live.Load().ACLFile, d.opt
 
 // sharesUsers keeps the users of the whole cluster up to date on this node.
 func (d *Daemon) sharesUsers(ctx context.Context) error {
-	var known []raftfsm.User
 	for {
 		changed := d.node.Changed()
-		st, _, err := d.node.Local() // an error: it has no state yet, or an old one
-		if errors.Is(err, node.ErrRemoved) {
-			st, err = d.node.State(), nil // its last one
-		}
-		if err == nil && (!d.access.Known() || !slices.Equal(st.Users(), known)) {
-			known = st.Users()
-			d.access.Share(api.SharedUsers(st))
+		// A node that was removed keeps the users of its last state. Another error means that it has no state yet, or an old one.
+		if _, _, err := d.node.Local(); err == nil || errors.Is(err, node.ErrRemoved) {
+			d.api.ShareUsers()
 		}
 		var again <-chan time.Time
 		if !d.access.Known() {

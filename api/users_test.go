@@ -1,0 +1,50 @@
+package api
+
+import (
+	"context"
+	"testing"
+
+	"github.com/raftsentinel/raftsentinel/api/access"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// interrupted is a node at which something else happens, once, after a caller has proposed and has read the state.
+type interrupted struct {
+	Node
+	proposed  bool
+	meanwhile func()
+}
+
+func (n *interrupted) Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
+	n.proposed = true
+	return n.Node.Propose(ctx, c)
+}
+
+func (n *interrupted) State() *raftfsm.State {
+	st := n.Node.State()
+	if do := n.meanwhile; n.proposed && do != nil {
+		n.meanwhile = nil
+		do()
+	}
+	return st
+}
+
+// A user is removed while the change that made it is not answered yet. That change does not bring it back.
+func TestTwoChangesOfUsersAtOnce(t *testing.T) {
+	n := &interrupted{}
+	r := newHarness(t, func(o *Options) { n.Node, o.Node, o.Access = o.Node, n, access.New(o.Log) })
+	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}})
+	n.meanwhile = func() {
+		if out, err := r.server.RemoveUser(t.Context(), &sentinelv1.RemoveUserRequest{Name: "ada"}); !out.GetChanged() {
+			t.Errorf("ada was not removed: %v", err)
+		}
+	}
+	if _, err := r.server.SetUser(t.Context(), &sentinelv1.SetUserRequest{Name: "ada", Rules: []string{"on", ">hush", "+@all"}}); err != nil {
+		t.Fatal(err)
+	}
+	if r.server.access.Users().Defines("ada") {
+		t.Error("ada is removed from the cluster, and may log in on this node")
+	}
+}
