@@ -38,12 +38,11 @@ func hooks(ctx context.Context, l *life) (int, error) {
 		return 0, err
 	}
 	script, none := l.file("script"), ""
+	// One change for each poll: so the nodes log no more in a round on a faster machine.
 	err = lab.Until(ctx, func(ctx context.Context) error {
-		for range n {
-			timeout := int64(300000 + l.next())
-			if err := l.set(ctx, lab.MasterName, &sentinelv1.MasterOptions{NotificationScript: &script, FailoverTimeoutMs: &timeout}); err != nil {
-				return err
-			}
+		timeout := int64(300000 + l.next())
+		if err := l.set(ctx, lab.MasterName, &sentinelv1.MasterOptions{NotificationScript: &script, FailoverTimeoutMs: &timeout}); err != nil {
+			return err
 		}
 		size, err := os.Stat(ran)
 		if err != nil || size.Size() < int64(n*len(l.nodes)) || posted.Load() < n {
