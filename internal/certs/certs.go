@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -37,7 +38,11 @@ type Files struct {
 }
 
 // Store gives TLS configurations that always go by the certificates that were read last.
-type Store struct{ now atomic.Pointer[material] }
+type Store struct {
+	now atomic.Pointer[material]
+	// reading is held while files are read and put to use. Else a refresh could bring back the files that Use has just replaced.
+	reading sync.Mutex
+}
 
 // material is what the files held.
 type material struct {
@@ -56,6 +61,12 @@ func New(f Files) (*Store, error) {
 // Use has other files count for all connections from now on. After an error those of before do, and so they do where the new certificate has ended and
 // theirs has not.
 func (s *Store) Use(f Files) error {
+	s.reading.Lock()
+	defer s.reading.Unlock()
+	return s.use(f)
+}
+
+func (s *Store) use(f Files) error {
 	m, err := read(f)
 	if err != nil {
 		return err
@@ -70,11 +81,13 @@ func (s *Store) Use(f Files) error {
 
 // Refresh reads the files anew where one of them has changed, and reports whether one has.
 func (s *Store) Refresh() (changed bool, err error) {
+	s.reading.Lock()
+	defer s.reading.Unlock()
 	m := s.now.Load()
 	if slices.Equal(m.stamps, stampsOf(m.files)) {
 		return false, nil
 	}
-	return true, s.Use(m.files)
+	return true, s.use(m.files)
 }
 
 // Ends is when the first of the node's own certificates ends, or the authority that it is checked by; zero for none.

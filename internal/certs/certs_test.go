@@ -313,3 +313,22 @@ func TestEndOfTheAuthority(t *testing.T) {
 		t.Errorf("got an end in %v, want that of the authority, in 5 days", got)
 	}
 }
+
+// A rotation changes the old files, and a reload names new ones while those are read anew. The new ones stay.
+func TestRefreshDoesNotUndoUse(t *testing.T) {
+	old, next := issue(t, t.TempDir(), "old"), issue(t, t.TempDir(), "new")
+	for round := range 200 {
+		s := open(t, old)
+		if err := os.Chtimes(old.Server.Cert, time.Time{}, time.Unix(int64(round+1), 0)); err != nil {
+			t.Fatal(err)
+		}
+		refreshed := make(chan error)
+		go func() { _, err := s.Refresh(); refreshed <- err }()
+		if err := errors.Join(s.Use(next), <-refreshed); err != nil {
+			t.Fatal(err)
+		}
+		if got := s.now.Load().files.Server; got != next.Server {
+			t.Fatalf("round %d: %s is in use; want %s", round, got.Cert, next.Server.Cert)
+		}
+	}
+}
