@@ -74,8 +74,10 @@ type Daemon struct {
 	config     *conf.Config
 	live       atomic.Pointer[conf.Config]
 	options    Options
-	changing   sync.Mutex // guards host, and is held where live is changed
-	host       string     // what is announced
+	changing   sync.Mutex    // guards host, and is held where live is changed
+	host       string        // what is announced
+	readings   atomic.Uint64 // numbers the readings of the file by SIGHUP and ACL LOAD
+	usersRead  uint64        // the reading whose users are in effect; changing guards it
 	output     *logSink
 	began      time.Time
 	level      slog.LevelVar

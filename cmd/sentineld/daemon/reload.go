@@ -33,6 +33,7 @@ func (d *Daemon) reload(ctx context.Context) (done bool) {
 	if d.options.Reload == nil {
 		return true
 	}
+	reading := d.readings.Add(1)
 	next, warnings, err := d.options.Reload()
 	for _, w := range warnings {
 		d.log.Warn("configuration", "warning", w.String())
@@ -44,7 +45,7 @@ func (d *Daemon) reload(ctx context.Context) (done bool) {
 		return false
 	}
 	if err == nil {
-		err = d.adopt(ctx, next)
+		err = d.adopt(ctx, next, reading)
 	}
 	if err != nil {
 		d.log.Error("configuration not reloaded, nothing changed", "error", err)
@@ -54,6 +55,7 @@ func (d *Daemon) reload(ctx context.Context) (done bool) {
 
 // readUsers reads the users of the ACL file anew, and nothing else of the configuration.
 func (d *Daemon) readUsers() error {
+	reading := d.readings.Add(1)
 	next, _, err := d.options.Reload()
 	if err != nil {
 		return err
@@ -62,9 +64,18 @@ func (d *Daemon) readUsers() error {
 	defer d.changing.Unlock()
 	after := *d.live.Load()
 	after.Users = next.Users
-	d.live.Store(&after)
-	d.access.Set(next.Users)
+	d.setLive(&after, reading)
 	return nil
+}
+
+// setLive puts into effect what a reading of the file gave. The users stay where they are of a reading that began later. The caller holds changing.
+func (d *Daemon) setLive(c *conf.Config, reading uint64) {
+	if reading < d.usersRead {
+		c.Users = d.live.Load().Users
+	}
+	d.usersRead = max(d.usersRead, reading)
+	d.live.Store(c)
+	d.access.Set(c.Users)
 }
 
 // rotate opens the present log file anew.
@@ -82,7 +93,7 @@ func (d *Daemon) rotate() {
 }
 
 // adopt carries out the differences between the present and the next configuration: first everything that can fail, then the rest.
-func (d *Daemon) adopt(ctx context.Context, next *conf.Config) (err error) {
+func (d *Daemon) adopt(ctx context.Context, next *conf.Config, reading uint64) (err error) {
 	before := d.live.Load()
 	after := reloadable(before, next)
 	var opened []io.Closer
@@ -141,8 +152,7 @@ func (d *Daemon) adopt(ctx context.Context, next *conf.Config) (err error) {
 	}
 	d.changing.Lock()
 	d.level.Set(levelOf(after.LogLevel))
-	d.live.Store(&after)
-	d.access.Set(after.Users)
+	d.setLive(&after, reading)
 	d.proxy.Set(d.proxySettings(&after))
 	d.node.AnnounceRESP(sentinelAddr(&after, host))
 	d.host = host

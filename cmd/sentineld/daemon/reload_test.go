@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 	"weak"
 
@@ -109,6 +110,8 @@ type fileOfTest struct {
 	config   *conf.Config
 	warnings []conf.Warning
 	err      error
+	// after happens once, when the file has been read and its reader has not gone on yet.
+	after func()
 }
 
 func (f *fileOfTest) set(c *conf.Config, err error, warnings ...conf.Warning) {
@@ -119,8 +122,13 @@ func (f *fileOfTest) set(c *conf.Config, err error, warnings ...conf.Warning) {
 
 func (f *fileOfTest) read() (*conf.Config, []conf.Warning, error) {
 	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.config, f.warnings, f.err
+	c, warnings, err, after := f.config, f.warnings, f.err, f.after
+	f.after = nil
+	f.mu.Unlock()
+	if after != nil {
+		after()
+	}
+	return c, warnings, err
 }
 
 // reloaded is a node that is made to read configurations of the test.
@@ -301,6 +309,33 @@ func TestRefusedReloadKeepsTheCertificate(t *testing.T) {
 		}
 		r.end()
 	})
+}
+
+// TestSlowReadingOfUsers: a user is taken out of the file and ACL LOAD is answered, while an earlier reading is under way. That one does not bring the user back.
+func TestSlowReadingOfUsers(t *testing.T) {
+	for name, slow := range map[string]func(*reloaded) bool{
+		"SIGHUP":   func(r *reloaded) bool { return r.reload(context.Background()) },
+		"ACL LOAD": func(r *reloaded) bool { return r.readUsers() == nil },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, w *harness) {
+				r := w.reloadable("user ada on >hush +@all")
+				synctest.Wait()
+				r.file.mu.Lock()
+				r.file.after = func() {
+					r.file.set(w.config(1, 1), nil)
+					if err := r.readUsers(); err != nil {
+						t.Error(err)
+					}
+				}
+				r.file.mu.Unlock()
+				if done, back := slow(r), r.access.Users().Defines("ada"); !done || back {
+					t.Errorf("done: %v, ada may log in: %v; want true, false", done, back)
+				}
+				r.end()
+			})
+		})
+	}
 }
 
 // TestReloadOfTheRest: a reload also changes the log file and the scripts that may run, and logs what it does not change.
