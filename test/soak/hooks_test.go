@@ -45,8 +45,11 @@ func hooks(ctx context.Context, l *life) (int, error) {
 			return err
 		}
 		size, err := os.Stat(ran)
-		if err != nil || size.Size() < int64(n*len(l.nodes)) || posted.Load() < n {
-			return fmt.Errorf("scripts have run %d times, and %d events were posted, %w", size.Size(), posted.Load(), err)
+		if err != nil {
+			return err
+		}
+		if size.Size() < int64(n*len(l.nodes)) || posted.Load() < n {
+			return fmt.Errorf("scripts have run %d times, and %d events were posted", size.Size(), posted.Load())
 		}
 		return nil
 	})
