@@ -211,6 +211,14 @@ func TestBehind(t *testing.T) {
 			m.InfoAt, r.Info.Offset = m.InfoAt.Add(-50*time.Millisecond), 5000
 			m.Info.Replicas = []detector.ReplicaLine{{Addr: addr(2), State: "wait_bgsave", Offset: 990}}
 		}, -1, 2000, raftfsm.Loss{Kind: raftfsm.LossUnknown}},
+		{"it lists it, and has no acknowledgement since it connected", func(m, r *detector.Observation) {
+			m.InfoAt, r.Info.Offset = m.InfoAt.Add(-50*time.Millisecond), 5000
+			m.Info.Replicas = []detector.ReplicaLine{{Addr: addr(2), State: "online", Offset: 0}}
+		}, -1, 2000, raftfsm.Loss{Kind: raftfsm.LossUnknown}},
+		{"it lists it, and had no writes yet", func(m, r *detector.Observation) {
+			m.InfoAt, m.Info.Offset, r.Info.Offset = m.InfoAt.Add(-50*time.Millisecond), 0, 5000
+			m.Info.Replicas = []detector.ReplicaLine{{Addr: addr(2), State: "online", Offset: 0}}
+		}, 0, 2000, raftfsm.Loss{Kind: raftfsm.LossLowerBound}},
 		{"it lists it, and gives no answer any more", func(m, r *detector.Observation) {
 			m.InfoAt, m.Down, r.Info.Offset = m.InfoAt.Add(-50*time.Millisecond), true, 5000
 			m.Info.Replicas = []detector.ReplicaLine{{Addr: addr(2), State: "online", Offset: 990}}

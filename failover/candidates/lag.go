@@ -12,6 +12,7 @@ import (
 // read at the same moment. Where the master was read later, what it says of the replica counts too, lest what was written in
 // between passes for a lag. Where the replica was, and is ahead of what was read of the master, only the master's own word on
 // the replica is left, of a master that answers and was read at most maxAge ago: how far the master has come since, nobody knows.
+// A master lists a replica that has just connected at offset 0, until its first acknowledgement: that says nothing.
 func Behind(a raftfsm.Addr, master, replica detector.Observation, now time.Time, maxAge time.Duration) int64 {
 	m, r := master.Info, replica.Info
 	if m == nil || r == nil || m.Offset < 0 || r.Offset < 0 || !r.History().SameHistory(m.History()) {
@@ -23,10 +24,11 @@ func Behind(a raftfsm.Addr, master, replica detector.Observation, now time.Time,
 	if later && listed {
 		has = max(has, line.Offset)
 	}
+	acknowledged := listed && line.State == observed.Online && (line.Offset > 0 || m.Offset == 0)
 	switch {
 	case has <= m.Offset:
 		return m.Offset - has
-	case !later && listed && line.State == observed.Online && line.Offset <= m.Offset && !master.Down && now.Sub(master.InfoAt) <= maxAge:
+	case !later && acknowledged && line.Offset <= m.Offset && !master.Down && now.Sub(master.InfoAt) <= maxAge:
 		return m.Offset - line.Offset
 	}
 	return -1
