@@ -2,12 +2,14 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -40,6 +42,8 @@ type cluster struct {
 	// checks is what CheckFailovers answers; nil on a node of a version that does not know it.
 	checks  []*sentinelv1.FailoverCheck
 	explain *sentinelv1.ExplainMasterResponse
+	// explainOnce is answered once, in the place of explain.
+	explainOnce atomic.Pointer[sentinelv1.ExplainMasterResponse]
 	// diagnosis comes in as many messages; bundle likewise, and after it bundleErr.
 	diagnosis []*sentinelv1.DiagnoseResponse
 	bundle    []*sentinelv1.CollectBundleResponse
@@ -316,7 +320,7 @@ func (c *cluster) CheckFailovers(ctx context.Context, q *sentinelv1.CheckFailove
 }
 
 func (c *cluster) ExplainMaster(ctx context.Context, q *sentinelv1.ExplainMasterRequest) (*sentinelv1.ExplainMasterResponse, error) {
-	return c.explain, c.note(ctx, q, q.GetConsistency())
+	return cmp.Or(c.explainOnce.Swap(nil), c.explain), c.note(ctx, q, q.GetConsistency())
 }
 
 func (c *cluster) ListFailovers(ctx context.Context, q *sentinelv1.ListFailoversRequest) (*sentinelv1.ListFailoversResponse, error) {

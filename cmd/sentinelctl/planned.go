@@ -73,9 +73,11 @@ func (a *app) awaitInSync(ctx context.Context, name string, wanted func(address 
 			if goal < 0 && c.GetBehindBytes() >= 0 {
 				goal = c.GetOffsetBytes() + c.GetBehindBytes()
 			}
+			// The goal lies beyond the master's offset where the lag was told by an old acknowledgement. A replica that lacks nothing need not reach it.
+			caughtUp := c.GetBehindBytes() == 0 || goal >= 0 && c.GetOffsetBytes() >= goal
 			// The leader has just read the replica, and says nothing of its link where the priority is 0. The asked node's reading may be 10 s old.
 			o := in.GetObservation()
-			if c.GetRejection() == "priority" && !o.GetLinkUp() || o.GetRunId() != c.GetRunId() || goal < 0 || c.GetOffsetBytes() < goal {
+			if c.GetRejection() == "priority" && !o.GetLinkUp() || o.GetRunId() != c.GetRunId() || !caughtUp {
 				return notYet("replica %s of %s does not have everything; see sentinelctl replicas %s", at, name, text.Args(name))
 			}
 		}

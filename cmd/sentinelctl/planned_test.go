@@ -32,3 +32,41 @@ func TestRollSaysWhichMaintenanceIsLeft(t *testing.T) {
 		t.Errorf("got %v and %q; want an error and %q", err, &said, want)
 	}
 }
+
+func TestAwaitInSync(t *testing.T) {
+	says := func(offset, behind int64) *sentinelv1.ExplainMasterResponse {
+		return &sentinelv1.ExplainMasterResponse{PlannedCandidates: []*sentinelv1.Candidate{{
+			Address: &sentinelv1.Address{Host: "10.0.0.2", Port: 6379}, OffsetBytes: offset, BehindBytes: behind,
+		}}}
+	}
+	for _, c := range []struct {
+		name        string
+		first, then *sentinelv1.ExplainMasterResponse
+		ends        bool
+	}{
+		{"it has what the master had, and writes go on", says(900, 100), says(1000, 70), true},
+		{"an old acknowledgement told its lag, and writes have ended", says(1000, 400), says(1000, 0), true},
+		{"it still lacks some of what the master had", says(900, 100), says(960, 10), false},
+		{"its lag is not known", says(1000, -1), says(2000, -1), false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			nodes := &cluster{masters: []*sentinelv1.Master{{Name: "m"}}, explain: c.then}
+			nodes.explainOnce.Store(c.first)
+			a := &app{}
+			a.set.endpoints, a.set.timeout = nodes.serve(t), time.Minute
+			defer a.close()
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			asked := 0
+			_, err := a.awaitInSync(ctx, "m", func(string) bool {
+				if asked++; asked == 3 {
+					cancel()
+				}
+				return true
+			})
+			if ended := err == nil && asked == 2; ended != c.ends || !c.ends && !errors.Is(err, context.Canceled) {
+				t.Errorf("got %v after %d answers; want an end with the second: %v", err, asked, c.ends)
+			}
+		})
+	}
+}
