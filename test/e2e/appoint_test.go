@@ -191,7 +191,7 @@ func emptied(s *group) {
 	master, replica := s.servers[0], s.servers[1]
 	x := (&group{lab: s.lab, name: "dump"}).add(harness.RedisOptions{Name: "dump"})
 	s.must(x.client.Set(s.t.Context(), "old", 1, 0).Err())
-	s.must(x.client.Save(s.t.Context()).Err())
+	s.save(x)
 	dump, err := os.ReadFile(filepath.Join(x.Dir(), "dump.rdb"))
 	s.must(err)
 	s.knownFiles()

@@ -84,7 +84,7 @@ func TestReplicaThatLacksWrites(t *testing.T) {
 		{"power loss, and the replica is back first with an old dump", 1, onDisk, func(s *group, master, replica *server) {
 			s.must(replica.client.ConfigSet(s.t.Context(), "appendonly", "no").Err())
 			s.must(replica.client.ConfigRewrite(s.t.Context()).Err())
-			s.must(replica.client.Save(s.t.Context()).Err())
+			s.save(replica)
 			s.write(master)
 			s.must(harness.KillAll(master.Process, replica.Process))
 			s.must(replica.Restart(s.t.Context()))

@@ -127,7 +127,7 @@ func TestRestartWithTheLastDump(t *testing.T) {
 	master := s.servers[0]
 	s.fill(master)
 	for round := range rounds(t, 2) {
-		l.must(master.client.Save(t.Context()).Err())
+		s.save(master)
 		pipe := master.client.Pipeline()
 		pipe.Set(t.Context(), "kept-0", round+1, 0)
 		pipe.Do(t.Context(), "WAIT", 2, 0)
@@ -149,7 +149,7 @@ func TestRestartWithAnOldFile(t *testing.T) {
 	s := l.newGroup("old", groupOptions{config: usualCopies, downAfter: 30 * time.Second})
 	master, other := s.servers[0], s.servers[1]
 	l.must(master.client.Set(t.Context(), "early", 1, 0).Err())
-	l.must(master.client.Save(t.Context()).Err())
+	s.save(master)
 	for _, to := range []*server{other, master} {
 		l.ctl(l.nodes[0], 0, "switchover", s.name, "--to", to.at)
 		s.settled(to)

@@ -14,6 +14,12 @@ import (
 // written is how many keys the groups of these tests have.
 const written = 500
 
+// save has a server write its dump. Redis refuses that until it has reaped the process of a full copy, up to 0.1 s after the copy has ended.
+func (s *group) save(v *server) {
+	s.t.Helper()
+	s.eventually(v.Name()+" has saved", soon, func(ctx context.Context) error { return v.client.Save(ctx).Err() })
+}
+
 // fill writes keys, and waits until every replica has them in its append-only file.
 func (s *group) fill(master *server) {
 	s.t.Helper()
