@@ -171,23 +171,25 @@ func (p *proxy) await(client net.Conn) {
 	}
 }
 
-// inodeOf finds the socket that is bound to one port and connected to another.
+// inodeOf finds the socket that is bound to one port and connected to another. The proxy's traffic waits meanwhile, and tests leave thousands of
+// closed sockets in the table: so only lines with both ports are split.
 func inodeOf(local, remote int) string {
 	f, err := os.Open("/proc/net/tcp")
 	if err != nil {
 		return ""
 	}
 	defer func() { _ = f.Close() }()
-	for r := bufio.NewReader(f); ; {
-		line, err := r.ReadString('\n')
-		w := strings.Fields(line)
-		if len(w) > 9 && strings.HasSuffix(w[1], fmt.Sprintf(":%04X", local)) && strings.HasSuffix(w[2], fmt.Sprintf(":%04X", remote)) {
+	from, to := fmt.Sprintf(":%04X", local), fmt.Sprintf(":%04X", remote)
+	for lines := bufio.NewScanner(f); lines.Scan(); {
+		line := lines.Text()
+		if !strings.Contains(line, from) || !strings.Contains(line, to) {
+			continue
+		}
+		if w := strings.Fields(line); len(w) > 9 && strings.HasSuffix(w[1], from) && strings.HasSuffix(w[2], to) {
 			return w[9]
 		}
-		if err != nil {
-			return ""
-		}
 	}
+	return ""
 }
 
 func TestProxyKnowsItsClients(t *testing.T) {
