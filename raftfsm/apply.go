@@ -142,6 +142,12 @@ func (d *draft) apply(c *raftlogv1.Command) verdict {
 		return d.await(op.Await)
 	case *raftlogv1.Command_MarkDrill:
 		return d.markDrill(op.MarkDrill)
+	case *raftlogv1.Command_Quarantine:
+		return d.quarantine(op.Quarantine)
+	case *raftlogv1.Command_EndQuarantine:
+		return d.endQuarantine(op.EndQuarantine)
+	case *raftlogv1.Command_Guess:
+		return d.guess(op.Guess)
 	case *raftlogv1.Command_Delivered:
 		return d.deliver(op.Delivered)
 	}
@@ -223,6 +229,7 @@ func (d *draft) commit() {
 		if d.s.level >= 9 {
 			m.acceptReplaced()
 		}
+		m.expireWaivers(before)
 		d.own(before, m)
 		d.note(name)
 		entered = append(entered, m)
@@ -240,7 +247,7 @@ func (d *draft) note(name string) {
 func same(a, b *Master) bool {
 	return a.Generation == b.Generation && a.Address == b.Address && a.Epoch == b.Epoch &&
 		a.ODown == b.ODown && a.Failover == b.Failover && a.Pause == b.Pause && a.Hold == b.Hold && a.Enforce == b.Enforce && a.Restored == b.Restored && a.Fence == b.Fence && a.Await == b.Await && a.Unverified == b.Unverified &&
-		a.AutomaticAtMs == b.AutomaticAtMs && a.AutomaticBeforeMs == b.AutomaticBeforeMs &&
+		a.AutomaticAtMs == b.AutomaticAtMs && a.AutomaticBeforeMs == b.AutomaticBeforeMs && a.Guessed == b.Guessed && slices.Equal(a.Lineage, b.Lineage) &&
 		slices.Equal(a.Instances, b.Instances) && slices.Equal(a.Votes, b.Votes) && slices.Equal(a.Conflicts, b.Conflicts) && slices.Equal(a.OwnLimits, b.OwnLimits) &&
 		slices.Equal(a.History, b.History) && a.Options.Equal(b.Options)
 }

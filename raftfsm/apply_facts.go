@@ -30,13 +30,14 @@ func (d *draft) stateFacts(c *raftlogv1.StateFacts) verdict {
 		a := AddrOf(p)
 		in, known := e.Instance(a)
 		candidate := e.Failover != nil && e.Failover.To == a
-		if known && in.Unconfirmed && a != e.Address && !candidate && !e.Restored {
+		if known && in.Unconfirmed && a != e.Address && !candidate && !e.Restored && in.Quarantine == nil {
 			d.drop(e, a, "")
 		}
 		if d.s.level >= 9 && slices.ContainsFunc(e.Conflicts, func(c Conflict) bool { return c.Addr == a }) {
 			e.Conflicts = slices.DeleteFunc(slices.Clone(e.Conflicts), func(c Conflict) bool { return c.Addr == a })
 		}
 	}
+	e.extendLineage(c.GetBranch())
 	d.recount(e)
 	return done()
 }
@@ -88,11 +89,11 @@ func (d *draft) makeRoom(m *Master, a Addr) bool {
 	return true
 }
 
-// longestDown returns the replica that as many voters as the quorum hold down, and the first of them longest. One that a failover is about stays.
+// longestDown returns the replica that as many voters as the quorum hold down, and the first of them longest. One that a failover is about stays, and so does a quarantined one.
 func (s *State) longestDown(m *Master) (longest Addr, ok bool) {
 	var since int64
 	for _, in := range m.Replicas() {
-		if f := m.Failover; f != nil && (f.From == in.Addr || f.To == in.Addr) || s.DownVotes(m, in.Addr) < m.Options.Quorum {
+		if f := m.Failover; f != nil && (f.From == in.Addr || f.To == in.Addr) || in.Quarantine != nil || s.DownVotes(m, in.Addr) < m.Options.Quorum {
 			continue
 		}
 		votes := m.VotesAgainst(in.Addr)

@@ -33,7 +33,7 @@ func (d *draft) beginFailover(c *raftlogv1.BeginFailover) verdict {
 		Reason: clip(c.GetReason()), Votes: m.VotesAgainst(m.Address), Candidates: each(c.GetCandidates(), candidateOf),
 		Leader: d.head.GetProposer(), Replaces: c.GetReplaces(), OldOffset: c.GetOldOffset(), OldOffsetAgeMs: c.GetOldOffsetAgeMs(),
 		OldReplID: c.GetOldReplId(), ODownAtMs: m.ODownAtMs, BegunIndex: d.index, BegunAtMs: d.head.GetProposedAtMs(),
-		MaxWaitMs: c.GetMaxWaitMs(), LostRunID: c.GetLostRunId(),
+		MaxWaitMs: c.GetMaxWaitMs(), LostRunID: c.GetLostRunId(), Dropped: droppedOf(c.DroppedMs),
 	}
 	if d.s.level >= 3 {
 		e.Failover.Actor = clip(d.head.GetActor())
@@ -71,6 +71,8 @@ func (d *draft) mayBegin(m *Master, c *raftlogv1.BeginFailover) verdict {
 		return refuse(BadCandidate, "%s is no replica of %s", to, m.Name)
 	case m.InMaintenance(to):
 		return refuse(BadCandidate, "%s is in maintenance", to)
+	case m.Quarantined(to) && c.GetKind() != KindForced:
+		return refuse(BadCandidate, "%s is quarantined", to)
 	case automatic && !lost && m.Fence != nil && !m.Fence.Counts(to):
 		return refuse(BadCandidate, "master %s may take writes without %s", m.Name, to)
 	case c.GetKind() == KindPlanned && m.IsODown():
@@ -147,6 +149,7 @@ func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) verdict {
 	}
 	d.emitOn(e, EventPromoted, to, Event{Epoch: f.Epoch, OffsetMs: f.atMs()})
 	d.install(e, from, to)
+	e.extendLineage(c.GetBranch())
 	return done()
 }
 

@@ -194,6 +194,9 @@ func (d *draft) set(c *raftlogv1.Set) verdict {
 	for _, v := range c.GetOptions() {
 		d.emitOn(e, EventSet, e.Address, Event{Detail: optionText(v)})
 	}
+	if !opts.Quarantine {
+		d.endQuarantines(e)
+	}
 	if !opts.sameDetection(m.Options) {
 		d.newGeneration(e)
 	}
@@ -235,7 +238,7 @@ func (d *draft) reset(c *raftlogv1.Reset) verdict {
 		d.newGeneration(e)
 		e.Instances = slices.Clone(e.Instances)
 		for i := range e.Instances {
-			e.Instances[i].Unconfirmed = e.Instances[i].Addr != e.Address
+			e.Instances[i].Unconfirmed = e.Instances[i].Addr != e.Address && e.Instances[i].Quarantine == nil
 		}
 		e.Conflicts = nil
 		d.emitOn(e, EventReset, e.Address, Event{})
@@ -328,6 +331,9 @@ func (d *draft) resume(c *raftlogv1.Resume) verdict {
 	if moves {
 		d.moveTo(e, to, "adopted by hand")
 	}
+	if (moves || e.Enforce) && d.s.level >= QuarantineLevel {
+		d.waiveOthers(e, m)
+	}
 	return done()
 }
 
@@ -378,6 +384,8 @@ func (d *draft) adopt(c *raftlogv1.Adopt) verdict {
 		return refuse(NotFound, "%s is not an instance of master %s", to, m.Name)
 	case to == m.Address:
 		return done()
+	case m.Quarantined(to):
+		return refuse(BadCandidate, "%s is quarantined", to)
 	case d.s.level >= 2 && d.s.DownVotes(m, to) >= m.Options.Quorum:
 		return refuse(BadCandidate, "%s is itself seen as down by %d nodes", to, d.s.DownVotes(m, to))
 	}
@@ -409,11 +417,16 @@ func (d *draft) install(m *Master, from, to Addr) {
 			d.put(m, in)
 		}
 	}
+	d.voidWaivers(m)
 	m.Address, m.Fence, m.Await = to, nil, nil
 	m.ODown, m.ODownAtMs = 0, 0
 	m.Enforce, m.Restored, m.Unverified = false, false, false
 	if in, _ := m.Instance(to); in.Maintenance != nil {
 		d.over(m, in)
+	}
+	if in, _ := m.Instance(to); in.Quarantine != nil {
+		d.release(m, in, WaiverNone, "it was promoted")
+		d.waiveOthers(m, m)
 	}
 	d.newGeneration(m)
 	d.emitOn(m, EventSwitch, to, Event{Epoch: m.Epoch, From: from, To: to})

@@ -51,6 +51,9 @@ const (
 	EventSentinels        = "+sentinels-active"
 	EventFence            = "+fence"
 	EventAwait            = "+await-master"
+	EventQuarantine       = "+quarantine"
+	EventQuarantineEnd    = "-quarantine"
+	EventGuess            = "+guess-master"
 )
 
 // Cursor is the place of an event: the index of its entry and its number within it. Cursors order events.

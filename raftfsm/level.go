@@ -9,7 +9,7 @@ import (
 )
 
 // Level is the feature level of this build: the highest command level it can apply.
-const Level = 11
+const Level = 12
 
 // LevelOf returns the lowest feature level at which a command may be proposed. Nodes of every release that knows the level apply
 // it alike, so that a command is never given a higher one.
@@ -52,6 +52,9 @@ func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
 	case *raftlogv1.Command_Maintain:
 		return 3, "maintenance of an instance"
 	case *raftlogv1.Command_BeginFailover:
+		if op.BeginFailover.DroppedMs != nil {
+			return QuarantineLevel, "the record of the writes that a failover drops"
+		}
 		if op.BeginFailover.GetLostRunId() != "" {
 			return 6, "the failover of a master that lost its data"
 		}
@@ -72,7 +75,16 @@ func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
 		return 2, "settings of the cluster"
 	case *raftlogv1.Command_ResolveHosts:
 		return 2, "resolved host names"
+	case *raftlogv1.Command_SwitchMaster:
+		if op.SwitchMaster.GetBranch() != nil {
+			return QuarantineLevel, "the lineage of a master"
+		}
+	case *raftlogv1.Command_Quarantine, *raftlogv1.Command_EndQuarantine, *raftlogv1.Command_Guess:
+		return QuarantineLevel, "quarantine"
 	case *raftlogv1.Command_StateFacts:
+		if op.StateFacts.GetBranch() != nil {
+			return QuarantineLevel, "the lineage of a master"
+		}
 		if slices.ContainsFunc(op.StateFacts.GetInstances(), func(f *raftlogv1.InstanceFacts) bool { return f.GetKeptReplId() != "" }) {
 			return 5, "what an append-only file keeps"
 		}

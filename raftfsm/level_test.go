@@ -99,6 +99,7 @@ func TestCommandsAboveTheLevelAreRefused(t *testing.T) {
 func TestLevelsOfOptions(t *testing.T) {
 	levels := map[string]uint32{
 		"failover-cooldown": 3, "crash-after-milliseconds": 6, "restart-guard": 6, "fence": 7, "max-failover-loss-milliseconds": 9, "keep-lost-writes": 7,
+		"quarantine": 12,
 	}
 	for _, o := range raftfsm.OptionTable() {
 		want := max(levels[o.Name], 1)

@@ -52,6 +52,8 @@ type Options struct {
 	KeepLostWrites bool
 	// RestartGuard has a master replaced that comes back from a restart without its data.
 	RestartGuard bool
+	// Quarantine keeps an instance with significant data that the master never had from being resynced.
+	Quarantine bool
 	// TLS dials the instances by TLS: "yes", "no", or "" for the node's tls-replication.
 	TLS string
 }
@@ -177,6 +179,11 @@ var optionTable = []Option{
 	{
 		Name: "restart-guard", Field: "restart_guard", Default: "yes", Level: 6, words: yesNo, At: func(o *Options) any { return &o.RestartGuard },
 		Help: "yes replaces a master that comes back from a restart without its data, or with an older dump, by a replica that still has it.",
+	},
+	{
+		Name: "quarantine", Field: "quarantine", Default: "yes", Level: QuarantineLevel, words: yesNo, At: func(o *Options) any { return &o.Quarantine },
+		Help: "If yes, an instance with significant data that the master never had is kept read-only instead of being resynced. " +
+			"Setting it to no ends all quarantines of this master, which discards their data.",
 	},
 	{
 		Name: "tls", Field: "tls", words: []string{"", "no", "yes"}, want: "yes, no, or empty for the node's tls-replication", At: func(o *Options) any { return &o.TLS },

@@ -19,6 +19,7 @@ func FuzzApply(f *testing.F) {
 	f.Add([]byte{15, 3, 0, 0, 1, 0, 1, 2, 7, 202, 8, 0, 7, 204, 18, 158, 10, 3, 8, 0, 14, 4})
 	f.Add([]byte{15, 4, 25, 1, 25, 130, 25, 2, 25, 0, 25, 131, 16, 3, 0, 1, 25, 9})
 	f.Add([]byte{15, 3, 0, 0, 1, 0, 1, 2, 24, 0, 8, 0, 24, 0, 15, 4, 7, 202, 24, 255, 7, 204, 24, 1, 24, 3, 26, 0, 7, 202, 6, 1, 24, 0, 24, 1, 24, 7})
+	f.Add([]byte{15, 12, 0, 0, 1, 0, 1, 2, 28, 20, 28, 32, 28, 42, 28, 44, 11, 0, 28, 64, 24, 0, 7, 202, 8, 0, 28, 40, 28, 70})
 	f.Add(bytes.Repeat([]byte{0, 1, 1, 2, 4, 3, 5, 4, 6, 5, 7, 6, 8, 7, 9, 8, 10, 9, 11, 10, 12, 11, 13, 12, 14, 13}, 8))
 	f.Fuzz(func(t *testing.T, script []byte) {
 		l := newLog(t)
@@ -49,7 +50,7 @@ func FuzzApply(f *testing.F) {
 }
 
 // verbs are those of [log.verb], and the recovery of a lost cluster.
-const verbs = 29
+const verbs = 30
 
 // verb makes one plausible command: kind picks the verb, x whom and how.
 func (l *log) verb(kind, x byte) *raftlogv1.Command {
@@ -99,6 +100,18 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 		c := maintain(port, "work")
 		c.GetMaintain().End = x > 128
 		return c
+	case 28:
+		switch x / 10 % 6 {
+		case 0:
+			return l.endQuarantine(name, port, raftfsm.QuarantineEnd(x/60))
+		case 1:
+			return set(name, "quarantine", []string{"yes", "no"}[x/60%2])
+		case 2:
+			return l.branch(name, fmt.Sprint("h", x/60))
+		case 3:
+			return l.guess(name, port)
+		}
+		return l.quarantine(name, port, raftfsm.QuarantineCause(x/40))
 	case 0:
 		return monitor(name, port)
 	case 1:
@@ -227,6 +240,9 @@ func (l *log) check(before *raftfsm.State) {
 			l.t.Fatalf("%s at %s is fenced by %v at level %d", m.Name, m.Address, f.Replicas, l.state.FeatureLevel())
 		}
 		for _, in := range m.Instances {
+			if in.Quarantine != nil && (in.Addr == m.Address || !m.Options.Quarantine || l.state.FeatureLevel() < raftfsm.QuarantineLevel) {
+				l.t.Fatalf("%s must not be quarantined: %+v", in.Addr, m)
+			}
 			if o, ok := l.state.Owner(in.Addr); !ok || o.Name != m.Name {
 				l.t.Fatalf("%s of %s is owned by %v", in.Addr, m.Name, o)
 			}

@@ -172,7 +172,7 @@ func (d *draft) masterFrom(r *raftlogv1.MasterRecord, c *raftlogv1.Restore) (*Ma
 	m.Votes, m.Conflicts, m.ODown, m.ODownAtMs = nil, nil, 0, 0
 	for i := range m.Instances {
 		in := &m.Instances[i]
-		in.Since, in.Unconfirmed = d.index, in.Addr != m.Address
+		in.Since, in.Unconfirmed, in.Waiver = d.index, in.Addr != m.Address, WaiverNone
 	}
 	return m, nil
 }
@@ -215,7 +215,7 @@ func validRecord(r *raftlogv1.MasterRecord) error {
 			return fmt.Errorf("master %s: instance %s has the IP address %q", r.GetName(), a, in.GetIp())
 		}
 		if a == AddrOf(r.GetAddress()) {
-			member = in.GetMaintenance() == nil
+			member = in.GetMaintenance() == nil && in.GetQuarantine() == nil
 		}
 		last = a
 	}

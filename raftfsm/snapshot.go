@@ -260,12 +260,13 @@ func masterRecord(m *Master) *raftlogv1.MasterRecord {
 		AutomaticAtMs: m.AutomaticAtMs, AutomaticBeforeMs: m.AutomaticBeforeMs, Restored: m.Restored, Fence: fenceRecord(m.Fence),
 		OwnLimits: each(m.OwnLimits, InstanceLimits.record), Await: awaitRecord(m.Await), Unverified: m.Unverified,
 		History: each(m.History, failoverRecord), Conflicts: each(m.Conflicts, Conflict.record),
+		Lineage: each(m.Lineage, Branch.Proto), Guessed: m.Guessed,
 	}
 	for _, in := range m.Instances {
 		r.Instances = append(r.Instances, &raftlogv1.InstanceRecord{
 			Facts: in.facts(), Unconfirmed: in.Unconfirmed, Since: in.Since, Ip: in.IP,
 			Maintenance: pauseRecord(in.Maintenance), Member: in.Member, TakenAtMs: in.taken(), RoleBefore: in.RoleBefore,
-			Replaced: in.Replaced,
+			Replaced: in.Replaced, Quarantine: in.Quarantine.Proto(), Waiver: in.Waiver,
 		})
 	}
 	if m.Failover != nil {
@@ -286,6 +287,7 @@ func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 		AutomaticAtMs: r.GetAutomaticAtMs(), AutomaticBeforeMs: r.GetAutomaticBeforeMs(), Restored: r.GetRestored(), Fence: fenceOf(r.GetFence()),
 		OwnLimits: each(r.GetOwnLimits(), limitsOf), Await: awaitOf(r.GetAwait()), Unverified: r.GetUnverified(),
 		History: each(r.GetHistory(), failoverOf), Conflicts: each(r.GetConflicts(), conflictOf),
+		Lineage: each(r.GetLineage(), branchOf), Guessed: r.GetGuessed(),
 	}
 	m.Instances = make([]Instance, 0, len(r.GetInstances()))
 	for _, in := range r.GetInstances() {
@@ -295,6 +297,7 @@ func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 		copy(i.TakenAtMs[:], in.GetTakenAtMs())
 		i.Unconfirmed, i.Since, i.IP = in.GetUnconfirmed(), in.GetSince(), in.GetIp()
 		i.Maintenance = pauseOf(in.GetMaintenance())
+		i.Quarantine, i.Waiver = quarantineOf(in.GetQuarantine()), in.GetWaiver()
 		i.share(m.Instances)
 		m.Instances = append(m.Instances, i)
 	}
@@ -370,6 +373,7 @@ func failoverRecord(f *Failover) *raftlogv1.FailoverRecord {
 		EndedIndex: f.EndedIndex, EndedAtMs: f.EndedAtMs, Replaces: f.Replaces, OldOffset: f.OldOffset,
 		OldOffsetAgeMs: f.OldOffsetAgeMs, OldReplId: f.OldReplID, OdownAtMs: f.ODownAtMs, Leader: f.Leader,
 		PromotedOffset: f.PromotedOffset, MaxWaitMs: f.MaxWaitMs, Actor: f.Actor, LostRunId: f.LostRunID, Kept: f.Kept, Drill: f.Drill,
+		DroppedMs:  f.Dropped.Proto(),
 		Candidates: each(f.Candidates, Candidate.Proto), Steps: each(f.Steps, Step.Proto),
 	}
 }
@@ -384,7 +388,7 @@ func failoverOf(r *raftlogv1.FailoverRecord) *Failover {
 		OldReplID: r.GetOldReplId(), PromotedOffset: r.GetPromotedOffset(), ODownAtMs: r.GetOdownAtMs(), BegunIndex: r.GetBegunIndex(),
 		BegunAtMs: r.GetBegunAtMs(), SwitchedIndex: r.GetSwitchedIndex(), SwitchedAtMs: r.GetSwitchedAtMs(),
 		EndedIndex: r.GetEndedIndex(), EndedAtMs: r.GetEndedAtMs(), MaxWaitMs: r.GetMaxWaitMs(), Actor: r.GetActor(), LostRunID: r.GetLostRunId(),
-		Kept: r.GetKept(), Drill: r.GetDrill(),
+		Kept: r.GetKept(), Drill: r.GetDrill(), Dropped: droppedOf(r.DroppedMs),
 	}
 }
 

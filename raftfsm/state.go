@@ -114,6 +114,10 @@ type Master struct {
 	Fence *Fence
 	// Await says until when the master, which is down, is waited for; nil where it is not.
 	Await *Await
+	// Lineage records where the master's data came from.
+	Lineage Lineage
+	// Guessed is set if the master was chosen by key count alone, until one other copy is quarantined.
+	Guessed bool
 	// OwnLimits are the settings that instances had before the fence changed them, in address order. They are kept when an instance leaves the group: it may
 	// come back with those of the fence.
 	OwnLimits []InstanceLimits
@@ -154,6 +158,10 @@ type Instance struct {
 	IP string
 	// Maintenance, not nil: it is no candidate, is not repointed and not reported.
 	Maintenance *Pause
+	// Quarantine is set while the instance keeps data that the master never had. It is not resynced, gets no clients, and is promoted only by command.
+	Quarantine *Quarantine
+	// Waiver allows its next resync without a quarantine.
+	Waiver Waiver
 }
 
 // Vote is the verdict that one node holds against one instance.
@@ -221,6 +229,8 @@ type Failover struct {
 	Kept string
 	// Drill: a drill brought it about.
 	Drill bool
+	// Dropped is the period of writes that the candidate was missing.
+	Dropped Dropped
 
 	ODownAtMs     int64
 	BegunIndex    uint64

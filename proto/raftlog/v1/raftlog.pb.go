@@ -376,6 +376,182 @@ func (CorrectionKind) EnumDescriptor() ([]byte, []int) {
 	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{5}
 }
 
+// QuarantineCause is why the data of an instance is kept.
+type QuarantineCause int32
+
+const (
+	QuarantineCause_QUARANTINE_CAUSE_UNSPECIFIED QuarantineCause = 0
+	// It has significantly more keys than the master had when it was promoted or restarted.
+	QuarantineCause_QUARANTINE_CAUSE_MORE_KEYS QuarantineCause = 1
+	// It has writes that a failover to a disconnected replica dropped.
+	QuarantineCause_QUARANTINE_CAUSE_DROPPED_WRITES QuarantineCause = 2
+	// It has keys, and the master has none.
+	QuarantineCause_QUARANTINE_CAUSE_EMPTY_MASTER QuarantineCause = 3
+	// It has writes that the master lost in a restart, and it could not be promoted.
+	QuarantineCause_QUARANTINE_CAUSE_MASTER_RESTARTED QuarantineCause = 4
+	// The master was chosen by key count alone.
+	QuarantineCause_QUARANTINE_CAUSE_GUESSED_MASTER QuarantineCause = 5
+)
+
+// Enum value maps for QuarantineCause.
+var (
+	QuarantineCause_name = map[int32]string{
+		0: "QUARANTINE_CAUSE_UNSPECIFIED",
+		1: "QUARANTINE_CAUSE_MORE_KEYS",
+		2: "QUARANTINE_CAUSE_DROPPED_WRITES",
+		3: "QUARANTINE_CAUSE_EMPTY_MASTER",
+		4: "QUARANTINE_CAUSE_MASTER_RESTARTED",
+		5: "QUARANTINE_CAUSE_GUESSED_MASTER",
+	}
+	QuarantineCause_value = map[string]int32{
+		"QUARANTINE_CAUSE_UNSPECIFIED":      0,
+		"QUARANTINE_CAUSE_MORE_KEYS":        1,
+		"QUARANTINE_CAUSE_DROPPED_WRITES":   2,
+		"QUARANTINE_CAUSE_EMPTY_MASTER":     3,
+		"QUARANTINE_CAUSE_MASTER_RESTARTED": 4,
+		"QUARANTINE_CAUSE_GUESSED_MASTER":   5,
+	}
+)
+
+func (x QuarantineCause) Enum() *QuarantineCause {
+	p := new(QuarantineCause)
+	*p = x
+	return p
+}
+
+func (x QuarantineCause) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (QuarantineCause) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[6].Descriptor()
+}
+
+func (QuarantineCause) Type() protoreflect.EnumType {
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[6]
+}
+
+func (x QuarantineCause) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use QuarantineCause.Descriptor instead.
+func (QuarantineCause) EnumDescriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{6}
+}
+
+// QuarantineEnd is why an instance may be resynced after all.
+type QuarantineEnd int32
+
+const (
+	QuarantineEnd_QUARANTINE_END_UNSPECIFIED QuarantineEnd = 0
+	// An operator discards its data.
+	QuarantineEnd_QUARANTINE_END_DISCARDED QuarantineEnd = 1
+	// keep-lost-writes has saved all of its extra writes. The instance does not have to be quarantined yet.
+	QuarantineEnd_QUARANTINE_END_WRITES_SAVED QuarantineEnd = 2
+	// The instance no longer has the data.
+	QuarantineEnd_QUARANTINE_END_DATA_GONE QuarantineEnd = 3
+	// A new master has all of its data.
+	QuarantineEnd_QUARANTINE_END_MASTER_HAS_DATA QuarantineEnd = 4
+)
+
+// Enum value maps for QuarantineEnd.
+var (
+	QuarantineEnd_name = map[int32]string{
+		0: "QUARANTINE_END_UNSPECIFIED",
+		1: "QUARANTINE_END_DISCARDED",
+		2: "QUARANTINE_END_WRITES_SAVED",
+		3: "QUARANTINE_END_DATA_GONE",
+		4: "QUARANTINE_END_MASTER_HAS_DATA",
+	}
+	QuarantineEnd_value = map[string]int32{
+		"QUARANTINE_END_UNSPECIFIED":     0,
+		"QUARANTINE_END_DISCARDED":       1,
+		"QUARANTINE_END_WRITES_SAVED":    2,
+		"QUARANTINE_END_DATA_GONE":       3,
+		"QUARANTINE_END_MASTER_HAS_DATA": 4,
+	}
+)
+
+func (x QuarantineEnd) Enum() *QuarantineEnd {
+	p := new(QuarantineEnd)
+	*p = x
+	return p
+}
+
+func (x QuarantineEnd) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (QuarantineEnd) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[7].Descriptor()
+}
+
+func (QuarantineEnd) Type() protoreflect.EnumType {
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[7]
+}
+
+func (x QuarantineEnd) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use QuarantineEnd.Descriptor instead.
+func (QuarantineEnd) EnumDescriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{7}
+}
+
+// Waiver is the permission to resync an instance although it has writes that the master never had.
+type Waiver int32
+
+const (
+	Waiver_WAIVER_UNSPECIFIED Waiver = 0
+	// An operator chose the master. This does not allow a resync from an empty master.
+	Waiver_WAIVER_MASTER_CHOSEN Waiver = 1
+	// The data of this instance is discarded or saved.
+	Waiver_WAIVER_DISCARDED Waiver = 2
+)
+
+// Enum value maps for Waiver.
+var (
+	Waiver_name = map[int32]string{
+		0: "WAIVER_UNSPECIFIED",
+		1: "WAIVER_MASTER_CHOSEN",
+		2: "WAIVER_DISCARDED",
+	}
+	Waiver_value = map[string]int32{
+		"WAIVER_UNSPECIFIED":   0,
+		"WAIVER_MASTER_CHOSEN": 1,
+		"WAIVER_DISCARDED":     2,
+	}
+)
+
+func (x Waiver) Enum() *Waiver {
+	p := new(Waiver)
+	*p = x
+	return p
+}
+
+func (x Waiver) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Waiver) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_raftlog_v1_raftlog_proto_enumTypes[8].Descriptor()
+}
+
+func (Waiver) Type() protoreflect.EnumType {
+	return &file_proto_raftlog_v1_raftlog_proto_enumTypes[8]
+}
+
+func (x Waiver) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Waiver.Descriptor instead.
+func (Waiver) EnumDescriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{8}
+}
+
 // Command is one entry of the Raft log.
 type Command struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -415,6 +591,9 @@ type Command struct {
 	//	*Command_Await
 	//	*Command_MarkDrill
 	//	*Command_Delivered
+	//	*Command_Quarantine
+	//	*Command_EndQuarantine
+	//	*Command_Guess
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -761,6 +940,33 @@ func (x *Command) GetDelivered() *Delivered {
 	return nil
 }
 
+func (x *Command) GetQuarantine() *Quarantine {
+	if x != nil {
+		if x, ok := x.Op.(*Command_Quarantine); ok {
+			return x.Quarantine
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetEndQuarantine() *EndQuarantine {
+	if x != nil {
+		if x, ok := x.Op.(*Command_EndQuarantine); ok {
+			return x.EndQuarantine
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetGuess() *Guess {
+	if x != nil {
+		if x, ok := x.Op.(*Command_Guess); ok {
+			return x.Guess
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -897,6 +1103,18 @@ type Command_Delivered struct {
 	Delivered *Delivered `protobuf:"bytes,50,opt,name=delivered,proto3,oneof"`
 }
 
+type Command_Quarantine struct {
+	Quarantine *Quarantine `protobuf:"bytes,51,opt,name=quarantine,proto3,oneof"`
+}
+
+type Command_EndQuarantine struct {
+	EndQuarantine *EndQuarantine `protobuf:"bytes,52,opt,name=end_quarantine,json=endQuarantine,proto3,oneof"`
+}
+
+type Command_Guess struct {
+	Guess *Guess `protobuf:"bytes,53,opt,name=guess,proto3,oneof"`
+}
+
 func (*Command_Mark) isCommand_Op() {}
 
 func (*Command_FoundCluster) isCommand_Op() {}
@@ -962,6 +1180,12 @@ func (*Command_Await) isCommand_Op() {}
 func (*Command_MarkDrill) isCommand_Op() {}
 
 func (*Command_Delivered) isCommand_Op() {}
+
+func (*Command_Quarantine) isCommand_Op() {}
+
+func (*Command_EndQuarantine) isCommand_Op() {}
+
+func (*Command_Guess) isCommand_Op() {}
 
 // Header says who proposed a command, when, and how new a node must be to understand it.
 type Header struct {
@@ -2792,7 +3016,9 @@ type StateFacts struct {
 	// Instances of the set: known ones whose facts changed, and replicas that the committed master lists for the first time.
 	Instances []*InstanceFacts `protobuf:"bytes,3,rep,name=instances,proto3" json:"instances,omitempty"`
 	// Unconfirmed replicas that a later INFO of the committed master lacks.
-	Gone          []*Address `protobuf:"bytes,4,rep,name=gone,proto3" json:"gone,omitempty"`
+	Gone []*Address `protobuf:"bytes,4,rep,name=gone,proto3" json:"gone,omitempty"`
+	// Level 12. Where the committed master's replication history began, if the lineage does not end with it yet.
+	Branch        *Branch `protobuf:"bytes,5,opt,name=branch,proto3" json:"branch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2851,6 +3077,13 @@ func (x *StateFacts) GetInstances() []*InstanceFacts {
 func (x *StateFacts) GetGone() []*Address {
 	if x != nil {
 		return x.Gone
+	}
+	return nil
+}
+
+func (x *StateFacts) GetBranch() *Branch {
+	if x != nil {
+		return x.Branch
 	}
 	return nil
 }
@@ -3192,7 +3425,9 @@ type BeginFailover struct {
 	// other kinds.
 	MaxWaitMs int64 `protobuf:"varint,13,opt,name=max_wait_ms,json=maxWaitMs,proto3" json:"max_wait_ms,omitempty"`
 	// Level 6. The run id of a master that was restarted and came back without its data: it answers, and is replaced all the same.
-	LostRunId     string `protobuf:"bytes,14,opt,name=lost_run_id,json=lostRunId,proto3" json:"lost_run_id,omitempty"`
+	LostRunId string `protobuf:"bytes,14,opt,name=lost_run_id,json=lostRunId,proto3" json:"lost_run_id,omitempty"`
+	// Level 12. Milliseconds of writes that the candidate is missing: 0 if it was in sync, absent if that is unknown.
+	DroppedMs     *int64 `protobuf:"varint,15,opt,name=dropped_ms,json=droppedMs,proto3,oneof" json:"dropped_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3325,6 +3560,13 @@ func (x *BeginFailover) GetLostRunId() string {
 	return ""
 }
 
+func (x *BeginFailover) GetDroppedMs() int64 {
+	if x != nil && x.DroppedMs != nil {
+		return *x.DroppedMs
+	}
+	return 0
+}
+
 // SwitchMaster makes the promoted candidate the committed master.
 type SwitchMaster struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -3336,7 +3578,9 @@ type SwitchMaster struct {
 	// What the promoted instance said of itself after the promotion.
 	Promoted *InstanceFacts `protobuf:"bytes,6,opt,name=promoted,proto3" json:"promoted,omitempty"`
 	// Its offset then.
-	Offset        int64 `protobuf:"varint,7,opt,name=offset,proto3" json:"offset,omitempty"`
+	Offset int64 `protobuf:"varint,7,opt,name=offset,proto3" json:"offset,omitempty"`
+	// Level 12. Where its new replication history began.
+	Branch        *Branch `protobuf:"bytes,8,opt,name=branch,proto3" json:"branch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3418,6 +3662,13 @@ func (x *SwitchMaster) GetOffset() int64 {
 		return x.Offset
 	}
 	return 0
+}
+
+func (x *SwitchMaster) GetBranch() *Branch {
+	if x != nil {
+		return x.Branch
+	}
+	return nil
 }
 
 // RecordStep adds a step to an open failover.
@@ -4084,6 +4335,417 @@ func (x *Await) GetLacksMs() int64 {
 	return 0
 }
 
+// Branch records where one replication history of the committed master began. Level 12.
+type Branch struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	ReplId string                 `protobuf:"bytes,1,opt,name=repl_id,json=replId,proto3" json:"repl_id,omitempty"`
+	// The instance and the process that began the history.
+	Master *Address `protobuf:"bytes,2,opt,name=master,proto3" json:"master,omitempty"`
+	RunId  string   `protobuf:"bytes,3,opt,name=run_id,json=runId,proto3" json:"run_id,omitempty"`
+	// The replication ID and offset of the data that the history began with. The ID is empty if the data continues no known history.
+	ParentReplId string `protobuf:"bytes,4,opt,name=parent_repl_id,json=parentReplId,proto3" json:"parent_repl_id,omitempty"`
+	ParentOffset int64  `protobuf:"varint,5,opt,name=parent_offset,json=parentOffset,proto3" json:"parent_offset,omitempty"`
+	// Redis did not report that position. It is the last one recorded before a restart.
+	Estimated bool `protobuf:"varint,6,opt,name=estimated,proto3" json:"estimated,omitempty"`
+	// The number of keys that the history began with, and how many of them had a TTL.
+	Keys         int64 `protobuf:"varint,7,opt,name=keys,proto3" json:"keys,omitempty"`
+	ExpiringKeys int64 `protobuf:"varint,8,opt,name=expiring_keys,json=expiringKeys,proto3" json:"expiring_keys,omitempty"`
+	// The percentage of the keys with a TTL that may have expired during a restart.
+	ExpiredPercent int64 `protobuf:"varint,9,opt,name=expired_percent,json=expiredPercent,proto3" json:"expired_percent,omitempty"`
+	// Milliseconds of the parent's writes that the history is missing: 0 for none, absent if that is unknown.
+	DroppedMs     *int64 `protobuf:"varint,10,opt,name=dropped_ms,json=droppedMs,proto3,oneof" json:"dropped_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Branch) Reset() {
+	*x = Branch{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Branch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Branch) ProtoMessage() {}
+
+func (x *Branch) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Branch.ProtoReflect.Descriptor instead.
+func (*Branch) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *Branch) GetReplId() string {
+	if x != nil {
+		return x.ReplId
+	}
+	return ""
+}
+
+func (x *Branch) GetMaster() *Address {
+	if x != nil {
+		return x.Master
+	}
+	return nil
+}
+
+func (x *Branch) GetRunId() string {
+	if x != nil {
+		return x.RunId
+	}
+	return ""
+}
+
+func (x *Branch) GetParentReplId() string {
+	if x != nil {
+		return x.ParentReplId
+	}
+	return ""
+}
+
+func (x *Branch) GetParentOffset() int64 {
+	if x != nil {
+		return x.ParentOffset
+	}
+	return 0
+}
+
+func (x *Branch) GetEstimated() bool {
+	if x != nil {
+		return x.Estimated
+	}
+	return false
+}
+
+func (x *Branch) GetKeys() int64 {
+	if x != nil {
+		return x.Keys
+	}
+	return 0
+}
+
+func (x *Branch) GetExpiringKeys() int64 {
+	if x != nil {
+		return x.ExpiringKeys
+	}
+	return 0
+}
+
+func (x *Branch) GetExpiredPercent() int64 {
+	if x != nil {
+		return x.ExpiredPercent
+	}
+	return 0
+}
+
+func (x *Branch) GetDroppedMs() int64 {
+	if x != nil && x.DroppedMs != nil {
+		return *x.DroppedMs
+	}
+	return 0
+}
+
+// QuarantineRecord is the evidence for a quarantine. Level 12.
+type QuarantineRecord struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Cause QuarantineCause        `protobuf:"varint,1,opt,name=cause,proto3,enum=raftlog.v1.QuarantineCause" json:"cause,omitempty"`
+	// The keys of the instance, and the keys of the master that they were compared with.
+	Keys       int64 `protobuf:"varint,2,opt,name=keys,proto3" json:"keys,omitempty"`
+	MasterKeys int64 `protobuf:"varint,3,opt,name=master_keys,json=masterKeys,proto3" json:"master_keys,omitempty"`
+	// Milliseconds of writes that the failover dropped; 0 for the other causes.
+	DroppedMs int64 `protobuf:"varint,4,opt,name=dropped_ms,json=droppedMs,proto3" json:"dropped_ms,omitempty"`
+	// Unix milliseconds on the leader's clock. A command leaves it unset.
+	SinceMs       int64 `protobuf:"varint,5,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuarantineRecord) Reset() {
+	*x = QuarantineRecord{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuarantineRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuarantineRecord) ProtoMessage() {}
+
+func (x *QuarantineRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuarantineRecord.ProtoReflect.Descriptor instead.
+func (*QuarantineRecord) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *QuarantineRecord) GetCause() QuarantineCause {
+	if x != nil {
+		return x.Cause
+	}
+	return QuarantineCause_QUARANTINE_CAUSE_UNSPECIFIED
+}
+
+func (x *QuarantineRecord) GetKeys() int64 {
+	if x != nil {
+		return x.Keys
+	}
+	return 0
+}
+
+func (x *QuarantineRecord) GetMasterKeys() int64 {
+	if x != nil {
+		return x.MasterKeys
+	}
+	return 0
+}
+
+func (x *QuarantineRecord) GetDroppedMs() int64 {
+	if x != nil {
+		return x.DroppedMs
+	}
+	return 0
+}
+
+func (x *QuarantineRecord) GetSinceMs() int64 {
+	if x != nil {
+		return x.SinceMs
+	}
+	return 0
+}
+
+// Quarantine keeps an instance from being resynced, because it has writes that the master never had. Level 12.
+type Quarantine struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Master        string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Instance      *Address               `protobuf:"bytes,3,opt,name=instance,proto3" json:"instance,omitempty"`
+	Evidence      *QuarantineRecord      `protobuf:"bytes,4,opt,name=evidence,proto3" json:"evidence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Quarantine) Reset() {
+	*x = Quarantine{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Quarantine) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Quarantine) ProtoMessage() {}
+
+func (x *Quarantine) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
+func (*Quarantine) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *Quarantine) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *Quarantine) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *Quarantine) GetInstance() *Address {
+	if x != nil {
+		return x.Instance
+	}
+	return nil
+}
+
+func (x *Quarantine) GetEvidence() *QuarantineRecord {
+	if x != nil {
+		return x.Evidence
+	}
+	return nil
+}
+
+// EndQuarantine allows an instance to be resynced from the master. Level 12.
+type EndQuarantine struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Master string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	// The generation that the proposer saw. The command is refused if another instance has become the master since.
+	Generation    uint64        `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Instance      *Address      `protobuf:"bytes,3,opt,name=instance,proto3" json:"instance,omitempty"`
+	Reason        QuarantineEnd `protobuf:"varint,4,opt,name=reason,proto3,enum=raftlog.v1.QuarantineEnd" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndQuarantine) Reset() {
+	*x = EndQuarantine{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndQuarantine) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndQuarantine) ProtoMessage() {}
+
+func (x *EndQuarantine) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndQuarantine.ProtoReflect.Descriptor instead.
+func (*EndQuarantine) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *EndQuarantine) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *EndQuarantine) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *EndQuarantine) GetInstance() *Address {
+	if x != nil {
+		return x.Instance
+	}
+	return nil
+}
+
+func (x *EndQuarantine) GetReason() QuarantineEnd {
+	if x != nil {
+		return x.Reason
+	}
+	return QuarantineEnd_QUARANTINE_END_UNSPECIFIED
+}
+
+// Guess records that the next master is chosen by key count, because no offsets are left to compare. Level 12.
+type Guess struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Master        string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Chosen        *Address               `protobuf:"bytes,3,opt,name=chosen,proto3" json:"chosen,omitempty"`
+	Keys          int64                  `protobuf:"varint,4,opt,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Guess) Reset() {
+	*x = Guess{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Guess) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Guess) ProtoMessage() {}
+
+func (x *Guess) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Guess.ProtoReflect.Descriptor instead.
+func (*Guess) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *Guess) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *Guess) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *Guess) GetChosen() *Address {
+	if x != nil {
+		return x.Chosen
+	}
+	return nil
+}
+
+func (x *Guess) GetKeys() int64 {
+	if x != nil {
+		return x.Keys
+	}
+	return 0
+}
+
 // Delivered moves the cursor of the webhooks: every event up to it has been delivered. Level 2.
 type Delivered struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4095,7 +4757,7 @@ type Delivered struct {
 
 func (x *Delivered) Reset() {
 	*x = Delivered{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4107,7 +4769,7 @@ func (x *Delivered) String() string {
 func (*Delivered) ProtoMessage() {}
 
 func (x *Delivered) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4120,7 +4782,7 @@ func (x *Delivered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivered.ProtoReflect.Descriptor instead.
 func (*Delivered) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Delivered) GetIndex() uint64 {
@@ -4174,7 +4836,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4186,7 +4848,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4199,7 +4861,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -4338,7 +5000,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4350,7 +5012,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4363,7 +5025,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Backup) GetTakenAtMs() int64 {
@@ -4413,7 +5075,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4425,7 +5087,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4438,7 +5100,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RaftServer) GetId() string {
@@ -4479,7 +5141,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4491,7 +5153,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4504,7 +5166,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -4606,7 +5268,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4618,7 +5280,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4631,7 +5293,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -4663,7 +5325,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4675,7 +5337,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4688,7 +5350,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *NodeRecord) GetRegistration() *RegisterNode {
@@ -4730,7 +5392,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4742,7 +5404,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4755,7 +5417,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *TombstoneRecord) GetName() string {
@@ -4806,7 +5468,7 @@ type EventRecord struct {
 
 func (x *EventRecord) Reset() {
 	*x = EventRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4818,7 +5480,7 @@ func (x *EventRecord) String() string {
 func (*EventRecord) ProtoMessage() {}
 
 func (x *EventRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4831,7 +5493,7 @@ func (x *EventRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventRecord.ProtoReflect.Descriptor instead.
 func (*EventRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *EventRecord) GetIndex() uint64 {
@@ -4996,7 +5658,7 @@ type VoteRecord struct {
 
 func (x *VoteRecord) Reset() {
 	*x = VoteRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5008,7 +5670,7 @@ func (x *VoteRecord) String() string {
 func (*VoteRecord) ProtoMessage() {}
 
 func (x *VoteRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5021,7 +5683,7 @@ func (x *VoteRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRecord.ProtoReflect.Descriptor instead.
 func (*VoteRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *VoteRecord) GetNode() string {
@@ -5082,14 +5744,18 @@ type InstanceRecord struct {
 	// The role that the instance had here before its process was replaced by one that has another; unspecified for none.
 	RoleBefore InstanceRole `protobuf:"varint,8,opt,name=role_before,json=roleBefore,proto3,enum=raftlog.v1.InstanceRole" json:"role_before,omitempty"`
 	// Another process is at the address since data of the set was read there last, and has shown none of it.
-	Replaced      bool `protobuf:"varint,9,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	Replaced bool `protobuf:"varint,9,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	// Level 12. Absent if the instance is not quarantined.
+	Quarantine *QuarantineRecord `protobuf:"bytes,10,opt,name=quarantine,proto3" json:"quarantine,omitempty"`
+	// Level 12.
+	Waiver        Waiver `protobuf:"varint,11,opt,name=waiver,proto3,enum=raftlog.v1.Waiver" json:"waiver,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InstanceRecord) Reset() {
 	*x = InstanceRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5101,7 +5767,7 @@ func (x *InstanceRecord) String() string {
 func (*InstanceRecord) ProtoMessage() {}
 
 func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5114,7 +5780,7 @@ func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceRecord.ProtoReflect.Descriptor instead.
 func (*InstanceRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *InstanceRecord) GetFacts() *InstanceFacts {
@@ -5180,6 +5846,20 @@ func (x *InstanceRecord) GetReplaced() bool {
 	return false
 }
 
+func (x *InstanceRecord) GetQuarantine() *QuarantineRecord {
+	if x != nil {
+		return x.Quarantine
+	}
+	return nil
+}
+
+func (x *InstanceRecord) GetWaiver() Waiver {
+	if x != nil {
+		return x.Waiver
+	}
+	return Waiver_WAIVER_UNSPECIFIED
+}
+
 // FailoverRecord is an open or past failover.
 type FailoverRecord struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -5214,13 +5894,14 @@ type FailoverRecord struct {
 	LostRunId      string                 `protobuf:"bytes,29,opt,name=lost_run_id,json=lostRunId,proto3" json:"lost_run_id,omitempty"`
 	Kept           string                 `protobuf:"bytes,30,opt,name=kept,proto3" json:"kept,omitempty"`
 	Drill          bool                   `protobuf:"varint,31,opt,name=drill,proto3" json:"drill,omitempty"`
+	DroppedMs      *int64                 `protobuf:"varint,32,opt,name=dropped_ms,json=droppedMs,proto3,oneof" json:"dropped_ms,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *FailoverRecord) Reset() {
 	*x = FailoverRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5232,7 +5913,7 @@ func (x *FailoverRecord) String() string {
 func (*FailoverRecord) ProtoMessage() {}
 
 func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5245,7 +5926,7 @@ func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverRecord.ProtoReflect.Descriptor instead.
 func (*FailoverRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *FailoverRecord) GetOperationId() string {
@@ -5465,6 +6146,13 @@ func (x *FailoverRecord) GetDrill() bool {
 	return false
 }
 
+func (x *FailoverRecord) GetDroppedMs() int64 {
+	if x != nil && x.DroppedMs != nil {
+		return *x.DroppedMs
+	}
+	return 0
+}
+
 // PauseRecord is a pause or a hold.
 type PauseRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5478,7 +6166,7 @@ type PauseRecord struct {
 
 func (x *PauseRecord) Reset() {
 	*x = PauseRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5490,7 +6178,7 @@ func (x *PauseRecord) String() string {
 func (*PauseRecord) ProtoMessage() {}
 
 func (x *PauseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5503,7 +6191,7 @@ func (x *PauseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRecord.ProtoReflect.Descriptor instead.
 func (*PauseRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *PauseRecord) GetActor() string {
@@ -5547,7 +6235,7 @@ type ConflictRecord struct {
 
 func (x *ConflictRecord) Reset() {
 	*x = ConflictRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5559,7 +6247,7 @@ func (x *ConflictRecord) String() string {
 func (*ConflictRecord) ProtoMessage() {}
 
 func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5572,7 +6260,7 @@ func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConflictRecord.ProtoReflect.Descriptor instead.
 func (*ConflictRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ConflictRecord) GetAddress() *Address {
@@ -5628,14 +6316,18 @@ type MasterRecord struct {
 	// Level 9. Until when the master is waited for, without master and generation; absent where it is not.
 	Await *Await `protobuf:"bytes,22,opt,name=await,proto3" json:"await,omitempty"`
 	// Level 9. Nobody has looked at its instance yet.
-	Unverified    bool `protobuf:"varint,23,opt,name=unverified,proto3" json:"unverified,omitempty"`
+	Unverified bool `protobuf:"varint,23,opt,name=unverified,proto3" json:"unverified,omitempty"`
+	// Level 12. The replication histories of the committed master, oldest first.
+	Lineage []*Branch `protobuf:"bytes,24,rep,name=lineage,proto3" json:"lineage,omitempty"`
+	// Level 12. The master was chosen by key count, and no other copy has been quarantined since.
+	Guessed       bool `protobuf:"varint,25,opt,name=guessed,proto3" json:"guessed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MasterRecord) Reset() {
 	*x = MasterRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5647,7 +6339,7 @@ func (x *MasterRecord) String() string {
 func (*MasterRecord) ProtoMessage() {}
 
 func (x *MasterRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5660,7 +6352,7 @@ func (x *MasterRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterRecord.ProtoReflect.Descriptor instead.
 func (*MasterRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *MasterRecord) GetName() string {
@@ -5824,12 +6516,26 @@ func (x *MasterRecord) GetUnverified() bool {
 	return false
 }
 
+func (x *MasterRecord) GetLineage() []*Branch {
+	if x != nil {
+		return x.Lineage
+	}
+	return nil
+}
+
+func (x *MasterRecord) GetGuessed() bool {
+	if x != nil {
+		return x.Guessed
+	}
+	return false
+}
+
 var File_proto_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 
 const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"\x1eproto/raftlog/v1/raftlog.proto\x12\n" +
-	"raftlog.v1\"\x84\x0e\n" +
+	"raftlog.v1\"\xad\x0f\n" +
 	"\aCommand\x12*\n" +
 	"\x06header\x18\x01 \x01(\v2\x12.raftlog.v1.HeaderR\x06header\x12&\n" +
 	"\x04mark\x18\n" +
@@ -5869,7 +6575,12 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05await\x18/ \x01(\v2\x11.raftlog.v1.AwaitH\x00R\x05await\x126\n" +
 	"\n" +
 	"mark_drill\x180 \x01(\v2\x15.raftlog.v1.MarkDrillH\x00R\tmarkDrill\x125\n" +
-	"\tdelivered\x182 \x01(\v2\x15.raftlog.v1.DeliveredH\x00R\tdeliveredB\x04\n" +
+	"\tdelivered\x182 \x01(\v2\x15.raftlog.v1.DeliveredH\x00R\tdelivered\x128\n" +
+	"\n" +
+	"quarantine\x183 \x01(\v2\x16.raftlog.v1.QuarantineH\x00R\n" +
+	"quarantine\x12B\n" +
+	"\x0eend_quarantine\x184 \x01(\v2\x19.raftlog.v1.EndQuarantineH\x00R\rendQuarantine\x12)\n" +
+	"\x05guess\x185 \x01(\v2\x11.raftlog.v1.GuessH\x00R\x05guessB\x04\n" +
 	"\x02op\"\x8a\x01\n" +
 	"\x06Header\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\x12\x1a\n" +
@@ -6013,7 +6724,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\rsecond_offset\x18\x06 \x01(\x03R\fsecondOffset\x12$\n" +
 	"\x0esynced_repl_id\x18\a \x01(\tR\fsyncedReplId\x12 \n" +
 	"\fkept_repl_id\x18\b \x01(\tR\n" +
-	"keptReplId\"\xa6\x01\n" +
+	"keptReplId\"\xd2\x01\n" +
 	"\n" +
 	"StateFacts\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
@@ -6021,7 +6732,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x127\n" +
 	"\tinstances\x18\x03 \x03(\v2\x19.raftlog.v1.InstanceFactsR\tinstances\x12'\n" +
-	"\x04gone\x18\x04 \x03(\v2\x13.raftlog.v1.AddressR\x04gone\"M\n" +
+	"\x04gone\x18\x04 \x03(\v2\x13.raftlog.v1.AddressR\x04gone\x12*\n" +
+	"\x06branch\x18\x05 \x01(\v2\x12.raftlog.v1.BranchR\x06branch\"M\n" +
 	"\fResolvedHost\x12-\n" +
 	"\aaddress\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12\x0e\n" +
 	"\x02ip\x18\x02 \x01(\tR\x02ip\"v\n" +
@@ -6051,7 +6763,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\binstance\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x12\x13\n" +
 	"\x05at_ms\x18\x03 \x01(\x01R\x04atMs\x12\x17\n" +
 	"\atook_ms\x18\x04 \x01(\x01R\x06tookMs\x12\x16\n" +
-	"\x06detail\x18\x05 \x01(\tR\x06detail\"\x89\x04\n" +
+	"\x06detail\x18\x05 \x01(\tR\x06detail\"\xbc\x04\n" +
 	"\rBeginFailover\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
 	"\n" +
@@ -6072,7 +6784,10 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x11old_offset_age_ms\x18\v \x01(\x03R\x0eoldOffsetAgeMs\x12\x1e\n" +
 	"\vold_repl_id\x18\f \x01(\tR\toldReplId\x12\x1e\n" +
 	"\vmax_wait_ms\x18\r \x01(\x03R\tmaxWaitMs\x12\x1e\n" +
-	"\vlost_run_id\x18\x0e \x01(\tR\tlostRunId\"\x81\x02\n" +
+	"\vlost_run_id\x18\x0e \x01(\tR\tlostRunId\x12\"\n" +
+	"\n" +
+	"dropped_ms\x18\x0f \x01(\x03H\x00R\tdroppedMs\x88\x01\x01B\r\n" +
+	"\v_dropped_ms\"\xad\x02\n" +
 	"\fSwitchMaster\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12'\n" +
@@ -6080,7 +6795,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x02to\x18\x04 \x01(\v2\x13.raftlog.v1.AddressR\x02to\x12&\n" +
 	"\x05steps\x18\x05 \x03(\v2\x10.raftlog.v1.StepR\x05steps\x125\n" +
 	"\bpromoted\x18\x06 \x01(\v2\x19.raftlog.v1.InstanceFactsR\bpromoted\x12\x16\n" +
-	"\x06offset\x18\a \x01(\x03R\x06offset\"`\n" +
+	"\x06offset\x18\a \x01(\x03R\x06offset\x12*\n" +
+	"\x06branch\x18\b \x01(\v2\x12.raftlog.v1.BranchR\x06branch\"`\n" +
 	"\n" +
 	"RecordStep\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x14\n" +
@@ -6138,7 +6854,51 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\areplica\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\areplica\x12\x19\n" +
 	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\x12\x19\n" +
 	"\buntil_ms\x18\x05 \x01(\x03R\auntilMs\x12\x19\n" +
-	"\blacks_ms\x18\x06 \x01(\x03R\alacksMs\";\n" +
+	"\blacks_ms\x18\x06 \x01(\x03R\alacksMs\"\xe3\x02\n" +
+	"\x06Branch\x12\x17\n" +
+	"\arepl_id\x18\x01 \x01(\tR\x06replId\x12+\n" +
+	"\x06master\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\x06master\x12\x15\n" +
+	"\x06run_id\x18\x03 \x01(\tR\x05runId\x12$\n" +
+	"\x0eparent_repl_id\x18\x04 \x01(\tR\fparentReplId\x12#\n" +
+	"\rparent_offset\x18\x05 \x01(\x03R\fparentOffset\x12\x1c\n" +
+	"\testimated\x18\x06 \x01(\bR\testimated\x12\x12\n" +
+	"\x04keys\x18\a \x01(\x03R\x04keys\x12#\n" +
+	"\rexpiring_keys\x18\b \x01(\x03R\fexpiringKeys\x12'\n" +
+	"\x0fexpired_percent\x18\t \x01(\x03R\x0eexpiredPercent\x12\"\n" +
+	"\n" +
+	"dropped_ms\x18\n" +
+	" \x01(\x03H\x00R\tdroppedMs\x88\x01\x01B\r\n" +
+	"\v_dropped_ms\"\xb4\x01\n" +
+	"\x10QuarantineRecord\x121\n" +
+	"\x05cause\x18\x01 \x01(\x0e2\x1b.raftlog.v1.QuarantineCauseR\x05cause\x12\x12\n" +
+	"\x04keys\x18\x02 \x01(\x03R\x04keys\x12\x1f\n" +
+	"\vmaster_keys\x18\x03 \x01(\x03R\n" +
+	"masterKeys\x12\x1d\n" +
+	"\n" +
+	"dropped_ms\x18\x04 \x01(\x03R\tdroppedMs\x12\x19\n" +
+	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\"\xaf\x01\n" +
+	"\n" +
+	"Quarantine\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x04R\n" +
+	"generation\x12/\n" +
+	"\binstance\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x128\n" +
+	"\bevidence\x18\x04 \x01(\v2\x1c.raftlog.v1.QuarantineRecordR\bevidence\"\xab\x01\n" +
+	"\rEndQuarantine\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x04R\n" +
+	"generation\x12/\n" +
+	"\binstance\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x121\n" +
+	"\x06reason\x18\x04 \x01(\x0e2\x19.raftlog.v1.QuarantineEndR\x06reason\"\x80\x01\n" +
+	"\x05Guess\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x04R\n" +
+	"generation\x12+\n" +
+	"\x06chosen\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x06chosen\x12\x12\n" +
+	"\x04keys\x18\x04 \x01(\x03R\x04keys\";\n" +
 	"\tDelivered\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
 	"\aordinal\x18\x02 \x01(\rR\aordinal\"\xf8\x04\n" +
@@ -6225,7 +6985,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05cause\x18\x03 \x01(\x0e2\x11.raftlog.v1.CauseR\x05cause\x12\x19\n" +
 	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\x12\x14\n" +
 	"\x05index\x18\x05 \x01(\x04R\x05index\x12$\n" +
-	"\x0ereported_at_ms\x18\x06 \x01(\x03R\freportedAtMs\"\xd3\x02\n" +
+	"\x0ereported_at_ms\x18\x06 \x01(\x03R\freportedAtMs\"\xbd\x03\n" +
 	"\x0eInstanceRecord\x12/\n" +
 	"\x05facts\x18\x01 \x01(\v2\x19.raftlog.v1.InstanceFactsR\x05facts\x12 \n" +
 	"\vunconfirmed\x18\x02 \x01(\bR\vunconfirmed\x12\x14\n" +
@@ -6236,7 +6996,12 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\vtaken_at_ms\x18\a \x03(\x03R\ttakenAtMs\x129\n" +
 	"\vrole_before\x18\b \x01(\x0e2\x18.raftlog.v1.InstanceRoleR\n" +
 	"roleBefore\x12\x1a\n" +
-	"\breplaced\x18\t \x01(\bR\breplaced\"\xb8\b\n" +
+	"\breplaced\x18\t \x01(\bR\breplaced\x12<\n" +
+	"\n" +
+	"quarantine\x18\n" +
+	" \x01(\v2\x1c.raftlog.v1.QuarantineRecordR\n" +
+	"quarantine\x12*\n" +
+	"\x06waiver\x18\v \x01(\x0e2\x12.raftlog.v1.WaiverR\x06waiver\"\xeb\b\n" +
 	"\x0eFailoverRecord\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12,\n" +
@@ -6275,7 +7040,10 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05actor\x18\x1c \x01(\tR\x05actor\x12\x1e\n" +
 	"\vlost_run_id\x18\x1d \x01(\tR\tlostRunId\x12\x12\n" +
 	"\x04kept\x18\x1e \x01(\tR\x04kept\x12\x14\n" +
-	"\x05drill\x18\x1f \x01(\bR\x05drill\"q\n" +
+	"\x05drill\x18\x1f \x01(\bR\x05drill\x12\"\n" +
+	"\n" +
+	"dropped_ms\x18  \x01(\x03H\x00R\tdroppedMs\x88\x01\x01B\r\n" +
+	"\v_dropped_ms\"q\n" +
 	"\vPauseRecord\x12\x14\n" +
 	"\x05actor\x18\x01 \x01(\tR\x05actor\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x19\n" +
@@ -6284,7 +7052,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x0eConflictRecord\x12-\n" +
 	"\aaddress\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12\x14\n" +
 	"\x05other\x18\x02 \x01(\tR\x05other\x12#\n" +
-	"\x02of\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x02of\"\xbb\a\n" +
+	"\x02of\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\x02of\"\x83\b\n" +
 	"\fMasterRecord\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x121\n" +
 	"\aoptions\x18\x02 \x03(\v2\x17.raftlog.v1.OptionValueR\aoptions\x12\x1e\n" +
@@ -6315,7 +7083,9 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05await\x18\x16 \x01(\v2\x11.raftlog.v1.AwaitR\x05await\x12\x1e\n" +
 	"\n" +
 	"unverified\x18\x17 \x01(\bR\n" +
-	"unverified*\x9f\x01\n" +
+	"unverified\x12,\n" +
+	"\alineage\x18\x18 \x03(\v2\x12.raftlog.v1.BranchR\alineage\x12\x18\n" +
+	"\aguessed\x18\x19 \x01(\bR\aguessed*\x9f\x01\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rCAUSE_TIMEOUT\x10\x01\x12\x11\n" +
@@ -6351,7 +7121,24 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x1bCORRECTION_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17CORRECTION_KIND_DEMOTED\x10\x01\x12\x1d\n" +
 	"\x19CORRECTION_KIND_REPOINTED\x10\x02\x12$\n" +
-	" CORRECTION_KIND_SENTINELS_ACTIVE\x10\x03BAZ?github.com/raftsentinel/raftsentinel/proto/raftlog/v1;raftlogv1b\x06proto3"
+	" CORRECTION_KIND_SENTINELS_ACTIVE\x10\x03*\xe7\x01\n" +
+	"\x0fQuarantineCause\x12 \n" +
+	"\x1cQUARANTINE_CAUSE_UNSPECIFIED\x10\x00\x12\x1e\n" +
+	"\x1aQUARANTINE_CAUSE_MORE_KEYS\x10\x01\x12#\n" +
+	"\x1fQUARANTINE_CAUSE_DROPPED_WRITES\x10\x02\x12!\n" +
+	"\x1dQUARANTINE_CAUSE_EMPTY_MASTER\x10\x03\x12%\n" +
+	"!QUARANTINE_CAUSE_MASTER_RESTARTED\x10\x04\x12#\n" +
+	"\x1fQUARANTINE_CAUSE_GUESSED_MASTER\x10\x05*\xb0\x01\n" +
+	"\rQuarantineEnd\x12\x1e\n" +
+	"\x1aQUARANTINE_END_UNSPECIFIED\x10\x00\x12\x1c\n" +
+	"\x18QUARANTINE_END_DISCARDED\x10\x01\x12\x1f\n" +
+	"\x1bQUARANTINE_END_WRITES_SAVED\x10\x02\x12\x1c\n" +
+	"\x18QUARANTINE_END_DATA_GONE\x10\x03\x12\"\n" +
+	"\x1eQUARANTINE_END_MASTER_HAS_DATA\x10\x04*P\n" +
+	"\x06Waiver\x12\x16\n" +
+	"\x12WAIVER_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14WAIVER_MASTER_CHOSEN\x10\x01\x12\x14\n" +
+	"\x10WAIVER_DISCARDED\x10\x02BAZ?github.com/raftsentinel/raftsentinel/proto/raftlog/v1;raftlogv1b\x06proto3"
 
 var (
 	file_proto_raftlog_v1_raftlog_proto_rawDescOnce sync.Once
@@ -6365,208 +7152,231 @@ func file_proto_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 	return file_proto_raftlog_v1_raftlog_proto_rawDescData
 }
 
-var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
+var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
-	(Cause)(0),              // 0: raftlog.v1.Cause
-	(InstanceRole)(0),       // 1: raftlog.v1.InstanceRole
-	(FailoverKind)(0),       // 2: raftlog.v1.FailoverKind
-	(FailoverOutcome)(0),    // 3: raftlog.v1.FailoverOutcome
-	(LossKind)(0),           // 4: raftlog.v1.LossKind
-	(CorrectionKind)(0),     // 5: raftlog.v1.CorrectionKind
-	(*Command)(nil),         // 6: raftlog.v1.Command
-	(*Header)(nil),          // 7: raftlog.v1.Header
-	(*Address)(nil),         // 8: raftlog.v1.Address
-	(*OptionValue)(nil),     // 9: raftlog.v1.OptionValue
-	(*Mark)(nil),            // 10: raftlog.v1.Mark
-	(*FoundCluster)(nil),    // 11: raftlog.v1.FoundCluster
-	(*RegisterNode)(nil),    // 12: raftlog.v1.RegisterNode
-	(*SetFeatureLevel)(nil), // 13: raftlog.v1.SetFeatureLevel
-	(*DrainNode)(nil),       // 14: raftlog.v1.DrainNode
-	(*Restore)(nil),         // 15: raftlog.v1.Restore
-	(*Monitor)(nil),         // 16: raftlog.v1.Monitor
-	(*Remove)(nil),          // 17: raftlog.v1.Remove
-	(*Set)(nil),             // 18: raftlog.v1.Set
-	(*Reset)(nil),           // 19: raftlog.v1.Reset
-	(*Forget)(nil),          // 20: raftlog.v1.Forget
-	(*Pause)(nil),           // 21: raftlog.v1.Pause
-	(*Resume)(nil),          // 22: raftlog.v1.Resume
-	(*Hold)(nil),            // 23: raftlog.v1.Hold
-	(*Settle)(nil),          // 24: raftlog.v1.Settle
-	(*Maintain)(nil),        // 25: raftlog.v1.Maintain
-	(*Configure)(nil),       // 26: raftlog.v1.Configure
-	(*SetUser)(nil),         // 27: raftlog.v1.SetUser
-	(*SetProxy)(nil),        // 28: raftlog.v1.SetProxy
-	(*Verdict)(nil),         // 29: raftlog.v1.Verdict
-	(*Report)(nil),          // 30: raftlog.v1.Report
-	(*ExpireReports)(nil),   // 31: raftlog.v1.ExpireReports
-	(*InstanceFacts)(nil),   // 32: raftlog.v1.InstanceFacts
-	(*StateFacts)(nil),      // 33: raftlog.v1.StateFacts
-	(*ResolvedHost)(nil),    // 34: raftlog.v1.ResolvedHost
-	(*ResolveHosts)(nil),    // 35: raftlog.v1.ResolveHosts
-	(*Candidate)(nil),       // 36: raftlog.v1.Candidate
-	(*Step)(nil),            // 37: raftlog.v1.Step
-	(*BeginFailover)(nil),   // 38: raftlog.v1.BeginFailover
-	(*SwitchMaster)(nil),    // 39: raftlog.v1.SwitchMaster
-	(*RecordStep)(nil),      // 40: raftlog.v1.RecordStep
-	(*MarkDrill)(nil),       // 41: raftlog.v1.MarkDrill
-	(*Loss)(nil),            // 42: raftlog.v1.Loss
-	(*EndFailover)(nil),     // 43: raftlog.v1.EndFailover
-	(*Adopt)(nil),           // 44: raftlog.v1.Adopt
-	(*Correct)(nil),         // 45: raftlog.v1.Correct
-	(*Fence)(nil),           // 46: raftlog.v1.Fence
-	(*WriteLimits)(nil),     // 47: raftlog.v1.WriteLimits
-	(*Await)(nil),           // 48: raftlog.v1.Await
-	(*Delivered)(nil),       // 49: raftlog.v1.Delivered
-	(*SnapshotHeader)(nil),  // 50: raftlog.v1.SnapshotHeader
-	(*Backup)(nil),          // 51: raftlog.v1.Backup
-	(*RaftServer)(nil),      // 52: raftlog.v1.RaftServer
-	(*SnapshotRecord)(nil),  // 53: raftlog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil), // 54: raftlog.v1.SnapshotTrailer
-	(*NodeRecord)(nil),      // 55: raftlog.v1.NodeRecord
-	(*TombstoneRecord)(nil), // 56: raftlog.v1.TombstoneRecord
-	(*EventRecord)(nil),     // 57: raftlog.v1.EventRecord
-	(*VoteRecord)(nil),      // 58: raftlog.v1.VoteRecord
-	(*InstanceRecord)(nil),  // 59: raftlog.v1.InstanceRecord
-	(*FailoverRecord)(nil),  // 60: raftlog.v1.FailoverRecord
-	(*PauseRecord)(nil),     // 61: raftlog.v1.PauseRecord
-	(*ConflictRecord)(nil),  // 62: raftlog.v1.ConflictRecord
-	(*MasterRecord)(nil),    // 63: raftlog.v1.MasterRecord
+	(Cause)(0),               // 0: raftlog.v1.Cause
+	(InstanceRole)(0),        // 1: raftlog.v1.InstanceRole
+	(FailoverKind)(0),        // 2: raftlog.v1.FailoverKind
+	(FailoverOutcome)(0),     // 3: raftlog.v1.FailoverOutcome
+	(LossKind)(0),            // 4: raftlog.v1.LossKind
+	(CorrectionKind)(0),      // 5: raftlog.v1.CorrectionKind
+	(QuarantineCause)(0),     // 6: raftlog.v1.QuarantineCause
+	(QuarantineEnd)(0),       // 7: raftlog.v1.QuarantineEnd
+	(Waiver)(0),              // 8: raftlog.v1.Waiver
+	(*Command)(nil),          // 9: raftlog.v1.Command
+	(*Header)(nil),           // 10: raftlog.v1.Header
+	(*Address)(nil),          // 11: raftlog.v1.Address
+	(*OptionValue)(nil),      // 12: raftlog.v1.OptionValue
+	(*Mark)(nil),             // 13: raftlog.v1.Mark
+	(*FoundCluster)(nil),     // 14: raftlog.v1.FoundCluster
+	(*RegisterNode)(nil),     // 15: raftlog.v1.RegisterNode
+	(*SetFeatureLevel)(nil),  // 16: raftlog.v1.SetFeatureLevel
+	(*DrainNode)(nil),        // 17: raftlog.v1.DrainNode
+	(*Restore)(nil),          // 18: raftlog.v1.Restore
+	(*Monitor)(nil),          // 19: raftlog.v1.Monitor
+	(*Remove)(nil),           // 20: raftlog.v1.Remove
+	(*Set)(nil),              // 21: raftlog.v1.Set
+	(*Reset)(nil),            // 22: raftlog.v1.Reset
+	(*Forget)(nil),           // 23: raftlog.v1.Forget
+	(*Pause)(nil),            // 24: raftlog.v1.Pause
+	(*Resume)(nil),           // 25: raftlog.v1.Resume
+	(*Hold)(nil),             // 26: raftlog.v1.Hold
+	(*Settle)(nil),           // 27: raftlog.v1.Settle
+	(*Maintain)(nil),         // 28: raftlog.v1.Maintain
+	(*Configure)(nil),        // 29: raftlog.v1.Configure
+	(*SetUser)(nil),          // 30: raftlog.v1.SetUser
+	(*SetProxy)(nil),         // 31: raftlog.v1.SetProxy
+	(*Verdict)(nil),          // 32: raftlog.v1.Verdict
+	(*Report)(nil),           // 33: raftlog.v1.Report
+	(*ExpireReports)(nil),    // 34: raftlog.v1.ExpireReports
+	(*InstanceFacts)(nil),    // 35: raftlog.v1.InstanceFacts
+	(*StateFacts)(nil),       // 36: raftlog.v1.StateFacts
+	(*ResolvedHost)(nil),     // 37: raftlog.v1.ResolvedHost
+	(*ResolveHosts)(nil),     // 38: raftlog.v1.ResolveHosts
+	(*Candidate)(nil),        // 39: raftlog.v1.Candidate
+	(*Step)(nil),             // 40: raftlog.v1.Step
+	(*BeginFailover)(nil),    // 41: raftlog.v1.BeginFailover
+	(*SwitchMaster)(nil),     // 42: raftlog.v1.SwitchMaster
+	(*RecordStep)(nil),       // 43: raftlog.v1.RecordStep
+	(*MarkDrill)(nil),        // 44: raftlog.v1.MarkDrill
+	(*Loss)(nil),             // 45: raftlog.v1.Loss
+	(*EndFailover)(nil),      // 46: raftlog.v1.EndFailover
+	(*Adopt)(nil),            // 47: raftlog.v1.Adopt
+	(*Correct)(nil),          // 48: raftlog.v1.Correct
+	(*Fence)(nil),            // 49: raftlog.v1.Fence
+	(*WriteLimits)(nil),      // 50: raftlog.v1.WriteLimits
+	(*Await)(nil),            // 51: raftlog.v1.Await
+	(*Branch)(nil),           // 52: raftlog.v1.Branch
+	(*QuarantineRecord)(nil), // 53: raftlog.v1.QuarantineRecord
+	(*Quarantine)(nil),       // 54: raftlog.v1.Quarantine
+	(*EndQuarantine)(nil),    // 55: raftlog.v1.EndQuarantine
+	(*Guess)(nil),            // 56: raftlog.v1.Guess
+	(*Delivered)(nil),        // 57: raftlog.v1.Delivered
+	(*SnapshotHeader)(nil),   // 58: raftlog.v1.SnapshotHeader
+	(*Backup)(nil),           // 59: raftlog.v1.Backup
+	(*RaftServer)(nil),       // 60: raftlog.v1.RaftServer
+	(*SnapshotRecord)(nil),   // 61: raftlog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),  // 62: raftlog.v1.SnapshotTrailer
+	(*NodeRecord)(nil),       // 63: raftlog.v1.NodeRecord
+	(*TombstoneRecord)(nil),  // 64: raftlog.v1.TombstoneRecord
+	(*EventRecord)(nil),      // 65: raftlog.v1.EventRecord
+	(*VoteRecord)(nil),       // 66: raftlog.v1.VoteRecord
+	(*InstanceRecord)(nil),   // 67: raftlog.v1.InstanceRecord
+	(*FailoverRecord)(nil),   // 68: raftlog.v1.FailoverRecord
+	(*PauseRecord)(nil),      // 69: raftlog.v1.PauseRecord
+	(*ConflictRecord)(nil),   // 70: raftlog.v1.ConflictRecord
+	(*MasterRecord)(nil),     // 71: raftlog.v1.MasterRecord
 }
 var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
-	7,   // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
-	10,  // 1: raftlog.v1.Command.mark:type_name -> raftlog.v1.Mark
-	11,  // 2: raftlog.v1.Command.found_cluster:type_name -> raftlog.v1.FoundCluster
-	12,  // 3: raftlog.v1.Command.register_node:type_name -> raftlog.v1.RegisterNode
-	13,  // 4: raftlog.v1.Command.set_feature_level:type_name -> raftlog.v1.SetFeatureLevel
-	14,  // 5: raftlog.v1.Command.drain_node:type_name -> raftlog.v1.DrainNode
-	15,  // 6: raftlog.v1.Command.restore:type_name -> raftlog.v1.Restore
-	16,  // 7: raftlog.v1.Command.monitor:type_name -> raftlog.v1.Monitor
-	17,  // 8: raftlog.v1.Command.remove:type_name -> raftlog.v1.Remove
-	18,  // 9: raftlog.v1.Command.set:type_name -> raftlog.v1.Set
-	19,  // 10: raftlog.v1.Command.reset:type_name -> raftlog.v1.Reset
-	20,  // 11: raftlog.v1.Command.forget:type_name -> raftlog.v1.Forget
-	21,  // 12: raftlog.v1.Command.pause:type_name -> raftlog.v1.Pause
-	22,  // 13: raftlog.v1.Command.resume:type_name -> raftlog.v1.Resume
-	23,  // 14: raftlog.v1.Command.hold:type_name -> raftlog.v1.Hold
-	24,  // 15: raftlog.v1.Command.settle:type_name -> raftlog.v1.Settle
-	26,  // 16: raftlog.v1.Command.configure:type_name -> raftlog.v1.Configure
-	25,  // 17: raftlog.v1.Command.maintain:type_name -> raftlog.v1.Maintain
-	27,  // 18: raftlog.v1.Command.set_user:type_name -> raftlog.v1.SetUser
-	28,  // 19: raftlog.v1.Command.set_proxy:type_name -> raftlog.v1.SetProxy
-	30,  // 20: raftlog.v1.Command.report:type_name -> raftlog.v1.Report
-	31,  // 21: raftlog.v1.Command.expire_reports:type_name -> raftlog.v1.ExpireReports
-	33,  // 22: raftlog.v1.Command.state_facts:type_name -> raftlog.v1.StateFacts
-	35,  // 23: raftlog.v1.Command.resolve_hosts:type_name -> raftlog.v1.ResolveHosts
-	38,  // 24: raftlog.v1.Command.begin_failover:type_name -> raftlog.v1.BeginFailover
-	39,  // 25: raftlog.v1.Command.switch_master:type_name -> raftlog.v1.SwitchMaster
-	40,  // 26: raftlog.v1.Command.record_step:type_name -> raftlog.v1.RecordStep
-	43,  // 27: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
-	44,  // 28: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
-	45,  // 29: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
-	46,  // 30: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
-	48,  // 31: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
-	41,  // 32: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
-	49,  // 33: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
-	8,   // 34: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
-	8,   // 35: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
-	8,   // 36: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
-	8,   // 37: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
-	9,   // 38: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
-	8,   // 39: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
-	9,   // 40: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
-	8,   // 41: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
-	9,   // 42: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
-	8,   // 43: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
-	8,   // 44: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
-	8,   // 45: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
-	8,   // 46: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
-	9,   // 47: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
-	8,   // 48: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
-	0,   // 49: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
-	29,  // 50: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
-	29,  // 51: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
-	8,   // 52: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
-	1,   // 53: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
-	32,  // 54: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
-	8,   // 55: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
-	8,   // 56: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
-	34,  // 57: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
-	8,   // 58: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
-	8,   // 59: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
-	2,   // 60: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
-	8,   // 61: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
-	8,   // 62: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
-	36,  // 63: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
-	8,   // 64: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
-	8,   // 65: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
-	37,  // 66: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
-	32,  // 67: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
-	37,  // 68: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
-	4,   // 69: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
-	3,   // 70: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
-	42,  // 71: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
-	8,   // 72: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
-	8,   // 73: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
-	5,   // 74: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
-	42,  // 75: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
-	8,   // 76: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
-	47,  // 77: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
-	8,   // 78: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
-	8,   // 79: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
-	8,   // 80: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
-	52,  // 81: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
-	57,  // 82: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
-	9,   // 83: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
-	49,  // 84: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
-	51,  // 85: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
-	27,  // 86: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
-	28,  // 87: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
-	55,  // 88: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
-	63,  // 89: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
-	56,  // 90: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
-	57,  // 91: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
-	54,  // 92: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
-	12,  // 93: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
-	61,  // 94: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
-	1,   // 95: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
-	8,   // 96: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
-	8,   // 97: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
-	8,   // 98: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
-	8,   // 99: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
-	0,   // 100: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
-	8,   // 101: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
-	0,   // 102: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
-	32,  // 103: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
-	61,  // 104: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
-	1,   // 105: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
-	2,   // 106: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
-	8,   // 107: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
-	8,   // 108: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
-	58,  // 109: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
-	36,  // 110: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
-	37,  // 111: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
-	3,   // 112: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
-	42,  // 113: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
-	8,   // 114: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
-	8,   // 115: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
-	9,   // 116: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
-	8,   // 117: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
-	59,  // 118: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
-	58,  // 119: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
-	60,  // 120: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
-	60,  // 121: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
-	61,  // 122: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
-	61,  // 123: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
-	62,  // 124: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
-	46,  // 125: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
-	47,  // 126: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
-	48,  // 127: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
-	128, // [128:128] is the sub-list for method output_type
-	128, // [128:128] is the sub-list for method input_type
-	128, // [128:128] is the sub-list for extension type_name
-	128, // [128:128] is the sub-list for extension extendee
-	0,   // [0:128] is the sub-list for field type_name
+	10,  // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
+	13,  // 1: raftlog.v1.Command.mark:type_name -> raftlog.v1.Mark
+	14,  // 2: raftlog.v1.Command.found_cluster:type_name -> raftlog.v1.FoundCluster
+	15,  // 3: raftlog.v1.Command.register_node:type_name -> raftlog.v1.RegisterNode
+	16,  // 4: raftlog.v1.Command.set_feature_level:type_name -> raftlog.v1.SetFeatureLevel
+	17,  // 5: raftlog.v1.Command.drain_node:type_name -> raftlog.v1.DrainNode
+	18,  // 6: raftlog.v1.Command.restore:type_name -> raftlog.v1.Restore
+	19,  // 7: raftlog.v1.Command.monitor:type_name -> raftlog.v1.Monitor
+	20,  // 8: raftlog.v1.Command.remove:type_name -> raftlog.v1.Remove
+	21,  // 9: raftlog.v1.Command.set:type_name -> raftlog.v1.Set
+	22,  // 10: raftlog.v1.Command.reset:type_name -> raftlog.v1.Reset
+	23,  // 11: raftlog.v1.Command.forget:type_name -> raftlog.v1.Forget
+	24,  // 12: raftlog.v1.Command.pause:type_name -> raftlog.v1.Pause
+	25,  // 13: raftlog.v1.Command.resume:type_name -> raftlog.v1.Resume
+	26,  // 14: raftlog.v1.Command.hold:type_name -> raftlog.v1.Hold
+	27,  // 15: raftlog.v1.Command.settle:type_name -> raftlog.v1.Settle
+	29,  // 16: raftlog.v1.Command.configure:type_name -> raftlog.v1.Configure
+	28,  // 17: raftlog.v1.Command.maintain:type_name -> raftlog.v1.Maintain
+	30,  // 18: raftlog.v1.Command.set_user:type_name -> raftlog.v1.SetUser
+	31,  // 19: raftlog.v1.Command.set_proxy:type_name -> raftlog.v1.SetProxy
+	33,  // 20: raftlog.v1.Command.report:type_name -> raftlog.v1.Report
+	34,  // 21: raftlog.v1.Command.expire_reports:type_name -> raftlog.v1.ExpireReports
+	36,  // 22: raftlog.v1.Command.state_facts:type_name -> raftlog.v1.StateFacts
+	38,  // 23: raftlog.v1.Command.resolve_hosts:type_name -> raftlog.v1.ResolveHosts
+	41,  // 24: raftlog.v1.Command.begin_failover:type_name -> raftlog.v1.BeginFailover
+	42,  // 25: raftlog.v1.Command.switch_master:type_name -> raftlog.v1.SwitchMaster
+	43,  // 26: raftlog.v1.Command.record_step:type_name -> raftlog.v1.RecordStep
+	46,  // 27: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
+	47,  // 28: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
+	48,  // 29: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
+	49,  // 30: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
+	51,  // 31: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
+	44,  // 32: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
+	57,  // 33: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
+	54,  // 34: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
+	55,  // 35: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
+	56,  // 36: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
+	11,  // 37: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
+	11,  // 38: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
+	11,  // 39: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
+	11,  // 40: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
+	12,  // 41: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
+	11,  // 42: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
+	12,  // 43: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
+	11,  // 44: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
+	12,  // 45: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
+	11,  // 46: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
+	11,  // 47: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
+	11,  // 48: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
+	11,  // 49: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
+	12,  // 50: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
+	11,  // 51: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
+	0,   // 52: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
+	32,  // 53: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
+	32,  // 54: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
+	11,  // 55: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
+	1,   // 56: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
+	35,  // 57: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
+	11,  // 58: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
+	52,  // 59: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
+	11,  // 60: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
+	37,  // 61: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
+	11,  // 62: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
+	11,  // 63: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
+	2,   // 64: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
+	11,  // 65: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
+	11,  // 66: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
+	39,  // 67: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
+	11,  // 68: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
+	11,  // 69: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
+	40,  // 70: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
+	35,  // 71: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
+	52,  // 72: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
+	40,  // 73: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
+	4,   // 74: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
+	3,   // 75: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
+	45,  // 76: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
+	11,  // 77: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
+	11,  // 78: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
+	5,   // 79: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
+	45,  // 80: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
+	11,  // 81: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
+	50,  // 82: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
+	11,  // 83: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
+	11,  // 84: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
+	11,  // 85: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
+	11,  // 86: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
+	6,   // 87: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
+	11,  // 88: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
+	53,  // 89: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
+	11,  // 90: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
+	7,   // 91: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
+	11,  // 92: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
+	60,  // 93: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
+	65,  // 94: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
+	12,  // 95: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
+	57,  // 96: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
+	59,  // 97: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
+	30,  // 98: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
+	31,  // 99: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
+	63,  // 100: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
+	71,  // 101: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
+	64,  // 102: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
+	65,  // 103: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
+	62,  // 104: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
+	15,  // 105: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
+	69,  // 106: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
+	1,   // 107: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
+	11,  // 108: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
+	11,  // 109: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
+	11,  // 110: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
+	11,  // 111: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
+	0,   // 112: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
+	11,  // 113: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
+	0,   // 114: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
+	35,  // 115: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
+	69,  // 116: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
+	1,   // 117: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
+	53,  // 118: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
+	8,   // 119: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
+	2,   // 120: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
+	11,  // 121: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
+	11,  // 122: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
+	66,  // 123: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
+	39,  // 124: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
+	40,  // 125: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
+	3,   // 126: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
+	45,  // 127: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
+	11,  // 128: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
+	11,  // 129: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
+	12,  // 130: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
+	11,  // 131: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
+	67,  // 132: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
+	66,  // 133: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
+	68,  // 134: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
+	68,  // 135: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
+	69,  // 136: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
+	69,  // 137: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
+	70,  // 138: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
+	49,  // 139: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
+	50,  // 140: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
+	51,  // 141: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
+	52,  // 142: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
+	143, // [143:143] is the sub-list for method output_type
+	143, // [143:143] is the sub-list for method input_type
+	143, // [143:143] is the sub-list for extension type_name
+	143, // [143:143] is the sub-list for extension extendee
+	0,   // [0:143] is the sub-list for field type_name
 }
 
 func init() { file_proto_raftlog_v1_raftlog_proto_init() }
@@ -6608,22 +7418,28 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 		(*Command_Await)(nil),
 		(*Command_MarkDrill)(nil),
 		(*Command_Delivered)(nil),
+		(*Command_Quarantine)(nil),
+		(*Command_EndQuarantine)(nil),
+		(*Command_Guess)(nil),
 	}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[30].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[47].OneofWrappers = []any{
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[32].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[43].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[52].OneofWrappers = []any{
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Tombstone)(nil),
 		(*SnapshotRecord_Event)(nil),
 		(*SnapshotRecord_Trailer)(nil),
 	}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[59].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_raftlog_v1_raftlog_proto_rawDesc), len(file_proto_raftlog_v1_raftlog_proto_rawDesc)),
-			NumEnums:      6,
-			NumMessages:   58,
+			NumEnums:      9,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -178,8 +178,11 @@ type MasterOptions struct {
 	// max-failover-loss-milliseconds: how much a replica may lack to be promoted without an order, by how long before the master's last answer the first write
 	// came that it lacks; 0 = off; default 0.
 	MaxFailoverLossMs *int64 `protobuf:"varint,18,opt,name=max_failover_loss_ms,json=maxFailoverLossMs,proto3,oneof" json:"max_failover_loss_ms,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// quarantine: an instance with significant data that the master never had is kept read-only instead of being resynced; default true.
+	// Setting it to false ends all quarantines of this master, which discards their data.
+	Quarantine    *bool `protobuf:"varint,19,opt,name=quarantine,proto3,oneof" json:"quarantine,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MasterOptions) Reset() {
@@ -336,6 +339,13 @@ func (x *MasterOptions) GetMaxFailoverLossMs() int64 {
 		return *x.MaxFailoverLossMs
 	}
 	return 0
+}
+
+func (x *MasterOptions) GetQuarantine() bool {
+	if x != nil && x.Quarantine != nil {
+		return *x.Quarantine
+	}
+	return false
 }
 
 // Master is a watched master with its replicas, as the cluster replicates it.
@@ -1080,7 +1090,8 @@ var File_proto_sentinel_v1_master_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\n" +
-	"\x1eproto/sentinel/v1/master.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a proto/sentinel/v1/failover.proto\"\xd8\t\n" +
+	"\x1eproto/sentinel/v1/master.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\x1a proto/sentinel/v1/failover.proto\"\x8c\n" +
+	"\n" +
 	"\rMasterOptions\x12\x1b\n" +
 	"\x06quorum\x18\x01 \x01(\x05H\x00R\x06quorum\x88\x01\x01\x12'\n" +
 	"\rdown_after_ms\x18\x02 \x01(\x03H\x01R\vdownAfterMs\x88\x01\x01\x123\n" +
@@ -1101,7 +1112,10 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\x0ecrash_after_ms\x18\x0f \x01(\x03H\fR\fcrashAfterMs\x88\x01\x01\x12\x19\n" +
 	"\x05fence\x18\x10 \x01(\bH\rR\x05fence\x88\x01\x01\x12-\n" +
 	"\x10keep_lost_writes\x18\x11 \x01(\bH\x0eR\x0ekeepLostWrites\x88\x01\x01\x124\n" +
-	"\x14max_failover_loss_ms\x18\x12 \x01(\x03H\x0fR\x11maxFailoverLossMs\x88\x01\x01\x1a@\n" +
+	"\x14max_failover_loss_ms\x18\x12 \x01(\x03H\x0fR\x11maxFailoverLossMs\x88\x01\x01\x12#\n" +
+	"\n" +
+	"quarantine\x18\x13 \x01(\bH\x10R\n" +
+	"quarantine\x88\x01\x01\x1a@\n" +
 	"\x12RenameCommandEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +
@@ -1122,7 +1136,8 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\x0f_crash_after_msB\b\n" +
 	"\x06_fenceB\x13\n" +
 	"\x11_keep_lost_writesB\x17\n" +
-	"\x15_max_failover_loss_ms\"\xe9\x05\n" +
+	"\x15_max_failover_loss_msB\r\n" +
+	"\v_quarantine\"\xe9\x05\n" +
 	"\x06Master\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\aaddress\x18\x02 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12\x14\n" +

@@ -1,0 +1,120 @@
+package raftfsm
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+)
+
+// Lineage lists the replication histories that the committed master has had, oldest first. Redis
+// remembers only one earlier history, and forgets even that one in an AOF restart. The lineage
+// shows whether an instance that has been away for longer is only behind the master.
+type Lineage []Branch
+
+// maxLineage limits a lineage. A failover adds one branch, and a restart up to two.
+const maxLineage = 16
+
+// Branch records where one replication history began.
+type Branch struct {
+	ReplID string
+	// Master and RunID are the instance and the process that began the history.
+	Master Addr
+	RunID  string
+	// Parent is the data that the history began with. It is zero if that data continues no known
+	// history.
+	Parent Position
+	// Estimated is set if Redis did not report Parent. It is then the last position recorded before
+	// a restart, and the data may include later writes.
+	Estimated bool
+	// Keys are the keys that the history began with.
+	Keys KeyCount
+	// Dropped is the period of the parent's writes that the history is missing.
+	Dropped Dropped
+}
+
+// Position is a point in a replication history.
+type Position struct {
+	ReplID string
+	// Offset is -1 if it is unknown.
+	Offset int64
+}
+
+// EndOfHistory is an offset that covers every write of a history.
+const EndOfHistory = math.MaxInt64
+
+// KeyCount is the size of a dataset that another one is compared with.
+type KeyCount struct {
+	// Total counts all keys, and Expiring those with a TTL.
+	Total, Expiring int64
+	// ExpiredPercent is the share of the keys with a TTL that may have expired during a restart. The
+	// restarted master has dropped them, and its replicas still count them.
+	ExpiredPercent int64
+}
+
+// Dropped is the period of writes that a new master is missing. The zero value means unknown.
+type Dropped struct {
+	Known  bool
+	Period time.Duration
+}
+
+// None reports whether no writes are known to be missing.
+func (d Dropped) None() bool { return d.Known && d.Period == 0 }
+
+// Proto returns the period in milliseconds, or nil if it is unknown.
+func (d Dropped) Proto() *int64 {
+	if !d.Known {
+		return nil
+	}
+	return known(d.Period.Milliseconds())
+}
+
+func droppedOf(ms *int64) Dropped {
+	if ms == nil || *ms < 0 || *ms > math.MaxInt64/int64(time.Millisecond) {
+		return Dropped{}
+	}
+	return Dropped{Known: true, Period: time.Duration(*ms) * time.Millisecond}
+}
+
+// Last returns the newest branch, or the zero value if there is none.
+func (l Lineage) Last() Branch {
+	if len(l) == 0 {
+		return Branch{}
+	}
+	return l[len(l)-1]
+}
+
+// extendLineage appends the branch of the master's present history. A branch of any other history
+// is outdated, and is ignored.
+func (m *Master) extendLineage(p *raftlogv1.Branch) {
+	b := branchOf(p)
+	if b.ReplID == "" || b.ReplID != m.Record(m.Address).ReplID || b.ReplID == m.Lineage.Last().ReplID {
+		return
+	}
+	b.ReplID = m.Record(m.Address).ReplID // shares the memory of the string
+	kept := m.Lineage[max(0, len(m.Lineage)+1-maxLineage):]
+	m.Lineage = slices.Concat(kept, Lineage{b})
+}
+
+// Proto returns b as the log stores it.
+func (b Branch) Proto() *raftlogv1.Branch {
+	return &raftlogv1.Branch{
+		ReplId: b.ReplID, Master: b.Master.Proto(), RunId: b.RunID,
+		ParentReplId: b.Parent.ReplID, ParentOffset: b.Parent.Offset, Estimated: b.Estimated,
+		Keys: b.Keys.Total, ExpiringKeys: b.Keys.Expiring, ExpiredPercent: b.Keys.ExpiredPercent,
+		DroppedMs: b.Dropped.Proto(),
+	}
+}
+
+func branchOf(p *raftlogv1.Branch) Branch {
+	if p == nil {
+		return Branch{}
+	}
+	return Branch{
+		ReplID: p.GetReplId(), Master: AddrOf(p.GetMaster()), RunID: p.GetRunId(),
+		Parent: Position{ReplID: p.GetParentReplId(), Offset: p.GetParentOffset()}, Estimated: p.GetEstimated(),
+		Keys:    KeyCount{Total: p.GetKeys(), Expiring: p.GetExpiringKeys(), ExpiredPercent: p.GetExpiredPercent()},
+		Dropped: droppedOf(p.DroppedMs),
+	}
+}

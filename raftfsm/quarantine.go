@@ -1,0 +1,249 @@
+package raftfsm
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+)
+
+// QuarantineLevel is the feature level that adds quarantines and the lineage of a master.
+const QuarantineLevel = 12
+
+// Nowhere is the address that a quarantined instance replicates from. Nothing listens there, so the
+// instance is read-only and keeps its data.
+var Nowhere = Addr{Host: "127.0.0.1", Port: 1}
+
+// Quarantine is the evidence that an instance has significant data that the master never had.
+type Quarantine struct {
+	Cause QuarantineCause
+	// Keys are the keys of the instance. MasterKeys are those that they were compared with, which is
+	// usually the number that the master had when it was promoted or restarted.
+	Keys, MasterKeys int64
+	// Dropped is the period of writes that the failover dropped, if that is the cause.
+	Dropped time.Duration
+	// SinceMs is when the quarantine began, in Unix milliseconds on the leader's clock.
+	SinceMs int64
+}
+
+// QuarantineCause is why the data of an instance is kept.
+type QuarantineCause = raftlogv1.QuarantineCause
+
+// The causes of a quarantine. raftlog.proto describes them.
+const (
+	QuarantineMoreKeys        = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_MORE_KEYS
+	QuarantineDroppedWrites   = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_DROPPED_WRITES
+	QuarantineEmptyMaster     = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_EMPTY_MASTER
+	QuarantineMasterRestarted = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_MASTER_RESTARTED
+	QuarantineGuessedMaster   = raftlogv1.QuarantineCause_QUARANTINE_CAUSE_GUESSED_MASTER
+)
+
+// QuarantineEnd is why an instance may be resynced after all.
+type QuarantineEnd = raftlogv1.QuarantineEnd
+
+// The reasons to end a quarantine. raftlog.proto describes them.
+const (
+	EndDiscarded     = raftlogv1.QuarantineEnd_QUARANTINE_END_DISCARDED
+	EndWritesSaved   = raftlogv1.QuarantineEnd_QUARANTINE_END_WRITES_SAVED
+	EndDataGone      = raftlogv1.QuarantineEnd_QUARANTINE_END_DATA_GONE
+	EndMasterHasData = raftlogv1.QuarantineEnd_QUARANTINE_END_MASTER_HAS_DATA
+)
+
+// Waiver is the permission to resync an instance although it has writes that the master never had.
+// It expires once the instance is in sync, and when the master is replaced or restarted.
+type Waiver = raftlogv1.Waiver
+
+// The waivers. raftlog.proto describes them.
+const (
+	WaiverNone         = raftlogv1.Waiver_WAIVER_UNSPECIFIED
+	WaiverMasterChosen = raftlogv1.Waiver_WAIVER_MASTER_CHOSEN
+	WaiverDiscarded    = raftlogv1.Waiver_WAIVER_DISCARDED
+)
+
+// Quarantined reports whether the instance at a is quarantined.
+func (m *Master) Quarantined(a Addr) bool {
+	in := m.Record(a)
+	return in != nil && in.Quarantine != nil
+}
+
+// Reason describes the evidence for people. It is the detail of the event, and so part of the
+// state: to reword it needs a new feature level.
+func (q *Quarantine) Reason() string {
+	counts := fmt.Sprintf("key count %d, master %d", q.Keys, q.MasterKeys)
+	switch q.Cause {
+	case QuarantineMoreKeys:
+		return "it has writes that the master never had (" + counts + ")"
+	case QuarantineDroppedWrites:
+		return fmt.Sprintf("it has writes from the %v that a failover dropped (%s)", q.Dropped.Round(time.Second), counts)
+	case QuarantineEmptyMaster:
+		return "it has data, and the master is empty (" + counts + ")"
+	case QuarantineMasterRestarted:
+		return "it is ahead of the restarted master, and could not be promoted (" + counts + ")"
+	case QuarantineGuessedMaster:
+		return "the master was chosen by key count, and this copy may be newer (" + counts + ")"
+	case raftlogv1.QuarantineCause_QUARANTINE_CAUSE_UNSPECIFIED:
+	}
+	return ""
+}
+
+// quarantine begins the quarantine of an instance.
+func (d *draft) quarantine(c *raftlogv1.Quarantine) verdict {
+	m, v := d.masterAt(c.GetMaster(), c.GetGeneration())
+	if m == nil {
+		return v
+	}
+	a, q := AddrOf(c.GetInstance()), quarantineOf(c.GetEvidence())
+	in, member := m.Instance(a)
+	switch {
+	case q == nil || q.Reason() == "":
+		return refuse(InvalidArgument, "master %s: a quarantine needs a known cause", m.Name)
+	case !member || a == m.Address:
+		return refuse(NotFound, "%s is not a replica of master %s", a, m.Name)
+	case m.Failover != nil && !m.Failover.Switched:
+		return refuse(InProgress, "a failover of %s is under way (epoch %d)", m.Name, m.Failover.Epoch)
+	case !m.Options.Quarantine:
+		return refuse(InvalidArgument, "master %s has the option quarantine no", m.Name)
+	case in.Quarantine != nil:
+		return done()
+	}
+	e := d.edit(m.Name)
+	q.SinceMs = d.head.GetProposedAtMs()
+	// The master no longer lists the instance, so its membership must not depend on that.
+	in.Quarantine, in.Waiver, in.Member, in.Unconfirmed = q, WaiverNone, true, false
+	d.put(e, in)
+	e.Guessed = false
+	d.emitOn(e, EventQuarantine, a, Event{Detail: q.Reason()})
+	return done()
+}
+
+// quarantineEnds has the waiver and the event detail for each reason to end a quarantine.
+var quarantineEnds = map[QuarantineEnd]struct {
+	waiver Waiver
+	detail string
+}{
+	EndDiscarded:     {WaiverDiscarded, "its data is discarded"},
+	EndWritesSaved:   {WaiverDiscarded, "its extra writes are saved in a file"},
+	EndDataGone:      {WaiverNone, "it no longer has the data"},
+	EndMasterHasData: {WaiverNone, "the master now has all of its data"},
+}
+
+// endQuarantine allows an instance to be resynced.
+func (d *draft) endQuarantine(c *raftlogv1.EndQuarantine) verdict {
+	m, v := d.masterAt(c.GetMaster(), c.GetGeneration())
+	if m == nil {
+		return v
+	}
+	a := AddrOf(c.GetInstance())
+	in, member := m.Instance(a)
+	end, known := quarantineEnds[c.GetReason()]
+	switch {
+	case !known:
+		return refuse(InvalidArgument, "master %s: unknown reason %d to end a quarantine", m.Name, c.GetReason())
+	case !member || a == m.Address:
+		return refuse(NotFound, "%s is not a replica of master %s", a, m.Name)
+	case m.Failover != nil && !m.Failover.Switched && m.Failover.To == a:
+		return refuse(InProgress, "%s is the candidate of the failover of %s that is under way (epoch %d)", a, m.Name, m.Failover.Epoch)
+	case in.Quarantine != nil:
+		d.release(d.edit(m.Name), in, end.waiver, end.detail)
+	case c.GetReason() == EndWritesSaved:
+		in.Waiver = end.waiver
+		d.put(d.edit(m.Name), in)
+	}
+	return done()
+}
+
+// endQuarantines ends all quarantines of a master whose option is turned off.
+func (d *draft) endQuarantines(m *Master) {
+	for _, in := range m.Instances {
+		if in.Quarantine != nil {
+			d.release(m, in, WaiverDiscarded, "the option quarantine is set to no")
+		}
+	}
+}
+
+func (d *draft) release(m *Master, in Instance, waiver Waiver, detail string) {
+	in.Quarantine, in.Waiver = nil, waiver
+	d.put(m, in)
+	d.emitOn(m, EventQuarantineEnd, in.Addr, Event{Detail: detail})
+}
+
+// waiveOthers records that an operator chose the master of m, and so accepted that the other
+// instances are resynced. The operator could not inspect an instance that was down in the state
+// before the command, so that instance keeps its protection.
+func (d *draft) waiveOthers(m, before *Master) {
+	for _, in := range m.Replicas() {
+		if in.Quarantine == nil && in.Waiver == WaiverNone && d.s.DownVotes(before, in.Addr) < m.Options.Quorum {
+			in.Waiver = WaiverMasterChosen
+			d.put(m, in)
+		}
+	}
+}
+
+// voidWaivers removes the waivers that were given in favour of the outgoing master.
+func (d *draft) voidWaivers(m *Master) {
+	for _, in := range m.Instances {
+		if in.Waiver != WaiverNone {
+			in.Waiver = WaiverNone
+			d.put(m, in)
+		}
+	}
+}
+
+// expireWaivers removes the waivers of instances that are in sync. It removes all of them if the
+// master was restarted, because it may have lost the data that the operator chose.
+func (m *Master) expireWaivers(before *Master) {
+	master := m.Record(m.Address)
+	restarted := before != nil && before.Address == m.Address && before.Record(m.Address).RunID != master.RunID
+	expired := func(in Instance) bool {
+		return in.Waiver != WaiverNone && (restarted || in.Role == RoleReplica && in.ReplID == master.ReplID)
+	}
+	if !slices.ContainsFunc(m.Instances, expired) {
+		return
+	}
+	m.Instances = slices.Clone(m.Instances)
+	for i, in := range m.Instances {
+		if expired(in) {
+			m.Instances[i].Waiver = WaiverNone
+		}
+	}
+}
+
+// guess records that the next master is chosen by key count.
+func (d *draft) guess(c *raftlogv1.Guess) verdict {
+	m, v := d.masterAt(c.GetMaster(), c.GetGeneration())
+	if m == nil {
+		return v
+	}
+	chosen := AddrOf(c.GetChosen())
+	if m.Record(chosen) == nil {
+		return refuse(NotFound, "%s is not an instance of master %s", chosen, m.Name)
+	}
+	if !m.Guessed {
+		e := d.edit(m.Name)
+		e.Guessed = true
+		detail := fmt.Sprintf("no replication offsets are left to compare, and it has the most keys (%d)", c.GetKeys())
+		d.emitOn(e, EventGuess, chosen, Event{Detail: detail})
+	}
+	return done()
+}
+
+// Proto returns q as the log stores it, or nil for no quarantine.
+func (q *Quarantine) Proto() *raftlogv1.QuarantineRecord {
+	if q == nil {
+		return nil
+	}
+	return &raftlogv1.QuarantineRecord{
+		Cause: q.Cause, Keys: q.Keys, MasterKeys: q.MasterKeys, DroppedMs: q.Dropped.Milliseconds(), SinceMs: q.SinceMs,
+	}
+}
+
+func quarantineOf(r *raftlogv1.QuarantineRecord) *Quarantine {
+	if r == nil {
+		return nil
+	}
+	dropped := r.GetDroppedMs()
+	return &Quarantine{
+		Cause: r.GetCause(), Keys: r.GetKeys(), MasterKeys: r.GetMasterKeys(), Dropped: droppedOf(&dropped).Period, SinceMs: r.GetSinceMs(),
+	}
+}
