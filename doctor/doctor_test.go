@@ -283,14 +283,14 @@ func TestFindings(t *testing.T) {
 		{"master_smaller", "master m", "maxmemory 1000 bytes with noeviction, and evicted 0 keys; the former master r2:6379", func(f *Facts) {
 			g := &f.Groups[0]
 			g.Master.History = []*raftfsm.Failover{{Switched: true, From: at("r2")}}
-			g.Instances[0].Settings["maxmemory"], g.Instances[0].RightsUnknown = "1000", "ping: OOM command not allowed"
+			g.Instances[0].Settings["maxmemory"], g.Instances[0].OutOfMemory = "1000", true
 		}},
 		{"maxmemory_differs", "master m", "and the master 1000 bytes", func(f *Facts) { // it has evicted keys, and was given room since
 			g := &f.Groups[0]
 			g.Master.History = []*raftfsm.Failover{{Switched: true, From: at("r2")}}
 			g.Instances[0].Settings["maxmemory"], g.Instances[0].Figures = "1000", map[string]int64{"used_memory": 10, "evicted_keys": 7}
 		}},
-		{"master_full", "master m", "r1:6379 has reached its maxmemory", func(f *Facts) { f.Groups[0].Instances[0].RightsUnknown = "ping: OOM command not allowed" }},
+		{"master_full", "master m", "r1:6379 has reached its maxmemory", func(f *Facts) { f.Groups[0].Instances[0].OutOfMemory = true }},
 		{"replica_written", "master m", "1 key more", func(f *Facts) { f.Groups[0].Instances[1].Keys = 1 }}, // it was made read-only too early
 		{"failovers_repeat", "master m", `3 within 40s; Redis took connections and answered nothing; the slowest in SLOWLOG: EVAL "k" of c took 9s, KEYS of d took 3s`, func(f *Facts) {
 			f.Groups[0].Master.History = flapped()

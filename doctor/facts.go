@@ -162,6 +162,8 @@ type Instance struct {
 	// Options are commands that only options need, and that the user may not use.
 	Options       []string
 	RightsUnknown string
+	// OutOfMemory is true if it rejected a command of the permission check with OOM.
+	OutOfMemory bool
 	// Settings are options of redis.conf by name. Of a password, only whether there is one: "set" or "". One that is not
 	// there is not known, and SettingsUnknown is why some are not.
 	Settings        map[string]string

@@ -199,8 +199,6 @@ func judgeRights(say *reporter, s Group, in Instance) {
 	switch why, _, _ := strings.Cut(in.RightsUnknown, "\n"); { // Redis says the same to each command
 	case strings.Contains(why, "MISCONF"):
 		judgeSaving(say, in.Addr)
-	case in.full() && in.Addr == s.Master.Address: // it has a finding of its own
-		say.unmade = true
 	case why != "":
 		say.of(in.Addr, "rights_unknown", "does not show whether sentineld may use what it needs: %s", why)
 	}

@@ -220,7 +220,7 @@ func TestRoomForAFullMaster(t *testing.T) {
 	for _, used := range []int64{12_490_608, 12_552_592} {
 		f := well()
 		master := &f.Groups[0].Instances[0]
-		master.Settings["maxmemory"], master.RightsUnknown, master.Figures = "4194304", "ping: OOM command not allowed", map[string]int64{"used_memory": used}
+		master.Settings["maxmemory"], master.OutOfMemory, master.Figures = "4194304", true, map[string]int64{"used_memory": used}
 		found := JudgeGroups(f)
 		got := found[slices.IndexFunc(found, func(x Finding) bool { return x.Code == "master_full" })].Commands
 		if want := "redis-cli -h r1 -p 6379 CONFIG SET maxmemory 15mb"; !slices.Equal(got, []string{want}) {

@@ -80,7 +80,7 @@ func (in Instance) full() bool {
 	limit, policy := bytesOf(in.Settings["maxmemory"]), in.Settings["maxmemory-policy"]
 	above := limit > 0 && in.Figures["used_memory"]-in.Figures["mem_not_counted_for_evict"] > limit
 	keeps := policy == "noeviction" || strings.HasPrefix(policy, "volatile") && in.Figures["evicted_keys"] == 0
-	return above && keeps || strings.Contains(in.RightsUnknown, "OOM command not allowed")
+	return above && keeps || in.OutOfMemory
 }
 
 func judgeFull(say *reporter, master Instance) {

@@ -63,6 +63,9 @@ func (e ReplyError) forbids() bool {
 	return strings.HasPrefix(e.Text, "NOPERM") || strings.Contains(e.Text, "has no permissions")
 }
 
+// isOOM reports whether the command was rejected because the instance is at maxmemory. Redis checks this after the command's name and the ACL.
+func (e ReplyError) isOOM() bool { return strings.HasPrefix(e.Text, "OOM ") }
+
 // isUnknown reports whether the instance does not know the command under its name.
 func (e ReplyError) isUnknown() bool {
 	return strings.Contains(e.Text, "unknown command") || strings.Contains(e.Text, "unknown subcommand")

@@ -52,6 +52,8 @@ type Rights struct {
 	Switchover []string
 	// Options are those of both kinds that only options need.
 	Options []string
+	// OutOfMemory is true if the instance refused to queue a command because it is at maxmemory, as Redis 7.0 and earlier do. Such a command is permitted.
+	OutOfMemory bool
 }
 
 // Rights says which of the commands that we send are refused. Nothing of them is carried out: Redis refuses what it refuses as it queues a command
@@ -102,6 +104,8 @@ func (r *Rights) note(u use, reply any) error {
 	name := nameOf(u.args)
 	switch {
 	case !refused, name == "multi" && strings.Contains(refusal.Text, "can not be nested"): // it is open then, for sure
+	case refusal.isOOM():
+		r.OutOfMemory = true
 	case !refusal.forbids() && !refusal.isUnknown():
 		return fmt.Errorf("%s: %w", name, refusal)
 	case u.option:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -23,6 +24,9 @@ func rewrite() step { return step{args: []string{"CONFIG", "REWRITE"}, optional:
 // A command refused while it was queued discards the whole transaction (EXECABORT), so nothing has happened and it is
 // sent again without that command, or with the order under its other name. Where MULTI itself is refused, the rest of the
 // write has run by itself, and its replies are the outcome.
+//
+// At maxmemory, Redis 7.0 and earlier refuse to queue any command, although they run these commands outside a transaction. The steps are then sent again
+// without MULTI.
 func (c *Conn) transact(ctx context.Context, steps ...step) (had int64, beside error, err error) {
 	for {
 		// INFO stays outside: within the transaction it has Redis 6.0 add an EXEC to the backlog of a master that steps down, which shifts its offsets.
@@ -47,16 +51,23 @@ func (c *Conn) transact(ctx context.Context, steps ...step) (had int64, beside e
 			continue
 		}
 		var kept []step
+		outOfMemory := false
 		for i, s := range steps {
 			refusal, refused := queued[i].(ReplyError)
 			switch {
 			case !refused:
 				kept = append(kept, s)
+			case refusal.isOOM():
+				kept, outOfMemory = append(kept, s), true
 			case !s.optional:
 				return -1, beside, refusal
 			default:
 				beside = errors.Join(beside, s.refused(refusal))
 			}
+		}
+		if outOfMemory {
+			had, failed, err := c.pipeline(ctx, kept)
+			return had, errors.Join(beside, failed), err
 		}
 		if len(kept) == len(steps) {
 			return -1, beside, c.execRefusal(exec)
@@ -65,13 +76,27 @@ func (c *Conn) transact(ctx context.Context, steps ...step) (had int64, beside e
 	}
 }
 
-func inMulti(steps []step) [][]string {
-	commands := make([][]string, 0, len(steps)+3)
-	commands = append(commands, []string{"MULTI"})
-	for _, s := range steps {
-		commands = append(commands, s.args)
+// pipeline runs the steps in one write without MULTI. Its results are those of [Conn.transact].
+func (c *Conn) pipeline(ctx context.Context, steps []step) (had int64, beside error, err error) {
+	replies, err := c.exchange(ctx, maxReply, append(commandsOf(steps), []string{"INFO", "replication"})...)
+	if err != nil {
+		return -1, nil, err
 	}
-	return append(commands, []string{"EXEC"})
+	beside, err = c.outcome(steps, replies[:len(steps)])
+	info, _ := replies[len(steps)].(string)
+	return offsetIn(info), beside, err
+}
+
+func commandsOf(steps []step) [][]string {
+	commands := make([][]string, len(steps))
+	for i, s := range steps {
+		commands[i] = s.args
+	}
+	return commands
+}
+
+func inMulti(steps []step) [][]string {
+	return slices.Concat([][]string{{"MULTI"}}, commandsOf(steps), [][]string{{"EXEC"}})
 }
 
 // outcome reads each step's own reply.

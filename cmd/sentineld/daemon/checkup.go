@@ -118,6 +118,7 @@ func (c *checkUp) ask(ctx context.Context, conn *instance.Conn) error {
 func (c *checkUp) askRights(ctx context.Context, conn *instance.Conn) {
 	r, err := conn.Rights(ctx)
 	c.out.Denied, c.out.Missing, c.out.Switchover, c.out.Options, c.out.RightsUnknown = r.Denied, r.Missing, r.Switchover, r.Options, words(err)
+	c.out.OutOfMemory = r.OutOfMemory
 }
 
 // askSentinels looks whether anybody listens where Sentinels do, and only then who.
