@@ -179,8 +179,9 @@ func (c *Copy) compareValues(ctx context.Context, k Key) error {
 	}
 	ours, masterErr := c.Master.value(ctx, k.Name)
 	theirs, replicaErr := c.Replica.value(ctx, k.Name)
-	unchanged, err := c.Master.transact(ctx, [][]string{{"PING"}})
-	if err == nil && len(unchanged) == 0 {
+	// The transaction only checks the WATCH. It is empty because Redis 7.0 and earlier refuse to queue any command at maxmemory.
+	unchanged, err := c.Master.transact(ctx, nil)
+	if err == nil && unchanged == nil {
 		c.NotCompared = append(c.NotCompared, k)
 		return nil
 	}

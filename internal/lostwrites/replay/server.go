@@ -124,7 +124,7 @@ func (s *Server) queue(ctx context.Context, commands [][]string) error {
 	return err
 }
 
-// exec carries the open transaction out. It has no replies where a watched key has changed.
+// exec carries the open transaction out. The replies are nil only if a watched key has changed.
 func (s *Server) exec(ctx context.Context) ([]any, error) {
 	reply, err := s.do(ctx, []string{"EXEC"})
 	if err != nil {
