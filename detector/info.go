@@ -299,6 +299,8 @@ func parseReplicaLine(value []byte) (ReplicaLine, bool) {
 			line.Offset = number(v, -1)
 		case "lag":
 			line.Lag = seconds(v, -1)
+		case "type":
+			line.RDBChannel = string(v) == "rdb-channel"
 		}
 	}
 	if port > math.MaxUint16 {

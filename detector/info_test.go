@@ -68,6 +68,11 @@ func TestParseInfo(t *testing.T) {
 				{Addr: raftfsm.Addr{Host: "10.0.0.9", Port: 6379}, State: "bg_transfer"},
 			},
 		}},
+		{"Valkey 8.1 lists the RDB channel by its source address", "role:master\r\nslave0:ip=10.0.0.9,port=6379,state=wait_bgsave,offset=0,lag=0,type=rdb-channel\r\n", &Info{
+			Role: raftfsm.RoleMaster, SecondOffset: -1, Offset: -1, MasterLinkDown: -1, MasterLastIO: -1, Keys: -1, Replicas: []ReplicaLine{
+				{Addr: raftfsm.Addr{Host: "10.0.0.9", Port: 6379}, State: "wait_bgsave", RDBChannel: true},
+			},
+		}},
 		{"a copy over two connections, by Redis 8", "role:master\r\nslave0:ip=10.0.0.9,port=6379,state=send_bulk_and_stream,offset=0,lag=0\r\n", &Info{
 			Role: raftfsm.RoleMaster, SecondOffset: -1, Offset: -1, MasterLinkDown: -1, MasterLastIO: -1, Keys: -1, Replicas: []ReplicaLine{
 				{Addr: raftfsm.Addr{Host: "10.0.0.9", Port: 6379}, State: "send_bulk_and_stream"},

@@ -200,4 +200,7 @@ type ReplicaLine struct {
 	State  string
 	Offset int64
 	Lag    time.Duration
+	// RDBChannel marks the connection on which a Valkey replica receives a dual-channel full resync. Valkey 8.1 ignores replica-announce-ip for this
+	// connection, so Addr may not be the address that the replica announces.
+	RDBChannel bool
 }

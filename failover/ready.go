@@ -200,6 +200,9 @@ func unlisted(v observed.View) (Blocker, bool) {
 		return Blocker{BlockMasterUnseen, fmt.Sprintf("this node has read nothing of master %s yet, so that it is not known whether it has replicas", m.Address)}, true
 	}
 	for _, line := range o.Info.Replicas {
+		if line.RDBChannel {
+			return Blocker{BlockSyncing, fmt.Sprintf("a new replica of master %s is waiting for its first full resync", m.Address)}, true
+		}
 		if !slices.ContainsFunc(m.Conflicts, func(c raftfsm.Conflict) bool { return c.Addr == line.Addr }) {
 			return Blocker{BlockNoGoodReplica, fmt.Sprintf("master %s lists replica %s, which was not taken in yet", m.Address, line.Addr)}, true
 		}

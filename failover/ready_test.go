@@ -87,6 +87,11 @@ func TestReady(t *testing.T) {
 			nil, bad + "this node has read nothing of master",
 		},
 		{"a replica that is not taken in yet", 0, lists(addr(2)), list{"no_good_replica"}, nil, bad + "master 10.0.0.1:6379 lists replica 10.0.0.2:6379"},
+		{"a new replica is listed only by its RDB channel", 0, func(s *scene) {
+			s.see(addr(1), func(o *detector.Observation) {
+				o.Info.Replicas = []detector.ReplicaLine{{Addr: addr(2), State: "wait_bgsave", RDBChannel: true}}
+			})
+		}, list{"syncing"}, nil, bad + "a new replica of master 10.0.0.1:6379 is waiting"},
 		{"the first copy after monitor", 0, func(s *scene) {
 			s.fact(addr(2), raftfsm.RoleReplica, foreignID, "")
 			s.see(addr(2), func(o *detector.Observation) {

@@ -63,6 +63,26 @@ func TestNewReplicaIsFoundFromTheMasterAlone(t *testing.T) {
 	})
 }
 
+func TestDualChannelReplicaIsDiscoveredByItsAnnouncedAddress(t *testing.T) {
+	withGroup(t, func(r *harness) {
+		const source, announced = "10.0.0.5:6379", "192.0.2.5:6379"
+		in := r.net.Add(source)
+		in.Announce(addrOf(announced))
+		in.UseDualChannel()
+		in.SetLinkDelay(0, 3*InfoEvery)
+		in.Replicate(addrOf(master))
+		in.Restart(true) // forces a full resync
+		time.Sleep(2 * InfoEvery)
+		if _, ok := must(r.fakeCluster.State().Master("m")).Instance(addrOf(source)); ok {
+			t.Error("the source address of the RDB channel was added as a replica")
+		}
+		time.Sleep(3 * InfoEvery)
+		if _, ok := must(r.fakeCluster.State().Master("m")).Instance(addrOf(announced)); !ok {
+			t.Error("the announced address was not added as a replica")
+		}
+	})
+}
+
 func TestListOfAMasterThatSaysItIsNoneIsIgnored(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		r.at(master).Replicate(addrOf(third))

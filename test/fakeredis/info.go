@@ -138,9 +138,12 @@ func (i *Instance) infoReplication(b *infoText) {
 		}
 		connected++
 		if !r.unannounced {
-			at := cmp.Or(r.announced, r.addr)
-			lines = append(lines, fmt.Sprintf("slave%d:ip=%s,port=%d,state=%s,offset=%d,lag=%d\r\n",
-				len(lines), at.Host, at.Port, state, r.shownOffset(), r.silentFor(now)/time.Second))
+			at, kind := cmp.Or(r.announced, r.addr), ""
+			if r.link.copying && r.dualChannel {
+				at.Host, kind = r.addr.Host, ",type=rdb-channel"
+			}
+			lines = append(lines, fmt.Sprintf("slave%d:ip=%s,port=%d,state=%s,offset=%d,lag=%d%s\r\n",
+				len(lines), at.Host, at.Port, state, r.shownOffset(), r.silentFor(now)/time.Second, kind))
 		}
 	}
 	b.field("connected_slaves", connected)

@@ -47,6 +47,7 @@ type Instance struct {
 	rate        int64     // bytes a second, while a master
 	accrued     time.Time // up to when rate is in offset
 	passwords   map[string][]string
+	dualChannel bool
 	denied      []string
 	allowed     []string // none: all
 	maxClients  int      // 0 = without bound
@@ -302,6 +303,9 @@ func (i *Instance) SetAnnounced(on bool) { i.change(func() { i.unannounced = !on
 
 // Announce sets replica-announce-ip and replica-announce-port: under what address its master lists it.
 func (i *Instance) Announce(a raftfsm.Addr) { i.change(func() { i.announced = a }) }
+
+// UseDualChannel enables dual-channel replication as in Valkey 8.1: during a full resync, the master lists this replica by its source IP address.
+func (i *Instance) UseDualChannel() { i.change(func() { i.dualChannel = true }) }
 
 // SetVersion sets redis_version, and with it what came with 6.2 and 7.0: CLIENT PAUSE for writes alone, fields and sections of INFO.
 func (i *Instance) SetVersion(v string) { i.change(func() { i.version = v }) }
