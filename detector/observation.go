@@ -53,6 +53,8 @@ type Observation struct {
 	FormerLogin bool
 	// SavesNothing: it writes no RDB file, not even when it is stopped in order, as this node found last.
 	SavesNothing bool
+	// Modules are the sorted names of the loaded modules, as this node last read them. The slice is nil if they are unknown, and empty if there are none.
+	Modules []string
 }
 
 // Beginning is what a process said when it was first read, its data loaded.

@@ -270,6 +270,11 @@ var Catalogue = map[string]Entry{
 		Problem, noFailover, "no replica has what is written now: a failover would lose it",
 		"look at the log of the replica; it must reach the address that it follows, and log in there by its masterauth and masteruser", run("sentinelctl replicas {master}"),
 	},
+	"module_missing": {
+		Problem, afterFailover, "the replica drops the writes of those modules, so that data is lost if it is promoted",
+		"add the master's loadmodule lines to the replica's configuration. Then, while the master is up, restart the replica without its RDB and AOF files: " +
+			"only a full resync restores the dropped writes", run("sentinelctl compare {master}"),
+	},
 	"replica_link_down": {
 		Warning, nothing, "it lacks what is written now, so that another replica would have to take over",
 		"look at the log of the replica; it must reach the address that it follows, and log in there by its masterauth and masteruser", nil,

@@ -214,7 +214,7 @@ func judgeProbed(say *reporter, w Watched) {
 			say.that("min_replicas_at_risk", "%s", b.Detail)
 		case failover.BlockReplication:
 			say.that("replica_link_down", "%s", b.Detail)
-		case failover.BlockFormerLogin, failover.BlockCopiedAddress:
+		case failover.BlockFormerLogin, failover.BlockCopiedAddress, failover.BlockModuleMissing:
 			say.that(b.Code, "%s", b.Detail)
 		}
 	}

@@ -126,6 +126,7 @@ func masterCases() []judged {
 		{"never reached", watch(func(s *scene) { s.master.Info = nil }), "master_unseen/master_unseen", ""},
 		{"nobody to promote", watch(by("no_good_replica")), "no_promotable/failover_blocked", "replica-priority 100"},
 		{"no replica", watch(by("no_replica")), "no_replica/", ""},
+		{"a replica is missing a module", watch(beside("module_missing")), "module_missing/", "loadmodule"},
 		{"first copy", watch(by("syncing")), "replica_syncing/failover_blocked~", ""},
 		{"not replicated", watch(by("replication")), "replication_down/failover_blocked", "is not replicated"},
 		{"failed over just now", watch(by("cooldown")), "failover_blocked/failover_blocked~", ""},

@@ -71,6 +71,7 @@ func (n *node) probe(r *redis, c *cluster) {
 		return
 	}
 	o.AuthRejected, o.FormerLogin, o.Denied, o.SavesNothing = false, r.oldLogin, r.denied, !r.saves
+	o.Modules = append([]string{}, r.modules...)
 	if !r.loads(c.now) {
 		o.LastPong = c.now
 	}

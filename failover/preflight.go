@@ -34,6 +34,7 @@ const (
 	BlockWritesLimited    = "writes_limited"    // the same, if it needs all that it had
 	BlockReplicaDown      = "replica_down"      // this node holds it down
 	BlockCopiedAddress    = "copied_address"    // a replica announces the address of another instance
+	BlockModuleMissing    = "module_missing"    // a replica has not loaded one of the master's modules
 	BlockQuorumImpossible = "quorum_impossible" // there are fewer voters than the quorum
 	BlockVotersUnheard    = "voters_unheard"    // too few of them are heard
 	BlockNotProbed        = "not_probed"        // enough are heard, and too few of them get answers from the master

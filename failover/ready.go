@@ -89,7 +89,7 @@ func Ready(v observed.View) Readiness {
 	}
 	r.next = predict(v)
 	without, broken := successors(v)
-	r.Blockers, r.Warnings = append(r.Blockers, without...), slices.Concat(broken, formerLogin(v), copiedAddresses(v), refusal(v))
+	r.Blockers, r.Warnings = append(r.Blockers, without...), slices.Concat(broken, formerLogin(v), copiedAddresses(v), missingModules(v), refusal(v))
 	switch why := waitsFor(r.next); {
 	case takesOver(r.next): // also of a group that is held
 		if i := slices.IndexFunc(r.Blockers, func(b Blocker) bool { return b.Code == BlockHeld }); i >= 0 {
@@ -277,6 +277,20 @@ func formerLogin(v observed.View) []Blocker {
 	}
 	return []Blocker{{BlockFormerLogin, fmt.Sprintf("the user and password that were set are not accepted by %s, where the nodes go on with those of before: "+
 		"change them there, or set what is accepted", text.Few(at, ", "))}}
+}
+
+// missingModules reports each replica that has not loaded all of the master's modules.
+func missingModules(v observed.View) []Blocker {
+	var out []Blocker
+	for _, in := range v.Master.Instances {
+		if in.Addr == v.Master.Address || in.Maintenance != nil {
+			continue
+		}
+		if missing := candidates.MissingModules(v, in.Addr); len(missing) > 0 {
+			out = append(out, Blocker{BlockModuleMissing, fmt.Sprintf("replica %s is missing modules of master %s: %s", in.Addr, v.Master.Address, text.Few(missing, ", "))})
+		}
+	}
+	return out
 }
 
 // copiedAddresses are replicas that announce the address of another instance, as with a copied configuration file. A connection that was given up is listed, too, but

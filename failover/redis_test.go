@@ -39,6 +39,7 @@ type redis struct {
 	copyUntil time.Time     // zero where none is under way
 
 	version   string
+	modules   []string
 	priority  int
 	limits    raftfsm.WriteLimits
 	histories int

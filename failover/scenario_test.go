@@ -105,6 +105,8 @@ func group(t testing.TB, args []datadriven.CmdArg, instances string) *cluster {
 				r.addr, _ = raftfsm.ParseAddr(rest)
 			case first == "Redis":
 				r.version = rest
+			case first == "module":
+				r.modules = append(r.modules, rest)
 			case first == "priority":
 				r.priority, _ = strconv.Atoi(rest)
 			case rest == "keys":

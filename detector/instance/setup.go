@@ -2,6 +2,7 @@ package instance
 
 import (
 	"context"
+	"iter"
 	"slices"
 	"strings"
 
@@ -19,15 +20,14 @@ func (c *Conn) Setup(ctx context.Context, names ...string) (s detector.Setup, er
 		return s, err
 	}
 	server, _ := replies[0].(string)
-	modules, _ := replies[1].(string)
-	for line := range strings.Lines(server + "\n" + modules) {
-		switch name, value, _ := strings.Cut(strings.TrimSpace(line), ":"); name {
-		case "config_file":
-			s.File = value != ""
-		case "module": // name=search,ver=20809,api=1,...
-			value, _, _ = strings.Cut(strings.TrimPrefix(value, "name="), ",api=")
-			s.Modules = append(s.Modules, strings.Replace(value, ",ver=", " ", 1))
+	for line := range strings.Lines(server) {
+		if file, ok := strings.CutPrefix(strings.TrimSpace(line), "config_file:"); ok {
+			s.File = file != ""
 		}
+	}
+	modules, _ := replies[1].(string)
+	for name, version := range modulesIn(modules) {
+		s.Modules = append(s.Modules, name+" "+version)
 	}
 	slices.Sort(s.Modules)
 	users, listed := replies[2].([]any)
@@ -42,4 +42,36 @@ func (c *Conn) Setup(ctx context.Context, names ...string) (s detector.Setup, er
 		s.Users[name] = raftfsm.NewSecret(rules)
 	}
 	return s, nil
+}
+
+// Modules returns the sorted names of the loaded modules: an empty slice if there are none, and nil if INFO fails. It omits "lua", which Valkey 9.1 lists
+// as a module although every other server has Lua built in.
+func (c *Conn) Modules(ctx context.Context) []string {
+	reply, _ := c.Do(ctx, "INFO", "modules")
+	info, ok := reply.(string)
+	if !ok {
+		return nil
+	}
+	names := []string{}
+	for name := range modulesIn(info) {
+		if name != "lua" {
+			names = append(names, strings.Clone(name))
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// modulesIn yields the name and version from each line of the form module:name=search,ver=20809,api=1.
+func modulesIn(info string) iter.Seq2[string, string] {
+	return func(yield func(name, version string) bool) {
+		for line := range strings.Lines(info) {
+			fields, ok := strings.CutPrefix(strings.TrimSpace(line), "module:name=")
+			name, rest, _ := strings.Cut(fields, ",ver=")
+			version, _, _ := strings.Cut(rest, ",")
+			if ok && !yield(name, version) {
+				return
+			}
+		}
+	}
 }

@@ -27,11 +27,13 @@ type rights struct {
 	former bool
 	// savesNothing: it writes no RDB file.
 	savesNothing bool
+	// modules are the names of the loaded modules; nil if unknown.
+	modules []string
 	// until is when they are to be asked for anew.
 	until time.Time
 }
 
-// watchRights has every node know of every instance whether a failover may do there what it must, and whether it saves its data, before one is due: who
+// watchRights has every node know of every instance whether a failover may do there what it must, whether it saves its data, and which modules it has, before one is due: who
 // leads next cannot ask what is dead by then. It asks over a connection of its own, which the question ends.
 func (f *Fleet) watchRights(ctx context.Context) {
 	tick := time.NewTicker(rightsTick)
@@ -81,8 +83,12 @@ func (w *watch) askRights(ctx context.Context) {
 	conn, err := w.f.o.Dialer.Dial(ctx, seen.plan.target, "")
 	if err == nil {
 		known.former, known.savesNothing = conn.FormerLogin(), conn.SavesNothing(ctx)
+		known.modules = conn.Modules(ctx)
 		known.denied, err = conn.FailoverRights(ctx)
 		_ = conn.Close()
+	}
+	if known.modules == nil { // it may just have died, and its modules are needed to choose its successor
+		known.modules = seen.obs.Modules
 	}
 	if err == nil && !known.former && len(known.denied) == 0 {
 		known.until = time.Now().Add(rightsEvery)

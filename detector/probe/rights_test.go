@@ -73,3 +73,36 @@ func TestANodeKnowsItsRights(t *testing.T) {
 		want("restarted, and this node does not lead", "replicaof")
 	})
 }
+
+// Any node may be the next leader, so a follower must know the master's modules too, and remember them after the master has died.
+func TestModulesAreRemembered(t *testing.T) {
+	withHarness(t, nil, func(r *harness) {
+		r.net.Add(master).SetModules("search", "lua", "ReJSON")
+		r.net.Add(replica).Replicate(addrOf(master))
+		r.fakeCluster.monitor("m", master, "down-after-milliseconds", "30000")
+		r.fakeCluster.set(false, nil)
+		r.start()
+		want := func(when, addr string, names ...string) {
+			t.Helper()
+			if got := r.observe(addr).Modules; got == nil || !slices.Equal(got, names) {
+				t.Errorf("%s: the modules of %s are %#v; want %q", when, addr, got, names)
+			}
+		}
+		time.Sleep(10 * time.Second)
+		want("after discovery", master, "ReJSON", "search")
+		want("after discovery", replica)
+
+		r.at(replica).SetModules("search")
+		r.at(replica).Restart(false)
+		time.Sleep(10 * time.Second)
+		want("after a restart", replica, "search")
+
+		r.at(master).SetMaxClients(1)
+		time.Sleep(rightsEvery)
+		want("after a failed check", master, "ReJSON", "search")
+
+		r.at(master).Crash()
+		time.Sleep(2 * rightsRetry)
+		want("after a crash", master, "ReJSON", "search")
+	})
+}

@@ -320,6 +320,7 @@ func (w *watch) publish() {
 	next.obs.Began, next.obs.Handshake, next.obs.Fault = w.began, w.handshake, w.fault
 	if w.rights != nil {
 		next.obs.Denied, next.obs.FormerLogin, next.obs.SavesNothing = w.rights.denied, w.rights.former, w.rights.savesNothing
+		next.obs.Modules = w.rights.modules
 	}
 	w.snapshot.Store(next)
 	_, silent := w.track.Silence()

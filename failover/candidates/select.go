@@ -37,11 +37,15 @@ type contender struct {
 	late   time.Duration // how much longer than the others it was, beyond the slack
 	far    bool          // so much longer that a few failed attempts or votes against the others weigh less
 	keys   int64         // how many it has, where nothing else tells how new its data is
+
+	missingModules []string
+	// stale equals late if any contender is missing a module, and is 0 otherwise. It keeps a stale replica from winning because of its modules.
+	stale time.Duration
 }
 
 // Select chooses the replica to promote and says why each other one is not. Where to is not zero, only that one may be
 // chosen. The order of the instances does not matter, and no two replicas are ever equal: the writes that it lacks beyond [Tolerated], how its data is related to the master's, a link
-// that broke long before the others', failed attempts, votes against it, the state and age of its link, its keys where nothing else tells how new its data is, priority (the
+// that broke long before the others', failed attempts, missing modules (among replicas that are in sync), votes against it, the state and age of its link, its keys where nothing else tells how new its data is, priority (the
 // lowest wins), the freshest offset of one history, run id, and the address last.
 func Select(v observed.View, to raftfsm.Addr) Selection {
 	return Choose(v, to, JudgeAutomatic)
@@ -97,7 +101,7 @@ func Choose(v observed.View, to raftfsm.Addr, judge func(observed.View, raftfsm.
 		able = append(able, contender{
 			behind:    lacks.Truncate(time.Second),
 			Candidate: c, Data: history.Of(v, in, o.Info), failed: v.Memory.Attempts.Failed[in.Addr],
-			votes: v.State.DownVotes(v.Master, in.Addr), cut: cut,
+			votes: v.State.DownVotes(v.Master, in.Addr), cut: cut, missingModules: MissingModules(v, in.Addr),
 		})
 		if last := &able[len(able)-1]; last.Relation == history.Older {
 			last.keys = o.Info.Keys
@@ -147,9 +151,13 @@ func rank(able []contender, o raftfsm.Options) {
 	for _, c := range able {
 		best = min(best, c.cut)
 	}
+	modulesMatter := slices.ContainsFunc(able, func(c contender) bool { return len(c.missingModules) > 0 })
 	for i := range able {
 		if over := able[i].cut - best; over > history.LinkSlack {
 			able[i].late, able[i].far = over.Truncate(time.Second), over > history.LinkSlack+10*o.DownAfter
+		}
+		if modulesMatter {
+			able[i].stale = able[i].late
 		}
 	}
 	slices.SortFunc(able, compare)
@@ -161,6 +169,8 @@ func compare(a, b contender) int {
 		cmp.Compare(a.Relation, b.Relation),
 		compareBool(a.far, b.far),
 		cmp.Compare(a.failed, b.failed),
+		cmp.Compare(a.stale, b.stale),
+		cmp.Compare(len(a.missingModules), len(b.missingModules)),
 		cmp.Compare(a.votes, b.votes),
 		cmp.Compare(a.late, b.late),
 		cmp.Compare(b.keys, a.keys),
@@ -195,6 +205,10 @@ func outranked(best, c contender) string {
 		return fmt.Sprintf("it was cut off from the master long before %s", best.Addr)
 	case c.failed != best.failed:
 		return fmt.Sprintf("an attempt to promote it has failed %d times", c.failed)
+	case c.stale != best.stale:
+		return fmt.Sprintf("it was disconnected from the master before %s", best.Addr)
+	case len(c.missingModules) != len(best.missingModules):
+		return "it is missing modules of the master: " + text.Few(c.missingModules, ", ")
 	case c.votes != best.votes:
 		return fmt.Sprintf("seen as down by %s, %s by %d", text.Count(c.votes, "node"), best.Addr, best.votes)
 	case c.late != best.late:

@@ -35,6 +35,12 @@ func (c *client) info(args []string) string {
 	if wants("replication") {
 		i.infoReplication(&b)
 	}
+	if wants("modules") && len(i.modules) > 0 {
+		b.section("Modules")
+		for _, name := range i.modules {
+			b.field("module", "name="+name+",ver=1,api=1,filters=0,usedby=[],using=[],options=[]")
+		}
+	}
 	if wants("keyspace") {
 		b.section("Keyspace")
 		if i.keys > 0 {

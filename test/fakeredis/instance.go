@@ -48,6 +48,7 @@ type Instance struct {
 	accrued     time.Time // up to when rate is in offset
 	passwords   map[string][]string
 	dualChannel bool
+	modules     []string
 	denied      []string
 	allowed     []string // none: all
 	maxClients  int      // 0 = without bound
@@ -306,6 +307,9 @@ func (i *Instance) Announce(a raftfsm.Addr) { i.change(func() { i.announced = a 
 
 // UseDualChannel enables dual-channel replication as in Valkey 8.1: during a full resync, the master lists this replica by its source IP address.
 func (i *Instance) UseDualChannel() { i.change(func() { i.dualChannel = true }) }
+
+// SetModules sets the names of the modules that INFO lists.
+func (i *Instance) SetModules(names ...string) { i.change(func() { i.modules = slices.Clone(names) }) }
 
 // SetVersion sets redis_version, and with it what came with 6.2 and 7.0: CLIENT PAUSE for writes alone, fields and sections of INFO.
 func (i *Instance) SetVersion(v string) { i.change(func() { i.version = v }) }
