@@ -317,6 +317,8 @@ func (d *draft) resume(c *raftlogv1.Resume) verdict {
 		return refuse(NotFound, "%s is not an instance of master %s", to, m.Name)
 	case moves && d.s.level >= 5 && !m.Belongs(to):
 		return refuse(BadCandidate, "%s is listed by the master of %s, and none of the master's data was ever read there; only an instance with its data can be its master", to, m.Name)
+	case moves && m.Quarantined(to) && m.Record(to).Role != RoleMaster:
+		return refuse(BadCandidate, "%s is quarantined, so it is read-only and cannot be adopted; promote it with a forced failover of %s", to, m.Name)
 	case moves && m.Failover != nil && !m.Failover.Switched:
 		return refuse(InProgress, "a failover of %s is under way (epoch %d)", m.Name, m.Failover.Epoch)
 	case m.Pause == nil && m.Hold == nil && !moves:
