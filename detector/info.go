@@ -267,6 +267,9 @@ func (i *Info) setReplica(name, value []byte) {
 	}
 }
 
+// maxTTL is the longest TTL, in milliseconds, that a time.Duration holds.
+const maxTTL = math.MaxInt64 / int64(time.Millisecond)
+
 // addKeys reads keys=1,expires=0,avg_ttl=0 of one database.
 func (i *Info) addKeys(value []byte) {
 	i.Keys = max(i.Keys, 0)
@@ -276,6 +279,11 @@ func (i *Info) addKeys(value []byte) {
 			i.Keys += number(v, 0)
 		case "expires":
 			i.Expiring += number(v, 0)
+		case "avg_ttl": // the shortest one of all databases
+			ttl := time.Duration(min(number(v, 0), maxTTL)) * time.Millisecond
+			if ttl > 0 && (i.AverageTTL == 0 || ttl < i.AverageTTL) {
+				i.AverageTTL = ttl
+			}
 		}
 	}
 }

@@ -32,6 +32,8 @@ type Observation struct {
 	LastReplyClass ReplyClass
 	// LastPong is when it last answered as one that serves: +PONG.
 	LastPong time.Time
+	// Outage is the latest period in which it did not serve.
+	Outage Outage
 	// Writes is how far it had come as a master when.
 	Writes Writes
 	// LastPingSent is when the oldest unanswered PING was sent, or zero when none is pending.
@@ -43,6 +45,8 @@ type Observation struct {
 	InfoAt time.Time
 	// Began is what its process said first.
 	Began Beginning
+	// Start describes its data at the last restart or promotion. It is nil only if Info is.
+	Start *Start
 	// RoleSince is when the role that Info says was first said; zero for never.
 	RoleSince time.Time
 	// Rebooted: its process replaced another one and has not given a +PONG since.
@@ -166,6 +170,8 @@ type Info struct {
 	Database, Databases int
 	// Keys are those of all databases; -1 where it does not say. Expiring are those of them that expire.
 	Keys, Expiring int64
+	// AverageTTL is a master's estimate of the remaining TTL of those keys; 0 if there is none.
+	AverageTTL time.Duration
 	// Size is how many bytes of memory its data takes, roughly; 0 where that was not read.
 	Size int64
 

@@ -1,6 +1,7 @@
 package detector
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -14,6 +15,8 @@ type Limits struct {
 	Reboot time.Duration
 	// Crash is how long its port may refuse connections; 0 = no limit of its own.
 	Crash time.Duration
+	// Restart is how long it may take from a crash until it serves again, across processes; 0 = no limit of its own.
+	Restart time.Duration
 }
 
 // ProbeKind is what a probe asked. A user may have the right to one thing and not to another.
@@ -42,7 +45,12 @@ type Track struct {
 	connected bool
 	// gone is since when its port has refused every connection, and goneStill when it last did; zero where it does not.
 	gone, goneStill time.Time
-	// runID of the process last seen, and since when its successor owes a +PONG; zero for never replaced.
+	// outage is the latest period without service. crashed is when, in an ongoing one, the port first refused
+	// a connection or a new process first responded; zero if neither has happened. crashedStill is the last
+	// refusal or LOADING reply: unlike a timeout, these prove that the instance does not serve.
+	outage                Outage
+	crashed, crashedStill time.Time
+	// runID of the process last seen, and since when its successors owe a +PONG; zero for never replaced.
 	runID    string
 	rebooted time.Time
 	// rejected are the kinds of probes whose password or rights were rejected last.
@@ -84,8 +92,10 @@ func (t *Track) Broken(now time.Time, cause raftfsm.Cause) {
 		t.silence = now
 	}
 	t.cause = cause
+	t.noteOutage(now)
 	switch {
 	case cause == raftfsm.CauseRefused:
+		t.crashed, t.crashedStill = cmp.Or(t.crashed, now), now
 		if t.gone.IsZero() {
 			t.gone = now
 		}
@@ -93,6 +103,17 @@ func (t *Track) Broken(now time.Time, cause raftfsm.Cause) {
 	case !t.down: // a host that falls silent after its master is no sign of life
 		t.gone = time.Time{}
 	}
+}
+
+// noteOutage records that the instance did not serve at now.
+func (t *Track) noteOutage(now time.Time) {
+	if t.lastPong.IsZero() {
+		return
+	}
+	if !t.outage.Ongoing {
+		t.outage = Outage{Since: cmp.Or(t.silence, now), Ongoing: true}
+	}
+	t.outage.Last = now
 }
 
 // Dropped records that this node gave the connection up. That says nothing of the instance: an open silence goes on, and
@@ -109,7 +130,7 @@ func (t *Track) Unseen(now time.Time, why string) {
 	t.unseen = why
 	if !t.down {
 		t.Doubt(now)
-		t.silence, t.gone = time.Time{}, time.Time{}
+		t.silence, t.gone, t.crashed = time.Time{}, time.Time{}, time.Time{}
 	}
 }
 
@@ -118,6 +139,14 @@ func (t *Track) Unseen(now time.Time, why string) {
 func (t *Track) Answered(now time.Time, kind ProbeKind, class ReplyClass) {
 	t.pending, t.gone, t.unseen = time.Time{}, time.Time{}, ""
 	t.lastAny, t.lastClass = now, class
+	if class == ReplyLoading || !t.silence.IsZero() && now.Sub(t.silence) > LinkSlack {
+		t.noteOutage(now)
+	}
+	if class == ReplyLoading {
+		t.crashedStill = now
+	} else {
+		t.outage.Ongoing, t.crashed = false, time.Time{}
+	}
 	switch {
 	case class.Acceptable() && t.refused && kind == ProbeInfo:
 	case class.Acceptable():
@@ -141,10 +170,10 @@ func (t *Track) Answered(now time.Time, kind ProbeKind, class ReplyClass) {
 func (t *Track) Refused() bool { return t.refused }
 
 // Process records the run id that an INFO showed, before the reply itself is recorded. Another one than before starts the
-// clock of [Limits.Reboot].
+// clocks of [Limits.Reboot] and [Limits.Restart], unless they still run for an earlier process.
 func (t *Track) Process(now time.Time, runID string) {
 	if t.runID != "" && runID != "" && runID != t.runID {
-		t.rebooted = now
+		t.rebooted, t.crashed = cmp.Or(t.rebooted, now), cmp.Or(t.crashed, now)
 	}
 	if runID != "" {
 		t.runID = runID
@@ -166,10 +195,24 @@ func (t *Track) Doubt(now time.Time) {
 	if !t.gone.IsZero() {
 		t.gone = now
 	}
+	if !t.crashed.IsZero() {
+		t.crashed = now
+	}
 }
 
 // Gone is since when its port has refused every connection; ok is false where it does not.
 func (t *Track) Gone() (since time.Time, ok bool) { return t.gone, !t.gone.IsZero() }
+
+// Crashed returns when the instance crashed, if it has not served since.
+func (t *Track) Crashed() (since time.Time, ok bool) { return t.crashed, !t.crashed.IsZero() }
+
+// Outage returns the latest period in which the instance did not serve. A timeout begins one once the instance is down.
+func (t *Track) Outage() Outage {
+	if t.down && !t.outage.Ongoing && !t.lastPong.IsZero() {
+		return Outage{Since: t.downSince, Last: t.downSince, Ongoing: true}
+	}
+	return t.outage
+}
 
 // Judge brings the verdict up to date and reports whether it changed. Under changed limits it judges what is at hand anew.
 //
@@ -182,6 +225,9 @@ func (t *Track) Judge(now time.Time, l Limits) bool {
 	}
 	if !down && !t.gone.IsZero() && l.Crash > 0 && t.goneStill.Sub(t.gone) >= l.Crash {
 		down, since, cause = true, t.gone, raftfsm.CauseRefused
+	}
+	if !down && !t.crashed.IsZero() && l.Restart > 0 && t.crashedStill.Sub(t.crashed) >= l.Restart {
+		down, since, cause = true, t.crashed, raftfsm.CauseReboot
 	}
 	if down == t.down {
 		return false
@@ -227,6 +273,7 @@ func (t *Track) Observation(a raftfsm.Addr) Observation {
 		LastReply:      t.lastReply,
 		LastAnyReply:   t.lastAny,
 		LastPong:       t.lastPong,
+		Outage:         t.Outage(),
 		LastReplyClass: t.lastClass,
 		LastPingSent:   t.pending,
 		Rebooted:       !t.rebooted.IsZero(),

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"slices"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -9,6 +10,8 @@ import (
 
 // A process that is gone says so: its port refuses connections. Where crash-after-milliseconds is set, a master counts as down after that time, and not after
 // down-after. A firewall that rejects connections looks the same, so the replicas have a say: one that has its link to the master keeps it up.
+//
+// If an in-sync replica can take over, that time keeps running while a new process loads its data.
 
 // linksEvery is how often the replicas of a master whose port refuses are asked at most.
 const linksEvery = 50 * time.Millisecond
@@ -23,7 +26,21 @@ func (w *watch) limits() detector.Limits {
 	if since, gone := w.track.Gone(); l.Crash > 0 && !w.track.Down() && (!gone || !w.f.unlinked(w.plan.group, since)) {
 		l.Crash = 0
 	}
+	if since, crashed := w.track.Crashed(); crashed && w.f.hasSuccessor(w.plan.group, w.track.Outage().Since) && w.f.unlinked(w.plan.group, since) {
+		l.Restart = w.plan.limits.Crash
+	}
 	return l
+}
+
+// hasSuccessor reports whether an in-sync replica can take over from a master that exited at the given time, or is taking over already.
+func (f *Fleet) hasSuccessor(m *raftfsm.Master, exited time.Time) bool {
+	if m.Failover != nil && !m.Failover.Switched {
+		return true
+	}
+	return slices.ContainsFunc(m.Replicas(), func(in raftfsm.Instance) bool {
+		o, _ := f.Observe(in.Addr)
+		return o.Connected && !o.Down && in.Maintenance == nil && in.Quarantine == nil && o.InSyncUntil(exited) && o.Info.Priority > 0
+	})
 }
 
 // unlinked reports whether every replica that answers, and one at least, says that it has no link to the master, as read since a moment: it is down, or the
@@ -33,7 +50,7 @@ func (f *Fleet) unlinked(m *raftfsm.Master, since time.Time) bool {
 	for _, in := range m.Replicas() {
 		o, _ := f.Observe(in.Addr)
 		switch {
-		case !o.Connected || o.Down || o.Info == nil:
+		case !o.Connected || o.Down || o.Info == nil || in.Quarantine != nil:
 		case o.InfoAt.Before(since), o.Info.Role == raftfsm.RoleReplica && o.Info.MasterLinkUp && !followsAnother(m, o.Info):
 			return false
 		default:
@@ -53,11 +70,14 @@ func followsAnother(m *raftfsm.Master, i *detector.Info) bool {
 	return member
 }
 
-// askLinks has the replicas read where the port of their master refuses and they may have a say in whether it is down.
+// askLinks refreshes the replicas of a master that has crashed, because they have a say in whether it is down.
 func (w *watch) askLinks() {
 	w.mu.Lock()
-	since, gone := w.track.Gone()
-	m, asks := w.plan.group, gone && w.plan.limits.Crash > 0
+	since, crashed := w.track.Crashed()
+	if gone, ok := w.track.Gone(); ok {
+		since = gone
+	}
+	m, asks := w.plan.group, crashed && w.plan.limits.Crash > 0
 	w.mu.Unlock()
 	if !asks {
 		return

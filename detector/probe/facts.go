@@ -205,7 +205,7 @@ func (t *factReporter) difference(s *raftfsm.State, name string) *raftlogv1.Stat
 	out := &raftlogv1.StateFacts{Master: name, Generation: m.Generation}
 	for _, in := range m.Instances {
 		reported, ok := t.f.reported(m, in)
-		seen := listed[in.Addr] || !in.Unconfirmed || in.Addr == m.Address || m.Unverified && listed == nil && t.f.follows(m, in.Addr)
+		seen := listed[in.Addr] || !in.Unconfirmed || in.Quarantine != nil || in.Addr == m.Address || m.Unverified && listed == nil && t.f.follows(m, in.Addr)
 		switch {
 		case !seen && listed != nil && !m.Restored && !m.Unverified && !t.untold(m, in):
 			out.Gone = append(out.Gone, in.Addr.Proto())
@@ -227,7 +227,10 @@ func (t *factReporter) difference(s *raftfsm.State, name string) *raftlogv1.Stat
 			out.Gone = append(out.Gone, c.Addr.Proto())
 		}
 	}
-	if len(out.GetInstances())+len(out.GetGone()) == 0 {
+	if master, ok := t.f.current(m, m.Address); ok {
+		out.Branch = master.branch()
+	}
+	if len(out.GetInstances())+len(out.GetGone()) == 0 && out.GetBranch() == nil {
 		return nil
 	}
 	return out
@@ -319,6 +322,15 @@ func (s *snapshot) facts() raftfsm.Instance {
 		in.KeptReplID = s.kept(info)
 	}
 	return in
+}
+
+// branch returns what the lineage in the state is missing of the master's present history, or nil.
+func (s *snapshot) branch() *raftlogv1.Branch {
+	b, missing := s.obs.Branch(s.plan.group.Lineage)
+	if !missing || !s.plan.lineage {
+		return nil
+	}
+	return b.Proto()
 }
 
 // kept is the replication id under which an instance was last in sync with its append-only file complete since: a restart leaves nothing else to

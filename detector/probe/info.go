@@ -46,6 +46,11 @@ func (w *watch) deciding(now time.Time) bool {
 	return ok && !o.LastReply.IsZero() && now.Sub(o.LastReply) > w.plan.limits.DownAfter/2
 }
 
+// loadsAsMaster reports whether the instance is loading its data and will accept writes afterwards. The caller holds mu.
+func (w *watch) loadsAsMaster() bool {
+	return w.info != nil && w.info.Loading && w.info.Role == raftfsm.RoleMaster
+}
+
 // refresh asks for an INFO now.
 func (w *watch) refresh() {
 	w.mu.Lock()
@@ -80,10 +85,11 @@ func (w *watch) read(now time.Time, asked *plan, sent time.Time, r reply) {
 		} else if i.SyncInProgress || i.ReplID != w.synced || w.info != nil && w.info.RunID != i.RunID {
 			w.synced = ""
 		}
+		w.start = detector.Observation{Info: w.info, InfoAt: w.infoAt, Start: w.start, Outage: w.track.Outage()}.With(i, sent).Start
 		w.info, w.infoAt, w.infoPlan = i, sent, asked
 		w.writes = w.writes.Add(sent, i, w.plan.group.Options.FailoverTimeout)
 		switch {
-		case !asked.sameFacts(w.plan):
+		case !asked.sameFacts(w.plan), w.loadsAsMaster():
 			w.infoDue = now
 		case i.Role == raftfsm.RoleReplica && !i.MasterLinkUp, i.Lags(), w.plan.primary && now.Sub(w.turnedAt) < turning,
 			w.plan.primary && w.plan.group.Options.MaxFailoverLoss > 0: // writes since its last reading would not count against that bound

@@ -37,8 +37,12 @@ func (f *Fleet) spaced(p *plan) time.Duration {
 }
 
 // period is how often the instance is probed now: as its plan has it where this node may have to decide about a failover, else as
-// often as there is room for. The caller holds mu.
+// often as there is room for. A master that is loading is probed more often, because it may have to be replaced or demoted as soon as it accepts writes.
+// The caller holds mu.
 func (w *watch) period() time.Duration {
+	if w.loadsAsMaster() {
+		return min(redialPeriod(gridStep, w.f.lost.Load()), w.f.spaced(w.plan))
+	}
 	if w.deciding(time.Now()) {
 		return w.plan.period()
 	}

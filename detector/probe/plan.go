@@ -27,6 +27,8 @@ type plan struct {
 	members uint64
 	// keeps: the state takes in what an append-only file keeps.
 	keeps bool
+	// lineage: the state records the lineage of the master.
+	lineage bool
 	// guarded: it is the master, and is to be replaced if it comes back from a restart without its data.
 	guarded bool
 }
@@ -45,6 +47,7 @@ func (f *Fleet) planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan
 		primary: a == m.Address,
 		hot:     m.Failover != nil || contested(m),
 		keeps:   f.level >= keptLevel,
+		lineage: f.level >= raftfsm.QuarantineLevel,
 	}
 	p.known, p.head = m.Record(a), m.Record(m.Address) // both are the group's, or it would not be probed
 	if p.primary {

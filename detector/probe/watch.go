@@ -45,6 +45,7 @@ type watch struct {
 	roleAt   time.Time // since when it says the role that info says
 	turnedAt time.Time // when it was seen to change its role last
 	began    detector.Beginning
+	start    *detector.Start
 	synced   string    // the replication id under which it was read in sync, and that it has shown since
 	infoDue  time.Time // when the next INFO is due
 	urgent   bool      // an INFO is wanted now
@@ -272,6 +273,9 @@ func (w *watch) heard(ctx context.Context, conn *instance.Conn, asked *plan, sen
 	p := w.plan
 	w.mu.Unlock()
 	w.askMaster(r.info, p)
+	if r.class == detector.ReplyLoading {
+		w.askLinks()
+	}
 	return r.err == nil && ctx.Err() == nil
 }
 
@@ -317,7 +321,7 @@ func (w *watch) publish() {
 	was := w.snapshot.Load()
 	next := &snapshot{obs: w.track.Observation(w.addr), plan: w.plan, infoPlan: w.infoPlan, rights: w.rights, synced: w.synced}
 	next.obs.PingTime, next.obs.Info, next.obs.InfoAt, next.obs.RoleSince, next.obs.Writes = w.pingTime, w.info, w.infoAt, w.roleAt, w.writes
-	next.obs.Began, next.obs.Handshake, next.obs.Fault = w.began, w.handshake, w.fault
+	next.obs.Began, next.obs.Start, next.obs.Handshake, next.obs.Fault = w.began, w.start, w.handshake, w.fault
 	if w.rights != nil {
 		next.obs.Denied, next.obs.FormerLogin, next.obs.SavesNothing = w.rights.denied, w.rights.former, w.rights.savesNothing
 		next.obs.Modules = w.rights.modules
@@ -328,13 +332,13 @@ func (w *watch) publish() {
 		w.countLost(false)
 		return
 	}
-	w.countLost(next.obs.Down || silent && w.failures > 1)
+	w.countLost(next.obs.Down || silent && w.failures > 1 || w.loadsAsMaster())
 	verdict := stanceOf(next.obs) != stanceOf(was.obs)
 	if verdict {
 		w.f.reporter.mark(w.plan.group.Name)
 		w.f.reporter.wake()
 	}
-	if next.obs.Info != was.obs.Info && (next.facts() != *w.plan.known || w.plan.primary && next.listsOthers()) {
+	if next.obs.Info != was.obs.Info && (next.facts() != *w.plan.known || w.plan.primary && (next.listsOthers() || next.branch() != nil)) {
 		w.f.factReporter.mark(w.plan.group.Name)
 		w.f.factReporter.wake()
 	}

@@ -1,0 +1,63 @@
+package detector
+
+import (
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// Dataset is what one INFO reading reports about the data of an instance.
+type Dataset struct {
+	raftfsm.Position
+	// Keys counts all keys, and Expiring those with a TTL.
+	Keys, Expiring int64
+	// AverageTTL is a master's estimate for the keys with a TTL, or 0 if there is none.
+	AverageTTL time.Duration
+	// Size is the memory that the data uses, or 0 if it was not read.
+	Size int64
+	// Backlog is set if the instance had a replication backlog. An RDB file has a replication ID only then.
+	Backlog bool
+	// Master is set for a master, and Linked for a replica that was connected to its master.
+	Master, Linked bool
+}
+
+// Dataset returns what the reading reports about the data.
+func (i *Info) Dataset() Dataset {
+	return Dataset{
+		Position: raftfsm.Position{ReplID: i.ReplID, Offset: i.Offset},
+		Keys:     i.Keys, Expiring: i.Expiring, AverageTTL: i.AverageTTL, Size: i.Size,
+		Backlog: i.BacklogFrom > 0, Master: i.Role == raftfsm.RoleMaster, Linked: i.MasterLinkUp,
+	}
+}
+
+// A difference between two datasets is significant from this many keys and this percentage on.
+const (
+	significantKeys    = 100
+	significantPercent = 10
+)
+
+// Unexpired returns the number of keys without those that the other dataset may have dropped
+// because they expired.
+func (d Dataset) Unexpired(other raftfsm.KeyCount) int64 {
+	missing := max(0, d.Expiring-other.Expiring)
+	return d.Keys - min(missing, d.Expiring*other.ExpiredPercent/100)
+}
+
+// HasSignificantlyMore reports whether d has significantly more keys than the other dataset.
+func (d Dataset) HasSignificantlyMore(other raftfsm.KeyCount) bool {
+	extra := d.Unexpired(other) - other.Total
+	return extra >= significantKeys && 100*extra >= significantPercent*other.Total
+}
+
+// ttlSlack allows for the delay of Redis's average TTL, which is a moving average.
+const ttlSlack = 10 * time.Second
+
+// expiredPercent estimates generously how many of the keys with a TTL may expire within a period.
+// Without an average TTL, all of them may.
+func (d Dataset) expiredPercent(period time.Duration) int64 {
+	reach := 2*period + ttlSlack
+	if reach >= d.AverageTTL {
+		return 100
+	}
+	return 1 + 100*reach.Milliseconds()/d.AverageTTL.Milliseconds()
+}

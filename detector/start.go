@@ -1,0 +1,202 @@
+package detector
+
+import (
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// Start describes the data that an instance had when it was last restarted or promoted. Every node
+// records it for every instance, so a new leader knows as much as the previous one. It is immutable.
+type Start struct {
+	RunID string
+	// At is when the instance began to serve. It is zero while the process loads its data, and so
+	// are all fields from Loaded on.
+	At time.Time
+	// Promoted is set if the process was a replica until At. Otherwise it was started.
+	Promoted bool
+	// Before is the last reading of the previous process, BeforeAt is its time, and Exited is when that
+	// process stopped responding. They are zero after a promotion, and if this node never read it.
+	Before           Dataset
+	BeforeAt, Exited time.Time
+
+	// Loaded is the first reading since At, and Source is where its data came from.
+	Loaded Dataset
+	Source Source
+	// Keys is the key count at At, as far as it is known.
+	Keys raftfsm.KeyCount
+	// LeastKeys is a lower bound of that count. Clients may have written before the first reading.
+	LeastKeys int64
+	// Parent is a position that the data includes, or zero if there is none. Estimated is set if it
+	// is only the position of Before, because the instance has about as much data as it had then.
+	Parent    raftfsm.Position
+	Estimated bool
+}
+
+// Source is where the data of a process came from, as far as Redis reports it.
+type Source uint8
+
+const (
+	// SourceFile is an AOF, or an RDB file without offsets.
+	SourceFile Source = iota
+	// SourceOffsets is an RDB file or a replication stream whose position is known.
+	SourceOffsets
+	// SourceNothing means that the process started empty.
+	SourceNothing
+	// SourceUnproven means that clients may have written all of the data since the start. Redis does
+	// not report that before 7.0, or with an AOF.
+	SourceUnproven
+)
+
+// Witnessed reports whether this node read the instance before the restart or promotion, too.
+// Otherwise Loaded may be from long after At.
+func (s *Start) Witnessed() bool { return s.Promoted || !s.BeforeAt.IsZero() }
+
+// With returns the observation after one more reading.
+func (o Observation) With(i *Info, at time.Time) Observation {
+	o.Start = o.nextStart(i, at)
+	o.Info, o.InfoAt = i, at
+	return o
+}
+
+func (o Observation) nextStart(i *Info, at time.Time) *Start {
+	s := o.Start
+	if s == nil || s.RunID != i.RunID {
+		s = o.restart(i)
+	}
+	switch {
+	case i.Loading:
+		return s
+	case s.At.IsZero():
+		began := at.Add(-i.Uptime)
+		if o.Outage.Last.After(began) {
+			began = o.Outage.Last
+		}
+		return s.serving(i, began, at)
+	case i.Role == raftfsm.RoleMaster && (o.Info.Role != raftfsm.RoleMaster || known(i.ReplID2) && i.ReplID2 != o.Info.ReplID2):
+		return s.promoted(o.Info, i, at)
+	}
+	return s
+}
+
+// restart returns the start of a process that this node has not read before.
+func (o Observation) restart(i *Info) *Start {
+	s := &Start{RunID: i.RunID}
+	switch {
+	case o.Start != nil && o.Start.At.IsZero(): // the previous process exited while it was loading
+		s.Before, s.BeforeAt, s.Exited = o.Start.Before, o.Start.BeforeAt, o.Start.Exited
+	case o.Info != nil && !o.Info.Loading:
+		s.Before, s.BeforeAt, s.Exited = o.Info.Dataset(), o.InfoAt, o.InfoAt
+		if o.Outage.Since.After(s.Exited) {
+			s.Exited = o.Outage.Since
+		}
+	}
+	return s
+}
+
+// youngProcess is the uptime up to which a process counts as just started, even if this node did
+// not see the restart.
+const youngProcess = 10 * time.Second
+
+// serving completes a start with the first reading after the data was loaded.
+func (s Start) serving(i *Info, began, at time.Time) *Start {
+	s.At, s.Loaded, s.Source = began, i.Dataset(), sourceOf(i)
+	s.Keys = raftfsm.KeyCount{Total: max(i.Keys, 0), Expiring: i.Expiring}
+	switch {
+	case s.Source == SourceNothing && (s.Witnessed() || i.Uptime <= youngProcess):
+		s.Keys = raftfsm.KeyCount{}
+	case s.Source == SourceFile, s.Source == SourceOffsets:
+		s.Keys.ExpiredPercent = s.Before.expiredPercent(at.Sub(s.BeforeAt))
+	}
+	s.LeastKeys = max(s.Keys.Total-i.Written, 0)
+	if i.AOF { // the keys that it loaded count as writes
+		s.LeastKeys = min(s.Keys.Total, s.Before.Keys)
+	}
+	switch {
+	case i.Role == raftfsm.RoleMaster && s.Source == SourceFile && !i.AOF && From7(i.Version) && s.Before.Backlog:
+		// The file has no replication ID, so it was saved before the previous history began.
+		s.Source, s.Parent = SourceOffsets, raftfsm.Position{ReplID: s.Before.ReplID, Offset: -1}
+	case (i.AOF || !known(i.ReplID2)) && s.Witnessed() && !s.Lacks(s.Before):
+		s.Parent, s.Estimated = s.Before.Position, true
+	default:
+		s.Parent = i.parent()
+	}
+	return &s
+}
+
+func sourceOf(i *Info) Source {
+	switch {
+	case i.AOF && i.AOFEmpty && i.Keys == 0:
+		return SourceNothing
+	case i.AOF && i.AOFNew:
+		return SourceUnproven
+	case i.AOF:
+		return SourceFile
+	case i.LoadedNothing && (i.Keys == 0 || !known(i.ReplID2)):
+		return SourceNothing
+	case known(i.ReplID2):
+		return SourceOffsets
+	case i.Keys == 0 && !i.Dump:
+		return SourceNothing
+	case i.Keys <= i.Written && !i.Dump:
+		return SourceUnproven
+	}
+	return SourceFile
+}
+
+// promoted returns the start of a replica that has become a master between two readings.
+func (s *Start) promoted(was, i *Info, at time.Time) *Start {
+	next := &Start{RunID: s.RunID, At: at, Promoted: true, Loaded: i.Dataset(), Source: SourceOffsets, Parent: i.parent()}
+	// Clients may have written since the promotion, so the lower of the two counts is the safe one.
+	next.Keys = raftfsm.KeyCount{Total: max(i.Keys, 0), Expiring: i.Expiring}
+	if !was.Loading && was.Keys >= 0 && was.Keys < i.Keys {
+		next.Keys = raftfsm.KeyCount{Total: was.Keys, Expiring: was.Expiring}
+	}
+	next.LeastKeys = next.Keys.Total
+	if s.Estimated && s.Loaded.ReplID == i.ReplID2 && i.ReplID2 != s.Before.ReplID { // it has not synced since an AOF restart
+		next.Parent, next.Estimated = s.Parent, true
+	}
+	return next
+}
+
+// parent returns the position at which the instance left its previous history, or zero.
+func (i *Info) parent() raftfsm.Position {
+	if !known(i.ReplID2) {
+		return raftfsm.Position{}
+	}
+	return raftfsm.Position{ReplID: i.ReplID2, Offset: i.SecondOffset - 1}
+}
+
+// sizeSlack allows for the buffers and statistics that Redis counts as data.
+const sizeSlack = 1 << 20
+
+// Lacks reports, by key counts, whether the process started with significantly less than d. Memory
+// size only confirms that a missing key was a large one: the same data can differ sevenfold in size.
+func (s *Start) Lacks(d Dataset) bool {
+	keys := d.Unexpired(s.Keys)
+	smaller := s.Loaded.Size > 0 && 2*s.Loaded.Size+sizeSlack < d.Size
+	switch {
+	case d.HasSignificantlyMore(s.Keys), s.Keys.Total == 0 && keys > 0:
+		return true
+	case s.Source == SourceUnproven: // clients may have created the same keys again
+		return 2*s.Keys.Total < keys || smaller
+	}
+	return s.Keys.Total < keys && smaller
+}
+
+// Branch returns the branch to append to the lineage of the instance, which is the committed master.
+// It returns false if the lineage is up to date, or if the instance does not serve as a master.
+func (o Observation) Branch(l raftfsm.Lineage) (raftfsm.Branch, bool) {
+	i, s, last := o.Info, o.Start, l.Last()
+	if s == nil || i.Loading || i.Role != raftfsm.RoleMaster || !known(i.ReplID) || i.ReplID == last.ReplID {
+		return raftfsm.Branch{}, false
+	}
+	b := raftfsm.Branch{ReplID: i.ReplID, Master: o.Addr, RunID: i.RunID, Parent: s.Parent, Estimated: s.Estimated, Keys: s.Keys}
+	b.Dropped.Known = s.Estimated && !s.Promoted
+	if last.RunID == i.RunID && !known(i.ReplID2) {
+		// Redis changes its replication ID whenever it creates or frees the backlog. The data is the same.
+		b.Parent, b.Estimated = raftfsm.Position{ReplID: last.ReplID, Offset: raftfsm.EndOfHistory}, false
+		b.Keys, b.Dropped.Known = last.Keys, true
+	}
+	return b, true
+}
