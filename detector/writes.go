@@ -23,8 +23,6 @@ type Writes struct {
 	// runID and lastSave are of its process: when that wrote an RDB file last, by its own clock.
 	runID    string
 	lastSave int64
-	// keys are those of the last reading, keysBefore those of the last reading of the process before.
-	keys, keysBefore int64
 	// dumped is up to where the RDB file holds the writes at least; -1 for nowhere.
 	dumped int64
 	// left is since when it has gone on in another history, which nobody has taken over; zero where it has not.
@@ -55,10 +53,7 @@ func (w Writes) Add(now time.Time, i *Info, keep time.Duration) Writes {
 		return w
 	}
 	saved := i.RunID == w.runID && i.LastSave != w.lastSave
-	if i.RunID != w.runID {
-		w.keysBefore = w.keys
-	}
-	w.runID, w.lastSave, w.keys = i.RunID, i.LastSave, i.Keys
+	w.runID, w.lastSave = i.RunID, i.LastSave
 	if i.ReplID != w.replID {
 		if len(w.marks) > 0 && !slices.ContainsFunc(i.Replicas, func(r ReplicaLine) bool { return r.State == "online" }) {
 			// It was restarted, or gave its backlog up for want of replicas: those that there were lack all that comes.
@@ -70,7 +65,7 @@ func (w Writes) Add(now time.Time, i *Info, keep time.Duration) Writes {
 			}
 			return w
 		}
-		w = Writes{replID: i.ReplID, runID: i.RunID, lastSave: i.LastSave, keys: w.keys, keysBefore: w.keysBefore, dumped: -1}
+		w = Writes{replID: i.ReplID, runID: i.RunID, lastSave: i.LastSave, dumped: -1}
 	}
 	w.former, w.formerEnd = i.ReplID2, i.SecondOffset
 	elapsed := now.Sub(w.at)
@@ -104,11 +99,6 @@ func isPings(bytes int64, within time.Duration) bool {
 	return bytes >= 0 && bytes%pingSize == 0 && bytes/pingSize <= mostPings(within)
 }
 
-// MayBePings reports whether so many bytes of a master's stream may be the PINGs of a day at most, one in ten seconds.
-func MayBePings(bytes int64) bool {
-	return bytes%pingSize == 0 && bytes/pingSize <= int64(24*time.Hour/(10*time.Second))
-}
-
 // Lacks is when the first write had come that is missing in data of the given history, which was read at a moment: what the master showed later says nothing of it.
 // It is zero where none is missing; ok is false where that cannot be known.
 func (w Writes) Lacks(h History, read time.Time) (first time.Time, ok bool) {
@@ -133,12 +123,6 @@ func (w Writes) Lacks(h History, read time.Time) (first time.Time, ok bool) {
 func (w Writes) comparable(h History) bool {
 	return known(h.ReplID) && h.Offset >= 0 && (h.ReplID == w.replID || h.ReplID == w.former && h.Offset < w.formerEnd)
 }
-
-// ReplID returns the history of the master's writes. That of its former process stays until a replica has taken over the new one.
-func (w Writes) ReplID() string { return w.replID }
-
-// KeysBefore returns how many keys the master had when it was last read before its restart; 0 where none was seen.
-func (w Writes) KeysBefore() int64 { return w.keysBefore }
 
 // HasDump reports whether the master has written an RDB file while it was read.
 func (w Writes) HasDump() bool { return w.dumped >= 0 && w.replID != "" }

@@ -28,11 +28,15 @@ func begin(v observed.View) steps.Step {
 		}
 		return open(v, v.Memory.Master.DownSince, fmt.Sprintf("objectively down: %d votes, quorum %d", v.State.DownVotes(m, m.Address), m.Options.Quorum), "")
 	}
-	switch l := history.LostData(v); {
+	l := history.LostData(v)
+	if step := rescue(v, l); step != nil {
+		return step
+	}
+	switch {
 	case len(l.Stale) > 0:
 		return steps.Measure{Instances: l.Stale, Reason: cmp.Or(l.What, "the master was restarted"), For: history.ReplyTime, Urgent: true}
 	case l.RunID != "":
-		return open(v, v.Memory.Master.Absence.Ended, l.What, l.RunID)
+		return open(v, l.At, l.What, l.RunID)
 	}
 	if to, ok := betterLeader(v, m.Address); ok && v.State.DownVotes(m, m.Address) > 0 && longInMinority(v) {
 		return steps.Transfer{To: to, Reason: fmt.Sprintf("this node alone cannot reach master %s", m.Address)}
@@ -74,6 +78,9 @@ func open(v observed.View, due time.Time, reason, lostRunID string) steps.Step {
 	}
 	if step := awaits(v, sel.Best); step != nil && lostRunID == "" {
 		return step
+	}
+	if until, why := candidates.TooEarly(v, sel.Best); !until.IsZero() {
+		return steps.Measure{Instances: v.ReplicaAddrs(), Reason: why + ", until " + until.UTC().Format(observed.Clock), For: min(v.ProbePeriod(), until.Sub(v.Now)), Awaits: true}
 	}
 	if wait := cooling(v); wait > 0 && lostRunID == "" {
 		return steps.Rest{Reason: "failovers followed each other; failover-cooldown holds the next one back until " +
@@ -131,7 +138,7 @@ func succeeded(v observed.View) steps.Step {
 	}
 	i, _ := v.Info(successor)
 	in, _ := v.Master.Instance(successor)
-	for _, other := range v.Master.Replicas() {
+	for _, other := range v.Replicas() {
 		o, fresh := v.Info(other.Addr)
 		if o == nil || !fresh || other.Addr == successor || o.ReplID == i.ReplID {
 			continue
@@ -154,7 +161,7 @@ func inCharge(v observed.View, successor raftfsm.Addr) bool {
 	if i.Offset >= i.SecondOffset {
 		return true
 	}
-	for _, other := range v.Master.Replicas() {
+	for _, other := range v.Replicas() {
 		o, fresh := v.Info(other.Addr)
 		if o == nil || !fresh || other.Addr == successor || o.Role != raftfsm.RoleReplica {
 			continue
@@ -210,6 +217,9 @@ func NewBegin(v observed.View, sel candidates.Selection, kind raftfsm.FailoverKi
 	if o, ok := v.Observe(m.Address); ok && o.Info != nil && !isOutdated(o.Info, v.Fact()) {
 		b.OldOffset, b.OldOffsetAgeMs = o.Info.Offset, v.Now.Sub(o.InfoAt).Milliseconds()
 		b.OldReplID = o.Info.ReplID
+	}
+	if v.State.FeatureLevel() >= raftfsm.QuarantineLevel {
+		b.Dropped = candidates.Dropped(v, sel.Best)
 	}
 	return b
 }

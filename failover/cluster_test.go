@@ -67,9 +67,9 @@ func newCluster(t testing.TB, level uint32, servers []*redis, kv ...string) *clu
 		if r.absent {
 			continue
 		}
-		keys := r.keys
+		initial := r.data
 		r.start(c.now)
-		r.keys, r.offset = keys, keys
+		r.writes, r.batches, r.keys, r.offset, r.began = initial.writes, initial.batches, initial.keys, initial.keys, initial.keys
 	}
 	c.pinged = start
 	c.pass(start.Sub(c.now))
@@ -139,6 +139,7 @@ func (c *cluster) look() {
 		if ping && r.up && r.role == raftfsm.RoleMaster && slices.ContainsFunc(c.servers, func(o *redis) bool { return o.link && o.of == r.addr }) {
 			r.offset += 14 // a PING
 		}
+		r.expireKeys(c.now)
 	}
 	if c.hasLeader() {
 		c.state(c.leader) // what was read the last time

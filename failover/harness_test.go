@@ -85,7 +85,7 @@ func (s *scene) monitor(master raftfsm.Addr, kv ...string) {
 }
 
 func masterInfo() *detector.Info {
-	return &detector.Info{RunID: "run-1", Role: raftfsm.RoleMaster, ReplID: replID, SecondOffset: -1, Offset: 1000}
+	return &detector.Info{RunID: "run-1", Role: raftfsm.RoleMaster, ReplID: replID, SecondOffset: -1, Offset: 1000, Uptime: time.Hour}
 }
 
 func replicaInfo() *detector.Info {
@@ -132,7 +132,7 @@ func (s *scene) factOf(f *raftlogv1.InstanceFacts) {
 
 // see changes what is observed of an instance, which was read just now.
 func (s *scene) see(a raftfsm.Addr, change func(o *detector.Observation)) {
-	o := s.obs[a]
+	o, before := s.obs[a], s.obs[a]
 	if o.Info != nil {
 		i := *o.Info
 		o.Info = &i
@@ -141,6 +141,10 @@ func (s *scene) see(a raftfsm.Addr, change func(o *detector.Observation)) {
 	change(&o)
 	if o.Info != nil && o.Info.RunID == "" {
 		o.Info.RunID = "run-" + a.Host[7:]
+	}
+	if o.Info != nil {
+		before.Outage = o.Outage
+		o.Start = before.With(o.Info, o.InfoAt).Start
 	}
 	s.obs[a] = o
 }
@@ -221,6 +225,7 @@ func (s *scene) beginning(b steps.Begin) *raftlogv1.Command {
 	c := &raftlogv1.BeginFailover{
 		Master: "m", Generation: b.Generation, OperationId: fmt.Sprint(s.st.Index()), Kind: b.Kind, From: b.From.Proto(),
 		Candidate: b.To.Proto(), Replaces: b.Replaces, MaxWaitMs: b.MaxWait.Milliseconds(), LostRunId: b.LostRunID, Reason: b.Reason, OldOffset: b.OldOffset, OldOffsetAgeMs: b.OldOffsetAgeMs, OldReplId: b.OldReplID,
+		DroppedMs: b.Dropped.Proto(),
 	}
 	for _, x := range b.Candidates {
 		c.Candidates = append(c.Candidates, x.Proto())

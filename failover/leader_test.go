@@ -61,6 +61,14 @@ func (c *cluster) perform(step steps.Step) {
 		for _, a := range step.Actions {
 			c.repoint(a)
 		}
+	case steps.Isolate:
+		c.isolate(step.Instance)
+	case steps.EndQuarantine:
+		c.apply(c.endQuarantine(step.Instance, step.Reason))
+		c.say("the quarantine of %s ends: %s", step.Instance, c.lastEvent().Detail)
+	case steps.Guess:
+		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Guess{Guess: &raftlogv1.Guess{Master: m.Name, Generation: m.Generation, Chosen: step.Chosen.Proto(), Keys: step.Keys}}})
+		c.say("%s is chosen by a guess: %s", step.Chosen, c.lastEvent().Detail)
 	case steps.Record:
 		for _, a := range step.Following {
 			c.record(raftfsm.StepRepoint, a)
@@ -269,8 +277,12 @@ func (c *cluster) switchTo(f *raftfsm.Failover, r *redis) {
 		steps = append(steps, &raftlogv1.Step{Name: raftfsm.StepCheck, Instance: f.To.Proto()})
 	}
 	c.given = false
+	var branch *raftlogv1.Branch
+	if b, ok := history.NewBranch(c.view(), f, i); ok {
+		branch = b.Proto()
+	}
 	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
-		Steps: steps, Master: "m", Epoch: f.Epoch, From: f.From.Proto(), To: f.To.Proto(), Offset: i.Offset, Promoted: &raftlogv1.InstanceFacts{
+		Branch: branch, Steps: steps, Master: "m", Epoch: f.Epoch, From: f.From.Proto(), To: f.To.Proto(), Offset: i.Offset, Promoted: &raftlogv1.InstanceFacts{
 			Address: f.To.Proto(), RunId: i.RunID, Role: i.Role, ReplId: i.ReplID, ReplId2: i.ReplID2, SecondOffset: i.SecondOffset, SyncedReplId: was.SyncedReplID,
 		},
 	}}})
@@ -301,8 +313,18 @@ func (c *cluster) repoint(a steps.Follow) {
 	v, was, is := c.view(), r.info(c.servers, c.now), head.info(c.servers, c.now)
 	m := v.Master
 	c.ask(a.Addr, m.Address)
-	if _, wrong := topology.Misdirected(v, a.Addr, was, is); !wrong {
+	order := topology.OrderFor(v, a.Addr, was, is)
+	if order.Reason == "" {
 		c.v.Memory.Follow.Avoid = with(c.v.Memory.Follow.Avoid, a.Addr, c.now.Add(100*time.Millisecond))
+		return
+	}
+	if order.Quarantine != nil {
+		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Quarantine{Quarantine: &raftlogv1.Quarantine{
+			Master: m.Name, Generation: m.Generation, Instance: a.Addr.Proto(), Evidence: order.Quarantine.Proto(),
+		}}})
+		c.say("%s is quarantined: %s", a.Addr, order.Reason)
+		r.follow(raftfsm.Nowhere)
+		r.rewrite()
 		return
 	}
 	taken := history.Taken(v, a.Addr, was)
@@ -333,12 +355,55 @@ func (c *cluster) repoint(a steps.Follow) {
 	c.say("%s is told to follow %s: %s%s", a.Addr, m.Address, a.Reason, lost)
 }
 
+// isolate makes a quarantined instance replicate from nowhere again.
+func (c *cluster) isolate(a raftfsm.Addr) {
+	r, ok := c.reach(a)
+	c.ask(a)
+	if !ok {
+		c.v.Memory.Follow.Avoid = with(c.v.Memory.Follow.Avoid, a, c.now.Add(100*time.Millisecond))
+		return
+	}
+	if r.role == raftfsm.RoleMaster || r.of != raftfsm.Nowhere {
+		c.say("%s is isolated again", a)
+	}
+	r.follow(raftfsm.Nowhere)
+	r.rewrite()
+}
+
+func (c *cluster) endQuarantine(a raftfsm.Addr, reason raftfsm.QuarantineEnd) *raftlogv1.Command {
+	return &raftlogv1.Command{Op: &raftlogv1.Command_EndQuarantine{EndQuarantine: &raftlogv1.EndQuarantine{
+		Master: "m", Generation: c.master().Generation, Instance: a.Proto(), Reason: reason,
+	}}}
+}
+
+// lastEvent returns the last event of the last entry.
+func (c *cluster) lastEvent() (last raftfsm.Event) {
+	events, _ := c.st.EventsSince(raftfsm.Cursor{Index: c.st.Index() - 1})
+	for e := range events {
+		last = e
+	}
+	return last
+}
+
 // lead tells an instance to follow a master, which must not cost it its data unless an operator has ordered that.
 func (c *cluster) lead(r, master *redis) {
-	if r.keys > 0 && master.keys == 0 && !master.flushed && !c.emptyChosen {
+	in, _ := c.master().Instance(r.addr)
+	if in.Waiver == raftfsm.WaiverNone && topology.QuarantineEnabled(c.view()) && c.isLastBetterCopy(r, master) {
+		c.t.Fatalf("%s has the last copy of %d keys that %s never had, and is told to follow it", r.addr, r.keysUnknownTo(&master.data, c.now), master.addr)
+	}
+	if r.keysUnknownTo(&master.data, c.now) > 0 && master.keys == 0 && !master.flushed && !c.emptyChosen && in.Waiver != raftfsm.WaiverDiscarded {
 		c.t.Fatalf("%s has %d keys, and is told to follow %s, which has none", r.addr, r.keys, master.addr)
 	}
 	r.follow(master.addr)
+}
+
+// isLastBetterCopy reports whether r has significantly more keys than the master has and began with, and neither the master nor any other instance ever had them.
+func (c *cluster) isLastBetterCopy(r, master *redis) bool {
+	had := max(master.keys, master.began)
+	extra := min(r.keysUnknownTo(&master.data, c.now), r.keys-had)
+	return extra >= 100 && 10*extra >= had && !slices.ContainsFunc(c.servers, func(other *redis) bool {
+		return other != r && (other.up || other.aof) && r.keysUnknownTo(&other.data, c.now) == 0
+	})
 }
 
 // choose notes which master an operator wants for a group that is held.

@@ -66,12 +66,9 @@ func absence(v observed.View, a observed.Absence) observed.Absence {
 		a.Away, a.Heard = true, o.LastReply
 	case o.Info == nil || o.Info.Loading || a.Away && !o.InfoAt.After(a.Heard):
 	case a.Away, a.RunID != "" && a.RunID != o.Info.RunID:
-		a = observed.Absence{RunID: o.Info.RunID, Restarted: a.RunID != "" && a.RunID != o.Info.RunID, Seen: a.Seen, Had: a.Had, Back: o.Info, Ended: o.InfoAt}
+		a = observed.Absence{RunID: o.Info.RunID, Back: o.Info, Ended: o.InfoAt}
 	default:
 		a.RunID = o.Info.RunID
-		if a.Ended.IsZero() || v.Now.Sub(a.Ended) > history.GuardTime {
-			a.Seen, a.Had = o.LastReply, o.Info.Keys
-		}
 	}
 	return a
 }

@@ -18,10 +18,11 @@ type node struct {
 	lags      bool                  // it has not applied the last entries yet
 	unreached map[raftfsm.Addr]bool // instances that it does not reach
 	obs       map[raftfsm.Addr]detector.Observation
-	synced    map[raftfsm.Addr]string    // the history under which an instance was read in sync, and that it has shown since
-	asked     map[raftfsm.Addr]bool      // instances to be read again
-	readAt    map[raftfsm.Addr]uint64    // the group's revision when an instance was read last
-	turned    map[raftfsm.Addr]time.Time // when an instance was seen to change its role last
+	synced    map[raftfsm.Addr]string          // the history under which an instance was read in sync, and that it has shown since
+	asked     map[raftfsm.Addr]bool            // instances to be read again
+	readAt    map[raftfsm.Addr]uint64          // the group's revision when an instance was read last
+	tracks    map[raftfsm.Addr]*detector.Track // for the outages of the instances
+	turned    map[raftfsm.Addr]time.Time       // when an instance was seen to change its role last
 }
 
 func newNode(id string, now time.Time) *node {
@@ -33,6 +34,7 @@ func newNode(id string, now time.Time) *node {
 // forget has the node begin to watch.
 func (n *node) forget(now time.Time) {
 	n.began, n.obs, n.synced = now, map[raftfsm.Addr]detector.Observation{}, map[raftfsm.Addr]string{}
+	n.tracks = map[raftfsm.Addr]*detector.Track{}
 	n.asked, n.readAt, n.turned = map[raftfsm.Addr]bool{}, map[raftfsm.Addr]uint64{}, map[raftfsm.Addr]time.Time{}
 }
 
@@ -48,6 +50,7 @@ func (n *node) infoEvery(a raftfsm.Addr, c *cluster) time.Duration {
 func (n *node) probe(r *redis, c *cluster) {
 	o := n.obs[r.addr]
 	o.Addr = r.addr
+	n.track(r, c)
 	if !r.answers() || n.unreached[r.addr] {
 		if o.LastPingSent.IsZero() {
 			o.LastPingSent = c.now
@@ -58,6 +61,10 @@ func (n *node) probe(r *redis, c *cluster) {
 			if !r.up {
 				o.Cause = raftfsm.CauseRefused
 			}
+		}
+		o.Outage = n.tracks[r.addr].Outage()
+		if !o.Down && !r.up && n.crashed(r, c) {
+			o.Down, o.DownSince, o.Cause = true, o.LastPingSent, raftfsm.CauseRefused
 		}
 		n.obs[r.addr] = o
 		return
@@ -77,7 +84,11 @@ func (n *node) probe(r *redis, c *cluster) {
 	}
 	back := !o.Connected || o.Info == nil || o.Info.RunID != r.runID
 	o.Connected, o.Down, o.Cause, o.LastPingSent, o.LastReply, o.LastAnyReply = true, false, 0, time.Time{}, c.now, c.now
-	if back || n.asked[r.addr] || !o.Info.MasterLinkUp && o.Info.Role == raftfsm.RoleReplica || c.now.Sub(o.InfoAt) >= n.infoEvery(r.addr, c) {
+	o.Outage = n.tracks[r.addr].Outage()
+	if r.loads(c.now) && n.crashed(r, c) && n.hasSuccessor(o.Outage.Since, c) {
+		o.Down, o.DownSince, o.Cause = true, o.Outage.Since, raftfsm.CauseReboot
+	}
+	if back || n.asked[r.addr] || o.Info.Loading && o.Info.Role == raftfsm.RoleMaster || !o.Info.MasterLinkUp && o.Info.Role == raftfsm.RoleReplica || c.now.Sub(o.InfoAt) >= n.infoEvery(r.addr, c) {
 		i := r.info(c.servers, c.now)
 		if o.Info == nil || o.Info.Role != i.Role {
 			o.RoleSince = c.now
@@ -93,7 +104,8 @@ func (n *node) probe(r *redis, c *cluster) {
 		} else if i.SyncInProgress || i.ReplID != n.synced[r.addr] || back {
 			n.synced[r.addr] = ""
 		}
-		o.Info, o.InfoAt, o.Writes = i, c.now, o.Writes.Add(c.now, i, c.master().Options.FailoverTimeout)
+		o = o.With(i, c.now)
+		o.Writes = o.Writes.Add(c.now, i, c.master().Options.FailoverTimeout)
 		if i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && r.addr != c.master().Address {
 			n.asked[c.master().Address] = true // as much as it lacks is lost with its master
 		}
@@ -101,6 +113,51 @@ func (n *node) probe(r *redis, c *cluster) {
 	}
 	delete(n.asked, r.addr)
 	n.obs[r.addr] = o
+}
+
+// track gives the result of a probe to the product's own tracker, which knows since when an instance has not served.
+func (n *node) track(r *redis, c *cluster) {
+	t := n.tracks[r.addr]
+	if t == nil {
+		t = &detector.Track{}
+		n.tracks[r.addr] = t
+	}
+	if known := n.obs[r.addr].Info; known != nil && known.RunID != r.runID && !t.Outage().Ongoing && r.started.After(n.obs[r.addr].LastReply.Add(-time.Nanosecond)) {
+		t.Broken(r.started, raftfsm.CauseRefused) // it was restarted between two probes
+	}
+	switch {
+	case r.cut || n.unreached[r.addr] || r.up && r.hangs:
+		t.Sent(c.now)
+	case !r.up:
+		t.Broken(c.now, raftfsm.CauseRefused)
+	case r.loads(c.now):
+		t.Answered(c.now, detector.ProbePing, detector.ReplyLoading)
+	default:
+		t.Answered(c.now, detector.ProbePing, detector.ReplyPong)
+	}
+	t.Judge(c.now, detector.Limits{DownAfter: c.master().Options.DownAfter})
+}
+
+// crashed reports whether the master has not served for crash-after-milliseconds since a crash, and its replicas agree.
+func (n *node) crashed(r *redis, c *cluster) bool {
+	m := c.master()
+	since, crashed := n.tracks[r.addr].Crashed()
+	if !crashed || r.addr != m.Address || m.Options.CrashAfter == 0 || c.now.Sub(since) < m.Options.CrashAfter {
+		return false
+	}
+	return slices.ContainsFunc(m.Replicas(), func(in raftfsm.Instance) bool {
+		other := c.server(in.Addr)
+		return other.answers() && !n.unreached[in.Addr] && !other.link
+	})
+}
+
+// hasSuccessor reports whether an in-sync replica can take over, or is taking over.
+func (n *node) hasSuccessor(exited time.Time, c *cluster) bool {
+	m := c.master()
+	return m.Failover != nil && !m.Failover.Switched || slices.ContainsFunc(m.Replicas(), func(in raftfsm.Instance) bool {
+		o := n.obs[in.Addr]
+		return o.Connected && !o.Down && in.Maintenance == nil && in.Quarantine == nil && o.InSyncUntil(exited) && o.Info.Priority > 0
+	})
 }
 
 func later(a, b time.Time) time.Time {
@@ -151,7 +208,7 @@ func (c *cluster) state(n *node) {
 		i := n.obs[r.addr].Info
 		head := n.obs[m.Address].Info
 		listed := head != nil && slices.ContainsFunc(head.Replicas, func(l detector.ReplicaLine) bool { return l.Addr == r.addr })
-		hearsay := was.Unconfirmed && r.addr != m.Address && !listed
+		hearsay := was.Unconfirmed && r.addr != m.Address && !listed && was.Quarantine == nil
 		if hearsay && head != nil && head.Role == raftfsm.RoleMaster {
 			untold := was.ReplID != "" && was.ReplID != m.Record(m.Address).ReplID
 			if !m.Unverified && !m.Restored && !untold && !(i != nil && i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.MasterLinkDown < 0) { // it may not have been told yet whom to follow
@@ -177,14 +234,17 @@ func (c *cluster) state(n *node) {
 		case i.InSync() && m.OwnHistory(i.ReplID) || r.addr == m.Address && i.Role == raftfsm.RoleMaster:
 			now.KeptReplID = i.ReplID
 		}
-		if !member || now != was || was.Unconfirmed && listed {
+		if !member || now != was || was.Unconfirmed && (listed || was.Quarantine != nil) {
 			facts.Instances = append(facts.Instances, &raftlogv1.InstanceFacts{
 				Address: r.addr.Proto(), RunId: now.RunID, Role: now.Role, ReplId: now.ReplID, ReplId2: now.ReplID2, SecondOffset: now.SecondOffset,
 				SyncedReplId: now.SyncedReplID, KeptReplId: now.KeptReplID,
 			})
 		}
 	}
-	if len(facts.GetInstances())+len(facts.GetGone()) > 0 {
+	if b, missing := n.obs[m.Address].Branch(m.Lineage); missing && n.readAt[m.Address] == m.Revision && c.st.FeatureLevel() >= raftfsm.QuarantineLevel {
+		facts.Branch = b.Proto()
+	}
+	if len(facts.GetInstances())+len(facts.GetGone()) > 0 || facts.GetBranch() != nil {
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: facts}})
 	}
 }

@@ -125,6 +125,16 @@ func (c *cluster) copiesTake(d time.Duration) {
 	}
 }
 
+// powerFails ends all instances and all nodes.
+func (c *cluster) powerFails() {
+	for _, r := range c.servers {
+		r.up = false
+	}
+	for _, n := range c.nodes {
+		n.up, n.died = false, c.now
+	}
+}
+
 // dies ends a node. Another one leads where it did.
 func (c *cluster) dies(n *node) {
 	n.up, n.died = false, c.now

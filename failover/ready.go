@@ -222,7 +222,7 @@ func successors(v observed.View) (blockers, warnings []Blocker) {
 	var broken []Blocker
 	for i := range m.Instances {
 		in := &m.Instances[i]
-		if in.Addr == m.Address || in.Maintenance != nil {
+		if in.Addr == m.Address || in.Maintenance != nil || in.Quarantine != nil {
 			continue
 		}
 		o, _ := v.Observe(in.Addr)

@@ -2,6 +2,7 @@ package failover_test
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -23,6 +24,9 @@ type redis struct {
 	loaded         time.Time // when it has loaded its data
 	written        int64     // since the start
 	empty          bool      // it has loaded nothing
+	began          int64     // the keys that it had when it was last started or promoted
+	backlog        bool      // without one, an RDB file has no replication id
+	commands       int       // numbers its writes
 
 	role   raftfsm.Role
 	of     raftfsm.Addr // whom a replica follows
@@ -45,6 +49,7 @@ type redis struct {
 	histories int
 	aof       bool
 	saves     bool  // it writes its dump when it is stopped in order
+	leftover  bool  // it keeps the RDB file of its last full resync
 	dump      *data // the RDB file
 	config    conf  // the configuration file
 	fixed     bool  // that cannot be rewritten
@@ -55,14 +60,6 @@ type redis struct {
 	// What it has against the nodes.
 	rejects, oldLogin, unfit bool
 	denied                   []string
-}
-
-// data is what a server has, and what Redis says of its history.
-type data struct {
-	keys              int64
-	flushed           bool // somebody has deleted all keys
-	id, former        string
-	formerEnd, offset int64
 }
 
 type conf struct {
@@ -99,24 +96,74 @@ func (r *redis) start(now time.Time) {
 		r.begin("", -1)
 	default:
 		r.data = *r.dump
+		if r.role == raftfsm.RoleMaster {
+			r.expire(now)
+		}
 		switch {
-		case r.role != raftfsm.RoleMaster:
-		case detector.From7(r.version):
+		case r.role != raftfsm.RoleMaster && r.id != "":
+		case detector.From7(r.version) && r.id != "":
 			r.begin(r.id, r.offset+1)
 		default: // it does not say of which history its data is
 			r.begin("", -1)
 			r.offset = 0
 		}
 	}
+	r.began, r.backlog = r.keys, r.role == raftfsm.RoleMaster && r.former != ""
 }
 
-// write has clients write to it.
-func (r *redis) write(n int64) { r.keys, r.offset, r.written = r.keys+n, r.offset+n, r.written+n }
+// stop ends the process in order.
+func (r *redis) stop() {
+	if r.saves {
+		r.save()
+	}
+	r.up = false
+}
+
+// renew changes the replication id, as Redis does when it creates or frees its backlog.
+func (r *redis) renew(backlog bool) {
+	r.backlog = backlog
+	r.begin("", -1)
+}
+
+// command applies a write of so many bytes, after which the keys are the given ones.
+func (r *redis) command(bytes int64, keys func(write string) []batch) {
+	r.commands++
+	write := fmt.Sprint(r.name, r.commands)
+	r.record(write, keys(write))
+	r.offset, r.written = r.offset+bytes, r.written+bytes
+}
+
+// write creates keys, which expire at the given time unless that is zero.
+func (r *redis) write(n int64, expires time.Time) {
+	r.command(n, func(write string) []batch { return append(slices.Clip(r.batches), batch{write, n, expires}) })
+}
+
+// update changes existing keys.
+func (r *redis) update(n int64) { r.command(n, func(string) []batch { return r.batches }) }
+
+// trim deletes all keys but one in ten.
+func (r *redis) trim() {
+	r.command(r.keys, func(string) []batch {
+		left := slices.Clone(r.batches)
+		for i := range left {
+			left[i].keys = (left[i].keys + 9) / 10
+		}
+		return left
+	})
+}
 
 // flush deletes all keys.
 func (r *redis) flush() {
-	r.write(1)
-	r.keys, r.flushed = 0, true
+	r.command(1, func(string) []batch { return nil })
+	r.flushed = true
+}
+
+// expireKeys deletes the expired keys of a master. A replica waits for its master to do that.
+func (r *redis) expireKeys(now time.Time) {
+	if r.up && !r.hangs && !r.loads(now) && r.role == raftfsm.RoleMaster {
+		n := r.expire(now)
+		r.offset, r.written = r.offset+n, r.written+n
+	}
 }
 
 // refuses reports whether a master takes no writes for want of replicas that are in sync.
@@ -131,7 +178,13 @@ func (r *redis) refuses(all []*redis, now time.Time) bool {
 }
 
 // save writes the RDB file.
-func (r *redis) save() { c := r.data; r.dump = &c }
+func (r *redis) save() {
+	c := r.data
+	if r.role == raftfsm.RoleMaster && !r.backlog {
+		c.id = ""
+	}
+	r.dump = &c
+}
 
 // promote is REPLICAOF NO ONE.
 func (r *redis) promote() {
@@ -139,6 +192,7 @@ func (r *redis) promote() {
 		r.turns++
 		r.role, r.of, r.link, r.copyUntil = raftfsm.RoleMaster, raftfsm.Addr{}, false, time.Time{}
 		r.begin(r.id, r.offset+1)
+		r.began = r.keys
 	}
 }
 
@@ -180,8 +234,11 @@ func (r *redis) replicate(m *redis, now time.Time) {
 			r.copyUntil, r.link, r.empty = time.Time{}, true, m.keys == 0
 			r.id, r.former, r.formerEnd = m.id, "", -1
 			r.take(m, now)
+			if r.leftover {
+				r.save()
+			}
 		}
-	case serves && r.offset > 0 && (r.id == m.id && r.offset <= m.offset || r.id == m.former && r.offset < m.formerEnd): // a partial copy
+	case serves && m.backlog && r.offset > 0 && (r.id == m.id && r.offset <= m.offset || r.id == m.former && r.offset < m.formerEnd): // a partial copy
 		if r.id != m.id {
 			r.id, r.former, r.formerEnd = m.id, r.id, r.offset+1
 		}
@@ -189,6 +246,9 @@ func (r *redis) replicate(m *redis, now time.Time) {
 		r.take(m, now)
 	case serves:
 		r.unlink(now)
+		if !m.backlog {
+			m.renew(true)
+		}
 		r.copyUntil = now.Add(r.copying)
 		if r.copying == 0 {
 			r.replicate(m, now)
@@ -209,6 +269,7 @@ func (r *redis) unlink(now time.Time) {
 func (r *redis) take(m *redis, now time.Time) {
 	r.written += m.offset - r.offset
 	r.keys, r.flushed, r.offset, r.heard = m.keys, m.flushed, m.offset, now
+	r.writes, r.batches, r.backlog = m.writes, m.batches, true
 }
 
 // info is what it says of itself in INFO.
@@ -218,6 +279,16 @@ func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 		AOF: r.aof, AOFComplete: r.aof && !r.rewriting, AOFEmpty: r.aof && r.keys == 0, Untouched: r.written == 0, LoadedNothing: r.empty && detector.From7(r.version), Written: r.written, Keys: r.keys,
 		ReplID: r.id, ReplID2: r.former, SecondOffset: r.formerEnd, Offset: r.offset, Priority: r.priority, MasterLinkDown: -1, MasterLastIO: -1,
 		FailoverState: r.moves, Loading: r.loads(now), Saving: r.saving, Rewriting: r.rewriting, LimitsWrites: r.limits.ToWrite > 0 && r.limits.MaxLag > 0,
+	}
+	i.Dump = r.dump != nil && !r.empty && detector.From7(r.version)
+	if i.Expiring, i.AverageTTL = r.expiring(now); r.role != raftfsm.RoleMaster {
+		i.AverageTTL = 0
+	}
+	if r.backlog {
+		i.BacklogFrom = 1
+	}
+	if i.Loading { // it reports its history once the file is loaded
+		i.Keys, i.Expiring, i.ReplID, i.ReplID2, i.SecondOffset, i.Offset = r.keys/2, 0, "loading-"+r.runID, "", -1, 0
 	}
 	for _, other := range all {
 		if i.LimitsWrites && other.role == raftfsm.RoleReplica && other.of == r.addr && other.link {
@@ -253,7 +324,7 @@ func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 
 // lose takes its files away.
 func (r *redis) lose() *redis {
-	r.keys, r.flushed, r.dump = 0, false, nil
+	r.data, r.dump = data{}, nil
 	return r
 }
 

@@ -86,7 +86,7 @@ func rememberRoles(v observed.View, absence observed.Absence) observed.Roles {
 // restored group one that does not answer may be the true master, unless the committed one has listed it since.
 func alone(v observed.View) bool {
 	m := v.Master
-	for _, in := range m.Instances {
+	for _, in := range v.Instances() {
 		o, ok := v.Observe(in.Addr)
 		primary := in.Addr == m.Address
 		switch {
@@ -111,7 +111,7 @@ func beyond(v observed.View, master *detector.Info) []raftfsm.Addr {
 		return nil
 	}
 	var out []raftfsm.Addr
-	for _, in := range v.Master.Replicas() {
+	for _, in := range v.Replicas() {
 		i, _ := v.Info(in.Addr)
 		if i == nil || i.Role != raftfsm.RoleReplica || topology.LeftAlone(in, i) {
 			continue
@@ -131,7 +131,9 @@ func beyond(v observed.View, master *detector.Info) []raftfsm.Addr {
 // replica has anything that it lacks. nil where it is not so: then only a person can choose.
 func replacedWhileAway(v observed.View, rivals []raftfsm.Addr) steps.Step {
 	away := v.Memory.Master.Absence
-	if len(rivals) != 1 || away.Back == nil || v.Now.Sub(away.Ended) > topology.ConnectTime {
+	justBack := away.Back != nil && v.Now.Sub(away.Ended) <= topology.ConnectTime
+	master, _ := v.Observe(v.Master.Address)
+	if len(rivals) != 1 || !justBack && !master.Untouched() {
 		return nil
 	}
 	if stale := v.Unread(); len(stale) > 0 {
@@ -142,15 +144,30 @@ func replacedWhileAway(v observed.View, rivals []raftfsm.Addr) steps.Step {
 		return nil
 	}
 	promoted, _ := v.Info(next)
-	if !nothingPast(away.Back, promoted) {
+	if !(justBack && nothingPast(away.Back, promoted)) && !unusedBeside(v, master, next) {
 		return nil
 	}
-	for _, in := range v.Master.Replicas() {
+	for _, in := range v.Replicas() {
 		if i, _ := v.Info(in.Addr); i != nil && i.ReplID == promoted.ReplID2 && i.Offset >= promoted.SecondOffset {
 			return nil
 		}
 	}
 	return steps.Adopt{Address: next, Reason: fmt.Sprintf("it was promoted while %s was away, which came back with nothing that it lacks", v.Master.Address)}
+}
+
+// unusedBeside reports whether the master has taken no write since its restart, and did not load more than a replica that was promoted by hand and is in use.
+// That needs no memory of the outage, so the nodes may start after the master.
+func unusedBeside(v observed.View, master detector.Observation, successor raftfsm.Addr) bool {
+	in, _ := v.Master.Instance(successor)
+	promoted, _ := v.Info(successor)
+	restarted := !master.Start.Promoted && promoted.ReplID2 != master.Info.ReplID
+	if !restarted || !master.Untouched() || in.RoleBefore == raftfsm.RoleReplica || !inCharge(v, successor) {
+		return false
+	}
+	if loaded := master.Start.Parent; loaded.ReplID != "" {
+		return promoted.History().HasAllOf(detector.History{ReplID: loaded.ReplID, Offset: max(loaded.Offset, 0)})
+	}
+	return !master.Info.Dataset().HasSignificantlyMore(raftfsm.KeyCount{Total: promoted.Keys}) // an AOF has no offsets
 }
 
 // nothingPast reports whether a master came back without keys, or with nothing past the point where the promoted instance left its history. It is judged by
@@ -271,7 +288,7 @@ func appoint(v observed.View, since time.Time, reason string) steps.Step {
 	if best != nil && best.MasterLinkUp && history.LooksFor(v.Master, best) && best.ReplID != master.ReplID && readBefore(v, v.Master.Address, sel.Best) {
 		return steps.Measure{Instances: []raftfsm.Addr{v.Master.Address}, Reason: "the master may have been promoted since it was read", For: v.ProbePeriod(), Urgent: true}
 	}
-	if its := candidates.RelationOf(v, sel); own == history.None || own > its || own == history.Older && its == history.Older && 2*master.Keys < best.Keys {
+	if its := candidates.RelationOf(v, sel); own == history.None || own > its || own == history.Older && its == history.Older && looksNewer(best, master) {
 		return open(v, since, reason, "")
 	}
 	if deadline := since.Add(observed.FailoverTimeout(v.Master.Options)); own > history.Kept && v.Now.Before(deadline) {
@@ -280,6 +297,14 @@ func appoint(v observed.View, since time.Time, reason string) steps.Step {
 		}
 	}
 	return steps.Reappoint{Reason: fmt.Sprintf("%s, and %s", reason, candidates.Claims[own])}
+}
+
+// looksNewer compares two replicas that the state knows nothing about: by offset if they have the same history, and otherwise by key count, which is a guess.
+func looksNewer(a, b *detector.Info) bool {
+	if a.History().SameHistory(b.History()) && min(a.Offset, b.Offset) > 1 {
+		return a.Offset > b.Offset
+	}
+	return a.Keys > b.Keys
 }
 
 // readBefore reports whether the last INFO of a is older than that of b.

@@ -99,6 +99,8 @@ func group(t testing.TB, args []datadriven.CmdArg, instances string) *cluster {
 				r.aof = true
 			case trait == "save points":
 				r.saves = true
+			case trait == "leftover RDB file":
+				r.leftover = true
 			case trait == "fixed configuration":
 				r.fixed = true
 			case first == "at":
@@ -110,7 +112,8 @@ func group(t testing.TB, args []datadriven.CmdArg, instances string) *cluster {
 			case first == "priority":
 				r.priority, _ = strconv.Atoi(rest)
 			case rest == "keys":
-				r.keys, _ = strconv.ParseInt(first, 10, 64)
+				keys, _ := strconv.ParseInt(first, 10, 64)
+				r.record(name, []batch{{write: name, keys: keys}})
 			default:
 				t.Fatalf("%s is %q?", name, trait)
 			}
@@ -130,6 +133,8 @@ var events = []event{
 	{form("T later"), func(c *cluster, w words) { c.pass(w.duration(0)) }},
 
 	{form("I crashes"), func(_ *cluster, w words) { w.redis(0).up = false }},
+	{form("I is stopped"), func(_ *cluster, w words) { w.redis(0).stop() }},
+	{form("the power fails"), func(c *cluster, _ words) { c.powerFails() }},
 	{form("I hangs"), func(_ *cluster, w words) { w.redis(0).hangs = true }},
 	{form("I goes on"), func(_ *cluster, w words) { w.redis(0).hangs = false }},
 	{form("I hears nothing of its master"), func(_ *cluster, w words) { w.redis(0).deaf = true }},
@@ -142,6 +147,11 @@ var events = []event{
 		w.redis(0).start(c.now)
 		w.redis(0).loaded = c.now.Add(w.duration(1))
 	}},
+	{form("I restarts with only N keys"), func(c *cluster, w words) {
+		r := w.redis(0).lose()
+		r.record("an old file", []batch{{write: "an old file", keys: w.number(1)}})
+		r.start(c.now)
+	}},
 	{form("I restarts without its data"), func(c *cluster, w words) { w.redis(0).lose().start(c.now) }},
 	{form("I restarts at the address W"), func(c *cluster, w words) { c.moves(w.redis(0), w.text[1]) }},
 	{form("I restarts as a master"), func(c *cluster, w words) { w.redis(0).configure(raftfsm.RoleMaster, raftfsm.Addr{}).start(c.now) }},
@@ -151,9 +161,13 @@ var events = []event{
 		if r := w.redis(0); r.refuses(c.servers, c.now) {
 			c.say("%s refuses the writes: too few replicas have them", r.addr)
 		} else {
-			r.write(w.number(1))
+			r.write(w.number(1), time.Time{})
 		}
 	}},
+	{form("I takes N writes with a TTL of T"), func(c *cluster, w words) { w.redis(0).write(w.number(1), c.now.Add(w.duration(2))) }},
+	{form("I takes N updates"), func(_ *cluster, w words) { w.redis(0).update(w.number(1)) }},
+	{form("I deletes most keys"), func(_ *cluster, w words) { w.redis(0).trim() }},
+	{form("I frees its backlog"), func(_ *cluster, w words) { w.redis(0).renew(false) }},
 	{form("I is flushed"), func(_ *cluster, w words) { w.redis(0).flush() }},
 	{form("I publishes a message"), func(_ *cluster, w words) { w.redis(0).offset += 37 }},
 	{form("I writes its dump"), func(_ *cluster, w words) { w.redis(0).save() }},
@@ -223,6 +237,7 @@ var events = []event{
 	{form("an operator begins maintenance of I"), func(c *cluster, w words) { c.maintain(w.redis(0).addr, 0, false) }},
 	{form("an operator begins maintenance of I for T"), func(c *cluster, w words) { c.maintain(w.redis(0).addr, w.duration(1), false) }},
 	{form("an operator ends maintenance of I"), func(c *cluster, w words) { c.maintain(w.redis(0).addr, 0, true) }},
+	{form("an operator discards the data of I"), func(c *cluster, w words) { c.tell(c.endQuarantine(w.redis(0).addr, raftfsm.EndDiscarded)) }},
 	{form("an operator sets W to W"), func(c *cluster, w words) { c.set(w.text...) }},
 	{form("an operator resets the group"), func(c *cluster, _ words) { c.reset() }},
 	{form("an operator removes the group and monitors I"), func(c *cluster, w words) { c.monitorAnew(w.redis(0)) }},
@@ -310,7 +325,7 @@ func (c *cluster) named(text string) string {
 	for _, r := range c.servers {
 		text = strings.ReplaceAll(text, r.addr.String(), r.name)
 	}
-	return text
+	return strings.ReplaceAll(text, raftfsm.Nowhere.String(), "nowhere")
 }
 
 // asked is the view of the node that a command names, or of the leader.

@@ -108,10 +108,17 @@ func isUp(_ *cluster, w words) bool { return w.redis(0).up }
 
 func isDown(_ *cluster, w words) bool { r := w.redis(0); return !r.up && !r.absent }
 
-func isMaster(_ *cluster, w words) bool {
+func isMaster(c *cluster, w words) bool {
 	r := w.redis(0)
-	return r.answers() && r.role == raftfsm.RoleMaster
+	return r.answers() && !r.loads(c.now) && r.role == raftfsm.RoleMaster
 }
+
+func hasNoReplica(c *cluster, w words) bool {
+	r := w.redis(0)
+	return isMaster(c, w) && r.backlog && !slices.ContainsFunc(c.servers, func(o *redis) bool { return o.of == r.addr && (o.link || !o.copyUntil.IsZero()) })
+}
+
+func isQuarantined(c *cluster, w words) bool { return c.master().Quarantined(w.redis(0).addr) }
 
 func nodeIsUp(_ *cluster, w words) bool { return w.node(0).up }
 
@@ -125,7 +132,14 @@ func isFree(c *cluster, w words) bool {
 var chances = formed([]chance{
 	{60, "T later", always, nil},
 	{8, "I takes N writes", isMaster, nil},
+	{4, "I takes N writes with a TTL of T", isMaster, nil},
+	{2, "I takes N writes with a TTL of 1h", isMaster, nil},
+	{3, "I takes N updates", isMaster, nil},
+	{2, "I deletes most keys", isMaster, nil},
+	{2, "I frees its backlog", hasNoReplica, nil},
 	{10, "I crashes", isUp, nil},
+	{3, "I is stopped", isUp, nil},
+	{2, "the power fails", always, nil},
 	{10, "I is started", isDown, nil},
 	{4, "I restarts", always, nil},
 	{2, "I restarts and loads for T", always, nil},
@@ -169,6 +183,7 @@ var chances = formed([]chance{
 	{2, "an operator begins maintenance of I", always, nil},
 	{2, "an operator begins maintenance of I for T", always, nil},
 	{4, "an operator ends maintenance of I", always, nil},
+	{2, "an operator discards the data of I", isQuarantined, nil},
 	{2, "an operator resets the group", always, nil},
 	{1, "an operator removes the group and monitors I", always, nil},
 })
@@ -180,11 +195,13 @@ func formed(all []chance) []chance {
 	return all
 }
 
+const crashAfter = "crash-after-milliseconds=500 down-after-milliseconds=4000"
+
 // random is the schedule of a seed.
 func random(seed uint64) schedule {
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	pick := func(all ...string) string { return all[rnd.IntN(len(all))] }
-	s := schedule{options: pick("", "", "fence=on", "failover-cooldown=0", "parallel-syncs=2") + " failover-timeout=" + pick("10000", "20000")}
+	s := schedule{options: pick("", "", "fence=on", "failover-cooldown=0", "parallel-syncs=2", "quarantine=no", crashAfter, crashAfter) + " failover-timeout=" + pick("10000", "20000")}
 	names := []string{"A", "B", "C"}[:2+rnd.IntN(2)]
 	kept := pick("", ", append-only file", ", save points")
 	for i, name := range names {
@@ -195,7 +212,7 @@ func random(seed uint64) schedule {
 		if rnd.IntN(8) == 0 {
 			kept = pick("", ", append-only file", ", save points")
 		}
-		s.instances = append(s.instances, line+kept+pick("", "", ", fixed configuration", ", Redis 6.0.16"))
+		s.instances = append(s.instances, line+kept+pick("", ", leftover RDB file")+pick("", "", ", fixed configuration", ", Redis 6.0.16"))
 	}
 	total := 0
 	for _, x := range chances {
@@ -331,7 +348,7 @@ func (c *cluster) rescue() {
 	c.played = append(c.played, "an operator orders a failover to "+r.name, "5s later")
 	c.play(c.played[len(c.played)-2])
 	c.pass(5 * time.Second)
-	if c.master().Address != r.addr || r.role != raftfsm.RoleMaster || r.keys == 0 {
+	if c.master().Address != r.addr || r.role != raftfsm.RoleMaster || r.keys == 0 && !r.flushed {
 		c.t.Fatalf("the group has no master, and an order does not make %s one", r.addr)
 	}
 }
@@ -356,7 +373,7 @@ func (c *cluster) predict() {
 	c.pass(10 * time.Second) // until all is read that has changed
 	m := c.master()
 	for _, in := range m.Instances {
-		if r := c.server(in.Addr); !r.up && in.Addr == m.Address || r.up && !r.link && in.Addr != m.Address { // it is about to be told whom to follow
+		if r := c.server(in.Addr); !r.up && in.Addr == m.Address || r.up && !r.link && in.Addr != m.Address && in.Quarantine == nil { // it is about to be told whom to follow
 			return
 		}
 	}
@@ -397,7 +414,10 @@ func (c *cluster) unwell() string {
 	for _, in := range m.Replicas() {
 		r := c.server(in.Addr)
 		followed, _ := m.Instance(r.of)
-		if r.absent || in.Maintenance != nil || in.Unconfirmed && (r.role == raftfsm.RoleMaster || r.link && followed.Unconfirmed) { // a reset has the cluster forget it
+		if r.up && in.Quarantine != nil && (r.role != raftfsm.RoleReplica || r.of != raftfsm.Nowhere) {
+			return "a quarantined instance is not isolated"
+		}
+		if r.absent || in.Quarantine != nil || in.Maintenance != nil || in.Unconfirmed && (r.role == raftfsm.RoleMaster || r.link && followed.Unconfirmed) { // a reset has the cluster forget it
 			continue
 		}
 		if r.role != raftfsm.RoleReplica || r.of != head.addr || !r.link || r.id != head.id {
@@ -419,7 +439,7 @@ func (c *cluster) unpromotable() bool {
 	lost, anyFit := false, false
 	for _, in := range m.Instances {
 		r := c.server(in.Addr)
-		able := r.priority > 0 && m.Belongs(in.Addr)
+		able := r.priority > 0 && m.Belongs(in.Addr) && in.Quarantine == nil
 		fit := able && (in.Addr == m.Address || m.Fence == nil || m.Fence.Counts(in.Addr))
 		if r.keys > 0 && fit {
 			return false

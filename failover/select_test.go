@@ -116,8 +116,12 @@ func TestRank(t *testing.T) {
 		{"link before priority", both(func(i *detector.Info) { i.Priority = 1; linkDown(time.Minute)(i) }, linkDown(time.Second)), addr(3)},
 		{"links lost together are equal", both(func(i *detector.Info) { i.Priority = 1; linkDown(2 * time.Second)(i) }, linkDown(time.Second)), addr(2)},
 		{"a link that still stands is no better than one just lost", both(linkDown(time.Second), func(i *detector.Info) { i.Priority = 200 }), addr(2)},
-		{"votes before link", func(s *scene) {
+		{"in sync before votes", func(s *scene) {
 			both(same, linkDown(10*time.Second))(s)
+			s.down(addr(2), "b")
+		}, addr(2)},
+		{"votes before link", func(s *scene) {
+			both(linkDown(5*time.Second), linkDown(10*time.Second))(s)
 			s.down(addr(2), "b")
 		}, addr(3)},
 		{"failures before votes", func(s *scene) {

@@ -103,6 +103,9 @@ func another(v observed.View, f *raftfsm.Failover, sel candidates.Selection, why
 	if !sel.OK || sel.Best == f.To || answers {
 		return stuck(v, sel)
 	}
+	if until, why := candidates.TooEarly(v, sel.Best); !until.IsZero() && f.Kind == raftfsm.KindAutomatic {
+		return steps.Measure{Instances: v.ReplicaAddrs(), Reason: why, For: min(v.ProbePeriod(), until.Sub(v.Now)), Awaits: true}
+	}
 	if failed := v.Memory.Attempts.Failed[sel.Best]; failed > 0 {
 		if wait := v.Memory.Attempts.At.Add(chainPause(failed)).Sub(v.Now); wait > 0 {
 			return steps.Rest{Reason: "attempts on every candidate have failed", For: wait}

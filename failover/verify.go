@@ -26,9 +26,11 @@ func findMaster(v observed.View) steps.Step {
 		return nil
 	}
 	step := first(v)
-	switch step.(type) {
-	case steps.Reappoint, steps.Begin:
-		return step
+	switch step := step.(type) {
+	case steps.Reappoint:
+		return firstOf(guess(v, v.Master.Address), step)
+	case steps.Begin:
+		return firstOf(guess(v, step.To), step)
 	}
 	var wait time.Duration
 	asked := false
@@ -47,6 +49,14 @@ func findMaster(v observed.View) steps.Step {
 		return step
 	}
 	return steps.Rest{For: wait}
+}
+
+// firstOf returns step a, or b if a is nil.
+func firstOf(a, b steps.Step) steps.Step {
+	if a != nil {
+		return a
+	}
+	return b
 }
 
 // first returns who becomes the first master of a group, and what that waits for; nil as long as whom its instances follow may be about to start.

@@ -26,6 +26,9 @@ func Missing(v observed.View, replica raftfsm.Addr) (lacks time.Duration, ok boo
 	r, _ := v.Observe(replica)
 	o, _ := v.Observe(v.Master.Address)
 	first, ok := o.Writes.Lacks(r.Info.History(), r.InfoAt)
+	if !ok {
+		first, ok = missingSinceRestart(o, r)
+	}
 	if !ok || first.IsZero() {
 		return 0, ok
 	}
@@ -33,7 +36,7 @@ func Missing(v observed.View, replica raftfsm.Addr) (lacks time.Duration, ok boo
 		return 0, true
 	}
 	if h := r.Info.History(); o.Info != nil && observed.Known(h.ReplID) && h.ReplID == o.Info.ReplID2 { // what the master had when it was promoted came to a former one
-		for _, in := range v.Master.Replicas() {
+		for _, in := range v.Replicas() {
 			former, _ := v.Observe(in.Addr)
 			if came, ok := former.Writes.Lacks(h, r.InfoAt); ok && !came.IsZero() && came.Before(first) && h.Offset+1 < o.Info.SecondOffset {
 				first = came
@@ -41,6 +44,20 @@ func Missing(v observed.View, replica raftfsm.Addr) (lacks time.Duration, ok boo
 		}
 	}
 	return max(o.LastPong.Sub(first), 0), true
+}
+
+// missingSinceRestart returns when the first write came that a replica is missing, if an AOF restart has erased its replication ID. It uses the last position
+// that was read before the restart. A replica that was connected then is assumed to have received everything until it exited.
+func missingSinceRestart(master, replica detector.Observation) (first time.Time, ok bool) {
+	s := replica.Start
+	if s == nil || !s.Estimated || s.Promoted || s.Loaded.ReplID != replica.Info.ReplID {
+		return time.Time{}, false
+	}
+	first, ok = master.Writes.Lacks(detector.History{ReplID: s.Before.ReplID, Offset: s.Before.Offset}, replica.InfoAt)
+	if !first.IsZero() && s.Before.Linked && first.Before(s.Exited) {
+		first = s.Exited
+	}
+	return first, ok
 }
 
 // Bearable returns how much a replica may lack to take over at once, whatever the master has on its disk.
@@ -62,7 +79,7 @@ func holder(v observed.View, i *detector.Info) raftfsm.Addr {
 	if master.Info == nil || keepsData(master) || master.Writes.Dumped(i.History()) {
 		return v.Master.Address
 	}
-	for _, in := range v.Master.Replicas() {
+	for _, in := range v.Replicas() {
 		if o, _ := v.Observe(in.Addr); o.Info != nil && o.Info.ReplID == v.Fact().ReplID && !v.Answers(in.Addr) && keepsData(o) {
 			return in.Addr
 		}
@@ -120,7 +137,7 @@ func Awaited(v observed.View, a *raftfsm.Await) string {
 
 // Resorts returns until when a replica of the last resort waits for those that may have more; zero where it takes over.
 func Resorts(v observed.View, best raftfsm.Addr, r history.Relation, deadline time.Time) (until time.Time, why string) {
-	for _, in := range v.Master.Instances {
+	for _, in := range v.Instances() {
 		if i, _ := v.Info(in.Addr); i != nil && i.Loading || !v.Answers(in.Addr) && !history.IsGone(v, in.Addr) {
 			return deadline, fmt.Sprintf("the data of %s is %s; %s may have more and is waited for", best, r, in.Addr)
 		}
@@ -150,7 +167,7 @@ func Waits(v observed.View, sel Selection) (until time.Time, why string) {
 	case history.Older, history.Empty:
 		return Resorts(v, sel.Best, relation, deadline)
 	case history.Kept:
-		for _, other := range v.Master.Replicas() {
+		for _, other := range v.Replicas() {
 			if other.Addr != sel.Best && other.Maintenance == nil && !v.Answers(other.Addr) {
 				return deadline, fmt.Sprintf("%s was restarted and may lack what %s has, which is waited for", sel.Best, other.Addr)
 			}

@@ -12,6 +12,9 @@ import (
 
 // judge says why a replica cannot be promoted; "" where it can.
 func judge(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+	if in.Quarantine != nil {
+		return RejectQuarantined, "is quarantined: " + in.Quarantine.Reason()
+	}
 	if code, detail = judgeReach(v, in, o); code != "" {
 		return code, detail
 	}
@@ -45,8 +48,8 @@ func judgeInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 	switch {
 	case code != "" && history.Uncertain(v, in, i) == history.None:
 		return code, detail
-	case history.HasNoMoreThanDump(v, in.Addr):
-		return RejectHistory, "has nothing that the dump of the restarted master lacks"
+	case history.LostNothingTo(v, in.Addr):
+		return RejectHistory, "has none of the data that the restarted master lost"
 	case in.Addr.IsLoopback() != v.Master.Address.IsLoopback():
 		return RejectLoopback, fmt.Sprintf("master %s and replica %s do not mean the same machine to everybody: "+
 			"monitor the master by addresses that every machine can reach", v.Master.Address, in.Addr)

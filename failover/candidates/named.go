@@ -24,6 +24,9 @@ func judgeNamed(v observed.View, in raftfsm.Instance, o detector.Observation) (c
 // judgeNamedData is judgeInfo for such an order: the detail without a code is a warning.
 func judgeNamedData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
 	_, detail = judgeInfo(v, in, i)
+	if in.Quarantine != nil {
+		detail = "is quarantined, and its data replaces that of all other instances"
+	}
 	switch {
 	case !history.Belongs(v, in, i) && !(i.Keys > 0 && history.LooksFor(v.Master, i)):
 		return RejectHistory, "is listed by the master, and none of its data was ever read there"

@@ -7,6 +7,7 @@ import (
 // Why a replica cannot be, or was not, chosen.
 const (
 	RejectMaintenance = "maintenance"  // somebody is at work on it
+	RejectQuarantined = "quarantined"  // it keeps data that the master never had, and is promoted only by command
 	RejectDown        = "down"         // this node holds it down, or cannot wait for its reply
 	RejectVotedDown   = "voted-down"   // as many nodes as the quorum hold it down
 	RejectAuth        = "auth"         // it rejects our password or rights

@@ -39,13 +39,13 @@ type contender struct {
 	keys   int64         // how many it has, where nothing else tells how new its data is
 
 	missingModules []string
-	// stale equals late if any contender is missing a module, and is 0 otherwise. It keeps a stale replica from winning because of its modules.
-	stale time.Duration
+	// inSync is set if it was connected and responsive until the master exited, and has not restarted since.
+	inSync bool
 }
 
 // Select chooses the replica to promote and says why each other one is not. Where to is not zero, only that one may be
 // chosen. The order of the instances does not matter, and no two replicas are ever equal: the writes that it lacks beyond [Tolerated], how its data is related to the master's, a link
-// that broke long before the others', failed attempts, missing modules (among replicas that are in sync), votes against it, the state and age of its link, its keys where nothing else tells how new its data is, priority (the
+// that broke long before the others', failed attempts, whether it is in sync, missing modules, votes against it, the state and age of its link, its keys where nothing else tells how new its data is, priority (the
 // lowest wins), the freshest offset of one history, run id, and the address last.
 func Select(v observed.View, to raftfsm.Addr) Selection {
 	return Choose(v, to, JudgeAutomatic)
@@ -101,7 +101,7 @@ func Choose(v observed.View, to raftfsm.Addr, judge func(observed.View, raftfsm.
 		able = append(able, contender{
 			behind:    lacks.Truncate(time.Second),
 			Candidate: c, Data: history.Of(v, in, o.Info), failed: v.Memory.Attempts.Failed[in.Addr],
-			votes: v.State.DownVotes(v.Master, in.Addr), cut: cut, missingModules: MissingModules(v, in.Addr),
+			votes: v.State.DownVotes(v.Master, in.Addr), cut: cut, missingModules: MissingModules(v, in.Addr), inSync: history.InSync(v, in.Addr),
 		})
 		if last := &able[len(able)-1]; last.Relation == history.Older {
 			last.keys = o.Info.Keys
@@ -151,13 +151,9 @@ func rank(able []contender, o raftfsm.Options) {
 	for _, c := range able {
 		best = min(best, c.cut)
 	}
-	modulesMatter := slices.ContainsFunc(able, func(c contender) bool { return len(c.missingModules) > 0 })
 	for i := range able {
-		if over := able[i].cut - best; over > history.LinkSlack {
-			able[i].late, able[i].far = over.Truncate(time.Second), over > history.LinkSlack+10*o.DownAfter
-		}
-		if modulesMatter {
-			able[i].stale = able[i].late
+		if over := able[i].cut - best; over > detector.LinkSlack {
+			able[i].late, able[i].far = over.Truncate(time.Second), over > detector.LinkSlack+10*o.DownAfter
 		}
 	}
 	slices.SortFunc(able, compare)
@@ -169,7 +165,7 @@ func compare(a, b contender) int {
 		cmp.Compare(a.Relation, b.Relation),
 		compareBool(a.far, b.far),
 		cmp.Compare(a.failed, b.failed),
-		cmp.Compare(a.stale, b.stale),
+		compareBool(b.inSync, a.inSync),
 		cmp.Compare(len(a.missingModules), len(b.missingModules)),
 		cmp.Compare(a.votes, b.votes),
 		cmp.Compare(a.late, b.late),
@@ -205,8 +201,8 @@ func outranked(best, c contender) string {
 		return fmt.Sprintf("it was cut off from the master long before %s", best.Addr)
 	case c.failed != best.failed:
 		return fmt.Sprintf("an attempt to promote it has failed %d times", c.failed)
-	case c.stale != best.stale:
-		return fmt.Sprintf("it was disconnected from the master before %s", best.Addr)
+	case c.inSync != best.inSync:
+		return fmt.Sprintf("it is not in sync with the master, and %s is", best.Addr)
 	case len(c.missingModules) != len(best.missingModules):
 		return "it is missing modules of the master: " + text.Few(c.missingModules, ", ")
 	case c.votes != best.votes:

@@ -96,7 +96,7 @@ func TestPartitionedMasterLosesACountedAmount(t *testing.T) {
 		for _, r := range all[1:] {
 			r.CutLink(true)
 		}
-		all[0].Write(12345)
+		all[0].Write(4321)
 		w.until("switched", 5*time.Second, func() bool { return w.master().Address != addr(1) })
 		all[0].Heal()
 		w.until("demoted", 5*time.Second, func() bool { return !all[0].State().Master })
@@ -104,8 +104,8 @@ func TestPartitionedMasterLosesACountedAmount(t *testing.T) {
 			r.CutLink(false)
 		}
 		w.until("converged", 20*time.Second, w.converged)
-		if f := w.last(); f.Loss.Kind != raftfsm.LossExact || f.Loss.Bytes != 12345 {
-			t.Errorf("loss %+v; want %v and 12345 bytes", f.Loss, raftfsm.LossExact)
+		if f := w.last(); f.Loss.Kind != raftfsm.LossExact || f.Loss.Bytes != 4321 {
+			t.Errorf("loss %+v; want %v and 4321 bytes", f.Loss, raftfsm.LossExact)
 		}
 	})
 }

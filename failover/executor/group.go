@@ -228,7 +228,7 @@ func (d *duties) observer(s *group) observer {
 		r, have := s.read[a]
 		s.mu.Unlock()
 		if ok && have && !r.at.Before(o.InfoAt) { // of the same moment, this one followed upon a command
-			o.Info, o.InfoAt = r.info, r.at
+			o = o.With(r.info, r.at)
 		}
 		return o, ok
 	}

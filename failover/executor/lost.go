@@ -40,6 +40,8 @@ type keepTask struct {
 	limited bool // the instance's min-replicas-to-write was changed
 	done    chan struct{}
 	text    string
+	// complete is set if all of the writes are in files.
+	complete bool
 }
 
 // keepWrites stops the writes of a master that is about to be demoted, and keeps those that the committed one never had. It returns once that is done, or
@@ -57,8 +59,8 @@ func (d *duties) keepWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 		k.limited, unstopped = d.stopWrites(ctx, m, a, c)
 	}
 	d.workers.Go(func() {
-		defer close(k.done)
 		defer cancel()
+		defer close(k.done)
 		var l lostWrites
 		switch {
 		case known:
@@ -69,6 +71,7 @@ func (d *duties) keepWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 		if l.err == nil && l.Commands+l.Deletions > 0 && unstopped != nil {
 			l.err = fmt.Errorf("its writes could not be stopped: %w", unstopped)
 		}
+		k.complete = l.err == nil && l.Commands+l.Deletions > 0
 		if k.text = l.describe(d.e.o.Cluster.State().NodeName(d.e.o.Cluster.Self())); k.text != "" {
 			d.e.o.Log.Warn("writes of a master that is demoted", "master", m.Name, "instance", a.String(), "kept", k.text)
 		}
@@ -90,6 +93,19 @@ func (k *keepTask) wait() string {
 		return k.text
 	case <-time.After(diskLimit):
 		return "not yet: the disk of this node does not answer; its log says what became of them"
+	}
+}
+
+// savedAll reports whether the task has finished and has saved every write that the master never had.
+func (k *keepTask) savedAll() bool {
+	if k == nil {
+		return false
+	}
+	select {
+	case <-k.done:
+		return k.complete
+	default:
+		return false
 	}
 }
 

@@ -42,6 +42,12 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 		return d.save(ctx, s, m, step.Failover)
 	case steps.Repoint:
 		return d.repoint(ctx, s, m, step.Actions)
+	case steps.Isolate:
+		return d.isolate(ctx, s, m, step.Instance)
+	case steps.EndQuarantine:
+		return d.endQuarantine(ctx, m, step.Instance, step.Reason)
+	case steps.Guess:
+		return d.guess(ctx, m, step)
 	case steps.ReadLimits:
 		return d.readLimits(ctx, s, m, step.Instances)
 	case steps.LimitWrites:
@@ -170,7 +176,7 @@ func beginCommand(master, operation, actor string, b steps.Begin) *raftlogv1.Com
 	c := &raftlogv1.BeginFailover{
 		Master: master, Generation: b.Generation, OperationId: operation, Kind: b.Kind, From: b.From.Proto(), Candidate: b.To.Proto(),
 		Replaces: b.Replaces, MaxWaitMs: b.MaxWait.Milliseconds(), Reason: plain(b.Reason), OldOffset: b.OldOffset, OldOffsetAgeMs: b.OldOffsetAgeMs, OldReplId: plain(b.OldReplID),
-		LostRunId: b.LostRunID,
+		LostRunId: b.LostRunID, DroppedMs: b.Dropped.Proto(),
 	}
 	for _, x := range b.Candidates {
 		x.Detail, x.RunID = plain(x.Detail), plain(x.RunID)

@@ -145,11 +145,16 @@ func (d *duties) switchMaster(ctx context.Context, s *group, f *raftfsm.Failover
 		return false, nil
 	}
 	in := raftfsm.Instance{}
-	if m, ok := d.e.o.Cluster.State().Master(s.name); ok {
+	var branch *raftlogv1.Branch
+	st := d.e.o.Cluster.State()
+	if m, ok := st.Master(s.name); ok {
 		in, _ = m.Instance(f.To)
+		if b, ok := history.NewBranch(d.viewOf(s, st, m), f, info); ok {
+			branch = b.Proto()
+		}
 	}
 	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
-		Master: s.name, Epoch: f.Epoch, From: f.From.Proto(), To: f.To.Proto(), Steps: t.steps, Offset: info.Offset,
+		Master: s.name, Epoch: f.Epoch, From: f.From.Proto(), To: f.To.Proto(), Steps: t.steps, Offset: info.Offset, Branch: branch,
 		Promoted: &raftlogv1.InstanceFacts{
 			Address: f.To.Proto(), RunId: plain(info.RunID), Role: info.Role, ReplId: plain(info.ReplID), ReplId2: plain(info.ReplID2),
 			SecondOffset: info.SecondOffset, SyncedReplId: in.SyncedReplID,

@@ -19,16 +19,17 @@ import (
 
 // outcome is what became of one instance that was to follow.
 type outcome struct {
-	repointed bool // it was told to follow
-	began     time.Time
-	ended     time.Time
-	was       *detector.Info // what it said of itself before
-	demoted   bool
-	taken     bool // it had been in sync here, and was with a master outside the group
-	detail    string
-	kept      string // what became of the writes that the demotion cost it, in words; "" for none
-	limited   bool   // its min-replicas-to-write was changed, and is to be put back
-	err       error
+	repointed   bool // it was told to follow the master, or nobody if it is quarantined
+	quarantined bool
+	began       time.Time
+	ended       time.Time
+	was         *detector.Info // what it said of itself before
+	demoted     bool
+	taken       bool // it had been in sync here, and was with a master outside the group
+	detail      string
+	kept        string // what became of the writes that the demotion cost it, in words; "" for none
+	limited     bool   // its min-replicas-to-write was changed, and is to be put back
+	err         error
 }
 
 // repoint orders instances to follow the committed master, all at the same time: there are no more than parallel-syncs.
@@ -42,7 +43,7 @@ func (d *duties) repoint(ctx context.Context, s *group, m *raftfsm.Master, actio
 	var failed error
 	for i, o := range outcomes {
 		a := actions[i].Addr
-		if o.repointed {
+		if o.repointed && !o.quarantined {
 			s.repointed(a, o.ended)
 			delete(s.misses, a)
 		}
@@ -71,7 +72,7 @@ func (d *duties) recordRepoint(ctx context.Context, s *group, a raftfsm.Addr, o 
 		return nil
 	case o.demoted:
 		return d.demoted(ctx, s, m, a, o)
-	case m.Failover != nil:
+	case m.Failover != nil, o.quarantined:
 		return nil
 	}
 	return d.correct(ctx, s, m, a, &raftlogv1.Correct{Kind: raftfsm.CorrectionRepointed, Detail: plain(o.detail), Taken: o.taken})
@@ -97,15 +98,15 @@ func (d *duties) followOn(ctx context.Context, s *group, m *raftfsm.Master, act 
 	if demote && !act.Demote {
 		return outcome{} // it became a master since the decision, which must be made anew
 	}
-	v, master, reason, err := d.judge(ctx, s, m, act.Addr, info)
-	if err != nil || reason == "" {
+	v, master, order, err := d.judge(ctx, s, m, act.Addr, info)
+	if err != nil || order.Reason == "" {
 		return outcome{err: err}
 	}
-	o := outcome{was: info, demoted: demote, taken: history.Taken(v, act.Addr, info), detail: reason}
+	o := outcome{was: info, demoted: demote, taken: history.Taken(v, act.Addr, info), detail: order.Reason}
 	before, after := BeforeRepoint, AfterRepoint
 	if demote {
 		before, after = BeforeDemote, AfterDemote
-		d.e.o.Log.Warn("demoting", "master", m.Name, "instance", act.Addr.String(), "reason", reason, "offset", info.Offset,
+		d.e.o.Log.Warn("demoting", "master", m.Name, "instance", act.Addr.String(), "reason", order.Reason, "offset", info.Offset,
 			"repl_id", info.ReplID, "repl_id2", info.ReplID2, "run_id", info.RunID)
 	}
 	to := d.toFollow(ctx, m, m.Address)
@@ -119,14 +120,26 @@ func (d *duties) followOn(ctx context.Context, s *group, m *raftfsm.Master, act 
 		task = d.keepWrites(ctx, m, act.Addr, c, info, master)
 		defer d.allowWrites(ctx, m, act.Addr, c)
 		o.limited = task.limited
-		if _, _, reason, err := d.judge(ctx, s, m, act.Addr, info); err != nil || reason == "" { // that took a while
+		if _, _, order, err = d.judge(ctx, s, m, act.Addr, info); err != nil || order.Reason == "" { // that took a while
 			task.wait()
 			return outcome{limited: o.limited, err: err}
 		}
 	}
+	switch {
+	case order.Quarantine == nil:
+	case task.savedAll():
+		err = d.endQuarantine(ctx, m, act.Addr, raftfsm.EndWritesSaved)
+	default:
+		to, o.quarantined, o.detail = raftfsm.Nowhere, true, o.detail+"; it is quarantined"
+		err = d.quarantine(ctx, m, act.Addr, order.Quarantine)
+	}
+	if err != nil {
+		task.wait()
+		return outcome{limited: o.limited, err: err}
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.e.o.Deadline) // once begun, it is finished
 	defer cancel()
-	had, rewriteErr, err := c.Follow(ctx, to, demote)
+	had, rewriteErr, err := c.Follow(ctx, to, demote || o.quarantined)
 	d.e.point(after)
 	o.kept = task.wait()
 	if err != nil {
@@ -139,7 +152,7 @@ func (d *duties) followOn(ctx context.Context, s *group, m *raftfsm.Master, act 
 	if unsaved := unsaved(rewriteErr); unsaved != "" {
 		o.detail += "; " + unsaved
 	}
-	d.e.o.Log.Info("repointed", "master", m.Name, "instance", act.Addr.String(), "to", m.Address.String(), "reason", o.detail,
+	d.e.o.Log.Info("repointed", "master", m.Name, "instance", act.Addr.String(), "to", to.String(), "reason", o.detail,
 		"took_ms", ms(o.ended.Sub(o.began)))
 	if info, err = c.Info(ctx); err != nil {
 		o.err = fmt.Errorf("after it was told to follow: %w", err)
@@ -149,19 +162,18 @@ func (d *duties) followOn(ctx context.Context, s *group, m *raftfsm.Master, act 
 	return o
 }
 
-// judge says why an instance must be told whom to follow, by what it says and what the committed master says; "" where it need not.
-func (d *duties) judge(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, info *detector.Info) (v observed.View, master *detector.Info, reason string, err error) {
+// judge decides again what an instance must be told, by what it and the committed master report now.
+func (d *duties) judge(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, info *detector.Info) (v observed.View, master *detector.Info, order topology.Order, err error) {
 	if master, err = d.stillMaster(ctx, s, m, info.Role == raftfsm.RoleMaster); err != nil {
-		return v, nil, "", err
+		return v, nil, order, err
 	}
 	st := d.e.o.Cluster.State()
 	now, ok := st.Master(s.name)
 	if !ok || now.Generation != m.Generation || topology.AtRest(now) {
-		return v, nil, "", errChanged
+		return v, nil, order, errChanged
 	}
 	v = d.viewOf(s, st, now)
-	reason, _ = topology.Misdirected(v, a, info, master)
-	return v, master, reason, nil
+	return v, master, topology.OrderFor(v, a, info, master), nil
 }
 
 // withMore returns what an instance said of itself, and that it had more by the time it was told to follow: clients wrote to it

@@ -121,7 +121,7 @@ func MasterOutside(v observed.View, a raftfsm.Addr, i *detector.Info) (raftfsm.A
 		return raftfsm.Addr{}, false
 	}
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
-	return at, err == nil && !slices.ContainsFunc(v.Master.Instances, func(in raftfsm.Instance) bool {
+	return at, err == nil && at != raftfsm.Nowhere && !slices.ContainsFunc(v.Master.Instances, func(in raftfsm.Instance) bool {
 		if in.Addr == at || in.IP == at.Host && in.Addr.Port == at.Port {
 			return true
 		}

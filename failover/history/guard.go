@@ -10,208 +10,204 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// A master that is restarted without its data answers like a healthy one. Its replicas connect to it again and copy what it has, and then nobody has the
-// data any more. So it is replaced by a replica that still has it, although it answers.
+// A master that restarts with less data than it had responds like a healthy one. Its replicas
+// reconnect and resync from it, and then the data is gone everywhere. The restart guard therefore
+// replaces such a master with a replica that still has the data.
 
-// guardLevel is the feature level from which the state machine lets that happen.
+// guardLevel is the feature level from which the state machine allows that.
 const guardLevel = 6
 
-// GuardTime is how long after its return a master is looked at: by then its replicas have copied it, unless they are kept from it.
+// GuardTime is how long the guard acts after the master serves again. By then its replicas have
+// resynced, unless something prevents it.
 const GuardTime = 10 * time.Second
 
-// ReplyTime is how long a replica's reply is waited for where another one has what the master lost. A copy by way of the disk may begin after that time.
+// ReplyTime is how long the guard waits for a replica if another one has the lost data. A
+// disk-based resync can begin after that time.
 const ReplyTime = 100 * time.Millisecond
 
-// Lost is a restart that took the data of the committed master.
+// Lost is a restart in which the committed master lost data.
 type Lost struct {
-	RunID   string // the process that came back; "" for no such restart
-	What    string
-	Holders []raftfsm.Addr // those that have what was lost
-	Stale   []raftfsm.Addr // replicas to be read before anything is done: what they had may have been deleted since, and they may have got more
-	Skipped []raftfsm.Addr // replicas that are not waited for: see [skipped]
+	RunID string    // the new process; "" if there is no such restart
+	At    time.Time // when it began to serve
+	What  string
+	// Holders are the instances that have the lost data.
+	Holders []raftfsm.Addr
+	// Stale are the replicas to read before anything is decided, and Skipped those that the guard
+	// does not wait for: see [skipped].
+	Stale, Skipped []raftfsm.Addr
 }
 
-// LostData reports whether the committed master came back from a restart without data that a replica still has.
+// LostData reports whether the committed master restarted without data that a replica still has.
 func LostData(v observed.View) Lost {
+	if !guarded(v) {
+		return Lost{}
+	}
 	m := v.Master
-	master, _ := v.Info(m.Address)
-	if !m.Options.RestartGuard || v.State.FeatureLevel() < guardLevel || m.Restored || m.InMaintenance(m.Address) ||
-		master == nil || master.Loading || master.Role != raftfsm.RoleMaster && (master.MasterLinkUp || master.SyncInProgress || len(Masters(v)) > 0) {
-		return Lost{}
-	}
-	first := master // of what it said first: clients may have written to it since
-	back, now := v.Memory.Master.Absence, v.Now
+	master, _ := v.Observe(m.Address)
 	open := IsReplaced(v, m.Failover)
-	seen, all := back.Seen, open // all: it does not matter how long a replica has been without its link
-	own, _ := v.Observe(m.Address)
-	switch {
-	case open:
-		empty := *master
-		empty.Keys, empty.Expiring = 0, 0
-		first = &empty
-	case master.Role == raftfsm.RoleReplica && CameBackEmpty(v, master): // nobody can have written to it
-		all = true
-	case back.Restarted && back.Back.RunID == master.RunID && now.Sub(back.Ended) <= GuardTime:
-		first = back.Back
-	case back.Restarted || master.Uptime > GuardTime || !looksRestarted(v, own):
-		return Lost{}
-	default:
-		seen, back.Had = own.InfoAt.Add(-master.Uptime-GuardTime), own.Writes.KeysBefore()
-	}
-	out := Lost{RunID: master.RunID}
-	var most int64
-	var linked *detector.Info // of the holder that has come furthest, among those that have a priority, had their link until the restart and were read since
-	for _, in := range m.Replicas() {
+	out := Lost{RunID: master.Info.RunID, At: master.Start.At}
+	var most, ready *detector.Info // the holder with most keys, and the best one that could take over now
+	for _, in := range v.Replicas() {
 		o, _ := v.Observe(in.Addr)
-		if !v.Answers(in.Addr) || o.Info == nil || in.Maintenance != nil || !m.Belongs(in.Addr) || o.Info.Role != raftfsm.RoleReplica && !ReplacedAsMaster(v, in.Addr) ||
-			!all && !wasLinked(o, seen) && 2*back.Had < o.Info.Keys || hasCopied(v, master, o.Info) {
+		if !v.Answers(in.Addr) || o.Info == nil || in.Maintenance != nil || !m.Belongs(in.Addr) ||
+			o.Info.Role != raftfsm.RoleReplica && !ReplacedAsMaster(v, in.Addr) {
 			continue
 		}
-		n := lacking(first, master, o.Info)
-		if n == 0 && hasLaterWrites(own, o, seen) {
-			n = 1
-		}
-		if n == 0 {
+		inSync := open || o.InSyncUntil(master.Start.Exited)
+		if !hasLostData(v, in, o.Info, inSync) {
 			continue
 		}
 		out.Holders = append(out.Holders, in.Addr)
-		if !readSinceReturn(v, in.Addr) {
+		if !readSinceRestart(v, in.Addr) {
 			out.Stale = append(out.Stale, in.Addr)
-		} else if o.Info.Priority > 0 && wasLinked(o, seen) && !overdue(v, o) && (linked == nil || o.Info.Offset > linked.Offset) {
-			linked = o.Info
+		} else if o.Info.Priority > 0 && (inSync || o.Info.SyncInProgress) && !overdue(v, o) && (ready == nil || o.Info.Offset > ready.Offset) {
+			ready = o.Info
 		}
-		if n > most {
-			most, out.What = n, fmt.Sprintf("%s was restarted and came back with %s", m.Address, compared(first, in.Addr, o.Info))
+		if most == nil || o.Info.Keys > most.Keys {
+			most, out.What = o.Info, fmt.Sprintf("%s was restarted and came back with %s", m.Address, compared(master.Start, in.Addr, o.Info))
 		}
 	}
-	if most == 0 {
-		return Lost{Stale: unreadSinceStart(v)}
+	if most == nil {
+		return Lost{Stale: unreadSinceRestart(v)}
 	}
-	if linked != nil && !open {
-		out.Skipped = skipped(v, linked)
+	if ready != nil && !open {
+		out.Skipped = skipped(v, ready)
 		out.Stale = slices.DeleteFunc(out.Stale, func(a raftfsm.Addr) bool { return slices.Contains(out.Skipped, a) })
 	}
 	return out
 }
 
-// readSinceReturn reports whether an instance was read lately, and since the master came back.
-func readSinceReturn(v observed.View, a raftfsm.Addr) bool {
-	o, _ := v.Observe(a)
-	_, fresh := v.Info(a)
-	return fresh && !o.InfoAt.Before(v.Memory.Master.Absence.Ended)
+// guarded reports whether the master has just been restarted, and the guard may act.
+func guarded(v observed.View) bool {
+	m := v.Master
+	master, _ := v.Info(m.Address)
+	switch {
+	case !m.Options.RestartGuard || v.State.FeatureLevel() < guardLevel || m.Restored || m.InMaintenance(m.Address):
+		return false
+	case master == nil || master.Loading:
+		return false
+	case master.Role != raftfsm.RoleMaster: // it cannot take writes, so there is no time limit
+		return !master.MasterLinkUp && !master.SyncInProgress && len(Masters(v)) == 0 && (IsReplaced(v, m.Failover) || CameBackEmpty(v, master))
+	}
+	o, _ := v.Observe(m.Address)
+	return IsReplaced(v, m.Failover) || v.Now.Sub(o.Start.At) <= GuardTime && wasRestarted(v)
 }
 
-// overdue reports whether this node has no connection to an instance, or has waited for its reply for [ReplyTime].
+// wasRestarted reports whether the master's present history began with a restart, not with a
+// promotion. A node that has only just started learns of a promotion from the state.
+func wasRestarted(v observed.View) bool {
+	master, _ := v.Observe(v.Master.Address)
+	return !master.Start.Promoted && !slices.ContainsFunc(v.Failovers(), func(f *raftfsm.Failover) bool {
+		return f.Switched && slices.ContainsFunc(f.Candidates, func(c raftfsm.Candidate) bool {
+			return c.Addr == f.To && c.RunID == master.Info.RunID
+		})
+	})
+}
+
+// hasLostData reports whether an instance has data that the restarted master did not load. Offsets
+// decide if the master has them. Key counts decide only for an in-sync replica, because a replica
+// that was disconnected may have more keys only because it missed their deletion.
+func hasLostData(v observed.View, in raftfsm.Instance, i *detector.Info, inSync bool) bool {
+	master, _ := v.Observe(v.Master.Address)
+	start := master.Start
+	if i.Loading || i.Keys < 0 || i.Keys == 0 && start.Keys.Total == 0 || hasResynced(v, i) {
+		return false
+	}
+	if master.Info.Role != raftfsm.RoleMaster {
+		return i.Keys > master.Info.Keys
+	}
+	c := Compare(v, in, i)
+	switch {
+	case c.Behind() && !(start.Estimated && inSync && c.Base == start.Parent): // at that very position, the replica is the better witness
+		return false
+	case start.Source == detector.SourceNothing:
+		return i.Keys > 0
+	case start.Source == detector.SourceOffsets:
+		provenAhead := c.Base.ReplID == start.Parent.ReplID && c.Base.Offset >= max(start.Parent.Offset, 0) && c.Base.Offset != raftfsm.EndOfHistory
+		return inSync || provenAhead
+	}
+	probablyEmpty := start.Source == detector.SourceUnproven && (!start.Witnessed() || start.Lacks(start.Before))
+	return (inSync || probablyEmpty) && start.Lacks(i.Dataset())
+}
+
+// hasResynced reports whether a replica has the data of the master's new process. Redis changes its
+// replication ID for the first replica, so the replica may show an ID that this node has not read
+// from the master yet.
+func hasResynced(v observed.View, i *detector.Info) bool {
+	master, _ := v.Observe(v.Master.Address)
+	committed := v.Fact().RunID == master.Info.RunID && v.Fact().ReplID == i.ReplID
+	unknown := i.MasterLinkUp && !lineageOf(v).knows(i.ReplID) && i.ReplID != master.Start.Before.ReplID
+	return i.History().Continues(master.Info.ReplID) || committed || unknown
+}
+
+// readSinceRestart reports whether an instance was read recently, and since the master serves again.
+func readSinceRestart(v observed.View, a raftfsm.Addr) bool {
+	o, _ := v.Observe(a)
+	master, _ := v.Observe(v.Master.Address)
+	_, fresh := v.Info(a)
+	return fresh && !o.InfoAt.Before(master.Start.At) && o.InfoAt.After(master.Start.Exited)
+}
+
+// unreadSinceRestart returns the replicas that respond and were last read before the master served
+// again. They may have received the lost writes after that reading.
+func unreadSinceRestart(v observed.View) []raftfsm.Addr {
+	master, _ := v.Observe(v.Master.Address)
+	return slices.DeleteFunc(v.ReplicaAddrs(), func(a raftfsm.Addr) bool {
+		o, _ := v.Observe(a)
+		return o.Info == nil || !v.AnsweredLately(a) || overdue(v, o) || !o.InfoAt.Before(master.Start.At)
+	})
+}
+
+// overdue reports whether this node has no connection to an instance, or has waited [ReplyTime] for its reply.
 func overdue(v observed.View, o detector.Observation) bool {
 	return !o.Connected || !o.LastPingSent.IsZero() && v.Now.Sub(o.LastPingSent) >= ReplyTime
 }
 
-// skipped returns the replicas that have not answered since the master came back and are not waited for. Such a replica may have died with the master, and is held
-// down only after down-after: by then the others have copied the loss. One that was seen with more than the linked one has is waited for, until the copy of
-// the linked one begins.
-func skipped(v observed.View, linked *detector.Info) []raftfsm.Addr {
+// skipped returns the replicas that have not responded since the restart, and that the guard does
+// not wait for. Such a replica may have died with the master, and by the time it is considered
+// down, the others have resynced. The guard does wait for one that was seen to be ahead of the ready
+// replica, until the resync of the ready replica begins.
+func skipped(v observed.View, ready *detector.Info) []raftfsm.Addr {
 	return slices.DeleteFunc(v.ReplicaAddrs(), func(a raftfsm.Addr) bool {
 		o, _ := v.Observe(a)
-		return o.Info == nil || o.Info.Role != raftfsm.RoleReplica || readSinceReturn(v, a) || !overdue(v, o) ||
-			!linked.SyncInProgress && o.Info.ReplID == linked.ReplID && o.Info.Offset > linked.Offset
+		return o.Info == nil || o.Info.Role != raftfsm.RoleReplica || readSinceRestart(v, a) || !overdue(v, o) ||
+			!ready.SyncInProgress && o.Info.ReplID == ready.ReplID && o.Info.Offset > ready.Offset
 	})
 }
 
-// compared says in words what a restarted master has, and what the replica at an address has more.
-func compared(master *detector.Info, a raftfsm.Addr, replica *detector.Info) string {
-	had := master.Keys
-	if beganEmpty(master) {
-		had = 0
-	}
+// compared describes what a restarted master loaded, and what the replica at an address has.
+func compared(master *detector.Start, a raftfsm.Addr, replica *detector.Info) string {
 	switch {
-	case 2*had >= replica.Keys && isSmaller(master, replica):
-		return fmt.Sprintf("%d KiB of data; %s has %d KiB", master.Size>>10, a, replica.Size>>10)
-	case had >= replica.Keys:
-		return fmt.Sprintf("an older dump; %s has later writes", a)
+	case master.Keys.Total < replica.Keys:
+		return fmt.Sprintf("%d keys; %s has %d", master.Keys.Total, a, replica.Keys)
+	case master.Source == detector.SourceOffsets:
+		return fmt.Sprintf("an older RDB file; %s is ahead of it", a)
 	}
-	return fmt.Sprintf("%d keys; %s has %d", had, a, replica.Keys)
+	return fmt.Sprintf("%d KiB of data; %s has %d KiB", master.Loaded.Size>>10, a, replica.Size>>10)
 }
 
-// beganEmpty reports whether clients have written all that a master has. A replica that was promoted has loaded nothing either, where its first copy was empty.
-func beganEmpty(master *detector.Info) bool {
-	return master.LoadedNothing && !observed.Known(master.ReplID2)
+// LostNothingTo reports whether the master is to be replaced because it lost data, and the instance
+// has none of that data.
+func LostNothingTo(v observed.View, a raftfsm.Addr) bool {
+	lost := LostData(v)
+	return lost.RunID != "" && !slices.Contains(lost.Holders, a)
 }
 
-// mayHaveBegunEmpty is the same with what hints at it where Redis does not say what it has loaded: before 7.0, and with an append-only file.
-func mayHaveBegunEmpty(master *detector.Info) bool {
-	unsaid := !master.AOF && !detector.From7(master.Version)
-	return beganEmpty(master) || (master.AOFNew || unsaid && master.Keys <= master.Written) && !observed.Known(master.ReplID2)
-}
-
-// looksRestarted reports whether a young master may have lost data, by what a new leader knows: this node has read a master with keys there before, or it has
-// begun empty.
-func looksRestarted(v observed.View, master detector.Observation) bool {
-	i := master.Info
-	return master.Writes.KeysBefore() > 0 || mayHaveBegunEmpty(i) && hasOlderReplica(v, master) || i.Untouched && i.Keys == 0
-}
-
-// hasOlderReplica reports whether the process of a replica was started before the master's.
-func hasOlderReplica(v observed.View, master detector.Observation) bool {
-	started := master.InfoAt.Add(-master.Info.Uptime - LinkSlack)
-	return slices.ContainsFunc(v.Master.Replicas(), func(in raftfsm.Instance) bool {
-		o, _ := v.Observe(in.Addr)
-		return o.Info != nil && o.InfoAt.Add(-o.Info.Uptime).Before(started)
-	})
-}
-
-// hasCopied reports whether the state says that a replica has the history of the master's present process. Redis begins another history for its first
-// replica, and this node may have read the master before that.
-func hasCopied(v observed.View, master, replica *detector.Info) bool {
-	return v.Fact().RunID == master.RunID && v.Fact().ReplID == replica.ReplID
-}
-
-// LinkSlack is by how much the moments at which replicas lost their link may differ and still be the same moment: INFO
-// counts in whole seconds, and a replica notices on its own timer.
-const LinkSlack = 2 * time.Second
-
-// wasLinked reports whether a replica had its link to the master until that was restarted. One that was without it for longer may have data that nobody
-// wants back: it counts where the master itself had as much when it was last read.
-func wasLinked(o detector.Observation, seen time.Time) bool {
-	return o.Info.MasterLinkUp || o.Info.MasterLinkDown >= 0 && !o.InfoAt.Add(-o.Info.MasterLinkDown).Before(seen.Add(-LinkSlack))
-}
-
-// lacking returns how many of a replica's keys a restarted master has lost; 0 for none. first is the master's first INFO after the restart.
-//
-// A master that has loaded nothing has lost all keys, whatever clients have written since: one key may be a hash with all data.
-// Any other one must have less than half of the replica's data, by keys or by size, and no file or an older one.
-// Keys that expire do not count where it has loaded a file: it has dropped those that ran out, and its replicas have not.
-// A replica that has copied the present process shows no loss.
-func lacking(first, now, replica *detector.Info) int64 {
-	own, its := now.Keys, replica.Keys
-	if first.Keys < 0 || its < 0 || replica.Loading || replica.History().Continues(now.ReplID) {
-		return 0
+// MasterLostData reports whether the master restarted during an open failover, without data that
+// the candidate has. The candidate may be promoted already.
+func MasterLostData(v observed.View, f *raftfsm.Failover) bool {
+	master, _ := v.Info(v.Master.Address)
+	candidate, _ := v.Info(f.To)
+	if master == nil || CameBackEmpty(v, master) {
+		return master != nil
 	}
-	if beganEmpty(first) {
-		return its
-	}
-	fresh := first.Keys == 0 || !first.AOF && first.Keys <= first.Written        // all that it had was written since its start
-	if first.AOF && !first.AOFEmpty || observed.Known(first.ReplID2) || !fresh { // it has loaded a file
-		own, its = own-now.Expiring, its-replica.Expiring
-	}
-	switch {
-	case !fresh && !isOlder(first, replica) && !mayHaveBegunEmpty(first):
-	case 2*own < its:
-		return its - own
-	case isSmaller(first, replica):
-		return replica.Keys
-	}
-	return 0
+	in, _ := v.Master.Instance(f.To)
+	restarted := master.Role == raftfsm.RoleMaster && !master.Loading && master.ReplID != f.OldReplID
+	return restarted && candidate != nil && hasLostData(v, in, candidate, f.Dropped.None() || v.State.FeatureLevel() < raftfsm.QuarantineLevel)
 }
 
-// sizeSlack is by how much the sizes of the same data may differ: Redis counts some of its buffers and statistics as data.
-const sizeSlack = 1 << 20
-
-// isSmaller reports whether a restarted master has less than half of a replica's data by size. Where it has fewer keys that expire, those may have run out.
-func isSmaller(master, replica *detector.Info) bool {
-	return master.Size > 0 && 2*master.Size+sizeSlack < replica.Size && master.Expiring >= replica.Expiring
-}
-
-// IsReplaced reports whether a failover replaces the process that the committed master is now, because that came back without its data.
+// IsReplaced reports whether a failover replaces the present process of the committed master
+// because that process lost data.
 func IsReplaced(v observed.View, f *raftfsm.Failover) bool {
 	if f == nil || f.Switched || f.LostRunID == "" {
 		return false
@@ -220,30 +216,49 @@ func IsReplaced(v observed.View, f *raftfsm.Failover) bool {
 	return master == nil || master.RunID == f.LostRunID
 }
 
-// SavesData reports whether data is to be saved that the committed master has lost. An automatic failover that is open already does so without restart-guard, too.
+// SavesData reports whether a failover is to save data that the committed master has lost. An
+// automatic failover that is already open does that even without restart-guard.
 func SavesData(v observed.View) bool {
 	f := v.Master.Failover
 	return GuardActs(v) || f != nil && !f.Switched && f.Kind == raftfsm.KindAutomatic && MasterLostData(v, f)
 }
 
-// GuardActs reports whether restart-guard replaces the committed master. The state machine lets only such a failover promote a replica that the fence gave up.
+// GuardActs reports whether restart-guard replaces the committed master. Only such a failover may
+// promote a replica that the fence has given up.
 func GuardActs(v observed.View) bool {
 	return IsReplaced(v, v.Master.Failover) || LostData(v).RunID != ""
 }
 
-// CopiedLoss reports whether a replica has copied a master that lost its data.
+// CopiedLoss reports whether a replica has resynced from a master that lost its data.
 func CopiedLoss(v observed.View, i *detector.Info) bool {
 	master, _ := v.Info(v.Master.Address)
 	return master != nil && i.ReplID == master.ReplID && SavesData(v)
 }
 
-// StillHas reports whether a replica that copies a master which lost its data still has its own: until it begins to load the copy. Redis before 7.0 hides its
-// offset meanwhile.
+// StillHas reports whether a replica that is resyncing from such a master still has its own data.
+// It does until it begins to load the new data. Redis before 7.0 hides its offset meanwhile.
 func StillHas(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	return i.SyncInProgress && i.Keys > 0 && i.History().Continues(in.SyncedReplID) && SavesData(v)
 }
 
-// CandidateIsEmpty reports whether the candidate of a failover that is to save data has none any more, by what it said as it was promoted.
+// CandidateIsEmpty reports whether the candidate of a failover that is to save data lost that data
+// before its promotion. A candidate that is still at the offset at which it was chosen was empty by
+// right: its keys were deleted after the master's last save.
 func CandidateIsEmpty(f *raftfsm.Failover, promoted *detector.Info) bool {
-	return f.LostRunID != "" && promoted.Keys == 0
+	unchanged := measured(f) > 1 && promoted.SecondOffset-1 == measured(f)
+	return f.LostRunID != "" && promoted.Keys == 0 && !unchanged
+}
+
+// InSync reports whether a replica was connected and responsive until the master exited, and has
+// not restarted since. If no exit is known, the present moment takes its place.
+func InSync(v observed.View, a raftfsm.Addr) bool {
+	o, _ := v.Observe(a)
+	master, _ := v.Observe(v.Master.Address)
+	switch {
+	case master.Outage.Ongoing:
+		return o.InSyncUntil(master.Outage.Since)
+	case guarded(v):
+		return o.InSyncUntil(master.Start.Exited)
+	}
+	return o.InSyncUntil(v.Now)
 }

@@ -11,7 +11,7 @@ import (
 // Masters returns the members other than the committed one that say they are masters.
 func Masters(v observed.View) []raftfsm.Addr {
 	var out []raftfsm.Addr
-	for _, in := range v.Master.Replicas() {
+	for _, in := range v.Replicas() {
 		if i, _ := v.Info(in.Addr); i != nil && i.Role == raftfsm.RoleMaster && !Foreign(v, in, i) {
 			out = append(out, in.Addr)
 		}
@@ -148,7 +148,7 @@ func HasAllData(v observed.View, master *detector.Info) bool {
 	if own.ReplID != v.Fact().ReplID || master.Keys == 0 && v.Untouched(v.Master.Address, master) {
 		return false
 	}
-	for _, in := range v.Master.Replicas() {
+	for _, in := range v.Replicas() {
 		if o, _ := v.Observe(in.Addr); !v.Answers(in.Addr) {
 			if o.Info != nil && o.Info.History().SameHistory(own) && o.Info.Offset > own.Offset {
 				return false

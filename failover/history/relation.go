@@ -113,7 +113,7 @@ func takenOver(v observed.View) bool {
 	if !observed.Known(id) {
 		return false
 	}
-	for _, in := range v.Master.Replicas() {
+	for _, in := range v.Replicas() {
 		if in.ReplID == id || in.SyncedReplID == id {
 			return true
 		}

@@ -33,7 +33,7 @@ func lastResort(v observed.View, in raftfsm.Instance, i *detector.Info) Relation
 // aloneHasKeys reports whether a replica of the master is the only member with keys among those that answer. Nothing tells how old these are, so that it
 // does not count where max-failover-loss-milliseconds is set.
 func aloneHasKeys(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
-	return v.Master.Options.MaxFailoverLoss == 0 && LooksFor(v.Master, i) && !i.SyncInProgress && !slices.ContainsFunc(v.Master.Instances, func(in raftfsm.Instance) bool {
+	return v.Master.Options.MaxFailoverLoss == 0 && LooksFor(v.Master, i) && !i.SyncInProgress && !slices.ContainsFunc(v.Instances(), func(in raftfsm.Instance) bool {
 		o, _ := v.Observe(in.Addr)
 		return in.Addr != a && v.Answers(in.Addr) && (o.Info == nil || o.Info.Loading || o.Info.Keys != 0)
 	})
@@ -42,7 +42,7 @@ func aloneHasKeys(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 // NoneHasData reports whether nobody else can have any data: each other member answers and has none, had none when it was last read, or is gone and kept
 // nothing.
 func NoneHasData(v observed.View) bool {
-	for _, in := range v.Master.Instances {
+	for _, in := range v.Instances() {
 		o, _ := v.Observe(in.Addr)
 		if v.Answers(in.Addr) && o.Info != nil && o.Info.Loading || !IsGone(v, in.Addr) && (o.Info == nil || o.Info.Keys != 0) {
 			return false

@@ -40,7 +40,7 @@ func Emptied(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	if i.Keys != 0 {
 		return false
 	}
-	for _, in := range v.Master.Instances {
+	for _, in := range v.Instances() {
 		if o, _ := v.Info(in.Addr); in.Addr != a && o != nil && o.Keys > 0 && v.Master.Belongs(in.Addr) {
 			return true
 		}
@@ -52,14 +52,6 @@ func Emptied(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 // copy its emptiness.
 func CameBackEmpty(v observed.View, master *detector.Info) bool {
 	return master != nil && master.Untouched && Emptied(v, v.Master.Address, master)
-}
-
-// MasterLostData reports whether the master came back without the data that others hold, the candidate of the open failover among them.
-func MasterLostData(v observed.View, f *raftfsm.Failover) bool {
-	master, _ := v.Info(v.Master.Address)
-	candidate, _ := v.Info(f.To)
-	return CameBackEmpty(v, master) || hasWhatMasterLost(candidate, master, f.OldReplID) ||
-		candidate != nil && master != nil && master.ReplID != f.OldReplID && candidate.History().Continues(f.OldReplID) && dumpLacksWrites(master, candidate, true)
 }
 
 // hasWhatMasterLost reports whether a candidate has the data of a history that the master has lost.

@@ -130,13 +130,8 @@ type Absence struct {
 	// Away: it is absent, and gave its last reply at Heard.
 	Away  bool
 	Heard time.Time
-	// RunID is of the process that was read last; Restarted: another one came back.
-	RunID     string
-	Restarted bool
-	// Seen is when the process that was read last gave its last reply before it was replaced, or later.
-	Seen time.Time
-	// Had is how many keys it had when it was last read before that.
-	Had int64
+	// RunID is of the process that was read last.
+	RunID string
 	// Back is what it said first after its return, which was read at Ended; nil where it was never away.
 	Back  *detector.Info
 	Ended time.Time

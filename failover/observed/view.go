@@ -53,6 +53,20 @@ func (v View) MasterIsReplica() bool {
 	return i != nil && i.Role == raftfsm.RoleReplica && v.Fact().Role == raftfsm.RoleReplica
 }
 
+// Instances returns the instances that take part in replication and in automatic decisions: all but the quarantined ones. The caller must not change the slice.
+func (v View) Instances() []raftfsm.Instance {
+	quarantined := func(in raftfsm.Instance) bool { return in.Quarantine != nil }
+	if !slices.ContainsFunc(v.Master.Instances, quarantined) {
+		return v.Master.Instances
+	}
+	return slices.DeleteFunc(slices.Clone(v.Master.Instances), quarantined)
+}
+
+// Replicas returns [View.Instances] without the committed master.
+func (v View) Replicas() []raftfsm.Instance {
+	return slices.DeleteFunc(v.Master.Replicas(), func(in raftfsm.Instance) bool { return in.Quarantine != nil })
+}
+
 // Members returns the addresses of all instances, the master among them.
 func (v View) Members() []raftfsm.Addr {
 	var out []raftfsm.Addr

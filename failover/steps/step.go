@@ -58,6 +58,8 @@ type Begin struct {
 	OldReplID      string
 	// LostRunID is the master's process that came back without its data; "" where the failover has another reason.
 	LostRunID string
+	// Dropped is the period of writes that the candidate is missing.
+	Dropped raftfsm.Dropped
 }
 
 func (Begin) step() {}
@@ -101,13 +103,34 @@ type Repoint struct{ Actions []Follow }
 
 func (Repoint) step() {}
 
-// Follow is one instance that is to follow the committed master.
+// Follow is one instance that is to follow the committed master. If its data must be kept, the executor quarantines it instead.
 type Follow struct {
 	Addr raftfsm.Addr
 	// Demote is set where the instance says that it is a master. Its offsets are recorded first and its clients disconnected.
 	Demote bool
 	Reason string
 }
+
+// Isolate makes a quarantined instance replicate from [raftfsm.Nowhere] again.
+type Isolate struct{ Instance raftfsm.Addr }
+
+func (Isolate) step() {}
+
+// EndQuarantine ends a quarantine that no longer protects anything.
+type EndQuarantine struct {
+	Instance raftfsm.Addr
+	Reason   raftfsm.QuarantineEnd
+}
+
+func (EndQuarantine) step() {}
+
+// Guess records that the first master of a group is about to be chosen by its key count.
+type Guess struct {
+	Chosen raftfsm.Addr
+	Keys   int64
+}
+
+func (Guess) step() {}
 
 // ReadLimits commits the settings of instances before anything changes them.
 type ReadLimits struct{ Instances []raftfsm.Addr }

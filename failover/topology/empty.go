@@ -24,6 +24,11 @@ func wouldEmpty(v observed.View, i, master *detector.Info) bool {
 	return !its.Related(own) || known && i.Offset >= parted && (its.PromotedFrom(master.ReplID) || unused)
 }
 
+// needsHold reports whether the group must be held to keep an instance from being emptied. That is the fallback if the instance cannot be quarantined.
+func needsHold(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
+	return !QuarantineEnabled(v) && in.Waiver != raftfsm.WaiverDiscarded && wouldEmpty(v, i, master) && !emptyChosen(v, master)
+}
+
 // hasNone ends the reason of a hold for an empty master. The state keeps a hold as text, so that [RememberEmpty] knows it by this.
 const hasNone = ", which has none"
 
@@ -51,7 +56,7 @@ func emptyChosen(v observed.View, master *detector.Info) bool {
 // Enforcing reports whether an instance is still to be told to follow an empty master, as an operator has ordered. Without that order the group would be held again.
 func Enforcing(v observed.View) bool {
 	master, _ := v.Info(v.Master.Address)
-	return master != nil && emptyChosen(v, master) && slices.ContainsFunc(v.Master.Replicas(), func(in raftfsm.Instance) bool {
+	return master != nil && emptyChosen(v, master) && slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
 		i, _ := v.Info(in.Addr)
 		if i == nil || !v.Answers(in.Addr) || !wouldEmpty(v, i, master) {
 			return false

@@ -51,7 +51,7 @@ func Reconcile(v observed.View) Plan {
 	}
 	room := m.Options.ParallelSyncs
 	var replicas []steps.Follow
-	for _, in := range m.Replicas() {
+	for _, in := range v.Replicas() {
 		act, busy := r.look(v, in, master)
 		if busy && in.Addr != formerMaster(m) {
 			room--
@@ -111,7 +111,7 @@ func (r *Plan) look(v observed.View, in raftfsm.Instance, master *detector.Info)
 	}
 	r.Done = false
 	repointedLately, syncing := repointedLately(v, in.Addr), i.SyncInProgress || (i.Loading && i.Role == raftfsm.RoleReplica)
-	if !fresh {
+	if !fresh || i.Loading && i.Role == raftfsm.RoleMaster { // its data cannot be compared before it is loaded
 		r.Stale = append(r.Stale, in.Addr)
 		return nil, repointedLately || syncing
 	}
@@ -128,7 +128,10 @@ func (r *Plan) look(v observed.View, in raftfsm.Instance, master *detector.Info)
 		r.Instead = step
 		return nil, false
 	}
-	if wouldEmpty(v, i, master) && !emptyChosen(v, master) {
+	if unprotected(v, in, i, master) { // it waits for its quarantine, or for that of a more complete copy
+		return nil, false
+	}
+	if needsHold(v, in, i, master) {
 		r.Instead = holdForEmpty(v, in.Addr, i)
 		return nil, false
 	}
@@ -181,7 +184,7 @@ func listedElsewhere(v observed.View, a raftfsm.Addr, master *detector.Info) boo
 	if _, listed := observed.ReplicaLine(master, a); listed {
 		return false
 	}
-	return slices.ContainsFunc(v.Master.Replicas(), func(in raftfsm.Instance) bool {
+	return slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
 		i, _ := v.Info(in.Addr)
 		if i == nil {
 			return false
@@ -211,6 +214,8 @@ func misdirected(v observed.View, a raftfsm.Addr, i, master *detector.Info) (rea
 		return "says that it is a master", true
 	case i.Role != raftfsm.RoleReplica || err == nil && at == m.Address:
 		return "", false
+	case Isolated(i):
+		return fmt.Sprintf("looks for its master at %s", at), true
 	case i.MasterLinkUp && history.FollowsReplica(v, i):
 		return fmt.Sprintf("follows %s, which is not the master", at), true
 	case i.MasterLinkUp && i.History().SameHistory(master.History()) && listedElsewhere(v, a, master):
@@ -244,11 +249,32 @@ func mayRepoint(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 // it was away, and who is a master beside it must be judged anew.
 func Misdirected(v observed.View, a raftfsm.Addr, i, master *detector.Info) (reason string, wrong bool) {
 	in, member := v.Master.Instance(a)
-	if !member || LeftAlone(in, i) || Follows(v, a, i, master) || !mayRepoint(v, in, i) || wouldEmpty(v, i, master) && !emptyChosen(v, master) ||
-		i.Role == raftfsm.RoleMaster && master.Restarted(v.Memory.Master.Absence.RunID) {
+	switch {
+	case !member || in.Quarantine != nil || LeftAlone(in, i) || Follows(v, a, i, master) || !mayRepoint(v, in, i):
+		return "", false
+	case unprotected(v, in, i, master) || needsHold(v, in, i, master):
+		return "", false
+	case i.Role == raftfsm.RoleMaster && (i.Loading || master.Restarted(v.Memory.Master.Absence.RunID)):
 		return "", false
 	}
 	return misdirected(v, a, i, master)
+}
+
+// Order is what one instance must be told.
+type Order struct {
+	// Reason is why it must be told anything; "" if it need not be.
+	Reason string
+	// Quarantine is set if it must be quarantined. Otherwise it is to follow the committed master.
+	Quarantine *raftfsm.Quarantine
+}
+
+// OrderFor decides what the instance a must be told, by what it and the master report at this moment. The executor asks right before it sends the command.
+func OrderFor(v observed.View, a raftfsm.Addr, i, master *detector.Info) Order {
+	if q := ToQuarantine(v, a, i, master); q != nil && !master.Restarted(v.Memory.Master.Absence.RunID) {
+		return Order{Reason: q.Reason(), Quarantine: q}
+	}
+	reason, _ := Misdirected(v, a, i, master)
+	return Order{Reason: reason}
 }
 
 // Hold holds a group because of what its instances say of themselves, once all of that was read just now, and since the committed master

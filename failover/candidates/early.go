@@ -1,0 +1,70 @@
+package candidates
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// TooEarly returns until when the best replica must not be promoted, and why; zero if it may be.
+//
+// crash-after-milliseconds finds a crashed master down long before down-after-milliseconds would. To
+// fail over that early is safe only if the replica is in sync, or the master has no persistence.
+// Otherwise the master may return at any moment with writes that no replica has.
+func TooEarly(v observed.View, best raftfsm.Addr) (until time.Time, why string) {
+	m := v.Master
+	master, _ := v.Observe(m.Address)
+	volatile := master.Info != nil && !master.Info.AOF && master.SavesNothing
+	if !m.IsODown() || !downByCrash(m) || volatile || history.InSync(v, best) {
+		return time.Time{}, ""
+	}
+	until = downSince(v, master).Add(m.Options.DownAfter)
+	if period := m.Options.MasterRebootDownAfter; period > 0 && master.Rebooted {
+		until = earlier(until, downSince(v, master).Add(period))
+	}
+	if !v.Now.Before(until) {
+		return time.Time{}, ""
+	}
+	return until, fmt.Sprintf("%s was not in sync when the master stopped, so %s has down-after-milliseconds to return with its data", best, m.Address)
+}
+
+// downByCrash reports whether a vote against the master may be due to crash-after-milliseconds.
+func downByCrash(m *raftfsm.Master) bool {
+	return m.Options.CrashAfter > 0 && slices.ContainsFunc(m.VotesAgainst(m.Address), func(vote raftfsm.Vote) bool {
+		return vote.Cause == raftfsm.CauseRefused || vote.Cause == raftfsm.CauseReboot
+	})
+}
+
+// downSince returns the earliest time since which this node knows that the master has not served.
+func downSince(v observed.View, master detector.Observation) time.Time {
+	if master.Outage.Ongoing {
+		return master.Outage.Since
+	}
+	return cmp.Or(master.DownSince, v.Memory.Master.DownSince)
+}
+
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}
+
+// Dropped returns the period of writes that a failover to a replica would drop.
+func Dropped(v observed.View, replica raftfsm.Addr) raftfsm.Dropped {
+	if o, _ := v.Observe(replica); o.Info == nil {
+		return raftfsm.Dropped{}
+	}
+	lacks, known := Missing(v, replica)
+	if lacks <= Tolerated && history.InSync(v, replica) {
+		return raftfsm.Dropped{Known: true}
+	}
+	// The master may have taken writes after it was last read, so a disconnected replica is never known to miss none.
+	return raftfsm.Dropped{Known: known && lacks >= time.Millisecond, Period: lacks}
+}

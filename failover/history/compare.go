@@ -1,0 +1,125 @@
+package history
+
+import (
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// Comparison is how the data of an instance relates to that of the committed master, by replication
+// IDs and offsets.
+type Comparison struct {
+	// Base is the last position that the instance reached in a history of the group. Its offset is
+	// exact if Exact is set, -1 if it is unknown, and EndOfHistory if it is beyond all that is known.
+	Base  raftfsm.Position
+	Exact bool
+	// Ahead is set unless the master is known to have everything up to Base.
+	Ahead bool
+	// Own is set if the instance may have writes after Base, in a history that the master never had.
+	Own bool
+	// Baseline is the key count to compare the instance with. It is normally what the master had when
+	// it left the history of the instance, so that later deletions and writes do not matter.
+	Baseline raftfsm.KeyCount
+	// Dropped is the period of writes after Base that the master was missing then.
+	Dropped raftfsm.Dropped
+
+	// ownStart is the key count with which the instance's own history began, or 0 if it is unknown.
+	ownStart int64
+}
+
+// Behind reports whether the master has, or once had, every write that the instance has.
+func (c Comparison) Behind() bool { return !c.Ahead && !c.Own }
+
+// Compare compares the data of an instance with that of the master, whose INFO must have been read.
+func Compare(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison {
+	l := lineageOf(v)
+	c := locate(v, l, in, i)
+	for end := len(l); ; {
+		if len(l) > 0 && c.Base.ReplID == l[len(l)-1].ReplID {
+			master, _ := v.Observe(v.Master.Address)
+			return c.against(raftfsm.KeyCount{Total: master.Info.Keys, Expiring: master.Info.Expiring})
+		}
+		if b, ok := l.departure(c.Base.ReplID); ok {
+			c.Ahead, c.Dropped = !includes(b, c.Base), b.Dropped
+			return c.against(b.Keys)
+		}
+		// The history was abandoned. Its writes are the instance's own, on top of its parent.
+		n := l.index(c.Base.ReplID, end)
+		if n < 0 || l[n].Estimated || l[n].Parent.ReplID == "" {
+			c.Ahead = true
+			return c.against(l.successor(n).Keys)
+		}
+		c.Own = c.Own || c.Base.Offset < 0 || c.Base.Offset > l[n].Parent.Offset
+		c.Base, c.ownStart, end = l[n].Parent, l[n].Keys.Total, n
+		if o, _ := v.Observe(in.Addr); o.Start != nil && o.Start.RunID == l[n].RunID && o.Start.Witnessed() {
+			c.ownStart = min(c.ownStart, o.Start.LeastKeys)
+		}
+	}
+}
+
+// against sets the baseline. If the master has everything that the instance began its own history
+// with, only the keys that the instance has gained since then count.
+func (c Comparison) against(master raftfsm.KeyCount) Comparison {
+	c.Baseline = master
+	if !c.Ahead {
+		c.Baseline.Total = max(master.Total, c.ownStart)
+	}
+	return c
+}
+
+// includes reports whether a branch began with all data up to a position in its parent.
+func includes(b raftfsm.Branch, p raftfsm.Position) bool {
+	switch {
+	case b.Parent.Offset == raftfsm.EndOfHistory:
+		return true
+	case p.Offset < 0:
+		return b.Dropped.None()
+	}
+	return p.Offset <= b.Parent.Offset
+}
+
+// locate finds the position of an instance in the histories of the group, from the best evidence
+// there is: its replication IDs, this node's last reading before a restart, or the state.
+func locate(v observed.View, l lineage, in raftfsm.Instance, i *detector.Info) Comparison {
+	o, _ := v.Observe(in.Addr)
+	s := o.With(i, o.InfoAt).Start
+	replica := i.Role == raftfsm.RoleReplica
+	unsynced := !replica || i.ReplID == s.Loaded.ReplID // since the restart or promotion
+	var ownStart int64
+	if s.Witnessed() && unsynced {
+		ownStart = s.LeastKeys
+	}
+	switch {
+	case l.knows(i.ReplID) && hidesOffset(v, i):
+		return Comparison{Base: raftfsm.Position{ReplID: i.ReplID, Offset: -1}}
+	case l.knows(i.ReplID):
+		return Comparison{Base: raftfsm.Position{ReplID: i.ReplID, Offset: i.Offset}, Exact: true}
+	case l.knows(i.ReplID2) && (!i.AOF || s.Promoted || !s.Witnessed()):
+		base := raftfsm.Position{ReplID: i.ReplID2, Offset: i.SecondOffset - 1}
+		return Comparison{Base: base, Exact: true, Own: i.Offset > base.Offset, ownStart: ownStart}
+	case l.knows(s.Before.ReplID) && unsynced:
+		// More keys than in the last reading mean later writes, unless the file is known to be older.
+		c := Comparison{Base: s.Before.Position, Own: !replica && !v.Untouched(in.Addr, i), ownStart: ownStart}
+		switch {
+		case s.Source == detector.SourceOffsets && s.Parent.ReplID == s.Before.ReplID:
+			c.Base.Offset = 0
+		case s.Loaded.Keys > s.Before.Keys:
+			c.Base.Offset = raftfsm.EndOfHistory
+		}
+		return c
+	}
+	// A replica that was only restarted has no more than it had when it was last in sync.
+	restarted := replica && i.MasterLinkDown < 0 && in.RoleBefore != raftfsm.RoleMaster && (!s.Witnessed() || !s.Promoted && !s.Before.Master)
+	return Comparison{Base: l.lastRecorded(in), Own: !restarted}
+}
+
+// hidesOffset reports whether the offset of a replica says nothing about its data. Redis before 7.0
+// resets the offset when a full resync begins, and does not restore it if the resync is aborted.
+func hidesOffset(v observed.View, i *detector.Info) bool {
+	if i.Role != raftfsm.RoleReplica || i.Offset > 1 {
+		return false
+	}
+	master, _ := v.Observe(v.Master.Address)
+	unwritten := master.Start != nil && master.Start.Before.ReplID == i.ReplID && master.Start.Before.Offset <= 1
+	return i.SyncInProgress || !unwritten
+}

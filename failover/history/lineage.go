@@ -1,0 +1,96 @@
+package history
+
+import (
+	"slices"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// lineage is the committed lineage of a master, plus its present history if that is not committed
+// yet. The last branch is the master's present history.
+type lineage raftfsm.Lineage
+
+func lineageOf(v observed.View) lineage {
+	l := v.Master.Lineage
+	master, _ := v.Observe(v.Master.Address)
+	if b, missing := master.Branch(l); missing {
+		l = append(slices.Clip(l), b)
+	}
+	return lineage(l)
+}
+
+// index returns the newest branch before the index end that began a history, or -1.
+func (l lineage) index(replID string, end int) int {
+	for n := end - 1; n >= 0; n-- {
+		if l[n].ReplID == replID {
+			return n
+		}
+	}
+	return -1
+}
+
+// knows reports whether a history is, or was, the master's.
+func (l lineage) knows(replID string) bool {
+	return observed.Known(replID) && slices.ContainsFunc(l, func(b raftfsm.Branch) bool {
+		return b.ReplID == replID || b.Parent.ReplID == replID
+	})
+}
+
+// ancestry returns the branches that lead to the master's present data, newest first. The other
+// branches were abandoned by a restart or a failover.
+func (l lineage) ancestry() (branches []int) {
+	for n := len(l) - 1; n >= 0; n = l.index(l[n].Parent.ReplID, n) {
+		branches = append(branches, n)
+		if l[n].Parent.Offset < 0 { // the data is older than the parent, so it does not include the parent's ancestors
+			break
+		}
+	}
+	return branches
+}
+
+// departure returns the branch at which the master's ancestry left a history.
+func (l lineage) departure(replID string) (raftfsm.Branch, bool) {
+	for _, n := range l.ancestry() {
+		if observed.Known(replID) && l[n].Parent.ReplID == replID {
+			return l[n], true
+		}
+	}
+	return raftfsm.Branch{}, false
+}
+
+// successor returns the branch of the master's ancestry that replaced an abandoned branch. For -1,
+// an unknown history, it returns the newest branch.
+func (l lineage) successor(abandoned int) raftfsm.Branch {
+	for _, n := range slices.Backward(l.ancestry()) {
+		if abandoned >= 0 && n > abandoned {
+			return l[n]
+		}
+	}
+	return raftfsm.Lineage(l).Last()
+}
+
+// lastRecorded returns the newest history that the state records for an instance. The offset is not
+// recorded: a former master may have all of its history, and nothing is known about a replica.
+func (l lineage) lastRecorded(in raftfsm.Instance) raftfsm.Position {
+	for _, b := range slices.Backward(l) {
+		if b.ReplID == in.SyncedReplID {
+			break
+		}
+		if b.Master == in.Addr {
+			return raftfsm.Position{ReplID: b.ReplID, Offset: raftfsm.EndOfHistory}
+		}
+	}
+	return raftfsm.Position{ReplID: in.SyncedReplID, Offset: -1}
+}
+
+// NewBranch returns the branch that a failover's candidate has begun by being promoted, or false if
+// the state does not record lineages yet.
+func NewBranch(v observed.View, f *raftfsm.Failover, promoted *detector.Info) (raftfsm.Branch, bool) {
+	o, _ := v.Observe(f.To)
+	b, ok := o.With(promoted, v.Now).Branch(v.Master.Lineage)
+	b.Master, b.Dropped = f.To, f.Dropped
+	b.Keys = raftfsm.KeyCount{Total: max(promoted.Keys, 0), Expiring: promoted.Expiring}
+	return b, ok && v.State.FeatureLevel() >= raftfsm.QuarantineLevel
+}

@@ -1,0 +1,58 @@
+package failover
+
+import (
+	"slices"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/failover/candidates"
+	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/failover/topology"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// quarantine keeps the data of an instance that the master never had from being overwritten.
+func quarantine(v observed.View) steps.Step {
+	return topology.Quarantine(v, func(raftfsm.Addr) bool { return true })
+}
+
+// rescueAfter is how long the restart guard may try to find a replica to promote before the others
+// are quarantined. With default settings, Redis 7 begins their resync after 5 s.
+const rescueAfter = 2 * time.Second
+
+// rescue quarantines a replica that has the data which a restarted master lost, but cannot be
+// promoted. It does not wait if only replicas with priority 0 have that data.
+func rescue(v observed.View, lost history.Lost) steps.Step {
+	promotable := slices.ContainsFunc(lost.Holders, func(a raftfsm.Addr) bool {
+		i, _ := v.Info(a)
+		return i.Priority > 0 || i.Role == raftfsm.RoleMaster
+	})
+	if lost.RunID == "" || (promotable || len(lost.Stale) > 0) && v.Now.Sub(lost.At) < rescueAfter {
+		return nil
+	}
+	sel := candidates.Select(v, raftfsm.Addr{})
+	if sel.OK && len(lost.Stale) == 0 {
+		return nil
+	}
+	return topology.Quarantine(v, func(a raftfsm.Addr) bool {
+		return slices.Contains(lost.Holders, a) && !slices.Contains(lost.Stale, a) && slices.ContainsFunc(sel.Candidates, func(c raftfsm.Candidate) bool {
+			return c.Addr == a && !c.Chosen && c.Rejection != candidates.RejectOutranked
+		})
+	})
+}
+
+// guess returns the step that records a choice of the first master by key count. It returns nil if
+// that is recorded, if offsets support the choice, or if no other instance has keys.
+func guess(v observed.View, chosen raftfsm.Addr) steps.Step {
+	best, _ := v.Info(chosen)
+	if v.Master.Guessed || v.State.FeatureLevel() < raftfsm.QuarantineLevel || best == nil {
+		return nil
+	}
+	for _, in := range v.Instances() {
+		if i, _ := v.Info(in.Addr); in.Addr != chosen && i != nil && i.Keys > 0 && !i.History().Related(best.History()) {
+			return steps.Guess{Chosen: chosen, Keys: best.Keys}
+		}
+	}
+	return nil
+}
