@@ -289,3 +289,20 @@ func describe(t *Track) string {
 	}
 	return "up"
 }
+
+// A master that keeps dying while it loads does not reset master-reboot-down-after-period.
+func TestRebootLimitSpansProcesses(t *testing.T) {
+	var track Track
+	now, limits := time.Unix(1000, 0), Limits{DownAfter: time.Minute, Reboot: 8 * time.Second}
+	track.Process(now, "first")
+	track.Answered(now, ProbeInfo, ReplyPong)
+	for n, runID := range []string{"second", "third", "fourth"} {
+		track.Broken(now, raftfsm.CauseReset)
+		track.Process(now, runID)
+		track.Answered(now, ProbeInfo, ReplyLoading)
+		now = now.Add(3 * time.Second)
+		if track.Judge(now, limits); track.Down() != (n == 2) {
+			t.Errorf("down is %t after %d s", track.Down(), 3*(n+1))
+		}
+	}
+}

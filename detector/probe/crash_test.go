@@ -95,3 +95,43 @@ func TestCrashOutlastsTheSwitch(t *testing.T) {
 		}
 	})
 }
+
+// The crash timer keeps running while new processes load, but only if an in-sync replica can take over.
+func TestCrashTimerSpansLoading(t *testing.T) {
+	for name, c := range map[string]struct {
+		before func(r *harness)
+		down   bool
+	}{
+		"an in-sync replica":     {func(*harness) {}, true},
+		"a disconnected replica": {func(r *harness) { r.at(replica).CutLink(true) }, false},
+		"a restarted replica":    {func(r *harness) { r.at(replica).CutLink(true); r.at(replica).Restart(false) }, false},
+		"a priority-0 replica":   {func(r *harness) { r.at(replica).SetPriority(0) }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withGroup(t, func(r *harness) {
+				r.fakeCluster.setOption("m", "down-after-milliseconds", "30000", "crash-after-milliseconds", "2000")
+				time.Sleep(3 * time.Second)
+				r.at(third).Crash()
+				r.at(replica).SetReplTimeout(time.Second)
+				c.before(r)
+				time.Sleep(12 * time.Second)
+				for range 3 {
+					if r.observe(master).Down {
+						t.Fatal("it is down before crash-after-milliseconds")
+					}
+					r.at(master).Restart(false)
+					r.at(master).SetLoading(true)
+					time.Sleep(800 * time.Millisecond)
+				}
+				if got := r.observe(master).Down; got != c.down {
+					t.Errorf("down is %t after three attempts to load; want %t", got, c.down)
+				}
+				r.at(master).SetLoading(false)
+				time.Sleep(200 * time.Millisecond)
+				if o := r.observe(master); o.Down || o.Info.Loading {
+					t.Errorf("200 ms after the loading, down is %t and loading is %t", o.Down, o.Info.Loading)
+				}
+			})
+		})
+	}
+}
