@@ -66,6 +66,10 @@ func (c *cluster) perform(step steps.Step) {
 	case steps.EndQuarantine:
 		c.apply(c.endQuarantine(step.Instance, step.Reason))
 		c.say("the quarantine of %s ends: %s", step.Instance, c.lastEvent().Detail)
+	case steps.PauseWrites:
+		c.v.Memory.Check = observed.Check{RunID: step.RunID, PausedAt: c.now}
+	case steps.UnpauseWrites:
+		c.v.Memory.Check = observed.Check{}
 	case steps.Guess:
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Guess{Guess: &raftlogv1.Guess{Master: m.Name, Generation: m.Generation, Chosen: step.Chosen.Proto(), Keys: step.Keys}}})
 		c.say("%s is chosen by a guess: %s", step.Chosen, c.lastEvent().Detail)

@@ -18,6 +18,7 @@ func Remember(v observed.View) observed.Memory {
 		Roles:    rememberRoles(v, master.Absence),
 		Fence:    fence.Remember(v),
 		Move:     v.Memory.Move,
+		Check:    v.Memory.Check,
 		Follow:   rememberFollow(v),
 		Last:     rememberLast(v),
 	}

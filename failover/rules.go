@@ -47,23 +47,24 @@ func Next(v observed.View) steps.Step {
 // rules are asked in this order, and the first one that has something to do decides. What a rule may rely on is what those before it have left: after
 // beforeSwitch no failover is before its switch, after begin none is due.
 var rules = []func(observed.View) steps.Step{
-	endPause,         // all others ask whether the group is paused
-	beforeSwitch,     // the committed master is the truth until then, and the open failover alone gives orders
-	topology.Isolate, // a quarantined instance keeps its data whatever happens to the master
-	findMaster,       // nobody gets an order before the master of the group was found
-	endMaintenance,   // who is back counts for all that follows
-	topology.Return,  // likewise
-	undoStepDown,     // also of a paused group: the cluster itself has left it without a master
-	begin,            // a failover comes before all care for the replicas
-	endAwait,         // the next death is another matter
-	compareRoles,     // before anybody is demoted on the word of the state
-	quarantine,       // once the master is settled, and before anything else: a replica resyncs within seconds
-	limitWrites,      // before a replica follows that the fence may have to count
-	confirm,          // what was restored or enforced is as committed: the same rules hold again as everywhere
-	moveClients,      // they wait for the new master
-	follow,           // whom replicas follow, and then the end of the failover
-	prepare,          // what a failover needs that may come soon
-	readPending,      // what the last failover told somebody may still be carried out
+	endPause,          // all others ask whether the group is paused
+	beforeSwitch,      // the committed master is the truth until then, and the open failover alone gives orders
+	topology.Isolate,  // a quarantined instance keeps its data whatever happens to the master
+	findMaster,        // nobody gets an order before the master of the group was found
+	endMaintenance,    // who is back counts for all that follows
+	topology.Return,   // likewise
+	undoStepDown,      // also of a paused group: the cluster itself has left it without a master
+	begin,             // a failover comes before all care for the replicas
+	pauseUntilChecked, // a master that the restart guard has not replaced may take writes
+	endAwait,          // the next death is another matter
+	compareRoles,      // before anybody is demoted on the word of the state
+	quarantine,        // once the master is settled, and before anything else: a replica resyncs within seconds
+	limitWrites,       // before a replica follows that the fence may have to count
+	confirm,           // what was restored or enforced is as committed: the same rules hold again as everywhere
+	moveClients,       // they wait for the new master
+	follow,            // whom replicas follow, and then the end of the failover
+	prepare,           // what a failover needs that may come soon
+	readPending,       // what the last failover told somebody may still be carried out
 }
 
 // resting reports whether a group is left alone, also if its master dies.

@@ -46,6 +46,10 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 		return d.isolate(ctx, s, m, step.Instance)
 	case steps.EndQuarantine:
 		return d.endQuarantine(ctx, m, step.Instance, step.Reason)
+	case steps.PauseWrites:
+		d.pauseWrites(ctx, s, m, step)
+	case steps.UnpauseWrites:
+		d.unpauseWrites(ctx, s, m)
 	case steps.Guess:
 		return d.guess(ctx, m, step)
 	case steps.ReadLimits:

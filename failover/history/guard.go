@@ -77,14 +77,18 @@ func LostData(v observed.View) Lost {
 	return out
 }
 
+// GuardEnabled reports whether the restart guard applies to the group.
+func GuardEnabled(v observed.View) bool {
+	m := v.Master
+	return m.Options.RestartGuard && v.State.FeatureLevel() >= guardLevel && !m.Restored && !m.InMaintenance(m.Address)
+}
+
 // guarded reports whether the master has just been restarted, and the guard may act.
 func guarded(v observed.View) bool {
 	m := v.Master
 	master, _ := v.Info(m.Address)
 	switch {
-	case !m.Options.RestartGuard || v.State.FeatureLevel() < guardLevel || m.Restored || m.InMaintenance(m.Address):
-		return false
-	case master == nil || master.Loading:
+	case !GuardEnabled(v) || master == nil || master.Loading:
 		return false
 	case master.Role != raftfsm.RoleMaster: // it cannot take writes, so there is no time limit
 		return !master.MasterLinkUp && !master.SyncInProgress && len(Masters(v)) == 0 && (IsReplaced(v, m.Failover) || CameBackEmpty(v, master))
@@ -238,7 +242,7 @@ func CopiedLoss(v observed.View, i *detector.Info) bool {
 // StillHas reports whether a replica that is resyncing from such a master still has its own data.
 // It does until it begins to load the new data. Redis before 7.0 hides its offset meanwhile.
 func StillHas(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
-	return i.SyncInProgress && i.Keys > 0 && i.History().Continues(in.SyncedReplID) && SavesData(v)
+	return i.SyncInProgress && (i.Keys > 0 || i.Offset > 1) && i.History().Continues(in.SyncedReplID) && SavesData(v)
 }
 
 // CandidateIsEmpty reports whether the candidate of a failover that is to save data lost that data

@@ -19,6 +19,7 @@ type Memory struct {
 	// Each further part belongs to the rule that stands beside it. The executor notes there what came of that rule's steps.
 	Search   Search   // findMaster
 	Attempts Attempts // begin, and beforeSwitch where it begins another failover
+	Check    Check    // pauseUntilChecked
 	Roles    Roles    // compareRoles, and confirm, which ends its doubt
 	Fence    Fence    // limitWrites
 	Move     Move     // moveClients
@@ -59,6 +60,12 @@ type Roles struct {
 	Alone bool
 	// HeldEmpty is the run id of the empty master because of which the group is held. It stays until the order that ends the hold is carried out.
 	HeldEmpty string
+}
+
+// Check is the restarted process whose writes were last paused, and when.
+type Check struct {
+	RunID    string
+	PausedAt time.Time
 }
 
 // Move names the failover whose old master's clients were let go. Early: some members still sent clients to it.

@@ -124,6 +124,19 @@ type EndQuarantine struct {
 
 func (EndQuarantine) step() {}
 
+// PauseWrites keeps the master's process, which is loading its data, from acknowledging writes for a while.
+type PauseWrites struct {
+	RunID string
+	For   time.Duration
+}
+
+func (PauseWrites) step() {}
+
+// UnpauseWrites lifts that pause.
+type UnpauseWrites struct{}
+
+func (UnpauseWrites) step() {}
+
 // Guess records that the first master of a group is about to be chosen by its key count.
 type Guess struct {
 	Chosen raftfsm.Addr

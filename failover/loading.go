@@ -1,0 +1,49 @@
+package failover
+
+import (
+	"slices"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// The restart guard can judge a master only once it has loaded its data. If the guard then replaces
+// it, the writes that it has acknowledged in between are lost. Redis 7 accepts CLIENT PAUSE WRITE
+// while it loads, so the leader keeps renewing a short pause until the master has been checked.
+
+const (
+	// checkPause is how long one pause lasts. It is also the longest that writes wait if the leader dies.
+	checkPause = time.Second
+	renewPause = checkPause / 4
+)
+
+// pauseUntilChecked pauses the writes of a master that is loading after a restart, if a replica could
+// replace it. It lifts the pause once the restart guard, which is asked first, has let the master stay.
+func pauseUntilChecked(v observed.View) steps.Step {
+	master, _ := v.Info(v.Master.Address)
+	if master == nil {
+		return nil
+	}
+	since := v.Now.Sub(v.Memory.Check.PausedAt)
+	paused := v.Memory.Check.RunID == master.RunID && since < checkPause
+	switch {
+	case paused && !master.Loading:
+		return steps.UnpauseWrites{}
+	case !master.Loading || !detector.From7(master.Version) || resting(v) || imminent(v) || !mayBeReplaced(v, master):
+		return nil
+	case paused && since < renewPause:
+		return steps.Rest{Reason: "the master is loading its data", For: renewPause - since}
+	}
+	return steps.PauseWrites{RunID: master.RunID, For: checkPause}
+}
+
+func mayBeReplaced(v observed.View, master *detector.Info) bool {
+	return master.Role == raftfsm.RoleMaster && history.GuardEnabled(v) && slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
+		i, _ := v.Info(in.Addr)
+		return i != nil && i.Priority > 0 && in.Maintenance == nil
+	})
+}
