@@ -144,7 +144,7 @@ var optionTable = []Option{
 	{
 		Name: "master-reboot-down-after-period", Field: "master_reboot_down_after_ms", Default: "0", off: true, Detection: true,
 		At:   func(o *Options) any { return &o.MasterRebootDownAfter },
-		Help: "Milliseconds that a master which was restarted and is loading its data may take before it counts as down. 0 sets no limit of its own.",
+		Help: "Milliseconds that a master which was restarted and is loading its data may take before it counts as down, across further restarts. 0 sets no limit of its own.",
 	},
 	{
 		Name: "rename-command", Field: "rename_command", Repeated: true, want: "COMMAND NEWNAME; the same word twice undoes it",
@@ -160,7 +160,8 @@ var optionTable = []Option{
 		Name: CrashAfterOption, Field: "crash_after_ms", Default: "0", Level: CrashAfterLevel, least: 100, off: true, Detection: true,
 		At: func(o *Options) any { return &o.CrashAfter },
 		Help: "Milliseconds, 100 at least, that the master's port may refuse connections until it counts as down, whatever down-after-milliseconds says, " +
-			"as long as its replicas say that they have lost it, too. It must be longer than a service manager takes to restart Redis. 0 turns it off. " +
+			"as long as its replicas say that they have lost it, too. If there is an in-sync replica, loading time counts too, so a slow restart is a failover. " +
+			"Without one, a master with persistence still gets down-after-milliseconds to return. 0 turns it off. " +
 			"A master that is imported, or added with a down-after-milliseconds above 30000, has 0 unless it is given.",
 	},
 	{
@@ -178,7 +179,7 @@ var optionTable = []Option{
 	},
 	{
 		Name: "restart-guard", Field: "restart_guard", Default: "yes", Level: 6, words: yesNo, At: func(o *Options) any { return &o.RestartGuard },
-		Help: "yes replaces a master that comes back from a restart without its data, or with an older dump, by a replica that still has it.",
+		Help: "If yes, a master that restarts with less data than it had is replaced by a replica that still has the data.",
 	},
 	{
 		Name: "quarantine", Field: "quarantine", Default: "yes", Level: QuarantineLevel, words: yesNo, At: func(o *Options) any { return &o.Quarantine },
