@@ -28,6 +28,14 @@ type batch struct {
 
 func (b batch) expired(now time.Time) bool { return !b.expires.IsZero() && !now.Before(b.expires) }
 
+// forget drops the data. If it has no keys, that loses none of its writes.
+func (d *data) forget() {
+	if d.keys > 0 {
+		*d = data{}
+	}
+	d.offset = 0
+}
+
 // record adds a write, after which the keys are the given ones.
 func (d *data) record(write string, batches []batch) {
 	d.writes = append(slices.Clip(d.writes), write)

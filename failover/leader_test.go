@@ -161,7 +161,7 @@ func (c *cluster) promote(f *raftfsm.Failover) {
 			c.stepDown(v, f, old, r)
 		}
 	}
-	if old := c.server(f.From); f.LostRunID != "" && f.LostRunID == old.runID && r.keys < old.keys-old.written && !r.flushed {
+	if old := c.server(f.From); f.LostRunID != "" && f.LostRunID == old.runID && r.keys < old.keys-old.written && old.keysUnknownTo(&r.data, c.now) > old.written && !r.flushed {
 		c.t.Fatalf("%s has %d keys, and is to save the data of %s, which has loaded %d", r.addr, r.keys, old.addr, old.keys-old.written)
 	}
 	r.promote()
@@ -395,7 +395,7 @@ func (c *cluster) lead(r, master *redis) {
 	if in.Waiver == raftfsm.WaiverNone && topology.QuarantineEnabled(c.view()) && c.isLastBetterCopy(r, master) {
 		c.t.Fatalf("%s has the last copy of %d keys that %s never had, and is told to follow it", r.addr, r.keysUnknownTo(&master.data, c.now), master.addr)
 	}
-	if r.keysUnknownTo(&master.data, c.now) > 0 && master.keys == 0 && !master.flushed && !c.emptyChosen && in.Waiver != raftfsm.WaiverDiscarded {
+	if r.keysUnknownTo(&master.data, c.now) > 0 && master.keys == 0 && !master.flushed && !c.emptyChosen && in.Waiver != raftfsm.WaiverDiscarded && !c.hasQuarantinedCopy(r) {
 		c.t.Fatalf("%s has %d keys, and is told to follow %s, which has none", r.addr, r.keys, master.addr)
 	}
 	r.follow(master.addr)
@@ -407,6 +407,12 @@ func (c *cluster) isLastBetterCopy(r, master *redis) bool {
 	extra := min(r.keysUnknownTo(&master.data, c.now), r.keys-had)
 	return extra >= 100 && 10*extra >= had && !slices.ContainsFunc(c.servers, func(other *redis) bool {
 		return other != r && (other.up || other.aof) && r.keysUnknownTo(&other.data, c.now) == 0
+	})
+}
+
+func (c *cluster) hasQuarantinedCopy(r *redis) bool {
+	return slices.ContainsFunc(c.servers, func(other *redis) bool {
+		return c.master().Quarantined(other.addr) && r.keysUnknownTo(&other.data, c.now) == 0
 	})
 }
 

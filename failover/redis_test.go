@@ -92,7 +92,7 @@ func (r *redis) start(now time.Time) {
 		r.offset = 0
 		r.begin("", -1)
 	case r.dump == nil:
-		r.data = data{}
+		r.forget()
 		r.begin("", -1)
 	default:
 		r.data = *r.dump
@@ -324,7 +324,8 @@ func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 
 // lose takes its files away.
 func (r *redis) lose() *redis {
-	r.data, r.dump = data{}, nil
+	r.forget()
+	r.dump = nil
 	return r
 }
 

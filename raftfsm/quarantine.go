@@ -196,7 +196,7 @@ func (m *Master) expireWaivers(before *Master) {
 	master := m.Record(m.Address)
 	restarted := before != nil && before.Address == m.Address && before.Record(m.Address).RunID != master.RunID
 	expired := func(in Instance) bool {
-		return in.Waiver != WaiverNone && (restarted || in.Role == RoleReplica && in.ReplID == master.ReplID)
+		return in.Waiver != WaiverNone && (restarted || in.Role == RoleReplica && in.ReplID != "" && in.ReplID == master.ReplID)
 	}
 	if !slices.ContainsFunc(m.Instances, expired) {
 		return

@@ -138,7 +138,10 @@ func Awaited(v observed.View, a *raftfsm.Await) string {
 // Resorts returns until when a replica of the last resort waits for those that may have more; zero where it takes over.
 func Resorts(v observed.View, best raftfsm.Addr, r history.Relation, deadline time.Time) (until time.Time, why string) {
 	for _, in := range v.Instances() {
-		if i, _ := v.Info(in.Addr); i != nil && i.Loading || !v.Answers(in.Addr) && !history.IsGone(v, in.Addr) {
+		// An instance that has just started can be compared once it has loaded, has been read, and the votes against it are withdrawn.
+		i, _ := v.Info(in.Addr)
+		starting := v.Answers(in.Addr) && (i == nil || v.HeldDown(in.Addr))
+		if starting || i != nil && i.Loading || !v.Answers(in.Addr) && !history.IsGone(v, in.Addr) {
 			return deadline, fmt.Sprintf("the data of %s is %s; %s may have more and is waited for", best, r, in.Addr)
 		}
 	}

@@ -91,7 +91,7 @@ func CheckPromotable(v observed.View, a raftfsm.Addr, i *detector.Info) (already
 	if !member {
 		return false, "is not an instance of this master"
 	}
-	if i.Role == raftfsm.RoleMaster && history.PromotedHere(v, in, i.ReplID, i.ReplID2) {
+	if i.Role == raftfsm.RoleMaster && history.PromotedHere(v, in, i) {
 		return true, ""
 	}
 	if f := v.Master.Failover; f != nil && f.To == a && IsNamedOrder(f) {

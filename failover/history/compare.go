@@ -32,6 +32,14 @@ func (c Comparison) Behind() bool { return !c.Ahead && !c.Own }
 
 // Compare compares the data of an instance with that of the master, whose INFO must have been read.
 func Compare(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison {
+	c := compare(v, in, i)
+	if i.Role == raftfsm.RoleMaster { // unlike a replica, it deletes its expired keys
+		c.Baseline.ExpiredPercent = 0
+	}
+	return c
+}
+
+func compare(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison {
 	l := lineageOf(v)
 	c := locate(v, l, in, i)
 	for end := len(l); ; {

@@ -127,11 +127,18 @@ func hasLostData(v observed.View, in raftfsm.Instance, i *detector.Info, inSync 
 	case start.Source == detector.SourceNothing:
 		return i.Keys > 0
 	case start.Source == detector.SourceOffsets:
-		provenAhead := c.Base.ReplID == start.Parent.ReplID && c.Base.Offset >= max(start.Parent.Offset, 0) && c.Base.Offset != raftfsm.EndOfHistory
-		return inSync || provenAhead
+		return inSync || isProvenAhead(v, in.Addr, c, start.Parent)
 	}
 	probablyEmpty := start.Source == detector.SourceUnproven && (!start.Witnessed() || start.Lacks(start.Before))
 	return (inSync || probablyEmpty) && start.Lacks(i.Dataset())
+}
+
+// isProvenAhead reports whether offsets show that an instance, which is not only behind, has all data up to a position. Its last recorded position counts only if it
+// has restarted with about as much as it had there.
+func isProvenAhead(v observed.View, a raftfsm.Addr, c Comparison, p raftfsm.Position) bool {
+	o, _ := v.Observe(a)
+	reached := c.Exact || o.Start.Estimated && c.Base.Offset != raftfsm.EndOfHistory
+	return reached && c.Base.ReplID == p.ReplID && c.Base.Offset >= max(p.Offset, 0)
 }
 
 // hasResynced reports whether a replica has the data of the master's new process. Redis changes its

@@ -35,12 +35,13 @@ func Promoted(v observed.View, a raftfsm.Addr) bool {
 	if i == nil || !fresh || !member || i.Role != raftfsm.RoleMaster {
 		return false
 	}
-	return PromotedHere(v, in, i.ReplID, i.ReplID2)
+	return PromotedHere(v, in, i)
 }
 
-// PromotedHere reports whether the history id was begun where the group's was left. The group's is the committed master's, or, where
+// PromotedHere reports whether the history of an instance was begun where the group's was left. The group's is the committed master's, or, where
 // that has come over to the new one already and gone on there, the one that it left itself.
-func PromotedHere(v observed.View, in raftfsm.Instance, id, second string) bool {
+func PromotedHere(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
+	id, second := i.ReplID, i.ReplID2
 	if !observed.Known(second) || id == second {
 		return false
 	}
@@ -48,7 +49,18 @@ func PromotedHere(v observed.View, in raftfsm.Instance, id, second string) bool 
 	if second == in.ReplID && (observed.Known(in.KeptReplID) || f != nil && f.To == in.Addr) {
 		return true // it was promoted after a restart, which had left it with a history that nobody else knows, or is the candidate
 	}
+	if f != nil && f.To == in.Addr && promotedAsChosen(f, i) {
+		return true // the state may not have its history: that of an unconfirmed instance is not committed
+	}
 	return second == master.ReplID || second == master.ReplID2 && id == master.ReplID || second == in.SyncedReplID || (f != nil && second == f.OldReplID)
+}
+
+// promotedAsChosen reports whether the candidate of a failover left its history in the process, and at the offset, at which it was chosen. A replica without a
+// history reports offset 1 in place of 0.
+func promotedAsChosen(f *raftfsm.Failover, i *detector.Info) bool {
+	return slices.ContainsFunc(f.Candidates, func(c raftfsm.Candidate) bool {
+		return c.Addr == f.To && c.RunID == i.RunID && max(c.Offset, 1) == max(i.SecondOffset-1, 1)
+	})
 }
 
 // isFormerMaster reports whether an instance is an old master as it was before a failover took the mastership from it: it too was

@@ -24,10 +24,18 @@ func lastResort(v observed.View, in raftfsm.Instance, i *detector.Info) Relation
 		NeverLinked(v, in, i) && sameMaster(v, in.Addr, i),                                  // the configuration file names it
 		i.Offset <= 1 && (observed.Known(in.SyncedReplID) || observed.Known(in.KeptReplID)), // a full copy broke off
 		i.History().PromotedFrom(in.SyncedReplID),                                           // it was promoted by hand, and has not got its copy since
+		loadedOldFile(v, in, i),
 		aloneHasKeys(v, in.Addr, i):
 		return Older
 	}
 	return None
+}
+
+// loadedOldFile reports whether a replica of the master was restarted from an RDB file of the group that is older than its last sync. Nothing shows how old the
+// file is, so it does not count if max-failover-loss-milliseconds is set.
+func loadedOldFile(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
+	older := observed.Known(in.SyncedReplID) && !i.History().Continues(in.SyncedReplID) && lineageOf(v).knows(i.ReplID)
+	return older && v.Master.Options.MaxFailoverLoss == 0 && LooksFor(v.Master, i) && i.MasterLinkDown < 0 && !i.SyncInProgress
 }
 
 // aloneHasKeys reports whether a replica of the master is the only member with keys among those that answer. Nothing tells how old these are, so that it

@@ -111,7 +111,7 @@ func (r *Plan) look(v observed.View, in raftfsm.Instance, master *detector.Info)
 	}
 	r.Done = false
 	repointedLately, syncing := repointedLately(v, in.Addr), i.SyncInProgress || (i.Loading && i.Role == raftfsm.RoleReplica)
-	if !fresh || i.Loading && i.Role == raftfsm.RoleMaster { // its data cannot be compared before it is loaded
+	if !fresh || i.Loading { // its data cannot be compared before it is loaded
 		r.Stale = append(r.Stale, in.Addr)
 		return nil, repointedLately || syncing
 	}
@@ -254,7 +254,7 @@ func Misdirected(v observed.View, a raftfsm.Addr, i, master *detector.Info) (rea
 		return "", false
 	case unprotected(v, in, i, master) || needsHold(v, in, i, master):
 		return "", false
-	case i.Role == raftfsm.RoleMaster && (i.Loading || master.Restarted(v.Memory.Master.Absence.RunID)):
+	case i.Loading, i.Role == raftfsm.RoleMaster && master.Restarted(v.Memory.Master.Absence.RunID):
 		return "", false
 	}
 	return misdirected(v, a, i, master)
