@@ -24,7 +24,7 @@ var (
 
 // levels are the feature levels at which the releases apply a log as they should, from the first to the last. v0.8.0 and v0.9.0 count a correction that changes
 // nothing as a change below level 7, and their nodes differ there from all others.
-var levels = map[string][2]uint32{"v0.5.0": {1, 4}, "v0.6.0": {1, 5}, "v0.7.0": {1, 6}, "v0.8.0": {7, 7}, "v0.9.0": {7, 8}, "v0.10.0": {1, 9}, "v0.11.0": {1, 10}, "v0.12.0": {1, 11}}
+var levels = map[string][2]uint32{"v0.5.0": {1, 4}, "v0.6.0": {1, 5}, "v0.7.0": {1, 6}, "v0.8.0": {7, 7}, "v0.9.0": {7, 8}, "v0.10.0": {1, 9}, "v0.11.0": {1, 10}, "v0.12.0": {1, 11}, "v0.13.0": {1, 11}}
 
 // TestReleasesApplyAlike: during a rolling upgrade nodes of two versions apply the same entries, and must come to the same state.
 func TestReleasesApplyAlike(t *testing.T) {

@@ -20,7 +20,7 @@ nodes:
   # false leaves the nodes out; redis.endpoints then names those that watch this Redis.
   enabled: true
   # What `make image` has built. The Redis pods take sentinelctl from it.
-  image: sentineld:0.13.0
+  image: sentineld:0.14.0
   # 3 stand the loss of one, 5 of two.
   replicas: 3
   # Further lines of sentineld.conf.
