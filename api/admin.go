@@ -202,7 +202,7 @@ func (s *Server) UpdateMaster(ctx context.Context, req *sentinelv1.UpdateMasterR
 	s.record(ctx, "set", m.Name, out, req.GetValidateOnly())
 	return &sentinelv1.UpdateMasterResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.masterAfter(out, m.Name),
-		Warnings: slices.Concat(visit.warnings, quorumWarning(out.st, m.Name), crashWarning(m, wanted, values)),
+		Warnings: slices.Concat(visit.warnings, quorumWarning(out.st, m.Name), crashWarning(m, wanted, values), discardWarnings(m, wanted)),
 	}, nil
 }
 
@@ -320,9 +320,13 @@ func (s *Server) ForgetReplica(ctx context.Context, req *sentinelv1.ForgetReplic
 		return nil, err
 	}
 	s.record(ctx, "forget", name, out, req.GetValidateOnly())
-	return &sentinelv1.ForgetReplicaResponse{
+	resp := &sentinelv1.ForgetReplicaResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.masterAfter(out, name),
-	}, nil
+	}
+	if m, ok := base.Master(name); ok && m.Quarantined(addr) {
+		resp.Quarantine = quarantine(m.Record(addr).Quarantine)
+	}
+	return resp, nil
 }
 
 // PauseMaster has the cluster observe a master and not act on it. Pausing again, until another time or for another reason, replaces

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/doctor"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -117,7 +118,7 @@ func (v view) instance(m *raftfsm.Master, in raftfsm.Instance) *sentinelv1.Insta
 	out := &sentinelv1.Instance{
 		Address: address(in.Addr), Announced: address(v.st.Announced(in.Addr)), Role: sentinelv1.Role_ROLE_REPLICA, ReportedRole: sentinelv1.Role(in.Role), RunId: in.RunID,
 		ReplId: in.ReplID, ReplId2: in.ReplID2, SecondOffset: in.SecondOffset, SyncedReplId: in.SyncedReplID,
-		Unconfirmed: in.Unconfirmed, Maintenance: pause(in.Maintenance), ResolvedIp: in.IP,
+		Unconfirmed: in.Unconfirmed, Maintenance: pause(in.Maintenance), ResolvedIp: in.IP, Quarantine: quarantine(in.Quarantine),
 	}
 	if in.Addr == m.Address {
 		out.Role = sentinelv1.Role_ROLE_MASTER
@@ -154,7 +155,10 @@ func (v view) observation(m *raftfsm.Master, a raftfsm.Addr) *sentinelv1.Observa
 	}
 	out.Version, out.OffsetBytes, out.Loading = o.Info.Version, o.Info.Offset, o.Info.Loading
 	out.RunId, out.UptimeMs, out.ValkeyVersion = o.Info.RunID, o.Info.Uptime.Milliseconds(), o.Info.Valkey
-	out.Priority = int32(o.Info.Priority)
+	out.Priority, out.UnsavedData = int32(o.Info.Priority), doctor.UnsavedData(o.Info)
+	if o.Info.Keys >= 0 {
+		out.Keys = new(o.Info.Keys)
+	}
 	if o.Info.Role != raftfsm.RoleReplica {
 		return out
 	}

@@ -258,6 +258,9 @@ func (d *drain) await(ctx context.Context, name string, first *sentinelv1.Switch
 
 // take puts an instance into maintenance, unless it is the last that could be promoted. It returns the replicas that still can.
 func (d *drain) take(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, able []raftfsm.Addr, result *sentinelv1.DrainHostResponse) ([]raftfsm.Addr, error) {
+	if result.Refusal = d.drainRefusal(m, a); result.Refusal != "" {
+		return able, nil
+	}
 	left := slices.DeleteFunc(slices.Clone(able), func(x raftfsm.Addr) bool { return x == a })
 	if len(left) == 0 && len(able) > 0 {
 		result.Refusal = lastReplica(m, a).Text

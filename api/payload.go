@@ -30,7 +30,15 @@ type Notice struct {
 // that clients wait for comes with the event that stands for it. Another node's verdict is published by that node. Addresses are
 // those that clients are given.
 func Notices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
-	e = e.Announced()
+	out := notices(st, self, e.Announced())
+	if m, ok := st.Master(e.Master); ok && (m.Quarantined(e.Instance) || e.Kind == raftfsm.EventQuarantineEnd && m.InMaintenance(e.Instance)) {
+		// Clients start to read from a replica at these messages.
+		out = slices.DeleteFunc(out, func(n Notice) bool { return n.Channel == raftfsm.EventSDownEnd || n.Channel == raftfsm.EventSlave })
+	}
+	return out
+}
+
+func notices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 	var out []Notice
 	add := func(channel, payload string) {
 		out = append(out, Notice{Channel: channel, Payload: payload, Master: e.Master, Warning: !publishedOnly[channel]})
@@ -78,6 +86,15 @@ func Notices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 		// Clients that read from replicas leave one at +sdown and come back at -sdown. A maintenance is intended: no script warns of it.
 		down := map[string]string{raftfsm.EventMaintenance: raftfsm.EventSDown, raftfsm.EventMaintenanceEnd: raftfsm.EventSDownEnd}
 		out = append(out, Notice{Channel: down[e.Kind], Payload: subject(e), Master: e.Master})
+	case raftfsm.EventQuarantine:
+		add(e.Kind, Payload(e))
+		// As for maintenance, +sdown is only for clients that read from replicas.
+		out = append(out, Notice{Channel: raftfsm.EventSDown, Payload: subject(e), Master: e.Master})
+	case raftfsm.EventQuarantineEnd:
+		add(e.Kind, Payload(e))
+		if e.Role == raftfsm.RoleReplica { // +switch-master announces a promoted instance
+			out = append(out, Notice{Channel: raftfsm.EventSDownEnd, Payload: subject(e), Master: e.Master})
+		}
 	case raftfsm.EventRoleChange:
 		if asWanted := strings.HasSuffix(e.Detail, " "+raftfsm.RoleWord(e.Role)); asWanted {
 			add(e.Kind, Payload(e))

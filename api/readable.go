@@ -16,6 +16,8 @@ func Readable(f Fleet, st *raftfsm.State, m *raftfsm.Master, in raftfsm.Instance
 		return errors.New("is the master")
 	case in.Maintenance != nil:
 		return errors.New("is in maintenance")
+	case in.Quarantine != nil:
+		return errors.New("is quarantined")
 	case f == nil:
 		return errors.New("this node is an observer and probes nothing: ask another one")
 	}

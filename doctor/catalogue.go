@@ -223,6 +223,11 @@ var Catalogue = map[string]Entry{
 		"look at what each instance has, and save that. Then choose the master, and the others lose what only they have",
 		run("sentinelctl explain {master}"),
 	},
+	"quarantined": {
+		Problem, lostWrites, "the master is missing data that this instance has. The instance gets no client traffic and is not promoted automatically",
+		"choose one of these commands: copy the missing keys to the master, make this instance the master, or discard its data. Each command shows what it destroys, and asks first",
+		run("sentinelctl lost-writes copy {master} {instance}", "sentinelctl failover {master} --force --to {instance}", "sentinelctl quarantine discard {master} {instance}"),
+	},
 	"paused":      {Problem, noFailover, "its master is not replaced if it dies", "resume it, if nobody works on it any more", run("sentinelctl resume {master}")},
 	"master_down": {Problem, noWrites, "clients cannot write", "look at what stands in the way of a failover", run("sentinelctl explain {master}")},
 	"master_unseen": {

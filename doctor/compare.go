@@ -46,6 +46,10 @@ func Compare(g Group, cli string) Comparison {
 	c := &comparer{group: g, master: g.master(), cli: cli}
 	var met []Instance
 	for _, in := range g.Instances {
+		if g.Master.Quarantined(in.Addr) {
+			c.note("%s is quarantined and is not compared, because a change of its settings or a restart could delete its data", in.Addr)
+			continue
+		}
 		if !in.met() {
 			c.differs(in, "answer", "none: "+cmp.Or(in.Silent, in.Rejected, map[bool]string{true: "it is a Sentinel"}[in.Sentinel], "no time was left"), "")
 			continue

@@ -47,7 +47,7 @@ func (c Copies) Next(s Group, now time.Time) Copies {
 // unlinked returns the replicas that have no link.
 func (s Group) unlinked() (at []string) {
 	for _, in := range s.Instances {
-		if in.LinkDown {
+		if s.linkBroken(in) {
 			at = append(at, in.Addr.String())
 		}
 	}
@@ -99,7 +99,9 @@ func judgeCopies(say *reporter, s Group, now time.Time) {
 
 // endsOfCopies returns the master and the replicas without a link whose repl-timeout is known, the shortest first. Either end gives a copy up.
 func (s Group) endsOfCopies() []Instance {
-	ends := slices.DeleteFunc(slices.Clone(s.Instances), func(in Instance) bool { return replTimeout(in) == 0 || !in.LinkDown && in.Addr != s.Master.Address })
+	ends := slices.DeleteFunc(slices.Clone(s.Instances), func(in Instance) bool {
+		return replTimeout(in) == 0 || !s.linkBroken(in) && in.Addr != s.Master.Address
+	})
 	slices.SortStableFunc(ends, func(a, b Instance) int { return cmp.Compare(replTimeout(a), replTimeout(b)) })
 	return ends
 }

@@ -107,6 +107,8 @@ func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 	instead, commands := "mend a replica, which then takes over", f.Commands
 	if a := w.withoutPriority(); !a.IsZero() {
 		instead, commands = "give "+a.String()+" a priority, and it takes over", []string{say.fill(a, givePriority)}
+	} else if allReplicasQuarantined(w.Master) {
+		instead = "promote a quarantined instance with sentinelctl failover --force --to"
 	}
 	switch o := w.Seen(at); {
 	case o.Info == nil:
@@ -132,7 +134,7 @@ func (w Watched) withoutPriority() (best raftfsm.Addr) {
 	most := int64(-1)
 	for _, in := range w.Master.Replicas() {
 		o := w.Seen(in.Addr)
-		if i := o.Info; i != nil && !o.Down && in.Maintenance == nil && i.Role == raftfsm.RoleReplica && i.Priority == 0 && i.ReplID == master.ReplID && i.Offset > most {
+		if i := o.Info; i != nil && !o.Down && in.Maintenance == nil && in.Quarantine == nil && i.Role == raftfsm.RoleReplica && i.Priority == 0 && i.ReplID == master.ReplID && i.Offset > most {
 			best, most = in.Addr, i.Offset
 		}
 	}

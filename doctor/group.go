@@ -48,7 +48,7 @@ func judgeGroup(r *report, f Facts, s Group) {
 	})
 	check("replicas", "it has a replica that may become the master", func(say *reporter) { judgeReplicas(say, s) })
 	check("failover", "a failover would succeed now", func(say *reporter) {
-		say.unmade = f.Leader == "" || f.unanswered
+		say.unmade = f.Leader == "" || f.unanswered || allReplicasQuarantined(m)
 		say.unless("held", "paused", "master_down", "quorum_unreachable", "quorum_unheard", "failover_blocked", "failover_stuck", "no_replica", "no_promotable",
 			"replica_syncing", "replication_down", "command_denied")
 		judgeLogins(say, s)
@@ -120,6 +120,9 @@ func (s Group) at(a raftfsm.Addr) Instance {
 	}
 	return Instance{Addr: a, Unvisited: true}
 }
+
+// linkBroken reports whether a replica has no link to its master, although it should have one.
+func (s Group) linkBroken(in Instance) bool { return in.LinkDown && !s.Master.Quarantined(in.Addr) }
 
 // judgeMember reports an address of the master or its replicas at which the Redis belongs to neither.
 func judgeMember(say *reporter, m *raftfsm.Master, in Instance) {
@@ -213,7 +216,9 @@ func judgeSaving(say *reporter, a raftfsm.Addr) {
 
 // judgeReplicas has the check pass where a visit has found a replica with a priority.
 func judgeReplicas(say *reporter, s Group) {
-	say.unmade = !slices.ContainsFunc(s.Instances, func(in Instance) bool { return in.Addr != s.Master.Address && in.met() && in.Priority != 0 })
+	say.unmade = !slices.ContainsFunc(s.Instances, func(in Instance) bool {
+		return in.Addr != s.Master.Address && in.met() && in.Priority != 0 && !s.Master.Quarantined(in.Addr)
+	})
 	say.unless("no_promotable")
 }
 
@@ -237,7 +242,7 @@ func date(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 func judgeLogins(say *reporter, s Group) {
 	wanted := s.master().Requirepass
 	for _, in := range s.Instances {
-		if in.LinkDown && in.Masteruser == "" && !wanted.IsZero() && !in.Masterauth.IsZero() && in.Masterauth != wanted {
+		if s.linkBroken(in) && in.Masteruser == "" && !wanted.IsZero() && !in.Masterauth.IsZero() && in.Masterauth != wanted {
 			say.of(in.Addr, "masterauth_wrong", "has another masterauth than the requirepass of master %s, and no link to it", s.Master.Address)
 		}
 	}

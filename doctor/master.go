@@ -42,6 +42,11 @@ func JudgeMaster(w Watched) []Finding {
 	if m.Hold != nil {
 		judgeHold(say, m)
 	}
+	for _, in := range m.Instances {
+		if in.Quarantine != nil {
+			judgeQuarantine(say, w, in)
+		}
+	}
 	judgeOpen(say, w, blockers)
 	if voters := w.State.Voters(); m.Options.Quorum > voters {
 		say.with(majority(voters)).line(raftfsm.Addr{}, "quorum_unreachable", "quorum_impossible", "master %s has quorum %d and the cluster %s", m.Name, m.Options.Quorum, text.Count(voters, "voter"))
@@ -53,6 +58,7 @@ func JudgeMaster(w Watched) []Finding {
 	}
 	for _, b := range blockers {
 		switch {
+		case b.Code == failover.BlockNoGoodReplica && allReplicasQuarantined(m): // the finding of the quarantine reports it
 		case !down:
 			judgeBlocker(say, w, b)
 		case b.Code == failover.BlockNoGoodReplica, b.Code == failover.BlockHistory:

@@ -104,7 +104,7 @@ func masterCases() []judged {
 	}
 	paused := func(s *scene) { s.Name, s.Pause = "$(x){node}", &raftfsm.Pause{Actor: "eve", Reason: "disks"} }
 	const dead = "master_down/master_down"
-	return []judged{
+	return append(quarantineCases(), []judged{
 		{"well", watch(), "", ""},
 		{"just down", watch(down(time.Second)), dead + "~", ""},
 		{"just down, and no replica", watch(down(time.Second), by("no_replica")), dead + " no_replica/", "start Redis on r1:6379"},
@@ -144,7 +144,7 @@ func masterCases() []judged {
 			"what does not stand in the way", watch(beside("replication"), beside("former_login"), beside("copied_address"), beside("writes_limited"), beside("writes_refused")),
 			"replica_link_down/ former_login/ copied_address/ min_replicas_at_risk/ min_replicas_unmet/writes_refused", "",
 		},
-	}
+	}...)
 }
 
 func memberCases() []judged {

@@ -30,6 +30,9 @@ func judgeSettings(say *reporter, s Group) {
 			judgeFull(say, in)
 			continue
 		}
+		if s.Master.Quarantined(in.Addr) {
+			continue // it is no candidate, and its extra keys have a finding of their own
+		}
 		judgeWritable(say, master, in)
 		if master.met() {
 			judgePair(say, master, in)
@@ -122,7 +125,7 @@ func judgeSmaller(say *reporter, s Group, master Instance) {
 func JudgeSuccessors(s Group) []Finding {
 	say := &reporter{report: &report{}, subject: Subject{Master: s.Master.Name}, master: s.Master}
 	for _, in := range s.Instances {
-		if in.Priority != 0 {
+		if in.Priority != 0 && !s.Master.Quarantined(in.Addr) {
 			judgePair(say, s.master(), in)
 		}
 	}

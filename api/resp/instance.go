@@ -148,10 +148,12 @@ func (l look) replica() reply {
 
 func (l look) isMaster() bool { return l.a == l.m.Address }
 
-// sdown is this node's own verdict, which needs no quorum. An instance in maintenance counts as down, so that clients do not use it.
+// sdown is this node's own verdict, which needs no quorum. An instance that is out of service counts as down, so that clients do not use it.
 func (l look) sdown() bool {
-	return l.seen.Down && raftfsm.Counts(l.seen.Cause) || l.m.InMaintenance(l.a) || l.noMaster()
+	return l.seen.Down && raftfsm.Counts(l.seen.Cause) || l.outOfService() || l.noMaster()
 }
+
+func (l look) outOfService() bool { return l.m.InMaintenance(l.a) || l.m.Quarantined(l.a) }
 
 // noMaster reports whether a configuration file calls an instance a master that says that it is a replica.
 func (l look) noMaster() bool {
@@ -159,8 +161,11 @@ func (l look) noMaster() bool {
 }
 
 func (l look) downSince() time.Time {
-	if in, _ := l.m.Instance(l.a); in.Maintenance != nil {
+	switch in, _ := l.m.Instance(l.a); {
+	case in.Maintenance != nil:
 		return time.UnixMilli(in.Maintenance.SinceMs)
+	case in.Quarantine != nil:
+		return time.UnixMilli(in.Quarantine.SinceMs)
 	}
 	if !l.seen.Down && l.noMaster() {
 		return l.seen.RoleSince
@@ -195,9 +200,9 @@ func (l look) flags() string {
 	set(l.odown(), "o_down")
 	set(l.isMaster(), "master")
 	set(!l.isMaster(), "slave")
-	// Clients skip a disconnected instance. They must not use one in maintenance, nor read from a second master beside the committed one,
+	// Clients skip a disconnected instance. They must not use one that is out of service, nor read from a second master beside the committed one,
 	// whether it answers or not.
-	set(!l.seen.Connected || l.seen.AuthRejected || l.m.InMaintenance(l.a) || l.staleMaster(), "disconnected")
+	set(!l.seen.Connected || l.seen.AuthRejected || l.outOfService() || l.staleMaster(), "disconnected")
 	set(l.isFailingOver(), "failover_in_progress")
 	set(!l.isMaster() && l.failingOver() && l.m.Failover.To == l.a, "promoted")
 	set(l.reconf() == "reconf_inprog", "reconf_inprog")

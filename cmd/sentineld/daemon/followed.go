@@ -242,7 +242,8 @@ func (f *followed) replicas(ctx context.Context, c *conf.Config, name string) (f
 		o := in.GetObservation()
 		at := client.HostPort(cmp.Or(in.GetAnnounced(), in.GetAddress()))
 		near := c.Proxy.MaxLag == 0 || o.GetLagBytes() >= 0 && o.GetLagBytes() <= c.Proxy.MaxLag
-		if in.GetMaintenance() == nil && o.GetConnected() && !o.GetDown() && !o.GetAuthRejected() && !o.GetLoading() && o.GetLinkUp() && near {
+		inService := in.GetMaintenance() == nil && in.GetQuarantine() == nil
+		if inService && o.GetConnected() && !o.GetDown() && !o.GetAuthRejected() && !o.GetLoading() && o.GetLinkUp() && near {
 			found = append(found, proxy.Backend{Addr: at, TLS: secure})
 		} else if o.GetDown() && o.GetCause() != sentinelv1.Cause_CAUSE_AUTH {
 			silent = append(silent, at)

@@ -735,11 +735,13 @@ func (x *ForgetReplicaRequest) GetValidateOnly() bool {
 
 // ForgetReplicaResponse says whether the replica was known.
 type ForgetReplicaResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
-	Changed       bool                   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
-	Master        *Master                `protobuf:"bytes,4,opt,name=master,proto3" json:"master,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Revision  uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	Changed   bool                   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
+	Master    *Master                `protobuf:"bytes,4,opt,name=master,proto3" json:"master,omitempty"`
+	// The quarantine that ends with this change; unset if the replica was not quarantined.
+	Quarantine    *Quarantine `protobuf:"bytes,5,opt,name=quarantine,proto3" json:"quarantine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -798,6 +800,13 @@ func (x *ForgetReplicaResponse) GetChanged() bool {
 func (x *ForgetReplicaResponse) GetMaster() *Master {
 	if x != nil {
 		return x.Master
+	}
+	return nil
+}
+
+func (x *ForgetReplicaResponse) GetQuarantine() *Quarantine {
+	if x != nil {
+		return x.Quarantine
 	}
 	return nil
 }
@@ -1538,6 +1547,146 @@ func (x *EndMaintenanceResponse) GetMaster() *Master {
 	return nil
 }
 
+// DiscardQuarantineRequest names a quarantined instance.
+type DiscardQuarantineRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the instance's master.
+	Name     string   `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Instance *Address `protobuf:"bytes,2,opt,name=instance,proto3" json:"instance,omitempty"`
+	// The master's generation that the caller saw; 0 = any. The call is refused if it has changed, as it does in a failover.
+	ExpectedGeneration uint64 `protobuf:"varint,3,opt,name=expected_generation,json=expectedGeneration,proto3" json:"expected_generation,omitempty"`
+	ValidateOnly       bool   `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
+}
+
+func (x *DiscardQuarantineRequest) Reset() {
+	*x = DiscardQuarantineRequest{}
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiscardQuarantineRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiscardQuarantineRequest) ProtoMessage() {}
+
+func (x *DiscardQuarantineRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiscardQuarantineRequest.ProtoReflect.Descriptor instead.
+func (*DiscardQuarantineRequest) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *DiscardQuarantineRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DiscardQuarantineRequest) GetInstance() *Address {
+	if x != nil {
+		return x.Instance
+	}
+	return nil
+}
+
+func (x *DiscardQuarantineRequest) GetExpectedGeneration() uint64 {
+	if x != nil {
+		return x.ExpectedGeneration
+	}
+	return 0
+}
+
+func (x *DiscardQuarantineRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+// DiscardQuarantineResponse has the master after the change.
+type DiscardQuarantineResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	Changed       bool                   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
+	Master        *Master                `protobuf:"bytes,4,opt,name=master,proto3" json:"master,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiscardQuarantineResponse) Reset() {
+	*x = DiscardQuarantineResponse{}
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiscardQuarantineResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiscardQuarantineResponse) ProtoMessage() {}
+
+func (x *DiscardQuarantineResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiscardQuarantineResponse.ProtoReflect.Descriptor instead.
+func (*DiscardQuarantineResponse) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *DiscardQuarantineResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *DiscardQuarantineResponse) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *DiscardQuarantineResponse) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
+func (x *DiscardQuarantineResponse) GetMaster() *Master {
+	if x != nil {
+		return x.Master
+	}
+	return nil
+}
+
 // DrainHostRequest names a host.
 type DrainHostRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1557,7 +1706,7 @@ type DrainHostRequest struct {
 
 func (x *DrainHostRequest) Reset() {
 	*x = DrainHostRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[20]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1569,7 +1718,7 @@ func (x *DrainHostRequest) String() string {
 func (*DrainHostRequest) ProtoMessage() {}
 
 func (x *DrainHostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[20]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1582,7 +1731,7 @@ func (x *DrainHostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainHostRequest.ProtoReflect.Descriptor instead.
 func (*DrainHostRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DrainHostRequest) GetHost() string {
@@ -1646,7 +1795,7 @@ type DrainHostResponse struct {
 
 func (x *DrainHostResponse) Reset() {
 	*x = DrainHostResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[21]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1658,7 +1807,7 @@ func (x *DrainHostResponse) String() string {
 func (*DrainHostResponse) ProtoMessage() {}
 
 func (x *DrainHostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[21]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1671,7 +1820,7 @@ func (x *DrainHostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainHostResponse.ProtoReflect.Descriptor instead.
 func (*DrainHostResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DrainHostResponse) GetClusterId() string {
@@ -1743,7 +1892,7 @@ type UndrainHostRequest struct {
 
 func (x *UndrainHostRequest) Reset() {
 	*x = UndrainHostRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[22]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1755,7 +1904,7 @@ func (x *UndrainHostRequest) String() string {
 func (*UndrainHostRequest) ProtoMessage() {}
 
 func (x *UndrainHostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[22]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1768,7 +1917,7 @@ func (x *UndrainHostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainHostRequest.ProtoReflect.Descriptor instead.
 func (*UndrainHostRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *UndrainHostRequest) GetHost() string {
@@ -1805,7 +1954,7 @@ type UndrainHostResponse struct {
 
 func (x *UndrainHostResponse) Reset() {
 	*x = UndrainHostResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[23]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1817,7 +1966,7 @@ func (x *UndrainHostResponse) String() string {
 func (*UndrainHostResponse) ProtoMessage() {}
 
 func (x *UndrainHostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[23]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1830,7 +1979,7 @@ func (x *UndrainHostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainHostResponse.ProtoReflect.Descriptor instead.
 func (*UndrainHostResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *UndrainHostResponse) GetClusterId() string {
@@ -1876,7 +2025,7 @@ type PauseMasterRequest struct {
 
 func (x *PauseMasterRequest) Reset() {
 	*x = PauseMasterRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[24]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1888,7 +2037,7 @@ func (x *PauseMasterRequest) String() string {
 func (*PauseMasterRequest) ProtoMessage() {}
 
 func (x *PauseMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[24]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1901,7 +2050,7 @@ func (x *PauseMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseMasterRequest.ProtoReflect.Descriptor instead.
 func (*PauseMasterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PauseMasterRequest) GetName() string {
@@ -1952,7 +2101,7 @@ type PauseMasterResponse struct {
 
 func (x *PauseMasterResponse) Reset() {
 	*x = PauseMasterResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[25]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1964,7 +2113,7 @@ func (x *PauseMasterResponse) String() string {
 func (*PauseMasterResponse) ProtoMessage() {}
 
 func (x *PauseMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[25]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1977,7 +2126,7 @@ func (x *PauseMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseMasterResponse.ProtoReflect.Descriptor instead.
 func (*PauseMasterResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PauseMasterResponse) GetClusterId() string {
@@ -2029,7 +2178,7 @@ type ResumeMasterRequest struct {
 
 func (x *ResumeMasterRequest) Reset() {
 	*x = ResumeMasterRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[26]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2041,7 +2190,7 @@ func (x *ResumeMasterRequest) String() string {
 func (*ResumeMasterRequest) ProtoMessage() {}
 
 func (x *ResumeMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[26]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2054,7 +2203,7 @@ func (x *ResumeMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeMasterRequest.ProtoReflect.Descriptor instead.
 func (*ResumeMasterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ResumeMasterRequest) GetName() string {
@@ -2121,7 +2270,7 @@ type ResumeMasterResponse struct {
 
 func (x *ResumeMasterResponse) Reset() {
 	*x = ResumeMasterResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[27]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2133,7 +2282,7 @@ func (x *ResumeMasterResponse) String() string {
 func (*ResumeMasterResponse) ProtoMessage() {}
 
 func (x *ResumeMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[27]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2146,7 +2295,7 @@ func (x *ResumeMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeMasterResponse.ProtoReflect.Descriptor instead.
 func (*ResumeMasterResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ResumeMasterResponse) GetClusterId() string {
@@ -2195,7 +2344,7 @@ type CheckQuorumRequest struct {
 
 func (x *CheckQuorumRequest) Reset() {
 	*x = CheckQuorumRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[28]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2207,7 +2356,7 @@ func (x *CheckQuorumRequest) String() string {
 func (*CheckQuorumRequest) ProtoMessage() {}
 
 func (x *CheckQuorumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[28]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2220,7 +2369,7 @@ func (x *CheckQuorumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckQuorumRequest.ProtoReflect.Descriptor instead.
 func (*CheckQuorumRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CheckQuorumRequest) GetName() string {
@@ -2261,7 +2410,7 @@ type CheckQuorumResponse struct {
 
 func (x *CheckQuorumResponse) Reset() {
 	*x = CheckQuorumResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[29]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2273,7 +2422,7 @@ func (x *CheckQuorumResponse) String() string {
 func (*CheckQuorumResponse) ProtoMessage() {}
 
 func (x *CheckQuorumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[29]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2286,7 +2435,7 @@ func (x *CheckQuorumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckQuorumResponse.ProtoReflect.Descriptor instead.
 func (*CheckQuorumResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CheckQuorumResponse) GetClusterId() string {
@@ -2378,7 +2527,7 @@ type CheckFailoversRequest struct {
 
 func (x *CheckFailoversRequest) Reset() {
 	*x = CheckFailoversRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[30]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2390,7 +2539,7 @@ func (x *CheckFailoversRequest) String() string {
 func (*CheckFailoversRequest) ProtoMessage() {}
 
 func (x *CheckFailoversRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[30]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2403,7 +2552,7 @@ func (x *CheckFailoversRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckFailoversRequest.ProtoReflect.Descriptor instead.
 func (*CheckFailoversRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CheckFailoversRequest) GetNames() []string {
@@ -2436,7 +2585,7 @@ type CheckFailoversResponse struct {
 
 func (x *CheckFailoversResponse) Reset() {
 	*x = CheckFailoversResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[31]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2448,7 +2597,7 @@ func (x *CheckFailoversResponse) String() string {
 func (*CheckFailoversResponse) ProtoMessage() {}
 
 func (x *CheckFailoversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[31]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2461,7 +2610,7 @@ func (x *CheckFailoversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckFailoversResponse.ProtoReflect.Descriptor instead.
 func (*CheckFailoversResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CheckFailoversResponse) GetClusterId() string {
@@ -2520,7 +2669,7 @@ type FailoverCheck struct {
 
 func (x *FailoverCheck) Reset() {
 	*x = FailoverCheck{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[32]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2532,7 +2681,7 @@ func (x *FailoverCheck) String() string {
 func (*FailoverCheck) ProtoMessage() {}
 
 func (x *FailoverCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[32]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2545,7 +2694,7 @@ func (x *FailoverCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverCheck.ProtoReflect.Descriptor instead.
 func (*FailoverCheck) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *FailoverCheck) GetName() string {
@@ -2580,7 +2729,7 @@ type ExplainMasterRequest struct {
 
 func (x *ExplainMasterRequest) Reset() {
 	*x = ExplainMasterRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[33]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2592,7 +2741,7 @@ func (x *ExplainMasterRequest) String() string {
 func (*ExplainMasterRequest) ProtoMessage() {}
 
 func (x *ExplainMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[33]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2605,7 +2754,7 @@ func (x *ExplainMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainMasterRequest.ProtoReflect.Descriptor instead.
 func (*ExplainMasterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ExplainMasterRequest) GetName() string {
@@ -2662,7 +2811,7 @@ type ExplainMasterResponse struct {
 
 func (x *ExplainMasterResponse) Reset() {
 	*x = ExplainMasterResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[34]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2674,7 +2823,7 @@ func (x *ExplainMasterResponse) String() string {
 func (*ExplainMasterResponse) ProtoMessage() {}
 
 func (x *ExplainMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[34]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2687,7 +2836,7 @@ func (x *ExplainMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainMasterResponse.ProtoReflect.Descriptor instead.
 func (*ExplainMasterResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExplainMasterResponse) GetClusterId() string {
@@ -2837,7 +2986,7 @@ type Blocker struct {
 
 func (x *Blocker) Reset() {
 	*x = Blocker{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[35]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2849,7 +2998,7 @@ func (x *Blocker) String() string {
 func (*Blocker) ProtoMessage() {}
 
 func (x *Blocker) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[35]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2862,7 +3011,7 @@ func (x *Blocker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blocker.ProtoReflect.Descriptor instead.
 func (*Blocker) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Blocker) GetCode() string {
@@ -2896,7 +3045,7 @@ type ListFailoversRequest struct {
 
 func (x *ListFailoversRequest) Reset() {
 	*x = ListFailoversRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[36]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2908,7 +3057,7 @@ func (x *ListFailoversRequest) String() string {
 func (*ListFailoversRequest) ProtoMessage() {}
 
 func (x *ListFailoversRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[36]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2921,7 +3070,7 @@ func (x *ListFailoversRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailoversRequest.ProtoReflect.Descriptor instead.
 func (*ListFailoversRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListFailoversRequest) GetName() string {
@@ -2973,7 +3122,7 @@ type ListFailoversResponse struct {
 
 func (x *ListFailoversResponse) Reset() {
 	*x = ListFailoversResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[37]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2985,7 +3134,7 @@ func (x *ListFailoversResponse) String() string {
 func (*ListFailoversResponse) ProtoMessage() {}
 
 func (x *ListFailoversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[37]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2998,7 +3147,7 @@ func (x *ListFailoversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailoversResponse.ProtoReflect.Descriptor instead.
 func (*ListFailoversResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListFailoversResponse) GetClusterId() string {
@@ -3047,7 +3196,7 @@ type MarkDrillRequest struct {
 
 func (x *MarkDrillRequest) Reset() {
 	*x = MarkDrillRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[38]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3059,7 +3208,7 @@ func (x *MarkDrillRequest) String() string {
 func (*MarkDrillRequest) ProtoMessage() {}
 
 func (x *MarkDrillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[38]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3072,7 +3221,7 @@ func (x *MarkDrillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkDrillRequest.ProtoReflect.Descriptor instead.
 func (*MarkDrillRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *MarkDrillRequest) GetName() string {
@@ -3101,7 +3250,7 @@ type MarkDrillResponse struct {
 
 func (x *MarkDrillResponse) Reset() {
 	*x = MarkDrillResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[39]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3113,7 +3262,7 @@ func (x *MarkDrillResponse) String() string {
 func (*MarkDrillResponse) ProtoMessage() {}
 
 func (x *MarkDrillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[39]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3126,7 +3275,7 @@ func (x *MarkDrillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkDrillResponse.ProtoReflect.Descriptor instead.
 func (*MarkDrillResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *MarkDrillResponse) GetClusterId() string {
@@ -3169,7 +3318,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[40]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3181,7 +3330,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[40]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3194,7 +3343,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Settings) GetResolveHostnames() bool {
@@ -3235,7 +3384,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[41]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3247,7 +3396,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[41]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3260,7 +3409,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GetSettingsRequest) GetConsistency() Consistency {
@@ -3283,7 +3432,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[42]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3295,7 +3444,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[42]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3308,7 +3457,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GetSettingsResponse) GetClusterId() string {
@@ -3350,7 +3499,7 @@ type UpdateSettingsRequest struct {
 
 func (x *UpdateSettingsRequest) Reset() {
 	*x = UpdateSettingsRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[43]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3362,7 +3511,7 @@ func (x *UpdateSettingsRequest) String() string {
 func (*UpdateSettingsRequest) ProtoMessage() {}
 
 func (x *UpdateSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[43]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3375,7 +3524,7 @@ func (x *UpdateSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSettingsRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *UpdateSettingsRequest) GetSettings() *Settings {
@@ -3405,7 +3554,7 @@ type UpdateSettingsResponse struct {
 
 func (x *UpdateSettingsResponse) Reset() {
 	*x = UpdateSettingsResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[44]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3417,7 +3566,7 @@ func (x *UpdateSettingsResponse) String() string {
 func (*UpdateSettingsResponse) ProtoMessage() {}
 
 func (x *UpdateSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[44]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3430,7 +3579,7 @@ func (x *UpdateSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSettingsResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *UpdateSettingsResponse) GetClusterId() string {
@@ -3475,7 +3624,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[45]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3487,7 +3636,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[45]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3500,7 +3649,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *User) GetName() string {
@@ -3533,7 +3682,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[46]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3545,7 +3694,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[46]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3558,7 +3707,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 // ListUsersResponse has the users in name order.
@@ -3573,7 +3722,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[47]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3585,7 +3734,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[47]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3598,7 +3747,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListUsersResponse) GetClusterId() string {
@@ -3634,7 +3783,7 @@ type SetUserRequest struct {
 
 func (x *SetUserRequest) Reset() {
 	*x = SetUserRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[48]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3646,7 +3795,7 @@ func (x *SetUserRequest) String() string {
 func (*SetUserRequest) ProtoMessage() {}
 
 func (x *SetUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[48]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3659,7 +3808,7 @@ func (x *SetUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUserRequest.ProtoReflect.Descriptor instead.
 func (*SetUserRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SetUserRequest) GetName() string {
@@ -3696,7 +3845,7 @@ type SetUserResponse struct {
 
 func (x *SetUserResponse) Reset() {
 	*x = SetUserResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[49]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3708,7 +3857,7 @@ func (x *SetUserResponse) String() string {
 func (*SetUserResponse) ProtoMessage() {}
 
 func (x *SetUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[49]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3721,7 +3870,7 @@ func (x *SetUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUserResponse.ProtoReflect.Descriptor instead.
 func (*SetUserResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SetUserResponse) GetClusterId() string {
@@ -3763,7 +3912,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[50]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3775,7 +3924,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[50]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3788,7 +3937,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -3817,7 +3966,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[51]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3829,7 +3978,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[51]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3842,7 +3991,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RemoveUserResponse) GetClusterId() string {
@@ -3888,7 +4037,7 @@ type Proxy struct {
 
 func (x *Proxy) Reset() {
 	*x = Proxy{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[52]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3900,7 +4049,7 @@ func (x *Proxy) String() string {
 func (*Proxy) ProtoMessage() {}
 
 func (x *Proxy) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[52]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3913,7 +4062,7 @@ func (x *Proxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proxy.ProtoReflect.Descriptor instead.
 func (*Proxy) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Proxy) GetName() string {
@@ -3974,7 +4123,7 @@ type ListProxiesRequest struct {
 
 func (x *ListProxiesRequest) Reset() {
 	*x = ListProxiesRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[53]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3986,7 +4135,7 @@ func (x *ListProxiesRequest) String() string {
 func (*ListProxiesRequest) ProtoMessage() {}
 
 func (x *ListProxiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[53]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3999,7 +4148,7 @@ func (x *ListProxiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProxiesRequest.ProtoReflect.Descriptor instead.
 func (*ListProxiesRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 // ListProxiesResponse has the proxies in the order of their names.
@@ -4016,7 +4165,7 @@ type ListProxiesResponse struct {
 
 func (x *ListProxiesResponse) Reset() {
 	*x = ListProxiesResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[54]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4028,7 +4177,7 @@ func (x *ListProxiesResponse) String() string {
 func (*ListProxiesResponse) ProtoMessage() {}
 
 func (x *ListProxiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[54]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4041,7 +4190,7 @@ func (x *ListProxiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProxiesResponse.ProtoReflect.Descriptor instead.
 func (*ListProxiesResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ListProxiesResponse) GetClusterId() string {
@@ -4083,7 +4232,7 @@ type AddProxyRequest struct {
 
 func (x *AddProxyRequest) Reset() {
 	*x = AddProxyRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[55]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4095,7 +4244,7 @@ func (x *AddProxyRequest) String() string {
 func (*AddProxyRequest) ProtoMessage() {}
 
 func (x *AddProxyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[55]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4108,7 +4257,7 @@ func (x *AddProxyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddProxyRequest.ProtoReflect.Descriptor instead.
 func (*AddProxyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *AddProxyRequest) GetProxy() *Proxy {
@@ -4139,7 +4288,7 @@ type AddProxyResponse struct {
 
 func (x *AddProxyResponse) Reset() {
 	*x = AddProxyResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[56]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4151,7 +4300,7 @@ func (x *AddProxyResponse) String() string {
 func (*AddProxyResponse) ProtoMessage() {}
 
 func (x *AddProxyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[56]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4164,7 +4313,7 @@ func (x *AddProxyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddProxyResponse.ProtoReflect.Descriptor instead.
 func (*AddProxyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *AddProxyResponse) GetClusterId() string {
@@ -4207,7 +4356,7 @@ type RemoveProxyRequest struct {
 
 func (x *RemoveProxyRequest) Reset() {
 	*x = RemoveProxyRequest{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[57]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4219,7 +4368,7 @@ func (x *RemoveProxyRequest) String() string {
 func (*RemoveProxyRequest) ProtoMessage() {}
 
 func (x *RemoveProxyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[57]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4232,7 +4381,7 @@ func (x *RemoveProxyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveProxyRequest.ProtoReflect.Descriptor instead.
 func (*RemoveProxyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RemoveProxyRequest) GetHost() string {
@@ -4270,7 +4419,7 @@ type RemoveProxyResponse struct {
 
 func (x *RemoveProxyResponse) Reset() {
 	*x = RemoveProxyResponse{}
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[58]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4282,7 +4431,7 @@ func (x *RemoveProxyResponse) String() string {
 func (*RemoveProxyResponse) ProtoMessage() {}
 
 func (x *RemoveProxyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[58]
+	mi := &file_proto_sentinel_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4295,7 +4444,7 @@ func (x *RemoveProxyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveProxyResponse.ProtoReflect.Descriptor instead.
 func (*RemoveProxyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RemoveProxyResponse) GetClusterId() string {
@@ -4390,13 +4539,16 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\aaddress\x18\x02 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12+\n" +
 	"\x11expected_revision\x18\x03 \x01(\x04R\x10expectedRevision\x12#\n" +
-	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\"\x99\x01\n" +
+	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\"\xd2\x01\n" +
 	"\x15ForgetReplicaResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
 	"\achanged\x18\x03 \x01(\bR\achanged\x12+\n" +
-	"\x06master\x18\x04 \x01(\v2\x13.sentinel.v1.MasterR\x06master\"\xd8\x01\n" +
+	"\x06master\x18\x04 \x01(\v2\x13.sentinel.v1.MasterR\x06master\x127\n" +
+	"\n" +
+	"quarantine\x18\x05 \x01(\v2\x17.sentinel.v1.QuarantineR\n" +
+	"quarantine\"\xd8\x01\n" +
 	"\x15FailoverMasterRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12$\n" +
 	"\x02to\x18\x02 \x01(\v2\x14.sentinel.v1.AddressR\x02to\x12\x14\n" +
@@ -4454,6 +4606,17 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\binstance\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\binstance\x12#\n" +
 	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\"\x9a\x01\n" +
 	"\x16EndMaintenanceResponse\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
+	"\achanged\x18\x03 \x01(\bR\achanged\x12+\n" +
+	"\x06master\x18\x04 \x01(\v2\x13.sentinel.v1.MasterR\x06master\"\xb6\x01\n" +
+	"\x18DiscardQuarantineRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x120\n" +
+	"\binstance\x18\x02 \x01(\v2\x14.sentinel.v1.AddressR\binstance\x12/\n" +
+	"\x13expected_generation\x18\x03 \x01(\x04R\x12expectedGeneration\x12#\n" +
+	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\"\x9d\x01\n" +
+	"\x19DiscardQuarantineResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
@@ -4696,7 +4859,7 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
 	"\achanged\x18\x03 \x01(\bR\achanged\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings2\xff\x11\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings2\xe3\x12\n" +
 	"\fAdminService\x12V\n" +
 	"\rMonitorMaster\x12!.sentinel.v1.MonitorMasterRequest\x1a\".sentinel.v1.MonitorMasterResponse\x12S\n" +
 	"\fUpdateMaster\x12 .sentinel.v1.UpdateMasterRequest\x1a!.sentinel.v1.UpdateMasterResponse\x12S\n" +
@@ -4707,7 +4870,8 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\x10SwitchoverMaster\x12$.sentinel.v1.SwitchoverMasterRequest\x1a%.sentinel.v1.SwitchoverMasterResponse0\x01\x12[\n" +
 	"\x0eWatchOperation\x12\".sentinel.v1.WatchOperationRequest\x1a#.sentinel.v1.WatchOperationResponse0\x01\x12_\n" +
 	"\x10StartMaintenance\x12$.sentinel.v1.StartMaintenanceRequest\x1a%.sentinel.v1.StartMaintenanceResponse\x12Y\n" +
-	"\x0eEndMaintenance\x12\".sentinel.v1.EndMaintenanceRequest\x1a#.sentinel.v1.EndMaintenanceResponse\x12L\n" +
+	"\x0eEndMaintenance\x12\".sentinel.v1.EndMaintenanceRequest\x1a#.sentinel.v1.EndMaintenanceResponse\x12b\n" +
+	"\x11DiscardQuarantine\x12%.sentinel.v1.DiscardQuarantineRequest\x1a&.sentinel.v1.DiscardQuarantineResponse\x12L\n" +
 	"\tDrainHost\x12\x1d.sentinel.v1.DrainHostRequest\x1a\x1e.sentinel.v1.DrainHostResponse0\x01\x12P\n" +
 	"\vUndrainHost\x12\x1f.sentinel.v1.UndrainHostRequest\x1a .sentinel.v1.UndrainHostResponse\x12P\n" +
 	"\vPauseMaster\x12\x1f.sentinel.v1.PauseMasterRequest\x1a .sentinel.v1.PauseMasterResponse\x12S\n" +
@@ -4739,188 +4903,196 @@ func file_proto_sentinel_v1_admin_proto_rawDescGZIP() []byte {
 	return file_proto_sentinel_v1_admin_proto_rawDescData
 }
 
-var file_proto_sentinel_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_proto_sentinel_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_proto_sentinel_v1_admin_proto_goTypes = []any{
-	(*MonitorMasterRequest)(nil),     // 0: sentinel.v1.MonitorMasterRequest
-	(*MonitorMasterResponse)(nil),    // 1: sentinel.v1.MonitorMasterResponse
-	(*UpdateMasterRequest)(nil),      // 2: sentinel.v1.UpdateMasterRequest
-	(*UpdateMasterResponse)(nil),     // 3: sentinel.v1.UpdateMasterResponse
-	(*RemoveMasterRequest)(nil),      // 4: sentinel.v1.RemoveMasterRequest
-	(*RemoveMasterResponse)(nil),     // 5: sentinel.v1.RemoveMasterResponse
-	(*ResetMastersRequest)(nil),      // 6: sentinel.v1.ResetMastersRequest
-	(*ResetMastersResponse)(nil),     // 7: sentinel.v1.ResetMastersResponse
-	(*ForgetReplicaRequest)(nil),     // 8: sentinel.v1.ForgetReplicaRequest
-	(*ForgetReplicaResponse)(nil),    // 9: sentinel.v1.ForgetReplicaResponse
-	(*FailoverMasterRequest)(nil),    // 10: sentinel.v1.FailoverMasterRequest
-	(*FailoverMasterResponse)(nil),   // 11: sentinel.v1.FailoverMasterResponse
-	(*SwitchoverMasterRequest)(nil),  // 12: sentinel.v1.SwitchoverMasterRequest
-	(*SwitchoverMasterResponse)(nil), // 13: sentinel.v1.SwitchoverMasterResponse
-	(*WatchOperationRequest)(nil),    // 14: sentinel.v1.WatchOperationRequest
-	(*WatchOperationResponse)(nil),   // 15: sentinel.v1.WatchOperationResponse
-	(*StartMaintenanceRequest)(nil),  // 16: sentinel.v1.StartMaintenanceRequest
-	(*StartMaintenanceResponse)(nil), // 17: sentinel.v1.StartMaintenanceResponse
-	(*EndMaintenanceRequest)(nil),    // 18: sentinel.v1.EndMaintenanceRequest
-	(*EndMaintenanceResponse)(nil),   // 19: sentinel.v1.EndMaintenanceResponse
-	(*DrainHostRequest)(nil),         // 20: sentinel.v1.DrainHostRequest
-	(*DrainHostResponse)(nil),        // 21: sentinel.v1.DrainHostResponse
-	(*UndrainHostRequest)(nil),       // 22: sentinel.v1.UndrainHostRequest
-	(*UndrainHostResponse)(nil),      // 23: sentinel.v1.UndrainHostResponse
-	(*PauseMasterRequest)(nil),       // 24: sentinel.v1.PauseMasterRequest
-	(*PauseMasterResponse)(nil),      // 25: sentinel.v1.PauseMasterResponse
-	(*ResumeMasterRequest)(nil),      // 26: sentinel.v1.ResumeMasterRequest
-	(*ResumeMasterResponse)(nil),     // 27: sentinel.v1.ResumeMasterResponse
-	(*CheckQuorumRequest)(nil),       // 28: sentinel.v1.CheckQuorumRequest
-	(*CheckQuorumResponse)(nil),      // 29: sentinel.v1.CheckQuorumResponse
-	(*CheckFailoversRequest)(nil),    // 30: sentinel.v1.CheckFailoversRequest
-	(*CheckFailoversResponse)(nil),   // 31: sentinel.v1.CheckFailoversResponse
-	(*FailoverCheck)(nil),            // 32: sentinel.v1.FailoverCheck
-	(*ExplainMasterRequest)(nil),     // 33: sentinel.v1.ExplainMasterRequest
-	(*ExplainMasterResponse)(nil),    // 34: sentinel.v1.ExplainMasterResponse
-	(*Blocker)(nil),                  // 35: sentinel.v1.Blocker
-	(*ListFailoversRequest)(nil),     // 36: sentinel.v1.ListFailoversRequest
-	(*ListFailoversResponse)(nil),    // 37: sentinel.v1.ListFailoversResponse
-	(*MarkDrillRequest)(nil),         // 38: sentinel.v1.MarkDrillRequest
-	(*MarkDrillResponse)(nil),        // 39: sentinel.v1.MarkDrillResponse
-	(*Settings)(nil),                 // 40: sentinel.v1.Settings
-	(*GetSettingsRequest)(nil),       // 41: sentinel.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),      // 42: sentinel.v1.GetSettingsResponse
-	(*UpdateSettingsRequest)(nil),    // 43: sentinel.v1.UpdateSettingsRequest
-	(*UpdateSettingsResponse)(nil),   // 44: sentinel.v1.UpdateSettingsResponse
-	(*User)(nil),                     // 45: sentinel.v1.User
-	(*ListUsersRequest)(nil),         // 46: sentinel.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),        // 47: sentinel.v1.ListUsersResponse
-	(*SetUserRequest)(nil),           // 48: sentinel.v1.SetUserRequest
-	(*SetUserResponse)(nil),          // 49: sentinel.v1.SetUserResponse
-	(*RemoveUserRequest)(nil),        // 50: sentinel.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),       // 51: sentinel.v1.RemoveUserResponse
-	(*Proxy)(nil),                    // 52: sentinel.v1.Proxy
-	(*ListProxiesRequest)(nil),       // 53: sentinel.v1.ListProxiesRequest
-	(*ListProxiesResponse)(nil),      // 54: sentinel.v1.ListProxiesResponse
-	(*AddProxyRequest)(nil),          // 55: sentinel.v1.AddProxyRequest
-	(*AddProxyResponse)(nil),         // 56: sentinel.v1.AddProxyResponse
-	(*RemoveProxyRequest)(nil),       // 57: sentinel.v1.RemoveProxyRequest
-	(*RemoveProxyResponse)(nil),      // 58: sentinel.v1.RemoveProxyResponse
-	(*Address)(nil),                  // 59: sentinel.v1.Address
-	(*MasterOptions)(nil),            // 60: sentinel.v1.MasterOptions
-	(*timestamppb.Timestamp)(nil),    // 61: google.protobuf.Timestamp
-	(*Master)(nil),                   // 62: sentinel.v1.Master
-	(*fieldmaskpb.FieldMask)(nil),    // 63: google.protobuf.FieldMask
-	(*Failover)(nil),                 // 64: sentinel.v1.Failover
-	(Consistency)(0),                 // 65: sentinel.v1.Consistency
-	(*Candidate)(nil),                // 66: sentinel.v1.Candidate
-	(LossKind)(0),                    // 67: sentinel.v1.LossKind
+	(*MonitorMasterRequest)(nil),      // 0: sentinel.v1.MonitorMasterRequest
+	(*MonitorMasterResponse)(nil),     // 1: sentinel.v1.MonitorMasterResponse
+	(*UpdateMasterRequest)(nil),       // 2: sentinel.v1.UpdateMasterRequest
+	(*UpdateMasterResponse)(nil),      // 3: sentinel.v1.UpdateMasterResponse
+	(*RemoveMasterRequest)(nil),       // 4: sentinel.v1.RemoveMasterRequest
+	(*RemoveMasterResponse)(nil),      // 5: sentinel.v1.RemoveMasterResponse
+	(*ResetMastersRequest)(nil),       // 6: sentinel.v1.ResetMastersRequest
+	(*ResetMastersResponse)(nil),      // 7: sentinel.v1.ResetMastersResponse
+	(*ForgetReplicaRequest)(nil),      // 8: sentinel.v1.ForgetReplicaRequest
+	(*ForgetReplicaResponse)(nil),     // 9: sentinel.v1.ForgetReplicaResponse
+	(*FailoverMasterRequest)(nil),     // 10: sentinel.v1.FailoverMasterRequest
+	(*FailoverMasterResponse)(nil),    // 11: sentinel.v1.FailoverMasterResponse
+	(*SwitchoverMasterRequest)(nil),   // 12: sentinel.v1.SwitchoverMasterRequest
+	(*SwitchoverMasterResponse)(nil),  // 13: sentinel.v1.SwitchoverMasterResponse
+	(*WatchOperationRequest)(nil),     // 14: sentinel.v1.WatchOperationRequest
+	(*WatchOperationResponse)(nil),    // 15: sentinel.v1.WatchOperationResponse
+	(*StartMaintenanceRequest)(nil),   // 16: sentinel.v1.StartMaintenanceRequest
+	(*StartMaintenanceResponse)(nil),  // 17: sentinel.v1.StartMaintenanceResponse
+	(*EndMaintenanceRequest)(nil),     // 18: sentinel.v1.EndMaintenanceRequest
+	(*EndMaintenanceResponse)(nil),    // 19: sentinel.v1.EndMaintenanceResponse
+	(*DiscardQuarantineRequest)(nil),  // 20: sentinel.v1.DiscardQuarantineRequest
+	(*DiscardQuarantineResponse)(nil), // 21: sentinel.v1.DiscardQuarantineResponse
+	(*DrainHostRequest)(nil),          // 22: sentinel.v1.DrainHostRequest
+	(*DrainHostResponse)(nil),         // 23: sentinel.v1.DrainHostResponse
+	(*UndrainHostRequest)(nil),        // 24: sentinel.v1.UndrainHostRequest
+	(*UndrainHostResponse)(nil),       // 25: sentinel.v1.UndrainHostResponse
+	(*PauseMasterRequest)(nil),        // 26: sentinel.v1.PauseMasterRequest
+	(*PauseMasterResponse)(nil),       // 27: sentinel.v1.PauseMasterResponse
+	(*ResumeMasterRequest)(nil),       // 28: sentinel.v1.ResumeMasterRequest
+	(*ResumeMasterResponse)(nil),      // 29: sentinel.v1.ResumeMasterResponse
+	(*CheckQuorumRequest)(nil),        // 30: sentinel.v1.CheckQuorumRequest
+	(*CheckQuorumResponse)(nil),       // 31: sentinel.v1.CheckQuorumResponse
+	(*CheckFailoversRequest)(nil),     // 32: sentinel.v1.CheckFailoversRequest
+	(*CheckFailoversResponse)(nil),    // 33: sentinel.v1.CheckFailoversResponse
+	(*FailoverCheck)(nil),             // 34: sentinel.v1.FailoverCheck
+	(*ExplainMasterRequest)(nil),      // 35: sentinel.v1.ExplainMasterRequest
+	(*ExplainMasterResponse)(nil),     // 36: sentinel.v1.ExplainMasterResponse
+	(*Blocker)(nil),                   // 37: sentinel.v1.Blocker
+	(*ListFailoversRequest)(nil),      // 38: sentinel.v1.ListFailoversRequest
+	(*ListFailoversResponse)(nil),     // 39: sentinel.v1.ListFailoversResponse
+	(*MarkDrillRequest)(nil),          // 40: sentinel.v1.MarkDrillRequest
+	(*MarkDrillResponse)(nil),         // 41: sentinel.v1.MarkDrillResponse
+	(*Settings)(nil),                  // 42: sentinel.v1.Settings
+	(*GetSettingsRequest)(nil),        // 43: sentinel.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),       // 44: sentinel.v1.GetSettingsResponse
+	(*UpdateSettingsRequest)(nil),     // 45: sentinel.v1.UpdateSettingsRequest
+	(*UpdateSettingsResponse)(nil),    // 46: sentinel.v1.UpdateSettingsResponse
+	(*User)(nil),                      // 47: sentinel.v1.User
+	(*ListUsersRequest)(nil),          // 48: sentinel.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),         // 49: sentinel.v1.ListUsersResponse
+	(*SetUserRequest)(nil),            // 50: sentinel.v1.SetUserRequest
+	(*SetUserResponse)(nil),           // 51: sentinel.v1.SetUserResponse
+	(*RemoveUserRequest)(nil),         // 52: sentinel.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),        // 53: sentinel.v1.RemoveUserResponse
+	(*Proxy)(nil),                     // 54: sentinel.v1.Proxy
+	(*ListProxiesRequest)(nil),        // 55: sentinel.v1.ListProxiesRequest
+	(*ListProxiesResponse)(nil),       // 56: sentinel.v1.ListProxiesResponse
+	(*AddProxyRequest)(nil),           // 57: sentinel.v1.AddProxyRequest
+	(*AddProxyResponse)(nil),          // 58: sentinel.v1.AddProxyResponse
+	(*RemoveProxyRequest)(nil),        // 59: sentinel.v1.RemoveProxyRequest
+	(*RemoveProxyResponse)(nil),       // 60: sentinel.v1.RemoveProxyResponse
+	(*Address)(nil),                   // 61: sentinel.v1.Address
+	(*MasterOptions)(nil),             // 62: sentinel.v1.MasterOptions
+	(*timestamppb.Timestamp)(nil),     // 63: google.protobuf.Timestamp
+	(*Master)(nil),                    // 64: sentinel.v1.Master
+	(*fieldmaskpb.FieldMask)(nil),     // 65: google.protobuf.FieldMask
+	(*Quarantine)(nil),                // 66: sentinel.v1.Quarantine
+	(*Failover)(nil),                  // 67: sentinel.v1.Failover
+	(Consistency)(0),                  // 68: sentinel.v1.Consistency
+	(*Candidate)(nil),                 // 69: sentinel.v1.Candidate
+	(LossKind)(0),                     // 70: sentinel.v1.LossKind
 }
 var file_proto_sentinel_v1_admin_proto_depIdxs = []int32{
-	59, // 0: sentinel.v1.MonitorMasterRequest.address:type_name -> sentinel.v1.Address
-	60, // 1: sentinel.v1.MonitorMasterRequest.options:type_name -> sentinel.v1.MasterOptions
-	59, // 2: sentinel.v1.MonitorMasterRequest.replicas:type_name -> sentinel.v1.Address
-	61, // 3: sentinel.v1.MonitorMasterRequest.paused_until:type_name -> google.protobuf.Timestamp
-	62, // 4: sentinel.v1.MonitorMasterResponse.master:type_name -> sentinel.v1.Master
-	60, // 5: sentinel.v1.UpdateMasterRequest.options:type_name -> sentinel.v1.MasterOptions
-	63, // 6: sentinel.v1.UpdateMasterRequest.update_mask:type_name -> google.protobuf.FieldMask
-	62, // 7: sentinel.v1.UpdateMasterResponse.master:type_name -> sentinel.v1.Master
-	59, // 8: sentinel.v1.ForgetReplicaRequest.address:type_name -> sentinel.v1.Address
-	62, // 9: sentinel.v1.ForgetReplicaResponse.master:type_name -> sentinel.v1.Master
-	59, // 10: sentinel.v1.FailoverMasterRequest.to:type_name -> sentinel.v1.Address
-	64, // 11: sentinel.v1.FailoverMasterResponse.failover:type_name -> sentinel.v1.Failover
-	59, // 12: sentinel.v1.SwitchoverMasterRequest.to:type_name -> sentinel.v1.Address
-	64, // 13: sentinel.v1.SwitchoverMasterResponse.failover:type_name -> sentinel.v1.Failover
-	64, // 14: sentinel.v1.WatchOperationResponse.failover:type_name -> sentinel.v1.Failover
-	59, // 15: sentinel.v1.StartMaintenanceRequest.instance:type_name -> sentinel.v1.Address
-	62, // 16: sentinel.v1.StartMaintenanceResponse.master:type_name -> sentinel.v1.Master
-	59, // 17: sentinel.v1.EndMaintenanceRequest.instance:type_name -> sentinel.v1.Address
-	62, // 18: sentinel.v1.EndMaintenanceResponse.master:type_name -> sentinel.v1.Master
-	59, // 19: sentinel.v1.DrainHostResponse.instance:type_name -> sentinel.v1.Address
-	64, // 20: sentinel.v1.DrainHostResponse.switchover:type_name -> sentinel.v1.Failover
-	59, // 21: sentinel.v1.UndrainHostResponse.instances:type_name -> sentinel.v1.Address
-	62, // 22: sentinel.v1.PauseMasterResponse.master:type_name -> sentinel.v1.Master
-	59, // 23: sentinel.v1.ResumeMasterRequest.adopt:type_name -> sentinel.v1.Address
-	62, // 24: sentinel.v1.ResumeMasterResponse.master:type_name -> sentinel.v1.Master
-	65, // 25: sentinel.v1.CheckQuorumRequest.consistency:type_name -> sentinel.v1.Consistency
-	35, // 26: sentinel.v1.CheckQuorumResponse.blockers:type_name -> sentinel.v1.Blocker
-	65, // 27: sentinel.v1.CheckFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
-	32, // 28: sentinel.v1.CheckFailoversResponse.masters:type_name -> sentinel.v1.FailoverCheck
-	35, // 29: sentinel.v1.FailoverCheck.blockers:type_name -> sentinel.v1.Blocker
-	35, // 30: sentinel.v1.FailoverCheck.warnings:type_name -> sentinel.v1.Blocker
-	65, // 31: sentinel.v1.ExplainMasterRequest.consistency:type_name -> sentinel.v1.Consistency
-	59, // 32: sentinel.v1.ExplainMasterResponse.winner:type_name -> sentinel.v1.Address
-	66, // 33: sentinel.v1.ExplainMasterResponse.candidates:type_name -> sentinel.v1.Candidate
-	35, // 34: sentinel.v1.ExplainMasterResponse.failover_blockers:type_name -> sentinel.v1.Blocker
-	35, // 35: sentinel.v1.ExplainMasterResponse.switchover_blockers:type_name -> sentinel.v1.Blocker
-	67, // 36: sentinel.v1.ExplainMasterResponse.predicted_loss_kind:type_name -> sentinel.v1.LossKind
-	59, // 37: sentinel.v1.ExplainMasterResponse.planned_winner:type_name -> sentinel.v1.Address
-	66, // 38: sentinel.v1.ExplainMasterResponse.planned_candidates:type_name -> sentinel.v1.Candidate
-	35, // 39: sentinel.v1.ExplainMasterResponse.warnings:type_name -> sentinel.v1.Blocker
-	59, // 40: sentinel.v1.ExplainMasterResponse.writes_need:type_name -> sentinel.v1.Address
-	65, // 41: sentinel.v1.ListFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
-	64, // 42: sentinel.v1.ListFailoversResponse.failovers:type_name -> sentinel.v1.Failover
-	65, // 43: sentinel.v1.GetSettingsRequest.consistency:type_name -> sentinel.v1.Consistency
-	40, // 44: sentinel.v1.GetSettingsResponse.settings:type_name -> sentinel.v1.Settings
-	40, // 45: sentinel.v1.UpdateSettingsRequest.settings:type_name -> sentinel.v1.Settings
-	40, // 46: sentinel.v1.UpdateSettingsResponse.settings:type_name -> sentinel.v1.Settings
-	45, // 47: sentinel.v1.ListUsersResponse.users:type_name -> sentinel.v1.User
-	45, // 48: sentinel.v1.SetUserResponse.user:type_name -> sentinel.v1.User
-	52, // 49: sentinel.v1.ListProxiesResponse.proxies:type_name -> sentinel.v1.Proxy
-	52, // 50: sentinel.v1.AddProxyRequest.proxy:type_name -> sentinel.v1.Proxy
-	0,  // 51: sentinel.v1.AdminService.MonitorMaster:input_type -> sentinel.v1.MonitorMasterRequest
-	2,  // 52: sentinel.v1.AdminService.UpdateMaster:input_type -> sentinel.v1.UpdateMasterRequest
-	4,  // 53: sentinel.v1.AdminService.RemoveMaster:input_type -> sentinel.v1.RemoveMasterRequest
-	6,  // 54: sentinel.v1.AdminService.ResetMasters:input_type -> sentinel.v1.ResetMastersRequest
-	8,  // 55: sentinel.v1.AdminService.ForgetReplica:input_type -> sentinel.v1.ForgetReplicaRequest
-	10, // 56: sentinel.v1.AdminService.FailoverMaster:input_type -> sentinel.v1.FailoverMasterRequest
-	12, // 57: sentinel.v1.AdminService.SwitchoverMaster:input_type -> sentinel.v1.SwitchoverMasterRequest
-	14, // 58: sentinel.v1.AdminService.WatchOperation:input_type -> sentinel.v1.WatchOperationRequest
-	16, // 59: sentinel.v1.AdminService.StartMaintenance:input_type -> sentinel.v1.StartMaintenanceRequest
-	18, // 60: sentinel.v1.AdminService.EndMaintenance:input_type -> sentinel.v1.EndMaintenanceRequest
-	20, // 61: sentinel.v1.AdminService.DrainHost:input_type -> sentinel.v1.DrainHostRequest
-	22, // 62: sentinel.v1.AdminService.UndrainHost:input_type -> sentinel.v1.UndrainHostRequest
-	24, // 63: sentinel.v1.AdminService.PauseMaster:input_type -> sentinel.v1.PauseMasterRequest
-	26, // 64: sentinel.v1.AdminService.ResumeMaster:input_type -> sentinel.v1.ResumeMasterRequest
-	28, // 65: sentinel.v1.AdminService.CheckQuorum:input_type -> sentinel.v1.CheckQuorumRequest
-	33, // 66: sentinel.v1.AdminService.ExplainMaster:input_type -> sentinel.v1.ExplainMasterRequest
-	30, // 67: sentinel.v1.AdminService.CheckFailovers:input_type -> sentinel.v1.CheckFailoversRequest
-	36, // 68: sentinel.v1.AdminService.ListFailovers:input_type -> sentinel.v1.ListFailoversRequest
-	38, // 69: sentinel.v1.AdminService.MarkDrill:input_type -> sentinel.v1.MarkDrillRequest
-	41, // 70: sentinel.v1.AdminService.GetSettings:input_type -> sentinel.v1.GetSettingsRequest
-	43, // 71: sentinel.v1.AdminService.UpdateSettings:input_type -> sentinel.v1.UpdateSettingsRequest
-	46, // 72: sentinel.v1.AdminService.ListUsers:input_type -> sentinel.v1.ListUsersRequest
-	48, // 73: sentinel.v1.AdminService.SetUser:input_type -> sentinel.v1.SetUserRequest
-	50, // 74: sentinel.v1.AdminService.RemoveUser:input_type -> sentinel.v1.RemoveUserRequest
-	53, // 75: sentinel.v1.AdminService.ListProxies:input_type -> sentinel.v1.ListProxiesRequest
-	55, // 76: sentinel.v1.AdminService.AddProxy:input_type -> sentinel.v1.AddProxyRequest
-	57, // 77: sentinel.v1.AdminService.RemoveProxy:input_type -> sentinel.v1.RemoveProxyRequest
-	1,  // 78: sentinel.v1.AdminService.MonitorMaster:output_type -> sentinel.v1.MonitorMasterResponse
-	3,  // 79: sentinel.v1.AdminService.UpdateMaster:output_type -> sentinel.v1.UpdateMasterResponse
-	5,  // 80: sentinel.v1.AdminService.RemoveMaster:output_type -> sentinel.v1.RemoveMasterResponse
-	7,  // 81: sentinel.v1.AdminService.ResetMasters:output_type -> sentinel.v1.ResetMastersResponse
-	9,  // 82: sentinel.v1.AdminService.ForgetReplica:output_type -> sentinel.v1.ForgetReplicaResponse
-	11, // 83: sentinel.v1.AdminService.FailoverMaster:output_type -> sentinel.v1.FailoverMasterResponse
-	13, // 84: sentinel.v1.AdminService.SwitchoverMaster:output_type -> sentinel.v1.SwitchoverMasterResponse
-	15, // 85: sentinel.v1.AdminService.WatchOperation:output_type -> sentinel.v1.WatchOperationResponse
-	17, // 86: sentinel.v1.AdminService.StartMaintenance:output_type -> sentinel.v1.StartMaintenanceResponse
-	19, // 87: sentinel.v1.AdminService.EndMaintenance:output_type -> sentinel.v1.EndMaintenanceResponse
-	21, // 88: sentinel.v1.AdminService.DrainHost:output_type -> sentinel.v1.DrainHostResponse
-	23, // 89: sentinel.v1.AdminService.UndrainHost:output_type -> sentinel.v1.UndrainHostResponse
-	25, // 90: sentinel.v1.AdminService.PauseMaster:output_type -> sentinel.v1.PauseMasterResponse
-	27, // 91: sentinel.v1.AdminService.ResumeMaster:output_type -> sentinel.v1.ResumeMasterResponse
-	29, // 92: sentinel.v1.AdminService.CheckQuorum:output_type -> sentinel.v1.CheckQuorumResponse
-	34, // 93: sentinel.v1.AdminService.ExplainMaster:output_type -> sentinel.v1.ExplainMasterResponse
-	31, // 94: sentinel.v1.AdminService.CheckFailovers:output_type -> sentinel.v1.CheckFailoversResponse
-	37, // 95: sentinel.v1.AdminService.ListFailovers:output_type -> sentinel.v1.ListFailoversResponse
-	39, // 96: sentinel.v1.AdminService.MarkDrill:output_type -> sentinel.v1.MarkDrillResponse
-	42, // 97: sentinel.v1.AdminService.GetSettings:output_type -> sentinel.v1.GetSettingsResponse
-	44, // 98: sentinel.v1.AdminService.UpdateSettings:output_type -> sentinel.v1.UpdateSettingsResponse
-	47, // 99: sentinel.v1.AdminService.ListUsers:output_type -> sentinel.v1.ListUsersResponse
-	49, // 100: sentinel.v1.AdminService.SetUser:output_type -> sentinel.v1.SetUserResponse
-	51, // 101: sentinel.v1.AdminService.RemoveUser:output_type -> sentinel.v1.RemoveUserResponse
-	54, // 102: sentinel.v1.AdminService.ListProxies:output_type -> sentinel.v1.ListProxiesResponse
-	56, // 103: sentinel.v1.AdminService.AddProxy:output_type -> sentinel.v1.AddProxyResponse
-	58, // 104: sentinel.v1.AdminService.RemoveProxy:output_type -> sentinel.v1.RemoveProxyResponse
-	78, // [78:105] is the sub-list for method output_type
-	51, // [51:78] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	61, // 0: sentinel.v1.MonitorMasterRequest.address:type_name -> sentinel.v1.Address
+	62, // 1: sentinel.v1.MonitorMasterRequest.options:type_name -> sentinel.v1.MasterOptions
+	61, // 2: sentinel.v1.MonitorMasterRequest.replicas:type_name -> sentinel.v1.Address
+	63, // 3: sentinel.v1.MonitorMasterRequest.paused_until:type_name -> google.protobuf.Timestamp
+	64, // 4: sentinel.v1.MonitorMasterResponse.master:type_name -> sentinel.v1.Master
+	62, // 5: sentinel.v1.UpdateMasterRequest.options:type_name -> sentinel.v1.MasterOptions
+	65, // 6: sentinel.v1.UpdateMasterRequest.update_mask:type_name -> google.protobuf.FieldMask
+	64, // 7: sentinel.v1.UpdateMasterResponse.master:type_name -> sentinel.v1.Master
+	61, // 8: sentinel.v1.ForgetReplicaRequest.address:type_name -> sentinel.v1.Address
+	64, // 9: sentinel.v1.ForgetReplicaResponse.master:type_name -> sentinel.v1.Master
+	66, // 10: sentinel.v1.ForgetReplicaResponse.quarantine:type_name -> sentinel.v1.Quarantine
+	61, // 11: sentinel.v1.FailoverMasterRequest.to:type_name -> sentinel.v1.Address
+	67, // 12: sentinel.v1.FailoverMasterResponse.failover:type_name -> sentinel.v1.Failover
+	61, // 13: sentinel.v1.SwitchoverMasterRequest.to:type_name -> sentinel.v1.Address
+	67, // 14: sentinel.v1.SwitchoverMasterResponse.failover:type_name -> sentinel.v1.Failover
+	67, // 15: sentinel.v1.WatchOperationResponse.failover:type_name -> sentinel.v1.Failover
+	61, // 16: sentinel.v1.StartMaintenanceRequest.instance:type_name -> sentinel.v1.Address
+	64, // 17: sentinel.v1.StartMaintenanceResponse.master:type_name -> sentinel.v1.Master
+	61, // 18: sentinel.v1.EndMaintenanceRequest.instance:type_name -> sentinel.v1.Address
+	64, // 19: sentinel.v1.EndMaintenanceResponse.master:type_name -> sentinel.v1.Master
+	61, // 20: sentinel.v1.DiscardQuarantineRequest.instance:type_name -> sentinel.v1.Address
+	64, // 21: sentinel.v1.DiscardQuarantineResponse.master:type_name -> sentinel.v1.Master
+	61, // 22: sentinel.v1.DrainHostResponse.instance:type_name -> sentinel.v1.Address
+	67, // 23: sentinel.v1.DrainHostResponse.switchover:type_name -> sentinel.v1.Failover
+	61, // 24: sentinel.v1.UndrainHostResponse.instances:type_name -> sentinel.v1.Address
+	64, // 25: sentinel.v1.PauseMasterResponse.master:type_name -> sentinel.v1.Master
+	61, // 26: sentinel.v1.ResumeMasterRequest.adopt:type_name -> sentinel.v1.Address
+	64, // 27: sentinel.v1.ResumeMasterResponse.master:type_name -> sentinel.v1.Master
+	68, // 28: sentinel.v1.CheckQuorumRequest.consistency:type_name -> sentinel.v1.Consistency
+	37, // 29: sentinel.v1.CheckQuorumResponse.blockers:type_name -> sentinel.v1.Blocker
+	68, // 30: sentinel.v1.CheckFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
+	34, // 31: sentinel.v1.CheckFailoversResponse.masters:type_name -> sentinel.v1.FailoverCheck
+	37, // 32: sentinel.v1.FailoverCheck.blockers:type_name -> sentinel.v1.Blocker
+	37, // 33: sentinel.v1.FailoverCheck.warnings:type_name -> sentinel.v1.Blocker
+	68, // 34: sentinel.v1.ExplainMasterRequest.consistency:type_name -> sentinel.v1.Consistency
+	61, // 35: sentinel.v1.ExplainMasterResponse.winner:type_name -> sentinel.v1.Address
+	69, // 36: sentinel.v1.ExplainMasterResponse.candidates:type_name -> sentinel.v1.Candidate
+	37, // 37: sentinel.v1.ExplainMasterResponse.failover_blockers:type_name -> sentinel.v1.Blocker
+	37, // 38: sentinel.v1.ExplainMasterResponse.switchover_blockers:type_name -> sentinel.v1.Blocker
+	70, // 39: sentinel.v1.ExplainMasterResponse.predicted_loss_kind:type_name -> sentinel.v1.LossKind
+	61, // 40: sentinel.v1.ExplainMasterResponse.planned_winner:type_name -> sentinel.v1.Address
+	69, // 41: sentinel.v1.ExplainMasterResponse.planned_candidates:type_name -> sentinel.v1.Candidate
+	37, // 42: sentinel.v1.ExplainMasterResponse.warnings:type_name -> sentinel.v1.Blocker
+	61, // 43: sentinel.v1.ExplainMasterResponse.writes_need:type_name -> sentinel.v1.Address
+	68, // 44: sentinel.v1.ListFailoversRequest.consistency:type_name -> sentinel.v1.Consistency
+	67, // 45: sentinel.v1.ListFailoversResponse.failovers:type_name -> sentinel.v1.Failover
+	68, // 46: sentinel.v1.GetSettingsRequest.consistency:type_name -> sentinel.v1.Consistency
+	42, // 47: sentinel.v1.GetSettingsResponse.settings:type_name -> sentinel.v1.Settings
+	42, // 48: sentinel.v1.UpdateSettingsRequest.settings:type_name -> sentinel.v1.Settings
+	42, // 49: sentinel.v1.UpdateSettingsResponse.settings:type_name -> sentinel.v1.Settings
+	47, // 50: sentinel.v1.ListUsersResponse.users:type_name -> sentinel.v1.User
+	47, // 51: sentinel.v1.SetUserResponse.user:type_name -> sentinel.v1.User
+	54, // 52: sentinel.v1.ListProxiesResponse.proxies:type_name -> sentinel.v1.Proxy
+	54, // 53: sentinel.v1.AddProxyRequest.proxy:type_name -> sentinel.v1.Proxy
+	0,  // 54: sentinel.v1.AdminService.MonitorMaster:input_type -> sentinel.v1.MonitorMasterRequest
+	2,  // 55: sentinel.v1.AdminService.UpdateMaster:input_type -> sentinel.v1.UpdateMasterRequest
+	4,  // 56: sentinel.v1.AdminService.RemoveMaster:input_type -> sentinel.v1.RemoveMasterRequest
+	6,  // 57: sentinel.v1.AdminService.ResetMasters:input_type -> sentinel.v1.ResetMastersRequest
+	8,  // 58: sentinel.v1.AdminService.ForgetReplica:input_type -> sentinel.v1.ForgetReplicaRequest
+	10, // 59: sentinel.v1.AdminService.FailoverMaster:input_type -> sentinel.v1.FailoverMasterRequest
+	12, // 60: sentinel.v1.AdminService.SwitchoverMaster:input_type -> sentinel.v1.SwitchoverMasterRequest
+	14, // 61: sentinel.v1.AdminService.WatchOperation:input_type -> sentinel.v1.WatchOperationRequest
+	16, // 62: sentinel.v1.AdminService.StartMaintenance:input_type -> sentinel.v1.StartMaintenanceRequest
+	18, // 63: sentinel.v1.AdminService.EndMaintenance:input_type -> sentinel.v1.EndMaintenanceRequest
+	20, // 64: sentinel.v1.AdminService.DiscardQuarantine:input_type -> sentinel.v1.DiscardQuarantineRequest
+	22, // 65: sentinel.v1.AdminService.DrainHost:input_type -> sentinel.v1.DrainHostRequest
+	24, // 66: sentinel.v1.AdminService.UndrainHost:input_type -> sentinel.v1.UndrainHostRequest
+	26, // 67: sentinel.v1.AdminService.PauseMaster:input_type -> sentinel.v1.PauseMasterRequest
+	28, // 68: sentinel.v1.AdminService.ResumeMaster:input_type -> sentinel.v1.ResumeMasterRequest
+	30, // 69: sentinel.v1.AdminService.CheckQuorum:input_type -> sentinel.v1.CheckQuorumRequest
+	35, // 70: sentinel.v1.AdminService.ExplainMaster:input_type -> sentinel.v1.ExplainMasterRequest
+	32, // 71: sentinel.v1.AdminService.CheckFailovers:input_type -> sentinel.v1.CheckFailoversRequest
+	38, // 72: sentinel.v1.AdminService.ListFailovers:input_type -> sentinel.v1.ListFailoversRequest
+	40, // 73: sentinel.v1.AdminService.MarkDrill:input_type -> sentinel.v1.MarkDrillRequest
+	43, // 74: sentinel.v1.AdminService.GetSettings:input_type -> sentinel.v1.GetSettingsRequest
+	45, // 75: sentinel.v1.AdminService.UpdateSettings:input_type -> sentinel.v1.UpdateSettingsRequest
+	48, // 76: sentinel.v1.AdminService.ListUsers:input_type -> sentinel.v1.ListUsersRequest
+	50, // 77: sentinel.v1.AdminService.SetUser:input_type -> sentinel.v1.SetUserRequest
+	52, // 78: sentinel.v1.AdminService.RemoveUser:input_type -> sentinel.v1.RemoveUserRequest
+	55, // 79: sentinel.v1.AdminService.ListProxies:input_type -> sentinel.v1.ListProxiesRequest
+	57, // 80: sentinel.v1.AdminService.AddProxy:input_type -> sentinel.v1.AddProxyRequest
+	59, // 81: sentinel.v1.AdminService.RemoveProxy:input_type -> sentinel.v1.RemoveProxyRequest
+	1,  // 82: sentinel.v1.AdminService.MonitorMaster:output_type -> sentinel.v1.MonitorMasterResponse
+	3,  // 83: sentinel.v1.AdminService.UpdateMaster:output_type -> sentinel.v1.UpdateMasterResponse
+	5,  // 84: sentinel.v1.AdminService.RemoveMaster:output_type -> sentinel.v1.RemoveMasterResponse
+	7,  // 85: sentinel.v1.AdminService.ResetMasters:output_type -> sentinel.v1.ResetMastersResponse
+	9,  // 86: sentinel.v1.AdminService.ForgetReplica:output_type -> sentinel.v1.ForgetReplicaResponse
+	11, // 87: sentinel.v1.AdminService.FailoverMaster:output_type -> sentinel.v1.FailoverMasterResponse
+	13, // 88: sentinel.v1.AdminService.SwitchoverMaster:output_type -> sentinel.v1.SwitchoverMasterResponse
+	15, // 89: sentinel.v1.AdminService.WatchOperation:output_type -> sentinel.v1.WatchOperationResponse
+	17, // 90: sentinel.v1.AdminService.StartMaintenance:output_type -> sentinel.v1.StartMaintenanceResponse
+	19, // 91: sentinel.v1.AdminService.EndMaintenance:output_type -> sentinel.v1.EndMaintenanceResponse
+	21, // 92: sentinel.v1.AdminService.DiscardQuarantine:output_type -> sentinel.v1.DiscardQuarantineResponse
+	23, // 93: sentinel.v1.AdminService.DrainHost:output_type -> sentinel.v1.DrainHostResponse
+	25, // 94: sentinel.v1.AdminService.UndrainHost:output_type -> sentinel.v1.UndrainHostResponse
+	27, // 95: sentinel.v1.AdminService.PauseMaster:output_type -> sentinel.v1.PauseMasterResponse
+	29, // 96: sentinel.v1.AdminService.ResumeMaster:output_type -> sentinel.v1.ResumeMasterResponse
+	31, // 97: sentinel.v1.AdminService.CheckQuorum:output_type -> sentinel.v1.CheckQuorumResponse
+	36, // 98: sentinel.v1.AdminService.ExplainMaster:output_type -> sentinel.v1.ExplainMasterResponse
+	33, // 99: sentinel.v1.AdminService.CheckFailovers:output_type -> sentinel.v1.CheckFailoversResponse
+	39, // 100: sentinel.v1.AdminService.ListFailovers:output_type -> sentinel.v1.ListFailoversResponse
+	41, // 101: sentinel.v1.AdminService.MarkDrill:output_type -> sentinel.v1.MarkDrillResponse
+	44, // 102: sentinel.v1.AdminService.GetSettings:output_type -> sentinel.v1.GetSettingsResponse
+	46, // 103: sentinel.v1.AdminService.UpdateSettings:output_type -> sentinel.v1.UpdateSettingsResponse
+	49, // 104: sentinel.v1.AdminService.ListUsers:output_type -> sentinel.v1.ListUsersResponse
+	51, // 105: sentinel.v1.AdminService.SetUser:output_type -> sentinel.v1.SetUserResponse
+	53, // 106: sentinel.v1.AdminService.RemoveUser:output_type -> sentinel.v1.RemoveUserResponse
+	56, // 107: sentinel.v1.AdminService.ListProxies:output_type -> sentinel.v1.ListProxiesResponse
+	58, // 108: sentinel.v1.AdminService.AddProxy:output_type -> sentinel.v1.AddProxyResponse
+	60, // 109: sentinel.v1.AdminService.RemoveProxy:output_type -> sentinel.v1.RemoveProxyResponse
+	82, // [82:110] is the sub-list for method output_type
+	54, // [54:82] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_admin_proto_init() }
@@ -4931,16 +5103,16 @@ func file_proto_sentinel_v1_admin_proto_init() {
 	file_proto_sentinel_v1_common_proto_init()
 	file_proto_sentinel_v1_failover_proto_init()
 	file_proto_sentinel_v1_master_proto_init()
-	file_proto_sentinel_v1_admin_proto_msgTypes[22].OneofWrappers = []any{}
-	file_proto_sentinel_v1_admin_proto_msgTypes[34].OneofWrappers = []any{}
-	file_proto_sentinel_v1_admin_proto_msgTypes[40].OneofWrappers = []any{}
+	file_proto_sentinel_v1_admin_proto_msgTypes[24].OneofWrappers = []any{}
+	file_proto_sentinel_v1_admin_proto_msgTypes[36].OneofWrappers = []any{}
+	file_proto_sentinel_v1_admin_proto_msgTypes[42].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sentinel_v1_admin_proto_rawDesc), len(file_proto_sentinel_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   59,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

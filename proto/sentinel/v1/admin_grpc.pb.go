@@ -19,33 +19,34 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	AdminService_MonitorMaster_FullMethodName    = "/sentinel.v1.AdminService/MonitorMaster"
-	AdminService_UpdateMaster_FullMethodName     = "/sentinel.v1.AdminService/UpdateMaster"
-	AdminService_RemoveMaster_FullMethodName     = "/sentinel.v1.AdminService/RemoveMaster"
-	AdminService_ResetMasters_FullMethodName     = "/sentinel.v1.AdminService/ResetMasters"
-	AdminService_ForgetReplica_FullMethodName    = "/sentinel.v1.AdminService/ForgetReplica"
-	AdminService_FailoverMaster_FullMethodName   = "/sentinel.v1.AdminService/FailoverMaster"
-	AdminService_SwitchoverMaster_FullMethodName = "/sentinel.v1.AdminService/SwitchoverMaster"
-	AdminService_WatchOperation_FullMethodName   = "/sentinel.v1.AdminService/WatchOperation"
-	AdminService_StartMaintenance_FullMethodName = "/sentinel.v1.AdminService/StartMaintenance"
-	AdminService_EndMaintenance_FullMethodName   = "/sentinel.v1.AdminService/EndMaintenance"
-	AdminService_DrainHost_FullMethodName        = "/sentinel.v1.AdminService/DrainHost"
-	AdminService_UndrainHost_FullMethodName      = "/sentinel.v1.AdminService/UndrainHost"
-	AdminService_PauseMaster_FullMethodName      = "/sentinel.v1.AdminService/PauseMaster"
-	AdminService_ResumeMaster_FullMethodName     = "/sentinel.v1.AdminService/ResumeMaster"
-	AdminService_CheckQuorum_FullMethodName      = "/sentinel.v1.AdminService/CheckQuorum"
-	AdminService_ExplainMaster_FullMethodName    = "/sentinel.v1.AdminService/ExplainMaster"
-	AdminService_CheckFailovers_FullMethodName   = "/sentinel.v1.AdminService/CheckFailovers"
-	AdminService_ListFailovers_FullMethodName    = "/sentinel.v1.AdminService/ListFailovers"
-	AdminService_MarkDrill_FullMethodName        = "/sentinel.v1.AdminService/MarkDrill"
-	AdminService_GetSettings_FullMethodName      = "/sentinel.v1.AdminService/GetSettings"
-	AdminService_UpdateSettings_FullMethodName   = "/sentinel.v1.AdminService/UpdateSettings"
-	AdminService_ListUsers_FullMethodName        = "/sentinel.v1.AdminService/ListUsers"
-	AdminService_SetUser_FullMethodName          = "/sentinel.v1.AdminService/SetUser"
-	AdminService_RemoveUser_FullMethodName       = "/sentinel.v1.AdminService/RemoveUser"
-	AdminService_ListProxies_FullMethodName      = "/sentinel.v1.AdminService/ListProxies"
-	AdminService_AddProxy_FullMethodName         = "/sentinel.v1.AdminService/AddProxy"
-	AdminService_RemoveProxy_FullMethodName      = "/sentinel.v1.AdminService/RemoveProxy"
+	AdminService_MonitorMaster_FullMethodName     = "/sentinel.v1.AdminService/MonitorMaster"
+	AdminService_UpdateMaster_FullMethodName      = "/sentinel.v1.AdminService/UpdateMaster"
+	AdminService_RemoveMaster_FullMethodName      = "/sentinel.v1.AdminService/RemoveMaster"
+	AdminService_ResetMasters_FullMethodName      = "/sentinel.v1.AdminService/ResetMasters"
+	AdminService_ForgetReplica_FullMethodName     = "/sentinel.v1.AdminService/ForgetReplica"
+	AdminService_FailoverMaster_FullMethodName    = "/sentinel.v1.AdminService/FailoverMaster"
+	AdminService_SwitchoverMaster_FullMethodName  = "/sentinel.v1.AdminService/SwitchoverMaster"
+	AdminService_WatchOperation_FullMethodName    = "/sentinel.v1.AdminService/WatchOperation"
+	AdminService_StartMaintenance_FullMethodName  = "/sentinel.v1.AdminService/StartMaintenance"
+	AdminService_EndMaintenance_FullMethodName    = "/sentinel.v1.AdminService/EndMaintenance"
+	AdminService_DiscardQuarantine_FullMethodName = "/sentinel.v1.AdminService/DiscardQuarantine"
+	AdminService_DrainHost_FullMethodName         = "/sentinel.v1.AdminService/DrainHost"
+	AdminService_UndrainHost_FullMethodName       = "/sentinel.v1.AdminService/UndrainHost"
+	AdminService_PauseMaster_FullMethodName       = "/sentinel.v1.AdminService/PauseMaster"
+	AdminService_ResumeMaster_FullMethodName      = "/sentinel.v1.AdminService/ResumeMaster"
+	AdminService_CheckQuorum_FullMethodName       = "/sentinel.v1.AdminService/CheckQuorum"
+	AdminService_ExplainMaster_FullMethodName     = "/sentinel.v1.AdminService/ExplainMaster"
+	AdminService_CheckFailovers_FullMethodName    = "/sentinel.v1.AdminService/CheckFailovers"
+	AdminService_ListFailovers_FullMethodName     = "/sentinel.v1.AdminService/ListFailovers"
+	AdminService_MarkDrill_FullMethodName         = "/sentinel.v1.AdminService/MarkDrill"
+	AdminService_GetSettings_FullMethodName       = "/sentinel.v1.AdminService/GetSettings"
+	AdminService_UpdateSettings_FullMethodName    = "/sentinel.v1.AdminService/UpdateSettings"
+	AdminService_ListUsers_FullMethodName         = "/sentinel.v1.AdminService/ListUsers"
+	AdminService_SetUser_FullMethodName           = "/sentinel.v1.AdminService/SetUser"
+	AdminService_RemoveUser_FullMethodName        = "/sentinel.v1.AdminService/RemoveUser"
+	AdminService_ListProxies_FullMethodName       = "/sentinel.v1.AdminService/ListProxies"
+	AdminService_AddProxy_FullMethodName          = "/sentinel.v1.AdminService/AddProxy"
+	AdminService_RemoveProxy_FullMethodName       = "/sentinel.v1.AdminService/RemoveProxy"
 )
 
 // AdminServiceClient is the client API for AdminService service.
@@ -78,6 +79,9 @@ type AdminServiceClient interface {
 	StartMaintenance(ctx context.Context, in *StartMaintenanceRequest, opts ...grpc.CallOption) (*StartMaintenanceResponse, error)
 	// EndMaintenance ends the maintenance of an instance.
 	EndMaintenance(ctx context.Context, in *EndMaintenanceRequest, opts ...grpc.CallOption) (*EndMaintenanceResponse, error)
+	// DiscardQuarantine ends the quarantine of an instance. The leader then resyncs the instance from the master, which deletes the data
+	// that only the instance has. The call is refused if the instance is not quarantined, or if the master is down.
+	DiscardQuarantine(ctx context.Context, in *DiscardQuarantineRequest, opts ...grpc.CallOption) (*DiscardQuarantineResponse, error)
 	// DrainHost moves all masters away from a host by switchovers, and puts its instances into maintenance. It answers with the
 	// result of each instance.
 	DrainHost(ctx context.Context, in *DrainHostRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DrainHostResponse], error)
@@ -237,6 +241,16 @@ func (c *adminServiceClient) EndMaintenance(ctx context.Context, in *EndMaintena
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(EndMaintenanceResponse)
 	err := c.cc.Invoke(ctx, AdminService_EndMaintenance_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminServiceClient) DiscardQuarantine(ctx context.Context, in *DiscardQuarantineRequest, opts ...grpc.CallOption) (*DiscardQuarantineResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DiscardQuarantineResponse)
+	err := c.cc.Invoke(ctx, AdminService_DiscardQuarantine_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -452,6 +466,9 @@ type AdminServiceServer interface {
 	StartMaintenance(context.Context, *StartMaintenanceRequest) (*StartMaintenanceResponse, error)
 	// EndMaintenance ends the maintenance of an instance.
 	EndMaintenance(context.Context, *EndMaintenanceRequest) (*EndMaintenanceResponse, error)
+	// DiscardQuarantine ends the quarantine of an instance. The leader then resyncs the instance from the master, which deletes the data
+	// that only the instance has. The call is refused if the instance is not quarantined, or if the master is down.
+	DiscardQuarantine(context.Context, *DiscardQuarantineRequest) (*DiscardQuarantineResponse, error)
 	// DrainHost moves all masters away from a host by switchovers, and puts its instances into maintenance. It answers with the
 	// result of each instance.
 	DrainHost(*DrainHostRequest, grpc.ServerStreamingServer[DrainHostResponse]) error
@@ -528,6 +545,9 @@ func (UnimplementedAdminServiceServer) StartMaintenance(context.Context, *StartM
 }
 func (UnimplementedAdminServiceServer) EndMaintenance(context.Context, *EndMaintenanceRequest) (*EndMaintenanceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method EndMaintenance not implemented")
+}
+func (UnimplementedAdminServiceServer) DiscardQuarantine(context.Context, *DiscardQuarantineRequest) (*DiscardQuarantineResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DiscardQuarantine not implemented")
 }
 func (UnimplementedAdminServiceServer) DrainHost(*DrainHostRequest, grpc.ServerStreamingServer[DrainHostResponse]) error {
 	return status.Error(codes.Unimplemented, "method DrainHost not implemented")
@@ -763,6 +783,24 @@ func _AdminService_EndMaintenance_Handler(srv interface{}, ctx context.Context, 
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServiceServer).EndMaintenance(ctx, req.(*EndMaintenanceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AdminService_DiscardQuarantine_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DiscardQuarantineRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).DiscardQuarantine(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_DiscardQuarantine_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).DiscardQuarantine(ctx, req.(*DiscardQuarantineRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1104,6 +1142,10 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "EndMaintenance",
 			Handler:    _AdminService_EndMaintenance_Handler,
+		},
+		{
+			MethodName: "DiscardQuarantine",
+			Handler:    _AdminService_DiscardQuarantine_Handler,
 		},
 		{
 			MethodName: "UndrainHost",

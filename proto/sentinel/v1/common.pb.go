@@ -163,6 +163,8 @@ const (
 	ErrorReason_ERROR_REASON_NOT_PERMITTED ErrorReason = 37
 	// UNAVAILABLE: the node has as many connections as it takes. RESOURCE_EXHAUSTED: the connection has as many streams.
 	ErrorReason_ERROR_REASON_TOO_MANY ErrorReason = 38
+	// FAILED_PRECONDITION: the instance is not quarantined.
+	ErrorReason_ERROR_REASON_NOT_QUARANTINED ErrorReason = 39
 )
 
 // Enum value maps for ErrorReason.
@@ -207,6 +209,7 @@ var (
 		36: "ERROR_REASON_LOGIN_REJECTED",
 		37: "ERROR_REASON_NOT_PERMITTED",
 		38: "ERROR_REASON_TOO_MANY",
+		39: "ERROR_REASON_NOT_QUARANTINED",
 	}
 	ErrorReason_value = map[string]int32{
 		"ERROR_REASON_UNSPECIFIED":          0,
@@ -248,6 +251,7 @@ var (
 		"ERROR_REASON_LOGIN_REJECTED":       36,
 		"ERROR_REASON_NOT_PERMITTED":        37,
 		"ERROR_REASON_TOO_MANY":             38,
+		"ERROR_REASON_NOT_QUARANTINED":      39,
 	}
 )
 
@@ -540,7 +544,8 @@ const file_proto_sentinel_v1_common_proto_rawDesc = "" +
 	"\vConsistency\x12\x1b\n" +
 	"\x17CONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18CONSISTENCY_LINEARIZABLE\x10\x01\x12\x15\n" +
-	"\x11CONSISTENCY_LOCAL\x10\x02*\xff\t\n" +
+	"\x11CONSISTENCY_LOCAL\x10\x02*\xa1\n" +
+	"\n" +
 	"\vErrorReason\x12\x1c\n" +
 	"\x18ERROR_REASON_UNSPECIFIED\x10\x00\x12!\n" +
 	"\x1dERROR_REASON_INVALID_ARGUMENT\x10\x01\x12!\n" +
@@ -581,7 +586,8 @@ const file_proto_sentinel_v1_common_proto_rawDesc = "" +
 	"\x1bERROR_REASON_LOGIN_REQUIRED\x10#\x12\x1f\n" +
 	"\x1bERROR_REASON_LOGIN_REJECTED\x10$\x12\x1e\n" +
 	"\x1aERROR_REASON_NOT_PERMITTED\x10%\x12\x19\n" +
-	"\x15ERROR_REASON_TOO_MANY\x10&*\x9f\x01\n" +
+	"\x15ERROR_REASON_TOO_MANY\x10&\x12 \n" +
+	"\x1cERROR_REASON_NOT_QUARANTINED\x10'*\x9f\x01\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rCAUSE_TIMEOUT\x10\x01\x12\x11\n" +

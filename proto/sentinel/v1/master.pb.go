@@ -137,6 +137,70 @@ func (MasterStatus) EnumDescriptor() ([]byte, []int) {
 	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{1}
 }
 
+// QuarantineCause is why the data of an instance is kept.
+type QuarantineCause int32
+
+const (
+	QuarantineCause_QUARANTINE_CAUSE_UNSPECIFIED QuarantineCause = 0
+	// The instance has significantly more keys than the master had when it was promoted or restarted.
+	QuarantineCause_QUARANTINE_CAUSE_MORE_KEYS QuarantineCause = 1
+	// The instance has writes that a failover to a disconnected replica dropped.
+	QuarantineCause_QUARANTINE_CAUSE_DROPPED_WRITES QuarantineCause = 2
+	// The instance has keys, and the master had none.
+	QuarantineCause_QUARANTINE_CAUSE_EMPTY_MASTER QuarantineCause = 3
+	// The instance has writes that the master lost in a restart, and it could not be promoted.
+	QuarantineCause_QUARANTINE_CAUSE_MASTER_RESTARTED QuarantineCause = 4
+	// The master was chosen by key count alone.
+	QuarantineCause_QUARANTINE_CAUSE_GUESSED_MASTER QuarantineCause = 5
+)
+
+// Enum value maps for QuarantineCause.
+var (
+	QuarantineCause_name = map[int32]string{
+		0: "QUARANTINE_CAUSE_UNSPECIFIED",
+		1: "QUARANTINE_CAUSE_MORE_KEYS",
+		2: "QUARANTINE_CAUSE_DROPPED_WRITES",
+		3: "QUARANTINE_CAUSE_EMPTY_MASTER",
+		4: "QUARANTINE_CAUSE_MASTER_RESTARTED",
+		5: "QUARANTINE_CAUSE_GUESSED_MASTER",
+	}
+	QuarantineCause_value = map[string]int32{
+		"QUARANTINE_CAUSE_UNSPECIFIED":      0,
+		"QUARANTINE_CAUSE_MORE_KEYS":        1,
+		"QUARANTINE_CAUSE_DROPPED_WRITES":   2,
+		"QUARANTINE_CAUSE_EMPTY_MASTER":     3,
+		"QUARANTINE_CAUSE_MASTER_RESTARTED": 4,
+		"QUARANTINE_CAUSE_GUESSED_MASTER":   5,
+	}
+)
+
+func (x QuarantineCause) Enum() *QuarantineCause {
+	p := new(QuarantineCause)
+	*p = x
+	return p
+}
+
+func (x QuarantineCause) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (QuarantineCause) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_sentinel_v1_master_proto_enumTypes[2].Descriptor()
+}
+
+func (QuarantineCause) Type() protoreflect.EnumType {
+	return &file_proto_sentinel_v1_master_proto_enumTypes[2]
+}
+
+func (x QuarantineCause) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use QuarantineCause.Descriptor instead.
+func (QuarantineCause) EnumDescriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{2}
+}
+
 // MasterOptions are the per-master options of sentinel.conf. An unset field is the default when a master is monitored,
 // and is left as it is by an update.
 type MasterOptions struct {
@@ -622,7 +686,9 @@ type Instance struct {
 	// What clients are given: address, or, while announce_hostnames is no, what its host name resolves to, as committed.
 	Announced *Address `protobuf:"bytes,13,opt,name=announced,proto3" json:"announced,omitempty"`
 	// What its host name resolves to, as committed; empty for an IP address, and for a name that has not resolved yet.
-	ResolvedIp    string `protobuf:"bytes,14,opt,name=resolved_ip,json=resolvedIp,proto3" json:"resolved_ip,omitempty"`
+	ResolvedIp string `protobuf:"bytes,14,opt,name=resolved_ip,json=resolvedIp,proto3" json:"resolved_ip,omitempty"`
+	// Unset if the instance is not quarantined. Clients must not read from a quarantined instance.
+	Quarantine    *Quarantine `protobuf:"bytes,15,opt,name=quarantine,proto3" json:"quarantine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -755,6 +821,94 @@ func (x *Instance) GetResolvedIp() string {
 	return ""
 }
 
+func (x *Instance) GetQuarantine() *Quarantine {
+	if x != nil {
+		return x.Quarantine
+	}
+	return nil
+}
+
+// Quarantine is the evidence that an instance has significant data that the master never had. The instance is not resynced, gets no
+// client traffic, and is promoted only by a forced failover that names it.
+type Quarantine struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Cause QuarantineCause        `protobuf:"varint,1,opt,name=cause,proto3,enum=sentinel.v1.QuarantineCause" json:"cause,omitempty"`
+	// The key count of the instance when the quarantine began. Observation has the current count.
+	Keys int64 `protobuf:"varint,2,opt,name=keys,proto3" json:"keys,omitempty"`
+	// The key count that it was compared with, usually that of the master when it was promoted or restarted.
+	MasterKeys int64 `protobuf:"varint,3,opt,name=master_keys,json=masterKeys,proto3" json:"master_keys,omitempty"`
+	// Milliseconds of writes that the failover dropped; 0 for the other causes.
+	DroppedMs     int64                  `protobuf:"varint,4,opt,name=dropped_ms,json=droppedMs,proto3" json:"dropped_ms,omitempty"`
+	Since         *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Quarantine) Reset() {
+	*x = Quarantine{}
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Quarantine) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Quarantine) ProtoMessage() {}
+
+func (x *Quarantine) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
+func (*Quarantine) Descriptor() ([]byte, []int) {
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Quarantine) GetCause() QuarantineCause {
+	if x != nil {
+		return x.Cause
+	}
+	return QuarantineCause_QUARANTINE_CAUSE_UNSPECIFIED
+}
+
+func (x *Quarantine) GetKeys() int64 {
+	if x != nil {
+		return x.Keys
+	}
+	return 0
+}
+
+func (x *Quarantine) GetMasterKeys() int64 {
+	if x != nil {
+		return x.MasterKeys
+	}
+	return 0
+}
+
+func (x *Quarantine) GetDroppedMs() int64 {
+	if x != nil {
+		return x.DroppedMs
+	}
+	return 0
+}
+
+func (x *Quarantine) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
 // Vote is the verdict that one node holds against one instance.
 type Vote struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -773,7 +927,7 @@ type Vote struct {
 
 func (x *Vote) Reset() {
 	*x = Vote{}
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[4]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -785,7 +939,7 @@ func (x *Vote) String() string {
 func (*Vote) ProtoMessage() {}
 
 func (x *Vote) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[4]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -798,7 +952,7 @@ func (x *Vote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vote.ProtoReflect.Descriptor instead.
 func (*Vote) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{4}
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Vote) GetNodeId() string {
@@ -891,13 +1045,17 @@ type Observation struct {
 	UptimeMs int64  `protobuf:"varint,22,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
 	// The version of a Valkey, whose version above is 7.2.4 for ever; empty for Redis.
 	ValkeyVersion string `protobuf:"bytes,23,opt,name=valkey_version,json=valkeyVersion,proto3" json:"valkey_version,omitempty"`
+	// The number of keys in all databases; unset if it is unknown.
+	Keys *int64 `protobuf:"varint,24,opt,name=keys,proto3,oneof" json:"keys,omitempty"`
+	// Some or all of its data is in neither an RDB file nor an AOF, and would be lost in a crash.
+	UnsavedData   bool `protobuf:"varint,25,opt,name=unsaved_data,json=unsavedData,proto3" json:"unsaved_data,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Observation) Reset() {
 	*x = Observation{}
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[5]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -909,7 +1067,7 @@ func (x *Observation) String() string {
 func (*Observation) ProtoMessage() {}
 
 func (x *Observation) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_sentinel_v1_master_proto_msgTypes[5]
+	mi := &file_proto_sentinel_v1_master_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -922,7 +1080,7 @@ func (x *Observation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Observation.ProtoReflect.Descriptor instead.
 func (*Observation) Descriptor() ([]byte, []int) {
-	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{5}
+	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Observation) GetDown() bool {
@@ -1086,6 +1244,20 @@ func (x *Observation) GetValkeyVersion() string {
 	return ""
 }
 
+func (x *Observation) GetKeys() int64 {
+	if x != nil && x.Keys != nil {
+		return *x.Keys
+	}
+	return 0
+}
+
+func (x *Observation) GetUnsavedData() bool {
+	if x != nil {
+		return x.UnsavedData
+	}
+	return false
+}
+
 var File_proto_sentinel_v1_master_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_master_proto_rawDesc = "" +
@@ -1163,7 +1335,7 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\tannounced\x18\x12 \x01(\v2\x14.sentinel.v1.AddressR\tannounced\"W\n" +
 	"\x0fAddressConflict\x12.\n" +
 	"\aaddress\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12\x14\n" +
-	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xc1\x04\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xfa\x04\n" +
 	"\bInstance\x12.\n" +
 	"\aaddress\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\aaddress\x12%\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x11.sentinel.v1.RoleR\x04role\x126\n" +
@@ -1180,7 +1352,19 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\vmaintenance\x18\f \x01(\v2\x12.sentinel.v1.PauseR\vmaintenance\x122\n" +
 	"\tannounced\x18\r \x01(\v2\x14.sentinel.v1.AddressR\tannounced\x12\x1f\n" +
 	"\vresolved_ip\x18\x0e \x01(\tR\n" +
-	"resolvedIp\"\x9b\x02\n" +
+	"resolvedIp\x127\n" +
+	"\n" +
+	"quarantine\x18\x0f \x01(\v2\x17.sentinel.v1.QuarantineR\n" +
+	"quarantine\"\xc6\x01\n" +
+	"\n" +
+	"Quarantine\x122\n" +
+	"\x05cause\x18\x01 \x01(\x0e2\x1c.sentinel.v1.QuarantineCauseR\x05cause\x12\x12\n" +
+	"\x04keys\x18\x02 \x01(\x03R\x04keys\x12\x1f\n" +
+	"\vmaster_keys\x18\x03 \x01(\x03R\n" +
+	"masterKeys\x12\x1d\n" +
+	"\n" +
+	"dropped_ms\x18\x04 \x01(\x03R\tdroppedMs\x120\n" +
+	"\x05since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"\x9b\x02\n" +
 	"\x04Vote\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x17\n" +
 	"\araft_id\x18\x02 \x01(\tR\x06raftId\x12(\n" +
@@ -1189,7 +1373,7 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\vreported_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"reportedAt\x12\x16\n" +
 	"\x06counts\x18\x06 \x01(\bR\x06counts\x120\n" +
-	"\binstance\x18\a \x01(\v2\x14.sentinel.v1.AddressR\binstance\"\x8c\x06\n" +
+	"\binstance\x18\a \x01(\v2\x14.sentinel.v1.AddressR\binstance\"\xd1\x06\n" +
 	"\vObservation\x12\x12\n" +
 	"\x04down\x18\x01 \x01(\bR\x04down\x12(\n" +
 	"\x05cause\x18\x02 \x01(\x0e2\x12.sentinel.v1.CauseR\x05cause\x129\n" +
@@ -1217,7 +1401,10 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\rsaves_nothing\x18\x14 \x01(\bR\fsavesNothing\x12\x15\n" +
 	"\x06run_id\x18\x15 \x01(\tR\x05runId\x12\x1b\n" +
 	"\tuptime_ms\x18\x16 \x01(\x03R\buptimeMs\x12%\n" +
-	"\x0evalkey_version\x18\x17 \x01(\tR\rvalkeyVersion*F\n" +
+	"\x0evalkey_version\x18\x17 \x01(\tR\rvalkeyVersion\x12\x17\n" +
+	"\x04keys\x18\x18 \x01(\x03H\x00R\x04keys\x88\x01\x01\x12!\n" +
+	"\funsaved_data\x18\x19 \x01(\bR\vunsavedDataB\a\n" +
+	"\x05_keys*F\n" +
 	"\aTlsMode\x12\x18\n" +
 	"\x14TLS_MODE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fTLS_MODE_YES\x10\x01\x12\x0f\n" +
@@ -1228,7 +1415,14 @@ const file_proto_sentinel_v1_master_proto_rawDesc = "" +
 	"\x13MASTER_STATUS_SDOWN\x10\x02\x12\x17\n" +
 	"\x13MASTER_STATUS_ODOWN\x10\x03\x12\x19\n" +
 	"\x15MASTER_STATUS_UNKNOWN\x10\x04\x12\x1f\n" +
-	"\x1bMASTER_STATUS_AUTH_REJECTED\x10\x05BCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
+	"\x1bMASTER_STATUS_AUTH_REJECTED\x10\x05*\xe7\x01\n" +
+	"\x0fQuarantineCause\x12 \n" +
+	"\x1cQUARANTINE_CAUSE_UNSPECIFIED\x10\x00\x12\x1e\n" +
+	"\x1aQUARANTINE_CAUSE_MORE_KEYS\x10\x01\x12#\n" +
+	"\x1fQUARANTINE_CAUSE_DROPPED_WRITES\x10\x02\x12!\n" +
+	"\x1dQUARANTINE_CAUSE_EMPTY_MASTER\x10\x03\x12%\n" +
+	"!QUARANTINE_CAUSE_MASTER_RESTARTED\x10\x04\x12#\n" +
+	"\x1fQUARANTINE_CAUSE_GUESSED_MASTER\x10\x05BCZAgithub.com/raftsentinel/raftsentinel/proto/sentinel/v1;sentinelv1b\x06proto3"
 
 var (
 	file_proto_sentinel_v1_master_proto_rawDescOnce sync.Once
@@ -1242,58 +1436,63 @@ func file_proto_sentinel_v1_master_proto_rawDescGZIP() []byte {
 	return file_proto_sentinel_v1_master_proto_rawDescData
 }
 
-var file_proto_sentinel_v1_master_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_proto_sentinel_v1_master_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_proto_sentinel_v1_master_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_proto_sentinel_v1_master_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_proto_sentinel_v1_master_proto_goTypes = []any{
 	(TlsMode)(0),                  // 0: sentinel.v1.TlsMode
 	(MasterStatus)(0),             // 1: sentinel.v1.MasterStatus
-	(*MasterOptions)(nil),         // 2: sentinel.v1.MasterOptions
-	(*Master)(nil),                // 3: sentinel.v1.Master
-	(*AddressConflict)(nil),       // 4: sentinel.v1.AddressConflict
-	(*Instance)(nil),              // 5: sentinel.v1.Instance
-	(*Vote)(nil),                  // 6: sentinel.v1.Vote
-	(*Observation)(nil),           // 7: sentinel.v1.Observation
-	nil,                           // 8: sentinel.v1.MasterOptions.RenameCommandEntry
-	(*Address)(nil),               // 9: sentinel.v1.Address
-	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
-	(*Failover)(nil),              // 11: sentinel.v1.Failover
-	(*Pause)(nil),                 // 12: sentinel.v1.Pause
-	(Role)(0),                     // 13: sentinel.v1.Role
-	(Cause)(0),                    // 14: sentinel.v1.Cause
+	(QuarantineCause)(0),          // 2: sentinel.v1.QuarantineCause
+	(*MasterOptions)(nil),         // 3: sentinel.v1.MasterOptions
+	(*Master)(nil),                // 4: sentinel.v1.Master
+	(*AddressConflict)(nil),       // 5: sentinel.v1.AddressConflict
+	(*Instance)(nil),              // 6: sentinel.v1.Instance
+	(*Quarantine)(nil),            // 7: sentinel.v1.Quarantine
+	(*Vote)(nil),                  // 8: sentinel.v1.Vote
+	(*Observation)(nil),           // 9: sentinel.v1.Observation
+	nil,                           // 10: sentinel.v1.MasterOptions.RenameCommandEntry
+	(*Address)(nil),               // 11: sentinel.v1.Address
+	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
+	(*Failover)(nil),              // 13: sentinel.v1.Failover
+	(*Pause)(nil),                 // 14: sentinel.v1.Pause
+	(Role)(0),                     // 15: sentinel.v1.Role
+	(Cause)(0),                    // 16: sentinel.v1.Cause
 }
 var file_proto_sentinel_v1_master_proto_depIdxs = []int32{
-	8,  // 0: sentinel.v1.MasterOptions.rename_command:type_name -> sentinel.v1.MasterOptions.RenameCommandEntry
+	10, // 0: sentinel.v1.MasterOptions.rename_command:type_name -> sentinel.v1.MasterOptions.RenameCommandEntry
 	0,  // 1: sentinel.v1.MasterOptions.tls:type_name -> sentinel.v1.TlsMode
-	9,  // 2: sentinel.v1.Master.address:type_name -> sentinel.v1.Address
+	11, // 2: sentinel.v1.Master.address:type_name -> sentinel.v1.Address
 	1,  // 3: sentinel.v1.Master.status:type_name -> sentinel.v1.MasterStatus
-	2,  // 4: sentinel.v1.Master.options:type_name -> sentinel.v1.MasterOptions
-	5,  // 5: sentinel.v1.Master.instances:type_name -> sentinel.v1.Instance
-	10, // 6: sentinel.v1.Master.odown_at:type_name -> google.protobuf.Timestamp
-	11, // 7: sentinel.v1.Master.failover:type_name -> sentinel.v1.Failover
-	12, // 8: sentinel.v1.Master.pause:type_name -> sentinel.v1.Pause
-	12, // 9: sentinel.v1.Master.hold:type_name -> sentinel.v1.Pause
-	4,  // 10: sentinel.v1.Master.conflicts:type_name -> sentinel.v1.AddressConflict
-	9,  // 11: sentinel.v1.Master.announced:type_name -> sentinel.v1.Address
-	9,  // 12: sentinel.v1.AddressConflict.address:type_name -> sentinel.v1.Address
-	9,  // 13: sentinel.v1.Instance.address:type_name -> sentinel.v1.Address
-	13, // 14: sentinel.v1.Instance.role:type_name -> sentinel.v1.Role
-	13, // 15: sentinel.v1.Instance.reported_role:type_name -> sentinel.v1.Role
-	6,  // 16: sentinel.v1.Instance.votes:type_name -> sentinel.v1.Vote
-	7,  // 17: sentinel.v1.Instance.observation:type_name -> sentinel.v1.Observation
-	12, // 18: sentinel.v1.Instance.maintenance:type_name -> sentinel.v1.Pause
-	9,  // 19: sentinel.v1.Instance.announced:type_name -> sentinel.v1.Address
-	14, // 20: sentinel.v1.Vote.cause:type_name -> sentinel.v1.Cause
-	10, // 21: sentinel.v1.Vote.since:type_name -> google.protobuf.Timestamp
-	10, // 22: sentinel.v1.Vote.reported_at:type_name -> google.protobuf.Timestamp
-	9,  // 23: sentinel.v1.Vote.instance:type_name -> sentinel.v1.Address
-	14, // 24: sentinel.v1.Observation.cause:type_name -> sentinel.v1.Cause
-	10, // 25: sentinel.v1.Observation.down_since:type_name -> google.protobuf.Timestamp
-	9,  // 26: sentinel.v1.Observation.follows:type_name -> sentinel.v1.Address
-	27, // [27:27] is the sub-list for method output_type
-	27, // [27:27] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	3,  // 4: sentinel.v1.Master.options:type_name -> sentinel.v1.MasterOptions
+	6,  // 5: sentinel.v1.Master.instances:type_name -> sentinel.v1.Instance
+	12, // 6: sentinel.v1.Master.odown_at:type_name -> google.protobuf.Timestamp
+	13, // 7: sentinel.v1.Master.failover:type_name -> sentinel.v1.Failover
+	14, // 8: sentinel.v1.Master.pause:type_name -> sentinel.v1.Pause
+	14, // 9: sentinel.v1.Master.hold:type_name -> sentinel.v1.Pause
+	5,  // 10: sentinel.v1.Master.conflicts:type_name -> sentinel.v1.AddressConflict
+	11, // 11: sentinel.v1.Master.announced:type_name -> sentinel.v1.Address
+	11, // 12: sentinel.v1.AddressConflict.address:type_name -> sentinel.v1.Address
+	11, // 13: sentinel.v1.Instance.address:type_name -> sentinel.v1.Address
+	15, // 14: sentinel.v1.Instance.role:type_name -> sentinel.v1.Role
+	15, // 15: sentinel.v1.Instance.reported_role:type_name -> sentinel.v1.Role
+	8,  // 16: sentinel.v1.Instance.votes:type_name -> sentinel.v1.Vote
+	9,  // 17: sentinel.v1.Instance.observation:type_name -> sentinel.v1.Observation
+	14, // 18: sentinel.v1.Instance.maintenance:type_name -> sentinel.v1.Pause
+	11, // 19: sentinel.v1.Instance.announced:type_name -> sentinel.v1.Address
+	7,  // 20: sentinel.v1.Instance.quarantine:type_name -> sentinel.v1.Quarantine
+	2,  // 21: sentinel.v1.Quarantine.cause:type_name -> sentinel.v1.QuarantineCause
+	12, // 22: sentinel.v1.Quarantine.since:type_name -> google.protobuf.Timestamp
+	16, // 23: sentinel.v1.Vote.cause:type_name -> sentinel.v1.Cause
+	12, // 24: sentinel.v1.Vote.since:type_name -> google.protobuf.Timestamp
+	12, // 25: sentinel.v1.Vote.reported_at:type_name -> google.protobuf.Timestamp
+	11, // 26: sentinel.v1.Vote.instance:type_name -> sentinel.v1.Address
+	16, // 27: sentinel.v1.Observation.cause:type_name -> sentinel.v1.Cause
+	12, // 28: sentinel.v1.Observation.down_since:type_name -> google.protobuf.Timestamp
+	11, // 29: sentinel.v1.Observation.follows:type_name -> sentinel.v1.Address
+	30, // [30:30] is the sub-list for method output_type
+	30, // [30:30] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_proto_sentinel_v1_master_proto_init() }
@@ -1304,13 +1503,14 @@ func file_proto_sentinel_v1_master_proto_init() {
 	file_proto_sentinel_v1_common_proto_init()
 	file_proto_sentinel_v1_failover_proto_init()
 	file_proto_sentinel_v1_master_proto_msgTypes[0].OneofWrappers = []any{}
+	file_proto_sentinel_v1_master_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sentinel_v1_master_proto_rawDesc), len(file_proto_sentinel_v1_master_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   7,
+			NumEnums:      3,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

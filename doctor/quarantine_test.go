@@ -1,0 +1,63 @@
+package doctor
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/failover"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+func quarantineCases() []judged {
+	quarantined := func(i detector.Info) func(*scene) {
+		return func(s *scene) {
+			s.Instances[1].Quarantine = &raftfsm.Quarantine{Cause: raftfsm.QuarantineMoreKeys, Keys: 1000, MasterKeys: 7}
+			i.Role, i.Keys = raftfsm.RoleReplica, 1000
+			s.replica.Info, s.master.Info.Keys = &i, 7
+		}
+	}
+	saved := quarantined(detector.Info{Dump: true})
+	noCandidate := func(s *scene) { s.ready.Blockers = []failover.Blocker{{Code: failover.BlockNoGoodReplica}} }
+	another := func(s *scene) { s.Instances = append(s.Instances, raftfsm.Instance{Addr: at("r3")}) }
+	return []judged{
+		{"quarantined and saved", watch(saved, another), "quarantined/", "(key count 1000, master 7); choose one"},
+		{"quarantined with an AOF", watch(quarantined(detector.Info{AOF: true, AOFComplete: true, Written: 5}), another), "quarantined/", "master 7); choose one"},
+		{"quarantined in memory", watch(quarantined(detector.Info{}), another), "quarantined/", "This copy exists only in memory; first save the copy with redis-cli -h r2 -p 6379 BGSAVE"},
+		{"quarantined with an old RDB file", watch(quarantined(detector.Info{Dump: true, Written: 5})), "quarantined/", "The latest writes of this copy exist only in memory"},
+		{"the master has grown since", watch(saved, func(s *scene) { s.master.Info.Keys = 50 }), "quarantined/", "The master now has 50 keys"},
+		{"the only replica is quarantined", watch(saved, noCandidate), "quarantined/", "no replica can take over automatically"},
+		{"another replica cannot be promoted either", watch(saved, another, noCandidate), "quarantined/ no_promotable/failover_blocked", ""},
+		{
+			"the master needs the quarantined replica", watch(saved, func(s *scene) { s.ready.Warnings = []failover.Blocker{{Code: failover.BlockWritesRefused}} }),
+			"quarantined/ min_replicas_unmet/" + failover.BlockWritesRefused, "The master rejects writes",
+		},
+		{
+			"a quarantine under a name that looks like a flag", watch(saved, func(s *scene) { s.Name = "-m" }), "quarantined/",
+			"sentinelctl lost-writes copy -- -m r2:6379; sentinelctl failover --force --to r2:6379 -- -m; sentinelctl quarantine discard -- -m r2:6379",
+		},
+	}
+}
+
+func TestExaminationSkipsAQuarantinedInstance(t *testing.T) {
+	m := &raftfsm.Master{Name: "m", Address: at("r1"), Options: raftfsm.DefaultOptions(), Instances: []raftfsm.Instance{
+		{Addr: at("r1")}, {Addr: at("r2"), Member: true, Quarantine: &raftfsm.Quarantine{}},
+	}}
+	g := Group{Master: m, Copies: Copies{Since: now, Last: 9}, Instances: []Instance{
+		{Addr: at("r1"), Role: raftfsm.RoleMaster, Requirepass: raftfsm.NewSecret("a"), Settings: map[string]string{"maxmemory": "0"}},
+		{
+			Addr: at("r2"), Role: raftfsm.RoleReplica, Priority: 100, LinkDown: true, Keys: 1000, Masterauth: raftfsm.NewSecret("b"),
+			Settings: map[string]string{"maxmemory": "1", "replica-read-only": "no"},
+		},
+	}}
+	r := &report{}
+	judgeGroup(r, Facts{Now: now, Leader: "a", Voters: 3}, g)
+	for _, f := range r.findings {
+		if f.Severity != OK || f.Code == "replicas" || f.Code == "failover" {
+			t.Errorf("got %s: %s", f.Code, f.What)
+		}
+	}
+	if c := Compare(g, "redis-cli"); len(c.Steps)+len(c.Differences) > 0 || !strings.Contains(strings.Join(c.Notes, "\n"), "r2:6379 is quarantined") {
+		t.Errorf("got comparison %+v, want only a note", c)
+	}
+}
