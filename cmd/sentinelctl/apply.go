@@ -71,8 +71,15 @@ func (a *app) apply(ctx context.Context, w *conf.Wanted, dryRun, prune, yes bool
 		return err
 	}
 	out.Masters = plan.Apply(w.Seeds, present, passwords)
+	var unprotected []*sentinelv1.Master
 	for _, c := range out.Masters {
+		if q, ok := c.Request.(*sentinelv1.UpdateMasterRequest); ok && disablesQuarantine(q) {
+			unprotected = append(unprotected, present[c.Name])
+		}
 		delete(present, c.Name)
+	}
+	if err := a.confirmDisabling(yes || dryRun, unprotected...); err != nil {
+		return err
 	}
 	extra := slices.Sorted(maps.Keys(present))
 	var removals []*plan.Change

@@ -26,7 +26,9 @@ func (a *app) failoverCmd() *cobra.Command {
 		Short: "Make a replica the master; what it has not received is lost",
 		Long: `Make a replica the master, at the price of what it has not received; the outcome says how much that is.
 Unless the master is objectively down this is refused without --force. It prints each step as it is made, and ends when every replica that
-is up follows.`,
+is up follows.
+
+A quarantined instance is promoted only if --to names it. Its data then replaces the data of the current master and of the replicas.`,
 		Args:              args(1, 1),
 		Annotations:       orders,
 		ValidArgsFunction: a.completeMaster,
@@ -107,6 +109,10 @@ func (a *app) printSame(answer *sentinelv1.FailoverMasterResponse, q *sentinelv1
 
 // question is what the failover will do, for the confirmation.
 func question(m *sentinelv1.Master, q *sentinelv1.FailoverMasterRequest) string {
+	if render.InstanceAt(m, q.GetTo()).GetQuarantine() != nil {
+		return fmt.Sprintf("make the quarantined instance %s the master of %s. Its data replaces the data of the current master %s and of the replicas. "+
+			"All writes that the quarantined instance does not have are permanently lost", withKeys(m, q.GetTo()), m.GetName(), withKeys(m, m.GetAddress()))
+	}
 	to := "its best replica"
 	lag := ""
 	if q.GetTo() != nil {

@@ -240,13 +240,13 @@ func (a *app) awaitFollowing(ctx context.Context, instances []*sentinelv1.Addres
 	return cmp.Or(failed, err)
 }
 
-// notFollowing returns those of the instances that a node does not see following their master. One that was removed is awaited no more.
+// notFollowing returns those of the instances that a node does not see following their master. One that was removed or quarantined is awaited no more.
 func notFollowing(masters []*sentinelv1.Master, instances []*sentinelv1.Address) []string {
 	var left []string
 	for _, m := range masters {
 		for _, a := range instances {
 			in := render.InstanceAt(m, a)
-			if in == nil || in.GetRole() == sentinelv1.Role_ROLE_MASTER {
+			if in == nil || in.GetRole() == sentinelv1.Role_ROLE_MASTER || in.GetQuarantine() != nil {
 				continue
 			}
 			if o := in.GetObservation(); o.GetDown() || !o.GetLinkUp() || !proto.Equal(o.GetFollows(), m.GetAddress()) {

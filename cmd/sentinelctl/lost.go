@@ -152,13 +152,22 @@ func (a *app) committed(ctx context.Context, name string) (*sentinelv1.Master, e
 	return answer.GetMaster(), nil
 }
 
+// copyOptions are the flags of lost-writes copy.
+type copyOptions struct {
+	login     redisLogin
+	yes, keep bool
+}
+
 func (a *app) copyCmd() *cobra.Command {
-	var login redisLogin
+	var o copyOptions
 	cmd := &cobra.Command{
 		Use:   "copy NAME HOST:PORT",
-		Short: "Copy the keys that only a writable replica has to its master",
+		Short: "Copy the keys that only a writable or quarantined replica has to its master",
 		Long: `Copy the keys that only the replica at HOST:PORT has to the master, from all databases and with their expiry. No key of the master is
-overwritten, and none comes back because the replica lags. Then the values on both are compared, and keys that differ are named.`,
+overwritten, and none comes back because the replica lags. Then the values on both are compared, and keys that differ are named.
+
+If the replica is quarantined, the command asks first, because keys that were deleted on the master come back. After a complete copy it ends
+the quarantine. The replica then resyncs, which deletes its values of the keys that differ. Use --keep-quarantine to review those keys first.`,
 		Args:              args(2, 2),
 		ValidArgsFunction: a.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -166,14 +175,16 @@ overwritten, and none comes back because the replica lags. Then the values on bo
 			if err != nil {
 				return err
 			}
-			return a.copyKeys(cmd.Context(), login, args[0], at)
+			return a.copyKeys(cmd.Context(), &o, args[0], at)
 		},
 	}
-	login.register(cmd)
+	o.login.register(cmd)
+	cmd.Flags().BoolVar(&o.keep, "keep-quarantine", false, "leave a quarantined replica quarantined after the copy")
+	yesFlag(cmd, &o.yes)
 	return cmd
 }
 
-func (a *app) copyKeys(ctx context.Context, login redisLogin, name string, at *sentinelv1.Address) error {
+func (a *app) copyKeys(ctx context.Context, o *copyOptions, name string, at *sentinelv1.Address) error {
 	m, err := a.committed(ctx, name)
 	if err != nil {
 		return err
@@ -182,31 +193,46 @@ func (a *app) copyKeys(ctx context.Context, login redisLogin, name string, at *s
 	if from == client.HostPort(m.GetAddress()) || !slices.ContainsFunc(m.GetInstances(), func(in *sentinelv1.Instance) bool { return client.HostPort(in.GetAddress()) == from }) {
 		return &exitError{exitRefused, fmt.Errorf("%s is no replica of %s: see sentinelctl replicas %s", from, name, text.Args(name))}
 	}
+	quarantined := render.InstanceAt(m, at).GetQuarantine() != nil
+	if quarantined {
+		if err := a.confirmQuarantineCopy(ctx, o, m, at); err != nil {
+			return err
+		}
+	}
 	c := replay.Copy{Wait: a.set.timeout}
-	if c.Master, err = a.dialRedis(ctx, &login, m, m.GetAddress(), "master"); err != nil {
+	if c.Master, err = a.dialRedis(ctx, &o.login, m, m.GetAddress(), "master"); err != nil {
 		return err
 	}
 	defer c.Master.Close()
-	if c.Replica, err = a.dialRedis(ctx, &login, m, at, "slave"); err != nil {
+	if c.Replica, err = a.dialRedis(ctx, &o.login, m, at, "slave"); err != nil {
 		return err
 	}
 	defer c.Replica.Close()
+	if quarantined {
+		return a.copyQuarantined(ctx, o, &c, m, at)
+	}
 	err = c.Run(ctx)
-	save := login.cli(m, at)
+	save := o.login.cli(m, at)
 	if errors.Is(err, replay.ErrNotInSync) {
 		err = fmt.Errorf("%w; give it more time by --timeout, or have it save its data and copy that file: %s BGSAVE", err, save)
 	}
-	lines := []string{fmt.Sprintf("copied %s from %s to the master %s", text.Count(c.Copied, "key"), from, c.Master.Addr)}
+	lines, document := copyReport(&c, "differs, and is left as it is on both: ")
+	if len(c.Differ)+len(c.NotCompared) > 0 {
+		lines = append(lines, "the replica loses its own values at its next full copy; to save them: "+save+" --rdb replica.rdb")
+	}
+	return cmp.Or(redisError(err), a.printLines(document, lines...))
+}
+
+// copyReport returns the result of a copy as text and as JSON. differs is printed before each key whose values differ.
+func copyReport(c *replay.Copy, differs string) (lines []string, document map[string]any) {
+	lines = []string{fmt.Sprintf("copied %s from %s to the master %s", text.Count(c.Copied, "key"), c.Replica.Addr, c.Master.Addr)}
 	for _, k := range c.Differ {
-		lines = append(lines, "differs, and is left as it is on both: "+k.String())
+		lines = append(lines, differs+k.String())
 	}
 	if len(c.NotCompared) > 0 {
 		lines = append(lines, "not compared, because they are above 1 MiB or were being written: "+text.Few(named(c.NotCompared), ", "))
 	}
-	if len(c.Differ)+len(c.NotCompared) > 0 {
-		lines = append(lines, "the replica loses its own values at its next full copy; to save them: "+save+" --rdb replica.rdb")
-	}
-	return cmp.Or(redisError(err), a.printLines(map[string]any{"copied": c.Copied, "differ": named(c.Differ), "not_compared": named(c.NotCompared)}, lines...))
+	return lines, map[string]any{"copied": c.Copied, "differ": named(c.Differ), "not_compared": named(c.NotCompared)}
 }
 
 func named[T fmt.Stringer](items []T) []string {

@@ -90,7 +90,7 @@ func (a *app) awaitReplicas(ctx context.Context, name string) {
 }
 
 func (a *app) setCmd() *cobra.Command {
-	var force bool
+	var force, yes bool
 	cmd := &cobra.Command{
 		Use:   "set NAME OPTION=VALUE ...",
 		Short: "Set options of a master, all or none",
@@ -119,10 +119,20 @@ func (a *app) setCmd() *cobra.Command {
 				return err
 			}
 			q.UpdateMask = &fieldmaskpb.FieldMask{Paths: paths}
+			if disablesQuarantine(q) && !yes {
+				now, err := a.linearizable().master(cmd.Context(), q.GetName())
+				if err != nil {
+					return err
+				}
+				if err := a.confirmDisabling(yes, now.GetMaster()); err != nil {
+					return err
+				}
+			}
 			return do(cmd.Context(), a, calls.UpdateMaster, q, "options of "+args[0]+" set", args[0]+" has these options already; nothing changed")
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "set a password even if instances reject it")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask before quarantine=no discards quarantined data")
 	return cmd
 }
 
@@ -210,7 +220,8 @@ func (a *app) resetCmd() *cobra.Command {
 }
 
 func (a *app) forgetCmd() *cobra.Command {
-	return &cobra.Command{
+	var yes bool
+	cmd := &cobra.Command{
 		Use:         "forget HOST:PORT",
 		Short:       "Drop a replica from its master; it comes back if the master still lists it",
 		Args:        args(1, 1),
@@ -222,7 +233,25 @@ func (a *app) forgetCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if err := a.confirmForget(cmd.Context(), addr, yes); err != nil {
+				return err
+			}
 			return do(cmd.Context(), a, calls.ForgetReplica, &sentinelv1.ForgetReplicaRequest{Address: addr}, args[0]+" forgotten", args[0]+" is not known; nothing changed")
 		},
 	}
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask if the replica is quarantined")
+	return cmd
+}
+
+// confirmForget asks before a quarantined instance is forgotten.
+func (a *app) confirmForget(ctx context.Context, at *sentinelv1.Address, yes bool) error {
+	if yes {
+		return nil
+	}
+	trial, err := call(ctx, a, calls.ForgetReplica, &sentinelv1.ForgetReplicaRequest{Address: at, ValidateOnly: true})
+	if err != nil || trial.GetQuarantine() == nil {
+		return err
+	}
+	return a.confirm(yes, "stop monitoring and protecting the quarantined instance %s. It keeps its data for now, but loses it if it replicates from the master again, "+
+		"which a restart can cause", client.HostPort(at))
 }

@@ -52,7 +52,7 @@ func await(ctx context.Context, ask func() error) error {
 }
 
 // awaitInSync waits until the wanted replicas of a master follow it, and have all that it had when the wait began. It returns the master. Replicas in
-// maintenance are not waited for.
+// maintenance or quarantine are not waited for.
 func (a *app) awaitInSync(ctx context.Context, name string, wanted func(address string) bool) (m *sentinelv1.Master, err error) {
 	goal := int64(-1)
 	err = await(ctx, func() error {
@@ -64,7 +64,7 @@ func (a *app) awaitInSync(ctx context.Context, name string, wanted func(address 
 		e, err := call(ctx, a, calls.ExplainMaster, &sentinelv1.ExplainMasterRequest{Name: name})
 		for _, c := range e.GetPlannedCandidates() {
 			at, in := client.HostPort(c.GetAddress()), render.InstanceAt(m, c.GetAddress())
-			if !wanted(at) || in.GetMaintenance() != nil {
+			if !wanted(at) || in.GetMaintenance() != nil || in.GetQuarantine() != nil {
 				continue
 			}
 			if !slices.Contains([]string{"", "outranked", "priority"}, c.GetRejection()) {

@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/spf13/cobra"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/render"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -49,7 +50,7 @@ func (a *app) podCmd() *cobra.Command {
 		Use: "start FILE", Short: "Write $REDIS_CONF to a file, and run the image's server with it, as a replica without a master", Hidden: true, Args: args(1, 1),
 		RunE: func(_ *cobra.Command, args []string) error { return podStart(args[0]) },
 	}, &cobra.Command{
-		Use: "ready NAME PORT", Short: "Exit 0 where the pod is the master or in sync; point a new pod to the master", Hidden: true, Args: args(2, 2),
+		Use: "ready NAME PORT", Short: "Exit 0 where the pod is the master, in sync or quarantined; point a new pod to the master", Hidden: true, Args: args(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.podReady(cmd.Context(), args[0], podAddress(args[1]))
 		},
@@ -96,7 +97,7 @@ func (a *app) podReady(ctx context.Context, name, addr string) error {
 		return err
 	}
 	defer func() { _ = own.Close() }()
-	info := own.InfoMap(ctx, "replication")
+	info := own.InfoMap(ctx)
 	if err := info.Err(); err != nil {
 		return fmt.Errorf("%s: %w", addr, err)
 	}
@@ -107,12 +108,41 @@ func (a *app) podReady(ctx context.Context, name, addr string) error {
 	if err != nil {
 		return err
 	}
-	if render.InstanceAt(m, self) == nil && m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_OK {
+	known := render.InstanceAt(m, self)
+	if known.GetQuarantine() != nil {
+		return nil
+	}
+	if known == nil && m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_OK {
+		if err := podMayResync(addr, info.Val(), m); err != nil {
+			return err
+		}
 		if err := own.Do(ctx, "REPLICAOF", m.GetAddress().GetHost(), m.GetAddress().GetPort()).Err(); err != nil {
 			return fmt.Errorf("%s: %w", addr, err)
 		}
 	}
 	return checkf("%s is neither the master nor in sync yet; if that lasts: sentinelctl explain %s", addr, text.Args(name))
+}
+
+// podMayResync keeps the probe from overwriting a volume that has significantly more keys than the master. The leader cannot quarantine a pod that
+// it does not know, so the probe applies the same limits itself: 10% and 100 keys, or an empty master.
+func podMayResync(addr string, info map[string]map[string]string, m *sentinelv1.Master) error {
+	if info["Persistence"]["loading"] == "1" {
+		return checkf("%s is loading its data", addr)
+	}
+	var keys int64
+	for _, database := range info["Keyspace"] {
+		var n int64
+		if _, err := fmt.Sscanf(database, "keys=%d", &n); err == nil {
+			keys += n
+		}
+	}
+	masterKeys := render.InstanceAt(m, m.GetAddress()).GetObservation().GetKeys()
+	if more := keys - masterKeys; keys == 0 || masterKeys > 0 && (more < 100 || more < masterKeys/10) {
+		return nil
+	}
+	return checkf("%s has %s, and the master %s has %d. The cluster does not know this pod, so it is not resynced automatically. "+
+		"To discard its data, delete its volume, or run REPLICAOF %s %d on it",
+		addr, text.Count(keys, "key"), client.HostPort(m.GetAddress()), masterKeys, m.GetAddress().GetHost(), m.GetAddress().GetPort())
 }
 
 // podRedis dials the pod's Redis at loopback, as the nodes are dialled: a name server may still give the address of the pod before.

@@ -19,11 +19,18 @@ const (
 )
 
 // sayRestarts names the masters that were restarted and stayed the master. That can lose writes, and no failover tells of it.
+// It also reports masters that were chosen by key count.
 func (a *app) sayRestarts(ctx context.Context, master string, failovers []*sentinelv1.Failover) {
 	events, err := a.keptEvents(ctx, master)
 	if err != nil {
 		a.say("restarts of masters are not shown, for the events could not be read: %v", err)
 		return
+	}
+	for _, e := range slices.Backward(events) {
+		if e.GetKind() == raftfsm.EventGuess {
+			a.say("%s: %s was chosen as the master of %s by key count. This was a guess, because no replication offsets were left to compare",
+				render.Time(e.GetAt()), render.Printable(client.HostPort(e.GetInstance())), render.Printable(e.GetMaster()))
+		}
 	}
 	all := unreplaced(events, failovers)
 	for _, e := range slices.Backward(all[max(0, len(all)-restartsShown):]) {

@@ -107,6 +107,9 @@ func (r *rolling) restart(ctx context.Context, s roll.Step) (err error) {
 			return err
 		}
 		now := render.InstanceAt(m, at)
+		if err := roll.CheckQuarantine(in.Master, now); err != nil {
+			return checkf("%w", err)
+		}
 		if now.GetMaintenance() != nil || now.GetObservation().GetRunId() == "" {
 			return checkf("%s of %s was put into maintenance or forgotten by somebody else", in.Address, in.Master)
 		}
@@ -204,8 +207,14 @@ func (r *rolling) awaitProcess(ctx context.Context, s roll.Step, name string, be
 // awaitMembers waits until each of the members follows its master and has everything.
 func (r *rolling) awaitMembers(ctx context.Context, members []roll.Member) error {
 	for _, in := range members {
-		if _, err := r.awaitInSync(ctx, in.Master, func(at string) bool { return at == in.Address }); err != nil {
+		m, err := r.awaitInSync(ctx, in.Master, func(at string) bool { return at == in.Address })
+		if err != nil {
 			return err
+		}
+		for _, now := range m.GetInstances() {
+			if client.HostPort(now.GetAddress()) == in.Address && now.GetQuarantine() != nil {
+				return checkf("%s of %s was quarantined after its restart; see sentinelctl status", in.Address, in.Master)
+			}
 		}
 	}
 	return nil

@@ -37,7 +37,8 @@ func MasterStatus(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem
 // place of the check where the status is due to it.
 func MasterNote(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *sentinelv1.Finding) string {
 	var notes []string
-	if MasterStatus(m, check, problem) != MasterStatus(m, check, nil) {
+	shown := MasterStatus(m, check, problem) != MasterStatus(m, check, nil)
+	if shown {
 		notes, check = []string{problem.GetText()}, nil
 	}
 	if f := m.GetFailover(); f != nil {
@@ -54,6 +55,12 @@ func MasterNote(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *
 	}
 	notes = append(notes, seenNotes(m)...)
 	notes = append(notes, maintenanceNotes(m)...)
+	for _, in := range m.GetInstances() {
+		at := client.HostPort(in.GetAddress())
+		if in.GetQuarantine() != nil && (!shown || problem.GetCode() != "quarantined" || !proto.Equal(problem.GetInstance(), in.GetAddress())) {
+			notes = append(notes, at+" quarantined "+Quarantine(in.GetQuarantine()))
+		}
+	}
 	for _, c := range m.GetConflicts() {
 		notes = append(notes, fmt.Sprintf("%s belongs to %s", client.HostPort(c.GetAddress()), c.GetOwner()))
 	}
@@ -130,6 +137,11 @@ func Maintenance(p *sentinelv1.Pause) string {
 	return text
 }
 
+// Quarantine is the start of a quarantine and the key counts at that time.
+func Quarantine(q *sentinelv1.Quarantine) string {
+	return fmt.Sprintf("since %s (key count %d, master %d)", Time(q.GetSince()), q.GetKeys(), q.GetMasterKeys())
+}
+
 // InstanceAt finds an instance of a master; nil for none.
 func InstanceAt(m *sentinelv1.Master, a *sentinelv1.Address) *sentinelv1.Instance {
 	for _, in := range m.GetInstances() {
@@ -144,6 +156,8 @@ func InstanceAt(m *sentinelv1.Master, a *sentinelv1.Address) *sentinelv1.Instanc
 func InstanceStatus(in *sentinelv1.Instance) string {
 	o := in.GetObservation()
 	switch {
+	case in.GetQuarantine() != nil && !o.GetDown():
+		return "quarantined"
 	case o == nil:
 		return "?"
 	case o.GetTlsError() != "":

@@ -20,6 +20,8 @@ func (p *planner) check(g *group) error {
 	for _, in := range g.instances {
 		o, at := in.GetObservation(), in.Member.Address
 		switch {
+		case in.GetQuarantine() != nil && (in.Restarts || in.turn != never):
+			return CheckQuarantine(g.GetName(), in.Instance)
 		case p.setAside(in.Instance) && in.Restarts:
 			return fmt.Errorf("%s of %s is in maintenance (%s); if nobody works on it, end that: sentinelctl maintenance end %s",
 				at, g.GetName(), in.GetMaintenance().GetReason(), text.Args(at))
@@ -49,9 +51,18 @@ func CheckMaster(m *sentinelv1.Master) error {
 	return fmt.Errorf("master %s %s; see sentinelctl explain %s", m.GetName(), state, text.Args(m.GetName()))
 }
 
-// setAside reports whether somebody else has put an instance into maintenance.
+// CheckQuarantine refuses to restart a quarantined instance, because its data may exist only in memory.
+func CheckQuarantine(name string, in *sentinelv1.Instance) error {
+	if in.GetQuarantine() == nil {
+		return nil
+	}
+	return fmt.Errorf("%s of %s is quarantined, and a restart could delete its data; end the quarantine first: see sentinelctl explain %s",
+		address(in), name, text.Args(name))
+}
+
+// setAside reports whether an instance is quarantined, or in a maintenance that this roll did not start.
 func (p *planner) setAside(in *sentinelv1.Instance) bool {
-	return in.GetMaintenance() != nil && in.GetMaintenance().GetReason() != p.Reason
+	return in.GetQuarantine() != nil || in.GetMaintenance() != nil && in.GetMaintenance().GetReason() != p.Reason
 }
 
 // mayBeMaster reports whether nothing lasting keeps an instance from being promoted. A master does not tell its priority.

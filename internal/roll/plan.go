@@ -130,7 +130,7 @@ func (p *planner) units(masters []*sentinelv1.Master, now time.Time) ([][]*insta
 			if in.Restarts && in == in.group.master {
 				moves[key]++
 			}
-			if in.Restarts || !p.setAside(in.Instance) {
+			if in.Restarts || in.GetQuarantine() != nil || !p.setAside(in.Instance) {
 				at[key] = append(at[key], in)
 			}
 		}

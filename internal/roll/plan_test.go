@@ -41,6 +41,8 @@ func master(line string) *sentinelv1.Master {
 				o.Version, o.ValkeyVersion = "7.2.4", value
 			case "maintenance":
 				in.Maintenance = &sentinelv1.Pause{Reason: value}
+			case "quarantined":
+				in.Quarantine = &sentinelv1.Quarantine{}
 			case "ip":
 				in.ResolvedIp = value
 			case "priority":
@@ -120,7 +122,10 @@ func TestNew(t *testing.T) {
 		{"the oldest takes over from a host", []string{"m a1 b1,redis=8.0.2 c1"}, Options{Host: []string{"a"}}, "1 a1>c1 a1", ""},
 		{"the last number of a version does not count", []string{"m a1 b1,redis=7.0.16 c1"}, Options{Host: []string{"a"}}, "1 a1>b1 a1", ""},
 		{"somebody works on another host", []string{"m a1 b1 c1,down,maintenance=disk d1"}, Options{Host: []string{"a"}}, "1 a1>b1 a1", ""},
+		{"a quarantined instance on another host is no successor", []string{"m a1 b1,quarantined c1"}, Options{Host: []string{"a"}}, "1 a1>c1 a1 !m", ""},
 
+		{"a quarantined instance is not restarted", []string{"m a1 b1,quarantined c1"}, Options{}, "", "b:1 of m is quarantined"},
+		{"nor is its host", []string{"m a1 b1 c1", "n d2 b2,quarantined e2"}, Options{Names: []string{"m"}}, "", "b:2 of n is quarantined"},
 		{"an older replica would be left", []string{"m a1 b1,redis=8.0.2 c1,priority=0"}, Options{Host: []string{"a"}}, "", "c:1 of m runs Redis 7.0.15 and could load no full copy of b:1"},
 		{"so with Valkey", []string{"m a1,valkey=8.1.1 b1,valkey=9.0.0 c1,valkey=8.1.1,priority=0"}, Options{Host: []string{"a"}}, "", "runs Valkey 8.1.1"},
 		{"no replica", []string{"m a1"}, Options{}, "", "no replica of m can be the master"},

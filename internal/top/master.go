@@ -45,7 +45,7 @@ func (m *Model) instances(now, seen *sentinelv1.Master) []line {
 	for _, in := range now.GetInstances() {
 		at := client.HostPort(in.GetAddress())
 		o := render.InstanceAt(seen, in.GetAddress()).GetObservation()
-		row := []string{at, render.Enum(in.GetRole()), render.InstanceStatus(&sentinelv1.Instance{Observation: o, Unconfirmed: in.GetUnconfirmed()}), "?", "?", "?", "?"}
+		row := []string{at, render.Enum(in.GetRole()), render.InstanceStatus(&sentinelv1.Instance{Observation: o, Unconfirmed: in.GetUnconfirmed(), Quarantine: in.GetQuarantine()}), "?", "?", "?", "?"}
 		s := plain
 		if o != nil && o.GetInfoAgeMs() >= 0 {
 			row = append(row[:3], client.HostPort(o.GetFollows()), render.Link(o), "", "?")
@@ -73,6 +73,9 @@ func (m *Model) instances(now, seen *sentinelv1.Master) []line {
 		}
 		if p := in.GetMaintenance(); p != nil {
 			more = append(more, m.wrap(busy, 3, "in maintenance "+render.Maintenance(p))...)
+		}
+		if q := in.GetQuarantine(); q != nil {
+			more = append(more, m.wrap(busy, 3, "quarantined "+render.Quarantine(q))...)
 		}
 		rows, styles, below = append(rows, row), append(styles, s), append(below, more)
 	}

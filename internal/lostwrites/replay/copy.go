@@ -15,11 +15,16 @@ import (
 // ErrNotInSync is for a replica that does not get what its master writes.
 var ErrNotInSync = errors.New("a key that only it has may be one that the master has deleted")
 
+// ErrEvicted means that the master may no longer have all keys that were copied to it.
+var ErrEvicted = errors.New("the master evicted keys during the copy")
+
 // Copy brings to a master the keys that only its replica has.
 type Copy struct {
 	Master, Replica *Server
 	// Wait is how long the replica may take to catch up.
 	Wait time.Duration
+	// Detached is set if the replica has no link to the master and cannot catch up. Keys that the master has deleted are then copied too.
+	Detached bool
 
 	// Copied counts the keys that the master has got.
 	Copied int
@@ -32,6 +37,25 @@ func (c *Copy) Run(ctx context.Context) error {
 	if err := c.catchUp(ctx); err != nil {
 		return err
 	}
+	if !c.Detached {
+		return c.copyAndCompare(ctx)
+	}
+	// A detached replica is resynced afterwards, so success must mean that the master still has every key.
+	before, err := c.Master.Info(ctx, "stats")
+	if err != nil {
+		return err
+	}
+	if err := c.copyAndCompare(ctx); err != nil {
+		return err
+	}
+	after, err := c.Master.Info(ctx, "stats")
+	if err == nil && after["evicted_keys"] != before["evicted_keys"] {
+		return ErrEvicted
+	}
+	return cmp.Or(err, c.catchUp(ctx))
+}
+
+func (c *Copy) copyAndCompare(ctx context.Context) error {
 	err := c.scan(ctx, func(keys []Key) error {
 		_, missing, err := c.Master.Has(ctx, keys)
 		if err != nil {
@@ -75,7 +99,7 @@ func (c *Copy) scan(ctx context.Context, visit func([]Key) error) error {
 	return nil
 }
 
-// catchUp waits until the replica has all that the master has written by now.
+// catchUp waits until the replica has all that the master has written by now. For a detached replica it only checks the role of the master.
 func (c *Copy) catchUp(ctx context.Context) error {
 	master, err := c.Master.Info(ctx, "replication")
 	if err != nil {
@@ -84,6 +108,9 @@ func (c *Copy) catchUp(ctx context.Context) error {
 	want, err := strconv.ParseInt(master["master_repl_offset"], 10, 64)
 	if err != nil || master["role"] != "master" {
 		return fmt.Errorf("%s is no master any more: repeat the command", c.Master.Addr)
+	}
+	if c.Detached {
+		return nil
 	}
 	for end := time.Now().Add(c.Wait); time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
 		replica, err := c.Replica.Info(ctx, "replication")

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -12,40 +13,76 @@ import (
 
 // Redis 7.0 and earlier reject every command queued in MULTI at maxmemory. Comparing values writes nothing, so it must still work.
 func TestValuesAreComparedAtMaxmemory(t *testing.T) {
-	if _, err := harness.FindRedis(t.TempDir()); err != nil {
-		t.Skip(err)
-	}
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	stage, err := harness.New(t.TempDir())
-	must(err)
-	t.Cleanup(func() { must(stage.Close()) })
-	start := func(role string, o harness.RedisOptions) *Server {
-		r, err := stage.Redis(o)
-		must(err)
-		must(r.Start(t.Context()))
-		s, err := Dial(t.Context(), redis.Options{Addr: r.Addr()}, nil, role)
-		must(err)
-		t.Cleanup(s.Close)
-		return s
-	}
-	do := func(s *Server, command ...string) {
-		t.Helper()
-		_, err := s.Do(t.Context(), command...)
-		must(err)
-	}
-	c := Copy{Master: start("master", harness.RedisOptions{}), Wait: 20 * time.Second}
-	do(c.Master, "SET", "k", "master")
-	c.Replica = start("slave", harness.RedisOptions{ReplicaOf: c.Master.Addr, Config: []string{"replica-read-only no"}})
-	must(c.catchUp(t.Context()))
-	do(c.Replica, "SET", "k", "replica")
-	do(c.Master, "CONFIG", "SET", "maxmemory", "1")
+	r := newRig(t)
+	c := Copy{Master: r.start("master", harness.RedisOptions{}), Wait: 20 * time.Second}
+	r.do(c.Master, "SET", "k", "master")
+	c.Replica = r.start("slave", harness.RedisOptions{ReplicaOf: c.Master.Addr, Config: []string{"replica-read-only no"}})
+	r.must(c.catchUp(t.Context()))
+	r.do(c.Replica, "SET", "k", "replica")
+	r.do(c.Master, "CONFIG", "SET", "maxmemory", "1")
 
 	if err := c.Run(t.Context()); err != nil || !slices.Equal(c.Differ, []Key{{0, "k"}}) {
 		t.Errorf("got differing keys %v, skipped keys %v, error %v; want k to differ", c.Differ, c.NotCompared, err)
 	}
+}
+
+func TestDetachedCopy(t *testing.T) {
+	r := newRig(t)
+	c := Copy{Master: r.start("master", harness.RedisOptions{}), Replica: r.start("master", harness.RedisOptions{}), Detached: true}
+	r.do(c.Master, "SET", "both", "master")
+	r.do(c.Replica, "MSET", "both", "replica", "missing", "replica")
+	r.do(c.Replica, "SETRANGE", "large", "8000000", "x")
+	r.do(c.Replica, "REPLICAOF", "127.0.0.1", "1")
+	if err := c.Run(t.Context()); err != nil || c.Copied != 2 || !slices.Equal(c.Differ, []Key{{0, "both"}}) {
+		t.Errorf("got %d copied, differing keys %v, error %v; want 2 copied, and both to differ", c.Copied, c.Differ, err)
+	}
+
+	r.do(c.Master, "FLUSHALL")
+	r.do(c.Master, "CONFIG", "SET", "maxmemory-policy", "allkeys-random")
+	r.do(c.Master, "CONFIG", "SET", "maxmemory", "6mb")
+	if err := c.Run(t.Context()); !errors.Is(err, ErrEvicted) {
+		t.Errorf("got %v from a master that evicts, want %v", err, ErrEvicted)
+	}
+}
+
+// rig starts real servers, and fails the test on any error.
+type rig struct {
+	t     *testing.T
+	stage *harness.Harness
+}
+
+func newRig(t *testing.T) *rig {
+	t.Helper()
+	if _, err := harness.FindRedis(t.TempDir()); err != nil {
+		t.Skip(err)
+	}
+	stage, err := harness.New(t.TempDir())
+	r := &rig{t, stage}
+	r.must(err)
+	t.Cleanup(func() { r.must(stage.Close()) })
+	return r
+}
+
+func (r *rig) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func (r *rig) start(role string, o harness.RedisOptions) *Server {
+	r.t.Helper()
+	process, err := r.stage.Redis(o)
+	r.must(err)
+	r.must(process.Start(r.t.Context()))
+	s, err := Dial(r.t.Context(), redis.Options{Addr: process.Addr()}, nil, role)
+	r.must(err)
+	r.t.Cleanup(s.Close)
+	return s
+}
+
+func (r *rig) do(s *Server, command ...string) {
+	r.t.Helper()
+	_, err := s.Do(r.t.Context(), command...)
+	r.must(err)
 }
