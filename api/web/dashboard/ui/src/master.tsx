@@ -108,17 +108,20 @@ function linkOf(i: Instance): string {
 function Card({ i, m }: { i: Instance; m: Master }) {
   const o = i.observation
   const top = saysMaster(i, m)
-  const [kind, state] = i.maintenance ? ["busy", "maintenance"] : !o ? ["busy", "not read yet"] : o.auth_rejected ? ["bad", "rejects login"]
+  const [kind, state] = i.maintenance ? ["busy", "maintenance"] : i.quarantine && !o?.down ? ["busy", "quarantined"]
+    : !o ? ["busy", "not read yet"] : o.auth_rejected ? ["bad", "rejects login"]
     : i.votes.length > 0 || o.down ? ["bad", "down"] : !o.connected ? ["bad", "not connected"] : isSilent(o) ? ["busy", "silent"] : o.loading ? ["busy", "loading"]
       : top || o.link_up || o.info_age_ms < 0 ? ["good", "up"] : ["bad", "link down"]
   return <div class={"card " + kind}>
     <p><b>{at(i.address)}</b> <span class={"badge " + kind}>{state}</span></p>
     <p>{top ? "master" : "replica"}{o && (o.down || isSilent(o) ? o.last_reply_age_ms >= 0 && `, last answered ${span(o.last_reply_age_ms)} ago`
-      : <>{!top && link(o, at(m.address))}{o.version && <span class="dim">, version {o.version}</span>}</>)}</p>
+      : <>{!top && !i.quarantine && link(o, at(m.address))}{o.version && <span class="dim">, version {o.version}</span>}</>)}</p>
     {top !== isMaster(i, m) && <p>The cluster has it as {top ? "a replica" : "the master"}.</p>}
     {i.votes.length > 0 && <p>{seenDown(i.votes)}.</p>}
     {o?.tls_error ? <p>TLS: {o.tls_error}</p> : o?.last_error && <p>Last error: {o.last_error}</p>}
     {i.maintenance && <p>In maintenance {by(i.maintenance)}.</p>}
+    {i.quarantine && <p>Quarantined with {count(i.quarantine.keys, "key")}; the master had {i.quarantine.master_keys}.
+      {o?.unsaved_data && " It has data that exists only in memory."}</p>}
     {!isMaster(i, m) && <ReplicaOrders i={i} />}
   </div>
 }

@@ -36,7 +36,9 @@ export function MasterOrders({ m }: { m: Master }) {
     {
       name: "failover", title: "Fail over", request, to, 
       force: { refusal: "MASTER_HEALTHY", text: "Force: fail over although the master is up, and lose the writes that the replica lacks" },
-      says: a => moves(a) + " Writes that the replica has not received are lost.",
+      says: a => moves(a) + (m.instances.some(i => i.quarantine && a.failover && at(i.address) === at(a.failover.to))
+        ? " It is quarantined: its data replaces the data of the current master and of the replicas. All writes that it does not have are permanently lost."
+        : " Writes that the replica has not received are lost."),
     },
     m.pause ? { name: "resume", title: "Resume", request, says: () => "The cluster fails this master over again when it is down." }
       : { name: "pause", title: "Pause", request, lasts: true, says: () => "The cluster goes on watching this master, and does nothing when it dies, until it is resumed or the time is over." },

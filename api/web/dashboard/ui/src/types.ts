@@ -91,6 +91,7 @@ export interface Observation {
   link_down_ms: number
   tls_error: string
   last_error: string
+  unsaved_data: boolean
 }
 
 export interface Instance {
@@ -98,7 +99,10 @@ export interface Instance {
   votes: Vote[]
   observation: Observation | null
   maintenance: Pause | null
+  quarantine: Quarantine | null
 }
+
+export interface Quarantine { keys: number; master_keys: number }
 
 export interface Candidate {
   address: Address
