@@ -1,0 +1,150 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+const quarantinedKeys = 1000
+
+// TestQuarantine runs each of the three commands that the finding offers, as printed and at a terminal.
+func TestQuarantine(t *testing.T) {
+	l := newLab(t)
+	t.Run("copy", func(t *testing.T) {
+		s, f := l.in(t).quarantined("copy")
+		master, kept := s.servers[0], s.servers[1]
+		s.configure(kept, "replica-serve-stale-data", "no")
+		if out := s.ctl(s.leader(), 1, "lost-writes", "copy", s.name, kept.at, "--yes"); !strings.Contains(out, "CONFIG SET replica-serve-stale-data yes") {
+			t.Errorf("got %q, want advice on replica-serve-stale-data", out)
+		}
+		s.configure(kept, "replica-serve-stale-data", "yes")
+		s.staysQuarantined(kept)
+		s.agreeTo(f.GetCommands()[0], "will come back")
+		s.recovered(master, quarantinedKeys+1)
+	})
+	t.Run("promote", func(t *testing.T) {
+		s, f := l.in(t).quarantined("promote")
+		s.agreeTo(f.GetCommands()[1], "replaces the data of the current master")
+		s.recovered(s.servers[1], quarantinedKeys)
+	})
+	t.Run("discard", func(t *testing.T) {
+		s, f := l.in(t).quarantined("discard")
+		master, kept := s.servers[0], s.servers[1]
+		s.agree("quarantined", []string{"doctor", s.name}, []string{"explain", s.name})
+		s.sentinelctl("status", "--wait", "healthy")
+		s.servesNoClients(kept)
+		s.ctl(s.leader(), 2, "forget", kept.at)
+		s.ctl(s.leader(), 2, "set", s.name, "quarantine=no")
+		s.ctl(s.leader(), 4, "roll", s.name, "--exec", "false", "--force")
+		s.ctl(s.leader(), 4, "drill", s.name, "--yes")
+
+		s.lead(s.follower())
+		s.sentinelctl("reset", s.name)
+		s.staysQuarantined(kept)
+
+		s.must(kept.client.Save(t.Context()).Err())
+		s.must(kept.Kill())
+		s.must(kept.Restart(t.Context()))
+		s.staysQuarantined(kept)
+
+		s.agreeTo(f.GetCommands()[2], "permanently deletes")
+		s.recovered(master, 1)
+		s.ctl(s.leader(), 4, "quarantine", "discard", s.name, kept.at, "--yes")
+	})
+}
+
+// quarantined restarts a master without persistence whose only replica has priority 0. The master then gets one new key.
+func (l *lab) quarantined(name string) (*group, *sentinelv1.Finding) {
+	l.t.Helper()
+	ctx := l.t.Context()
+	s := l.newServers(name, groupOptions{replicas: 1})
+	master, kept := s.servers[0], s.servers[1]
+	s.configure(kept, "replica-priority", "0")
+	s.configure(master, "repl-diskless-sync-delay", "5")
+	var pairs []any
+	for i := range quarantinedKeys - 1 { // newServers has written one
+		pairs = append(pairs, fmt.Sprint("old:", i), i)
+	}
+	s.must(errors.Join(master.client.MSet(ctx, pairs...).Err(), master.client.ConfigRewrite(ctx).Err(), kept.client.ConfigRewrite(ctx).Err()))
+	s.monitor(l.nodes[0], groupOptions{})
+	s.settled(master)
+	s.must(master.Kill())
+	s.must(master.Restart(ctx))
+	f := s.finds("quarantined", kept.at, "key count 1000, master 0", "exists only in memory", "BGSAVE")
+	s.staysQuarantined(kept)
+	s.must(master.client.Set(ctx, "new", "value", 0).Err())
+	return s, f
+}
+
+// staysQuarantined waits until an instance is isolated with all of its data, and every node has it as quarantined.
+func (s *group) staysQuarantined(v *server) {
+	s.t.Helper()
+	s.eventually(v.Name()+" is quarantined with its data", soon, func(ctx context.Context) error {
+		for _, n := range s.running() {
+			if in, err := s.instance(ctx, n, v); in.GetQuarantine().GetKeys() != quarantinedKeys {
+				return fmt.Errorf("%s has %v, %w", n.Name(), in, err)
+			}
+		}
+		role, err := v.role(ctx)
+		if keys := v.client.DBSize(ctx).Val(); !strings.HasPrefix(role, "slave 127.0.0.1:1 ") || keys != quarantinedKeys {
+			return fmt.Errorf("it reports %q and %d keys, %w", role, keys, err)
+		}
+		return nil
+	})
+}
+
+// servesNoClients checks that no client is sent to an instance, that it has no other finding, and that it is ready as a pod.
+func (s *group) servesNoClients(v *server) {
+	s.t.Helper()
+	ctx, n := s.t.Context(), s.leader()
+	if replicas, err := s.client(n.Addr(), "").Do(ctx, "SENTINEL", "REPLICAS", s.name).Slice(); !strings.Contains(fmt.Sprint(replicas), "flags s_down,slave,disconnected") {
+		s.t.Errorf("got replicas %v, %v; want the flags s_down and disconnected", replicas, err)
+	}
+	readers := s.newFront()
+	s.sentinelctl("proxy", "add", s.name, readers.port(), "replicas", "master")
+	readers.leadsTo(s.servers[0])
+
+	verdict, err := s.verdict(ctx, n)
+	s.must(err)
+	for _, f := range verdict.GetFindings() {
+		if f.GetMaster() == s.name && f.IsProblem() && f.GetCode() != "quarantined" {
+			s.t.Errorf("got a second problem: %v", f)
+		}
+	}
+	host, port, _ := net.SplitHostPort(v.at)
+	if code, _, stderr := execute(s.t, "env", "POD_HOST="+host, programs.ctl, "--endpoints", n.GRPCAddr(), "pod", "ready", s.name, port); code != 0 {
+		s.t.Errorf("pod ready: got exit %d, %s; want 0", code, stderr)
+	}
+}
+
+// agreeTo runs a printed command at a terminal, waits for its warning, and answers yes.
+func (s *group) agreeTo(command, warning string) {
+	s.t.Helper()
+	s.configure(s.servers[0], "repl-diskless-sync-delay", "0")
+	ctx, cancel := context.WithTimeout(s.t.Context(), soon)
+	defer cancel()
+	if err := s.atTerminal(ctx, command, warning, "y\n"); err != nil {
+		s.t.Fatalf("%s: %v", command, err)
+	}
+}
+
+// recovered waits until the quarantine has ended, and every instance is in sync with the given master and key count.
+func (s *group) recovered(master *server, keys int64) {
+	s.t.Helper()
+	s.settled(master)
+	s.ends("quarantined")
+	for _, v := range s.servers {
+		if got, err := v.client.DBSize(s.t.Context()).Result(); got != keys {
+			s.t.Errorf("%s: got %d keys, %v; want %d", v.Name(), got, err, keys)
+		}
+	}
+	if events := s.events(s.name); count(events, "+quarantine") != 1 || count(events, "-quarantine") != 1 {
+		s.t.Errorf("want one +quarantine and one -quarantine:%s", listed(events))
+	}
+}
