@@ -28,7 +28,7 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t turn) e
 	for _, in := range m.Instances {
 		refused[in.Addr] = t.last.refusedAt(m, in.Addr)
 		i := s.seen(in.Addr).Info
-		full = full || i != nil && i.Role == raftfsm.RoleReplica && !i.MasterLinkUp
+		full = full || i != nil && i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && in.Quarantine == nil
 	}
 	look := func(scope Scope) doctor.Group {
 		return visit(ctx, m, func(a raftfsm.Addr) doctor.Instance {

@@ -203,7 +203,7 @@ func (a *app) unreached(ctx context.Context, f *sentinelv1.Failover) (away []str
 	for _, in := range answer.GetMaster().GetInstances() {
 		o, name := in.GetObservation(), client.HostPort(in.GetAddress())
 		switch {
-		case proto.Equal(in.GetAddress(), f.GetTo()), o.GetLinkUp() && proto.Equal(o.GetFollows(), f.GetTo()):
+		case proto.Equal(in.GetAddress(), f.GetTo()), in.GetQuarantine() != nil, o.GetLinkUp() && proto.Equal(o.GetFollows(), f.GetTo()):
 		case o != nil && (o.GetDown() || !o.GetConnected()):
 			away = append(away, name)
 		default:

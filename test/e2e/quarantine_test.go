@@ -16,23 +16,7 @@ const quarantinedKeys = 1000
 // TestQuarantine runs each of the three commands that the finding offers, as printed and at a terminal.
 func TestQuarantine(t *testing.T) {
 	l := newLab(t)
-	t.Run("copy", func(t *testing.T) {
-		s, f := l.in(t).quarantined("copy")
-		master, kept := s.servers[0], s.servers[1]
-		s.configure(kept, "replica-serve-stale-data", "no")
-		if out := s.ctl(s.leader(), 1, "lost-writes", "copy", s.name, kept.at, "--yes"); !strings.Contains(out, "CONFIG SET replica-serve-stale-data yes") {
-			t.Errorf("got %q, want advice on replica-serve-stale-data", out)
-		}
-		s.configure(kept, "replica-serve-stale-data", "yes")
-		s.staysQuarantined(kept)
-		s.agreeTo(f.GetCommands()[0], "will come back")
-		s.recovered(master, quarantinedKeys+1)
-	})
-	t.Run("promote", func(t *testing.T) {
-		s, f := l.in(t).quarantined("promote")
-		s.agreeTo(f.GetCommands()[1], "replaces the data of the current master")
-		s.recovered(s.servers[1], quarantinedKeys)
-	})
+	// This case comes first: each case leaves a group without a promotable replica, which is not healthy.
 	t.Run("discard", func(t *testing.T) {
 		s, f := l.in(t).quarantined("discard")
 		master, kept := s.servers[0], s.servers[1]
@@ -56,6 +40,23 @@ func TestQuarantine(t *testing.T) {
 		s.agreeTo(f.GetCommands()[2], "permanently deletes")
 		s.recovered(master, 1)
 		s.ctl(s.leader(), 4, "quarantine", "discard", s.name, kept.at, "--yes")
+	})
+	t.Run("copy", func(t *testing.T) {
+		s, f := l.in(t).quarantined("copy")
+		master, kept := s.servers[0], s.servers[1]
+		s.configure(kept, "replica-serve-stale-data", "no")
+		if out := s.ctl(s.leader(), 1, "lost-writes", "copy", s.name, kept.at, "--yes"); !strings.Contains(out, "CONFIG SET replica-serve-stale-data yes") {
+			t.Errorf("got %q, want advice on replica-serve-stale-data", out)
+		}
+		s.configure(kept, "replica-serve-stale-data", "yes")
+		s.staysQuarantined(kept)
+		s.agreeTo(f.GetCommands()[0], "will come back")
+		s.recovered(master, quarantinedKeys+1)
+	})
+	t.Run("promote", func(t *testing.T) {
+		s, f := l.in(t).quarantined("promote")
+		s.agreeTo(f.GetCommands()[1], "replaces the data of the current master")
+		s.recovered(s.servers[1], quarantinedKeys)
 	})
 }
 
@@ -107,7 +108,7 @@ func (s *group) servesNoClients(v *server) {
 		s.t.Errorf("got replicas %v, %v; want the flags s_down and disconnected", replicas, err)
 	}
 	readers := s.newFront()
-	s.sentinelctl("proxy", "add", s.name, readers.port(), "replicas", "master")
+	n.configure(s.lab, "proxy "+s.name+" "+readers.port()+" replicas master")
 	readers.leadsTo(s.servers[0])
 
 	verdict, err := s.verdict(ctx, n)
