@@ -16,6 +16,9 @@ type Outage struct {
 	// Since is when the instance stopped responding. Last is the latest evidence of the outage.
 	Since, Last time.Time
 	Ongoing     bool
+	// Crash is set if the port refused connections right from the start. The process then took no
+	// writes that this node could not see.
+	Crash bool
 }
 
 // InSyncUntil reports whether the instance is an in-sync replica of a master that exited at the

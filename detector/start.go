@@ -19,6 +19,8 @@ type Start struct {
 	// process stopped responding. They are zero after a promotion, and if this node never read it.
 	Before           Dataset
 	BeforeAt, Exited time.Time
+	// Crashed is set if this node saw that process exit, as opposed to losing contact with it.
+	Crashed bool
 
 	// Loaded is the first reading since At, and Source is where its data came from.
 	Loaded Dataset
@@ -84,11 +86,11 @@ func (o Observation) restart(i *Info) *Start {
 	s := &Start{RunID: i.RunID}
 	switch {
 	case o.Start != nil && o.Start.At.IsZero(): // the previous process exited while it was loading
-		s.Before, s.BeforeAt, s.Exited = o.Start.Before, o.Start.BeforeAt, o.Start.Exited
+		s.Before, s.BeforeAt, s.Exited, s.Crashed = o.Start.Before, o.Start.BeforeAt, o.Start.Exited, o.Start.Crashed
 	case o.Info != nil && !o.Info.Loading:
 		s.Before, s.BeforeAt, s.Exited = o.Info.Dataset(), o.InfoAt, o.InfoAt
 		if o.Outage.Since.After(s.Exited) {
-			s.Exited = o.Outage.Since
+			s.Exited, s.Crashed = o.Outage.Since, o.Outage.Crash
 		}
 	}
 	return s

@@ -96,6 +96,7 @@ func (t *Track) Broken(now time.Time, cause raftfsm.Cause) {
 	switch {
 	case cause == raftfsm.CauseRefused:
 		t.crashed, t.crashedStill = cmp.Or(t.crashed, now), now
+		t.outage.Crash = t.outage.Ongoing && t.crashed.Sub(t.outage.Since) <= LinkSlack
 		if t.gone.IsZero() {
 			t.gone = now
 		}

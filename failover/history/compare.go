@@ -111,6 +111,8 @@ func locate(v observed.View, l lineage, in raftfsm.Instance, i *detector.Info) C
 		switch {
 		case s.Source == detector.SourceOffsets && s.Parent.ReplID == s.Before.ReplID:
 			c.Base.Offset = 0
+		case s.Loaded.Keys > s.Before.Keys && s.Crashed && !i.AOF: // the RDB file may be from before the keys were deleted
+			c.Base.Offset = -1
 		case s.Loaded.Keys > s.Before.Keys:
 			c.Base.Offset = raftfsm.EndOfHistory
 		}
