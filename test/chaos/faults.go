@@ -20,11 +20,13 @@ type fault struct {
 	strike func(ctx context.Context, s *step) error
 	// planned: it does nothing to a server but switchovers, so no write may be lost.
 	planned bool
+	// inSync: it at most crashes a master whose replicas are in sync, so nothing may be quarantined.
+	inSync bool
 }
 
 var faults = []fault{
-	{name: "kill: master", prepare: func(ctx context.Context, s *step) error { return s.setDownAfter(ctx, 10*patience) }, strike: killMasters},
-	{name: "kill: replica and node", strike: func(ctx context.Context, s *step) error {
+	{name: "kill: master", inSync: true, prepare: func(ctx context.Context, s *step) error { return s.setDownAfter(ctx, 10*patience) }, strike: killMasters},
+	{name: "kill: replica and node", inSync: true, strike: func(ctx context.Context, s *step) error {
 		victims, which := []*member{&s.node.member}, s.rand.IntN(2)
 		for _, g := range s.groups {
 			victims = append(victims, &g.replicas()[which].member)
@@ -32,14 +34,14 @@ var faults = []fault{
 		s.away = s.node
 		return errors.Join(kill(victims...), s.served(ctx, func(*group, string) bool { return true }))
 	}},
-	{name: "kill: master, then leader", strike: func(ctx context.Context, s *step) error {
+	{name: "kill: master, then leader", inSync: true, strike: func(ctx context.Context, s *step) error {
 		err := kill(s.masters()...)
 		s.aroundFailover(ctx)
 		s.away = s.leader
 		return errors.Join(err, kill(&s.leader.member), s.replaced(ctx))
 	}},
 	{name: "kill: leader in a switchover", strike: killInSwitchover, planned: true},
-	{name: "kill: all nodes", strike: func(ctx context.Context, s *step) error {
+	{name: "kill: all nodes", inSync: true, strike: func(ctx context.Context, s *step) error {
 		err := together(s.nodes, func(n *node) error { return kill(&n.member) })
 		pause(ctx, time.Second)
 		return err
@@ -54,7 +56,7 @@ var faults = []fault{
 	{name: "stop: master", strike: func(ctx context.Context, s *step) error {
 		return errors.Join(stop(ctx, s.masters()...), s.replaced(ctx))
 	}},
-	{name: "stop: leader, after master's kill", strike: func(ctx context.Context, s *step) error {
+	{name: "stop: leader, after master's kill", inSync: true, strike: func(ctx context.Context, s *step) error {
 		err := kill(s.masters()...)
 		s.aroundFailover(ctx)
 		s.away = s.leader
@@ -73,7 +75,7 @@ var faults = []fault{
 		return errors.Join(err, silent(ctx, s.node.host, s.masters()), s.replaced(ctx))
 	}},
 	{name: "partition: replicas, then master's kill", prepare: prepareRestart, strike: killAheadOfReplicas},
-	{name: "full disk: all nodes, then master's kill", strike: func(ctx context.Context, s *step) error {
+	{name: "full disk: all nodes, then master's kill", inSync: true, strike: func(ctx context.Context, s *step) error {
 		err := together(s.nodes, func(n *node) error { return n.disk.fill(ctx) })
 		return errors.Join(err, kill(s.masters()...), s.replaced(ctx))
 	}},

@@ -16,10 +16,11 @@ const (
 	twoMasters     promise = "two masters were named for one epoch"
 	misled         promise = "a client was led to a server that is not the master"
 	unserved       promise = "writers found no master while the fault lasted"
+	needless       promise = "an instance was quarantined although the replicas were in sync"
 	restless       promise = "a group did not come to rest after the fault"
 )
 
-var promises = []promise{switchoverLost, lostUntold, replicatedLost, notKept, unfenced, lossAllowed, crashIgnored, twoMasters, misled, unserved, restless}
+var promises = []promise{switchoverLost, lostUntold, replicatedLost, notKept, unfenced, lossAllowed, crashIgnored, twoMasters, misled, unserved, needless, restless}
 
 // violation is a promise that was broken, and how.
 type violation struct {

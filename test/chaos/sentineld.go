@@ -147,17 +147,34 @@ func (d *sentineld) forbidsFailover(ctx context.Context, g *group) error {
 	})
 }
 
-// endHold has the instances of a group follow its committed master where it is held for a second master or a wiped one, and reports whether it was.
+// endHold makes the instances of a group follow its committed master if it is held for a second master, and reports whether it was.
 func (d *sentineld) endHold(ctx context.Context, g *group) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	api := d.api[d.nodes[0]]
 	m, _ := api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: g.name}) // without an answer there is no reason
-	if why := m.GetMaster().GetHold().GetReason(); !strings.Contains(why, "both say that they are masters") && !(g.wiped && strings.HasSuffix(why, "which has none")) {
+	if why := m.GetMaster().GetHold().GetReason(); !strings.Contains(why, "both say that they are masters") {
 		return false
 	}
 	r, err := api.Admin.ResumeMaster(ctx, &sentinelv1.ResumeMasterRequest{Name: g.name, Enforce: true})
 	return err == nil && r.GetChanged()
+}
+
+// discardQuarantined discards the data of the quarantined instances of a group, and returns those for which that succeeded.
+func (d *sentineld) discardQuarantined(ctx context.Context, g *group) (discarded []*sentinelv1.Instance) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	api := d.api[d.nodes[0]]
+	m, _ := api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: g.name}) // without an answer there are no instances
+	for _, in := range m.GetMaster().GetInstances() {
+		if in.GetQuarantine() == nil {
+			continue
+		}
+		if _, err := api.Admin.DiscardQuarantine(ctx, &sentinelv1.DiscardQuarantineRequest{Name: g.name, Instance: in.GetAddress()}); err == nil {
+			discarded = append(discarded, in)
+		}
+	}
+	return discarded
 }
 
 func (d *sentineld) history(ctx context.Context, g *group, since time.Time) (history, error) {

@@ -172,6 +172,7 @@ func (s *step) rest(ctx context.Context) error {
 			if d, ok := s.watcher.(*sentineld); ok && g.restart != nil && d.endHold(ctx, g) {
 				s.tally.holds.Add(1)
 			}
+			s.discardQuarantined(ctx, g)
 			for _, n := range s.nodes {
 				if !n.Running() {
 					return fmt.Errorf("%s does not run:\n%s", n.Name(), n.Log(2000))
@@ -200,6 +201,20 @@ func (s *step) rest(ctx context.Context) error {
 		}
 		return err
 	})
+}
+
+// discardQuarantined counts the quarantined instances of a group and discards their data, so that the group can come to rest.
+func (s *step) discardQuarantined(ctx context.Context, g *group) {
+	d, ok := s.watcher.(*sentineld)
+	if !ok {
+		return
+	}
+	for _, in := range d.discardQuarantined(ctx, g) {
+		s.tally.quarantined(s.fault.name, g.guards)
+		if s.fault.inSync || s.fault.planned {
+			s.hold(g, needless, fmt.Errorf("%s: %v", client.HostPort(in.GetAddress()), in.GetQuarantine()))
+		}
+	}
 }
 
 // check looks for the group's writes, and judges what was lost and where writers were led.

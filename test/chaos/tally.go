@@ -33,6 +33,7 @@ type place struct {
 type cell struct {
 	// checks counts steps times groups.
 	checks, acked, kept int
+	quarantines         int
 	lost                [causes]int
 	gap                 [routes]time.Duration
 }
@@ -41,6 +42,7 @@ func (c *cell) add(o cell) {
 	c.checks += o.checks
 	c.acked += o.acked
 	c.kept += o.kept
+	c.quarantines += o.quarantines
 	for i, n := range o.lost {
 		c.lost[i] += n
 	}
@@ -60,9 +62,14 @@ func (t *tally) add(fault string, g guards, writes []write, l losses, gap [route
 			c.acked++
 		}
 	}
+	t.addCell(place{fault, g}, c)
+}
+
+func (t *tally) quarantined(fault string, g guards) { t.addCell(place{fault, g}, cell{quarantines: 1}) }
+
+func (t *tally) addCell(p place, c cell) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	p := place{fault, g}
 	if t.cells[p] == nil {
 		t.cells[p] = &cell{}
 	}
@@ -136,9 +143,9 @@ func (t *tally) write(out io.Writer, o options, took time.Duration) {
 	}
 
 	head(out, "fault, in all groups at once", "times", "acknowledged writes", "lost by switchovers", "lost by a failover, told by history", "of these kept in a file",
-		"lost by a restart, told by "+tellsRestart, "lost, not told")
+		"lost by a restart, told by "+tellsRestart, "lost, not told", "quarantines")
 	writes := func(name string, times int, c cell) {
-		row(out, name, times, c.acked, c.lost[bySwitchover], c.lost[toldByHistory], c.kept, c.lost[toldAsRestart], c.lost[untold])
+		row(out, name, times, c.acked, c.lost[bySwitchover], c.lost[toldByHistory], c.kept, c.lost[toldAsRestart], c.lost[untold], c.quarantines)
 	}
 	for _, name := range names {
 		writes(name, t.taken[name], t.sum(name))
