@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -133,6 +134,19 @@ func endMaintenance(name string, a raftfsm.Addr) *order {
 		shows: inMaster(name, func(m *raftfsm.Master) bool { return !m.InMaintenance(a) }),
 		send: func(ctx context.Context, s services) (revisioned, error) {
 			return s.EndMaintenance(ctx, &sentinelv1.EndMaintenanceRequest{Instance: protoAddr(a)})
+		},
+	}
+}
+
+// discard gives up the data of a quarantined instance. The instance may be quarantined again later, which is another quarantine.
+func discard(name string, in raftfsm.Instance) *order {
+	return &order{
+		kind: "discard quarantine", subject: fmt.Sprint("quarantine of ", in.Addr, " since ", in.Quarantine.SinceMs),
+		shows: inMaster(name, func(m *raftfsm.Master) bool {
+			return !m.Quarantined(in.Addr) || m.Record(in.Addr).Quarantine.SinceMs != in.Quarantine.SinceMs
+		}),
+		send: func(ctx context.Context, s services) (revisioned, error) {
+			return s.DiscardQuarantine(ctx, &sentinelv1.DiscardQuarantineRequest{Name: name, Instance: protoAddr(in.Addr)})
 		},
 	}
 }

@@ -45,6 +45,9 @@ func TestFenceInAPartition(t *testing.T) {
 							t.Errorf("two masters took writes for %v; want at most %v with a fence, and as long as the partition lasts without\n%s", both, most, w.describe())
 						}
 						w.partition(with, beside, false)
+						if option == "off" {
+							w.discardOldMaster(w.instances[0])
+						}
 						w.converge(time.Minute)
 					})
 				})

@@ -153,7 +153,7 @@ func (w *harness) randomOrder(r dice, id int) *order {
 	return switchover(g.name, text)
 }
 
-// outstanding returns the orders that operators have yet to give: they end each pause, maintenance and drain, settle the holds that may occur, and remove the
+// outstanding returns the orders that operators have yet to give: they end each pause, maintenance, quarantine and drain, settle the holds that may occur, and remove the
 // member that is to leave.
 func (w *harness) outstanding() (open []*order) {
 	s := w.state()
@@ -173,6 +173,9 @@ func (w *harness) outstanding() (open []*order) {
 			if in.Maintenance != nil {
 				open = append(open, endMaintenance(m.Name, in.Addr))
 			}
+			if in.Quarantine != nil {
+				open = append(open, discard(m.Name, in))
+			}
 		}
 	}
 	for v := range s.Nodes() {
@@ -181,6 +184,19 @@ func (w *harness) outstanding() (open []*order) {
 		}
 	}
 	return open
+}
+
+// discardOldMaster waits until an old master with significant writes of its own is quarantined, and discards its data.
+func (w *harness) discardOldMaster(old *fakeredis.Instance) {
+	w.t.Helper()
+	keys := old.State().Keys
+	w.until("the old master is quarantined", time.Minute, func() bool { return old.State().Follows == raftfsm.Nowhere })
+	w.pass(10 * time.Second)
+	m := w.master(w.leader())
+	if !m.Quarantined(old.Addr()) || old.State().Keys < keys {
+		w.t.Fatalf("%s does not keep its %d keys:\n%s", old.Addr(), keys, w.describe())
+	}
+	w.give(discard(m.Name, *m.Record(old.Addr())), w.leader())
 }
 
 // mayBeHeld reports whether the candidate of a failover that was given up is a master, and was written to since its promotion. Both masters have writes of

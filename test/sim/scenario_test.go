@@ -239,6 +239,7 @@ func TestLeaderIsolatedWithTheMaster(t *testing.T) {
 			w.lostTo(old, in.Addr(), false)
 			w.redis.Heal(in.Addr().Host, address(1))
 		}
+		w.discardOldMaster(w.instances[0])
 		w.converge(time.Minute)
 		if m := w.master(old); m.Epoch != 1 || len(m.History) != 1 {
 			t.Errorf("after healing; want epoch 1 and one past failover:\n%s", w.describe())
@@ -417,6 +418,7 @@ func TestOldMasterIsNoSuccessor(t *testing.T) {
 				in.Restart(false)
 			}
 		}
+		w.discardOldMaster(frozen)
 		w.converge(time.Minute)
 		if m := w.master(w.nodes[0]); m.Address != present.Addr() {
 			t.Errorf("%s is the master in the end, want %s:\n%s", m.Address, present.Addr(), w.describe())
