@@ -94,7 +94,8 @@ func ParseInfo(text []byte) (*Info, error) {
 	}
 	i.AOF, i.AOFComplete, i.Untouched = kept.aof, kept.aof && !i.Rewriting && !kept.failed, kept.untouched()
 	i.LastSave, i.LoadedNothing = kept.lastSave, !kept.aof && kept.loaded == 0
-	i.Dump = kept.saves > 0 || kept.loaded > 0 || kept.saved && !From7(i.Version) // saved counts a copy without a disk, too
+	// Before 7.0, Redis counts neither saves nor loaded keys. Keys that no write has created came from a file, and saved includes a diskless resync.
+	i.Dump = kept.saves > 0 || kept.loaded > 0 || !From7(i.Version) && (kept.saved || kept.changes == 0 && i.Keys > 0 && !kept.aof)
 	i.Written, i.AOFEmpty = max(0, kept.changes), kept.aof && kept.size >= 0 && kept.size < emptyAOF
 	i.AOFNew = kept.aof && kept.base == 0 && !i.Rewriting
 	if i.AOF && (From7(i.Version) || i.Expiring > 0) { // keys that expire make the file grow, too
@@ -119,7 +120,7 @@ func (i *Info) Differs(j *Info) bool {
 	return j == nil || i.RunID != j.RunID || i.Role != j.Role || i.Loading != j.Loading || i.Saving != j.Saving ||
 		i.Rewriting != j.Rewriting || i.ReplID != j.ReplID || i.ReplID2 != j.ReplID2 || i.MasterHost != j.MasterHost ||
 		i.MasterPort != j.MasterPort || i.MasterLinkUp != j.MasterLinkUp || i.SyncInProgress != j.SyncInProgress ||
-		i.Priority != j.Priority || i.Unannounced != j.Unannounced || i.FailoverState != j.FailoverState ||
+		i.Priority != j.Priority || i.Unannounced != j.Unannounced || i.FailoverState != j.FailoverState || (i.Size == 0) != (j.Size == 0) ||
 		!slices.EqualFunc(i.Replicas, j.Replicas, func(a, b ReplicaLine) bool { return a.Addr == b.Addr && a.State == b.State })
 }
 

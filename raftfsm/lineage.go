@@ -32,6 +32,8 @@ type Branch struct {
 	Keys KeyCount
 	// Dropped is the period of the parent's writes that the history is missing.
 	Dropped Dropped
+	// Failover is set if a failover began the history, as opposed to a restart or a promotion by hand.
+	Failover bool
 }
 
 // Position is a point in a replication history.
@@ -103,7 +105,7 @@ func (b Branch) Proto() *raftlogv1.Branch {
 		ReplId: b.ReplID, Master: b.Master.Proto(), RunId: b.RunID,
 		ParentReplId: b.Parent.ReplID, ParentOffset: b.Parent.Offset, Estimated: b.Estimated,
 		Keys: b.Keys.Total, ExpiringKeys: b.Keys.Expiring, ExpiredPercent: b.Keys.ExpiredPercent,
-		DroppedMs: b.Dropped.Proto(),
+		DroppedMs: b.Dropped.Proto(), Failover: b.Failover,
 	}
 }
 
@@ -115,6 +117,6 @@ func branchOf(p *raftlogv1.Branch) Branch {
 		ReplID: p.GetReplId(), Master: AddrOf(p.GetMaster()), RunID: p.GetRunId(),
 		Parent: Position{ReplID: p.GetParentReplId(), Offset: p.GetParentOffset()}, Estimated: p.GetEstimated(),
 		Keys:    KeyCount{Total: p.GetKeys(), Expiring: p.GetExpiringKeys(), ExpiredPercent: p.GetExpiredPercent()},
-		Dropped: droppedOf(p.DroppedMs),
+		Dropped: droppedOf(p.DroppedMs), Failover: p.GetFailover(),
 	}
 }

@@ -21,7 +21,7 @@ type Quarantine struct {
 	// Keys are the keys of the instance. MasterKeys are those that they were compared with, which is
 	// usually the number that the master had when it was promoted or restarted.
 	Keys, MasterKeys int64
-	// Dropped is the period of writes that the failover dropped, if that is the cause.
+	// Dropped is the period of writes that the failover dropped, if that is the cause and it is known.
 	Dropped time.Duration
 	// SinceMs is when the quarantine began, in Unix milliseconds on the leader's clock.
 	SinceMs int64
@@ -75,6 +75,9 @@ func (q *Quarantine) Reason() string {
 	case QuarantineMoreKeys:
 		return "it has writes that the master never had (" + counts + ")"
 	case QuarantineDroppedWrites:
+		if q.Dropped == 0 {
+			return "it has writes that a failover dropped, over an unknown period (" + counts + ")"
+		}
 		return fmt.Sprintf("it has writes from the %v that a failover dropped (%s)", q.Dropped.Round(time.Second), counts)
 	case QuarantineEmptyMaster:
 		return "it has data, and the master is empty (" + counts + ")"

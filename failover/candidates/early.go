@@ -21,7 +21,7 @@ func TooEarly(v observed.View, best raftfsm.Addr) (until time.Time, why string) 
 	m := v.Master
 	master, _ := v.Observe(m.Address)
 	volatile := master.Info != nil && !master.Info.AOF && master.SavesNothing
-	if !m.IsODown() || !downByCrash(m) || volatile || history.InSync(v, best) {
+	if !m.IsODown() || !downByCrash(m) || volatile || upToDate(v, best) {
 		return time.Time{}, ""
 	}
 	until = downSince(v, master).Add(m.Options.DownAfter)
@@ -32,6 +32,15 @@ func TooEarly(v observed.View, best raftfsm.Addr) (until time.Time, why string) 
 		return time.Time{}, ""
 	}
 	return until, fmt.Sprintf("%s was not in sync when the master stopped, so %s has down-after-milliseconds to return with its data", best, m.Address)
+}
+
+// upToDate reports whether a replica is in sync, or offsets prove that it is ahead of one that is.
+func upToDate(v observed.View, a raftfsm.Addr) bool {
+	own, _ := v.Info(a)
+	return history.InSync(v, a) || own != nil && slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
+		other, fresh := v.Info(in.Addr)
+		return fresh && other.History().SameHistory(own.History()) && other.Offset < own.Offset && history.InSync(v, in.Addr)
+	})
 }
 
 // downByCrash reports whether a vote against the master may be due to crash-after-milliseconds.
@@ -62,9 +71,12 @@ func Dropped(v observed.View, replica raftfsm.Addr) raftfsm.Dropped {
 		return raftfsm.Dropped{}
 	}
 	lacks, known := Missing(v, replica)
-	if lacks <= Tolerated && history.InSync(v, replica) {
+	if lacks <= Tolerated && upToDate(v, replica) {
 		return raftfsm.Dropped{Known: true}
 	}
+	if !known {
+		return raftfsm.Dropped{}
+	}
 	// The master may have taken writes after it was last read, so a disconnected replica is never known to miss none.
-	return raftfsm.Dropped{Known: known && lacks >= time.Millisecond, Period: lacks}
+	return raftfsm.Dropped{Known: true, Period: max(lacks, time.Millisecond)}
 }

@@ -39,8 +39,8 @@ type contender struct {
 	keys   int64         // how many it has, where nothing else tells how new its data is
 
 	missingModules []string
-	// inSync is set if it was connected and responsive until the master exited, and has not restarted since.
-	inSync bool
+	// upToDate is set if it is in sync, or ahead of a replica that is.
+	upToDate bool
 }
 
 // Select chooses the replica to promote and says why each other one is not. Where to is not zero, only that one may be
@@ -101,7 +101,7 @@ func Choose(v observed.View, to raftfsm.Addr, judge func(observed.View, raftfsm.
 		able = append(able, contender{
 			behind:    lacks.Truncate(time.Second),
 			Candidate: c, Data: history.Of(v, in, o.Info), failed: v.Memory.Attempts.Failed[in.Addr],
-			votes: v.State.DownVotes(v.Master, in.Addr), cut: cut, missingModules: MissingModules(v, in.Addr), inSync: history.InSync(v, in.Addr),
+			votes: v.State.DownVotes(v.Master, in.Addr), cut: cut, missingModules: MissingModules(v, in.Addr), upToDate: upToDate(v, in.Addr),
 		})
 		if last := &able[len(able)-1]; last.Relation == history.Older {
 			last.keys = o.Info.Keys
@@ -165,7 +165,7 @@ func compare(a, b contender) int {
 		cmp.Compare(a.Relation, b.Relation),
 		compareBool(a.far, b.far),
 		cmp.Compare(a.failed, b.failed),
-		compareBool(b.inSync, a.inSync),
+		compareBool(b.upToDate, a.upToDate),
 		cmp.Compare(len(a.missingModules), len(b.missingModules)),
 		cmp.Compare(a.votes, b.votes),
 		cmp.Compare(a.late, b.late),
@@ -201,7 +201,7 @@ func outranked(best, c contender) string {
 		return fmt.Sprintf("it was cut off from the master long before %s", best.Addr)
 	case c.failed != best.failed:
 		return fmt.Sprintf("an attempt to promote it has failed %d times", c.failed)
-	case c.inSync != best.inSync:
+	case c.upToDate != best.upToDate:
 		return fmt.Sprintf("it is not in sync with the master, and %s is", best.Addr)
 	case len(c.missingModules) != len(best.missingModules):
 		return "it is missing modules of the master: " + text.Few(c.missingModules, ", ")

@@ -10,25 +10,27 @@ import (
 // IDs and offsets.
 type Comparison struct {
 	// Base is the last position that the instance reached in a history of the group. Its offset is
-	// exact if Exact is set, -1 if it is unknown, and EndOfHistory if it is beyond all that is known.
+	// exact if Exact is set, -1 if it is unknown, and EndOfHistory if the instance was that history's master.
 	Base  raftfsm.Position
 	Exact bool
 	// Ahead is set unless the master is known to have everything up to Base.
 	Ahead bool
 	// Own is set if the instance may have writes after Base, in a history that the master never had.
 	Own bool
+	// Later is set if it may have further writes of Base's history, which came after its last reading.
+	Later bool
 	// Baseline is the key count to compare the instance with. It is normally what the master had when
 	// it left the history of the instance, so that later deletions and writes do not matter.
 	Baseline raftfsm.KeyCount
-	// Dropped is the period of writes after Base that the master was missing then.
-	Dropped raftfsm.Dropped
+	// Departure is the branch at which the master left Base's history; zero if there is none.
+	Departure raftfsm.Branch
 
-	// ownStart is the key count with which the instance's own history began, or 0 if it is unknown.
+	// ownStart is the key count of the instance at Base, or 0 if it is unknown.
 	ownStart int64
 }
 
 // Behind reports whether the master has, or once had, every write that the instance has.
-func (c Comparison) Behind() bool { return !c.Ahead && !c.Own }
+func (c Comparison) Behind() bool { return !c.Ahead && !c.Own && !c.Later }
 
 // Compare compares the data of an instance with that of the master, whose INFO must have been read.
 func Compare(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison {
@@ -45,10 +47,13 @@ func compare(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison 
 	for end := len(l); ; {
 		if len(l) > 0 && c.Base.ReplID == l[len(l)-1].ReplID {
 			master, _ := v.Observe(v.Master.Address)
+			c.Later = false
 			return c.against(raftfsm.KeyCount{Total: master.Info.Keys, Expiring: master.Info.Expiring})
 		}
 		if b, ok := l.departure(c.Base.ReplID); ok {
-			c.Ahead, c.Dropped = !includes(b, c.Base), b.Dropped
+			c.Ahead, c.Departure = !includes(b, c.Base), b
+			// A replica cannot have received significantly more than the in-sync replica that was promoted.
+			c.Later = c.Later && (i.Role == raftfsm.RoleMaster || !b.Failover || !b.Dropped.None())
 			return c.against(b.Keys)
 		}
 		// The history was abandoned. Its writes are the instance's own, on top of its parent.
@@ -106,15 +111,15 @@ func locate(v observed.View, l lineage, in raftfsm.Instance, i *detector.Info) C
 		base := raftfsm.Position{ReplID: i.ReplID2, Offset: i.SecondOffset - 1}
 		return Comparison{Base: base, Exact: true, Own: i.Offset > base.Offset, ownStart: ownStart}
 	case l.knows(s.Before.ReplID) && unsynced:
-		// More keys than in the last reading mean later writes, unless the file is known to be older.
 		c := Comparison{Base: s.Before.Position, Own: !replica && !v.Untouched(in.Addr, i), ownStart: ownStart}
 		switch {
-		case s.Source == detector.SourceOffsets && s.Parent.ReplID == s.Before.ReplID:
+		case s.Source == detector.SourceOffsets && s.Parent.ReplID == s.Before.ReplID: // the file is known to be older
 			c.Base.Offset = 0
-		case s.Loaded.Keys > s.Before.Keys && s.Crashed && !i.AOF: // the RDB file may be from before the keys were deleted
+		case s.Loaded.Keys <= s.Before.Keys:
+		case s.Crashed && !i.AOF: // the RDB file may be from before the extra keys were deleted
 			c.Base.Offset = -1
-		case s.Loaded.Keys > s.Before.Keys:
-			c.Base.Offset = raftfsm.EndOfHistory
+		default:
+			c.Later, c.ownStart = true, s.Before.Keys
 		}
 		return c
 	}

@@ -137,7 +137,7 @@ func hasLostData(v observed.View, in raftfsm.Instance, i *detector.Info, inSync 
 // has restarted with about as much as it had there.
 func isProvenAhead(v observed.View, a raftfsm.Addr, c Comparison, p raftfsm.Position) bool {
 	o, _ := v.Observe(a)
-	reached := c.Exact || o.Start.Estimated && c.Base.Offset != raftfsm.EndOfHistory
+	reached := c.Exact || o.Start.Estimated && c.Base == o.Start.Parent
 	return reached && c.Base.ReplID == p.ReplID && c.Base.Offset >= max(p.Offset, 0)
 }
 

@@ -90,7 +90,7 @@ func (l lineage) lastRecorded(in raftfsm.Instance) raftfsm.Position {
 func NewBranch(v observed.View, f *raftfsm.Failover, promoted *detector.Info) (raftfsm.Branch, bool) {
 	o, _ := v.Observe(f.To)
 	b, ok := o.With(promoted, v.Now).Branch(v.Master.Lineage)
-	b.Master, b.Dropped = f.To, f.Dropped
+	b.Master, b.Dropped, b.Failover = f.To, f.Dropped, true
 	b.Keys = raftfsm.KeyCount{Total: max(promoted.Keys, 0), Expiring: promoted.Expiring}
 	return b, ok && v.State.FeatureLevel() >= raftfsm.QuarantineLevel
 }

@@ -96,8 +96,8 @@ func evidence(v observed.View, in raftfsm.Instance, i, master *detector.Info) *r
 		return nil
 	case i.Dataset().HasSignificantlyMore(c.Baseline):
 		q.Cause = raftfsm.QuarantineMoreKeys
-	case c.Ahead && c.Dropped.Known && c.Dropped.Period > significantDrop:
-		q.Cause, q.Dropped = raftfsm.QuarantineDroppedWrites, c.Dropped.Period
+	case hasDroppedWrites(c, i):
+		q.Cause, q.Dropped = raftfsm.QuarantineDroppedWrites, c.Departure.Dropped.Period
 	case i.Priority == 0 && slices.Contains(history.LostData(v).Holders, in.Addr):
 		q.Cause = raftfsm.QuarantineMasterRestarted
 	case v.Master.Guessed && in.SyncedReplID == "":
@@ -106,6 +106,19 @@ func evidence(v observed.View, in raftfsm.Instance, i, master *detector.Info) *r
 		return nil
 	}
 	return q
+}
+
+// hasDroppedWrites reports whether an instance has writes from a significant period that a failover
+// dropped. If no node saw how long the promoted replica had been disconnected, as after a power
+// failure, the period counts as significant once offsets or keys show that the instance is ahead.
+func hasDroppedWrites(c history.Comparison, i *detector.Info) bool {
+	switch dropped := c.Departure.Dropped; {
+	case !c.Ahead:
+		return false
+	case dropped.Known:
+		return dropped.Period > significantDrop
+	}
+	return c.Departure.Failover && (c.Exact || i.Dataset().Unexpired(c.Baseline) > c.Baseline.Total)
 }
 
 // atRisk reports whether an instance of the group has keys, and is going to resync from the master.

@@ -4353,7 +4353,9 @@ type Branch struct {
 	// The percentage of the keys with a TTL that may have expired during a restart.
 	ExpiredPercent int64 `protobuf:"varint,9,opt,name=expired_percent,json=expiredPercent,proto3" json:"expired_percent,omitempty"`
 	// Milliseconds of the parent's writes that the history is missing: 0 for none, absent if that is unknown.
-	DroppedMs     *int64 `protobuf:"varint,10,opt,name=dropped_ms,json=droppedMs,proto3,oneof" json:"dropped_ms,omitempty"`
+	DroppedMs *int64 `protobuf:"varint,10,opt,name=dropped_ms,json=droppedMs,proto3,oneof" json:"dropped_ms,omitempty"`
+	// A failover began the history, as opposed to a restart or a promotion by hand.
+	Failover      bool `protobuf:"varint,11,opt,name=failover,proto3" json:"failover,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4458,6 +4460,13 @@ func (x *Branch) GetDroppedMs() int64 {
 	return 0
 }
 
+func (x *Branch) GetFailover() bool {
+	if x != nil {
+		return x.Failover
+	}
+	return false
+}
+
 // QuarantineRecord is the evidence for a quarantine. Level 12.
 type QuarantineRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4465,7 +4474,7 @@ type QuarantineRecord struct {
 	// The keys of the instance, and the keys of the master that they were compared with.
 	Keys       int64 `protobuf:"varint,2,opt,name=keys,proto3" json:"keys,omitempty"`
 	MasterKeys int64 `protobuf:"varint,3,opt,name=master_keys,json=masterKeys,proto3" json:"master_keys,omitempty"`
-	// Milliseconds of writes that the failover dropped; 0 for the other causes.
+	// Milliseconds of writes that the failover dropped; 0 if that is unknown, and for the other causes.
 	DroppedMs int64 `protobuf:"varint,4,opt,name=dropped_ms,json=droppedMs,proto3" json:"dropped_ms,omitempty"`
 	// Unix milliseconds on the leader's clock. A command leaves it unset.
 	SinceMs       int64 `protobuf:"varint,5,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
@@ -6854,7 +6863,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\areplica\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\areplica\x12\x19\n" +
 	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\x12\x19\n" +
 	"\buntil_ms\x18\x05 \x01(\x03R\auntilMs\x12\x19\n" +
-	"\blacks_ms\x18\x06 \x01(\x03R\alacksMs\"\xe3\x02\n" +
+	"\blacks_ms\x18\x06 \x01(\x03R\alacksMs\"\xff\x02\n" +
 	"\x06Branch\x12\x17\n" +
 	"\arepl_id\x18\x01 \x01(\tR\x06replId\x12+\n" +
 	"\x06master\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\x06master\x12\x15\n" +
@@ -6867,7 +6876,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x0fexpired_percent\x18\t \x01(\x03R\x0eexpiredPercent\x12\"\n" +
 	"\n" +
 	"dropped_ms\x18\n" +
-	" \x01(\x03H\x00R\tdroppedMs\x88\x01\x01B\r\n" +
+	" \x01(\x03H\x00R\tdroppedMs\x88\x01\x01\x12\x1a\n" +
+	"\bfailover\x18\v \x01(\bR\bfailoverB\r\n" +
 	"\v_dropped_ms\"\xb4\x01\n" +
 	"\x10QuarantineRecord\x121\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x1b.raftlog.v1.QuarantineCauseR\x05cause\x12\x12\n" +

@@ -837,7 +837,7 @@ type Quarantine struct {
 	Keys int64 `protobuf:"varint,2,opt,name=keys,proto3" json:"keys,omitempty"`
 	// The key count that it was compared with, usually that of the master when it was promoted or restarted.
 	MasterKeys int64 `protobuf:"varint,3,opt,name=master_keys,json=masterKeys,proto3" json:"master_keys,omitempty"`
-	// Milliseconds of writes that the failover dropped; 0 for the other causes.
+	// Milliseconds of writes that the failover dropped; 0 if that is unknown, and for the other causes.
 	DroppedMs     int64                  `protobuf:"varint,4,opt,name=dropped_ms,json=droppedMs,proto3" json:"dropped_ms,omitempty"`
 	Since         *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=since,proto3" json:"since,omitempty"`
 	unknownFields protoimpl.UnknownFields
