@@ -152,4 +152,13 @@ func scenario(l *log) {
 	l.ok(monitor("y", 220, "max-failover-loss-milliseconds", "1000"))
 	l.ok(l.facts("y", 221))
 	l.ok(l.await("y", 221, 5000))
+
+	l.ok(raise(12))
+	l.ok(monitor("z", 230))
+	l.ok(l.facts("z", 230, 231, 232))
+	l.ok(l.branch("z", "h1"))
+	l.ok(l.guess("z", 230))
+	l.ok(l.quarantine("z", 231, raftfsm.QuarantineMoreKeys))
+	l.ok(l.quarantine("z", 232, raftfsm.QuarantineMoreKeys))
+	l.ok(l.endQuarantine("z", 232, raftfsm.EndDiscarded))
 }
