@@ -223,11 +223,13 @@ func TestUntouched(t *testing.T) {
 func TestWhatWasLoadedOrSaved(t *testing.T) {
 	const none = "redis_version:7.0.15 rdb_last_load_keys_expired:0 rdb_last_load_keys_loaded:0 "
 	for text, want := range map[string][2]bool{
-		none + "rdb_saves:0 rdb_last_bgsave_time_sec:0":            {true, false}, // a copy without a disk
-		none + "rdb_saves:1":                                       {true, true},
-		"rdb_last_load_keys_expired:0 rdb_last_load_keys_loaded:3": {false, true},
-		"rdb_last_load_keys_expired:3 rdb_last_load_keys_loaded:0": {false, true},
-		"redis_version:6.2.0 rdb_last_bgsave_time_sec:-1":          {false, false},
+		none + "rdb_saves:0 rdb_last_bgsave_time_sec:0":                                    {true, false}, // a copy without a disk
+		none + "rdb_saves:1":                                                               {true, true},
+		"rdb_last_load_keys_expired:0 rdb_last_load_keys_loaded:3":                         {false, true},
+		"rdb_last_load_keys_expired:3 rdb_last_load_keys_loaded:0":                         {false, true},
+		"redis_version:6.2.0 rdb_last_bgsave_time_sec:-1":                                  {false, false},
+		"redis_version:6.2.0 rdb_changes_since_last_save:0 db0:keys=3,expires=0,avg_ttl=0": {false, true},
+		"redis_version:6.2.0 rdb_changes_since_last_save:3 db0:keys=3,expires=0,avg_ttl=0": {false, false},
 	} {
 		i, err := ParseInfo([]byte(strings.ReplaceAll("role:master "+text, " ", "\r\n")))
 		if err != nil || [2]bool{i.LoadedNothing, i.Dump} != want {

@@ -312,14 +312,14 @@ func FuzzReader(f *testing.F) {
 	})
 }
 
-// From Redis 7.0 on one INFO has everything, once the version is known. The first reading asks for the size, too; with many keys no other does.
+// From Redis 7.0 on one INFO has everything, once the version is known. The first reading asks for the size, too; with many keys no other reading of a master does.
 func TestInfoInOneCommand(t *testing.T) {
 	for version, want := range map[string]int{"6.2.7": 9, "7.0.15": 6, "8.0.0": 6, "?": 9} {
 		synctest.Test(t, func(t *testing.T) {
-			n, master, replica := pair(t)
+			n, master, _ := pair(t)
 			master.Write(100 * fewKeys)
-			replica.SetVersion(version)
-			c := control(t, n, replica)
+			master.SetVersion(version)
+			c := control(t, n, master)
 			var texts []string
 			for range 2 {
 				i, err := c.Info(bounded(t))

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -436,6 +437,24 @@ func TestRealBusyScript(t *testing.T) {
 	}
 	if list, err := c.Clients(bounded(t), func(o Client) bool { return o.Name == "late" }); err != nil || len(list) != 1 {
 		t.Errorf("named later: %v, %v; want one and no error", list, err)
+	}
+}
+
+// The restart guard compares sizes as soon as a replica loses its master, so every reading of a replica includes its size.
+func TestRealInfoHasTheSizeOfAReplica(t *testing.T) {
+	t.Parallel()
+	s := newStage(t)
+	master := realRedis(t, s, harness.RedisOptions{})
+	const fill = "for n = 1, tonumber(ARGV[1]) do redis.call('SET', 'key' .. n, n) end return 'done'"
+	writer := mustDial(t, &Dialer{}, target(t, master.Addr()), "")
+	if _, err := writer.Do(bounded(t), "EVAL", fill, "0", strconv.Itoa(2*fewKeys)); err != nil {
+		t.Fatal(err)
+	}
+	replica := realRedis(t, s, harness.RedisOptions{ReplicaOf: master.Addr()})
+	c := mustDial(t, &Dialer{}, target(t, replica.Addr()), "")
+	eventually(t, "the replica to sync", func() bool { return infoOf(t, c).InSync() })
+	if i := infoOf(t, c); i.Keys != 2*fewKeys || i.Size == 0 {
+		t.Errorf("got %d keys and a size of %d; want %d keys and their size", i.Keys, i.Size, 2*fewKeys)
 	}
 }
 

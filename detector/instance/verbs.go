@@ -23,7 +23,7 @@ var (
 )
 
 // The section memory is half as long as all of those. It is read where the number of keys says little of how much data there is: up to fewKeys, and in the first
-// reading, which may be of a process that was restarted. It is also read from a replica that has lost its master, which may be compared with such a process.
+// reading, which may be of a process that was restarted. It is also read from every replica with keys, which may have to be compared with such a process at once.
 var (
 	sizedCommands = append(slices.Clip(infoCommands), []string{"INFO", "memory"})
 	sizedCommand  = [][]string{append(slices.Clip(infoCommand[0]), "memory")}
@@ -121,8 +121,8 @@ func (c *Conn) parseInfo(replies []any) (*detector.Info, error) {
 		return nil, c.fault(infoCommands[0], err)
 	}
 	info.Text = detector.KeepText(text)
-	disconnected := info.Role == raftfsm.RoleReplica && !info.MasterLinkUp
-	c.sections, c.unsized = detector.From7(info.Version), !info.Loading && !disconnected && (info.Keys <= 0 || info.Keys > fewKeys)
+	c.sections = detector.From7(info.Version)
+	c.unsized = !info.Loading && (info.Keys <= 0 || info.Keys > fewKeys && info.Role != raftfsm.RoleReplica)
 	return info, nil
 }
 

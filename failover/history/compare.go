@@ -52,8 +52,6 @@ func compare(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison 
 		}
 		if b, ok := l.departure(c.Base.ReplID); ok {
 			c.Ahead, c.Departure = !includes(b, c.Base), b
-			// A replica cannot have received significantly more than the in-sync replica that was promoted.
-			c.Later = c.Later && (i.Role == raftfsm.RoleMaster || !b.Failover || !b.Dropped.None())
 			return c.against(b.Keys)
 		}
 		// The history was abandoned. Its writes are the instance's own, on top of its parent.

@@ -109,8 +109,9 @@ func evidence(v observed.View, in raftfsm.Instance, i, master *detector.Info) *r
 }
 
 // hasDroppedWrites reports whether an instance has writes from a significant period that a failover
-// dropped. If no node saw how long the promoted replica had been disconnected, as after a power
-// failure, the period counts as significant once offsets or keys show that the instance is ahead.
+// dropped. If the leader did not see how long the promoted replica had been disconnected, as after a
+// power failure, the period counts as significant once offsets or keys show that the instance is
+// ahead. Keys show nothing for a replica whose position is unknown: it may have missed deletions.
 func hasDroppedWrites(c history.Comparison, i *detector.Info) bool {
 	switch dropped := c.Departure.Dropped; {
 	case !c.Ahead:
@@ -118,7 +119,7 @@ func hasDroppedWrites(c history.Comparison, i *detector.Info) bool {
 	case dropped.Known:
 		return dropped.Period > significantDrop
 	}
-	return c.Departure.Failover && (c.Exact || i.Dataset().Unexpired(c.Baseline) > c.Baseline.Total)
+	return c.Departure.Failover && (c.Exact || c.Base.Offset >= 0 && i.Dataset().Unexpired(c.Baseline) > c.Baseline.Total)
 }
 
 // atRisk reports whether an instance of the group has keys, and is going to resync from the master.
@@ -163,7 +164,7 @@ func (c dataCopy) contains(d dataCopy) bool {
 	case c.Exact && d.Exact:
 		return c.Base.Offset >= d.Base.Offset
 	}
-	return c.info.Keys >= d.info.Keys && (c.Base.Offset >= d.Base.Offset || d.Base.Offset == raftfsm.EndOfHistory)
+	return c.info.Keys >= d.info.Keys && (c.Later || c.Base.Offset >= d.Base.Offset || d.Base.Offset == raftfsm.EndOfHistory)
 }
 
 // Isolate returns what a quarantined instance needs: the end of its quarantine if there is nothing
