@@ -152,8 +152,14 @@ func TestGoRedisCrash(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("crash", groupOptions{})
 	a := s.newApp(l.nodes...)
-	l.must(s.servers[0].Kill())
-	to := s.switched(s.servers[0])
+	master := s.servers[0]
+	// Redis acknowledges a write before it replicates it, and a crash between the two loses the write whatever the cluster does.
+	l.must(master.client.Do(t.Context(), "CLIENT", "PAUSE", soon.Milliseconds(), "WRITE").Err())
+	for _, replica := range s.servers[1:] {
+		s.level(master, replica)
+	}
+	l.must(master.Kill())
+	to := s.switched(master)
 	a.goesOn()
 	outage := a.outage()
 	t.Logf("no write was acknowledged for %v, down-after is %v", outage, downAfter)
