@@ -9,7 +9,7 @@ import (
 // the slices are replaced, never changed.
 type data struct {
 	keys    int64
-	flushed bool // somebody has deleted all keys
+	flushed bool // a client has deleted all keys
 	// writes identifies every write that led to this data, and batches are the keys that exist. The
 	// cluster sees neither: they are the truth that its decisions are checked against.
 	writes  []string

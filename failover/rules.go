@@ -64,7 +64,7 @@ var rules = []func(observed.View) steps.Step{
 	moveClients,       // they wait for the new master
 	follow,            // whom replicas follow, and then the end of the failover
 	prepare,           // what a failover needs that may come soon
-	readPending,       // what the last failover told somebody may still be carried out
+	readPending,       // a command that the last failover sent may still take effect
 }
 
 // resting reports whether a group is left alone, also if its master dies.

@@ -237,7 +237,7 @@ func (t *factReporter) difference(s *raftfsm.State, name string) *raftlogv1.Stat
 }
 
 // listed are the replicas in the committed master's own INFO; nil where there is none that may be compared with m, or
-// where it says that it is no master. An RDB channel never introduces a new replica, because its address may not be the announced one.
+// if it reports that it is not a master. An RDB channel never introduces a new replica, because its address may not be the announced one.
 func (t *factReporter) listed(m *raftfsm.Master) map[raftfsm.Addr]bool {
 	seen, ok := t.f.current(m, m.Address)
 	if !ok || seen.obs.Info.Role != raftfsm.RoleMaster || seen.obs.Info.Loading {

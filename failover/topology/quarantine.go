@@ -168,7 +168,7 @@ func (c dataCopy) contains(d dataCopy) bool {
 }
 
 // Isolate returns what a quarantined instance needs: the end of its quarantine if there is nothing
-// left to protect, or REPLICAOF if a restart or somebody else has reconfigured it. It returns nil if
+// left to protect, or REPLICAOF if a restart or an operator has reconfigured it. It returns nil if
 // all quarantined instances are as they should be.
 func Isolate(v observed.View) steps.Step {
 	if AtRest(v.Master) {
