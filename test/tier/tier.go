@@ -1,0 +1,35 @@
+// Package tier decides how much of the test suite runs. There are three tiers, and each includes the one before it:
+//
+//   - the default, which "make test" runs;
+//   - extended (TEST_EXTENDED=1), which .ci/run runs: further real-process tests, and tests that need root or more
+//     programs than Go and Redis;
+//   - long (TEST_LONG=1), which "make test-long" runs: more seeds and rounds.
+package tier
+
+import (
+	"os"
+	"testing"
+)
+
+// SkipMessage is the reason that a test of the extended tier gives in a default run. The test runner counts these tests
+// separately from those that are skipped because something is missing.
+const SkipMessage = "extended test: set TEST_EXTENDED=1 to run it"
+
+// Extended skips the test unless the extended or the long tier is selected.
+func Extended(t testing.TB) {
+	t.Helper()
+	if os.Getenv("TEST_EXTENDED") == "" && !Long() {
+		t.Skip(SkipMessage)
+	}
+}
+
+// Long reports whether the long tier is selected.
+func Long() bool { return os.Getenv("TEST_LONG") != "" }
+
+// Pick returns long in the long tier, and short otherwise.
+func Pick[T any](short, long T) T {
+	if Long() {
+		return long
+	}
+	return short
+}
