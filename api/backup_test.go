@@ -17,12 +17,13 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 // level4 raises the feature level to where backups can be restored.
 func (r *harness) level4(t *testing.T) *harness {
 	t.Helper()
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: 4}}})
+	r.node.SetFeatureLevel(t, 4)
 	return r
 }
 
@@ -69,7 +70,7 @@ func (r *harness) restore(ctx context.Context, t *testing.T, data []byte, how *s
 func TestBackup(t *testing.T) {
 	r := newHarness(t, func(o *Options) { o.Version = "1.2.3" })
 	for i := range 1500 {
-		r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
+		r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
 			Name: fmt.Sprintf("m%04d", i), Address: &raftlogv1.Address{Host: fmt.Sprintf("10.%d.%d.1", i/250, i%250), Port: 6379},
 			Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "2"}, {Name: "auth-pass", Value: "secret"}},
 		}}})
@@ -89,7 +90,7 @@ func TestBackup(t *testing.T) {
 		t.Errorf("got %+v; want node a, version 1.2.3, local false, age ms 0", b)
 	}
 	// Without a leader it is the node's own, and says so.
-	r.node.set(func(n *fakeNode) { n.readErr = errNoLeader })
+	r.node.Set(func(b *fakenode.Behavior) { b.ReadErr = errNoLeader })
 	_, _, err = r.backup(t, 0)
 	wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
 	data, _, err = r.backup(t, sentinelv1.Consistency_CONSISTENCY_LOCAL)
@@ -128,9 +129,9 @@ func TestRestore(t *testing.T) {
 		t.Errorf("got %v, %v; want no error, cluster id %v, %q at the beginning", resp, err, done.GetClusterId(), "restored from a backup of ")
 	}
 	// A caller who does not know whether it was done can repeat it.
-	proposed := r.node.proposed
+	proposed := r.node.proposed()
 	again, err := r.restore(t.Context(), t, data, same())
-	if err != nil || again.GetChanged() || again.GetClusterId() != done.GetClusterId() || r.node.proposed != proposed {
+	if err != nil || again.GetChanged() || again.GetClusterId() != done.GetClusterId() || r.node.proposed() != proposed {
 		t.Errorf("got %v, %v; want no error, changed false, cluster id %v, proposed %v", again, err, done.GetClusterId(), proposed)
 	}
 	r.remove(t, "a")
@@ -164,10 +165,10 @@ func TestRestoreRefuses(t *testing.T) {
 	flipped := bytes.Clone(data)
 	flipped[len(data)/2] ^= 1
 	for name, bad := range map[string][]byte{"nothing": nil, "cut": data[:len(data)-1], "flipped": flipped, "text": []byte("hello")} {
-		before := r.node.proposed
+		before := r.node.proposed()
 		_, err := r.restore(t.Context(), t, bad, &sentinelv1.RestoreBackupRequest{})
 		wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
-		if r.node.proposed != before {
+		if r.node.proposed() != before {
 			t.Errorf("%s: got a proposal, want a refusal before it", name)
 		}
 	}
@@ -189,21 +190,21 @@ func TestRestoreAtAFollower(t *testing.T) {
 		t.Fatal(err)
 	}
 	leader, follower := newHarness(t).level4(t), newHarness(t).level4(t)
-	follower.node.set(func(n *fakeNode) { n.status.Role = "follower" })
+	follower.node.Set(func(b *fakenode.Behavior) { b.Status.Role = "follower" })
 	_, err = follower.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{})
 	wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
-	follower.node.set(func(n *fakeNode) { n.leader = leader.conn })
+	follower.node.Set(func(b *fakenode.Behavior) { b.Leader = leader.conn })
 	done, err := follower.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{})
 	if err != nil || !done.GetChanged() || leader.node.State().MasterCount() != 1 || follower.node.State().MasterCount() != 0 {
 		t.Fatalf("got %v, %v; want no error, changed true, one master at the leader", done, err)
 	}
 	_, err = follower.restore(t.Context(), t, data[:40], &sentinelv1.RestoreBackupRequest{})
 	wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
-	leader.node.set(func(n *fakeNode) { n.proposeErr = errUnknown })
+	leader.node.Set(func(b *fakenode.Behavior) { b.ProposeErr = errUnknown })
 	_, err = follower.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{Replace: true})
 	wantError(t, err, codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME)
 	// A call that was passed on is not passed on again.
-	leader.node.set(func(n *fakeNode) { n.status.Role, n.leader = "follower", follower.conn })
+	leader.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Leader = "follower", follower.conn })
 	_, err = follower.restore(t.Context(), t, data, &sentinelv1.RestoreBackupRequest{})
 	wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
 }
@@ -256,11 +257,11 @@ func TestARestoreLeavesNoFenceBehind(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := newFakeNode(t)
-				n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: c.level}}})
+				n := newTestNode(t)
+				n.SetFeatureLevel(t, c.level)
 				backup := n.State()
 				at := &raftlogv1.Address{Host: "10.0.0.1", Port: 6379}
-				n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
+				n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
 					Name: "m", Address: at, Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "2"}},
 				}}})
 				if c.inBackup {
@@ -269,7 +270,7 @@ func TestARestoreLeavesNoFenceBehind(t *testing.T) {
 				limits := func(f *raftlogv1.Fence) {
 					m, _ := n.State().Master("m")
 					f.Master, f.Generation = "m", m.Generation
-					n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Fence{Fence: f}})
+					n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Fence{Fence: f}})
 				}
 				limits(&raftlogv1.Fence{Found: []*raftlogv1.WriteLimits{{Instance: at, ToWrite: 1, MaxLag: 10}}})
 				if c.back {

@@ -19,6 +19,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 func TestFailoverMaster(t *testing.T) {
@@ -65,7 +66,7 @@ func TestFailoverMaster(t *testing.T) {
 	_, err = call(func(q *sentinelv1.FailoverMasterRequest) { q.Name = "other" })
 	wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
 	// The failover stays in the history, so that a repeated request is still recognized after its end.
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_EndFailover{EndFailover: &raftlogv1.EndFailover{
+	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_EndFailover{EndFailover: &raftlogv1.EndFailover{
 		Master: "m", Epoch: first.GetEpoch(), Outcome: raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED, Reason: "test",
 	}}})
 	again, err = call(same)
@@ -119,7 +120,7 @@ func TestExplain(t *testing.T) {
 	if x := explain(); x.GetWinner().GetHost() != "10.0.0.2" || x.GetPlannedWinner().GetHost() != "10.0.0.3" || !x.GetPlannedCandidates()[0].GetChosen() {
 		t.Errorf("a switchover would take another: got %v; want host 10.0.0.2, host 10.0.0.3, chosen true", x)
 	}
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "disks"}}})
+	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "disks"}}})
 	if x := explain(); x.GetCanFailover() || !x.GetCanSwitchover() || x.GetWinner() == nil || x.GetObstacles()[0] != "disks" {
 		t.Errorf("paused: got %v; want a switchover possible, and a failover blocked by disks", x)
 	}
@@ -160,11 +161,11 @@ func TestForwarding(t *testing.T) {
 	leader.monitor(t, "m", "10.0.0.1")
 	leader.replica(t, "10.0.0.2")
 	follower := newHarness(t)
-	follower.node.set(func(n *fakeNode) { n.status.Role = "follower" })
+	follower.node.Set(func(b *fakenode.Behavior) { b.Status.Role = "follower" })
 	explain := &sentinelv1.ExplainMasterRequest{Name: "m"}
 	_, err := follower.admin.ExplainMaster(t.Context(), explain)
 	wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
-	follower.node.set(func(n *fakeNode) { n.leader = leader.conn })
+	follower.node.Set(func(b *fakenode.Behavior) { b.Leader = leader.conn })
 	x, err := follower.admin.ExplainMaster(t.Context(), explain)
 	if !x.GetCanSwitchover() || x.GetPredictedLossKind() != sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND || x.GetPredictedLossBytes() != 12 || x.GetMasterAgeMs() != 7 {
 		t.Errorf("got %v; want can switchover true, predicted loss kind %v, predicted loss bytes 12, master age ms 7", x, sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND)
@@ -183,9 +184,9 @@ func TestForwarding(t *testing.T) {
 	wantError(t, err, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND)
 	// The node that the follower took for the leader does not lead any more, and does not pass the call on again.
 	explain.Consistency = 0
-	leader.node.set(func(n *fakeNode) {
-		n.status.Role = "follower"
-		n.leader = follower.conn
+	leader.node.Set(func(b *fakenode.Behavior) {
+		b.Status.Role = "follower"
+		b.Leader = follower.conn
 	})
 	_, err = follower.admin.ExplainMaster(t.Context(), explain)
 	wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
@@ -321,8 +322,8 @@ func TestStatusNodesAndQuorum(t *testing.T) {
 	}
 	check := func(heard ...string) *sentinelv1.CheckQuorumResponse {
 		t.Helper()
-		r.node.set(func(n *fakeNode) {
-			n.status.Heard = heard
+		r.node.Set(func(b *fakenode.Behavior) {
+			b.Status.Heard = heard
 		})
 		q, err := r.admin.CheckQuorum(t.Context(), &sentinelv1.CheckQuorumRequest{Name: "m"})
 		if err != nil {
@@ -337,7 +338,7 @@ func TestStatusNodesAndQuorum(t *testing.T) {
 		"to reach the specified quorum for this master. Not enough available Sentinels to reach the majority and authorize a failover" {
 		t.Errorf("got %v; want ok false, usable 1, message %v", q, "1 usable Sentinels. Not enough available Sentinels "+"to reach the specified quorum for this master. Not enough available Sentinels to reach the majority and authorize a failover")
 	}
-	r.node.servers("a-1")
+	r.node.SetVoters("a-1")
 	_, err = r.cluster.RemoveNode(t.Context(), &sentinelv1.RemoveNodeRequest{Node: "a"})
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
 	_, err = r.cluster.RemoveNode(t.Context(), &sentinelv1.RemoveNodeRequest{Node: "nobody"})
@@ -407,8 +408,8 @@ func TestHealth(t *testing.T) {
 		if check("") != healthv1.HealthCheckResponse_SERVING || check(healthAdmin) != healthv1.HealthCheckResponse_SERVING {
 			t.Error("not serving")
 		}
-		r.node.set(func(n *fakeNode) {
-			n.status.LeaderID = ""
+		r.node.Set(func(b *fakenode.Behavior) {
+			b.Status.LeaderID = ""
 		})
 		time.Sleep(healthEvery + 1)
 		synctest.Wait()

@@ -15,9 +15,9 @@ import (
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 // TestBadArgumentsNameWhatAndWhere: a clear error, and nothing enters the log.
@@ -134,7 +134,7 @@ func TestRepeatedChangesChangeNothing(t *testing.T) {
 			return r.admin.ResumeMaster(t.Context(), &sentinelv1.ResumeMasterRequest{Name: "m"})
 		}},
 		{"forget", func() (change, error) {
-			if _, known := r.node.State().Owner(raftfsm.Addr{Host: "10.0.0.2", Port: 6379}); !known && r.node.proposed < 5 {
+			if _, known := r.node.State().Owner(raftfsm.Addr{Host: "10.0.0.2", Port: 6379}); !known && r.node.proposed() < 5 {
 				r.replica(t, "10.0.0.2")
 			}
 			return r.admin.ForgetReplica(t.Context(), &sentinelv1.ForgetReplicaRequest{Address: addr("10.0.0.2", 6379)})
@@ -147,10 +147,10 @@ func TestRepeatedChangesChangeNothing(t *testing.T) {
 		if err != nil || !first.GetChanged() {
 			t.Fatalf("got %s: changed %v, %v; want no error, changed true", step.name, first.GetChanged(), err)
 		}
-		proposed := r.node.proposed
+		proposed := r.node.proposed()
 		second, err := step.call()
-		if err != nil || second.GetChanged() || r.node.proposed != proposed {
-			t.Fatalf("got %s again: changed %v, %d entries, %v; want no error, changed false, proposed %v", step.name, second.GetChanged(), r.node.proposed-proposed, err, proposed)
+		if err != nil || second.GetChanged() || r.node.proposed() != proposed {
+			t.Fatalf("got %s again: changed %v, %d entries, %v; want no error, changed false, proposed %v", step.name, second.GetChanged(), r.node.proposed()-proposed, err, proposed)
 		}
 	}
 	_, err := r.admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: "never"})
@@ -276,7 +276,7 @@ func TestPreflight(t *testing.T) {
 				return
 			}
 			wantError(t, err, codes.FailedPrecondition, c.reason)
-			if r.node.proposed != 0 {
+			if r.node.proposed() != 0 {
 				t.Error("a refused change is in the log")
 			}
 			req.Force = true
@@ -371,7 +371,7 @@ func (l *loginInspector) Inspect(_ context.Context, _ raftfsm.Addr, o raftfsm.Op
 func TestLoginInTwoSteps(t *testing.T) {
 	inspector := &loginInspector{user: "a", pass: "one"}
 	r := newHarness(t, func(o *Options) { o.Inspector = inspector })
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}})
+	r.node.SetFeatureLevel(t, raftfsm.Level)
 	r.monitor(t, "m", "10.0.0.1")
 	set := func(o *sentinelv1.MasterOptions) *sentinelv1.UpdateMasterResponse {
 		t.Helper()
@@ -457,7 +457,7 @@ func TestNoQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t)
 		r.monitor(t, "m", "10.0.0.1")
-		r.node.set(func(n *fakeNode) { n.hang = true })
+		r.node.Set(func(b *fakenode.Behavior) { b.BlockReads = true })
 		client := sentinelv1.NewAdminServiceClient(r.server.Direct())
 		began := time.Now()
 		_, err := client.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: "m"})
@@ -465,11 +465,11 @@ func TestNoQuorum(t *testing.T) {
 		if took := time.Since(began); took > callLimit {
 			t.Errorf("took %v; want at most %v", took, callLimit)
 		}
-		r.node.set(func(n *fakeNode) { n.hang = false })
-		r.node.set(func(n *fakeNode) { n.proposeErr = errUnknown })
+		r.node.Set(func(b *fakenode.Behavior) { b.BlockReads = false })
+		r.node.Set(func(b *fakenode.Behavior) { b.ProposeErr = errUnknown })
 		_, err = r.admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: "m"})
 		wantError(t, err, codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME)
-		r.node.set(func(n *fakeNode) { n.readErr = errNoLeader })
+		r.node.Set(func(b *fakenode.Behavior) { b.ReadErr = errNoLeader })
 		_, err = r.app.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{Name: "m"})
 		wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
 		got, err := r.app.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{
@@ -478,7 +478,7 @@ func TestNoQuorum(t *testing.T) {
 		if err != nil || got.GetAgeMs() != 7 {
 			t.Errorf("local read: got %v, %v; want no error, age ms 7", got, err)
 		}
-		r.node.set(func(n *fakeNode) { n.localErr = errLoading })
+		r.node.Set(func(b *fakenode.Behavior) { b.LocalErr = errLoading })
 		_, err = r.app.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{
 			Name: "m", Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL,
 		})
@@ -490,7 +490,7 @@ func TestNoQuorum(t *testing.T) {
 func TestLostAnswer(t *testing.T) {
 	r := newHarness(t)
 	r.monitor(t, "m", "10.0.0.1")
-	r.node.set(func(n *fakeNode) { n.lost = errUnknown })
+	r.node.afterCommitErr = errUnknown
 	set := func(quorum int32) (*sentinelv1.UpdateMasterResponse, error) {
 		return r.admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{
 			Name: "m", Options: &sentinelv1.MasterOptions{Quorum: &quorum}, UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"quorum"}},
@@ -501,7 +501,8 @@ func TestLostAnswer(t *testing.T) {
 	if err != nil || !got.GetChanged() || got.GetMaster().GetOptions().GetQuorum() != 3 || r.node.State().Index() != before+1 {
 		t.Errorf("made: got %v, %v; want no error, changed true, quorum 3, index %v", got, err, before+1)
 	}
-	r.node.set(func(n *fakeNode) { n.lost, n.proposeErr = nil, errUnknown })
+	r.node.afterCommitErr = nil
+	r.node.Set(func(b *fakenode.Behavior) { b.ProposeErr = errUnknown })
 	_, err = set(4)
 	wantError(t, err, codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME)
 }

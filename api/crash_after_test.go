@@ -6,13 +6,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
 func (r *harness) raiseTo(t *testing.T, level uint32) {
 	t.Helper()
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: level}}})
+	r.node.SetFeatureLevel(t, level)
 }
 
 // TestCrashAfterOfANewMaster: what it gets, and that the same request changes nothing later, also once the feature level has risen.

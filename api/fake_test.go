@@ -19,15 +19,15 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-
 	"github.com/raftsentinel/raftsentinel/failover"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 var (
-	errNoLeader = errors.New("no leader")
+	errNoLeader = fakenode.ErrNoLeader
 	errUnknown  = errors.New("unknown outcome")
 	errLoading  = errors.New("loading")
 	errRefused  = errors.New("the cluster would lose its quorum")
@@ -47,210 +47,66 @@ func classify(err error) Failure {
 	return FailureOther
 }
 
-// fakeNode is a cluster of one that applies the real state machine. Its failures are set by the test.
-type fakeNode struct {
-	mu       sync.Mutex
-	st       *raftfsm.State
-	changed  chan struct{}
-	status   NodeStatus
-	contacts map[string]Contact
-	proposed int
-	removed  []string
-	// hang makes reads and proposals wait for their context, as without a quorum.
-	hang              bool
-	localErr, readErr error
-	proposeErr        error
-	// lost is the error of proposals that are committed all the same.
-	lost   error
-	leader *grpc.ClientConn
-	// others leads to other nodes, by Raft id.
-	others map[string]*grpc.ClientConn
-	// transferred is where leadership was handed to; refuses makes that, and removals, fail.
-	transferred []string
-	refuses     error
-	// meanwhile is called before a member is removed.
-	meanwhile func()
-	// age of the local state.
-	age time.Duration
+// testNode is node a, the leader of a cluster of a, b and c. It adds the Raft operations that only this package calls.
+// A test may access the fields only while no call is in progress.
+type testNode struct {
+	*fakenode.Node[Contact]
+	// setupCommands is the length of the log when the test begins.
+	setupCommands int
+	// afterCommitErr is returned by Propose although the command is committed.
+	afterCommitErr error
+	// removed and transferred are the Raft IDs that RemoveNode and TransferLeadership have accepted.
+	removed, transferred []string
+	// raftErr makes RemoveNode and TransferLeadership fail.
+	raftErr error
+	// beforeRemove, if set, is called at the start of RemoveNode.
+	beforeRemove func()
 }
 
-func newFakeNode(t *testing.T) *fakeNode {
+func newTestNode(t *testing.T) *testNode {
 	t.Helper()
-	n := &fakeNode{
-		st: raftfsm.New(), changed: make(chan struct{}), age: 7 * time.Millisecond,
-		status: NodeStatus{Role: RoleLeader, RaftID: "a-1", NodeID: "a", LeaderID: "a-1", ClusterID: "c1"},
-	}
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{
-		ClusterId: "c1", ClusterName: "sentineld",
-	}}})
-	n.servers("a-1", "b-1", "c-1")
+	n := fakenode.New[Contact](t, "sentineld", fakenode.Behavior{
+		Status: NodeStatus{Role: RoleLeader, RaftID: "a-1", NodeID: "a", LeaderID: "a-1", ClusterID: "c1"},
+		Age:    7 * time.Millisecond,
+	})
+	n.SetVoters("a-1", "b-1", "c-1")
 	for _, id := range []string{"a", "b", "c"} {
-		n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
-			RaftId: id + "-1", NodeId: id, MaxLevel: raftfsm.Level, Raft: &raftlogv1.Address{Host: "127.0.0.1", Port: 26579},
-		}}})
+		n.Register(t, &raftlogv1.RegisterNode{RaftId: id + "-1", NodeId: id, Raft: &raftlogv1.Address{Host: "127.0.0.1", Port: 26579}})
 	}
-	n.proposed = 0
-	return n
+	return &testNode{Node: n, setupCommands: len(n.Log())}
 }
 
-func (n *fakeNode) publish(st *raftfsm.State) {
-	n.st = st
-	close(n.changed)
-	n.changed = make(chan struct{})
+// proposed returns the number of commands that were committed since the test began.
+func (n *testNode) proposed() int { return len(n.Log()) - n.setupCommands }
+
+func (n *testNode) Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
+	res, err := n.Node.Propose(ctx, c)
+	return res, cmp.Or(err, n.afterCommitErr)
 }
 
-func (n *fakeNode) servers(ids ...string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	var servers []raftfsm.Server
-	for _, id := range ids {
-		servers = append(servers, raftfsm.Server{ID: id, Address: "127.0.0.1:26579", Voter: true})
+func (n *testNode) RemoveNode(_ context.Context, id string, may func(*raftfsm.State) error) error {
+	if n.beforeRemove != nil {
+		n.beforeRemove()
 	}
-	n.publish(raftfsm.ApplyServers(n.st, n.st.Index()+1, servers))
-}
-
-// do commits a command, which must not be refused.
-func (n *fakeNode) do(t *testing.T, c *raftlogv1.Command) raftfsm.Result {
-	t.Helper()
-	res, err := n.commit(c)
-	if err == nil {
-		err = res.Err()
-	}
-	if err != nil {
-		t.Fatalf("%T: got %v; want no error", c.GetOp(), err)
-	}
-	return res
-}
-
-func (n *fakeNode) commit(c *raftlogv1.Command) (raftfsm.Result, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	c = proto.CloneOf(c)
-	if c.GetHeader() == nil {
-		c.Header = &raftlogv1.Header{}
-	}
-	c.Header.Level, c.Header.Proposer, c.Header.ProposedAtMs = raftfsm.LevelOf(c), n.status.RaftID, time.Now().UnixMilli()
-	data, err := raftfsm.Encode(c)
-	if err != nil {
-		return raftfsm.Result{}, err
-	}
-	if c, err = raftfsm.Decode(data); err != nil {
-		return raftfsm.Result{}, err
-	}
-	st, res := raftfsm.Apply(n.st, n.st.Index()+1, c)
-	n.proposed++
-	n.publish(st)
-	return res, nil
-}
-
-// set changes the node's behaviour while others use it.
-func (n *fakeNode) set(change func(n *fakeNode)) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	change(n)
-}
-
-func (n *fakeNode) failures() (leader *grpc.ClientConn, hang bool, read, propose error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.leader, n.hang, n.readErr, n.proposeErr
-}
-
-func (n *fakeNode) State() *raftfsm.State {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.st
-}
-
-func (n *fakeNode) Changed() <-chan struct{} {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.changed
-}
-
-func (n *fakeNode) Local() (*raftfsm.State, time.Duration, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.st, n.age, n.localErr
-}
-
-func (n *fakeNode) Read(ctx context.Context) (*raftfsm.State, error) {
-	_, hang, err, _ := n.failures()
-	if hang {
-		<-ctx.Done()
-		return nil, ctx.Err()
-	}
-	return n.State(), err
-}
-
-func (n *fakeNode) Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
-	if _, _, _, err := n.failures(); err != nil {
-		return raftfsm.Result{}, err
-	}
-	res, err := n.commit(c)
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return res, cmp.Or(err, n.lost)
-}
-
-func (n *fakeNode) Status() NodeStatus {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.status
-}
-
-func (n *fakeNode) LastContact() time.Duration { return n.Status().LastContact }
-
-func (n *fakeNode) Contacts() map[string]Contact {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.contacts
-}
-
-func (n *fakeNode) LeaderConn(context.Context) (*grpc.ClientConn, error) {
-	leader, _, _, _ := n.failures()
-	if leader == nil {
-		return nil, errNoLeader
-	}
-	return leader, nil
-}
-
-func (n *fakeNode) NodeConn(_ context.Context, id string) (*grpc.ClientConn, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.others[id] == nil {
-		return nil, errors.New("no way to " + id)
-	}
-	return n.others[id], nil
-}
-
-func (n *fakeNode) RemoveNode(_ context.Context, id string, may func(*raftfsm.State) error) error {
-	if n.meanwhile != nil {
-		n.meanwhile()
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if err := may(n.st); err != nil {
+	if err := may(n.State()); err != nil {
 		return fmt.Errorf("remove %s: %w", id, err)
 	}
-	if n.refuses == nil {
+	if n.raftErr == nil {
 		n.removed = append(n.removed, id)
 	}
-	return n.refuses
+	return n.raftErr
 }
 
-func (n *fakeNode) TransferLeadership(_ context.Context, id string) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.refuses == nil {
+func (n *testNode) TransferLeadership(_ context.Context, id string) error {
+	if n.raftErr == nil {
 		n.transferred = append(n.transferred, id)
 	}
-	return n.refuses
+	return n.raftErr
 }
 
 // fakePolicy promotes the first replica.
 type fakePolicy struct {
-	n     *fakeNode
+	n     *testNode
 	begun int
 	// rejected are the candidates that Explain returns. One of them is not promoted where an order names it.
 	rejected []raftfsm.Candidate
@@ -284,7 +140,7 @@ func (p *fakePolicy) Begin(_ context.Context, o Order) (raftfsm.Result, error) {
 	if err != nil {
 		return raftfsm.Result{}, err
 	}
-	return p.n.commit(begin)
+	return p.n.Commit(begin)
 }
 
 func (p *fakePolicy) command(o Order) (*raftlogv1.Command, error) {
@@ -329,7 +185,7 @@ func (p *fakePolicy) Ready(st *raftfsm.State, m *raftfsm.Master) Readiness {
 	return readiness(p.n, st, m, p.Glance(st, m))
 }
 
-func readiness(n *fakeNode, st *raftfsm.State, m *raftfsm.Master, x Explanation) Readiness {
+func readiness(n *testNode, st *raftfsm.State, m *raftfsm.Master, x Explanation) Readiness {
 	status := n.Status()
 	heard := failover.Usable(st, status.RaftID, status.LeaderID, status.Heard)
 	return Readiness{
@@ -373,7 +229,7 @@ func (braked) Withheld() string { return "12 of 12 masters do not answer" }
 
 // harness is a server on a pipe, with clients.
 type harness struct {
-	node    *fakeNode
+	node    *testNode
 	policy  *fakePolicy
 	server  *Server
 	conn    *grpc.ClientConn
@@ -387,7 +243,7 @@ type harness struct {
 // newHarness serves until the test ends. alter changes the options.
 func newHarness(t *testing.T, alter ...func(*Options)) *harness {
 	t.Helper()
-	node := newFakeNode(t)
+	node := newTestNode(t)
 	policy := &fakePolicy{n: node, loss: raftfsm.Loss{Kind: raftfsm.LossLowerBound, Bytes: 12}}
 	o := Options{Node: node, Failovers: policy, Classify: classify, Log: slog.New(slog.DiscardHandler)}
 	for _, f := range alter {
@@ -439,39 +295,19 @@ func (r *harness) monitor(t *testing.T, name, host string) *sentinelv1.MonitorMa
 // replica makes an instance known as a replica of m.
 func (r *harness) replica(t *testing.T, host string) {
 	t.Helper()
-	m, ok := r.node.State().Master("m")
-	if !ok {
-		t.Fatal("no master m")
-	}
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
-		Master: m.Name, Generation: m.Generation, Instances: []*raftlogv1.InstanceFacts{{
-			Address: &raftlogv1.Address{Host: host, Port: 6379}, Role: raftfsm.RoleReplica, RunId: host,
-		}},
-	}}})
+	r.node.ReportInstance(t, "m", raftfsm.Addr{Host: host, Port: 6379}, raftfsm.RoleReplica, host)
 }
 
 // reached makes the master of m known by what it says of itself.
 func (r *harness) reached(t *testing.T, run string) {
 	t.Helper()
-	m, _ := r.node.State().Master("m")
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
-		Master: m.Name, Generation: m.Generation, Instances: []*raftlogv1.InstanceFacts{{
-			Address: m.Address.Proto(), Role: raftfsm.RoleMaster, RunId: run,
-		}},
-	}}})
+	r.node.ReportInstance(t, "m", r.node.Master(t, "m").Address, raftfsm.RoleMaster, run)
 }
 
 // report makes a node hold the master of m down.
 func (r *harness) report(t *testing.T, node string, cause raftfsm.Cause) {
 	t.Helper()
-	m, _ := r.node.State().Master("m")
-	n, _ := r.node.State().Node(node)
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Report{Report: &raftlogv1.Report{
-		Node: node, Base: n.ReportBase, Down: []*raftlogv1.Verdict{{
-			Master: m.Name, Instance: m.Address.Proto(), Generation: m.Generation, Cause: cause,
-			SinceMs: 1000,
-		}},
-	}}})
+	r.node.ReportDown(t, node, "m", r.node.Master(t, "m").Address, cause)
 }
 
 // wantError checks code and reason of an error.

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 // TestHealthyMeansThatAFailoverWouldSucceed: every answer that calls a master healthy goes by the leader's judgement, whichever node is asked.
@@ -27,7 +28,7 @@ func TestHealthyMeansThatAFailoverWouldSucceed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			leader, follower := newHarness(t), newHarness(t)
 			for _, r := range []*harness{leader, follower} {
-				r.node.servers("a-1", "b-1")
+				r.node.SetVoters("a-1", "b-1")
 				r.monitor(t, "m", "10.0.0.1")
 				if !c.alone {
 					r.replica(t, "10.0.0.2")
@@ -35,12 +36,12 @@ func TestHealthyMeansThatAFailoverWouldSucceed(t *testing.T) {
 				r.reached(t, "run1")
 			}
 			leader.policy.blockers, leader.policy.warnings = c.blockers, c.warnings
-			leader.node.set(func(n *fakeNode) {
-				n.status.Heard, n.others = []string{"a-1", "b-1"}, map[string]*grpc.ClientConn{"b-1": follower.conn}
+			leader.node.Set(func(b *fakenode.Behavior) {
+				b.Status.Heard, b.Peers = []string{"a-1", "b-1"}, map[string]*grpc.ClientConn{"b-1": follower.conn}
 			})
-			follower.node.set(func(n *fakeNode) {
-				n.status.Role, n.status.RaftID, n.status.NodeID, n.leader = "follower", "b-1", "b", leader.conn
-				n.others = map[string]*grpc.ClientConn{"a-1": leader.conn}
+			follower.node.Set(func(b *fakenode.Behavior) {
+				b.Status.Role, b.Status.RaftID, b.Status.NodeID, b.Leader = "follower", "b-1", "b", leader.conn
+				b.Peers = map[string]*grpc.ClientConn{"a-1": leader.conn}
 			})
 			for _, r := range []*harness{leader, follower} {
 				st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
@@ -117,14 +118,14 @@ func TestAPausedMasterIsNotHealthy(t *testing.T) {
 func TestANodeThatDoesNotProbeIsAProblem(t *testing.T) {
 	asked, blind := newHarness(t), newHarness(t, func(o *Options) { o.Fleet = fakeFleet{} })
 	for _, r := range []*harness{asked, blind} {
-		r.node.servers("a-1", "b-1")
+		r.node.SetVoters("a-1", "b-1")
 		r.monitor(t, "m", "10.0.0.1")
 		r.reached(t, "run1")
 	}
-	asked.node.set(func(n *fakeNode) {
-		n.status.Heard, n.others = []string{"a-1", "b-1"}, map[string]*grpc.ClientConn{"b-1": blind.conn}
+	asked.node.Set(func(b *fakenode.Behavior) {
+		b.Status.Heard, b.Peers = []string{"a-1", "b-1"}, map[string]*grpc.ClientConn{"b-1": blind.conn}
 	})
-	blind.node.set(func(n *fakeNode) { n.status.Role, n.status.RaftID, n.status.NodeID = "follower", "b-1", "b" })
+	blind.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Status.RaftID, b.Status.NodeID = "follower", "b-1", "b" })
 	st, err := asked.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
 	const want = "node b has no answer yet from 1 of 1 masters, and would not notice if one of them died"
 	if err != nil || st.GetHealthy() || !slices.Equal(st.GetProblems(), []string{want}) {

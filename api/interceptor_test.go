@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 // TestLargeAnswerOfTheLeader: a follower passes on as much as sentinelctl top gets about 10,000 paused masters.
@@ -16,7 +17,7 @@ func TestLargeAnswerOfTheLeader(t *testing.T) {
 	leader.monitor(t, "m", "10.0.0.1")
 	leader.replica(t, "10.0.0.2")
 	leader.policy.blockers = []Blocker{{Code: "paused", Detail: strings.Repeat("x", 10_000*maxReason)}}
-	follower.node.set(func(n *fakeNode) { n.status.Role, n.leader = "follower", leader.conn })
+	follower.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Leader = "follower", leader.conn })
 	got, err := follower.admin.CheckFailovers(t.Context(), &sentinelv1.CheckFailoversRequest{}, grpc.MaxCallRecvMsgSize(maxForwarded))
 	if size := proto.Size(got); err != nil || size <= maxMessage {
 		t.Errorf("got %d bytes, %v; want more than %d", size, err, maxMessage)

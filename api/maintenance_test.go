@@ -21,7 +21,7 @@ import (
 
 // willing promotes every replica that is neither sick nor in maintenance, and carries switchovers out at once.
 type willing struct {
-	n    *fakeNode
+	n    *testNode
 	sick map[string]bool
 	// orders counts what was begun, refuse is what the next ones are answered with, while there are any.
 	orders atomic.Int32
@@ -77,7 +77,7 @@ func (p *willing) Begin(_ context.Context, o Order) (raftfsm.Result, error) {
 	default:
 	}
 	m, _ := p.n.State().Master(o.Master)
-	res, err := p.n.commit(&raftlogv1.Command{Op: &raftlogv1.Command_BeginFailover{BeginFailover: &raftlogv1.BeginFailover{
+	res, err := p.n.Commit(&raftlogv1.Command{Op: &raftlogv1.Command_BeginFailover{BeginFailover: &raftlogv1.BeginFailover{
 		Master: m.Name, Generation: m.Generation, OperationId: o.OperationID, Kind: o.Kind, MaxWaitMs: o.MaxWait.Milliseconds(),
 		From: m.Address.Proto(), Candidate: o.To.Proto(), OldOffset: -1, Reason: "ordered",
 	}}})
@@ -87,12 +87,12 @@ func (p *willing) Begin(_ context.Context, o Order) (raftfsm.Result, error) {
 	end := &raftlogv1.EndFailover{Master: m.Name, Epoch: res.Epoch, Outcome: raftfsm.OutcomeCompleted}
 	if p.rollBack {
 		end.Outcome, end.Reason = raftfsm.OutcomeAborted, "the candidate stood still"
-	} else if _, err := p.n.commit(&raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
+	} else if _, err := p.n.Commit(&raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
 		Master: m.Name, Epoch: res.Epoch, From: m.Address.Proto(), To: o.To.Proto(),
 	}}}); err != nil {
 		return res, err
 	}
-	_, err = p.n.commit(&raftlogv1.Command{Op: &raftlogv1.Command_EndFailover{EndFailover: end}})
+	_, err = p.n.Commit(&raftlogv1.Command{Op: &raftlogv1.Command_EndFailover{EndFailover: end}})
 	return res, err
 }
 
@@ -101,13 +101,13 @@ func drainHarness(t *testing.T, groups map[string][]string, alter ...func(*Optio
 	t.Helper()
 	policy := &willing{sick: map[string]bool{}, refuse: make(chan error, 10)}
 	r := newHarness(t, func(o *Options) {
-		policy.n = o.Node.(*fakeNode)
+		policy.n = o.Node.(*testNode)
 		o.Failovers = policy
 		for _, f := range alter {
 			f(o)
 		}
 	})
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}})
+	r.node.SetFeatureLevel(t, raftfsm.Level)
 	for name, hosts := range groups {
 		_, err := r.admin.MonitorMaster(t.Context(), &sentinelv1.MonitorMasterRequest{
 			Name: name, Address: addr(hosts[0], portOf(name)), Options: &sentinelv1.MasterOptions{Quorum: new(int32(2))},
@@ -117,7 +117,7 @@ func drainHarness(t *testing.T, groups map[string][]string, alter ...func(*Optio
 		}
 		m, _ := r.node.State().Master(name)
 		for _, h := range hosts[1:] {
-			r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
+			r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 				Master: name, Generation: m.Generation, Instances: []*raftlogv1.InstanceFacts{{
 					Address: &raftlogv1.Address{Host: h, Port: portOf(name)}, Role: raftfsm.RoleReplica, RunId: name + h,
 				}},
@@ -180,8 +180,8 @@ func TestStartMaintenance(t *testing.T) {
 	if more, err := start("10.0.0.2", nil); err != nil || !more.GetChanged() || r.maintained("m", "10.0.0.2").UntilMs != 0 {
 		t.Errorf("without an end: got %v, %v; want no error, changed true, until ms 0", more, err)
 	}
-	proposed := r.node.proposed
-	if again, err := start("10.0.0.2", nil); err != nil || again.GetChanged() || again.GetMaster() == nil || r.node.proposed != proposed {
+	proposed := r.node.proposed()
+	if again, err := start("10.0.0.2", nil); err != nil || again.GetChanged() || again.GetMaster() == nil || r.node.proposed() != proposed {
 		t.Errorf("again: got %v, %v; want no error, changed false, master, proposed %v", again, err, proposed)
 	}
 	_, err = start("10.0.0.3", nil)
@@ -214,7 +214,7 @@ func TestTheLastReplicaIsNotTakenTwice(t *testing.T) {
 		r, p := drainHarness(t, group)
 		p.explained = func(n int32) {
 			if n == 1 {
-				r.node.do(t, other)
+				r.node.MustCommit(t, other)
 			}
 		}
 		q := &sentinelv1.StartMaintenanceRequest{Instance: addr("10.0.0.2", 6379), Reason: "new memory"}
@@ -229,7 +229,7 @@ func TestTheLastReplicaIsNotTakenTwice(t *testing.T) {
 		r, p := drainHarness(t, group)
 		p.explained = func(n int32) {
 			if n == 2 { // the first one is that of the drain itself
-				r.node.do(t, other)
+				r.node.MustCommit(t, other)
 			}
 		}
 		got, err := r.drained(t, &sentinelv1.DrainHostRequest{Host: "10.0.0.2"})
@@ -241,7 +241,7 @@ func TestTheLastReplicaIsNotTakenTwice(t *testing.T) {
 		r, p := drainHarness(t, group)
 		p.explained = func(n int32) {
 			if n < judgedAnew {
-				r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: fmt.Sprint(n)}}})
+				r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: fmt.Sprint(n)}}})
 			}
 		}
 		q := &sentinelv1.StartMaintenanceRequest{Instance: addr("10.0.0.2", 6379), Reason: "new memory"}
@@ -302,10 +302,10 @@ func TestDrainHost(t *testing.T) {
 	}
 	r, policy := drainHarness(t, drainGroups)
 	q := &sentinelv1.DrainHostRequest{Host: "10.0.0.1", Reason: "kernel", RequestId: "d1", ValidateOnly: true}
-	proposed := r.node.proposed
+	proposed := r.node.proposed()
 	got, err := r.drained(t, q)
-	if err != nil || r.node.proposed != proposed {
-		t.Fatalf("a dry run proposed %d, %v; want no error, proposed %v", r.node.proposed-proposed, err, proposed)
+	if err != nil || r.node.proposed() != proposed {
+		t.Fatalf("a dry run proposed %d, %v; want no error, proposed %v", r.node.proposed()-proposed, err, proposed)
 	}
 	if dry := slices.Clone(want); !slices.Equal(got, dry) {
 		t.Errorf("dry run:\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(dry, "\n"))
@@ -365,7 +365,7 @@ func TestDrainLeavesALongerMaintenanceStanding(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r, _ := drainHarness(t, map[string][]string{"m": {"10.0.0.2", "10.0.0.1", "10.0.0.3"}})
-			r.node.do(t, &raftlogv1.Command{Header: &raftlogv1.Header{Actor: "bob"}, Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
+			r.node.MustCommit(t, &raftlogv1.Command{Header: &raftlogv1.Header{Actor: "bob"}, Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
 				Instance: &raftlogv1.Address{Host: "10.0.0.1", Port: 6379}, Reason: "new memory", UntilMs: c.until,
 			}}})
 			was := *r.maintained("m", "10.0.0.1")

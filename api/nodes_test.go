@@ -11,13 +11,14 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 // at registers a node at a gRPC address of its own.
 func (r *harness) at(t *testing.T, id string, port uint32) {
 	t.Helper()
 	a := &raftlogv1.Address{Host: "127.0.0.1", Port: port}
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
+	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
 		RaftId: id + "-1", NodeId: id, MaxLevel: raftfsm.Level, Grpc: a,
 	}}})
 }
@@ -26,16 +27,16 @@ func (r *harness) at(t *testing.T, id string, port uint32) {
 // says nothing.
 func TestNodesSayWhatEachAloneKnows(t *testing.T) {
 	leader := newHarness(t, func(o *Options) { o.Fleet = fakeFleet{"10.0.0.1:6379": {}, "10.0.0.2:6379": {}} })
-	leader.node.set(func(n *fakeNode) { n.status.Term, n.status.CommitIndex, n.status.AppliedIndex = 7, 1000, 998 })
+	leader.node.Set(func(b *fakenode.Behavior) { b.Status.Term, b.Status.CommitIndex, b.Status.AppliedIndex = 7, 1000, 998 })
 	other := newHarness(t)
-	other.node.set(func(n *fakeNode) { n.status.RaftID, n.status.NodeID, n.status.Role = "z-1", "z", "follower" })
+	other.node.Set(func(b *fakenode.Behavior) { b.Status.RaftID, b.Status.NodeID, b.Status.Role = "z-1", "z", "follower" })
 	asked := newHarness(t)
 	asked.at(t, "a", 1)
 	asked.at(t, "c", 3)
-	asked.node.set(func(n *fakeNode) {
-		n.status.RaftID, n.status.NodeID, n.status.Role, n.status.LeaderID, n.status.LastContact = "b-1", "b", "follower", "", -1
-		n.status.Term, n.status.CommitIndex, n.status.AppliedIndex = 6, 900, 900
-		n.others = map[string]*grpc.ClientConn{"a-1": leader.conn, "c-1": other.conn}
+	asked.node.Set(func(b *fakenode.Behavior) {
+		b.Status.RaftID, b.Status.NodeID, b.Status.Role, b.Status.LeaderID, b.Status.LastContact = "b-1", "b", "follower", "", -1
+		b.Status.Term, b.Status.CommitIndex, b.Status.AppliedIndex = 6, 900, 900
+		b.Peers = map[string]*grpc.ClientConn{"a-1": leader.conn, "c-1": other.conn}
 	})
 	asked.server.began = time.Now().Add(-time.Minute)
 	resp, err := asked.cluster.ListNodes(t.Context(), &sentinelv1.ListNodesRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
@@ -68,7 +69,7 @@ func TestDrainNode(t *testing.T) {
 		for _, id := range ids {
 			contacts[id] = Contact{Heard: true}
 		}
-		r.node.set(func(n *fakeNode) { n.contacts = contacts })
+		r.node.SetContacts(contacts)
 	}
 	hears("a-1", "b-1", "c-1")
 	_, err := r.drain(t, "b", "")
@@ -80,9 +81,9 @@ func TestDrainNode(t *testing.T) {
 	wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
 	_, err = r.drain(t, "b", "two\nlines")
 	wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
-	before := r.node.proposed
+	before := r.node.proposed()
 	resp, err := r.cluster.DrainNode(t.Context(), &sentinelv1.DrainNodeRequest{Node: "b", ValidateOnly: true})
-	if err != nil || !resp.GetChanged() || r.node.proposed != before {
+	if err != nil || !resp.GetChanged() || r.node.proposed() != before {
 		t.Fatalf("a dry run: got %v, %v; want no error, changed true, proposed %v", resp, err, before)
 	}
 	for _, changed := range []bool{true, false} {
@@ -113,15 +114,15 @@ func TestDrainNode(t *testing.T) {
 		for !r.node.State().Drained("a-1") {
 			<-r.node.Changed()
 		}
-		r.node.set(func(n *fakeNode) {
-			n.status.LeaderID, n.status.Role = "c-1", "follower"
-			n.publish(n.st)
+		r.node.Set(func(b *fakenode.Behavior) {
+			b.Status.LeaderID, b.Status.Role = "c-1", "follower"
 		})
+		r.node.Publish(r.node.State())
 	}()
 	if resp, err = r.drain(t, "a", ""); err != nil || !resp.GetChanged() || resp.GetLeaderNodeId() != "c" {
 		t.Fatalf("got %v, %v; want no error, changed true, leader node id c", resp, err)
 	}
-	r.node.set(func(n *fakeNode) { n.status.LeaderID, n.status.Role = "a-1", RoleLeader })
+	r.node.Set(func(b *fakenode.Behavior) { b.Status.LeaderID, b.Status.Role = "a-1", RoleLeader })
 	_, err = r.drain(t, "c", "")
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
 	for _, changed := range []bool{true, false} {
@@ -149,13 +150,13 @@ func TestRemoveNodeKeepsQuorumsReachable(t *testing.T) {
 	if !strings.Contains(err.Error(), "2 voters would be left without node c, and these masters need more to be failed over: wide, wider, x and 1 more: nothing was changed") {
 		t.Error(err)
 	}
-	r.node.set(func(n *fakeNode) { n.refuses = errRefused })
+	r.node.raftErr = errRefused
 	err = remove(true)
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
 	if len(r.node.removed) != 0 || !strings.Contains(err.Error(), "lose its quorum: nothing was changed") {
 		t.Errorf("got %v, removed %v; want number of removed 0, %q in it", err, r.node.removed, "lose its quorum: nothing was changed")
 	}
-	r.node.set(func(n *fakeNode) { n.refuses = nil })
+	r.node.raftErr = nil
 	if err := remove(true); err != nil || len(r.node.removed) != 1 || r.node.removed[0] != "c-1" {
 		t.Errorf("got %v, removed %v; want no error, number of removed 1, removed c-1", err, r.node.removed)
 	}
@@ -165,7 +166,7 @@ func TestRemoveNodeKeepsQuorumsReachable(t *testing.T) {
 func TestRemoveNodeBesideAnother(t *testing.T) {
 	r := newHarness(t)
 	r.monitorAt(t, "m", 2)
-	r.node.meanwhile = func() { r.node.servers("a-1", "c-1") }
+	r.node.beforeRemove = func() { r.node.SetVoters("a-1", "c-1") }
 	_, err := r.cluster.RemoveNode(t.Context(), &sentinelv1.RemoveNodeRequest{Node: "c"})
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
 	if len(r.node.removed) != 0 || !strings.Contains(err.Error(), "1 voter would be left without node c") {
@@ -187,7 +188,7 @@ func TestTransferLeadership(t *testing.T) {
 	if got := strings.Join(r.node.transferred, " "); got != " b-1" {
 		t.Errorf("handed to %q; want  b-1", got)
 	}
-	r.node.set(func(n *fakeNode) { n.refuses = errRefused })
+	r.node.raftErr = errRefused
 	_, err := r.cluster.TransferLeadership(t.Context(), &sentinelv1.TransferLeadershipRequest{})
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
 }

@@ -17,6 +17,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 func (r *harness) tryMonitor(ctx context.Context, name, host string, force bool) (*sentinelv1.MonitorMasterResponse, error) {
@@ -35,7 +36,7 @@ func TestOneInstanceInOneGroup(t *testing.T) {
 	r.monitor(t, "m", "10.0.0.1")
 	r.reached(t, "run1")
 	r.replica(t, "10.0.0.2")
-	before := r.node.proposed
+	before := r.node.proposed()
 	for host, at := range map[string]string{"LOCALHOST": "10.0.0.1:6379", "again": "10.0.0.2:6379"} {
 		for _, force := range []bool{false, true} {
 			_, err := r.tryMonitor(t.Context(), "other", host, force)
@@ -47,7 +48,7 @@ func TestOneInstanceInOneGroup(t *testing.T) {
 			}
 		}
 	}
-	if r.node.proposed != before {
+	if r.node.proposed() != before {
 		t.Error("a refused change is in the log")
 	}
 }
@@ -153,7 +154,7 @@ func TestConflictsAreProblems(t *testing.T) {
 	r.monitor(t, "other", "10.0.0.5")
 	r.replica(t, "10.0.0.5") // m's master lists an instance of the other master
 	m, _ := r.node.State().Master("m")
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
+	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 		Master: "m", Generation: m.Generation, Instances: []*raftlogv1.InstanceFacts{{Address: &raftlogv1.Address{Host: "redis-0", Port: 6379}, RunId: "run1"}},
 	}}}) // and itself by its name
 	st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
@@ -196,27 +197,27 @@ func TestWhatForbidsToGoOn(t *testing.T) {
 				r.replica(t, "10.0.0.2")
 				r.reached(t, "run1")
 			}
-			leader.node.set(func(n *fakeNode) {
-				n.status.Heard = all
-				n.others = map[string]*grpc.ClientConn{"b-1": follower.conn, "c-1": third.conn}
+			leader.node.Set(func(b *fakenode.Behavior) {
+				b.Status.Heard = all
+				b.Peers = map[string]*grpc.ClientConn{"b-1": follower.conn, "c-1": third.conn}
 				if c.status != nil {
-					c.status(&n.status)
+					c.status(&b.Status)
 				}
-				if c.deaf || !slices.Contains(n.status.Heard, "c-1") {
-					delete(n.others, "c-1")
-				}
-			})
-			follower.node.set(func(n *fakeNode) {
-				n.status.Role, n.status.RaftID, n.status.NodeID, n.leader = "follower", "b-1", "b", leader.conn
-				n.others = map[string]*grpc.ClientConn{"a-1": leader.conn}
-				if to := leader.node.others["c-1"]; to != nil {
-					n.others["c-1"] = to
+				if c.deaf || !slices.Contains(b.Status.Heard, "c-1") {
+					delete(b.Peers, "c-1")
 				}
 			})
-			third.node.set(func(n *fakeNode) {
-				n.status.Role, n.status.RaftID, n.status.NodeID = "follower", "c-1", "c"
+			follower.node.Set(func(b *fakenode.Behavior) {
+				b.Status.Role, b.Status.RaftID, b.Status.NodeID, b.Leader = "follower", "b-1", "b", leader.conn
+				b.Peers = map[string]*grpc.ClientConn{"a-1": leader.conn}
+				if to, err := leader.node.NodeConn(t.Context(), "c-1"); err == nil {
+					b.Peers["c-1"] = to
+				}
+			})
+			third.node.Set(func(b *fakenode.Behavior) {
+				b.Status.Role, b.Status.RaftID, b.Status.NodeID = "follower", "c-1", "c"
 				if c.third != nil {
-					c.third(&n.status)
+					c.third(&b.Status)
 				}
 			})
 			if c.begin != 0 {
@@ -224,7 +225,7 @@ func TestWhatForbidsToGoOn(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				leader.node.do(t, begin)
+				leader.node.MustCommit(t, begin)
 			}
 			for _, r := range []*harness{leader, follower} {
 				st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
@@ -240,7 +241,7 @@ func TestWhatForbidsToGoOn(t *testing.T) {
 func TestStatusListsVersions(t *testing.T) {
 	r := newHarness(t)
 	register := func(id, version string, level uint32) {
-		r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
+		r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
 			RaftId: id + "-1", NodeId: id, Version: version, MaxLevel: level,
 		}}})
 	}
@@ -258,7 +259,7 @@ func TestStatusListsVersions(t *testing.T) {
 	register("a", "0.4.0", 4)
 	register("b", "0.1.0", 1)
 	register("c", "0.4.0", 4)
-	r.node.servers("a-1", "b-1", "c-1", "d-1") // which has not registered
+	r.node.SetVoters("a-1", "b-1", "c-1", "d-1") // which has not registered
 	if got, want := versions(), "0.1.0 1 [b]; 0.4.0 4 [a c]"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
@@ -271,14 +272,12 @@ func TestStatusListsVersions(t *testing.T) {
 // TestEveryNodeAnswersTheSame: a follower reports what only the leader knows, or that the leader does not answer.
 func TestEveryNodeAnswersTheSame(t *testing.T) {
 	leader, follower := newHarness(t), newHarness(t)
-	leader.node.set(func(n *fakeNode) {
-		n.status.Heard = []string{"a-1", "b-1"}
-		n.contacts = map[string]Contact{"a-1": {true, time.Now()}, "b-1": {true, time.Now()}, "c-1": {false, time.Now().Add(-time.Hour)}, "d-1": {}}
-	})
-	leader.node.servers("a-1", "b-1", "c-1", "d-1")
-	follower.node.servers("a-1", "b-1", "c-1", "d-1")
-	follower.node.set(func(n *fakeNode) {
-		n.status.Role, n.status.RaftID, n.status.NodeID, n.leader = "follower", "b-1", "b", leader.conn
+	leader.node.Set(func(b *fakenode.Behavior) { b.Status.Heard = []string{"a-1", "b-1"} })
+	leader.node.SetContacts(map[string]Contact{"a-1": {true, time.Now()}, "b-1": {true, time.Now()}, "c-1": {false, time.Now().Add(-time.Hour)}, "d-1": {}})
+	leader.node.SetVoters("a-1", "b-1", "c-1", "d-1")
+	follower.node.SetVoters("a-1", "b-1", "c-1", "d-1")
+	follower.node.Set(func(b *fakenode.Behavior) {
+		b.Status.Role, b.Status.RaftID, b.Status.NodeID, b.Leader = "follower", "b-1", "b", leader.conn
 	})
 	st, err := follower.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
 	if err != nil || st.GetHealthy() || st.GetLocal() || st.GetNodeId() != "b" || !slices.Contains(st.GetProblems(), "node c is not heard") {
@@ -297,19 +296,19 @@ func TestEveryNodeAnswersTheSame(t *testing.T) {
 	if err != nil || !local.GetLocal() || !local.GetHealthy() {
 		t.Errorf("local: got %v, %v; want no error, local true, healthy true", local, err)
 	}
-	leader.node.set(func(n *fakeNode) { n.status.Heard = []string{"a-1", "b-1", "c-1", "d-1"} })
-	follower.node.set(func(n *fakeNode) { n.others = map[string]*grpc.ClientConn{"a-1": leader.conn} })
+	leader.node.Set(func(b *fakenode.Behavior) { b.Status.Heard = []string{"a-1", "b-1", "c-1", "d-1"} })
+	follower.node.Set(func(b *fakenode.Behavior) { b.Peers = map[string]*grpc.ClientConn{"a-1": leader.conn} })
 	for i, id := range []string{"c", "d"} {
 		r := newHarness(t)
-		r.node.servers("a-1", "b-1", "c-1", "d-1")
-		r.node.set(func(n *fakeNode) { n.status.Role, n.status.RaftID, n.status.NodeID = "follower", id+"-1", id })
+		r.node.SetVoters("a-1", "b-1", "c-1", "d-1")
+		r.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Status.RaftID, b.Status.NodeID = "follower", id+"-1", id })
 		follower.at(t, id, uint32(i+1))
-		follower.node.set(func(n *fakeNode) { n.others[id+"-1"] = r.conn })
+		follower.node.Set(func(b *fakenode.Behavior) { b.Peers[id+"-1"] = r.conn })
 	}
 	if st, _ := follower.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{}); !st.GetHealthy() {
 		t.Errorf("all heard: got %v; want healthy true", st)
 	}
-	follower.node.set(func(n *fakeNode) { n.leader = nil })
+	follower.node.Set(func(b *fakenode.Behavior) { b.Leader = nil })
 	if st, _ := follower.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{}); st.GetHealthy() || !st.GetLocal() {
 		t.Errorf("without an answer from the leader: got %v, want an unhealthy local status", st)
 	}
@@ -325,8 +324,8 @@ func TestReadsDoNotWaitForALeaderThatIsLongGone(t *testing.T) {
 		r := newHarness(t)
 		r.monitor(t, "m", "10.0.0.1")
 		alone := func(contact time.Duration) {
-			r.node.set(func(n *fakeNode) {
-				n.hang, n.status.Role, n.status.LeaderID, n.status.LastContact = true, "candidate", "", contact
+			r.node.Set(func(b *fakenode.Behavior) {
+				b.BlockReads, b.Status.Role, b.Status.LeaderID, b.Status.LastContact = true, "candidate", "", contact
 			})
 		}
 		read := func() (time.Duration, error) {
@@ -359,7 +358,7 @@ func TestReadsDoNotWaitForALeaderThatIsLongGone(t *testing.T) {
 		if strings.Contains(err.Error(), "LOCAL") {
 			t.Errorf("got %q for a refused change, want no advice about reads", err)
 		}
-		r.node.set(func(n *fakeNode) { n.status.Role = roleRemoved })
+		r.node.Set(func(b *fakenode.Behavior) { b.Status.Role = roleRemoved })
 		_, err = read()
 		wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NODE_REMOVED)
 	})
@@ -415,7 +414,7 @@ func TestAStepSaysWhatItWas(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := r.node.State().Index()
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_RecordStep{RecordStep: &raftlogv1.RecordStep{
+	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_RecordStep{RecordStep: &raftlogv1.RecordStep{
 		Master: "m", Epoch: f.GetEpoch(), Step: &raftlogv1.Step{Name: raftfsm.StepFence, Instance: &raftlogv1.Address{Host: "10.0.0.1", Port: 6379}},
 	}}})
 	events, _ := r.node.State().EventsSince(endOf(before))
@@ -460,7 +459,7 @@ func TestLagIsBehindTheMasterAlone(t *testing.T) {
 // TestMemberThatRaftDoesNotReach: it was admitted over gRPC and gets no entry, so the status names the other port.
 func TestMemberThatRaftDoesNotReach(t *testing.T) {
 	r := newHarness(t)
-	r.node.servers("a-1", "new-1")
+	r.node.SetVoters("a-1", "new-1")
 	st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
 	if want := "firewall let its raft-port, 127.0.0.1:26579, through"; err != nil || !strings.Contains(strings.Join(st.GetProblems(), "\n"), want) {
 		t.Errorf("got %q, %v; want %q", st.GetProblems(), err, want)

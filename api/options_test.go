@@ -7,7 +7,6 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -19,7 +18,7 @@ func TestKeepLostWritesNeedsPsync(t *testing.T) {
 	denied.Refusals = []Refusal{{Option: "keep-lost-writes", Right: "+psync", Text: "NOPERM this user has no permissions to run the 'psync' command"}}
 	inspector := fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": denied, "10.0.0.3:6379": denied}
 	r := newHarness(t, func(o *Options) { o.Inspector = inspector })
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}})
+	r.node.SetFeatureLevel(t, raftfsm.Level)
 	r.monitor(t, "m", "10.0.0.1")
 	r.replica(t, "10.0.0.2")
 	set := func(o *sentinelv1.MasterOptions, force bool) ([]string, error) {

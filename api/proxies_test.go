@@ -34,8 +34,8 @@ func (oneOfFile) Try(_ context.Context, p raftfsm.Proxy) error {
 
 func TestProxies(t *testing.T) {
 	r := newHarness(t, func(o *Options) { o.Proxies = oneOfFile{} })
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}})
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
+	r.node.SetFeatureLevel(t, raftfsm.Level)
+	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
 		Name: "m", Address: &raftlogv1.Address{Host: "10.0.0.1", Port: 6379}, Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "1"}},
 	}}})
 	for _, tt := range []struct {

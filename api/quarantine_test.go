@@ -20,10 +20,10 @@ func quarantineHarness(t *testing.T) (*harness, *raftfsm.Master) {
 	t.Helper()
 	r, _ := drainHarness(t, map[string][]string{"m": {"10.0.0.1", "10.0.0.2", "10.0.0.3"}})
 	m, _ := r.node.State().Master("m")
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
+	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 		Master: "m", Generation: m.Generation, Instances: []*raftlogv1.InstanceFacts{{Address: quarantinedAddr.Proto(), Role: raftfsm.RoleReplica, ReplId: "diverged"}},
 	}}})
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Quarantine{Quarantine: &raftlogv1.Quarantine{
+	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Quarantine{Quarantine: &raftlogv1.Quarantine{
 		Master: "m", Generation: m.Generation, Instance: quarantinedAddr.Proto(),
 		Evidence: &raftlogv1.QuarantineRecord{Cause: raftfsm.QuarantineMoreKeys, Keys: 1000, MasterKeys: 7},
 	}}})

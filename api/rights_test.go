@@ -80,9 +80,9 @@ func TestEachCallWantsARight(t *testing.T) {
 // TestUnreadableUser: a user of the cluster whose rules only a later version knows may not log in here; the default user least of all.
 func TestUnreadableUser(t *testing.T) {
 	r := newHarness(t)
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}})
+	r.node.SetFeatureLevel(t, raftfsm.Level)
 	for name, line := range map[string]string{"default": "user default on >door +later", "ada": "user ada on >hush +@all", "bob": "user eve on nopass +@all"} {
-		r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: name, Line: line}}})
+		r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: name, Line: line}}})
 	}
 	users := sharedUsers(r.node.State())
 	if got := strings.Join(users.Lines(), "\n"); users.Default().Open() || strings.Contains(got, "eve") || strings.Count(got, " off ") != 2 {
@@ -101,7 +101,7 @@ func TestWatchOfAFormerUser(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newHarness(t, func(o *Options) { o.Access = access.New(o.Log) })
-			r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}})
+			r.node.SetFeatureLevel(t, raftfsm.Level)
 			set := func(rules []string) {
 				t.Helper()
 				var err error

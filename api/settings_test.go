@@ -5,7 +5,6 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -13,7 +12,7 @@ import (
 // raise brings the cluster to the level of this release.
 func (r *harness) raise(t *testing.T) {
 	t.Helper()
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}})
+	r.node.SetFeatureLevel(t, raftfsm.Level)
 }
 
 func TestSettings(t *testing.T) {

@@ -14,13 +14,14 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 // movable is a harness with a master and two replicas, at this build's feature level.
 func movable(t *testing.T, alter ...func(*Options)) *harness {
 	t.Helper()
 	r := newHarness(t, alter...)
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}})
+	r.node.SetFeatureLevel(t, raftfsm.Level)
 	r.monitor(t, "m", "10.0.0.1")
 	r.replica(t, "10.0.0.2")
 	r.replica(t, "10.0.0.3")
@@ -28,31 +29,21 @@ func movable(t *testing.T, alter ...func(*Options)) *harness {
 }
 
 // took records a step of m's open failover.
-func (n *fakeNode) took(t *testing.T, name string) {
+func (n *testNode) took(t *testing.T, name string) {
 	t.Helper()
-	m, _ := n.State().Master("m")
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_RecordStep{RecordStep: &raftlogv1.RecordStep{
-		Master: "m", Epoch: m.Failover.Epoch, Step: &raftlogv1.Step{Name: name, AtMs: 1},
-	}}})
+	n.RecordStep(t, "m", &raftlogv1.Step{Name: name, AtMs: 1})
 }
 
 // switched commits the switch of m's open failover.
-func (n *fakeNode) switched(t *testing.T) {
+func (n *testNode) switched(t *testing.T) {
 	t.Helper()
-	m, _ := n.State().Master("m")
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
-		Master: "m", Epoch: m.Failover.Epoch, From: m.Failover.From.Proto(), To: m.Failover.To.Proto(),
-		Steps: []*raftlogv1.Step{{Name: raftfsm.StepSwitch, AtMs: 2}},
-	}}})
+	n.SwitchMaster(t, "m", &raftlogv1.Step{Name: raftfsm.StepSwitch, AtMs: 2})
 }
 
 // ended ends m's open failover.
-func (n *fakeNode) ended(t *testing.T, outcome raftfsm.FailoverOutcome) {
+func (n *testNode) ended(t *testing.T, outcome raftfsm.FailoverOutcome) {
 	t.Helper()
-	m, _ := n.State().Master("m")
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_EndFailover{EndFailover: &raftlogv1.EndFailover{
-		Master: "m", Epoch: m.Failover.Epoch, Outcome: outcome, Reason: "test",
-	}}})
+	n.EndFailover(t, "m", &raftlogv1.EndFailover{Outcome: outcome, Reason: "test"})
 }
 
 // progressOf is a failover as one line.
@@ -197,7 +188,7 @@ func TestSwitchoverRefused(t *testing.T) {
 			"held",
 			func(t *testing.T, r *harness, _ fakeFleet) {
 				m, _ := r.node.State().Master("m")
-				r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{
+				r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{
 					Name: "m", Generation: m.Generation, Reason: "two histories",
 				}}})
 			}, nil, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_UNSETTLED, "two histories",
@@ -252,7 +243,7 @@ func TestSwitchoverRefused(t *testing.T) {
 // maintain puts an instance into maintenance.
 func (r *harness) maintain(t *testing.T, host string) {
 	t.Helper()
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
+	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
 		Instance: &raftlogv1.Address{Host: host, Port: 6379},
 	}}})
 }
@@ -275,7 +266,7 @@ func TestSwitchoverThatNeedsNothing(t *testing.T) {
 		t.Errorf("to the master: got %v, %v; want no error, changed false, no failover, next end", first, err)
 	}
 	m, _ := r.node.State().Master("m")
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: m.Name, Reason: "update"}}})
+	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: m.Name, Reason: "update"}}})
 	dry, next, err := r.switchover(t, func(q *sentinelv1.SwitchoverMasterRequest) { q.ValidateOnly, q.MaxWaitMs = true, 700 })
 	if err != nil || !dry.GetChanged() || dry.GetFailover().GetTo().GetHost() != "10.0.0.2" || dry.GetFailover().GetMaxWaitMs() != 700 ||
 		next() != "end" || r.policy.begun != 0 {
@@ -305,15 +296,12 @@ func TestVersionsThatPauseWrites(t *testing.T) {
 func TestSwitchoverThroughAFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader, follower := movable(t), newHarness(t)
-		applies := func() {
-			st := leader.node.State()
-			follower.node.set(func(n *fakeNode) { n.publish(st) })
-		}
+		applies := func() { follower.node.Publish(leader.node.State()) }
 		applies()
-		follower.node.set(func(n *fakeNode) { n.status.Role = "follower" })
+		follower.node.Set(func(b *fakenode.Behavior) { b.Status.Role = "follower" })
 		_, _, err := follower.switchover(t)
 		wantError(t, err, codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER)
-		follower.node.set(func(n *fakeNode) { n.leader = leader.conn })
+		follower.node.Set(func(b *fakenode.Behavior) { b.Leader = leader.conn })
 		_, _, err = follower.switchover(t, func(q *sentinelv1.SwitchoverMasterRequest) { q.To = addr("10.0.0.9", 6379) })
 		wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA)
 		behind := leader.node.State()
@@ -321,7 +309,7 @@ func TestSwitchoverThroughAFollower(t *testing.T) {
 		if err != nil || !first.GetChanged() || progressOf(first.GetFailover()) != "10.0.0.1>10.0.0.2 steps 0 switched false unspecified" {
 			t.Fatalf("got %v, %v; want no error, changed true", first, err)
 		}
-		follower.node.set(func(n *fakeNode) { n.publish(behind) }) // woken, and still behind
+		follower.node.Publish(behind) // woken, and still behind
 		synctest.Wait()
 		leader.node.took(t, "pause")
 		applies()
@@ -349,20 +337,20 @@ func TestWatchOperationThatIsUnknown(t *testing.T) {
 		if got := r.operation(t, "")(); got != "ERROR_REASON_INVALID_ARGUMENT" {
 			t.Errorf("got %v; want ERROR_REASON_INVALID_ARGUMENT", got)
 		}
-		r.node.set(func(n *fakeNode) { n.readErr = errNoLeader })
+		r.node.Set(func(b *fakenode.Behavior) { b.ReadErr = errNoLeader })
 		if got := r.operation(t, "op-9")(); got != "ERROR_REASON_NO_LEADER" {
 			t.Errorf("got %v; want ERROR_REASON_NO_LEADER", got)
 		}
-		r.node.set(func(n *fakeNode) { n.readErr = nil })
+		r.node.Set(func(b *fakenode.Behavior) { b.ReadErr = nil })
 		if _, _, err := r.switchover(t); err != nil {
 			t.Fatal(err)
 		}
-		r.node.set(func(n *fakeNode) { n.readErr = errNoLeader }) // what is applied here is told without a leader
+		r.node.Set(func(b *fakenode.Behavior) { b.ReadErr = errNoLeader }) // what is applied here is told without a leader
 		next := r.operation(t, "op-1")
 		if got := next(); got != "10.0.0.1>10.0.0.2 steps 0 switched false unspecified" {
 			t.Errorf("got %v; want 10.0.0.1>10.0.0.2 steps 0 switched false unspecified", got)
 		}
-		r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}})
+		r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}})
 		if got, end := next(), next(); got != "10.0.0.1>10.0.0.2 steps 0 switched false removed" || end != "end" {
 			t.Errorf("got %v, %v; want 10.0.0.1>10.0.0.2 steps 0 switched false removed, end", got, end)
 		}
@@ -394,7 +382,7 @@ func TestOperationOfANodeThatStops(t *testing.T) {
 // TestSwitchoverForOtherProtocols: they get the first answer alone, also through a node that does not lead.
 func TestSwitchoverForOtherProtocols(t *testing.T) {
 	leader, follower := movable(t), newHarness(t)
-	follower.node.set(func(n *fakeNode) { n.status.Role, n.leader = "follower", leader.conn })
+	follower.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Leader = "follower", leader.conn })
 	first, err := follower.server.Switchover(t.Context(), &sentinelv1.SwitchoverMasterRequest{Name: "m"})
 	if err != nil || !first.GetChanged() || len(first.GetOperationId()) != 32 {
 		t.Errorf("got %v, %v; want no error, changed true, number of operation id 32", first, err)

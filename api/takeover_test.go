@@ -455,7 +455,7 @@ func TestOnlyAMasterIsAdopted(t *testing.T) {
 			maps.Copy(seen, c.seen)
 			r.replica(t, "10.0.0.2")
 			m, _ := r.node.State().Master("m")
-			r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{Name: "m", Generation: m.Generation, Reason: "two masters"}}})
+			r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{Name: "m", Generation: m.Generation, Reason: "two masters"}}})
 			resp, err := r.admin.ResumeMaster(t.Context(), &sentinelv1.ResumeMasterRequest{Name: "m", Adopt: addr(c.adopt, 6379)})
 			if c.reason == "" {
 				if err != nil || resp.GetMaster().GetAddress().GetHost() != c.adopt || resp.GetMaster().GetHold() != nil {

@@ -35,7 +35,7 @@ func (n *interrupted) State() *raftfsm.State {
 func TestTwoChangesOfUsersAtOnce(t *testing.T) {
 	n := &interrupted{}
 	r := newHarness(t, func(o *Options) { n.Node, o.Node, o.Access = o.Node, n, access.New(o.Log) })
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}})
+	r.node.SetFeatureLevel(t, raftfsm.Level)
 	n.meanwhile = func() {
 		if out, err := r.server.RemoveUser(t.Context(), &sentinelv1.RemoveUserRequest{Name: "ada"}); !out.GetChanged() {
 			t.Errorf("ada was not removed: %v", err)

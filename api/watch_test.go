@@ -16,6 +16,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 // watch follows the masters until the test ends. next reads a message as one line.
@@ -57,14 +58,14 @@ func progressLine(p *sentinelv1.WatchProgress) string {
 
 func (r *harness) quorum(t *testing.T, name string, n int) {
 	t.Helper()
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{
+	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{
 		Name: name, Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: fmt.Sprint(n)}},
 	}}})
 }
 
 func (r *harness) remove(t *testing.T, name string) {
 	t.Helper()
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: name}}})
+	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: name}}})
 }
 
 func want(t *testing.T, next func() string, lines ...string) {
@@ -157,7 +158,7 @@ func TestWatchReportsTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t)
 		r.monitor(t, "a", "10.0.0.1")
-		age := func(d time.Duration) { r.node.set(func(n *fakeNode) { n.age = d }) }
+		age := func(d time.Duration) { r.node.Set(func(b *fakenode.Behavior) { b.Age = d }) }
 		masters := r.watch(t, &sentinelv1.WatchMastersRequest{})
 		events := r.events(t, &sentinelv1.WatchEventsRequest{})
 		want(t, masters, "a quorum 2", "synced")
@@ -203,7 +204,7 @@ func TestProgressIsOfNow(t *testing.T) {
 				t.Fatal(err)
 			}
 			if m.GetSynced() != nil {
-				r.node.set(func(n *fakeNode) { n.age = time.Second })
+				r.node.Set(func(b *fakenode.Behavior) { b.Age = time.Second })
 			}
 			if p := m.GetProgress(); p != nil {
 				if p.GetAgeMs() != 1000 {
@@ -220,10 +221,10 @@ func TestWatchEndsWithTheNode(t *testing.T) {
 		r := newHarness(t)
 		next := r.watch(t, &sentinelv1.WatchMastersRequest{})
 		want(t, next, "synced")
-		r.node.set(func(n *fakeNode) {
-			n.localErr = errLoading
-			n.publish(n.st)
+		r.node.Set(func(b *fakenode.Behavior) {
+			b.LocalErr = errLoading
 		})
+		r.node.Publish(r.node.State())
 		want(t, next, "error "+codes.Unavailable.String())
 	})
 }
@@ -280,7 +281,7 @@ func TestWatchEvents(t *testing.T) {
 		want(t, fresh, "synced")
 		want(t, onlyB, "+monitor b", "synced")
 		want(t, foreign, "reset", "+monitor a", "synced")
-		r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Reset_{Reset_: &raftlogv1.Reset{Pattern: "*"}}})
+		r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Reset_{Reset_: &raftlogv1.Reset{Pattern: "*"}}})
 		want(t, all, "+reset-master a, +reset-master b")
 		want(t, fresh, "+reset-master a, +reset-master b")
 		want(t, onlyB, "+reset-master b", "progress")
@@ -314,7 +315,7 @@ func TestResumeInsideAnEntry(t *testing.T) {
 		r := newHarness(t)
 		r.monitor(t, "a", "10.0.0.1")
 		r.monitor(t, "b", "10.0.0.2")
-		r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Reset_{Reset_: &raftlogv1.Reset{Pattern: "*"}}})
+		r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Reset_{Reset_: &raftlogv1.Reset{Pattern: "*"}}})
 		at := r.node.State().Index()
 		want(t, r.events(t, &sentinelv1.WatchEventsRequest{After: &sentinelv1.EventCursor{Index: at}}), "+reset-master b", "synced")
 		want(t, r.events(t, &sentinelv1.WatchEventsRequest{After: &sentinelv1.EventCursor{Index: at - 1, Ordinal: 9}}),

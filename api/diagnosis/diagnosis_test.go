@@ -19,6 +19,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/doctor"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 // codesOf lists the subjects and codes of the findings.
@@ -68,7 +69,7 @@ func TestDiagnose(t *testing.T) {
 // TestDiagnoseNodeAtAFormerAddress: another node that answers at the address of one that is gone does not speak for it.
 func TestDiagnoseNodeAtAFormerAddress(t *testing.T) {
 	h := newHarness(t, nil)
-	h.node.set(func(n *fakeNode) { n.others["c-1"] = n.others["b-1"] })
+	h.node.Set(func(b *fakenode.Behavior) { b.Peers["c-1"] = b.Peers["b-1"] })
 	d, _, err := h.diagnose(t.Context(), t, &sentinelv1.DiagnoseRequest{})
 	if err != nil {
 		t.Fatal(err)
@@ -80,7 +81,7 @@ func TestDiagnoseNodeAtAFormerAddress(t *testing.T) {
 
 func TestDiagnoseNamedMasters(t *testing.T) {
 	h := newHarness(t, nil)
-	h.node.monitor(t, "other", "10.0.9.9")
+	h.node.MustCommit(t, monitor("other", "10.0.9.9"))
 	d, _, err := h.diagnose(t.Context(), t, &sentinelv1.DiagnoseRequest{Names: []string{"m"}})
 	if err != nil || strings.Contains(codesOf(d), "other") || !strings.Contains(codesOf(d), "master m") {
 		t.Errorf("got findings %s, error %v; want those of m and none of other", codesOf(d), err)
@@ -96,7 +97,7 @@ func TestDiagnoseInParts(t *testing.T) {
 	h := newHarness(t, nil)
 	const many = 700
 	for i := range many {
-		h.node.monitor(t, fmt.Sprint("master-", i), fmt.Sprint("10.2.", i/250, ".", i%250+1))
+		h.node.MustCommit(t, monitor(fmt.Sprint("master-", i), fmt.Sprint("10.2.", i/250, ".", i%250+1)))
 	}
 	d, messages, err := h.diagnose(t.Context(), t, &sentinelv1.DiagnoseRequest{IncludePassed: true})
 	if err != nil {
@@ -110,8 +111,8 @@ func TestDiagnoseInParts(t *testing.T) {
 // TestDiagnoseWithoutLeader: the asked node goes by its own state, and says so.
 func TestDiagnoseWithoutLeader(t *testing.T) {
 	h := newHarness(t, nil)
-	h.node.set(func(n *fakeNode) {
-		n.readErr, n.status.Role, n.status.LeaderID, n.status.LastContact = errNoLeader, "candidate", "", 9*time.Second
+	h.node.Set(func(b *fakenode.Behavior) {
+		b.ReadErr, b.Status.Role, b.Status.LeaderID, b.Status.LastContact = fakenode.ErrNoLeader, "candidate", "", 9*time.Second
 	})
 	d, _, err := h.diagnose(t.Context(), t, &sentinelv1.DiagnoseRequest{})
 	if err != nil {

@@ -51,7 +51,7 @@ func leading(t *testing.T, play func(t *testing.T, h harness, c *countingInspect
 	synctest.Test(t, func(t *testing.T) {
 		c := &countingInspector{}
 		h := newHarness(t, c)
-		go func() { _ = h.node.service.Duties(t.Context(), 1) }()
+		go func() { _ = h.service.Duties(t.Context(), 1) }()
 		play(t, h, c)
 	})
 }
@@ -104,7 +104,7 @@ func TestRefusedIsNotAskedAgain(t *testing.T) {
 		if pass(10 * time.Minute); c.refusals != 2 {
 			t.Errorf("got %d refusals of two instances", c.refusals)
 		}
-		h.node.apply(t, &raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: "auth-user", Value: "other"}}}}})
+		h.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: "auth-user", Value: "other"}}}}})
 		if pass(10 * time.Minute); c.refusals != 4 {
 			t.Errorf("got %d refusals of two instances and two logins", c.refusals)
 		}
@@ -114,13 +114,13 @@ func TestRefusedIsNotAskedAgain(t *testing.T) {
 func TestVisitsAreBounded(t *testing.T) {
 	leading(t, func(t *testing.T, h harness, c *countingInspector) {
 		for i := range 998 {
-			h.node.monitor(t, fmt.Sprint("master-", i), fmt.Sprint("10.2.", i/250, ".", i%250+1))
+			h.node.MustCommit(t, monitor(fmt.Sprint("master-", i), fmt.Sprint("10.2.", i/250, ".", i%250+1)))
 		}
 		if pass(21 * time.Second); c.visits > 21*(visitsPerSecond+1) || h.has(t, "not_examined") {
 			t.Errorf("got %d visits in 21 s; want %d a second, and all 1000 instances among them", c.visits, visitsPerSecond)
 		}
-		h.node.apply(t, &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}})
-		if pass(time.Second); len(h.node.service.memory.groups) != 998 {
+		h.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}})
+		if pass(time.Second); len(h.service.memory.groups) != 998 {
 			t.Error("a master that was removed is remembered")
 		}
 	})
@@ -129,6 +129,7 @@ func TestVisitsAreBounded(t *testing.T) {
 // Sentinels that come back to a group are recorded once, until they were gone.
 func TestSentinelsAreRecordedOnce(t *testing.T) {
 	leading(t, func(t *testing.T, h harness, c *countingInspector) {
+		before := len(h.node.Log())
 		for _, step := range []struct {
 			who    string
 			events int
@@ -139,7 +140,7 @@ func TestSentinelsAreRecordedOnce(t *testing.T) {
 			}
 			c.find(in)
 			pass(visitEvery)
-			got := h.node.proposed
+			got := h.node.Log()[before:]
 			if len(got) != step.events || step.who != "" && got[step.events-1].GetCorrect().GetDetail() != step.who || h.has(t, "sentinels_active") != (step.who != "") {
 				t.Errorf("after %q: got %v; want %d events, and a finding while there are Sentinels", step.who, got, step.events)
 			}

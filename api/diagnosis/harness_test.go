@@ -23,67 +23,32 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 const password = "geheim-4711"
 
-var errNoLeader = errors.New("no leader")
-
-// fakeNode is a member of a cluster of three, a, b and c, that applies the real state machine.
-type fakeNode struct {
-	api.Node // the methods that a diagnosis does not use
-
-	mu      sync.Mutex
-	st      *raftfsm.State
-	status  api.NodeStatus
-	readErr error
-	// others are the connections to other nodes, by Raft id.
-	others   map[string]*grpc.ClientConn
-	service  *Service
-	proposed []*raftlogv1.Command
-}
-
-func newFakeNode(t *testing.T, id string, role string) *fakeNode {
+// newTestNode returns a member of the cluster of a, b and c, which monitors the master m.
+func newTestNode(t *testing.T, id string, role string) *fakenode.Node[api.Contact] {
 	t.Helper()
-	n := &fakeNode{st: raftfsm.New(), status: api.NodeStatus{
-		Role: role, RaftID: id + "-1", NodeID: id, LeaderID: "a-1", ClusterID: "c1",
-	}}
-	n.apply(t, &raftlogv1.Command{Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{
-		ClusterId: "c1", ClusterName: "sentineld",
-	}}})
-	var members []raftfsm.Server
-	for _, id := range []string{"a", "b", "c"} {
-		members = append(members, raftfsm.Server{ID: id + "-1", Address: "127.0.0.1:26579", Voter: true})
-	}
-	n.st = raftfsm.ApplyServers(n.st, n.st.Index()+1, members)
+	n := fakenode.New[api.Contact](t, "sentineld", fakenode.Behavior{
+		Status: api.NodeStatus{Role: role, RaftID: id + "-1", NodeID: id, LeaderID: "a-1", ClusterID: "c1"},
+	})
+	n.SetVoters("a-1", "b-1", "c-1")
 	for i, id := range []string{"a", "b", "c"} {
 		host := fmt.Sprint("10.1.0.", i+1)
-		n.apply(t, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
-			RaftId: id + "-1", NodeId: id, MaxLevel: raftfsm.Level, Version: "1.0",
+		n.Register(t, &raftlogv1.RegisterNode{
+			RaftId: id + "-1", NodeId: id, Version: "1.0",
 			Raft: &raftlogv1.Address{Host: host, Port: 26579}, Grpc: &raftlogv1.Address{Host: host, Port: 26479},
-		}}})
+		})
 	}
-	n.apply(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}})
-	n.monitor(t, "m", "10.0.0.1", "10.0.0.2")
+	n.SetFeatureLevel(t, raftfsm.Level)
+	n.MustCommit(t, monitor("m", "10.0.0.1", "10.0.0.2"))
 	return n
 }
 
-// apply applies a command, which must not be refused.
-func (n *fakeNode) apply(t *testing.T, c *raftlogv1.Command) {
-	t.Helper()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c), Proposer: "a-1", ProposedAtMs: time.Now().UnixMilli()}
-	st, res := raftfsm.Apply(n.st, n.st.Index()+1, c)
-	if err := res.Err(); err != nil {
-		t.Fatalf("apply %T: %v", c.GetOp(), err)
-	}
-	n.st = st
-}
-
-// monitor adds a master with its replicas.
-func (n *fakeNode) monitor(t *testing.T, name, master string, replicas ...string) {
-	t.Helper()
+// monitor returns the command that adds a master with its replicas.
+func monitor(name, master string, replicas ...string) *raftlogv1.Command {
 	m := &raftlogv1.Monitor{
 		Name: name, Address: &raftlogv1.Address{Host: master, Port: 6379},
 		Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "2"}, {Name: "auth-pass", Value: password}},
@@ -91,53 +56,7 @@ func (n *fakeNode) monitor(t *testing.T, name, master string, replicas ...string
 	for _, host := range replicas {
 		m.Replicas = append(m.Replicas, &raftlogv1.Address{Host: host, Port: 6379})
 	}
-	n.apply(t, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: m}})
-}
-
-func (n *fakeNode) set(change func(n *fakeNode)) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	change(n)
-}
-
-func (n *fakeNode) State() *raftfsm.State {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.st
-}
-
-func (n *fakeNode) Local() (*raftfsm.State, time.Duration, error) { return n.State(), 0, nil }
-
-func (n *fakeNode) Read(context.Context) (*raftfsm.State, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.st, n.readErr
-}
-
-func (n *fakeNode) Status() api.NodeStatus {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.status
-}
-
-func (n *fakeNode) Propose(_ context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
-	n.set(func(n *fakeNode) { n.proposed = append(n.proposed, c) })
-	return raftfsm.Result{}, nil
-}
-
-func (n *fakeNode) LastContact() time.Duration { return n.Status().LastContact }
-
-func (n *fakeNode) Contacts() map[string]api.Contact { return nil }
-
-func (n *fakeNode) LeaderConn(context.Context) (*grpc.ClientConn, error) { return nil, errNoLeader }
-
-func (n *fakeNode) NodeConn(_ context.Context, id string) (*grpc.ClientConn, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.others[id] == nil {
-		return nil, errors.New("no way to " + id)
-	}
-	return n.others[id], nil
+	return &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: m}}
 }
 
 // fakePolicy has nothing against a failover but the want of a replica.
@@ -207,30 +126,31 @@ func (fakeProcess) BundleFiles() []api.BundleFile {
 
 // harness is a node that serves diagnoses, and a client of it.
 type harness struct {
-	node *fakeNode
-	conn *grpc.ClientConn
+	node    *fakenode.Node[api.Contact]
+	service *Service
+	conn    *grpc.ClientConn
 }
 
 // newHarness serves node a, which leads. It reaches b and does not reach c. Its master m is well; b holds a replica of m down.
 func newHarness(t *testing.T, inspector Inspector) harness {
 	t.Helper()
-	a, b := newFakeNode(t, "a", api.RoleLeader), newFakeNode(t, "b", "follower")
+	a, b := newTestNode(t, "a", api.RoleLeader), newTestNode(t, "b", "follower")
 	if inspector == nil {
 		inspector = fakeInspector{"10.0.0.1:6379": {}, "10.0.0.2:6379": {Denied: []string{"config rewrite"}}}
 	}
 	answers := api.Observation{LastAnyReply: time.Now(), LastReply: time.Now(), Info: &detector.Info{Role: raftfsm.RoleMaster}}
-	connB := serve(t, b, fakeFleet{"10.0.0.1:6379": answers, "10.0.0.2:6379": {Down: true, Cause: raftfsm.CauseTimeout}}, inspector)
-	a.others = map[string]*grpc.ClientConn{"b-1": connB}
-	return harness{a, serve(t, a, fakeFleet{"10.0.0.1:6379": answers, "10.0.0.2:6379": answers}, inspector)}
+	nodeB := serve(t, b, fakeFleet{"10.0.0.1:6379": answers, "10.0.0.2:6379": {Down: true, Cause: raftfsm.CauseTimeout}}, inspector)
+	a.Set(func(b *fakenode.Behavior) { b.Peers = map[string]*grpc.ClientConn{"b-1": nodeB.conn} })
+	return serve(t, a, fakeFleet{"10.0.0.1:6379": answers, "10.0.0.2:6379": answers}, inspector)
 }
 
 // serve serves a node until the test ends.
-func serve(t *testing.T, n *fakeNode, fleet api.Fleet, inspector Inspector) *grpc.ClientConn {
+func serve(t *testing.T, n *fakenode.Node[api.Contact], fleet api.Fleet, inspector Inspector) harness {
 	t.Helper()
 	server, err := api.New(api.Options{
 		Node: n, Failovers: fakePolicy{}, Fleet: fleet, Version: "1.0", Log: slog.New(slog.DiscardHandler),
 		Classify: func(err error) api.Failure {
-			if errors.Is(err, errNoLeader) {
+			if errors.Is(err, fakenode.ErrNoLeader) {
 				return api.FailureNoLeader
 			}
 			return api.FailureOther
@@ -240,11 +160,11 @@ func serve(t *testing.T, n *fakeNode, fleet api.Fleet, inspector Inspector) *grp
 		t.Fatal(err)
 	}
 	g := grpc.NewServer(append(server.GRPCOptions(), grpc.Creds(server.Credentials(insecure.NewCredentials())))...)
-	n.service = New(Options{
+	service := New(Options{
 		API: server, Node: n, Fleet: fleet, Inspector: inspector, Process: fakeProcess{closed: "10.1.0.3"}, Version: "1.0", Log: slog.New(slog.DiscardHandler),
 	})
 	server.Register(g)
-	sentinelv1.RegisterDiagnoseServiceServer(g, n.service)
+	sentinelv1.RegisterDiagnoseServiceServer(g, service)
 	lis := bufconn.Listen(1 << 16)
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = g.Serve(lis) })
@@ -258,7 +178,7 @@ func serve(t *testing.T, n *fakeNode, fleet api.Fleet, inspector Inspector) *grp
 		g.Stop()
 		wg.Wait()
 	})
-	return conn
+	return harness{node: n, service: service, conn: conn}
 }
 
 // diagnose returns the whole diagnosis in one message, and in how many it came.

@@ -25,7 +25,7 @@ const hookSecret = "0123456789abcdef"
 // hook is a real HTTP server that webhooks are delivered to.
 type hook struct {
 	*httptest.Server
-	node *fakeNode
+	node *testNode
 	log  *logBuffer
 	got  chan request
 }
@@ -40,7 +40,7 @@ type request struct {
 // newHook makes a server, and a node with a master "m" whose next events are the first that it delivers.
 func newHook(t *testing.T) *hook {
 	t.Helper()
-	h := &hook{node: newFakeNode(t, "c1"), log: &logBuffer{}, got: make(chan request, 10)}
+	h := &hook{node: newTestNode(t, "c1"), log: &logBuffer{}, got: make(chan request, 10)}
 	h.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		h.got <- request{r.Header, body, r.URL.Path, r.RemoteAddr}
@@ -215,7 +215,7 @@ func TestNewWebhooks(t *testing.T) {
 		t.Error("options that lack everything are taken")
 	}
 	w, err := NewWebhooks(WebhookOptions{
-		Node: newFakeNode(t, "c1"), Deliver: func(context.Context, raftfsm.Cursor) error { return nil }, Log: (&logBuffer{}).logger(),
+		Node: newTestNode(t, "c1"), Deliver: func(context.Context, raftfsm.Cursor) error { return nil }, Log: (&logBuffer{}).logger(),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -14,57 +14,23 @@ import (
 	"github.com/raftsentinel/raftsentinel/api"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
-// fakeNode is a cluster whose entries the real state machine applies. Its Raft server id is "self".
-type fakeNode struct {
+// testNode is the only member of its cluster. It adds commands that other nodes have proposed.
+type testNode struct {
+	*fakenode.Node[api.Contact]
 	t *testing.T
-
-	mu       sync.Mutex
-	st       *raftfsm.State
-	changed  chan struct{}
-	localErr error
 }
 
+// self is the Raft ID of a testNode.
 const self = "self"
 
-func newFakeNode(t *testing.T, cluster string) *fakeNode {
+func newTestNode(t *testing.T, cluster string) *testNode {
 	t.Helper()
-	n := &fakeNode{t: t, st: raftfsm.New(), changed: make(chan struct{})}
-	n.by(self, &raftlogv1.Command{Op: &raftlogv1.Command_FoundCluster{
-		FoundCluster: &raftlogv1.FoundCluster{ClusterId: cluster, ClusterName: "test"},
-	}})
-	n.st = raftfsm.ApplyServers(n.st, n.st.Index()+1, []raftfsm.Server{{ID: self, Voter: true}})
-	return n
-}
-
-func (n *fakeNode) State() *raftfsm.State {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.st
-}
-
-func (n *fakeNode) Local() (*raftfsm.State, time.Duration, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.st, 0, n.localErr
-}
-
-func (n *fakeNode) Changed() <-chan struct{} {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.changed
-}
-
-func (n *fakeNode) Self() string { return self }
-
-// publish makes st the node's state.
-func (n *fakeNode) publish(st *raftfsm.State, localErr error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.st, n.localErr = st, localErr
-	close(n.changed)
-	n.changed = make(chan struct{})
+	n := fakenode.New[api.Contact](t, "test", fakenode.Behavior{Status: api.NodeStatus{RaftID: self, ClusterID: cluster}})
+	n.SetVoters(self)
+	return &testNode{Node: n, t: t}
 }
 
 // entry is a command of a proposer.
@@ -74,28 +40,21 @@ type entry struct {
 }
 
 // after is the state after more entries; the node does not publish it.
-func (n *fakeNode) after(st *raftfsm.State, entries ...entry) *raftfsm.State {
+func (n *testNode) after(st *raftfsm.State, entries ...entry) *raftfsm.State {
 	n.t.Helper()
 	for _, e := range entries {
-		e.command.Header = &raftlogv1.Header{
-			Level: raftfsm.LevelOf(e.command), Proposer: e.proposer, ProposedAtMs: time.Now().UnixMilli(),
-		}
-		next, res := raftfsm.Apply(st, st.Index()+1, e.command)
-		if err := res.Err(); err != nil {
-			n.t.Fatal(err)
-		}
-		st = next
+		st = fakenode.Apply(n.t, st, e.proposer, e.command)
 	}
 	return st
 }
 
-func (n *fakeNode) by(proposer string, commands ...*raftlogv1.Command) {
+func (n *testNode) by(proposer string, commands ...*raftlogv1.Command) {
 	n.t.Helper()
 	st := n.State()
 	for _, c := range commands {
 		st = n.after(st, entry{proposer, c})
 	}
-	n.publish(st, nil)
+	n.Publish(st)
 }
 
 func addr(port int) *raftlogv1.Address {
@@ -103,13 +62,10 @@ func addr(port int) *raftlogv1.Address {
 }
 
 // raise brings the cluster to the feature level of this build.
-func (n *fakeNode) raise() {
+func (n *testNode) raise() {
 	n.t.Helper()
-	n.by(self,
-		&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
-			RaftId: self, NodeId: "n1", MaxLevel: raftfsm.Level,
-		}}},
-		&raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}})
+	n.Register(n.t, &raftlogv1.RegisterNode{RaftId: self, NodeId: "n1"})
+	n.SetFeatureLevel(n.t, raftfsm.Level)
 }
 
 // monitor begins to watch a master with options, "name value".
@@ -150,13 +106,13 @@ func adopt(st *raftfsm.State, name string, port int) *raftlogv1.Command {
 }
 
 // watchMaster begins to watch a master at port with a replica at port+1.
-func (n *fakeNode) watchMaster(name string, port int, options ...string) {
+func (n *testNode) watchMaster(name string, port int, options ...string) {
 	n.t.Helper()
 	n.by(self, monitor(name, port, options...))
 	n.by(self, replica(n.State(), name, port+1))
 }
 
-func (n *fakeNode) switchTo(proposer, name string, port int) {
+func (n *testNode) switchTo(proposer, name string, port int) {
 	n.t.Helper()
 	n.by(proposer, adopt(n.State(), name, port))
 }

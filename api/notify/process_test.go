@@ -15,7 +15,7 @@ import (
 // started are Scripts that run real scripts for a fake node.
 type started struct {
 	*Scripts
-	node    *fakeNode
+	node    *testNode
 	notices *notices
 	log     *logBuffer
 	stop    func()
@@ -23,7 +23,7 @@ type started struct {
 
 func startReal(t *testing.T, permit func(master, path string) (string, error)) *started {
 	t.Helper()
-	s := &started{node: newFakeNode(t, "c1"), notices: &notices{}, log: &logBuffer{}}
+	s := &started{node: newTestNode(t, "c1"), notices: &notices{}, log: &logBuffer{}}
 	dir := t.TempDir()
 	// Its place is here and now, so that nothing of the test is before it.
 	if err := (ledger{dir}).save(endOf(s.node.State())); err != nil {

@@ -13,6 +13,7 @@ import (
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 // Nothing runs again after a restart, however the process ended; what a node missed runs once, if it stands.
@@ -80,10 +81,10 @@ func TestStateFallsBack(t *testing.T) {
 		th.expect("0 /s " + switch12)
 		after := th.node.State()
 		stop()
-		th.node.publish(before, nil)
+		th.node.Publish(before)
 		_, stop = th.open()
 		defer stop()
-		th.node.publish(after, nil)
+		th.node.Publish(after)
 		th.expect("0 /s " + switch12)
 		th.node.switchTo(self, "m", 1)
 		th.expect("0 /s "+switch12, "0 /s "+switch21)
@@ -108,14 +109,16 @@ func TestBeginning(t *testing.T) {
 				}
 				th.node.watchMaster("m", 1, "client-reconfig-script /s", "notification-script /n")
 				th.node.switchTo(self, "m", 2)
-				th.node.publish(th.node.State(), errors.New("loading"))
+				th.node.Set(func(b *fakenode.Behavior) { b.LocalErr = errors.New("loading") })
+				th.node.Publish(th.node.State())
 				_, stop := th.open()
 				defer stop()
 				st := th.node.State()
-				th.node.publish(th.node.after(st, entry{self, adopt(st, "m", 1)}), errors.New("loading"))
+				th.node.Publish(th.node.after(st, entry{self, adopt(st, "m", 1)}))
 				time.Sleep(time.Minute)
 				th.expect()
-				th.node.publish(th.node.State(), nil)
+				th.node.Set(func(b *fakenode.Behavior) { b.LocalErr = nil })
+				th.node.Publish(th.node.State())
 				th.expect()
 				th.node.by(self, set("m", "notification-script "))
 				th.node.switchTo(self, "m", 2)
@@ -131,7 +134,7 @@ func TestBeginning(t *testing.T) {
 		if err := os.Mkdir(filepath.Join(dir, ledgerFile), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		_, err := NewScripts(ScriptOptions{Node: newFakeNode(t, "c1"), Dir: dir, Permit: anyPath, Log: (&logBuffer{}).logger()})
+		_, err := NewScripts(ScriptOptions{Node: newTestNode(t, "c1"), Dir: dir, Permit: anyPath, Log: (&logBuffer{}).logger()})
 		if err == nil || !strings.Contains(err.Error(), "place of the scripts in the events") {
 			t.Errorf("NewScripts: got %v; want with %q", err, "place of the scripts in the events")
 		}
@@ -161,7 +164,7 @@ func TestSnapshot(t *testing.T) {
 					move()
 				}
 				time.Sleep(time.Hour)
-				th.node.publish(st, nil)
+				th.node.Publish(st)
 				th.expect("3600 /s m observer start 10.0.0.1 1 10.0.0.1 2")
 				if got := th.log.count("events were forgotten"); got != 1 {
 					t.Errorf("%d lines of what was forgotten, want 1", got)
@@ -256,7 +259,7 @@ func TestAnotherClock(t *testing.T) {
 		if err := res.Err(); err != nil {
 			t.Fatal(err)
 		}
-		th.node.publish(next, nil)
+		th.node.Publish(next)
 		synctest.Wait()
 		if after, _ := th.count(); after != before+1 || th.log.count("too old to be run") != 0 {
 			t.Errorf("got %d runs; want one, and nothing too old to be run", after-before)

@@ -17,7 +17,7 @@ import (
 type scriptHarness struct {
 	t       *testing.T
 	dir     string
-	node    *fakeNode
+	node    *testNode
 	log     *logBuffer
 	notices *notices
 	began   time.Time
@@ -39,7 +39,7 @@ func withScripts(t *testing.T, test func(t *testing.T, th *scriptHarness)) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		test(t, &scriptHarness{
-			t: t, dir: dir, node: newFakeNode(t, "c1"), log: &logBuffer{}, notices: &notices{}, began: time.Now(),
+			t: t, dir: dir, node: newTestNode(t, "c1"), log: &logBuffer{}, notices: &notices{}, began: time.Now(),
 			behave: func([]string) (time.Duration, exit) { return 0, exit{} },
 		})
 	})

@@ -190,7 +190,7 @@ func TestSuperseded(t *testing.T) {
 			for i := range 3 {
 				st = th.node.after(st, entry{self, adopt(st, "m", 1+i%2)})
 			}
-			th.node.publish(st, nil)
+			th.node.Publish(st)
 		}}}, []string{"0 /s " + switch12, "10 /s " + switch21}},
 		{"while it waits to be repeated", 0, exit{code: 1}, []step{{10, back}, {20, func(th *scriptHarness) { th.direct(succeed) }}}, []string{
 			"0 /s " + switch12, "10 /s " + switch21, "40 /s " + switch21,

@@ -156,7 +156,7 @@ func TestTemplateIsSent(t *testing.T) {
 		got <- request{r.URL.Path, string(body)}
 	}))
 	defer server.Close()
-	node, begun := newFakeNode(t, "c1"), make(chan struct{}, 10) // it keeps first where it begins
+	node, begun := newTestNode(t, "c1"), make(chan struct{}, 10) // it keeps first where it begins
 	w, err := NewWebhooks(WebhookOptions{Node: node, Log: (&logBuffer{}).logger(), Deliver: func(context.Context, raftfsm.Cursor) error {
 		begun <- struct{}{}
 		return nil

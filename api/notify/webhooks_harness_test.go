@@ -21,7 +21,7 @@ import (
 // webhookHarness runs Webhooks and their endpoints in virtual time. Its events are changes of a master "m", each with a number.
 type webhookHarness struct {
 	t     *testing.T
-	node  *fakeNode
+	node  *testNode
 	log   *logBuffer
 	began time.Time
 	// answers gives, by host, the answer to a delivery; 0 is none at all, until the time is over. No entry: 200.
@@ -39,7 +39,7 @@ func withWebhooks(t *testing.T, test func(t *testing.T, c *webhookHarness)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := &webhookHarness{
-			t: t, node: newFakeNode(t, "c1"), log: &logBuffer{}, began: time.Now(), answers: map[string]func() int{}, got: map[string][]string{},
+			t: t, node: newTestNode(t, "c1"), log: &logBuffer{}, began: time.Now(), answers: map[string]func() int{}, got: map[string][]string{},
 		}
 		c.node.raise()
 		c.node.by(self, monitor("m", 1))

@@ -202,7 +202,7 @@ func TestWebhookCompacted(t *testing.T) {
 		for i := range raftfsm.RingSize {
 			st = c.node.after(st, entry{self, set("m", fmt.Sprint("failover-timeout ", 1000+i))})
 		}
-		c.node.publish(st, nil)
+		c.node.Publish(st)
 		c.set(w, "a", "b")
 		time.Sleep(10 * time.Minute)
 		c.answer("a", nil)
@@ -263,11 +263,11 @@ func TestWebhooksSetAnew(t *testing.T) {
 func TestWebhooksOfAnotherCluster(t *testing.T) {
 	withWebhooks(t, func(t *testing.T, c *webhookHarness) {
 		defer c.lead("a")()
-		other := newFakeNode(t, "c2")
+		other := newTestNode(t, "c2")
 		other.by(self, monitor("m", 1), set("m", "failover-timeout 4"))
-		c.node.publish(other.State(), nil)
+		c.node.Publish(other.State())
 		c.expect("a")
-		c.node.publish(other.after(other.State(), entry{self, set("m", "failover-timeout 5")}), nil)
+		c.node.Publish(other.after(other.State(), entry{self, set("m", "failover-timeout 5")}))
 		c.expect("a", "0 5")
 	})
 }

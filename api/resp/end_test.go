@@ -10,6 +10,7 @@ import (
 	"time"
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 // TestAFloodDoesNotKeepTheServer: the server can stop while clients send without end.
@@ -41,7 +42,7 @@ func TestAKilledClientRunsNothingMore(t *testing.T) {
 		r := newHarness(t, nil)
 		killer, c := r.client(t), r.client(t)
 		killer.do("PING")
-		r.node.set(func(n *fakeNode) { n.hang = true })
+		r.node.Set(func(b *fakenode.Behavior) { b.BlockReads = true })
 		c.write("SENTINEL REMOVE m\r\nCLIENT SETNAME later\r\n")
 		synctest.Wait()
 		victim := r.server.clients()[1]
@@ -63,7 +64,7 @@ func TestRepliesDoNotWaitForASlowCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t, nil)
 		c := r.client(t)
-		r.node.set(func(n *fakeNode) { n.hang = true })
+		r.node.Set(func(b *fakenode.Behavior) { b.BlockReads = true })
 		began := time.Now()
 		c.write("PING\r\nSENTINEL REMOVE m\r\nSENTINEL REMOVE m\r\n")
 		for i, want := range []string{"+PONG", "-NOQUORUM", "-NOQUORUM"} {
@@ -86,7 +87,7 @@ func TestRepliesDoNotWaitForASlowCommand(t *testing.T) {
 func TestALargeReplyIsNoSlowSubscriber(t *testing.T) {
 	r := newHarnessOnTCP(t)
 	for i := range 3000 {
-		r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
+		r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
 			Name: fmt.Sprint("m", i), Address: &raftlogv1.Address{Host: "10.9.1.1", Port: uint32(1000 + i)},
 			Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "2"}},
 		}}})

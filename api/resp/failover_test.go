@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 // newDownHarness watches a master with two replicas that is objectively down.
@@ -58,7 +59,7 @@ func TestFailoverOfAMasterThatIsUp(t *testing.T) {
 				t.Fatalf("got failover %+v, want a planned one", f)
 			}
 			c.converse(step{"SENTINEL MASTER m", "[…flags master,disconnected,failover_in_progress,coordinated_failover …]"})
-			r.node.switches(t)
+			r.node.SwitchMaster(t, "m")
 			c.converse(
 				step{"SENTINEL GET-MASTER-ADDR-BY-NAME m", "[10.0.0.2 6379]"},
 				step{command, "-INPROG Failover already in progress"},
@@ -97,7 +98,7 @@ func TestFailoverOfADownMaster(t *testing.T) {
 		step{"SENTINEL FAILOVER m", "-INPROG Failover already in progress"},
 		step{"SENTINEL GET-MASTER-ADDR-BY-NAME m", "[10.0.0.1 6379]"}, // the failover is open, the switch not committed
 	)
-	r.node.switches(t)
+	r.node.SwitchMaster(t, "m")
 	c.converse(
 		step{"SENTINEL GET-MASTER-ADDR-BY-NAME m", "[10.0.0.2 6379]"},
 		step{"SENTINEL FAILOVER m", "-INPROG Failover already in progress"},
@@ -116,7 +117,7 @@ func TestSwitchoverOnceForMany(t *testing.T) {
 	r.node.beginning = func() {
 		r.node.beginning = nil
 		first.converse(step{"SENTINEL FAILOVER m", "+OK"})
-		r.node.switches(t)
+		r.node.SwitchMaster(t, "m")
 		r.node.ends(t, raftfsm.OutcomeCompleted, "done")
 	}
 	second.converse(step{"SENTINEL FAILOVER m", "+OK"})
@@ -158,7 +159,7 @@ func TestFailoverOnceForMany(t *testing.T) {
 	r.node.beginning = func() {
 		r.node.beginning = nil
 		first.converse(step{"SENTINEL FAILOVER m", "+OK"})
-		r.node.switches(t)
+		r.node.SwitchMaster(t, "m")
 	}
 	second.converse(step{"SENTINEL FAILOVER m", "+OK"})
 	m, _ := r.node.State().Master("m")
@@ -187,7 +188,7 @@ func TestFailoverAfterOneThatFailed(t *testing.T) {
 
 func TestFailoverWithoutAMajority(t *testing.T) {
 	r := newDownHarness(t)
-	r.node.proposeErr = errUnknown
+	r.node.Set(func(b *fakenode.Behavior) { b.ProposeErr = errUnknown })
 	r.client(t).converse(step{"SENTINEL FAILOVER m", "-UNKNOWN outcome, ask again…"})
 }
 
@@ -272,7 +273,7 @@ func TestFlagsOfAFailover(t *testing.T) {
 	flags("before", "s_down,o_down,master slave slave")
 	c.converse(step{"SENTINEL FAILOVER m", "+OK"})
 	flags("begun", "s_down,o_down,master,failover_in_progress,force_failover slave,promoted slave")
-	r.node.switches(t)
+	r.node.SwitchMaster(t, "m")
 	flags("switched", "master s_down,slave slave")
 	r.node.recordStep(t, raftfsm.StepRepoint, "10.0.0.3")
 	flags("repointed", "master s_down,slave slave,reconf_done")

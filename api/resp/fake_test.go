@@ -10,7 +10,6 @@ import (
 	"net"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -24,6 +23,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 var (
@@ -44,127 +44,33 @@ func classify(err error) api.Failure {
 	return api.FailureOther
 }
 
-// fakeNode is a cluster of one that applies the real state machine.
-type fakeNode struct {
-	mu                   sync.Mutex
-	st                   *raftfsm.State
-	changed              chan struct{}
-	hang                 bool
-	localErr, proposeErr error
-	status               api.NodeStatus
-	contacts             map[string]api.Contact
-	begun                int
-	// beginning, where set, is called between the read of a state and the commit of a failover, where a measurement would be.
+// testNode is node a, the leader of a cluster of a, b and c. It also serves as the failover policy.
+type testNode struct {
+	*fakenode.Node[api.Contact]
+	// begun counts the calls of Begin.
+	begun int
+	// beginning, if set, is called by Begin before it commits the failover, when the real policy would probe the instances.
 	beginning func()
 }
 
-func newFakeNode(t *testing.T) *fakeNode {
+func newTestNode(t *testing.T) *testNode {
 	t.Helper()
-	n := &fakeNode{st: raftfsm.New(), changed: make(chan struct{}), status: api.NodeStatus{
+	n := &testNode{Node: fakenode.New[api.Contact](t, "", fakenode.Behavior{Status: api.NodeStatus{
 		Role: api.RoleLeader, RaftID: "a-1", NodeID: "a", LeaderID: "a-1", ClusterID: "c1", Term: 3, CommitIndex: 9, AppliedIndex: 9,
 		Peers: 3, Heard: []string{"a-1", "b-1", "c-1"},
-	}}
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c1"}}})
-	// Its first member alone raises the feature level; what the others know of each other comes with register.
-	n.st = raftfsm.ApplyServers(n.st, n.st.Index()+1, []raftfsm.Server{{ID: "a-1", Voter: true}})
+	}})}
+	// Raising the feature level requires registered members, so a does it alone. Emptying the configuration then drops
+	// a's registration, and each test registers the members that it needs.
+	n.SetVoters("a-1")
 	n.register(t, "a", "10.1.1.1")
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}})
-	n.st = raftfsm.ApplyServers(n.st, n.st.Index()+1, nil)
-	var servers []raftfsm.Server
-	for _, id := range n.status.Heard {
-		servers = append(servers, raftfsm.Server{ID: id, Voter: true})
-	}
-	n.st = raftfsm.ApplyServers(n.st, n.st.Index()+1, servers)
+	n.SetFeatureLevel(t, raftfsm.Level)
+	n.SetVoters()
+	n.SetVoters("a-1", "b-1", "c-1")
 	return n
 }
 
-func (n *fakeNode) do(t *testing.T, c *raftlogv1.Command) {
-	t.Helper()
-	res, err := n.Propose(t.Context(), c)
-	if err == nil {
-		err = res.Err()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func (n *fakeNode) Propose(_ context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.proposeErr != nil {
-		return raftfsm.Result{}, n.proposeErr
-	}
-	if c.GetHeader() == nil {
-		c.Header = &raftlogv1.Header{}
-	}
-	c.Header.Level, c.Header.Proposer, c.Header.ProposedAtMs = raftfsm.LevelOf(c), "a-1", time.Now().UnixMilli()
-	st, res := raftfsm.Apply(n.st, n.st.Index()+1, c)
-	n.st = st
-	close(n.changed)
-	n.changed = make(chan struct{})
-	return res, nil
-}
-
-func (n *fakeNode) State() *raftfsm.State {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.st
-}
-
-func (n *fakeNode) Local() (*raftfsm.State, time.Duration, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.st, 0, n.localErr
-}
-
-func (n *fakeNode) Read(ctx context.Context) (*raftfsm.State, error) {
-	if n.hang {
-		<-ctx.Done()
-		return nil, ctx.Err()
-	}
-	return n.State(), nil
-}
-
-func (n *fakeNode) Changed() <-chan struct{} {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.changed
-}
-
-func (n *fakeNode) LeaderConn(context.Context) (*grpc.ClientConn, error) { return nil, errUnknown }
-func (n *fakeNode) NodeConn(context.Context, string) (*grpc.ClientConn, error) {
-	return nil, errUnknown
-}
-
-func (n *fakeNode) RemoveNode(context.Context, string, func(*raftfsm.State) error) error {
-	return nil
-}
-func (n *fakeNode) TransferLeadership(context.Context, string) error { return nil }
-
-func (n *fakeNode) Status() api.NodeStatus {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.status
-}
-
-func (n *fakeNode) LastContact() time.Duration { return n.Status().LastContact }
-
-func (n *fakeNode) Contacts() map[string]api.Contact {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.contacts
-}
-
-// set changes the node while others use it.
-func (n *fakeNode) set(change func(*fakeNode)) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	change(n)
-}
-
 // Begin promotes the first replica, whatever the master at that moment is.
-func (n *fakeNode) Begin(ctx context.Context, o api.Order) (raftfsm.Result, error) {
+func (n *testNode) Begin(ctx context.Context, o api.Order) (raftfsm.Result, error) {
 	n.begun++
 	if n.beginning != nil {
 		n.beginning()
@@ -184,62 +90,36 @@ func (n *fakeNode) Begin(ctx context.Context, o api.Order) (raftfsm.Result, erro
 }
 
 // register makes a member known by name and address.
-func (n *fakeNode) register(t *testing.T, id, host string) {
+func (n *testNode) register(t *testing.T, id, host string) {
 	t.Helper()
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
-		RaftId: id + "-1", NodeId: id, MaxLevel: raftfsm.Level, Resp: &raftlogv1.Address{Host: host, Port: 26379},
-	}}})
+	n.Register(t, &raftlogv1.RegisterNode{RaftId: id + "-1", NodeId: id, Resp: &raftlogv1.Address{Host: host, Port: 26379}})
 }
 
 // replica makes an instance known as a replica of m.
-func (n *fakeNode) replica(t *testing.T, host string) {
+func (n *testNode) replica(t *testing.T, host string) {
 	t.Helper()
-	m, _ := n.State().Master("m")
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
-		Master: "m", Generation: m.Generation, Instances: []*raftlogv1.InstanceFacts{{
-			Address: &raftlogv1.Address{Host: host, Port: 6379}, Role: raftfsm.RoleReplica, RunId: "r-" + host,
-		}},
-	}}})
+	n.ReportInstance(t, "m", raftfsm.Addr{Host: host, Port: 6379}, raftfsm.RoleReplica, "r-"+host)
 }
 
 // votesDown is a node's report that the master m is down.
-func (n *fakeNode) votesDown(t *testing.T, id string) {
+func (n *testNode) votesDown(t *testing.T, id string) {
 	t.Helper()
-	m, _ := n.State().Master("m")
-	node, _ := n.State().Node(id + "-1")
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Report{Report: &raftlogv1.Report{
-		Node: node.RaftID, Base: node.ReportBase, Down: []*raftlogv1.Verdict{{
-			Master: "m", Instance: m.Address.Proto(), Generation: m.Generation, Cause: raftfsm.CauseTimeout, SinceMs: 1000,
-		}},
-	}}})
-}
-
-// switches commits the switch of m's open failover.
-func (n *fakeNode) switches(t *testing.T) {
-	t.Helper()
-	m, _ := n.State().Master("m")
-	f := m.Failover
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
-		Master: "m", Epoch: f.Epoch, From: f.From.Proto(), To: f.To.Proto(),
-	}}})
+	n.ReportDown(t, id+"-1", "m", n.Master(t, "m").Address, raftfsm.CauseTimeout)
 }
 
 // ends closes m's open failover.
-func (n *fakeNode) ends(t *testing.T, outcome raftfsm.FailoverOutcome, reason string) {
+func (n *testNode) ends(t *testing.T, outcome raftfsm.FailoverOutcome, reason string) {
 	t.Helper()
-	m, _ := n.State().Master("m")
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_EndFailover{EndFailover: &raftlogv1.EndFailover{
-		Master: "m", Epoch: m.Failover.Epoch, Outcome: outcome, Reason: reason,
-	}}})
+	n.EndFailover(t, "m", &raftlogv1.EndFailover{Outcome: outcome, Reason: reason})
 }
 
-func (n *fakeNode) Rehearse(context.Context, api.Order) (*raftfsm.Failover, error) {
+func (n *testNode) Rehearse(context.Context, api.Order) (*raftfsm.Failover, error) {
 	return nil, errors.New("not asked here")
 }
 
-func (n *fakeNode) Glance(*raftfsm.State, *raftfsm.Master) (x api.Explanation) { return x }
+func (n *testNode) Glance(*raftfsm.State, *raftfsm.Master) (x api.Explanation) { return x }
 
-func (n *fakeNode) Ready(st *raftfsm.State, m *raftfsm.Master) api.Readiness {
+func (n *testNode) Ready(st *raftfsm.State, m *raftfsm.Master) api.Readiness {
 	status := n.Status()
 	heard := failover.Usable(st, status.RaftID, status.LeaderID, status.Heard)
 	out := api.Readiness{Quorum: failover.CheckQuorum(heard, heard, st.Voters(), m.Options.Quorum)}
@@ -249,7 +129,7 @@ func (n *fakeNode) Ready(st *raftfsm.State, m *raftfsm.Master) api.Readiness {
 	return out
 }
 
-func (n *fakeNode) Explain(context.Context, *raftfsm.State, *raftfsm.Master) (x api.Explanation, e error) {
+func (n *testNode) Explain(context.Context, *raftfsm.State, *raftfsm.Master) (x api.Explanation, e error) {
 	return
 }
 
@@ -315,7 +195,7 @@ func (a *fakeAPI) Invoke(ctx context.Context, method string, args, answer any, o
 
 // harness is a server and a listener that leads to it.
 type harness struct {
-	node   *fakeNode
+	node   *testNode
 	api    *fakeAPI
 	local  *fakeLocal
 	server *Server
@@ -352,7 +232,7 @@ func newHarnessOnTCP(t *testing.T, alter ...func(*Options)) *harness {
 
 func newHarnessOn(t *testing.T, lis net.Listener, fleet api.Fleet, alter ...func(*Options)) *harness {
 	t.Helper()
-	node := newFakeNode(t)
+	node := newTestNode(t)
 	log := slog.New(slog.DiscardHandler)
 	gate := access.New(log)
 	a, err := api.New(api.Options{Node: node, Failovers: node, Fleet: fleet, Classify: classify, Access: gate, Log: log})
@@ -504,16 +384,13 @@ func like(want, got string) bool {
 }
 
 // recordStep adds a step to m's open failover.
-func (n *fakeNode) recordStep(t *testing.T, name, host string) {
+func (n *testNode) recordStep(t *testing.T, name, host string) {
 	t.Helper()
-	m, _ := n.State().Master("m")
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_RecordStep{RecordStep: &raftlogv1.RecordStep{
-		Master: "m", Epoch: m.Failover.Epoch, Step: &raftlogv1.Step{Name: name, Instance: &raftlogv1.Address{Host: host, Port: 6379}},
-	}}})
+	n.RecordStep(t, "m", &raftlogv1.Step{Name: name, Instance: &raftlogv1.Address{Host: host, Port: 6379}})
 }
 
 // beginForced opens a failover of m to its first replica.
-func (n *fakeNode) beginForced(t *testing.T) {
+func (n *testNode) beginForced(t *testing.T) {
 	t.Helper()
 	if _, err := n.Begin(t.Context(), api.Order{Master: "m", OperationID: fmt.Sprintf("op-%d", n.begun)}); err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ func TestMaintenanceIsSkippedByClients(t *testing.T) {
 	c.converse(step{"SENTINEL REPLICAS m", "[[…flags slave …]]"})
 	listener.converse(step{"PSUBSCRIBE ?maintenance", "[psubscribe ?maintenance :1]"}, step{"PSUBSCRIBE ?sdown", "[psubscribe ?sdown :2]"})
 	maintain := func(end bool) {
-		r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
+		r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
 			Instance: &raftlogv1.Address{Host: "10.0.0.2", Port: 6379}, End: end, Reason: "new memory",
 		}}})
 	}

@@ -27,7 +27,7 @@ func TestOneView(t *testing.T) {
 				defer done.Store(true)
 				for range 300 { // the master is at 10.0.0.1 with an even epoch, at 10.0.0.2 with an odd one
 					r.node.beginForced(t)
-					r.node.switches(t)
+					r.node.SwitchMaster(t, "m")
 					r.node.ends(t, raftfsm.OutcomeCompleted, "")
 				}
 			})
@@ -100,7 +100,7 @@ func TestALookupBehindASubscriptionIsFresh(t *testing.T) {
 	if got := c.read(); got != "[10.0.0.1 6379]" {
 		t.Fatalf("got %v; want [10.0.0.1 6379]", got)
 	}
-	r.node.switches(t)
+	r.node.SwitchMaster(t, "m")
 	r.server.subscribers.mu.Unlock()
 	for _, want := range []string{">[subscribe x :1]", "[10.0.0.2 6379]"} {
 		if got := c.read(); got != want {

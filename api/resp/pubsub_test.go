@@ -16,6 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 // TestSubscriptions: the replies in both protocol versions, and the commands that are allowed meanwhile.
@@ -122,7 +123,7 @@ func TestEventsOfAFailover(t *testing.T) {
 	r.node.votesDown(t, "b") // of another node
 	r.node.votesDown(t, "a")
 	r.node.beginForced(t)
-	r.node.switches(t)
+	r.node.SwitchMaster(t, "m")
 	r.node.recordStep(t, raftfsm.StepRepoint, "10.0.0.3")
 	r.node.ends(t, raftfsm.OutcomeCompleted, "")
 	c.do("SENTINEL", "REMOVE", "m")
@@ -163,7 +164,7 @@ func TestEventsOfAFailover(t *testing.T) {
 // TestEventsOfFailoversThatAreGivenUp: a planned one has the name that Valkey 9 gives it.
 func TestEventsOfFailoversThatAreGivenUp(t *testing.T) {
 	r := newHarness(t, nil)
-	r.node.do(t, monitor("m"))
+	r.node.MustCommit(t, monitor("m"))
 	r.node.replica(t, "10.0.0.2")
 	listener := r.client(t)
 	listener.converse(step{"PSUBSCRIBE -failover-abort*", "[psubscribe -failover-abort* :1]"})
@@ -186,14 +187,14 @@ func TestEventsOfFailoversThatAreGivenUp(t *testing.T) {
 // TestHistoryIsNotPublished: a node does not publish events from before it has caught up with its cluster.
 func TestHistoryIsNotPublished(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newHarness(t, nil, func(o *Options) { o.Node.(*fakeNode).localErr = errLoading })
+		r := newHarness(t, nil, func(o *Options) { o.Node.(*testNode).Set(func(b *fakenode.Behavior) { b.LocalErr = errLoading }) })
 		listener := r.client(t)
 		listener.converse(step{"PSUBSCRIBE *", "[psubscribe * :1]"})
-		r.node.do(t, monitor("before"))
-		r.node.set(func(n *fakeNode) { n.localErr = nil })
-		r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Mark{Mark: &raftlogv1.Mark{Node: "a-1", Term: 3}}})
+		r.node.MustCommit(t, monitor("before"))
+		r.node.Set(func(b *fakenode.Behavior) { b.LocalErr = nil })
+		r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Mark{Mark: &raftlogv1.Mark{Node: "a-1", Term: 3}}})
 		synctest.Wait()
-		r.node.do(t, monitor("after"))
+		r.node.MustCommit(t, monitor("after"))
 		if got, want := listener.read(), "[pmessage * +monitor master after after.example 6379 quorum 1]"; got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
@@ -209,17 +210,17 @@ func TestSwitchesAmongLostEvents(t *testing.T) {
 		r.client(t).do("SENTINEL", "MONITOR", "m", "10.0.0.1", "6379", "2")
 		r.node.replica(t, "10.0.0.2")
 		synctest.Wait()
-		r.node.set(func(n *fakeNode) { n.localErr = errLoading })
+		r.node.Set(func(b *fakenode.Behavior) { b.LocalErr = errLoading })
 		r.node.beginForced(t)
-		r.node.switches(t)
+		r.node.SwitchMaster(t, "m")
 		r.node.ends(t, raftfsm.OutcomeCompleted, "")
 		for i := range raftfsm.RingSize {
-			r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{
+			r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{
 				Name: "m", Options: []*raftlogv1.OptionValue{{Name: "failover-timeout", Value: strconv.Itoa(1000 + i)}},
 			}}})
 		}
-		r.node.set(func(n *fakeNode) { n.localErr = nil })
-		r.node.do(t, monitor("after"))
+		r.node.Set(func(b *fakenode.Behavior) { b.LocalErr = nil })
+		r.node.MustCommit(t, monitor("after"))
 		if got, want := listener.read(), "[message +switch-master m 10.0.0.1 6379 10.0.0.2 6379]"; got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}

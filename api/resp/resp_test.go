@@ -17,6 +17,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 // TestCommands: the exact replies to a sequence of commands.
@@ -118,7 +119,7 @@ func TestMasterMap(t *testing.T) {
 		c.do("SENTINEL", "MONITOR", "m", "10.0.0.1", "6379", "2")
 		for _, host := range []string{"10.0.0.2", "10.0.0.3"} {
 			m, _ := r.node.State().Master("m")
-			r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
+			r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 				Master: "m", Generation: m.Generation,
 				Instances: []*raftlogv1.InstanceFacts{{Address: &raftlogv1.Address{Host: host, Port: 6379}, RunId: "r-" + host}},
 			}}})
@@ -145,7 +146,7 @@ func TestMasterMap(t *testing.T) {
 		well.LastPingSent = now.Add(-2 * time.Second)
 		fleet["10.0.0.1:6379"] = well
 		m, _ := r.node.State().Master("m")
-		r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_BeginFailover{BeginFailover: &raftlogv1.BeginFailover{
+		r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_BeginFailover{BeginFailover: &raftlogv1.BeginFailover{
 			Master: "m", Generation: m.Generation, OperationId: "op", Kind: raftfsm.KindForced, From: m.Address.Proto(),
 			Candidate: &raftlogv1.Address{Host: "10.0.0.2", Port: 6379},
 		}}})
@@ -182,7 +183,7 @@ func TestInfo(t *testing.T) {
 	if got := c.do("INFO", "keyspace"); got != "" {
 		t.Errorf("unknown section: got %q; want empty", got)
 	}
-	r.node.set(func(n *fakeNode) { n.localErr = errLoading })
+	r.node.Set(func(b *fakenode.Behavior) { b.LocalErr = errLoading })
 	if got := c.do("INFO"); strings.Contains(got, "# Sentinel") || !strings.Contains(got, "# Raft") {
 		t.Errorf("while loading: got %q; want no %q in it, %q in it", got, "# Sentinel", "# Raft")
 	}
@@ -197,7 +198,7 @@ func TestNodesThatMustNotAnswer(t *testing.T) {
 		errLoading: "-LOADING ",
 		errRemoved: "-ERR this node was removed from its cluster",
 	} {
-		r.node.set(func(n *fakeNode) { n.localErr = err })
+		r.node.Set(func(b *fakenode.Behavior) { b.LocalErr = err })
 		for _, command := range []string{"GET-MASTER-ADDR-BY-NAME m", "MASTER m", "MASTERS", "REPLICAS m", "CKQUORUM m", "SET m quorum 1"} {
 			if got := c.do(strings.Fields("SENTINEL " + command)...); !strings.HasPrefix(got, want) {
 				t.Errorf("%v: got %s: %s; want %q at the beginning", err, command, got, want)
@@ -214,7 +215,7 @@ func TestCkquorumOfAPausedMaster(t *testing.T) {
 	r := newHarness(t, nil)
 	c := r.client(t)
 	c.do("SENTINEL", "MONITOR", "m", "10.0.0.1", "6379", "2")
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "disks"}}})
+	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "disks"}}})
 	if got := c.do("SENTINEL", "CKQUORUM", "m"); got != "-NOQUORUM 3 usable Sentinels. No failover could succeed now: the master is paused: disks" {
 		t.Errorf("got %v; want -NOQUORUM 3 usable Sentinels. No failover could succeed now: the master is paused: disks", got)
 	}
@@ -226,7 +227,7 @@ func TestNoQuorum(t *testing.T) {
 		r := newHarness(t, nil)
 		c := r.client(t)
 		c.do("SENTINEL", "MONITOR", "m", "10.0.0.1", "6379", "2")
-		r.node.hang = true
+		r.node.Set(func(b *fakenode.Behavior) { b.BlockReads = true })
 		began := time.Now()
 		if got := c.do("SENTINEL", "REMOVE", "m"); !strings.HasPrefix(got, "-NOQUORUM ") || !strings.HasSuffix(got, "nothing changed") {
 			t.Errorf("got %v; want %q at the beginning, %q at the end", got, "-NOQUORUM ", "nothing changed")
@@ -237,12 +238,12 @@ func TestNoQuorum(t *testing.T) {
 		if got := c.do("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "m"); got != "[10.0.0.1 6379]" {
 			t.Errorf("got %v; want [10.0.0.1 6379]", got)
 		}
-		r.node.set(func(n *fakeNode) { n.status.LeaderID, n.status.Role, n.status.Heard = "", "follower", nil })
+		r.node.Set(func(b *fakenode.Behavior) { b.Status.LeaderID, b.Status.Role, b.Status.Heard = "", "follower", nil })
 		if got := c.do("SENTINEL", "CKQUORUM", "m"); !strings.HasPrefix(got, "-NOQUORUM 1 usable Sentinels. ") {
 			t.Errorf("got %v; want %q at the beginning", got, "-NOQUORUM 1 usable Sentinels. ")
 		}
-		r.node.hang = false
-		r.node.proposeErr = errUnknown
+		r.node.Set(func(b *fakenode.Behavior) { b.BlockReads = false })
+		r.node.Set(func(b *fakenode.Behavior) { b.ProposeErr = errUnknown })
 		if got := c.do("SENTINEL", "REMOVE", "m"); !strings.HasPrefix(got, "-UNKNOWN outcome, ask again") {
 			t.Errorf("got %v; want %q at the beginning", got, "-UNKNOWN outcome, ask again")
 		}
@@ -399,7 +400,7 @@ func TestHostNames(t *testing.T) {
 		step{"SENTINEL GET-MASTER-ADDR-BY-NAME m", "[redis.slow 6379]"},
 	)
 	m, _ := r.node.State().Master("m")
-	r.node.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_ResolveHosts{ResolveHosts: &raftlogv1.ResolveHosts{
+	r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_ResolveHosts{ResolveHosts: &raftlogv1.ResolveHosts{
 		Master: "m", Generation: m.Generation, Hosts: []*raftlogv1.ResolvedHost{{Address: m.Address.Proto(), Ip: "10.0.0.9"}},
 	}}})
 	c.converse(

@@ -12,6 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 // sentinelEntry is the whole map of a member in its exact order; of its ages, in milliseconds.
@@ -47,9 +48,7 @@ func TestSentinelsOfTheLeader(t *testing.T) {
 		r.node.register(t, "b", "10.1.0.2")
 		ago := func(ms int) time.Time { return time.Now().Add(-time.Duration(ms) * time.Millisecond) }
 		hears := func(b, c api.Contact) {
-			r.node.set(func(n *fakeNode) {
-				n.contacts = map[string]api.Contact{"a-1": {Heard: true, At: time.Now()}, "b-1": b, "c-1": c}
-			})
+			r.node.SetContacts(map[string]api.Contact{"a-1": {Heard: true, At: time.Now()}, "b-1": b, "c-1": c})
 		}
 		hears(api.Contact{Heard: true, At: ago(70)}, api.Contact{})
 		c.converse(step{"SENTINEL SENTINELS m", "[" + sentinelEntry("b", "10.1.0.2", heardFlags, "0", "70", "") + "]"})
@@ -75,7 +74,7 @@ func TestSentinelsOfAFollower(t *testing.T) {
 		r.node.register(t, "c", "10.1.0.3")
 		c := r.client(t)
 		c.do("SENTINEL", "MONITOR", "m", "10.0.0.1", "6379", "2")
-		r.node.set(func(n *fakeNode) { n.status.Role, n.status.RaftID, n.status.Heard = "follower", "c-1", nil })
+		r.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Status.RaftID, b.Status.Heard = "follower", "c-1", nil })
 		var mu sync.Mutex
 		asked, heard, fail, wait := 0, true, errors.New("no leader"), 50*time.Millisecond
 		contact := new(int64)
@@ -127,9 +126,7 @@ func TestSentinelsOfAFollower(t *testing.T) {
 		}
 		// Without a leader, this node's own contacts count, and no node is asked.
 		asked = 0
-		r.node.set(func(n *fakeNode) {
-			n.contacts = map[string]api.Contact{"a-1": {}, "b-1": {Heard: true, At: time.Now().Add(-40 * time.Millisecond)}}
-		})
+		r.node.SetContacts(map[string]api.Contact{"a-1": {}, "b-1": {Heard: true, At: time.Now().Add(-40 * time.Millisecond)}})
 		time.Sleep(time.Second)
 		c.converse(step{"SENTINEL SENTINELS m", entry(heardFlags, "0", "1040", "")})
 		if asked != 0 {
@@ -142,9 +139,7 @@ func TestSentinelsOfAFollower(t *testing.T) {
 func TestSentinelsWithoutAPort(t *testing.T) {
 	r := newHarness(t, nil)
 	r.node.register(t, "b", "10.1.0.2")
-	r.node.set(func(n *fakeNode) {
-		n.st = raftfsm.ApplyServers(n.st, n.st.Index()+1, []raftfsm.Server{{ID: "b-1", Voter: true}, {ID: "d-1"}})
-	})
+	r.node.SetServers(raftfsm.Server{ID: "b-1", Voter: true}, raftfsm.Server{ID: "d-1"})
 	c := r.client(t)
 	c.do("SENTINEL", "MONITOR", "m", "10.0.0.1", "6379", "1")
 	// This node is no member itself, as one that is only joining.

@@ -16,7 +16,7 @@ import (
 
 // TestMostConnections: a connection beyond the bound gets an error and is closed; once others have ended, a new one is served.
 func TestMostConnections(t *testing.T) {
-	o := options(t, newFakeNode(t), nil)
+	o := options(t, newTestNode(t), nil)
 	o.Places = access.NewPlaces("http", func() int { return 3 }, 2, o.Log)
 	s := newServer(t, o)
 	addr, end := serveWith(t, s)

@@ -92,7 +92,7 @@ func (b *browser) events(t *testing.T, query string, names ...string) map[string
 
 // TestDashboardReads: the page may load nothing from elsewhere, and shows what the API answers, without a password.
 func TestDashboardReads(t *testing.T) {
-	n := newFakeNode(t)
+	n := newTestNode(t)
 	n.monitor(t, "m", "10.0.0.1:6379", "10.0.0.2:6379")
 	b := &browser{s: newServer(t, options(t, n, nil))}
 	w := b.send(http.MethodGet, "/", "")
@@ -125,7 +125,7 @@ func TestDashboardReads(t *testing.T) {
 
 // TestDashboardHost: while nobody needs a password, a name that another site could lead here is refused.
 func TestDashboardHost(t *testing.T) {
-	o := options(t, newFakeNode(t), nil)
+	o := options(t, newTestNode(t), nil)
 	b := &browser{s: newServer(t, o)}
 	for host, want := range map[string]int{"127.0.0.1:26679": 200, "[::1]:26679": 200, "[::1]": 200, "localhost:1": 200, "redis1": 200, "evil.example:26679": 403, "evil.example": 403} {
 		if w := b.send(http.MethodGet, "/", "", func(r *http.Request) { r.Host = host }); w.Code != want {
@@ -157,7 +157,7 @@ func logout(cookie *http.Cookie) *http.Request {
 
 // TestDashboardLogin: reading and orders want the rights that they want by gRPC, and a login ends with its password.
 func TestDashboardLogin(t *testing.T) {
-	n := newFakeNode(t)
+	n := newTestNode(t)
 	n.monitor(t, "m", "10.0.0.1:6379", "10.0.0.2:6379")
 	o := options(t, n, nil)
 	s := newServer(t, o)
@@ -176,7 +176,7 @@ func TestDashboardLogin(t *testing.T) {
 	}
 	paused := func(want bool) {
 		t.Helper()
-		if got := n.master(t, "m").Pause != nil; got != want {
+		if got := n.Master(t, "m").Pause != nil; got != want {
 			t.Errorf("paused: got %v, want %v", got, want)
 		}
 	}
@@ -219,7 +219,7 @@ func TestDashboardLogin(t *testing.T) {
 	paused(false)
 	expect("an order", order(ada, "pause", pause), "200")
 	paused(true)
-	if actor := n.master(t, "m").Pause.Actor; actor != "ada@127.0.0.1" {
+	if actor := n.Master(t, "m").Pause.Actor; actor != "ada@127.0.0.1" {
 		t.Errorf("the actor is %q, want ada@127.0.0.1", actor)
 	}
 	if w := ada.send(http.MethodGet, "/dashboard/orders/pause", ""); w.Code != 405 {

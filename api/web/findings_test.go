@@ -13,7 +13,7 @@ import (
 // TestEveryProblemHasASeries, also where a status omits some.
 func TestEveryProblemHasASeries(t *testing.T) {
 	const masters = 60
-	n := newFakeNode(t)
+	n := newTestNode(t)
 	for i := range masters {
 		n.monitor(t, fmt.Sprint("m", i), fmt.Sprintf("10.0.1.%d:6379", i+1))
 		n.pause(t, fmt.Sprint("m", i))
@@ -45,9 +45,3 @@ func TestScrapeWithoutAVerdict(t *testing.T) {
 		}
 	})
 }
-
-// LeaderConn reaches nobody.
-func (*fakeNode) LeaderConn(context.Context) (*grpc.ClientConn, error) { return nil, errLoading }
-
-// NodeConn reaches nobody.
-func (*fakeNode) NodeConn(context.Context, string) (*grpc.ClientConn, error) { return nil, errLoading }

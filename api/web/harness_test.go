@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"sync"
 	"testing"
 	"time"
 
@@ -15,104 +14,31 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 const password = "correct-horse"
 
 var errLoading = errors.New("the node has not caught up")
 
-// fakeNode is a cluster of one that applies the real state machine.
-type fakeNode struct {
-	api.Node // what is not asked here
-	mu       sync.Mutex
-	st       *raftfsm.State
-	status   api.NodeStatus
-	age      time.Duration
-	err      error
-}
+// testNode is the only member of its cluster. It adds shortcuts that take addresses as strings.
+type testNode struct{ *fakenode.Node[api.Contact] }
 
-func newFakeNode(t testing.TB) *fakeNode {
+func newTestNode(t testing.TB) *testNode {
 	t.Helper()
-	n := &fakeNode{st: raftfsm.New(), age: 7 * time.Millisecond, status: api.NodeStatus{
+	n := fakenode.New[api.Contact](t, "", fakenode.Behavior{Age: 7 * time.Millisecond, Status: api.NodeStatus{
 		Role: api.RoleLeader, RaftID: "a-1", NodeID: "a", LeaderID: "a-1", ClusterID: "c1", Term: 3, CommitIndex: 9, AppliedIndex: 9,
 		Peers: 1, Heard: []string{"a-1"}, FsyncP50: 2 * time.Millisecond,
-	}}
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c1"}}})
-	n.st = raftfsm.ApplyServers(n.st, n.st.Index()+1, []raftfsm.Server{{ID: "a-1", Voter: true}})
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
-		RaftId: "a-1", NodeId: "a", MaxLevel: raftfsm.Level,
-	}}})
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: raftfsm.Level}}})
-	return n
-}
-
-func (n *fakeNode) do(t testing.TB, c *raftlogv1.Command) {
-	t.Helper()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c), Proposer: "a-1", ProposedAtMs: time.Now().UnixMilli()}
-	st, res := raftfsm.Apply(n.st, n.st.Index()+1, c)
-	if err := res.Err(); err != nil {
-		t.Fatalf("%T: got %v; want no error", c.GetOp(), err)
-	}
-	n.st = st
-}
-
-func (n *fakeNode) set(change func(*fakeNode)) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	change(n)
-}
-
-func (n *fakeNode) Local() (*raftfsm.State, time.Duration, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.st, n.age, n.err
-}
-
-func (n *fakeNode) State() *raftfsm.State {
-	st, _, _ := n.Local()
-	return st
-}
-
-func (n *fakeNode) Read(context.Context) (*raftfsm.State, error) { return n.State(), nil }
-
-// Changed never tells of a change: watches look once, and again when they are woken otherwise.
-func (n *fakeNode) Changed() <-chan struct{} { return nil }
-
-func (n *fakeNode) LastContact() time.Duration { return 0 }
-
-func (n *fakeNode) Contacts() map[string]api.Contact {
-	return map[string]api.Contact{"a-1": {Heard: true}}
-}
-
-func (n *fakeNode) Propose(_ context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c), Proposer: "a-1", ProposedAtMs: time.Now().UnixMilli(), Actor: c.GetHeader().GetActor()}
-	st, res := raftfsm.Apply(n.st, n.st.Index()+1, c)
-	n.st = st
-	return res, res.Err()
-}
-
-func (n *fakeNode) Status() api.NodeStatus {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.status
-}
-
-func (n *fakeNode) master(t testing.TB, name string) *raftfsm.Master {
-	t.Helper()
-	st, _, _ := n.Local()
-	m, ok := st.Master(name)
-	if !ok {
-		t.Fatalf("no master %s", name)
-	}
-	return m
+	}})
+	n.SetVoters("a-1")
+	n.SetContacts(map[string]api.Contact{"a-1": {Heard: true}})
+	n.Register(t, &raftlogv1.RegisterNode{RaftId: "a-1", NodeId: "a"})
+	n.SetFeatureLevel(t, raftfsm.Level)
+	return &testNode{n}
 }
 
 // monitor adds a master with its replicas: the master's address first.
-func (n *fakeNode) monitor(t testing.TB, name string, addrs ...string) {
+func (n *testNode) monitor(t testing.TB, name string, addrs ...string) {
 	t.Helper()
 	c := &raftlogv1.Monitor{
 		Name: name, Address: at(t, addrs[0]).Proto(),
@@ -121,22 +47,19 @@ func (n *fakeNode) monitor(t testing.TB, name string, addrs ...string) {
 	for _, a := range addrs[1:] {
 		c.Replicas = append(c.Replicas, at(t, a).Proto())
 	}
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: c}})
+	n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: c}})
 	n.facts(t, name, raftfsm.RoleMaster, addrs[0])
 }
 
-func (n *fakeNode) facts(t testing.TB, name string, role raftfsm.Role, a string) {
+func (n *testNode) facts(t testing.TB, name string, role raftfsm.Role, a string) {
 	t.Helper()
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
-		Master: name, Generation: n.master(t, name).Generation,
-		Instances: []*raftlogv1.InstanceFacts{{Address: at(t, a).Proto(), Role: role, RunId: "run-" + a}},
-	}}})
+	n.ReportInstance(t, name, at(t, a), role, "run-"+a)
 }
 
 // begin opens a failover of a master, finish switches the master and ends it.
-func (n *fakeNode) begin(t testing.TB, name string, kind raftfsm.FailoverKind, to string) {
+func (n *testNode) begin(t testing.TB, name string, kind raftfsm.FailoverKind, to string) {
 	t.Helper()
-	m := n.master(t, name)
+	m := n.Master(t, name)
 	c := &raftlogv1.BeginFailover{
 		Master: name, Generation: m.Generation, OperationId: "op" + to + kind.String() + time.Now().String(), Kind: kind,
 		From: m.Address.Proto(), Candidate: at(t, to).Proto(), OldOffset: -1, Reason: "ordered",
@@ -144,38 +67,26 @@ func (n *fakeNode) begin(t testing.TB, name string, kind raftfsm.FailoverKind, t
 	if kind == raftfsm.KindPlanned {
 		c.MaxWaitMs = 1000
 	}
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_BeginFailover{BeginFailover: c}})
+	n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_BeginFailover{BeginFailover: c}})
 }
 
-func (n *fakeNode) finish(t testing.TB, name string, outcome raftfsm.FailoverOutcome, loss raftfsm.Loss) {
+func (n *testNode) finish(t testing.TB, name string, outcome raftfsm.FailoverOutcome, loss raftfsm.Loss) {
 	t.Helper()
-	f := n.master(t, name).Failover
 	if outcome != raftfsm.OutcomeAborted {
-		n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
-			Master: name, Epoch: f.Epoch, From: f.From.Proto(), To: f.To.Proto(),
-		}}})
+		n.SwitchMaster(t, name)
 	}
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_EndFailover{EndFailover: &raftlogv1.EndFailover{
-		Master: name, Epoch: f.Epoch, Outcome: outcome, Loss: &raftlogv1.Loss{Kind: loss.Kind, Bytes: loss.Bytes},
-	}}})
+	n.EndFailover(t, name, &raftlogv1.EndFailover{Outcome: outcome, Loss: &raftlogv1.Loss{Kind: loss.Kind, Bytes: loss.Bytes}})
 }
 
 // down is this node's report that an instance is down.
-func (n *fakeNode) down(t testing.TB, name, a string, cause raftfsm.Cause) {
+func (n *testNode) down(t testing.TB, name, a string, cause raftfsm.Cause) {
 	t.Helper()
-	m := n.master(t, name)
-	st, _, _ := n.Local()
-	node, _ := st.Node("a-1")
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Report{Report: &raftlogv1.Report{
-		Node: node.RaftID, Base: node.ReportBase, Down: []*raftlogv1.Verdict{{
-			Master: m.Name, Instance: at(t, a).Proto(), Generation: m.Generation, Cause: cause, SinceMs: 1000,
-		}},
-	}}})
+	n.ReportDown(t, "a-1", name, at(t, a), cause)
 }
 
-func (n *fakeNode) maintain(t testing.TB, a string) {
+func (n *testNode) maintain(t testing.TB, a string) {
 	t.Helper()
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
+	n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
 		Instance: at(t, a).Proto(), Reason: "kernel",
 	}}})
 }
@@ -222,7 +133,7 @@ func (noPolicy) Explain(context.Context, *raftfsm.State, *raftfsm.Master) (api.E
 func (noPolicy) Ready(*raftfsm.State, *raftfsm.Master) api.Readiness { return api.Readiness{} }
 
 // options are those of a server on a node, with the real API beneath.
-func options(t testing.TB, n *fakeNode, fleet api.Fleet) Options {
+func options(t testing.TB, n *testNode, fleet api.Fleet) Options {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
 	gate := access.New(log)

@@ -11,6 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 const (
@@ -18,9 +19,9 @@ const (
 )
 
 // checked watches a master with replicas in many states, and another master.
-func checked(t *testing.T) (*fakeNode, fakeFleet) {
+func checked(t *testing.T) (*testNode, fakeFleet) {
 	t.Helper()
-	n := newFakeNode(t)
+	n := newTestNode(t)
 	n.monitor(t, "m", one, two, three, four, "10.0.0.5:6379", "10.0.0.6:6379", "10.0.0.7:6379", "10.0.0.8:6379")
 	n.monitor(t, "other", "10.0.9.1:6379", "10.0.9.2:6379")
 	n.maintain(t, four)
@@ -116,7 +117,7 @@ func TestReplicaLag(t *testing.T) {
 		{"the replica was read long ago", func(_, r *api.Observation) { r.InfoAt = ago(21 * time.Second) }, 503, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			n := newFakeNode(t)
+			n := newTestNode(t)
 			n.monitor(t, "m", one, two)
 			m, r := alive(raftfsm.RoleMaster, 1000), alive(raftfsm.RoleReplica, 1000)
 			c.do(&m, &r)
@@ -152,10 +153,10 @@ func TestOldMasterIsNone(t *testing.T) {
 
 // TestAnnouncedAddress: clients are given the address that a name resolved to, and may ask by either.
 func TestAnnouncedAddress(t *testing.T) {
-	n := newFakeNode(t)
+	n := newTestNode(t)
 	n.monitor(t, "m", "redis-1.example:6379", "redis-2.example:6379")
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_ResolveHosts{ResolveHosts: &raftlogv1.ResolveHosts{
-		Master: "m", Generation: n.master(t, "m").Generation, Hosts: []*raftlogv1.ResolvedHost{
+	n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_ResolveHosts{ResolveHosts: &raftlogv1.ResolveHosts{
+		Master: "m", Generation: n.Master(t, "m").Generation, Hosts: []*raftlogv1.ResolvedHost{
 			{Address: at(t, "redis-1.example:6379").Proto(), Ip: "10.0.0.1"}, {Address: at(t, "redis-2.example:6379").Proto(), Ip: "10.0.0.2"},
 		},
 	}}})
@@ -181,12 +182,12 @@ func TestOtherNodes(t *testing.T) {
 	if w.Code != 503 || !strings.Contains(w.Body.String(), "observer") {
 		t.Errorf("observer: got %d %s; want 503, %q in it", w.Code, w.Body, "observer")
 	}
-	n.set(func(n *fakeNode) { n.age = -1 })
+	n.Set(func(b *fakenode.Behavior) { b.Age = -1 })
 	w = ask(s, http.MethodGet, "/v1/masters/m/is-master?addr="+one)
 	if w.Code != 200 || w.Header().Get("Sentineld-Age-Ms") != "-1" {
 		t.Errorf("without a leader: got %d, age %q; want 200", w.Code, w.Header().Get("Sentineld-Age-Ms"))
 	}
-	n.set(func(n *fakeNode) { n.err = errLoading })
+	n.Set(func(b *fakenode.Behavior) { b.LocalErr = errLoading })
 	for _, path := range []string{"m", "m/is-master?addr=" + one, "m/is-replica?addr=" + two, "x"} {
 		if w := ask(s, http.MethodGet, "/v1/masters/"+path); w.Code != 503 || w.Header().Get("Sentineld-Age-Ms") != "" {
 			t.Errorf("loading: got %s: %d %s; want 503", path, w.Code, w.Body)
@@ -254,7 +255,7 @@ func TestMethods(t *testing.T) {
 // TestEncodedNames: every name that a master can have has a path.
 func TestEncodedNames(t *testing.T) {
 	for name, path := range map[string]string{"..": "%2E%2E", ".": "%2E", "a/b": "a%2Fb", "캐시": "%EC%BA%90%EC%8B%9C"} {
-		n := newFakeNode(t)
+		n := newTestNode(t)
 		n.monitor(t, name, one)
 		s := newServer(t, options(t, n, nil))
 		for _, rest := range []string{"", "/is-master?addr=" + one} {

@@ -19,14 +19,15 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/proxy"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 var update = flag.Bool("update", false, "write testdata/metrics.golden anew: for additions alone")
 
 // exposed is a node on which every metric has a value.
-func exposed(t *testing.T) (*fakeNode, Options) {
+func exposed(t *testing.T) (*testNode, Options) {
 	t.Helper()
-	n := newFakeNode(t)
+	n := newTestNode(t)
 	n.monitor(t, "m", one, two, three, four)
 	n.maintain(t, four)
 	fleet := fakeFleet{
@@ -248,7 +249,7 @@ func TestValues(t *testing.T) {
 func TestAbsent(t *testing.T) {
 	n, o := exposed(t)
 	o.Fleet, o.Outlook, o.Clients, o.Scripts = nil, nil, nil, nil
-	n.set(func(n *fakeNode) { n.status = api.NodeStatus{Role: "observer", LastContact: -1, Heard: nil} })
+	n.Set(func(b *fakenode.Behavior) { b.Status = api.NodeStatus{Role: "observer", LastContact: -1, Heard: nil} })
 	s := newServer(t, o)
 	got, _ := scrapeText(t, s)
 	for _, name := range []string{
@@ -263,7 +264,7 @@ func TestAbsent(t *testing.T) {
 	if got[`sentineld_master_replicas{master="m"}`] != "3" || got["sentineld_raft_has_leader"] != "0" {
 		t.Errorf("got %v, want 3 replicas and no leader", got)
 	}
-	n.set(func(n *fakeNode) { n.err, n.status.Loading = errLoading, true })
+	n.Set(func(b *fakenode.Behavior) { b.LocalErr, b.Status.Loading = errLoading, true })
 	got, _ = scrapeText(t, s)
 	if _, there := got["sentineld_masters"]; there || got["sentineld_loading"] != "1" {
 		t.Errorf("loading: got %v, want no masters", got)
@@ -302,14 +303,14 @@ func TestTally(t *testing.T) {
 	}
 }
 
-func (n *fakeNode) pause(t *testing.T, name string) {
+func (n *testNode) pause(t *testing.T, name string) {
 	t.Helper()
-	n.do(t, &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: name, Reason: "work"}}})
+	n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: name, Reason: "work"}}})
 }
 
 // BenchmarkScrape is a whole answer for 10,000 masters with two replicas each, as Prometheus takes it.
 func BenchmarkScrape(b *testing.B) {
-	n := newFakeNode(b)
+	n := newTestNode(b)
 	fleet := fakeFleet{}
 	for i := range 10000 {
 		var addrs []string

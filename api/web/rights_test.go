@@ -22,7 +22,7 @@ func TestEachRouteWantsARight(t *testing.T) {
 		"/metrics": metrics, "/livez": free, "/readyz": free, "/proxyz": free,
 		"/v1/masters/{name}": free, "/v1/masters/{name}/is-master": free, "/v1/masters/{name}/is-replica": free,
 	}
-	o := options(t, newFakeNode(t), nil)
+	o := options(t, newTestNode(t), nil)
 	o.MetricsLogin, o.Protected = true, true
 	o.Access.Set(users)
 	s := newServer(t, o)

@@ -20,6 +20,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/access"
 	"github.com/raftsentinel/raftsentinel/proxy"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
 func TestHealth(t *testing.T) {
@@ -70,8 +71,8 @@ func TestHealth(t *testing.T) {
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			n := newFakeNode(t)
-			n.status, n.err = c.status, c.state
+			n := newTestNode(t)
+			n.Set(func(b *fakenode.Behavior) { b.Status, b.LocalErr = c.status, c.state })
 			o := options(t, n, nil)
 			o.Live = []Check{{"probes", func() error { return c.part }}}
 			o.Untried = func(*raftfsm.State) int { return c.untried }
@@ -108,8 +109,8 @@ func TestProxyz(t *testing.T) {
 		{"a port is taken", api.NodeStatus{Role: api.RoleLeader}, nil, []proxy.Status{leads, closed}, "[-] proxies: the proxy of m has no port: port 6400 is in use\n"},
 		{"no proxy", api.NodeStatus{Role: api.RoleLeader}, nil, nil, "[-] proxies: this node has none\n"},
 	} {
-		n := newFakeNode(t)
-		n.status, n.err = c.status, c.state
+		n := newTestNode(t)
+		n.Set(func(b *fakenode.Behavior) { b.Status, b.LocalErr = c.status, c.state })
 		o := options(t, n, nil)
 		o.Proxies = func() []proxy.Status { return c.proxies }
 		code, want := 503, c.wrong
@@ -142,7 +143,7 @@ func TestProxyzWithoutANode(t *testing.T) {
 }
 
 func TestVerbose(t *testing.T) {
-	s := newServer(t, options(t, newFakeNode(t), nil))
+	s := newServer(t, options(t, newTestNode(t), nil))
 	if got := ask(s, http.MethodGet, "/readyz?verbose").Body.String(); got != "[+] node: ok\n[+] state: ok\n[+] leader: ok\n[+] member: ok\nok\n" {
 		t.Errorf("got %q; want [+] node: ok\n[+] state: ok\n[+] leader: ok\n[+] member: ok\nok\n", got)
 	}
@@ -153,7 +154,7 @@ func TestHangingPart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int32
 		release := make(chan struct{})
-		o := options(t, newFakeNode(t), nil)
+		o := options(t, newTestNode(t), nil)
 		o.Live = []Check{{"probes", func() error { asked.Add(1); <-release; return nil }}}
 		s := newServer(t, o)
 		for range 3 {
@@ -190,7 +191,7 @@ func TestProtectedMode(t *testing.T) {
 		{"", true, 403},
 		{"192.0.2.1:99", false, 200},
 	} {
-		o := options(t, newFakeNode(t), nil)
+		o := options(t, newTestNode(t), nil)
 		o.Protected = c.protected
 		s := newServer(t, o)
 		for _, path := range []string{"/metrics", "/livez", "/readyz"} {
@@ -207,7 +208,7 @@ func TestProtectedMode(t *testing.T) {
 }
 
 func TestOptions(t *testing.T) {
-	good := options(t, newFakeNode(t), nil)
+	good := options(t, newTestNode(t), nil)
 	for name, spoil := range map[string]func(*Options){
 		"node": func(o *Options) { o.Node = nil }, "api": func(o *Options) { o.API = nil }, "log": func(o *Options) { o.Log = nil },
 	} {
@@ -243,7 +244,7 @@ func serveWith(t *testing.T, s *Server) (addr string, end func() error) {
 // TestRunEnds: Run answers the requests under way, does not wait for idle connections, and closes the port.
 func TestRunEnds(t *testing.T) {
 	began, release := make(chan struct{}), make(chan struct{})
-	o := options(t, newFakeNode(t), nil)
+	o := options(t, newTestNode(t), nil)
 	o.Live = []Check{{"slow", func() error { close(began); <-release; return nil }}}
 	addr, end := serve(t, o)
 	idle := dial(t, addr)
@@ -271,7 +272,7 @@ func TestRunEnds(t *testing.T) {
 
 // TestHeaderLimit: a header beyond the bound is refused.
 func TestHeaderLimit(t *testing.T) {
-	addr, end := serve(t, options(t, newFakeNode(t), nil))
+	addr, end := serve(t, options(t, newTestNode(t), nil))
 	c := dial(t, addr)
 	go func() { _, _ = io.WriteString(c, "GET /livez HTTP/1.1\r\nHost: x\r\nX: "+strings.Repeat("x", 1<<20)) }()
 	answer, err := http.ReadResponse(bufio.NewReader(c), nil)
