@@ -25,13 +25,13 @@ func clientRows() []row {
 		{
 			name: "outage", what: "crash (SIGKILL): last acknowledged write of a go-redis FailoverClient", until: "its next one, down-after included",
 			median: 1150 * time.Millisecond, timing: "default", sentinel: true,
-			round: func(ctx context.Context, l *lab.Group) (time.Duration, error) { return outage(ctx, l, 0) },
+			round: func(ctx context.Context, l *lab.Site) (time.Duration, error) { return outage(ctx, l, 0) },
 		},
 	}
 }
 
 // event kills the master and waits for the switch on a subscription to each node.
-func event(ctx context.Context, l *lab.Group) (time.Duration, error) {
+func event(ctx context.Context, l *lab.Site) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, lab.Limit)
 	defer cancel()
 	nodes := l.Addrs()
@@ -91,7 +91,7 @@ func untilLine(in *bufio.Reader, begin string) error {
 }
 
 // outage writes by a FailoverClient every millisecond while the master is killed. It waits for redial between two attempts to connect; 0: as go-redis has it.
-func outage(ctx context.Context, l *lab.Group, redial time.Duration) (time.Duration, error) {
+func outage(ctx context.Context, l *lab.Site, redial time.Duration) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, lab.Limit)
 	defer cancel()
 	client := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: lab.MasterName, SentinelAddrs: l.Addrs(), DialerRetryTimeout: redial})

@@ -28,8 +28,8 @@ func crashRows(ctx context.Context, sentinel bool, progress io.Writer) ([]row, e
 		}
 	}
 	until := fmt.Sprintf("its next one, crash-after-milliseconds 100; redis-sentinel: down-after-milliseconds %d", least)
-	after := func(redial time.Duration) func(context.Context, *lab.Group) (time.Duration, error) {
-		return func(ctx context.Context, l *lab.Group) (time.Duration, error) {
+	after := func(redial time.Duration) func(context.Context, *lab.Site) (time.Duration, error) {
+		return func(ctx context.Context, l *lab.Site) (time.Duration, error) {
 			option, value := "crash-after-milliseconds", 100
 			if _, err := own(l); err != nil {
 				option, value = "down-after-milliseconds", least
@@ -78,7 +78,7 @@ func falseFailovers(ctx context.Context, downAfter int) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	l, err := lab.NewGroup(ctx, s, w)
+	l, err := lab.NewSite(ctx, s, w)
 	if err != nil {
 		return "", withLogs(s, err)
 	}
@@ -101,7 +101,7 @@ func falseFailovers(ctx context.Context, downAfter int) (string, error) {
 }
 
 // set sets an option of the master, in each process since those of redis-sentinel do not tell each other.
-func set(ctx context.Context, l *lab.Group, option string, value int) error {
+func set(ctx context.Context, l *lab.Site, option string, value int) error {
 	for _, node := range l.Addrs() {
 		c := redis.NewSentinelClient(lab.Plain(node))
 		if err := errors.Join(c.Set(ctx, lab.MasterName, option, strconv.Itoa(value)).Err(), c.Close()); err != nil {

@@ -206,7 +206,7 @@ func rounds(ctx context.Context, n int, row row, progress io.Writer, begin func(
 	if err != nil {
 		return nil, withLogs(s, err)
 	}
-	l, err := lab.NewGroup(ctx, s, w)
+	l, err := lab.NewSite(ctx, s, w)
 	if err != nil {
 		return nil, withLogs(s, err)
 	}
@@ -228,7 +228,7 @@ func rounds(ctx context.Context, n int, row row, progress io.Writer, begin func(
 
 // settle waits until the group is at rest, and then for less than a second more: phases of probes and timers differ from
 // round to round.
-func settle(ctx context.Context, l *lab.Group) error {
+func settle(ctx context.Context, l *lab.Site) error {
 	if err := l.Settle(ctx); err != nil {
 		return err
 	}
@@ -241,7 +241,7 @@ func settle(ctx context.Context, l *lab.Group) error {
 }
 
 // others are the Sentinel addresses of all nodes but one.
-func others(l *lab.Group, not int) []string {
+func others(l *lab.Site, not int) []string {
 	return slices.Delete(l.Addrs(), not, not+1)
 }
 

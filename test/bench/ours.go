@@ -53,7 +53,7 @@ func steady(ctx context.Context, binary string, d time.Duration) (announced stri
 	if err != nil {
 		return "", err
 	}
-	l, err := lab.NewGroup(ctx, s, o)
+	l, err := lab.NewSite(ctx, s, o)
 	if err != nil {
 		return "", err
 	}

@@ -45,7 +45,7 @@ func protocol(ctx context.Context, binary, only string, rounds int, progress io.
 		return "", err
 	}
 	for _, w := range []lab.Watcher{mine, others} {
-		l, err := lab.NewGroup(ctx, s, w)
+		l, err := lab.NewSite(ctx, s, w)
 		if err != nil {
 			return "", withLogs(s, err)
 		}

@@ -52,7 +52,7 @@ listen redis
 
 // ways are the addresses that lead to the master: its own, HAProxy's, a node's proxy and a proxy without a node.
 type ways struct {
-	group                 *lab.Group
+	group                 *lab.Site
 	haproxy, proxy, alone string
 	haproxyPID, alonePID  int
 }
@@ -119,7 +119,7 @@ func newWays(ctx context.Context, s *harness.Harness, binary string) (*ways, err
 	if err := os.WriteFile(first, fmt.Appendf(text, "proxy %s %d\n", lab.MasterName, ports[1]), 0o600); err != nil {
 		return nil, err
 	}
-	if w.group, err = lab.NewGroup(ctx, s, d); err != nil {
+	if w.group, err = lab.NewSite(ctx, s, d); err != nil {
 		return nil, err
 	}
 	var config strings.Builder

@@ -24,7 +24,7 @@ type row struct {
 	failpoints  bool
 	// sentinel: redis-sentinel can be measured in the same way.
 	sentinel bool
-	round    func(context.Context, *lab.Group) (time.Duration, error)
+	round    func(context.Context, *lab.Site) (time.Duration, error)
 }
 
 func rows() []row {
@@ -63,16 +63,16 @@ func rows() []row {
 	}
 }
 
-func crash(ctx context.Context, l *lab.Group) (time.Duration, error) {
+func crash(ctx context.Context, l *lab.Site) (time.Duration, error) {
 	return moved(ctx, l.Master.Addr(), l.Addrs(), l.Master.Kill)
 }
 
-func hang(ctx context.Context, l *lab.Group) (time.Duration, error) {
+func hang(ctx context.Context, l *lab.Site) (time.Duration, error) {
 	d, err := moved(ctx, l.Master.Addr(), l.Addrs(), l.Master.Freeze)
 	return d, errors.Join(err, l.Master.Thaw())
 }
 
-func together(ctx context.Context, l *lab.Group) (time.Duration, error) {
+func together(ctx context.Context, l *lab.Site) (time.Duration, error) {
 	leader, err := l.Leader(ctx)
 	if err != nil {
 		return 0, err
@@ -82,7 +82,7 @@ func together(ctx context.Context, l *lab.Group) (time.Duration, error) {
 	})
 }
 
-func leaderKilled(ctx context.Context, l *lab.Group) (time.Duration, error) {
+func leaderKilled(ctx context.Context, l *lab.Site) (time.Duration, error) {
 	o, err := own(l)
 	if err != nil {
 		return 0, err
@@ -98,7 +98,7 @@ func leaderKilled(ctx context.Context, l *lab.Group) (time.Duration, error) {
 	return untilWritten(ctx, o, leader, begun)
 }
 
-func storeHangs(ctx context.Context, l *lab.Group) (time.Duration, error) {
+func storeHangs(ctx context.Context, l *lab.Site) (time.Duration, error) {
 	o, err := own(l)
 	if err != nil {
 		return 0, err
@@ -116,7 +116,7 @@ func storeHangs(ctx context.Context, l *lab.Group) (time.Duration, error) {
 	return d, errors.Join(err, os.Remove(file))
 }
 
-func own(l *lab.Group) (*lab.Sentineld, error) {
+func own(l *lab.Site) (*lab.Sentineld, error) {
 	o, ok := l.Watcher.(*lab.Sentineld)
 	if !ok {
 		return nil, fmt.Errorf("%s has no such row", l.Name())

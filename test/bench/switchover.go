@@ -44,7 +44,7 @@ func switchovers(ctx context.Context, binary string, rounds int, progress io.Wri
 	if err != nil {
 		return "", withLogs(s, err)
 	}
-	l, err := lab.NewGroup(ctx, s, o)
+	l, err := lab.NewSite(ctx, s, o)
 	if err != nil {
 		return "", withLogs(s, err)
 	}
@@ -61,7 +61,7 @@ func switchovers(ctx context.Context, binary string, rounds int, progress io.Wri
 	return r.String(), nil
 }
 
-func (r *switched) rounds(ctx context.Context, l *lab.Group, cluster *client.Client, rounds int, progress io.Writer) error {
+func (r *switched) rounds(ctx context.Context, l *lab.Site, cluster *client.Client, rounds int, progress io.Writer) error {
 	if err := l.Settle(ctx); err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (r *switched) rounds(ctx context.Context, l *lab.Group, cluster *client.Cli
 }
 
 // round is one switchover, and gives its record. What was acknowledged in it is read back from the new master.
-func (r *switched) round(ctx context.Context, l *lab.Group, cluster *client.Client, n int) (*sentinelv1.Failover, error) {
+func (r *switched) round(ctx context.Context, l *lab.Site, cluster *client.Client, n int) (*sentinelv1.Failover, error) {
 	ctx, cancel := context.WithTimeout(ctx, lab.Limit)
 	defer cancel()
 	w := newWriter(ctx, cluster, n)
@@ -141,7 +141,7 @@ func (r *switched) round(ctx context.Context, l *lab.Group, cluster *client.Clie
 
 // switchOver orders a switchover and follows it to its end. answers is from just before the order to the last node's first
 // answer with the new address.
-func switchOver(ctx context.Context, l *lab.Group, cluster *client.Client, id string) (answers time.Duration, row *sentinelv1.Failover, err error) {
+func switchOver(ctx context.Context, l *lab.Site, cluster *client.Client, id string) (answers time.Duration, row *sentinelv1.Failover, err error) {
 	answers, err = renamed(ctx, l.Master.Addr(), l.Addrs(), func() error {
 		_, err := cluster.Switchover(ctx, &sentinelv1.SwitchoverMasterRequest{Name: lab.MasterName, RequestId: id})
 		if err != nil {

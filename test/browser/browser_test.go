@@ -108,7 +108,7 @@ func play(t *testing.T, scenario, url string, commands map[string]func(context.C
 }
 
 // newGroup is a master with two replicas, watched by three nodes.
-func newGroup(t *testing.T, config ...string) (*harness.Harness, *lab.Group, *lab.Sentineld) {
+func newGroup(t *testing.T, config ...string) (*harness.Harness, *lab.Site, *lab.Sentineld) {
 	t.Helper()
 	if programs.lacking != "" {
 		t.Skip(programs.lacking)
@@ -133,7 +133,7 @@ func newGroup(t *testing.T, config ...string) (*harness.Harness, *lab.Group, *la
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
-	g, err := lab.NewGroup(ctx, s, nodes)
+	g, err := lab.NewSite(ctx, s, nodes)
 	if err != nil {
 		t.Fatal(err)
 	}

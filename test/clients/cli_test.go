@@ -33,7 +33,7 @@ func TestRedisCLI(t *testing.T) {
 }
 
 // readme runs every command of the README, against a cluster as the README sees it.
-func readme(t *testing.T, l *lab.Group) {
+func readme(t *testing.T, l *lab.Site) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
 	if err != nil {
@@ -185,7 +185,7 @@ var questions = []question{
 }
 
 // subcommands puts every question that a Sentinel answers.
-func subcommands(t *testing.T, l *lab.Group, other *harness.Redis) {
+func subcommands(t *testing.T, l *lab.Site, other *harness.Redis) {
 	t.Helper()
 	ports := strings.NewReplacer("PORT", portOf(l.Master.Addr()), "OTHER", portOf(other.Addr()),
 		"SECOND", portOf(l.Addrs()[1]), "THIRD", portOf(l.Addrs()[2]))
@@ -216,7 +216,7 @@ func namesOf(answer string) []string {
 }
 
 // maps speaks RESP3, in which an instance is a map.
-func maps(t *testing.T, l *lab.Group) {
+func maps(t *testing.T, l *lab.Site) {
 	t.Helper()
 	got := ask(t, l.Addrs()[0], "-3", "SENTINEL", "MASTER", lab.MasterName)
 	if !strings.HasPrefix(got, `1# "name" => "`+lab.MasterName+`"`) {
@@ -225,7 +225,7 @@ func maps(t *testing.T, l *lab.Group) {
 }
 
 // subscriber waits for events on one node, while a group comes and goes on that node.
-func subscriber(t *testing.T, s *harness.Harness, l *lab.Group, other *harness.Redis) {
+func subscriber(t *testing.T, s *harness.Harness, l *lab.Site, other *harness.Redis) {
 	t.Helper()
 	node, port := l.Addrs()[0], portOf(other.Addr())
 	p := start(t, s, "redis-cli", "-p", portOf(node), "PSUBSCRIBE", "*")
@@ -251,7 +251,7 @@ func subscriber(t *testing.T, s *harness.Harness, l *lab.Group, other *harness.R
 }
 
 // shutdown ends a node.
-func shutdown(t *testing.T, l *lab.Group) {
+func shutdown(t *testing.T, l *lab.Site) {
 	t.Helper()
 	last := l.Procs()[2]
 	out, err := exec.Command(filepath.Join(programs.provided, "redis-cli"), "-p", portOf(l.Addrs()[2]), "SHUTDOWN").CombinedOutput()

@@ -206,7 +206,7 @@ func (c *client) last() write {
 }
 
 // moved waits until the new master holds what the client wrote after it was one: nothing else can have brought that there.
-func moved(t *testing.T, l *lab.Group, c *client, master *harness.Redis, since time.Time) {
+func moved(t *testing.T, l *lab.Site, c *client, master *harness.Redis, since time.Time) {
 	t.Helper()
 	eventually(t, c.prefix+" writes to the new master", func() error {
 		if err := c.catchUp(); err != nil {
@@ -225,7 +225,7 @@ func moved(t *testing.T, l *lab.Group, c *client, master *harness.Redis, since t
 }
 
 // lost counts the writes that were acknowledged from a moment on, and those of them that the master does not hold.
-func (c *client) lost(t *testing.T, l *lab.Group, from time.Time) (total, lost int) {
+func (c *client) lost(t *testing.T, l *lab.Site, from time.Time) (total, lost int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), lab.Limit)
 	defer cancel()

@@ -106,7 +106,7 @@ func newStage(t *testing.T) *harness.Harness {
 }
 
 // newGroup stages a group at rest with what watches it.
-func newGroup(t *testing.T) (*harness.Harness, *lab.Group) {
+func newGroup(t *testing.T) (*harness.Harness, *lab.Site) {
 	t.Helper()
 	s := newStage(t)
 	var w lab.Watcher
@@ -123,9 +123,9 @@ func newGroup(t *testing.T) (*harness.Harness, *lab.Group) {
 }
 
 // watched is a group at rest with a watcher.
-func watched(t *testing.T, s *harness.Harness, w lab.Watcher) *lab.Group {
+func watched(t *testing.T, s *harness.Harness, w lab.Watcher) *lab.Site {
 	t.Helper()
-	l, err := lab.NewGroup(t.Context(), s, w)
+	l, err := lab.NewSite(t.Context(), s, w)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,7 +23,7 @@ import (
 )
 
 // newProxies is a group that three nodes watch, with a proxy at each of them.
-func newProxies(t *testing.T, lines ...string) (*harness.Harness, *lab.Group, []string) {
+func newProxies(t *testing.T, lines ...string) (*harness.Harness, *lab.Site, []string) {
 	t.Helper()
 	s := newStage(t)
 	d, err := lab.NewSentineld(s, programs.node, lines...)

@@ -43,7 +43,7 @@ func TestAnswersAsSentinel(t *testing.T) {
 	}
 	var addrs, masters [2]string
 	for i, w := range []staged.Watcher{theirs, ours} {
-		group, err := staged.NewGroup(t.Context(), s, w)
+		group, err := staged.NewSite(t.Context(), s, w)
 		if err != nil {
 			t.Fatal(err)
 		}

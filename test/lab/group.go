@@ -5,197 +5,207 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-const (
-	// MasterName is the group's.
-	MasterName = "mymaster"
-	// DownAfter is the group's down-after.
-	DownAfter = time.Second
-	// Limit bounds one measurement, and the wait for rest between two.
-	Limit = 60 * time.Second
-	// PollEvery is the pause between two questions.
-	PollEvery = 20 * time.Millisecond
-)
-
-// Watcher is what watches the group: sentineld or redis-sentinel.
-type Watcher interface {
-	Name() string
-	Start(ctx context.Context) error
-	// Procs are its processes, Addrs where each answers as a Sentinel, in the same order.
-	Procs() []*harness.Process
-	Addrs() []string
-	// Monitor puts the master under watch.
-	Monitor(ctx context.Context, master string) error
-	// Leader is the place in Procs of the node that carries out a failover.
-	Leader(ctx context.Context) (int, error)
-	// Failover orders a failover although the master is up.
-	Failover(ctx context.Context) error
-	// Rested says why it is not yet at rest with the given master and two replicas.
-	Rested(ctx context.Context, master string) error
-	Close() error
+// Server is a Redis process with a connection to it.
+type Server struct {
+	*harness.Redis
+	// At is the address that the cluster knows the server by: its own, unless a test puts a proxy in front of it.
+	At     string
+	Client *redis.Client
 }
 
-// Group is a master with two replicas under watch.
+// Role returns "master", or "slave HOST:PORT STATE".
+func (s *Server) Role(ctx context.Context) (string, error) {
+	r, err := s.Client.Do(ctx, "ROLE").Slice()
+	if err != nil {
+		return "", err
+	}
+	if len(r) < 4 || r[0] != "slave" {
+		return fmt.Sprint(r[0]), nil
+	}
+	return fmt.Sprintf("slave %v:%v %v", r[1], r[2], r[3]), nil
+}
+
+// Info returns one field of INFO.
+func (s *Server) Info(ctx context.Context, section, field string) (string, error) {
+	sections, err := s.Client.InfoMap(ctx, section).Result()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", s.Name(), err)
+	}
+	for _, fields := range sections {
+		if value, ok := fields[field]; ok {
+			return value, nil
+		}
+	}
+	return "", fmt.Errorf("%s has no %s in INFO %s", s.Name(), field, section)
+}
+
+// ReplicaOf sends REPLICAOF, as an operator would. A nil master promotes the server.
+func (s *Server) ReplicaOf(ctx context.Context, master *Server) error {
+	if master == nil {
+		return s.Client.Do(ctx, "REPLICAOF", "NO", "ONE").Err()
+	}
+	host, port, err := net.SplitHostPort(master.At)
+	if err != nil {
+		return err
+	}
+	return s.Client.Do(ctx, "REPLICAOF", host, port).Err()
+}
+
+// Group is a Redis master with its replicas. The first server is the initial master. Checks ignore servers that do not run.
 type Group struct {
-	Watcher
-	// Master is who it was when the group was last at rest.
-	Master  *harness.Redis
-	servers []*harness.Redis
-	clients map[*harness.Redis]*redis.Client
+	Name string
+	// Password is used by the clients of the servers that are added next.
+	Password string
+	Servers  []*Server
+
+	lab *Lab
 }
 
-// NewGroup starts a watcher, which is the group's from now on, and the servers, and has it watch them.
-func NewGroup(ctx context.Context, s *harness.Harness, w Watcher) (*Group, error) {
-	l := &Group{Watcher: w, clients: map[*harness.Redis]*redis.Client{}}
-	if err := l.begin(ctx, s); err != nil {
-		return nil, errors.Join(err, l.Close())
-	}
-	return l, nil
-}
+// NewGroup returns a group without servers.
+func (l *Lab) NewGroup(name string) *Group { return &Group{Name: name, lab: l} }
 
-func (l *Group) begin(ctx context.Context, s *harness.Harness) error {
-	if err := l.Start(ctx); err != nil {
-		return err
-	}
-	for i := range 3 {
-		o := harness.RedisOptions{}
+// StartGroup starts a master and its replicas with the same configuration lines, and waits until they replicate.
+func (l *Lab) StartGroup(ctx context.Context, name string, replicas int, config ...string) (*Group, error) {
+	g := l.NewGroup(name)
+	for i := range 1 + replicas {
+		o := harness.RedisOptions{Config: config}
 		if i > 0 {
-			o.ReplicaOf = l.servers[0].Addr()
+			o.ReplicaOf = g.Servers[0].At
 		}
-		r, err := s.Redis(o)
+		s, err := g.Add(o)
 		if err != nil {
+			return nil, err
+		}
+		if err := s.Start(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return g, Poll.Until(ctx, func(ctx context.Context) error { return g.Replicating(ctx, g.Servers[0]) })
+}
+
+// Add creates a server that does not run yet.
+func (g *Group) Add(o harness.RedisOptions) (*Server, error) {
+	r, err := g.lab.Redis(o)
+	if err != nil {
+		return nil, err
+	}
+	if err := place(r.Process, o.Host); err != nil {
+		return nil, err
+	}
+	s := &Server{Redis: r, At: r.Addr(), Client: g.lab.Login(r.Addr(), "", g.Password)}
+	g.Servers = append(g.Servers, s)
+	return s, nil
+}
+
+// Start starts the servers that do not run.
+func (g *Group) Start(ctx context.Context) error {
+	for _, s := range g.Servers {
+		if s.Running() {
+			continue
+		}
+		if err := s.Start(ctx); err != nil {
 			return err
 		}
-		if err := r.Start(ctx); err != nil {
-			return err
+	}
+	return nil
+}
+
+// Running returns the servers that have a process, including frozen ones.
+func (g *Group) Running() []*Server {
+	return slices.DeleteFunc(slices.Clone(g.Servers), func(s *Server) bool { return !s.Running() })
+}
+
+// Server returns the server that the cluster knows by an address, or nil.
+func (g *Group) Server(at string) *Server {
+	for _, s := range g.Servers {
+		if s.At == at {
+			return s
 		}
-		l.servers = append(l.servers, r)
-		l.clients[r] = redis.NewClient(Plain(r.Addr()))
 	}
-	l.Master = l.servers[0]
-	if err := Until(ctx, l.following); err != nil {
-		return err
-	}
-	return l.Monitor(ctx, l.Master.Addr())
+	return nil
 }
 
-// Close closes the connections; the processes are the stage's.
-func (l *Group) Close() error {
-	errs := []error{l.Watcher.Close()}
-	for _, c := range l.clients {
-		errs = append(errs, c.Close())
+// Promoted returns a running server other than former that reports the master role. Former may be nil.
+func (g *Group) Promoted(ctx context.Context, former *Server) (*Server, error) {
+	for _, s := range g.Running() {
+		if s == former {
+			continue
+		}
+		if role, err := s.Role(ctx); err == nil && role == "master" {
+			return s, nil
+		}
 	}
-	return errors.Join(errs...)
+	return nil, errors.New("no server is promoted")
 }
 
-// SentinelFailover orders a failover by the Sentinel protocol. sentineld makes that a switchover.
-func (l *Group) SentinelFailover(ctx context.Context) error {
-	c := redis.NewSentinelClient(Plain(l.Addrs()[0]))
-	err := c.Failover(ctx, MasterName).Err()
-	return errors.Join(err, c.Close())
-}
-
-// Client speaks to the server itself and does not try again.
-func (l *Group) Client(r *harness.Redis) *redis.Client { return l.clients[r] }
-
-// Servers are HOST:PORT of the master and its replicas.
-func (l *Group) Servers() []string {
-	var out []string
-	for _, r := range l.servers {
-		out = append(out, r.Addr())
+// Replicating checks that the given server reports the master role, and that all other running servers are connected to it.
+func (g *Group) Replicating(ctx context.Context, master *Server) error {
+	for _, s := range g.Running() {
+		role, err := s.Role(ctx)
+		if err != nil {
+			return fmt.Errorf("%s: %w", s.Name(), err)
+		}
+		want := "slave " + master.At + " connected"
+		if s == master {
+			want = "master"
+		}
+		if role != want {
+			return fmt.Errorf("%s reports %q, want %q", s.Name(), role, want)
+		}
 	}
-	return out
+	return nil
 }
 
-// FullSyncs is how many full copies the servers have given to replicas since each was started.
-func (l *Group) FullSyncs(ctx context.Context) (int, error) {
+// InSync checks a node's record of the group: no running server has a down vote, and every running replica is known to be
+// in sync with the master. Until that is committed, the replica could not take over.
+func (g *Group) InSync(m *sentinelv1.Master, master *Server) error {
+	history := master.In(m).GetReplId()
+	for _, s := range g.Running() {
+		switch in := s.In(m); {
+		case in == nil:
+			return fmt.Errorf("%s is unknown", s.Name())
+		case len(in.GetVotes()) > 0:
+			return fmt.Errorf("%s is considered down: %v", s.Name(), in.GetVotes())
+		case s != master && (history == "" || in.GetSyncedReplId() != history):
+			return fmt.Errorf("%s is not known to be in sync with %s: %q, want %q", s.Name(), master.Name(), in.GetSyncedReplId(), history)
+		}
+	}
+	return nil
+}
+
+// In returns the server's entry in a node's record of its group, or nil.
+func (s *Server) In(m *sentinelv1.Master) *sentinelv1.Instance {
+	for _, in := range m.GetInstances() {
+		if client.HostPort(in.GetAddress()) == s.At {
+			return in
+		}
+	}
+	return nil
+}
+
+// FullSyncs returns the number of full resyncs that the servers have served since each was started.
+func (g *Group) FullSyncs(ctx context.Context) (int, error) {
 	total := 0
-	for _, r := range l.servers {
-		info, err := l.clients[r].InfoMap(ctx, "stats").Result()
+	for _, s := range g.Servers {
+		text, err := s.Info(ctx, "stats", "sync_full")
 		if err != nil {
-			return 0, fmt.Errorf("%s: %w", r.Addr(), err)
+			return 0, err
 		}
-		n, err := strconv.Atoi(info["Stats"]["sync_full"])
+		n, err := strconv.Atoi(text)
 		if err != nil {
-			return 0, fmt.Errorf("%s: sync_full: %w", r.Addr(), err)
+			return 0, fmt.Errorf("%s: sync_full: %w", s.Name(), err)
 		}
 		total += n
 	}
 	return total, nil
-}
-
-// following says why Redis itself is not one master with two replicas in sync, and finds that master.
-func (l *Group) following(ctx context.Context) error {
-	var master *harness.Redis
-	follows := map[string]int{}
-	for _, r := range l.servers {
-		role, err := l.clients[r].Do(ctx, "ROLE").Slice()
-		switch {
-		case err != nil:
-			return err
-		case role[0] == "master" && master != nil:
-			return errors.New("two masters")
-		case role[0] == "master":
-			master = r
-		case len(role) < 4 || role[3] != "connected":
-			return fmt.Errorf("%s: %v", r.Addr(), role)
-		default:
-			follows[net.JoinHostPort(fmt.Sprint(role[1]), fmt.Sprint(role[2]))]++
-		}
-	}
-	if master == nil || follows[master.Addr()] != 2 {
-		return fmt.Errorf("master %v, followed %v", master, follows)
-	}
-	l.Master = master
-	return nil
-}
-
-// Settle revives what has ended, and waits until everything is at rest.
-func (l *Group) Settle(ctx context.Context) error {
-	for _, p := range l.Procs() {
-		if !p.Running() {
-			if err := p.Start(ctx); err != nil {
-				return err
-			}
-		}
-	}
-	for _, r := range l.servers {
-		if !r.Running() {
-			if err := r.Start(ctx); err != nil {
-				return err
-			}
-		}
-	}
-	return Until(ctx, func(ctx context.Context) error {
-		if err := l.following(ctx); err != nil {
-			return err
-		}
-		return l.Rested(ctx, l.Master.Addr())
-	})
-}
-
-// Promoted waits until another server than Master says that it is the master, and gives it.
-func (l *Group) Promoted(ctx context.Context) (*harness.Redis, error) {
-	var promoted *harness.Redis
-	err := Until(ctx, func(ctx context.Context) error {
-		for _, r := range l.servers {
-			if r == l.Master || !r.Running() {
-				continue
-			}
-			role, err := l.clients[r].Do(ctx, "ROLE").Slice()
-			if err == nil && role[0] == "master" {
-				promoted = r
-				return nil
-			}
-		}
-		return errors.New("no replica is promoted")
-	})
-	return promoted, err
 }

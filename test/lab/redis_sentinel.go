@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 )
@@ -31,15 +29,6 @@ func NewRedisSentinel(s *harness.Harness) (*RedisSentinel, error) {
 		r.clients = append(r.clients, redis.NewSentinelClient(Plain(p.Addr())))
 	}
 	return r, nil
-}
-
-// Plain are the options of a client that adds nothing of its own: no handshake, no retry.
-func Plain(addr string) *redis.Options {
-	return &redis.Options{
-		Addr: addr, Protocol: 2, DisableIdentity: true, MaxRetries: -1, ContextTimeoutEnabled: true,
-		DialTimeout: time.Second, ReadTimeout: time.Second,
-		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
-	}
 }
 
 // Start starts all three.

@@ -6,11 +6,6 @@ import (
 	"fmt"
 	"net"
 	"strconv"
-	"time"
-
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -20,14 +15,6 @@ import (
 type Sentineld struct {
 	Cluster *harness.Cluster
 	Nodes   []API
-}
-
-// API is what one node serves over gRPC.
-type API struct {
-	conn    *grpc.ClientConn
-	Masters sentinelv1.SentinelServiceClient
-	Admin   sentinelv1.AdminServiceClient
-	Cluster sentinelv1.ClusterServiceClient
 }
 
 // NewSentineld makes three nodes of the given program, with further lines of configuration, that do not run yet.
@@ -51,26 +38,6 @@ func NewNodes(s *harness.Harness, nodes int, binary string, config ...string) (*
 	}
 	return d, nil
 }
-
-// Dial gives a connection to a node, which need not run yet. The caller closes it.
-func Dial(n *harness.Node, more ...grpc.DialOption) (API, error) {
-	conn, err := grpc.NewClient("passthrough:///"+n.GRPCAddr(), append([]grpc.DialOption{
-		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.5, MaxDelay: 200 * time.Millisecond},
-			MinConnectTimeout: time.Second,
-		}),
-	}, more...)...)
-	if err != nil {
-		return API{}, err
-	}
-	return API{
-		conn, sentinelv1.NewSentinelServiceClient(conn), sentinelv1.NewAdminServiceClient(conn), sentinelv1.NewClusterServiceClient(conn),
-	}, nil
-}
-
-// Close closes the connection.
-func (a API) Close() error { return a.conn.Close() }
 
 // Start starts all nodes.
 func (d *Sentineld) Start(ctx context.Context) error { return d.Cluster.Start(ctx) }
@@ -169,25 +136,4 @@ func (d *Sentineld) Rested(ctx context.Context, master string) error {
 }
 
 // Until asks until the answer is no error, at most for Limit.
-func Until(ctx context.Context, ask func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, Limit)
-	defer cancel()
-	began := time.Now()
-	var last error // but the one of a question that ctx has cut short
-	for {
-		once, cancelOnce := context.WithTimeout(ctx, 3*time.Second)
-		err := ask(once)
-		cancelOnce()
-		if err == nil {
-			return nil
-		}
-		if last == nil || ctx.Err() == nil {
-			last = err
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("not within %v: %w", time.Since(began).Round(time.Second), last)
-		case <-time.After(PollEvery):
-		}
-	}
-}
+func Until(ctx context.Context, ask func(context.Context) error) error { return Poll.Until(ctx, ask) }

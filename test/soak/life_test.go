@@ -22,7 +22,7 @@ import (
 
 // life is a cluster of three nodes that watches a master with two replicas, all of them real.
 type life struct {
-	*lab.Group
+	*lab.Site
 	stage *harness.Harness
 	nodes []*node
 	// held is what each node held when everything was last at rest.
@@ -65,7 +65,7 @@ func (l *life) begin(t *testing.T, binary string) {
 		must(t, err)
 		l.nodes = append(l.nodes, &node{n, api, text})
 	}
-	l.Group, err = lab.NewGroup(t.Context(), s, d)
+	l.Site, err = lab.NewSite(t.Context(), s, d)
 	must(t, err)
 	must(t, l.Settle(t.Context()))
 	must(t, l.age(t.Context()))
@@ -112,8 +112,8 @@ func (l *life) close(t *testing.T) {
 	if l == nil || l.stage == nil {
 		return
 	}
-	if l.Group != nil {
-		must(t, l.Group.Close())
+	if l.Site != nil {
+		must(t, l.Site.Close())
 	}
 	must(t, l.stage.Close())
 }
