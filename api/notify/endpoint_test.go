@@ -189,7 +189,7 @@ func TestWebhookRefused(t *testing.T) {
 	h.node.switchTo(self, "m", 2)
 	stop := h.lead(t, "/moved?token=hidden", raftfsm.Secret{})
 	r := <-h.got
-	eventually(t, "a refusal", func() bool { return h.log.count("answered 307; want 2xx") == 1 })
+	poll.True(t, "a refusal", func() bool { return h.log.count("answered 307; want 2xx") == 1 })
 	stop()
 	if r.header.Get("Sentineld-Signature") != "" {
 		t.Error("signed without a secret")
@@ -201,7 +201,7 @@ func TestWebhookRefused(t *testing.T) {
 	}
 	h.Close()
 	stop = h.lead(t, "/hook?token=hidden", raftfsm.NewSecret(hookSecret))
-	eventually(t, "a refused connection", func() bool { return h.log.count("refused") > 0 })
+	poll.True(t, "a refused connection", func() bool { return h.log.count("refused") > 0 })
 	stop()
 	for _, hidden := range []string{"hidden", hookSecret} {
 		if h.log.count(hidden) != 0 {

@@ -15,6 +15,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // testNode is the only member of its cluster. It adds commands that other nodes have proposed.
@@ -171,16 +172,8 @@ func writeScript(t *testing.T, dir, name, body string) string {
 	return path
 }
 
-// eventually polls for real processes.
-func eventually(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
-		if cond() {
-			return
-		}
-	}
-	t.Fatalf("not within 20 s: %s", what)
-}
+// poll waits for real processes and HTTP servers.
+var poll = wait.Poller{Limit: 20 * time.Second, Interval: 5 * time.Millisecond}
 
 func readFile(path string) string {
 	text, err := os.ReadFile(path)

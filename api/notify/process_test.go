@@ -67,7 +67,7 @@ func TestScriptArguments(t *testing.T) {
 		want = append(want, more...)
 		slices.Sort(want)
 		var got []string
-		eventually(t, "the scripts", func() bool {
+		poll.True(t, "the scripts", func() bool {
 			running, _ := s.Counts()
 			got = strings.FieldsFunc(readFile(out), func(r rune) bool { return r == '\n' })
 			return running == 0 && len(got) >= len(want)
@@ -114,7 +114,7 @@ func TestScriptExits(t *testing.T) {
 			s := startReal(t, anyPath)
 			s.node.watchMaster("m", 1, "client-reconfig-script "+path)
 			s.node.switchTo(self, "m", 2)
-			eventually(t, "an empty queue", func() bool {
+			poll.True(t, "an empty queue", func() bool {
 				_, queued := s.Counts()
 				return queued == 0 && readRuns(path) > 0
 			})
@@ -125,7 +125,7 @@ func TestScriptExits(t *testing.T) {
 			for _, n := range c.notices {
 				want = append(want, fmt.Sprintf(n, path))
 			}
-			eventually(t, fmt.Sprint(want), func() bool { return slices.Equal(s.notices.list(), want) })
+			poll.True(t, fmt.Sprint(want), func() bool { return slices.Equal(s.notices.list(), want) })
 		})
 	}
 }
@@ -147,7 +147,7 @@ func TestScriptNotStarted(t *testing.T) {
 		s.node.watchMaster("m", 1, "client-reconfig-script "+path)
 		s.node.switchTo(self, "m", 2)
 		want := []string{"-script-error " + path + " 0 2"}
-		eventually(t, want[0], func() bool { return slices.Equal(s.notices.list(), want) })
+		poll.True(t, want[0], func() bool { return slices.Equal(s.notices.list(), want) })
 		if _, queued := s.Counts(); queued != 0 {
 			t.Errorf("%s: got %d jobs are left; want %d", path, queued, 0)
 		}
@@ -174,7 +174,7 @@ wait`)
 	s := startReal(t, anyPath)
 	s.node.watchMaster("m", 1, "client-reconfig-script "+path)
 	s.node.switchTo(self, "m", 2)
-	eventually(t, "the script", func() bool { return readFile(dir+"/parent") != "" })
+	poll.True(t, "the script", func() bool { return readFile(dir+"/parent") != "" })
 	parent, child := atoi(t, readFile(dir+"/parent")), atoi(t, readFile(dir+"/child"))
 	job := s.Pending()[0]
 	if !job.Running || job.PID != parent || job.RunTime <= 0 || job.RunDelay != 0 || job.Runs != 1 || job.Argv[0] != path {
@@ -182,8 +182,8 @@ wait`)
 	}
 	s.notices.onPublish = func() { s.SetScriptMaxRuntime(time.Minute) } // the next run may take its time
 	s.SetScriptMaxRuntime(10 * time.Millisecond)                        // for what runs already, too
-	eventually(t, "the end of both", func() bool { return gone(parent) && gone(child) })
-	eventually(t, "an empty queue", func() bool { _, queued := s.Counts(); return queued == 0 })
+	poll.True(t, "the end of both", func() bool { return gone(parent) && gone(child) })
+	poll.True(t, "an empty queue", func() bool { _, queued := s.Counts(); return queued == 0 })
 	if got := readRuns(path); got != 2 {
 		t.Errorf("%d runs, want 2", got)
 	}
@@ -220,11 +220,11 @@ while :; do wait; done`)
 			s := startReal(t, anyPath)
 			s.node.watchMaster("m", 1, "client-reconfig-script "+path)
 			s.node.switchTo(self, "m", 2)
-			eventually(t, "the script", func() bool { return readFile(path+".parent") != "" })
+			poll.True(t, "the script", func() bool { return readFile(path+".parent") != "" })
 			s.stop()
 			for _, which := range []string{".parent", ".child"} {
 				pid := atoi(t, readFile(path+which))
-				eventually(t, "the end of the "+which, func() bool { return gone(pid) })
+				poll.True(t, "the end of the "+which, func() bool { return gone(pid) })
 			}
 			if _, err := os.Stat(fmt.Sprintf("/proc/%s", readFile(path+".parent"))); err == nil {
 				t.Error("a zombie is left")
@@ -254,7 +254,7 @@ cut -d ' ' -f 5 /proc/$$/stat > $0.group; echo $$ > $0.pid`)
 	s := startReal(t, anyPath)
 	s.node.watchMaster("m", 1, "client-reconfig-script "+path)
 	s.node.switchTo(self, "m", 2)
-	eventually(t, "the script's end", func() bool {
+	poll.True(t, "the script's end", func() bool {
 		_, queued := s.Counts()
 		return queued == 0 && readFile(path+".pid") != ""
 	})
@@ -291,7 +291,7 @@ func TestScriptNotPermitted(t *testing.T) {
 	for i := range 3 {
 		s.node.switchTo(self, "m", 2-i%2)
 		s.node.switchTo(self, "n", 12-i%2)
-		eventually(t, "the good one", func() bool { return readRuns(good) == i+1 })
+		poll.True(t, "the good one", func() bool { return readRuns(good) == i+1 })
 	}
 	if got := readRuns(bad); got != 0 {
 		t.Errorf("got %d runs of what may not run; want %d", got, 0)

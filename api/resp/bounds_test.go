@@ -26,11 +26,7 @@ func TestMostClients(t *testing.T) {
 		t.Errorf("beyond the bound: got %s; want -ERR max number of clients reached", got)
 	}
 	second.converse(step{"QUIT", "+OK"})
-	for deadline := time.Now().Add(10 * time.Second); r.server.Connections() > 1; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("a client that has left is still counted")
-		}
-	}
+	poll.Within(10*time.Second).True(t, "the client that left is no longer counted", func() bool { return r.server.Connections() <= 1 })
 	r.client(t).converse(step{"PING", "+PONG"})
 }
 

@@ -29,9 +29,9 @@ func TestAFloodDoesNotKeepTheServer(t *testing.T) {
 					}
 				}()
 			}
-			waitFor(t, "they flood", func() bool { return len(r.server.clients()) == 3 && r.server.clients()[2].traffic.in.Load() > 1<<20 })
+			poll.True(t, "they flood", func() bool { return len(r.server.clients()) == 3 && r.server.clients()[2].traffic.in.Load() > 1<<20 })
 			r.stop()
-			waitFor(t, "the server has none left", func() bool { return len(r.server.clients()) == 0 })
+			poll.True(t, "the server has none left", func() bool { return len(r.server.clients()) == 0 })
 		})
 	}
 }
@@ -100,7 +100,7 @@ func TestALargeReplyIsNoSlowSubscriber(t *testing.T) {
 	c.do("SUBSCRIBE", "x")
 	c.write(strings.Repeat("SENTINEL MASTERS\r\n", 8))
 	served := r.server.clients()[0]
-	waitFor(t, "an answer larger than a subscriber's bound waits", func() bool { return about(served).queued > messageLimit })
+	poll.True(t, "an answer larger than a subscriber's bound waits", func() bool { return about(served).queued > messageLimit })
 	r.server.Publish("x", "news")
 	if about(served).ended {
 		t.Error("disconnected for one short message")

@@ -319,7 +319,7 @@ func TestASlowSubscriberIsDisconnected(t *testing.T) {
 			if n := messages * len(payload); n < messageLimit {
 				t.Errorf("disconnected after %d bytes; want at least %v", n, messageLimit)
 			}
-			waitFor(t, "the slow one is gone", func() bool { return len(r.server.clients()) == 1 })
+			poll.True(t, "the slow one is gone", func() bool { return len(r.server.clients()) == 1 })
 			good.converse(step{"UNSUBSCRIBE x", "[unsubscribe x :0]"}, step{"PING", "+PONG"})
 		})
 	}

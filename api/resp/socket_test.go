@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // TestHalfClose: commands that came before the end of a stream are answered, and then the connection ends.
@@ -33,21 +35,11 @@ func TestHalfClose(t *testing.T) {
 			t.Errorf("%q: got %q, %v; want %q", sent.bytes, got, err, sent.want)
 		}
 	}
-	waitFor(t, "the connections are let go", func() bool { return len(r.server.clients()) == 0 })
+	poll.True(t, "the connections are let go", func() bool { return len(r.server.clients()) == 0 })
 }
 
-// waitFor polls until something holds. It rests in between: on a busy machine what it waits for needs the time, and while
-// anything runs on its only processor Go looks for what has come over sockets but 100 times a second.
-func waitFor(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(30 * time.Second)
-	for !holds() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within 30 s: %s", what)
-		}
-		time.Sleep(time.Millisecond)
-	}
-}
+// poll waits for the server's side of real connections.
+var poll = wait.Poller{Limit: 30 * time.Second, Interval: time.Millisecond}
 
 // TestAClientThatDoesNotRead: no commands of it are read while it does not read the replies, so that it fills no memory. When it reads
 // again, each command is answered.
@@ -73,7 +65,7 @@ func TestAClientThatDoesNotRead(t *testing.T) {
 	server := r.server.clients()[0]
 	// The kernel may take more for a while; then nothing more is read of it, whatever comes.
 	sent, before := int64(-1), int64(-1)
-	waitFor(t, "its answers wait", func() bool {
+	poll.True(t, "its answers wait", func() bool {
 		was, ran := sent, before
 		for range 50 {
 			other.do("PING")
@@ -117,7 +109,7 @@ func TestKill(t *testing.T) {
 			}
 		}
 	}()
-	waitFor(t, "answers wait for the deaf one", func() bool { return about(r.server.clients()[2]).queued > 0 })
+	poll.True(t, "answers wait for the deaf one", func() bool { return about(r.server.clients()[2]).queued > 0 })
 	killer.converse(
 		step{"CLIENT KILL ID 2", ":1"},
 		step{"CLIENT KILL " + deaf.conn.LocalAddr().String(), "+OK"},
@@ -128,7 +120,7 @@ func TestKill(t *testing.T) {
 			t.Errorf("%s: got %q; want the connection closed or reset", name, got)
 		}
 	}
-	waitFor(t, "one connection is left", func() bool { return len(r.server.clients()) == 1 })
+	poll.True(t, "one connection is left", func() bool { return len(r.server.clients()) == 1 })
 	killer.converse(step{"CLIENT LIST", "id=1 …\n"}, step{"INFO clients", "…connected_clients:1\r\n…"})
 	r.server.Publish("x", "nobody is left to hear it")
 }
@@ -169,7 +161,7 @@ func TestTheServersEnd(t *testing.T) {
 			r.server.Publish("x", "hello")
 		}
 	})
-	waitFor(t, "they are busy", func() bool {
+	poll.True(t, "they are busy", func() bool {
 		total, _, _ := r.server.total()
 		return total.commands.Load() > 10_000
 	})

@@ -6,12 +6,12 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/access"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // TestMostConnections: a connection beyond the bound gets an error and is closed; once others have ended, a new one is served.
@@ -52,9 +52,5 @@ func TestMostConnections(t *testing.T) {
 	if err := end(); err != nil {
 		t.Error(err)
 	}
-	for deadline := time.Now().Add(10 * time.Second); s.open.Load() != 0; runtime.Gosched() {
-		if time.Now().After(deadline) {
-			t.Fatalf("%d connections are counted after their end, want none", s.open.Load())
-		}
-	}
+	wait.Poller{Limit: 10 * time.Second}.True(t, "closed connections are no longer counted", func() bool { return s.open.Load() == 0 })
 }

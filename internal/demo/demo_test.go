@@ -3,7 +3,6 @@ package demo
 import (
 	"fmt"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/programs"
 )
 
 func addr(host string, port uint32) *sentinelv1.Address {
@@ -124,8 +124,8 @@ func TestAllUp(t *testing.T) {
 func TestNextCommands(t *testing.T) {
 	var out strings.Builder
 	(&demo{out: &out}).tryNext(t.Context(), Options{})
-	const programs = `sentinelctl() { echo sentinelctl "$@"; }; sentineld() { echo sentineld "$@"; }`
-	got, err := exec.CommandContext(t.Context(), "sh", "-ec", programs+strings.TrimPrefix(out.String(), "\nWhat to try next")).CombinedOutput()
+	const stubs = `sentinelctl() { echo sentinelctl "$@"; }; sentineld() { echo sentineld "$@"; }`
+	got, err := exec.CommandContext(t.Context(), "sh", "-ec", stubs+strings.TrimPrefix(out.String(), "\nWhat to try next")).CombinedOutput()
 	const want = `sentinelctl demo --keep
 sentineld --dev
 sentinelctl monitor mymaster 127.0.0.1 6379 1
@@ -153,9 +153,9 @@ func TestDemo(t *testing.T) {
 	if testing.Short() {
 		t.Skip("real processes")
 	}
-	node := filepath.Join(t.TempDir(), "sentineld")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", node, "../../cmd/sentineld").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+	node, err := programs.Sentineld()
+	if err != nil {
+		t.Fatal(err)
 	}
 	begun := time.Now()
 	out, log, err := run(t, node)

@@ -2,6 +2,7 @@ package top
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"os/exec"
 	"path/filepath"
@@ -13,7 +14,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/programs"
+	"github.com/raftsentinel/raftsentinel/test/tier"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
+
+// poll waits for tmux and the cluster.
+var poll = wait.Poller{Limit: 2 * time.Minute, Interval: 20 * time.Millisecond}
 
 // terminal is a tmux of 80 columns and 24 lines with one program in it.
 type terminal struct {
@@ -54,26 +61,26 @@ func (m *terminal) screen(t *testing.T, end string) string {
 func (m *terminal) shows(t *testing.T, what, end, want string) {
 	t.Helper()
 	want = strings.TrimSpace(want)
-	m.wait(t, what, end, want, func(got string) bool { return got == want })
+	m.matches(t, what, end, want, func(got string) bool { return got == want })
 }
 
 // begins waits until the first line begins so.
 func (m *terminal) begins(t *testing.T, what, want string) {
 	t.Helper()
-	m.wait(t, what, "EVENTS", want, func(got string) bool { return strings.HasPrefix(got, want) })
+	m.matches(t, what, "EVENTS", want, func(got string) bool { return strings.HasPrefix(got, want) })
 }
 
-func (m *terminal) wait(t *testing.T, what, end, want string, is func(string) bool) {
+// matches waits until is accepts the screen. The failure message shows want.
+func (m *terminal) matches(t *testing.T, what, end, want string, is func(string) bool) {
 	t.Helper()
-	began, got := time.Now(), ""
-	for time.Since(began) < 20*time.Second {
-		if got = m.screen(t, end); is(got) {
-			t.Logf("%s: shown after %v", what, time.Since(began).Round(time.Millisecond))
-			return
+	began := time.Now()
+	poll.Within(20*time.Second).For(t, what, func(context.Context) error {
+		if got := m.screen(t, end); !is(got) {
+			return fmt.Errorf("got\n%s\nwant\n%s", got, want)
 		}
-		time.Sleep(20 * time.Millisecond)
-	}
-	t.Fatalf("%s: got\n%s\nwant\n%s", what, got, want)
+		return nil
+	})
+	t.Logf("%s: shown after %v", what, time.Since(began).Round(time.Millisecond))
 }
 
 const list = `
@@ -130,19 +137,21 @@ TIME 1 automatic B completed N ms unknown ..`
 
 // TestTerminal runs sentinelctl top in a real terminal on a real cluster, through a crash, a switchover and the loss of all nodes.
 func TestTerminal(t *testing.T) {
-	if testing.Short() {
-		t.Skip("real processes")
-	}
+	tier.Extended(t)
 	path, err := exec.LookPath("tmux")
 	if err != nil {
-		t.Skip("tmux is not in PATH; scripts/get-tmux.sh gets it")
+		t.Fatalf("%v; scripts/get-tmux.sh installs it", err)
 	}
 	if _, err := harness.FindRedis(t.TempDir()); err != nil {
-		t.Skipf("%v; scripts/get-redis.sh gets one", err)
+		t.Fatalf("%v; scripts/get-redis.sh installs one", err)
 	}
-	bin := t.TempDir()
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", bin, "../../cmd/sentineld", "../../cmd/sentinelctl").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+	sentineld, err := programs.Sentineld()
+	if err != nil {
+		t.Fatal(err)
+	}
+	sentinelctl, err := programs.Sentinelctl()
+	if err != nil {
+		t.Fatal(err)
 	}
 	h, err := harness.New("")
 	if err != nil {
@@ -156,7 +165,7 @@ func TestTerminal(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	servers := startRedis(ctx, t, h)
-	nodes, err := h.Cluster(3, harness.ClusterOptions{Binary: filepath.Join(bin, "sentineld")})
+	nodes, err := h.Cluster(3, harness.ClusterOptions{Binary: sentineld})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -181,19 +190,17 @@ func TestTerminal(t *testing.T) {
 	if err := server.Start(ctx); err != nil {
 		t.Fatal(err)
 	}
-	for {
+	if err := poll.Until(ctx, func(ctx context.Context) error {
 		conn, err := new(net.Dialer).DialContext(ctx, "unix", m.socket)
-		if err == nil {
-			_ = conn.Close()
-			break
+		if err != nil {
+			return err
 		}
-		if ctx.Err() != nil {
-			t.Fatalf("tmux does not listen: %v: %s", err, server.Log(2000))
-		}
-		time.Sleep(20 * time.Millisecond)
+		return conn.Close()
+	}); err != nil {
+		t.Fatalf("tmux does not listen: %v: %s", err, server.Log(2000))
 	}
 	m.do(t, "new-session", "-d", "-x", "80", "-y", "24",
-		filepath.Join(bin, "sentinelctl")+" top --endpoints "+strings.Join(nodes.GRPCAddrs(), ",")+"; echo exit $?; exec cat")
+		sentinelctl+" top --endpoints "+strings.Join(nodes.GRPCAddrs(), ",")+"; echo exit $?; exec cat")
 	m.shows(t, "the list", "NODE", list)
 	m.do(t, "send-keys", "F3", "ord", "Enter", "Enter")
 	m.shows(t, "the master", "EVENTS", before)
@@ -248,15 +255,14 @@ func startRedis(ctx context.Context, t *testing.T, h *harness.Harness) []*harnes
 // monitor puts the master under watch as soon as there is a cluster, and gives the name of the node that leads.
 func monitor(ctx context.Context, t *testing.T, c *client.Client, master *harness.Redis) string {
 	t.Helper()
-	for {
+	if err := poll.Until(ctx, func(ctx context.Context) error {
 		s, err := sentinelv1.NewClusterServiceClient(c).GetStatus(ctx, &sentinelv1.GetStatusRequest{})
-		if err == nil && s.GetHealthy() && s.GetVoters() == 3 {
-			break
+		if err == nil && (!s.GetHealthy() || s.GetVoters() != 3) {
+			return fmt.Errorf("%d voters, problems: %v", s.GetVoters(), s.GetProblems())
 		}
-		if ctx.Err() != nil {
-			t.Fatalf("no cluster: %v, %v", s.GetProblems(), err)
-		}
-		time.Sleep(50 * time.Millisecond)
+		return err
+	}); err != nil {
+		t.Fatalf("the cluster did not form: %v", err)
 	}
 	_, err := sentinelv1.NewAdminServiceClient(c).MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
 		Name: "orders", Address: &sentinelv1.Address{Host: "127.0.0.1", Port: uint32(master.Port())},

@@ -8,6 +8,8 @@ import (
 	"runtime/debug"
 	"strings"
 	"testing"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 func TestString(t *testing.T) {
@@ -42,8 +44,9 @@ func TestCommit(t *testing.T) {
 	}
 }
 
-// TestScript: what make gives to the linker.
+// TestScript checks the version that make passes to the linker. It needs git.
 func TestScript(t *testing.T) {
+	tier.Extended(t)
 	dir := t.TempDir()
 	write := func(name, text string) {
 		name = filepath.Join(dir, name)

@@ -6,8 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -16,6 +14,8 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/programs"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // lab is what the example runs against; it is made when that begins.
@@ -77,10 +77,9 @@ func setUp() error {
 	if lab.stage, err = harness.New(""); err != nil {
 		return err
 	}
-	binary := filepath.Join(lab.stage.Dir(), "sentineld")
-	// As long as it takes: with an empty cache, beside the compilation of other tests, it is minutes.
-	if out, err := exec.Command("go", "build", "-o", binary, "../../../cmd/sentineld").CombinedOutput(); err != nil {
-		return fmt.Errorf("build sentineld: %w\n%s", err, out)
+	binary, err := programs.Sentineld()
+	if err != nil {
+		return err
 	}
 	if lab.master, err = lab.stage.Redis(harness.RedisOptions{}); err != nil {
 		return err
@@ -101,29 +100,19 @@ func setUp() error {
 	if err := errors.Join(lab.master.Start(ctx), replica.Start(ctx), lab.nodes.Start(ctx)); err != nil {
 		return err
 	}
-	return awaitReady(ctx)
-}
-
-// awaitReady waits until the cluster says that a failover could happen.
-func awaitReady(ctx context.Context) error {
 	conn, err := grpc.NewClient("passthrough:///"+lab.nodes.Nodes[0].GRPCAddr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	for {
-		once, cancel := context.WithTimeout(ctx, time.Second)
-		r, err := sentinelv1.NewAdminServiceClient(conn).ExplainMaster(once, &sentinelv1.ExplainMasterRequest{Name: "mymaster"})
-		cancel()
-		if r.GetCanFailover() {
-			return nil
+	poll := wait.Poller{Limit: time.Minute, Interval: 20 * time.Millisecond, CheckLimit: time.Second}
+	return poll.Until(ctx, func(ctx context.Context) error {
+		r, err := sentinelv1.NewAdminServiceClient(conn).ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: "mymaster"})
+		if err == nil && !r.GetCanFailover() {
+			return fmt.Errorf("the cluster cannot fail over yet: %v", r.GetObstacles())
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("the cluster is not ready: %v, %w", r.GetObstacles(), err)
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
+		return err
+	})
 }
 
 // crash kills the master's process.

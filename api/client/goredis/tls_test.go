@@ -17,6 +17,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // certificate is one that 127.0.0.1 made for itself, and a pool with it.
@@ -100,13 +101,7 @@ func TestTLS(t *testing.T) {
 		t.Fatalf("got %d connections; want %d", n, 8)
 	}
 	r.cluster.report(atB)
-	for len(r.a.Clients()) > 0 {
-		select {
-		case <-time.After(time.Millisecond):
-		case <-t.Context().Done():
-			t.Fatal("connections to the former master are left")
-		}
-	}
+	wait.True(t, "all connections to the former master are closed", func() bool { return len(r.a.Clients()) == 0 })
 	for range 10 {
 		r.wantPing(c, addrB)
 	}
