@@ -330,27 +330,29 @@ func (p plainInspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.O
 
 // TestOptionThatSilencesAHealthyMaster is refused, unless it is forced.
 func TestOptionThatSilencesAHealthyMaster(t *testing.T) {
-	inspector := plainInspector{fakeInspector{"10.0.0.1:6379": {Info: &detector.Info{Role: raftfsm.RoleMaster}}}}
-	r := newHarness(t, func(o *Options) { o.Inspector = inspector })
-	_, err := r.admin.MonitorMaster(t.Context(), &sentinelv1.MonitorMasterRequest{
-		Name: "m", Address: addr("10.0.0.1", 6379), Options: &sentinelv1.MasterOptions{Quorum: new(int32(1)), Tls: sentinelv1.TlsMode_TLS_MODE_YES.Enum()},
+	synctest.Test(t, func(t *testing.T) {
+		inspector := plainInspector{fakeInspector{"10.0.0.1:6379": {Info: &detector.Info{Role: raftfsm.RoleMaster}}}}
+		r := newHarness(t, func(o *Options) { o.Inspector = inspector })
+		_, err := r.admin.MonitorMaster(t.Context(), &sentinelv1.MonitorMasterRequest{
+			Name: "m", Address: addr("10.0.0.1", 6379), Options: &sentinelv1.MasterOptions{Quorum: new(int32(1)), Tls: sentinelv1.TlsMode_TLS_MODE_YES.Enum()},
+		})
+		wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
+		r.monitor(t, "m", "10.0.0.1")
+		req := &sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{Tls: sentinelv1.TlsMode_TLS_MODE_YES.Enum()}}
+		_, err = r.admin.UpdateMaster(t.Context(), req)
+		wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
+		if m, _ := r.node.State().Master("m"); m.Options.TLS != "" || !strings.Contains(err.Error(), "10.0.0.1:6379") {
+			t.Errorf("tls is %q after %v; want empty, %q in it", m.Options.TLS, err, "10.0.0.1:6379")
+		}
+		_, err = r.admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{
+			Name: "m", Options: &sentinelv1.MasterOptions{RenameCommand: map[string]string{"PING": "nope"}},
+		})
+		wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
+		req.Force = true
+		if resp, err := r.admin.UpdateMaster(t.Context(), req); err != nil || !resp.GetChanged() {
+			t.Errorf("forced: got %v, %v; want no error, changed true", resp, err)
+		}
 	})
-	wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
-	r.monitor(t, "m", "10.0.0.1")
-	req := &sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{Tls: sentinelv1.TlsMode_TLS_MODE_YES.Enum()}}
-	_, err = r.admin.UpdateMaster(t.Context(), req)
-	wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
-	if m, _ := r.node.State().Master("m"); m.Options.TLS != "" || !strings.Contains(err.Error(), "10.0.0.1:6379") {
-		t.Errorf("tls is %q after %v; want empty, %q in it", m.Options.TLS, err, "10.0.0.1:6379")
-	}
-	_, err = r.admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{
-		Name: "m", Options: &sentinelv1.MasterOptions{RenameCommand: map[string]string{"PING": "nope"}},
-	})
-	wantError(t, err, codes.InvalidArgument, sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT)
-	req.Force = true
-	if resp, err := r.admin.UpdateMaster(t.Context(), req); err != nil || !resp.GetChanged() {
-		t.Errorf("forced: got %v, %v; want no error, changed true", resp, err)
-	}
 }
 
 // loginInspector accepts one login at every instance.

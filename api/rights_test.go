@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -22,59 +23,62 @@ import (
 
 // TestEachCallWantsARight: every call that is served, as nobody, as a user who may only look masters up, and as an administrator.
 func TestEachCallWantsARight(t *testing.T) {
-	users, err := acl.Parse("user default on >door\nuser app on >sesame +sentinel|get-master-addr-by-name +subscribe &+switch-master\nuser ada on >hush &* +@all")
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := newHarness(t, func(o *Options) {
-		o.Access = access.New(o.Log)
-		o.Access.Set(users)
-		o.Protected = true // which counts no more
+	// The gate delays each failed login after the tenth by a second, so the test runs in virtual time.
+	synctest.Test(t, func(t *testing.T) {
+		users, err := acl.Parse("user default on >door\nuser app on >sesame +sentinel|get-master-addr-by-name +subscribe &+switch-master\nuser ada on >hush &* +@all")
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := newHarness(t, func(o *Options) {
+			o.Access = access.New(o.Log)
+			o.Access.Set(users)
+			o.Protected = true // which counts no more
+		})
+		as := func(login string) context.Context {
+			ctx := peer.NewContext(t.Context(), &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 1}})
+			if login == "" {
+				return ctx
+			}
+			return metadata.NewIncomingContext(ctx, metadata.Pairs("authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(login))))
+		}
+		mayLookUp := map[string]bool{
+			sentinelv1.SentinelService_GetMaster_FullMethodName: true, sentinelv1.SentinelService_WatchMasters_FullMethodName: true,
+		}
+		g := grpc.NewServer()
+		r.server.Register(g)
+		sentinelv1.RegisterDiagnoseServiceServer(g, sentinelv1.UnimplementedDiagnoseServiceServer{}) // served by package diagnosis
+		n := 0
+		for service, info := range g.GetServiceInfo() {
+			for _, m := range info.Methods {
+				method := "/" + service + "/" + m.Name
+				right, known := rights[method]
+				if !known || right != free && acl.CategoriesOf(right) == nil {
+					t.Errorf("%s has no right of its own, or one that nobody can be given: %q", method, right)
+					continue
+				}
+				n++
+				for login, want := range map[string]codes.Code{"": codes.Unauthenticated, "ada:wrong": codes.Unauthenticated, "app:sesame": codes.PermissionDenied, "ada:hush": codes.OK} {
+					if right == free || login == "app:sesame" && mayLookUp[method] {
+						want = codes.OK
+					}
+					if _, err := r.server.admit(as(login), method); status.Code(err) != want {
+						t.Errorf("%s as %q: got %v, want %v", method, login, err, want)
+					}
+				}
+			}
+		}
+		if n != len(rights) {
+			t.Errorf("got %d calls and %d rights, want one for each", n, len(rights))
+		}
+		ctx, err := r.server.admit(as("ada:hush"), sentinelv1.AdminService_RemoveMaster_FullMethodName)
+		if got := r.server.actor(ctx); err != nil || got != "ada@192.0.2.1" {
+			t.Errorf("the actor is %q, %v; want no error, ada@192.0.2.1", got, err)
+		}
+		_, err = r.server.admit(as("ada:wrong"), sentinelv1.AdminService_RemoveMaster_FullMethodName)
+		if strings.Contains(err.Error(), "wrong\"") {
+			t.Errorf("got error %v, want none with the password", err)
+		}
 	})
-	as := func(login string) context.Context {
-		ctx := peer.NewContext(t.Context(), &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 1}})
-		if login == "" {
-			return ctx
-		}
-		return metadata.NewIncomingContext(ctx, metadata.Pairs("authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(login))))
-	}
-	mayLookUp := map[string]bool{
-		sentinelv1.SentinelService_GetMaster_FullMethodName: true, sentinelv1.SentinelService_WatchMasters_FullMethodName: true,
-	}
-	g := grpc.NewServer()
-	r.server.Register(g)
-	sentinelv1.RegisterDiagnoseServiceServer(g, sentinelv1.UnimplementedDiagnoseServiceServer{}) // served by package diagnosis
-	n := 0
-	for service, info := range g.GetServiceInfo() {
-		for _, m := range info.Methods {
-			method := "/" + service + "/" + m.Name
-			right, known := rights[method]
-			if !known || right != free && acl.CategoriesOf(right) == nil {
-				t.Errorf("%s has no right of its own, or one that nobody can be given: %q", method, right)
-				continue
-			}
-			n++
-			for login, want := range map[string]codes.Code{"": codes.Unauthenticated, "ada:wrong": codes.Unauthenticated, "app:sesame": codes.PermissionDenied, "ada:hush": codes.OK} {
-				if right == free || login == "app:sesame" && mayLookUp[method] {
-					want = codes.OK
-				}
-				if _, err := r.server.admit(as(login), method); status.Code(err) != want {
-					t.Errorf("%s as %q: got %v, want %v", method, login, err, want)
-				}
-			}
-		}
-	}
-	if n != len(rights) {
-		t.Errorf("got %d calls and %d rights, want one for each", n, len(rights))
-	}
-	ctx, err := r.server.admit(as("ada:hush"), sentinelv1.AdminService_RemoveMaster_FullMethodName)
-	if got := r.server.actor(ctx); err != nil || got != "ada@192.0.2.1" {
-		t.Errorf("the actor is %q, %v; want no error, ada@192.0.2.1", got, err)
-	}
-	_, err = r.server.admit(as("ada:wrong"), sentinelv1.AdminService_RemoveMaster_FullMethodName)
-	if strings.Contains(err.Error(), "wrong\"") {
-		t.Errorf("got error %v, want none with the password", err)
-	}
 }
 
 // TestUnreadableUser: a user of the cluster whose rules only a later version knows may not log in here; the default user least of all.
