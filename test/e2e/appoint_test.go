@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
 // TestNobodyIsTheMaster: groups of which every instance says that it is a replica, or whose master is gone before anybody has seen it.
@@ -23,7 +24,7 @@ func TestNobodyIsTheMaster(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			try(&group{lab: l.in(t), name: name})
+			try(l.in(t).emptyGroup(name))
 		})
 	}
 }
@@ -32,7 +33,7 @@ func TestNobodyIsTheMaster(t *testing.T) {
 func (s *group) says(what string) {
 	s.t.Helper()
 	s.eventually("the leader says "+what, soon, func(ctx context.Context) error {
-		e, err := s.leader().admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.name})
+		e, err := s.leader().Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.Name})
 		if text := fmt.Sprint(e.GetFailoverBlockers(), e.GetWarnings()); err == nil && !strings.Contains(text, what) {
 			err = fmt.Errorf("got %s", text)
 		}
@@ -43,7 +44,7 @@ func (s *group) says(what string) {
 // gone is an address where nobody answers.
 func (s *group) gone() string {
 	s.t.Helper()
-	r, err := s.stage.Redis(harness.RedisOptions{Name: s.name + "-gone"})
+	r, err := s.stage.Redis(harness.RedisOptions{Name: s.Name + "-gone"})
 	s.must(err)
 	return r.Addr()
 }
@@ -53,13 +54,13 @@ func (s *group) named() {
 	s.t.Helper()
 	quorum, after := int32(2), downAfter.Milliseconds()
 	q := &sentinelv1.MonitorMasterRequest{
-		Name: s.name, Address: address(s.servers[0].at), Options: &sentinelv1.MasterOptions{Quorum: &quorum, DownAfterMs: &after},
+		Name: s.Name, Address: lab.Address(s.Servers[0].At), Options: &sentinelv1.MasterOptions{Quorum: &quorum, DownAfterMs: &after},
 	}
-	for _, v := range s.servers[1:] {
-		q.Replicas = append(q.Replicas, address(v.at))
+	for _, v := range s.Servers[1:] {
+		q.Replicas = append(q.Replicas, lab.Address(v.At))
 	}
-	s.eventually("monitor "+s.name, soon, func(ctx context.Context) error {
-		_, err := s.nodes[0].admin.MonitorMaster(ctx, q)
+	s.eventually("monitor "+s.Name, soon, func(ctx context.Context) error {
+		_, err := s.Nodes[0].Admin.MonitorMaster(ctx, q)
 		return err
 	})
 }
@@ -71,14 +72,14 @@ func fresh(s *group) {
 		s.add(harness.RedisOptions{Name: fmt.Sprint("fresh-", n), ReplicaOf: gone})
 	}
 	s.named()
-	s.settled(s.servers[0])
+	s.settled(s.Servers[0])
 }
 
 // restarted: the same with a group that is known, and that keeps nothing on disk.
 func restarted(s *group) {
-	s.servers = s.newGroup(s.name, groupOptions{}).servers
-	s.restartAsReplicas(s.servers...)
-	s.settled(s.servers[0])
+	s.Servers = s.newGroup(s.Name, groupOptions{}).Servers
+	s.restartAsReplicas(s.Servers...)
+	s.settled(s.Servers[0])
 }
 
 // restartAsReplicas restarts servers without their files and with a configuration that names a master which is gone.
@@ -99,12 +100,12 @@ func (s *group) restartAsReplicas(servers ...*server) {
 
 // misconfigured: the master alone is restarted as a replica. The one with the data takes over, long before down-after.
 func misconfigured(s *group) {
-	s.servers = s.newGroup(s.name, groupOptions{replicas: 1, downAfter: time.Minute}).servers
-	s.restartAsReplicas(s.servers[0])
+	s.Servers = s.newGroup(s.Name, groupOptions{replicas: 1, downAfter: time.Minute}).Servers
+	s.restartAsReplicas(s.Servers[0])
 	began := time.Now()
-	s.replaced(s.servers[1])
+	s.replaced(s.Servers[1])
 	s.t.Logf("replaced %v after the restart", time.Since(began))
-	s.has(s.servers[1], "key")
+	s.has(s.Servers[1], "key")
 }
 
 // missing: one instance of a new installation has not started, and may have data. The empty one is appointed once both have answered.
@@ -114,9 +115,9 @@ func missing(s *group) {
 	late := s.add(harness.RedisOptions{Name: "missing-1", ReplicaOf: gone})
 	s.must(late.Kill())
 	s.named()
-	s.says("REPLICAOF NO ONE on " + first.at)
+	s.says("REPLICAOF NO ONE on " + first.At)
 	s.last(5 * time.Second) // it would be appointed after 4 s
-	if role, err := first.role(s.t.Context()); err != nil || role == "master" {
+	if role, err := first.Role(s.t.Context()); err != nil || role == "master" {
 		s.t.Fatalf("%s says %q, %v; want a replica while the other one is missing", first.Name(), role, err)
 	}
 	s.must(late.Restart(s.t.Context()))
@@ -126,10 +127,10 @@ func missing(s *group) {
 // keyless: nobody had a key, and the master may have saved some since. A replica that is back without its files takes over after failover-timeout.
 func keyless(s *group) {
 	const timeout = 4 * time.Second
-	s.servers = s.newGroup(s.name, groupOptions{replicas: 1, config: []string{"save 3600 1"}}).servers
-	master, replica := s.servers[0], s.servers[1]
+	s.Servers = s.newGroup(s.Name, groupOptions{replicas: 1, config: []string{"save 3600 1"}}).Servers
+	master, replica := s.Servers[0], s.Servers[1]
 	s.set("failover_timeout_ms", &sentinelv1.MasterOptions{FailoverTimeoutMs: new(timeout.Milliseconds())})
-	s.must(master.client.Del(s.t.Context(), "key").Err())
+	s.must(master.Client.Del(s.t.Context(), "key").Err())
 	s.known(master)
 	began := time.Now()
 	s.must(harness.KillAll(master.Process, replica.Process))
@@ -143,23 +144,23 @@ func keyless(s *group) {
 // outside: the master is told to follow one of somebody else. All have that one's data a moment later, and an operator says whose is served.
 func outside(s *group) {
 	const patience = 5 * time.Second // more than the copies take
-	s.servers = s.newGroup(s.name, groupOptions{downAfter: patience}).servers
-	master, other := s.servers[0], &group{lab: s.lab, name: "other"}
+	s.Servers = s.newGroup(s.Name, groupOptions{downAfter: patience}).Servers
+	master, other := s.Servers[0], s.emptyGroup("other")
 	x := other.add(harness.RedisOptions{Name: "other"})
-	s.must(x.client.Set(s.t.Context(), "foreign", 1, 0).Err())
-	s.must(master.replicaOf(s.t.Context(), x))
+	s.must(x.Client.Set(s.t.Context(), "foreign", 1, 0).Err())
+	s.must(master.ReplicaOf(s.t.Context(), x))
 	s.eventually("all have the foreign data", soon, func(ctx context.Context) error {
-		for _, v := range s.servers {
-			if n, err := v.client.Exists(ctx, "foreign").Result(); err != nil || n != 1 {
+		for _, v := range s.Servers {
+			if n, err := v.Client.Exists(ctx, "foreign").Result(); err != nil || n != 1 {
 				return fmt.Errorf("%s: %d, %w", v.Name(), n, err)
 			}
 		}
 		return nil
 	})
-	s.says("REPLICAOF NO ONE on " + master.at)
+	s.says("REPLICAOF NO ONE on " + master.At)
 	s.last(patience + 2*downAfter)
 	s.unswitched("a foreign master was followed")
-	s.must(master.replicaOf(s.t.Context(), nil))
+	s.must(master.ReplicaOf(s.t.Context(), nil))
 	s.settled(master)
 }
 
@@ -167,30 +168,29 @@ func outside(s *group) {
 func unseen(s *group) {
 	follows := ""
 	for n := range 2 {
-		r, err := s.stage.Redis(harness.RedisOptions{Name: fmt.Sprint("unseen-", n), ReplicaOf: follows})
+		v, err := s.Add(harness.RedisOptions{Name: fmt.Sprint("unseen-", n), ReplicaOf: follows})
 		s.must(err)
-		follows = r.Addr()
-		s.servers = append(s.servers, &server{r, r.Addr(), s.client(r.Addr(), "")})
+		follows = v.At
 	}
-	master, replica := s.servers[0], s.servers[1]
+	master, replica := s.Servers[0], s.Servers[1]
 	s.named()
 	s.must(replica.Start(s.t.Context()))
 	s.must(master.Start(s.t.Context()))
-	s.must(master.client.Set(s.t.Context(), "key", "value", 0).Err())
-	s.eventually("the replica has the data", soon, func(ctx context.Context) error { return replica.client.Get(ctx, "key").Err() })
+	s.must(master.Client.Set(s.t.Context(), "key", "value", 0).Err())
+	s.eventually("the replica has the data", soon, func(ctx context.Context) error { return replica.Client.Get(ctx, "key").Err() })
 	s.must(master.Kill())
 	if to := s.switched(master); to != replica {
 		s.t.Errorf("%s is the master", to.Name())
 	}
-	s.must(replica.client.Get(s.t.Context(), "key").Err())
+	s.must(replica.Client.Get(s.t.Context(), "key").Err())
 }
 
 // emptied: nothing is kept on disk, and an empty replica takes over from a master that is gone. That one returns with data all the same, and keeps it.
 func emptied(s *group) {
-	s.servers = s.newGroup(s.name, groupOptions{replicas: 1}).servers
-	master, replica := s.servers[0], s.servers[1]
-	x := (&group{lab: s.lab, name: "dump"}).add(harness.RedisOptions{Name: "dump"})
-	s.must(x.client.Set(s.t.Context(), "old", 1, 0).Err())
+	s.Servers = s.newGroup(s.Name, groupOptions{replicas: 1}).Servers
+	master, replica := s.Servers[0], s.Servers[1]
+	x := s.emptyGroup("dump").add(harness.RedisOptions{Name: "dump"})
+	s.must(x.Client.Set(s.t.Context(), "old", 1, 0).Err())
 	s.save(x)
 	dump, err := os.ReadFile(filepath.Join(x.Dir(), "dump.rdb"))
 	s.must(err)
@@ -200,24 +200,24 @@ func emptied(s *group) {
 	s.must(replica.Kill())
 	s.restartsEmpty(replica)
 	s.switched(master)
-	s.must(replica.client.Set(s.t.Context(), "new", 1, 0).Err())
+	s.must(replica.Client.Set(s.t.Context(), "new", 1, 0).Err())
 	s.must(os.WriteFile(filepath.Join(master.Dir(), "dump.rdb"), dump, 0o600))
 	s.must(master.Restart(s.t.Context()))
 	s.eventually("the group is held", soon, func(ctx context.Context) error {
-		m, err := s.local(ctx, s.nodes[0])
+		m, err := s.Nodes[0].Master(ctx, s.Name)
 		if err == nil && m.GetHold() == nil {
 			err = fmt.Errorf("got %v", m)
 		}
 		return err
 	})
-	s.must(master.client.Get(s.t.Context(), "old").Err())
+	s.must(master.Client.Get(s.t.Context(), "old").Err())
 }
 
 // copied: a replica has the configuration of another one, with the address that it announces.
 func copied(s *group) {
-	s.servers = s.newGroup(s.name, groupOptions{replicas: 1}).servers
-	(&group{lab: s.lab, name: "twin"}).add(harness.RedisOptions{
-		Name: "twin", ReplicaOf: s.servers[0].at, Config: []string{fmt.Sprint("replica-announce-port ", s.servers[1].Port())},
+	s.Servers = s.newGroup(s.Name, groupOptions{replicas: 1}).Servers
+	s.emptyGroup("twin").add(harness.RedisOptions{
+		Name: "twin", ReplicaOf: s.Servers[0].At, Config: []string{fmt.Sprint("replica-announce-port ", s.Servers[1].Port())},
 	})
-	s.says("announces the address of another instance, " + s.servers[1].at)
+	s.says("announces the address of another instance, " + s.Servers[1].At)
 }

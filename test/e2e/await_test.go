@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -54,7 +55,7 @@ func TestReplicaThatLacksWrites(t *testing.T) {
 		}},
 		{"idle for long", 2, slices.Concat(onDisk, []string{"repl-ping-replica-period 1"}), func(s *group, master, replica *server) {
 			// The other one has the master send PINGs, which add to its offset.
-			s.must(s.servers[2].client.ConfigSet(s.t.Context(), "replica-priority", "0").Err())
+			s.must(s.Servers[2].Client.ConfigSet(s.t.Context(), "replica-priority", "0").Err())
 			s.sever(replica)
 			s.last(cut)
 			s.must(master.Kill())
@@ -71,19 +72,19 @@ func TestReplicaThatLacksWrites(t *testing.T) {
 		}},
 		{"emptied on purpose", 1, nowhere, func(s *group, master, replica *server) {
 			s.sever(replica)
-			s.must(master.client.FlushAll(s.t.Context()).Err())
+			s.must(master.Client.FlushAll(s.t.Context()).Err())
 			s.last(cut)
 			s.must(master.Kill())
 			s.join(replica)
 			s.restartsEmpty(master)
 			s.settled(master)
-			if n, err := master.client.DBSize(s.t.Context()).Result(); err != nil || n != 0 {
+			if n, err := master.Client.DBSize(s.t.Context()).Result(); err != nil || n != 0 {
 				s.t.Errorf("%d keys are back that were deleted, %v", n, err)
 			}
 		}},
 		{"power loss, and the replica is back first with an old dump", 1, onDisk, func(s *group, master, replica *server) {
-			s.must(replica.client.ConfigSet(s.t.Context(), "appendonly", "no").Err())
-			s.must(replica.client.ConfigRewrite(s.t.Context()).Err())
+			s.must(replica.Client.ConfigSet(s.t.Context(), "appendonly", "no").Err())
+			s.must(replica.Client.ConfigRewrite(s.t.Context()).Err())
 			s.save(replica)
 			s.write(master)
 			s.must(harness.KillAll(master.Process, replica.Process))
@@ -92,7 +93,7 @@ func TestReplicaThatLacksWrites(t *testing.T) {
 			s.returns(master)
 		}},
 		{"the complete replica dies with it and returns", 2, onDisk, func(s *group, master, replica *server) {
-			complete := s.servers[2]
+			complete := s.Servers[2]
 			s.outdate(master, replica)
 			s.must(harness.KillAll(master.Process, complete.Process))
 			s.awaited()
@@ -103,7 +104,7 @@ func TestReplicaThatLacksWrites(t *testing.T) {
 			s.has(replica, "last")
 		}},
 		{"the replica waits for its copy", 1, onDisk, func(s *group, master, replica *server) {
-			s.must(master.client.ConfigSet(s.t.Context(), "repl-diskless-sync-delay", "3600").Err())
+			s.must(master.Client.ConfigSet(s.t.Context(), "repl-diskless-sync-delay", "3600").Err())
 			s.outdate(master, replica)
 			s.copies(master, replica, "state=wait_bgsave")
 			s.must(master.Kill())
@@ -111,11 +112,11 @@ func TestReplicaThatLacksWrites(t *testing.T) {
 			s.returns(master)
 		}},
 		{"the replica's copy never came to its end, and the master is gone for good", 1, onDisk, func(s *group, master, replica *server) {
-			s.must(master.client.ConfigSet(s.t.Context(), "rdb-key-save-delay", "10000000").Err())
+			s.must(master.Client.ConfigSet(s.t.Context(), "rdb-key-save-delay", "10000000").Err())
 			s.outdate(master, replica)
 			s.copies(master, replica, "master_sync_in_progress:1")
 			s.sever(replica)
-			s.must(master.client.Do(s.t.Context(), "CLIENT", "KILL", "TYPE", "replica").Err())
+			s.must(master.Client.Do(s.t.Context(), "CLIENT", "KILL", "TYPE", "replica").Err())
 			s.last(2 * time.Second) // the nodes read the replica meanwhile
 			s.replacedInTheEnd(master, replica)
 			s.has(replica, "key")
@@ -124,7 +125,7 @@ func TestReplicaThatLacksWrites(t *testing.T) {
 		t.Run(r.name, func(t *testing.T) {
 			t.Parallel()
 			s := l.in(t).newGroup(fmt.Sprint("lacks-", i), groupOptions{replicas: r.replicas, config: r.config})
-			r.play(s, s.servers[0], s.servers[1])
+			r.play(s, s.Servers[0], s.Servers[1])
 		})
 	}
 }
@@ -132,24 +133,24 @@ func TestReplicaThatLacksWrites(t *testing.T) {
 // sever breaks the replication of one replica, by a password that nobody accepts.
 func (s *group) sever(replica *server) {
 	s.t.Helper()
-	s.must(replica.client.ConfigSet(s.t.Context(), "masterauth", "wrong").Err())
-	s.must(replica.client.Do(s.t.Context(), "CLIENT", "KILL", "TYPE", "master").Err())
+	s.must(replica.Client.ConfigSet(s.t.Context(), "masterauth", "wrong").Err())
+	s.must(replica.Client.Do(s.t.Context(), "CLIENT", "KILL", "TYPE", "master").Err())
 }
 
 // join lets a replica replicate again.
 func (s *group) join(replica *server) {
 	s.t.Helper()
-	s.must(replica.client.ConfigSet(s.t.Context(), "masterauth", "").Err())
+	s.must(replica.Client.ConfigSet(s.t.Context(), "masterauth", "").Err())
 }
 
 // write has clients write to a master for as long as a cut lasts. Its last key is "last".
 func (s *group) write(master *server) {
 	s.t.Helper()
 	for end := time.Now().Add(cut); time.Now().Before(end); s.last(100 * time.Millisecond) {
-		s.must(master.client.Set(s.t.Context(), "late", value, 0).Err())
+		s.must(master.Client.Set(s.t.Context(), "late", value, 0).Err())
 	}
-	s.must(master.client.Set(s.t.Context(), "last", "", 0).Err())
-	s.must(master.client.Wait(s.t.Context(), len(s.servers)-2, time.Second).Err())
+	s.must(master.Client.Set(s.t.Context(), "last", "", 0).Err())
+	s.must(master.Client.Wait(s.t.Context(), len(s.Servers)-2, time.Second).Err())
 }
 
 // outdate has a replica lack what is written in the time of a cut.
@@ -163,7 +164,7 @@ func (s *group) outdate(master, replica *server) {
 func (s *group) awaited() {
 	s.t.Helper()
 	s.eventually("the wait is explained", soon, func(context.Context) error {
-		if _, said, _ := execute(s.t, programs.ctl, "--endpoints", s.nodes[0].GRPCAddr(), "explain", s.name); !strings.Contains(said, "sentinelctl failover "+s.name+" --force --to") {
+		if _, said, _ := execute(s.t, paths.ctl, "--endpoints", s.Nodes[0].GRPCAddr(), "explain", s.Name); !strings.Contains(said, "sentinelctl failover "+s.Name+" --force --to") {
 			return fmt.Errorf("explain says %q", said)
 		}
 		return nil
@@ -175,7 +176,7 @@ func (s *group) returns(master *server) {
 	s.t.Helper()
 	s.must(master.Restart(s.t.Context()))
 	s.settled(master)
-	for _, v := range s.servers {
+	for _, v := range s.Servers {
 		s.has(v, "last")
 	}
 	s.switches(0)
@@ -190,7 +191,7 @@ func (s *group) replaced(by *server) {
 // has fails the test where a server lacks a key.
 func (s *group) has(v *server, key string) {
 	s.t.Helper()
-	if n, err := v.client.Exists(s.t.Context(), key).Result(); err != nil || n != 1 {
+	if n, err := v.Client.Exists(s.t.Context(), key).Result(); err != nil || n != 1 {
 		s.t.Errorf("%s lacks %q, %v", v.Name(), key, err)
 	}
 }
@@ -211,8 +212,8 @@ func (s *group) copies(master, replica *server, state string) {
 	s.t.Helper()
 	s.join(replica)
 	s.eventually(replica.Name()+" needs a full copy", soon, func(ctx context.Context) error {
-		own, err := master.client.Info(ctx, "replication").Result()
-		its, errs := replica.client.Info(ctx, "replication").Result()
+		own, err := master.Client.Info(ctx, "replication").Result()
+		its, errs := replica.Client.Info(ctx, "replication").Result()
 		if !strings.Contains(own+its, state) {
 			return fmt.Errorf("they say %q and %q, %w", own, its, errors.Join(err, errs))
 		}
@@ -222,9 +223,9 @@ func (s *group) copies(master, replica *server, state string) {
 
 // masterIs reports whether clients are sent to a server.
 func (s *group) masterIs(ctx context.Context, v *server) error {
-	m, err := s.local(ctx, s.nodes[0])
-	if err == nil && text(m.GetAddress()) != v.at {
-		err = fmt.Errorf("%s: clients are sent to %s", s.name, text(m.GetAddress()))
+	m, err := s.Nodes[0].Master(ctx, s.Name)
+	if err == nil && client.HostPort(m.GetAddress()) != v.At {
+		err = fmt.Errorf("%s: clients are sent to %s", s.Name, client.HostPort(m.GetAddress()))
 	}
 	return err
 }
@@ -244,15 +245,15 @@ func TestNobodyHasAnyData(t *testing.T) {
 	both, turns := l.newGroup("both", groupOptions{replicas: 1, config: nowhere}), l.newGroup("turns", groupOptions{replicas: 1, config: nowhere})
 	for _, s := range []*group{both, turns} {
 		s.knownFiles()
-		s.known(s.servers[0])
+		s.known(s.Servers[0])
 	}
-	master, replica := both.servers[0], both.servers[1]
+	master, replica := both.Servers[0], both.Servers[1]
 	l.must(master.Kill())
 	l.must(replica.Kill())
 	both.restartsEmpty(replica)
 	l.eventually("the replica that is back is the master", soon, func(ctx context.Context) error { return both.masterIs(ctx, replica) })
 
-	master, replica = turns.servers[0], turns.servers[1]
+	master, replica = turns.Servers[0], turns.Servers[1]
 	l.must(master.Kill())
 	l.eventually("the replica takes over", soon, func(ctx context.Context) error { return turns.masterIs(ctx, replica) })
 	l.must(replica.Kill())
@@ -265,13 +266,13 @@ func TestNobodyHasAnyData(t *testing.T) {
 func TestWaitOutlivesLeaders(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("loads", groupOptions{replicas: 1, config: onDisk})
-	master, replica := s.servers[0], s.servers[1]
+	master, replica := s.Servers[0], s.Servers[1]
 	for range 50 { // it loads all of that for 20 s at least, and answers twice a second
-		l.must(master.client.Eval(t.Context(), "for i = 1, 1000 do redis.call('SET', i, '') end return 1", nil).Err())
+		l.must(master.Client.Eval(t.Context(), "for i = 1, 1000 do redis.call('SET', i, '') end return 1", nil).Err())
 	}
 	s.outdate(master, replica)
-	l.must(master.client.ConfigSet(t.Context(), "key-load-delay", "400").Err())
-	l.must(master.client.ConfigRewrite(t.Context()).Err())
+	l.must(master.Client.ConfigSet(t.Context(), "key-load-delay", "400").Err())
+	l.must(master.Client.ConfigRewrite(t.Context()).Err())
 	began := time.Now()
 	l.must(master.Kill())
 	s.awaited()
@@ -283,7 +284,7 @@ func TestWaitOutlivesLeaders(t *testing.T) {
 		l.formed()
 		l.lead(n)
 		s.eventually("the master is not held down while it loads", soon, func(ctx context.Context) error {
-			m, err := s.local(ctx, n)
+			m, err := n.Master(ctx, s.Name)
 			if err == nil && m.GetStatus() != sentinelv1.MasterStatus_MASTER_STATUS_OK {
 				err = fmt.Errorf("it is %v", m.GetStatus())
 			}
@@ -295,7 +296,7 @@ func TestWaitOutlivesLeaders(t *testing.T) {
 	}
 	s.eventually("the replica takes over in the end", time.Minute, func(ctx context.Context) error { return s.masterIs(ctx, replica) })
 	var until time.Time
-	for _, e := range s.events(s.name) {
+	for _, e := range s.events(s.Name) {
 		switch at := e.GetAt().AsTime(); {
 		case e.GetKind() == "+await-master" && until.IsZero():
 			words := strings.Fields(e.GetDetail())
@@ -303,7 +304,7 @@ func TestWaitOutlivesLeaders(t *testing.T) {
 			until, err = time.Parse(time.RFC3339, words[len(words)-1])
 			l.must(err)
 		case e.GetKind() == "+switch-master" && (at.Before(until) || at.After(until.Add(died.Sub(began)/2))):
-			t.Errorf("replaced at %v; want the wait to go on from when the master died first, until %v:%s", at, until, listed(s.events(s.name)))
+			t.Errorf("replaced at %v; want the wait to go on from when the master died first, until %v:%s", at, until, listed(s.events(s.Name)))
 		}
 	}
 }

@@ -21,26 +21,26 @@ func TestCompare(t *testing.T) {
 	ctx := t.Context()
 	s := l.newServers("alike", groupOptions{replicas: 1, password: password})
 	users := filepath.Join(t.TempDir(), "users.acl")
-	master, small := s.servers[0], s.servers[1]
-	list, err := master.client.Do(ctx, "ACL", "LIST").StringSlice()
+	master, small := s.Servers[0], s.Servers[1]
+	list, err := master.Client.Do(ctx, "ACL", "LIST").StringSlice()
 	l.must(err)
 	l.must(os.WriteFile(users, []byte(list[0]+"\n"), 0o600))
-	other := s.add(harness.RedisOptions{Name: "alike-2", ReplicaOf: master.at, Config: []string{"aclfile " + users, "requirepass " + password, "masterauth " + password}})
-	s.monitor(l.nodes[0], groupOptions{downAfter: steady.downAfter})
+	other := s.add(harness.RedisOptions{Name: "alike-2", ReplicaOf: master.At, Config: []string{"aclfile " + users, "requirepass " + password, "masterauth " + password}})
+	s.monitor(l.Nodes[0], groupOptions{downAfter: steady.downAfter})
 	s.settled(master)
 	s.fill(master)
 	s.configure(master, "maxmemory", "100mb", "maxmemory-policy", "allkeys-lru", "save", "3600 1", "masterauth", "", "min-replicas-max-lag", "7")
 	s.configure(small, "maxmemory", "50mb", "timeout", "300", "masterauth", former, "replica-priority", "50")
 	s.configure(other, "appendonly", "yes", "client-output-buffer-limit", "replica 1mb 1mb 60")
-	l.must(master.client.Do(ctx, "ACL", "SETUSER", "app", "on", ">"+appPassword, "~app:*", "+get", "+set", "+ping").Err())
-	l.must(small.client.Do(ctx, "ACL", "SETUSER", "app", "on", ">"+former, "~app:*", "+get", "+set", "+ping").Err())
-	l.must(other.client.Do(ctx, "ACL", "SETUSER", "left", "on", ">"+former).Err())
+	l.must(master.Client.Do(ctx, "ACL", "SETUSER", "app", "on", ">"+appPassword, "~app:*", "+get", "+set", "+ping").Err())
+	l.must(small.Client.Do(ctx, "ACL", "SETUSER", "app", "on", ">"+former, "~app:*", "+get", "+set", "+ping").Err())
+	l.must(other.Client.Do(ctx, "ACL", "SETUSER", "left", "on", ">"+former).Err())
 
 	compare := func(exit int, wants ...string) (out string) {
 		t.Helper()
-		out = l.ctl(l.nodes[1], exit, "compare", s.name)
+		out = l.ctl(l.Nodes[1], exit, "compare", s.Name)
 		t.Logf("%s", out)
-		all := out + l.ctl(l.nodes[1], exit, "compare", s.name, "-o", "json")
+		all := out + l.ctl(l.Nodes[1], exit, "compare", s.Name, "-o", "json")
 		for _, secret := range []string{password, appPassword, former} {
 			if strings.Contains(all, secret) || strings.Contains(all, fmt.Sprintf("%x", sha256.Sum256([]byte(secret)))[:12]) {
 				t.Errorf("%s or its hash is in\n%s", secret, all)
@@ -77,7 +77,7 @@ func TestCompare(t *testing.T) {
 	compare(0, "no instance differs")
 	// The leader may take a probe period to connect to a replica that was restarted, and promotes none that it has not read lately.
 	l.eventually("the leader has read "+other.Name(), soon, func(ctx context.Context) error {
-		e, err := l.nodes[0].admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.name})
+		e, err := l.Nodes[0].Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.Name})
 		for _, c := range e.GetPlannedCandidates() {
 			if !c.GetChosen() && c.GetRejection() != "outranked" {
 				return fmt.Errorf("%v", c)
@@ -85,18 +85,18 @@ func TestCompare(t *testing.T) {
 		}
 		return err
 	})
-	l.ctl(l.nodes[0], 0, "switchover", s.name, "--to", other.at) // the master needs its masterauth now
+	l.ctl(l.Nodes[0], 0, "switchover", s.Name, "--to", other.At) // the master needs its masterauth now
 	s.settled(other)
-	for _, v := range s.servers {
-		l.eventually(v.Name()+" has the keys", soon, func(ctx context.Context) error { return v.holds(ctx) })
-		l.must(l.client(v.at, password).Do(ctx, "AUTH", "app", appPassword).Err())
+	for _, v := range s.Servers {
+		l.eventually(v.Name()+" has the keys", soon, func(ctx context.Context) error { return holds(ctx, v) })
+		l.must(l.client(v.At, password).Do(ctx, "AUTH", "app", appPassword).Err())
 	}
-	if got := small.client.ConfigGet(ctx, "replica-priority").Val()["replica-priority"]; got != "50" {
+	if got := small.Client.ConfigGet(ctx, "replica-priority").Val()["replica-priority"]; got != "50" {
 		t.Errorf("replica-priority is %s, want 50 as before", got)
 	}
 
-	for _, v := range s.servers {
-		l.must(v.client.Do(ctx, "ACL", "SETUSER", "default", "-config", "-acl").Err())
+	for _, v := range s.Servers {
+		l.must(v.Client.Do(ctx, "ACL", "SETUSER", "default", "-config", "-acl").Err())
 	}
 	compare(0, "+config|get", "+acl|list")
 }

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/harness"
 )
 
 // TestMasterEnds: however a master ends, there is exactly one failover, and the old master becomes a replica when it is back. Its replicas refuse
@@ -34,7 +37,7 @@ func TestMasterEnds(t *testing.T) {
 		{
 			"shutdown",
 			func(_ *group, m *server) error {
-				_ = m.client.Do(t.Context(), "SHUTDOWN", "NOSAVE").Err() // it cannot answer any more
+				_ = m.Client.Do(t.Context(), "SHUTDOWN", "NOSAVE").Err() // it cannot answer any more
 				select {
 				case <-m.Ended():
 					return nil
@@ -48,7 +51,7 @@ func TestMasterEnds(t *testing.T) {
 			"sleep",
 			func(_ *group, m *server) error {
 				// It answers after 30 s.
-				if err := m.client.Do(t.Context(), "DEBUG", "SLEEP", "30").Err(); err != nil && !isTimeout(err) {
+				if err := m.Client.Do(t.Context(), "DEBUG", "SLEEP", "30").Err(); err != nil && !isTimeout(err) {
 					return err
 				}
 				return nil
@@ -60,14 +63,14 @@ func TestMasterEnds(t *testing.T) {
 			t.Parallel()
 			l := l.in(t)
 			s := l.newGroup(tt.name, groupOptions{config: config})
-			master := s.servers[0]
+			master := s.Servers[0]
 			l.must(tt.end(s, master))
 			to := s.switched(master)
 			s.listed(to)
 			if tt.name == "sleep" {
 				// Its connections are accepted and unanswered until the 30 s are over.
 				l.eventually("the sleeper wakes", time.Minute, func(ctx context.Context) error {
-					_, err := master.role(ctx)
+					_, err := master.Role(ctx)
 					return err
 				})
 			}
@@ -81,24 +84,25 @@ func TestMasterEnds(t *testing.T) {
 // TestFailoverIsCrossedByHand: somebody moves the master himself while the cluster does, and makes the new one a replica of the other. One of the two takes
 // writes again within two seconds, whatever down-after is.
 func TestFailoverIsCrossedByHand(t *testing.T) {
+	alone(t)
 	l := newLab(t)
 	for _, after := range []time.Duration{0, 150 * time.Millisecond, 2 * time.Second} {
 		s := l.newGroup(fmt.Sprint("crossed-", after.Milliseconds()), groupOptions{downAfter: 30 * time.Second})
 		s.crashAfter(500)
-		old := s.servers[0]
+		old := s.Servers[0]
 		s.must(old.Kill())
 		to := s.switched(old)
-		other := s.servers[1]
+		other := s.Servers[1]
 		if other == to {
-			other = s.servers[2]
+			other = s.Servers[2]
 		}
 		l.last(after)
-		s.must(to.replicaOf(t.Context(), other))
+		s.must(to.ReplicaOf(t.Context(), other))
 		began := time.Now()
 		s.eventually("one of them takes writes", 4*time.Second, func(ctx context.Context) error {
-			err := to.client.Set(ctx, "crossed", "", 0).Err()
+			err := to.Client.Set(ctx, "crossed", "", 0).Err()
 			if err != nil {
-				err = other.client.Set(ctx, "crossed", "", 0).Err()
+				err = other.Client.Set(ctx, "crossed", "", 0).Err()
 			}
 			return err
 		})
@@ -117,7 +121,7 @@ func TestPortDropsPackets(t *testing.T) {
 		p = newProxy(t, addr)
 		return p.addr()
 	}})
-	master := s.servers[0]
+	master := s.Servers[0]
 	p.block(everyone)
 	to := s.switched(master)
 	p.block(nobody)
@@ -127,16 +131,17 @@ func TestPortDropsPackets(t *testing.T) {
 
 // TestShortPause: a pause shorter than down-after is never a failover.
 func TestShortPause(t *testing.T) {
+	alone(t)
 	l := newLab(t)
 	const after = 2 * time.Second
 	s := l.newGroup("pausing", groupOptions{downAfter: after})
 	for range 4 {
-		l.must(s.servers[0].Freeze())
+		l.must(s.Servers[0].Freeze())
 		l.last(after / 2)
-		l.must(s.servers[0].Thaw())
+		l.must(s.Servers[0].Thaw())
 		l.last(after / 4)
 	}
-	s.settled(s.servers[0])
+	s.settled(s.Servers[0])
 	s.quiet()
 }
 
@@ -144,8 +149,8 @@ func TestShortPause(t *testing.T) {
 func TestLeaderAndMasterDieTogether(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("both", groupOptions{})
-	leader, master := l.leader(), s.servers[0]
-	l.must(killTogether(leader.Process, master.Process))
+	leader, master := l.leader(), s.Servers[0]
+	l.must(harness.KillAll(leader.Process, master.Process))
 	to := s.switched(master)
 	l.must(leader.Restart(t.Context()))
 	l.must(master.Restart(t.Context()))
@@ -158,21 +163,21 @@ func TestLeaderAndMasterDieTogether(t *testing.T) {
 func TestCandidateDies(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("candidate", groupOptions{})
-	master := s.servers[0]
+	master := s.Servers[0]
 	l.must(master.Kill())
 	var candidate *server
 	l.eventually("a replica is promoted", soon, func(ctx context.Context) error {
-		for _, v := range s.servers[1:] {
-			if role, err := v.role(ctx); err == nil && role == "master" {
+		for _, v := range s.Servers[1:] {
+			if role, err := v.Role(ctx); err == nil && role == "master" {
 				candidate = v
 				return v.Kill()
 			}
 		}
 		return errors.New("both are replicas")
 	})
-	other := s.servers[1]
+	other := s.Servers[1]
 	if other == candidate {
-		other = s.servers[2]
+		other = s.Servers[2]
 	}
 	s.settled(other)
 	l.must(master.Restart(t.Context()))
@@ -181,13 +186,13 @@ func TestCandidateDies(t *testing.T) {
 
 	epochs := map[uint64]string{}
 	for _, f := range s.failovers() {
-		epochs[f.GetEpoch()] += text(f.GetTo())
+		epochs[f.GetEpoch()] += client.HostPort(f.GetTo())
 		if f.GetOutcome() == 0 {
 			t.Errorf("failover %d is open", f.GetEpoch())
 		}
 	}
-	if len(epochs) != 2 || epochs[newest(epochs)] != other.at {
-		t.Errorf("epochs and their candidates: %v; want two, the last for %s", epochs, other.at)
+	if len(epochs) != 2 || epochs[newest(epochs)] != other.At {
+		t.Errorf("epochs and their candidates: %v; want two, the last for %s", epochs, other.At)
 	}
 }
 
@@ -203,26 +208,26 @@ func newest(epochs map[uint64]string) uint64 {
 func TestAllNodesDieWhenFailoverIsDue(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("late", groupOptions{})
-	master := s.servers[0]
+	master := s.Servers[0]
 	l.arm(l.leader(), "begin.after-commit")
 	l.must(master.Freeze())
 	// The leader dies with the failover committed; the others must not live to lead.
 	l.eventually("the leader dies in its failover", soon, func(context.Context) error {
-		if len(l.running()) == len(l.nodes) {
+		if len(l.Running()) == len(l.Nodes) {
 			return errors.New("all nodes live")
 		}
 		return nil
 	})
-	for _, n := range l.running() {
+	for _, n := range l.Running() {
 		l.must(n.Kill())
 	}
 	l.must(master.Thaw())
-	for _, v := range s.servers[1:] {
-		if role, err := v.role(t.Context()); err != nil || role == "master" {
+	for _, v := range s.Servers[1:] {
+		if role, err := v.Role(t.Context()); err != nil || role == "master" {
 			t.Fatalf("%s: %s, %v: the test came too late", v.Name(), role, err)
 		}
 	}
-	for _, n := range l.nodes {
+	for _, n := range l.Nodes {
 		n.SetEnv()
 		l.must(n.Launch())
 	}
@@ -238,15 +243,15 @@ func TestAllNodesDieWhenFailoverIsDue(t *testing.T) {
 // TestNeverSyncedReplica: a replica that still waits for its first copy of the data is not promoted; it would empty the group.
 func TestNeverSyncedReplica(t *testing.T) {
 	l := newLab(t)
-	s := &group{lab: l, name: "unsynced"}
+	s := l.emptyGroup("unsynced")
 	// The master lists its replica, and lets it wait for a minute.
 	master := s.add(redisOptions("unsynced-0", "", "repl-diskless-sync-delay 60"))
-	replica := s.add(redisOptions("unsynced-1", master.at))
-	l.must(master.client.Set(t.Context(), "key", "value", 0).Err())
-	s.monitor(l.nodes[0], groupOptions{})
+	replica := s.add(redisOptions("unsynced-1", master.At))
+	l.must(master.Client.Set(t.Context(), "key", "value", 0).Err())
+	s.monitor(l.Nodes[0], groupOptions{})
 	l.eventually("the replica is known", soon, func(ctx context.Context) error {
-		for _, n := range l.nodes {
-			m, err := s.local(ctx, n)
+		for _, n := range l.Nodes {
+			m, err := n.Master(ctx, s.Name)
 			if err != nil || len(m.GetInstances()) != 2 {
 				return fmt.Errorf("%s: %v, %w", n.Name(), m.GetInstances(), err)
 			}
@@ -256,12 +261,12 @@ func TestNeverSyncedReplica(t *testing.T) {
 	l.must(master.Kill())
 	s.odown()
 	l.last(3 * downAfter)
-	if role, err := replica.role(t.Context()); err != nil || role == "master" {
+	if role, err := replica.Role(t.Context()); err != nil || role == "master" {
 		t.Errorf("the replica says %q, %v", role, err)
 	}
 	s.explained(replica)
 	l.must(master.Restart(t.Context()))
-	l.must(master.client.ConfigSet(t.Context(), "repl-diskless-sync-delay", "0").Err())
+	l.must(master.Client.ConfigSet(t.Context(), "repl-diskless-sync-delay", "0").Err())
 	s.settled(master)
 	s.switches(0)
 }

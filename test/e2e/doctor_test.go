@@ -48,9 +48,9 @@ func (d diagnosis) says(code string, words ...string) bool {
 }
 
 // doctor asks a node for a diagnosis.
-func (l *lab) doctor(n *node, args ...string) (diagnosis, int) {
+func (l *testLab) doctor(n *node, args ...string) (diagnosis, int) {
 	l.t.Helper()
-	code, stdout, stderr := execute(l.t, programs.ctl, append([]string{"doctor", "-o", "json", "--endpoints", n.GRPCAddr()}, args...)...)
+	code, stdout, stderr := execute(l.t, paths.ctl, append([]string{"doctor", "-o", "json", "--endpoints", n.GRPCAddr()}, args...)...)
 	var d diagnosis
 	if err := json.Unmarshal([]byte(stdout), &d); err != nil {
 		l.t.Fatalf("doctor: exit %d: %v in %s%s", code, err, stdout, stderr)
@@ -59,7 +59,7 @@ func (l *lab) doctor(n *node, args ...string) (diagnosis, int) {
 }
 
 // diagnosed waits until the doctor finds these problems and no others.
-func (l *lab) diagnosed(n *node, want ...string) diagnosis {
+func (l *testLab) diagnosed(n *node, want ...string) diagnosis {
 	l.t.Helper()
 	slices.Sort(want)
 	var d diagnosis
@@ -109,27 +109,27 @@ func TestDoctor(t *testing.T) {
 	l.must(os.WriteFile(dead.ConfigPath(), before, 0o600))
 
 	// At the instances.
-	restricted, small := s.servers[1], s.servers[2]
-	l.must(restricted.client.Do(t.Context(), "ACL", "SETUSER", "default", "-config|rewrite", "-client|kill").Err())
-	l.must(small.client.ConfigSet(t.Context(), "maxmemory", "100mb").Err())
+	restricted, small := s.Servers[1], s.Servers[2]
+	l.must(restricted.Client.Do(t.Context(), "ACL", "SETUSER", "default", "-config|rewrite", "-client|kill").Err())
+	l.must(small.Client.ConfigSet(t.Context(), "maxmemory", "100mb").Err())
 	d := l.diagnosed(asked, "command_denied", "maxmemory_smaller")
 	for _, c := range []struct{ code, at, word string }{
-		{"command_denied", restricted.at, "CONFIG REWRITE"},
-		{"command_denied", restricted.at, "CLIENT KILL"},
-		{"maxmemory_smaller", small.at, "100.0 MiB"},
+		{"command_denied", restricted.At, "CONFIG REWRITE"},
+		{"command_denied", restricted.At, "CLIENT KILL"},
+		{"maxmemory_smaller", small.At, "100.0 MiB"},
 	} {
 		if !d.says(c.code, "master patient", c.at, c.word) {
 			t.Errorf("%s does not name %s and %s: %+v", c.code, c.at, c.word, d.Findings)
 		}
 	}
-	l.must(restricted.client.Do(t.Context(), "ACL", "SETUSER", "default", "+@all").Err())
-	l.must(small.client.ConfigSet(t.Context(), "maxmemory", "0").Err())
+	l.must(restricted.Client.Do(t.Context(), "ACL", "SETUSER", "default", "+@all").Err())
+	l.must(small.Client.ConfigSet(t.Context(), "maxmemory", "0").Err())
 
 	// In the cluster.
 	quorum := func(n int32) {
 		l.eventually("another quorum", soon, func(ctx context.Context) error {
-			_, err := asked.admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{
-				Name: s.name, Options: &sentinelv1.MasterOptions{Quorum: &n}, ExpectedRevision: 0,
+			_, err := asked.Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{
+				Name: s.Name, Options: &sentinelv1.MasterOptions{Quorum: &n}, ExpectedRevision: 0,
 			})
 			return err
 		})
@@ -138,7 +138,7 @@ func TestDoctor(t *testing.T) {
 	if d := l.diagnosed(asked, "quorum_unreachable"); !d.says("quorum_unreachable", "master patient", "7", "3") {
 		t.Errorf("got %+v; want quorum_unreachable of master patient", d.Findings)
 	}
-	if d, exit := l.doctor(asked, s.name, "--all"); exit != 5 || !d.says("ports", "node "+dead.Name(), "every port of the other nodes") || !d.says("replicas", "master patient") {
+	if d, exit := l.doctor(asked, s.Name, "--all"); exit != 5 || !d.says("ports", "node "+dead.Name(), "every port of the other nodes") || !d.says("replicas", "master patient") {
 		t.Errorf("exit %d, %+v", exit, d.Findings)
 	}
 	quorum(2)
@@ -150,7 +150,7 @@ func TestDoctor(t *testing.T) {
 	l.bundle(asked, dead, password, clusterSecret, hookPath, hookToken, hookSecret)
 
 	// Without a leader the asked node goes by what it knows.
-	for _, n := range l.running() {
+	for _, n := range l.Running() {
 		if n != asked {
 			l.must(n.Kill())
 		}
@@ -161,25 +161,25 @@ func TestDoctor(t *testing.T) {
 		}
 		return nil
 	})
-	for _, n := range l.nodes {
+	for _, n := range l.Nodes {
 		if n != asked {
 			l.must(n.Start(t.Context()))
 		}
 	}
 	l.formed()
-	s.settled(s.servers[0])
+	s.settled(s.Servers[0])
 	l.diagnosed(asked)
 }
 
 // bundle has a bundle written and looks through it.
-func (l *lab) bundle(asked, dead *node, secrets ...string) {
+func (l *testLab) bundle(asked, dead *node, secrets ...string) {
 	l.t.Helper()
 	file := filepath.Join(l.t.TempDir(), "bundle.tar.gz")
-	code, stdout, stderr := execute(l.t, programs.ctl, "debug", "bundle", file, "--endpoints", asked.GRPCAddr())
+	code, stdout, stderr := execute(l.t, paths.ctl, "debug", "bundle", file, "--endpoints", asked.GRPCAddr())
 	if code != 0 || !strings.Contains(stdout, "wrote "+file) || !strings.Contains(stderr, dead.Name()) {
 		l.t.Fatalf("bundle: exit %d, %s%s", code, stdout, stderr)
 	}
-	if again, _, _ := execute(l.t, programs.ctl, "debug", "bundle", file, "--endpoints", asked.GRPCAddr()); again != 4 {
+	if again, _, _ := execute(l.t, paths.ctl, "debug", "bundle", file, "--endpoints", asked.GRPCAddr()); again != 4 {
 		l.t.Errorf("a bundle over another: exit %d, want 4", again)
 	}
 	info, err := os.Stat(file)
@@ -195,7 +195,7 @@ func (l *lab) bundle(asked, dead *node, secrets ...string) {
 			}
 		}
 	}
-	for _, n := range l.running() {
+	for _, n := range l.Running() {
 		for name, want := range map[string]string{
 			"version.json": `"go": "go1.`, "config.conf": "node-id " + n.Name(), "status.json": `"leader_node_id"`, "nodes.json": dead.Name(),
 			"masters.json": `"patient"`, "history.json": `"failovers"`, "events.json": "+monitor", "raft.json": "commit_index",

@@ -48,8 +48,8 @@ func (r *running) report() (report drillReport) {
 func (s *group) withProxy(n *node, master *server) *front {
 	s.t.Helper()
 	f := s.newFront()
-	f.Client = s.client(f.at, s.password)
-	n.configure(s.lab, "proxy "+s.name+" "+f.port())
+	f.Client = s.client(f.at, s.Password)
+	s.reloadWith(n, "proxy "+s.Name+" "+f.port())
 	f.leadsTo(master)
 	return f
 }
@@ -59,8 +59,8 @@ func (s *group) free(master *server) {
 	s.t.Helper()
 	s.settled(master)
 	s.eventually("nothing is wrong", soon, func(ctx context.Context) error {
-		for _, n := range s.nodes {
-			status, err := n.cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
+		for _, n := range s.Nodes {
+			status, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 			if v := status.GetVerdict(); err != nil || v.GetProblems() > 0 || !status.GetHealthy() {
 				return fmt.Errorf("%v, %w", v, err)
 			}
@@ -76,8 +76,8 @@ func TestDrill(t *testing.T) {
 		password: "secret", downAfter: 5 * time.Second,
 		config: []string{"user drill on >its-own ~sentineld:drill:* +sadd +expire +smembers +del +info"},
 	})
-	master := s.servers[0]
-	front := s.withProxy(l.nodes[2], master)
+	master := s.Servers[0]
+	front := s.withProxy(l.Nodes[2], master)
 	file := filepath.Join(t.TempDir(), "password")
 	l.must(os.WriteFile(file, []byte("its-own\n"), 0o600))
 	drill := func(more ...string) *running {
@@ -85,8 +85,8 @@ func TestDrill(t *testing.T) {
 	}
 	s.free(master)
 	l.start("drill", "m").ends(7, "REDISCLI_AUTH")
-	other := &group{lab: l}
-	drill("--proxy", other.add(redisOptions("other", "", "user drill on >its-own ~* +@all")).at).ends(4, "lacks")
+	other := l.emptyGroup("other")
+	drill("--proxy", other.add(redisOptions("other", "", "user drill on >its-own ~* +@all")).At).ends(4, "lacks")
 	drill("--sentinel", "", "--proxy", "").ends(2, "no node has a Sentinel port")
 	drill("--crash", "true").ends(2, "nobody can write for about", "--yes")
 	drill("--crash", "true", "--yes").ends(4, "nothing changed", "client|pause")
@@ -106,7 +106,7 @@ func TestDrill(t *testing.T) {
 		t.Errorf("want two marks in\n%s", history)
 	}
 	t.Logf("\n%s", &drill().ends(0, "LONGEST WAIT", "passed: no acknowledged write was lost").stdout)
-	if keys, err := master.client.Keys(t.Context(), "sentineld:*").Result(); err != nil || len(keys) > 0 {
+	if keys, err := master.Client.Keys(t.Context(), "sentineld:*").Result(); err != nil || len(keys) > 0 {
 		t.Errorf("got %v, %v; want no key left", keys, err)
 	}
 }
@@ -114,10 +114,11 @@ func TestDrill(t *testing.T) {
 // TestDrillCrash: no acknowledged write is lost, no pause is left, and the outage that is reported is that of an application beside it. In every
 // fourth round, from the second on, the leader dies with the master. E2E_ROUNDS sets how many there are.
 func TestDrillCrash(t *testing.T) {
+	alone(t)
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{downAfter: 30 * time.Second})
 	l.start("set", "m", "crash-after-milliseconds=2000").ends(0)
-	master := s.servers[0]
+	master := s.Servers[0]
 	for round := range rounds(t, 2) {
 		s.free(master)
 		victims := []string{fmt.Sprint(master.PID())}
@@ -126,13 +127,13 @@ func TestDrillCrash(t *testing.T) {
 			victims = append(victims, fmt.Sprint(leader.PID()))
 		}
 		front := s.withProxy(follower, master)
-		a := s.newApp(l.nodes...)
+		a := s.newApp(l.GRPCAddrs()...)
 		r := l.start("drill", "m", "--crash", "kill -KILL "+strings.Join(victims, " "), "--proxy", front.at, "--yes", "-o", "json").ends(0)
 		report := r.report()
 		a.goesOn()
 		outage, successor := a.outage(), s.switched(master)
 		a.kept(successor)
-		a.stop()
+		a.Stop()
 		for _, c := range report.Stages[0].Clients {
 			t.Logf("round %d, %d killed: %s waited %d ms, the application %d ms", round+1, len(victims), c.Via, c.LongestWaitMs, outage.Milliseconds())
 			// A client may be up to one time-out later than another.
@@ -151,10 +152,10 @@ func TestDrillCrash(t *testing.T) {
 		master = successor
 	}
 	s.settled(master)
-	for _, v := range s.servers { // a paused replica applies no write
-		l.must(master.client.Set(t.Context(), "last", v.at, 0).Err())
+	for _, v := range s.Servers { // a paused replica applies no write
+		l.must(master.Client.Set(t.Context(), "last", v.At, 0).Err())
 		l.eventually(v.Name()+" is not paused", time.Second, func(ctx context.Context) error {
-			if got := v.client.Get(ctx, "last").Val(); got != v.at {
+			if got := v.Client.Get(ctx, "last").Val(); got != v.At {
 				return fmt.Errorf("got %q", got)
 			}
 			return nil
@@ -168,8 +169,8 @@ func TestDrillWithoutFailover(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{downAfter: 30 * time.Second, config: []string{"save 3600 1000000"}})
 	l.start("set", "m", "crash-after-milliseconds=10000").ends(0)
-	master := s.servers[0]
-	a := s.newApp(l.nodes...)
+	master := s.Servers[0]
+	a := s.newApp(l.GRPCAddrs()...)
 	for _, tt := range []struct{ command, limit, says string }{
 		{"exit 3", "20s", "failed: exit status 3"},
 		{"true", "3s", "still ran 3s after the command"},
@@ -180,7 +181,7 @@ func TestDrillWithoutFailover(t *testing.T) {
 		if waited := report.Stages[0].Clients[0].LongestWaitMs; report.Passed || tt.limit == "3s" && waited > 7000 || waited > 20000 {
 			t.Errorf("%s: got %+v; want it not passed, and the pause lifted before it ends by itself", tt.command, report)
 		}
-		l.must(master.client.Set(t.Context(), "key", "value", 0).Err())
+		l.must(master.Client.Set(t.Context(), "key", "value", 0).Err())
 	}
 	a.goesOn()
 	a.outage()

@@ -5,13 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 const (
@@ -31,14 +33,14 @@ var troubles = []struct {
 }{
 	{name: "behind", cause: func(ctx context.Context, v *server) error {
 		// It cannot come back to its master, and lacks what is written from now on.
-		return errors.Join(v.client.ConfigSet(ctx, "masterauth", "wrong").Err(), v.client.Do(ctx, "CLIENT", "KILL", "TYPE", "master").Err())
+		return errors.Join(v.Client.ConfigSet(ctx, "masterauth", "wrong").Err(), v.Client.Do(ctx, "CLIENT", "KILL", "TYPE", "master").Err())
 	}},
 	{name: "dead", silent: true, cause: func(_ context.Context, v *server) error { return v.Kill() }},
 	{name: "frozen", silent: true, cause: func(_ context.Context, v *server) error { return v.Freeze() }},
 	{name: "restarted", cause: func(ctx context.Context, v *server) error { return v.Restart(ctx) }},
 	{name: "frozen for a moment", cause: func(ctx context.Context, v *server) error {
 		err := v.Freeze()
-		pause(ctx, downAfter/4)
+		wait.Sleep(ctx, downAfter/4)
 		return errors.Join(err, v.Thaw())
 	}},
 }
@@ -47,12 +49,9 @@ var troubles = []struct {
 // dies, and none is where it names none. E2E_SETS sets how many there are.
 func TestExplainNamesTheWinner(t *testing.T) {
 	t.Parallel()
-	groups := 24
-	if n, err := strconv.Atoi(os.Getenv("E2E_SETS")); err == nil {
-		groups = n
-	}
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	groups := number(t, "E2E_SETS", tier.Pick(12, 200))
+	seed := uint64(number(t, "E2E_SEED", rand.IntN(1<<30)))
+	t.Logf("to repeat this run, set E2E_SEED=%d", seed)
 	for first := 0; first < groups; first += groupsOfLab {
 		t.Run(fmt.Sprintf("from %d", first), func(t *testing.T) {
 			l := newLab(t)
@@ -68,7 +67,7 @@ func TestExplainNamesTheWinner(t *testing.T) {
 }
 
 // explained makes a random group, asks who would win, and kills its master.
-func (l *lab) explained(name string, r *rand.Rand) {
+func (l *testLab) explained(name string, r *rand.Rand) {
 	// No pings: the offsets of a group at rest are to stay what they are.
 	s := l.newGroup(name, groupOptions{replicas: 2 + r.IntN(2), password: "hush", config: unpinged()})
 	defer s.remove()
@@ -79,14 +78,14 @@ func (l *lab) explained(name string, r *rand.Rand) {
 	var x *sentinelv1.ExplainMasterResponse
 	l.eventually(name+" is explained as it is", soon, func(ctx context.Context) error {
 		var err error
-		if x, err = leader.admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: name}); err != nil {
+		if x, err = leader.Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: name}); err != nil {
 			return err
 		}
 		return s.measured(ctx, x, silent)
 	})
 	what = fmt.Sprintf("%s; winner %v of %v", what, x.GetWinner(), x.GetCandidates())
 	l.t.Log(what)
-	master := s.servers[0]
+	master := s.Servers[0]
 	l.must(master.Kill())
 	if !x.GetCanFailover() {
 		l.last(3 * downAfter)
@@ -94,11 +93,11 @@ func (l *lab) explained(name string, r *rand.Rand) {
 		return
 	}
 	to := s.switched(master)
-	if role, err := to.role(l.t.Context()); err != nil || role != "master" {
+	if role, err := to.Role(l.t.Context()); err != nil || role != "master" {
 		l.t.Errorf("%s is named and says %q, %v", to.Name(), role, err)
 	}
-	if to.at != text(x.GetWinner()) {
-		l.t.Errorf("%s was promoted; %s: %v; want %v", to.at, what, s.failovers(), text(x.GetWinner()))
+	if to.At != client.HostPort(x.GetWinner()) {
+		l.t.Errorf("%s was promoted; %s: %v; want %v", to.At, what, s.failovers(), client.HostPort(x.GetWinner()))
 	}
 }
 
@@ -107,18 +106,18 @@ func (s *group) trouble(r *rand.Rand) (silent map[string]bool, what string) {
 	s.t.Helper()
 	ctx := s.t.Context()
 	silent = map[string]bool{}
-	for _, v := range s.servers[1:] {
+	for _, v := range s.Servers[1:] {
 		priority := []int{0, 1, 50, 100, 100, 100}[r.IntN(6)]
-		s.must(v.client.ConfigSet(ctx, "replica-priority", strconv.Itoa(priority)).Err())
-		what += fmt.Sprintf("%s priority %d", v.at, priority)
+		s.must(v.Client.ConfigSet(ctx, "replica-priority", strconv.Itoa(priority)).Err())
+		what += fmt.Sprintf("%s priority %d", v.At, priority)
 		if i := r.IntN(2 * len(troubles)); i < len(troubles) {
 			s.must(troubles[i].cause(ctx, v))
-			silent[v.at] = troubles[i].silent
+			silent[v.At] = troubles[i].silent
 			what += " " + troubles[i].name
 		}
 		what += ", "
 		for n := range 20 {
-			s.must(s.servers[0].client.Set(ctx, fmt.Sprintf("%s-%d", v.at, n), "value", 0).Err())
+			s.must(s.Servers[0].Client.Set(ctx, fmt.Sprintf("%s-%d", v.At, n), "value", 0).Err())
 		}
 	}
 	return silent, what
@@ -126,26 +125,26 @@ func (s *group) trouble(r *rand.Rand) (silent map[string]bool, what string) {
 
 // measured says why an explanation is not yet by what every replica says now.
 func (s *group) measured(ctx context.Context, x *sentinelv1.ExplainMasterResponse, silent map[string]bool) error {
-	if !x.GetFromLeader() || len(x.GetCandidates()) != len(s.servers)-1 {
+	if !x.GetFromLeader() || len(x.GetCandidates()) != len(s.Servers)-1 {
 		return fmt.Errorf("from the leader: %v, %d candidates", x.GetFromLeader(), len(x.GetCandidates()))
 	}
-	for _, v := range s.servers[1:] {
+	for _, v := range s.Servers[1:] {
 		for _, c := range x.GetCandidates() {
-			if text(c.GetAddress()) != v.at {
+			if client.HostPort(c.GetAddress()) != v.At {
 				continue
 			}
-			if silent[v.at] {
+			if silent[v.At] {
 				if !strings.Contains(c.GetRejection(), "down") {
-					return fmt.Errorf("%s does not answer, and is shown as %v", v.at, c)
+					return fmt.Errorf("%s does not answer, and is shown as %v", v.At, c)
 				}
 				continue
 			}
-			info, err := v.client.InfoMap(ctx, "replication").Result()
+			info, err := v.Client.InfoMap(ctx, "replication").Result()
 			if err != nil {
 				return err
 			}
 			if at := info["Replication"]["slave_repl_offset"]; at != strconv.FormatInt(c.GetOffsetBytes(), 10) {
-				return fmt.Errorf("%s is at offset %s, and shown as %v", v.at, at, c)
+				return fmt.Errorf("%s is at offset %s, and shown as %v", v.At, at, c)
 			}
 		}
 	}
@@ -155,10 +154,10 @@ func (s *group) measured(ctx context.Context, x *sentinelv1.ExplainMasterRespons
 // unswitched fails the test if anybody took over.
 func (s *group) unswitched(what string) {
 	s.t.Helper()
-	for _, n := range s.running() {
-		m, err := s.local(s.t.Context(), n)
-		if err != nil || text(m.GetAddress()) != s.servers[0].at {
-			s.t.Errorf("%s names %s, %v; %s; want no error and %v", n.Name(), text(m.GetAddress()), err, what, s.servers[0].at)
+	for _, n := range s.Cluster.Running() {
+		m, err := n.Master(s.t.Context(), s.Name)
+		if err != nil || client.HostPort(m.GetAddress()) != s.Servers[0].At {
+			s.t.Errorf("%s names %s, %v; %s; want no error and %v", n.Name(), client.HostPort(m.GetAddress()), err, what, s.Servers[0].At)
 		}
 	}
 }
@@ -166,12 +165,12 @@ func (s *group) unswitched(what string) {
 // remove ends the group for good.
 func (s *group) remove() {
 	s.t.Helper()
-	s.eventually(s.name+" is removed", soon, func(ctx context.Context) error {
-		_, err := s.nodes[0].admin.RemoveMaster(ctx, &sentinelv1.RemoveMasterRequest{Name: s.name, AllowMissing: true})
+	s.eventually(s.Name+" is removed", soon, func(ctx context.Context) error {
+		_, err := s.Nodes[0].Admin.RemoveMaster(ctx, &sentinelv1.RemoveMasterRequest{Name: s.Name, AllowMissing: true})
 		return err
 	})
 	var all []*harness.Process
-	for _, v := range s.servers {
+	for _, v := range s.Servers {
 		all = append(all, v.Process)
 	}
 	s.must(harness.KillAll(all...))

@@ -7,11 +7,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/failover/executor"
 )
 
 // arm has a node die, or freeze, at a point of its next failover as the leader, and makes it the leader.
-func (l *lab) arm(n *node, point string) {
+func (l *testLab) arm(n *node, point string) {
 	l.t.Helper()
 	n.SetEnv("SENTINELD_FAILPOINT=" + point)
 	l.must(n.Restart(l.t.Context()))
@@ -20,7 +21,7 @@ func (l *lab) arm(n *node, point string) {
 }
 
 // disarm lets a node that died at its point live again.
-func (l *lab) disarm(n *node) {
+func (l *testLab) disarm(n *node) {
 	l.t.Helper()
 	n.SetEnv()
 	l.must(n.Restart(l.t.Context()))
@@ -28,7 +29,7 @@ func (l *lab) disarm(n *node) {
 }
 
 // dies waits until a node has died at its point.
-func (l *lab) dies(n *node) {
+func (l *testLab) dies(n *node) {
 	l.t.Helper()
 	l.eventually(n.Name()+" dies at its point", soon, func(context.Context) error {
 		if n.Running() {
@@ -57,9 +58,9 @@ func TestLeaderDiesAtEachPoint(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)
 			s := l.newGroup(name, groupOptions{})
-			master := s.servers[0]
+			master := s.Servers[0]
 			for i, p := range points {
-				master = s.leaderDiesAt(l.nodes[i%len(l.nodes)], p, master)
+				master = s.leaderDiesAt(l.Nodes[i%len(l.Nodes)], p, master)
 				if t.Failed() {
 					t.Fatalf("at point %s", p)
 				}
@@ -100,16 +101,16 @@ func (s *group) leaderDiesAt(n *node, p executor.Point, master *server) *server 
 func TestLeaderDiesWhilePuttingBack(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("putback", groupOptions{})
-	master := s.servers[0]
+	master := s.Servers[0]
 	for _, p := range []executor.Point{executor.BeforeDemote, executor.AfterDemote} {
 		l.armAll(string(p))
-		first := l.nodes[0]
+		first := l.Nodes[0]
 		l.arm(first, string(executor.AfterPromote))
 		l.must(master.Freeze())
 		l.dies(first)
 		l.must(master.Thaw())
 		l.eventually("the next leader dies too", soon, func(context.Context) error {
-			if n := len(l.running()); n > 1 {
+			if n := len(l.Running()); n > 1 {
 				return fmt.Errorf("%d nodes live", n)
 			}
 			return nil
@@ -124,26 +125,26 @@ func TestLeaderDiesWhilePuttingBack(t *testing.T) {
 func TestLeaderDiesWhileCorrecting(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("byhand", groupOptions{})
-	master, other := s.servers[0], s.servers[1]
+	master, other := s.Servers[0], s.Servers[1]
 	for _, p := range []executor.Point{executor.BeforeReappoint, executor.AfterReappoint} {
 		l.armAll(string(p))
 		// A replica of nobody: of one of its own replicas it would be in sync with itself.
-		l.must(master.client.Do(t.Context(), "REPLICAOF", "127.0.0.1", "1").Err())
+		l.must(master.Client.Do(t.Context(), "REPLICAOF", "127.0.0.1", "1").Err())
 		s.settledDespite(1, master)
 	}
 	for _, p := range []executor.Point{executor.BeforeAdopt, executor.AfterAdopt} {
 		// Without that, nothing would show that the new master was promoted from among the replicas, and the group would be held.
 		s.historyKnown(master)
-		for _, n := range l.nodes {
+		for _, n := range l.Nodes {
 			l.must(n.Kill())
 		}
-		l.must(other.replicaOf(t.Context(), nil))
-		for _, v := range s.servers {
+		l.must(other.ReplicaOf(t.Context(), nil))
+		for _, v := range s.Servers {
 			if v != other {
-				l.must(v.replicaOf(t.Context(), other))
+				l.must(v.ReplicaOf(t.Context(), other))
 			}
 		}
-		for _, n := range l.nodes {
+		for _, n := range l.Nodes {
 			n.SetEnv("SENTINELD_FAILPOINT=" + string(p))
 			l.must(n.Launch())
 		}
@@ -155,18 +156,18 @@ func TestLeaderDiesWhileCorrecting(t *testing.T) {
 // historyKnown waits until every node knows the replication id that the master has by now.
 func (s *group) historyKnown(master *server) {
 	s.t.Helper()
-	s.eventually("the history of "+s.name, soon, func(ctx context.Context) error {
-		info, err := master.client.Info(ctx, "replication").Result()
+	s.eventually("the history of "+s.Name, soon, func(ctx context.Context) error {
+		info, err := master.Client.Info(ctx, "replication").Result()
 		if err != nil {
 			return err
 		}
-		for _, n := range s.running() {
-			m, err := s.local(ctx, n)
+		for _, n := range s.Cluster.Running() {
+			m, err := n.Master(ctx, s.Name)
 			if err != nil {
 				return err
 			}
 			for _, in := range m.GetInstances() {
-				if text(in.GetAddress()) == master.at && !strings.Contains(info, "master_replid:"+in.GetReplId()) {
+				if client.HostPort(in.GetAddress()) == master.At && !strings.Contains(info, "master_replid:"+in.GetReplId()) {
 					return fmt.Errorf("%s knows %s", n.Name(), in.GetReplId())
 				}
 			}
@@ -176,9 +177,9 @@ func (s *group) historyKnown(master *server) {
 }
 
 // armAll has every node die at a point.
-func (l *lab) armAll(point string) {
+func (l *testLab) armAll(point string) {
 	l.t.Helper()
-	for _, n := range l.nodes {
+	for _, n := range l.Nodes {
 		n.SetEnv("SENTINELD_FAILPOINT=" + point)
 		l.must(n.Restart(l.t.Context()))
 		l.formed()
@@ -190,8 +191,8 @@ func (l *lab) armAll(point string) {
 func (s *group) settledDespite(deaths int, master *server) {
 	s.t.Helper()
 	died := 0
-	s.eventually(s.name+" is at rest in spite of deaths", soon, func(ctx context.Context) error {
-		for _, n := range s.nodes {
+	s.eventually(s.Name+" is at rest in spite of deaths", soon, func(ctx context.Context) error {
+		for _, n := range s.Nodes {
 			if !n.Running() {
 				died++
 				n.SetEnv()
@@ -201,12 +202,12 @@ func (s *group) settledDespite(deaths int, master *server) {
 		if died < deaths {
 			return fmt.Errorf("%d nodes have died", died)
 		}
-		for _, n := range s.nodes {
-			if err := s.restsOn(ctx, n, master); err != nil {
+		for _, n := range s.Nodes {
+			if err := n.Settled(ctx, s.Group, master); err != nil {
 				return err
 			}
 		}
-		return s.follow(ctx, master)
+		return s.Replicating(ctx, master)
 	})
 }
 
@@ -214,11 +215,11 @@ func (s *group) settledDespite(deaths int, master *server) {
 func TestFrozenLeaderWakes(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("asleep", groupOptions{})
-	master := s.servers[0]
-	sleeper := l.nodes[0]
+	master := s.Servers[0]
+	sleeper := l.Nodes[0]
 	l.arm(sleeper, string(executor.AfterFence)+":freeze")
 	l.must(master.Kill())
-	awake := &group{lab: &lab{t: t, stage: l.stage, nodes: l.nodes[1:]}, name: s.name, servers: s.servers}
+	awake := s.awake(sleeper)
 	to := awake.switched(master)
 	awake.settled(to)
 	l.must(sleeper.Thaw())

@@ -15,6 +15,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
 // TestFence: a master needs all of its replicas to take writes, and does without one that dies, at once. Whoever takes its place needs nobody at first.
@@ -23,23 +24,25 @@ func TestFence(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("fence", groupOptions{config: []string{"min-replicas-max-lag 7"}})
 	s.fence(true)
-	master := s.servers[0]
+	master := s.Servers[0]
 	s.limited(master, "2 4")
 	for round := range rounds(t, 2) {
-		replica := s.servers[1]
+		replica := s.Servers[1]
 		if replica == master {
-			replica = s.servers[2]
+			replica = s.Servers[2]
 		}
-		outage := s.outage(master)
+		w := s.writeTo(master, writer.Options{Prefix: "outage", Interval: busyInterval})
 		s.must(replica.Kill())
 		s.limited(master, "1 4")
-		t.Logf("round %d: writes were refused for %v after a replica had died", round, outage())
+		s.eventually("writes continue", soon, w.Progress(2))
+		w.Stop()
+		t.Logf("round %d: writes were refused for %v after a replica had died", round, writer.LongestGap(w.Acknowledged(), time.Time{}))
 		s.must(replica.Restart(t.Context()))
 		s.limited(master, "2 4")
 
 		s.must(master.Kill())
 		to := s.switched(master)
-		s.must(to.client.Set(t.Context(), "after", round, 0).Err())
+		s.must(to.Client.Set(t.Context(), "after", round, 0).Err())
 		s.must(master.Restart(t.Context()))
 		s.settled(to)
 		s.limited(to, "2 4")
@@ -53,9 +56,9 @@ func TestFence(t *testing.T) {
 	}
 	s.limited(s.stands(nil), "2 4")
 	s.fence(false)
-	for _, v := range s.servers {
+	for _, v := range s.Servers {
 		s.limited(v, "0 7")
-		dir, err := v.client.ConfigGet(t.Context(), "dir").Result()
+		dir, err := v.Client.ConfigGet(t.Context(), "dir").Result()
 		s.must(err)
 		if text, err := os.ReadFile(filepath.Join(dir["dir"], "redis.conf")); err != nil || strings.Contains(string(text), "min-replicas-to-write 2") {
 			t.Errorf("%s: %v: its file still has what the fence wanted:\n%s", v.Name(), err, text)
@@ -64,33 +67,13 @@ func TestFence(t *testing.T) {
 	s.fence(true)
 	s.limited(s.stands(nil), "2 4")
 	s.fence(false)
-	if _, err := s.nodes[0].admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: s.name}); err != nil {
+	if _, err := s.Nodes[0].Admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: s.Name}); err != nil {
 		t.Fatal(err)
 	}
-	for _, v := range s.servers { // nobody would change it any more
-		if c, err := v.client.ConfigGet(t.Context(), "min-replicas-to-write").Result(); err != nil || c["min-replicas-to-write"] != "0" {
+	for _, v := range s.Servers { // nobody would change it any more
+		if c, err := v.Client.ConfigGet(t.Context(), "min-replicas-to-write").Result(); err != nil || c["min-replicas-to-write"] != "0" {
 			t.Errorf("%s was left with %v, %v; want 0", v.Name(), c, err)
 		}
-	}
-}
-
-// outage has an application write to a server, until it is asked for the longest time without an acknowledged write.
-func (s *group) outage(v *server) (longest func() time.Duration) {
-	ctx, stop := context.WithCancel(s.t.Context())
-	result := make(chan time.Duration, 1)
-	go func() {
-		longest, last := time.Duration(0), time.Now()
-		for ctx.Err() == nil {
-			if v.client.Incr(ctx, "outage").Err() == nil {
-				longest, last = max(longest, time.Since(last)), time.Now()
-			}
-		}
-		result <- longest
-	}()
-	return func() time.Duration {
-		s.last(downAfter)
-		stop()
-		return <-result
 	}
 }
 
@@ -98,8 +81,8 @@ func (s *group) outage(v *server) (longest func() time.Duration) {
 func (s *group) fence(on bool) {
 	s.t.Helper()
 	s.eventually("the fence is set", soon, func(ctx context.Context) error {
-		_, err := s.nodes[0].admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{
-			Name: s.name, Options: &sentinelv1.MasterOptions{Fence: &on}, UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"fence"}},
+		_, err := s.Nodes[0].Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{
+			Name: s.Name, Options: &sentinelv1.MasterOptions{Fence: &on}, UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"fence"}},
 		})
 		return err
 	})
@@ -109,7 +92,7 @@ func (s *group) fence(on bool) {
 func (s *group) limited(v *server, want string) {
 	s.t.Helper()
 	s.eventually(v.Name()+" has the limits "+want, soon, func(ctx context.Context) error {
-		c, err := v.client.ConfigGet(ctx, "min-replicas-*").Result()
+		c, err := v.Client.ConfigGet(ctx, "min-replicas-*").Result()
 		if got := c["min-replicas-to-write"] + " " + c["min-replicas-max-lag"]; err != nil || got != want {
 			return fmt.Errorf("it has %s, %w", got, err)
 		}
@@ -133,24 +116,27 @@ func TestFenceInAPartition(t *testing.T) {
 					s := l.newGroup(fmt.Sprintf("cut-%t-%d-%d", fence, replicas, round), groupOptions{
 						replicas: 1, downAfter: 2 * time.Second, masterHost: hosts[0], replicaHost: hosts[1],
 					})
-					master, beside := s.servers[0], hosts[0]
+					master, beside := s.Servers[0], hosts[0]
 					if replicas == 2 { // one on either side
 						beside = hosts[2]
-						s.add(harness.RedisOptions{Name: s.name + "-beside", Host: beside, ReplicaOf: master.at})
+						s.add(harness.RedisOptions{Name: s.Name + "-beside", Host: beside, ReplicaOf: master.At})
 						s.settled(master)
 					}
 					if fence {
 						s.fence(true)
 						s.limited(master, fmt.Sprint(replicas, " 4"))
 					}
-					old, now := s.acknowledged(master), s.acknowledged(s.servers[1])
+					old := s.writeTo(master, writer.Options{Prefix: "old", Interval: busyInterval})
+					now := s.writeTo(s.Servers[1], writer.Options{Prefix: "new", Interval: busyInterval})
+					s.eventually("the master accepts writes", soon, old.Progress(1))
 					others := slices.Concat(nodes, hosts[1:2])
 					s.must(errors.Join(net.CutOff(hosts[0], others...), net.CutOff(beside, others...)))
 					to := s.switched(master)
 					l.last(7 * time.Second)
-					_, end := old()
-					begin, _ := now()
-					both := end.Sub(begin)
+					s.eventually("the new master accepts writes", soon, now.Progress(1))
+					old.Stop()
+					now.Stop()
+					both := old.Acknowledged()[old.Count()-1].Acked.Sub(now.Acknowledged()[0].Acked)
 					t.Logf("round %d: two masters acknowledged writes together for %v", round, both)
 					if fence == (both > 5*time.Second) {
 						t.Errorf("round %d: want as long as the partition lasts without a fence, and much less with one", round)
@@ -162,28 +148,5 @@ func TestFenceInAPartition(t *testing.T) {
 				}
 			})
 		}
-	}
-}
-
-// acknowledged has an application write to a server, whatever that is, until it is asked for the first and the last write that was acknowledged.
-func (s *group) acknowledged(v *server) func() (first, last time.Time) {
-	ctx, stop := context.WithCancel(s.t.Context())
-	var first, last time.Time
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for ctx.Err() == nil {
-			if v.client.Incr(ctx, "acknowledged").Err() == nil {
-				last = time.Now()
-				if first.IsZero() {
-					first = last
-				}
-			}
-		}
-	}()
-	return func() (time.Time, time.Time) {
-		stop()
-		<-done
-		return first, last
 	}
 }

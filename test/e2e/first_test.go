@@ -15,7 +15,7 @@ import (
 )
 
 // says waits until what ask returns has the wanted words.
-func (l *lab) says(who, want string, ask func(context.Context) string) {
+func (l *testLab) says(who, want string, ask func(context.Context) string) {
 	l.t.Helper()
 	l.eventually(who+" says "+want, soon, func(ctx context.Context) error {
 		if got := ask(ctx); !strings.Contains(got, want) {
@@ -26,9 +26,9 @@ func (l *lab) says(who, want string, ask func(context.Context) string) {
 }
 
 // logs starts sentineld, and waits until it has written the wanted words.
-func (l *lab) logs(name, want string, args ...string) {
+func (l *testLab) logs(name, want string, args ...string) {
 	l.t.Helper()
-	p, err := l.stage.Program(harness.ProgramOptions{Name: name, Path: programs.node, Args: args})
+	p, err := l.stage.Program(harness.ProgramOptions{Name: name, Path: paths.node, Args: args})
 	l.must(err)
 	l.must(p.Launch())
 	l.says(name, want, func(context.Context) string { return p.Log(64 << 10) })
@@ -36,10 +36,8 @@ func (l *lab) logs(name, want string, args ...string) {
 
 // TestFirstMistakes: a node says what to do next, tells every client without TLS that it wants it, and names the cause where a master's port is wrong.
 func TestFirstMistakes(t *testing.T) {
-	t.Parallel()
-	f := &fort{lab: &lab{t: t, stage: newStage(t)}, certs: t.TempDir()}
-	t.Cleanup(f.close)
-	if code, _, stderr := execute(t, programs.ctl, "tls", "init", "--dir", f.certs, "node.example"); code != 0 {
+	f := &fort{testLab: newEmptyLab(t), certs: t.TempDir()}
+	if code, _, stderr := execute(t, paths.ctl, "tls", "init", "--dir", f.certs, "node.example"); code != 0 {
 		t.Fatal(stderr)
 	}
 	resp, grpc, web := f.port(), f.port(), f.port()
@@ -53,7 +51,7 @@ func TestFirstMistakes(t *testing.T) {
 	const wantsTLS = "this node wants TLS"
 	f.logs("proxy", wantsTLS, "proxy", "--endpoints", f.endpoints[0], "--proxy", "m", fmt.Sprint(f.port()))
 	f.says("sentinelctl", wantsTLS, func(context.Context) string {
-		_, _, stderr := execute(t, programs.ctl, "masters", "--endpoints", f.endpoints[0])
+		_, _, stderr := execute(t, paths.ctl, "masters", "--endpoints", f.endpoints[0])
 		return stderr
 	})
 	f.says("the Sentinel port", "-ERR "+wantsTLS, func(context.Context) string { return plainly(resp, "PING\r\n") })
@@ -72,9 +70,7 @@ func TestFirstMistakes(t *testing.T) {
 
 // TestOneNodeWithAPassword: a proxy without a login is told its own flags, and one of a thing is no plural.
 func TestOneNodeWithAPassword(t *testing.T) {
-	t.Parallel()
-	f := &fort{lab: &lab{t: t, stage: newStage(t)}}
-	t.Cleanup(f.close)
+	f := &fort{testLab: newEmptyLab(t)}
 	grpc, dir := fmt.Sprint(f.port()), t.TempDir()
 	password, backup := filepath.Join(dir, "password"), filepath.Join(dir, "backup")
 	f.must(os.WriteFile(password, []byte("door"), 0o600))
@@ -91,7 +87,7 @@ func TestOneNodeWithAPassword(t *testing.T) {
 		{[]string{"backup", backup}, "1 master of cluster"},
 	} {
 		f.says(step.args[0], step.want, func(context.Context) string {
-			_, stdout, stderr := execute(t, programs.ctl, append(step.args, "--endpoints", "127.0.0.1:"+grpc, "--password-file", password)...)
+			_, stdout, stderr := execute(t, paths.ctl, append(step.args, "--endpoints", "127.0.0.1:"+grpc, "--password-file", password)...)
 			return stdout + stderr
 		})
 	}

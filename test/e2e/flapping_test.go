@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
 // TestFlappingMasterWaits: two failovers of a master that crashes again and again are free, the third and the fourth come once
@@ -21,13 +22,13 @@ func TestFlappingMasterWaits(t *testing.T) {
 	const cooldown = 12 * time.Second
 	s.eventually("the cooldown is set", soon, func(ctx context.Context) error { // as soon as the cluster is at its level
 		ms := cooldown.Milliseconds()
-		_, err := s.nodes[0].admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{
-			Name: s.name, Options: &sentinelv1.MasterOptions{FailoverCooldownMs: &ms},
+		_, err := s.Nodes[0].Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{
+			Name: s.Name, Options: &sentinelv1.MasterOptions{FailoverCooldownMs: &ms},
 			UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"failover_cooldown_ms"}},
 		})
 		return err
 	})
-	master := s.servers[0]
+	master := s.Servers[0]
 	for n := range 5 {
 		switch n {
 		case 2, 3:
@@ -35,7 +36,7 @@ func TestFlappingMasterWaits(t *testing.T) {
 		case 4:
 			s.crashes(master, func() {
 				s.cools()
-				_, err := l.leader().admin.FailoverMaster(t.Context(), &sentinelv1.FailoverMasterRequest{Name: s.name})
+				_, err := l.leader().Admin.FailoverMaster(t.Context(), &sentinelv1.FailoverMasterRequest{Name: s.Name})
 				l.must(err)
 			})
 		default:
@@ -68,7 +69,7 @@ func (s *group) cools() {
 	s.t.Helper()
 	s.odown()
 	s.eventually("the cooldown is reported", soon, func(ctx context.Context) error {
-		x, err := s.leader().admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.name})
+		x, err := s.leader().Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.Name})
 		if err != nil {
 			return err
 		}
@@ -99,12 +100,10 @@ func TestNodesDoubtThemselves(t *testing.T) {
 		defer s.remove()
 		groups = append(groups, s)
 	}
-	each(groups, func(s *group) {
-		each(s.servers, func(v *server) { l.must(v.Freeze()) })
-	})
+	l.must(lab.Each(groups, func(s *group) error { return lab.Each(s.Servers, (*server).Freeze) }))
 	for _, s := range groups {
 		s.eventually("the doubt is reported", soon, func(ctx context.Context) error {
-			x, err := s.leader().admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.name})
+			x, err := s.leader().Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.Name})
 			if err != nil {
 				return err
 			}
@@ -116,14 +115,14 @@ func TestNodesDoubtThemselves(t *testing.T) {
 	}
 	l.last(4 * downAfter)
 	for _, s := range groups {
-		if n := count(l.events(s.name), "+sdown"); n > 0 {
-			t.Errorf("%s was reported down %d times; want none", s.name, n)
+		if n := count(l.events(s.Name), "+sdown"); n > 0 {
+			t.Errorf("%s was reported down %d times; want none", s.Name, n)
 		}
 	}
 	one := groups[3]
-	l.must(one.servers[1].Thaw())
-	if to := one.switched(one.servers[0]); to != one.servers[1] {
-		t.Errorf("%s is the master; want %s", to.Name(), one.servers[1].Name())
+	l.must(one.Servers[1].Thaw())
+	if to := one.switched(one.Servers[0]); to != one.Servers[1] {
+		t.Errorf("%s is the master; want %s", to.Name(), one.Servers[1].Name())
 	}
 	for _, s := range groups {
 		if s != one {

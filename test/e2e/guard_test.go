@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -34,10 +33,10 @@ func TestEmptyRestart(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			l := newLab(t)
 			s := l.newGroup("guard", groupOptions{config: c.config, downAfter: 30 * time.Second})
-			master := s.servers[0]
+			master := s.Servers[0]
 			s.fill(master)
 			for round := range rounds(t, 2) {
-				dir, err := master.client.ConfigGet(t.Context(), "dir").Result()
+				dir, err := master.Client.ConfigGet(t.Context(), "dir").Result()
 				l.must(err)
 				l.must(master.Kill())
 				if err := os.Remove(filepath.Join(dir["dir"], "dump.rdb")); err != nil && !errors.Is(err, fs.ErrNotExist) { // a replica's copy leaves one
@@ -47,11 +46,11 @@ func TestEmptyRestart(t *testing.T) {
 				l.must(master.Restart(t.Context()))
 				to := s.switched(master)
 				t.Logf("round %d: %s took over %v after the restart began", round, to.Name(), time.Since(began))
-				l.must(to.holds(t.Context()))
+				l.must(holds(t.Context(), to))
 				s.settled(to)
 				l.eventually("all have the keys again", soon, func(ctx context.Context) error {
-					for _, v := range s.servers {
-						if err := v.holds(ctx); err != nil {
+					for _, v := range s.Servers {
+						if err := holds(ctx, v); err != nil {
 							return fmt.Errorf("round %d: %w", round, err)
 						}
 					}
@@ -68,13 +67,13 @@ func TestEmptyRestartBesideASilentReplica(t *testing.T) {
 	l := newLab(t)
 	for name, silence := range map[string]func(*server) error{"dies": (*server).Kill, "hangs": (*server).Freeze} {
 		s := l.newGroup(name, groupOptions{config: usualCopies, downAfter: 30 * time.Second})
-		master := s.servers[0]
+		master := s.Servers[0]
 		s.fill(master)
 		s.known(master)
-		l.must(silence(s.servers[1]))
+		l.must(silence(s.Servers[1]))
 		l.must(master.Kill())
 		s.restartsEmpty(master)
-		l.must(s.switched(master).holds(t.Context()))
+		l.must(holds(t.Context(), s.switched(master)))
 	}
 }
 
@@ -85,37 +84,37 @@ func TestEmptyRestartOfOneLargeKey(t *testing.T) {
 	var groups []*group
 	for _, aof := range []string{"no", "yes"} {
 		s := l.newGroup("aof-"+aof, groupOptions{replicas: 1, config: append([]string{"appendonly " + aof}, usualCopies...), downAfter: 30 * time.Second})
-		l.must(s.servers[0].client.SetRange(t.Context(), "key", large-1, "x").Err())
+		l.must(s.Servers[0].Client.SetRange(t.Context(), "key", large-1, "x").Err())
 		l.eventually("the replica has the value", soon, func(ctx context.Context) error {
-			if n, err := s.servers[1].client.StrLen(ctx, "key").Result(); err != nil || n != large {
+			if n, err := s.Servers[1].Client.StrLen(ctx, "key").Result(); err != nil || n != large {
 				return fmt.Errorf("%d bytes, %w", n, err)
 			}
 			return nil
 		})
-		s.known(s.servers[0])
-		l.must(s.servers[0].client.ConfigSet(t.Context(), "repl-diskless-sync-delay", "60").Err()) // the nodes are frozen for a part of it
-		l.must(s.servers[0].client.ConfigRewrite(t.Context()).Err())
+		s.known(s.Servers[0])
+		l.must(s.Servers[0].Client.ConfigSet(t.Context(), "repl-diskless-sync-delay", "60").Err()) // the nodes are frozen for a part of it
+		l.must(s.Servers[0].Client.ConfigRewrite(t.Context()).Err())
 		groups = append(groups, s)
 	}
-	for _, n := range l.nodes {
+	for _, n := range l.Nodes {
 		l.must(n.Freeze())
 	}
 	for _, s := range groups {
-		master := s.servers[0]
+		master := s.Servers[0]
 		l.must(master.Kill())
 		for _, name := range []string{"appendonly.aof", "appendonlydir"} {
 			l.must(os.RemoveAll(filepath.Join(master.Dir(), name)))
 		}
 		s.restartsEmpty(master)
-		l.must(l.client(master.at, "").Set(t.Context(), "key", "anew", 0).Err())
+		l.must(l.client(master.At, "").Set(t.Context(), "key", "anew", 0).Err())
 	}
-	for _, n := range l.nodes {
+	for _, n := range l.Nodes {
 		l.must(n.Thaw())
 	}
 	for _, s := range groups {
-		s.settled(s.servers[1])
-		if got := s.servers[1].client.StrLen(t.Context(), "key").Val(); got != large {
-			t.Errorf("%s: got %d bytes, want the value from before the restart", s.name, got)
+		s.settled(s.Servers[1])
+		if got := s.Servers[1].Client.StrLen(t.Context(), "key").Val(); got != large {
+			t.Errorf("%s: got %d bytes, want the value from before the restart", s.Name, got)
 		}
 	}
 }
@@ -124,11 +123,11 @@ func TestEmptyRestartOfOneLargeKey(t *testing.T) {
 func TestRestartWithTheLastDump(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("dump", groupOptions{config: usualCopies, downAfter: 30 * time.Second})
-	master := s.servers[0]
+	master := s.Servers[0]
 	s.fill(master)
 	for round := range rounds(t, 2) {
 		s.save(master)
-		pipe := master.client.Pipeline()
+		pipe := master.Client.Pipeline()
 		pipe.Set(t.Context(), "kept-0", round+1, 0)
 		pipe.Do(t.Context(), "WAIT", 2, 0)
 		_, err := pipe.Exec(t.Context())
@@ -137,7 +136,7 @@ func TestRestartWithTheLastDump(t *testing.T) {
 		l.must(master.Restart(t.Context()))
 		master = s.switched(master)
 		s.settled(master)
-		if got, err := master.client.Get(t.Context(), "kept-0").Int(); err != nil || got != round+1 {
+		if got, err := master.Client.Get(t.Context(), "kept-0").Int(); err != nil || got != round+1 {
 			t.Fatalf("round %d: got %d, %v; want what was written after the dump", round, got, err)
 		}
 	}
@@ -147,29 +146,30 @@ func TestRestartWithTheLastDump(t *testing.T) {
 func TestRestartWithAnOldFile(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("old", groupOptions{config: usualCopies, downAfter: 30 * time.Second})
-	master, other := s.servers[0], s.servers[1]
-	l.must(master.client.Set(t.Context(), "early", 1, 0).Err())
+	master, other := s.Servers[0], s.Servers[1]
+	l.must(master.Client.Set(t.Context(), "early", 1, 0).Err())
 	s.save(master)
 	for _, to := range []*server{other, master} {
-		l.ctl(l.nodes[0], 0, "switchover", s.name, "--to", to.at)
+		l.ctl(l.Nodes[0], 0, "switchover", s.Name, "--to", to.At)
 		s.settled(to)
 	}
 	s.fill(master)
 	l.must(master.Kill())
 	l.must(master.Restart(t.Context()))
 	to := s.switched(master)
-	l.must(to.holds(t.Context()))
+	l.must(holds(t.Context(), to))
 	s.settled(to)
-	l.eventually("the master of before has the keys again", soon, master.holds)
+	l.eventually("the master of before has the keys again", soon, func(ctx context.Context) error { return holds(ctx, master) })
 }
 
 // TestCrashCountsAtOnce: with crash-after-milliseconds a master whose process is gone is replaced long before down-after. One that is restarted within that
 // time, or hangs, keeps its place.
 func TestCrashCountsAtOnce(t *testing.T) {
+	alone(t)
 	l := newLab(t)
 	s := l.newGroup("crash", groupOptions{downAfter: 30 * time.Second})
 	s.crashAfter(200)
-	master := s.servers[0]
+	master := s.Servers[0]
 	for round := range rounds(t, 3) {
 		l.must(master.Freeze())
 		time.Sleep(3 * time.Second) // a hang is shorter than down-after
@@ -194,8 +194,8 @@ func TestCrashCountsByDefault(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("usual", groupOptions{replicas: 1, downAfter: 30 * time.Second, usualCrashAfter: true})
 	began := time.Now()
-	l.must(s.servers[0].Kill())
-	s.switched(s.servers[0])
+	l.must(s.Servers[0].Kill())
+	s.switched(s.Servers[0])
 	took := time.Since(began)
 	t.Logf("replaced %v after the kill", took)
 	if took < 2*time.Second || took > 10*time.Second {
@@ -208,16 +208,16 @@ func TestLeaderDiesInAQuickFailover(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("quick", groupOptions{downAfter: 20 * time.Second})
 	s.crashAfter(200)
-	master := s.servers[0]
-	s.arm(l.nodes[0], string(executor.AfterPromote))
+	master := s.Servers[0]
+	s.arm(l.Nodes[0], string(executor.AfterPromote))
 	began := time.Now()
 	l.must(master.Kill())
-	l.dies(l.nodes[0])
+	l.dies(l.Nodes[0])
 	to := s.switched(master)
 	if took := time.Since(began); took > 10*time.Second {
 		t.Errorf("switched after %v, want far less than down-after", took)
 	}
-	s.disarm(l.nodes[0])
+	s.disarm(l.Nodes[0])
 	l.must(master.Restart(t.Context()))
 	s.settled(to)
 }
@@ -232,49 +232,24 @@ func (s *group) crashAfter(ms int64) {
 func (s *group) set(path string, o *sentinelv1.MasterOptions) {
 	s.t.Helper()
 	s.eventually("the option is set", soon, func(ctx context.Context) error {
-		_, err := s.nodes[0].admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{
-			Name: s.name, Options: o, UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{path}},
+		_, err := s.Nodes[0].Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{
+			Name: s.Name, Options: o, UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{path}},
 		})
 		return err
 	})
-}
-
-// turns has so many parallel tests run at a time: those that call what it returns.
-func turns(n int) func(*testing.T) {
-	running := make(chan struct{}, n)
-	return func(t *testing.T) {
-		t.Helper()
-		t.Parallel()
-		running <- struct{}{}
-		t.Cleanup(func() { <-running })
-	}
-}
-
-// rounds is E2E_ROUNDS, or the given number.
-func rounds(t *testing.T, usual int) int {
-	t.Helper()
-	text := os.Getenv("E2E_ROUNDS")
-	if text == "" {
-		return usual
-	}
-	n, err := strconv.Atoi(text)
-	if err != nil {
-		t.Fatalf("E2E_ROUNDS: %v", err)
-	}
-	return n
 }
 
 // TestHistoryTellsOfARestart: without restart-guard the replicas copy a master that is back empty. No failover tells of that loss, and history does.
 func TestHistoryTellsOfARestart(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("unguarded", groupOptions{replicas: 1, downAfter: 30 * time.Second})
-	l.ctl(l.nodes[0], 0, "set", s.name, "restart-guard=no")
-	master := s.servers[0]
+	l.ctl(l.Nodes[0], 0, "set", s.Name, "restart-guard=no")
+	master := s.Servers[0]
 	s.fill(master)
 	l.must(master.Kill())
 	s.restartsEmpty(master)
 	l.eventually("history names the restart", soon, func(context.Context) error {
-		if got := l.ctl(l.nodes[1], 0, "history", s.name); !strings.Contains(got, "master unguarded at "+master.at+" was restarted and stayed the master") {
+		if got := l.ctl(l.Nodes[1], 0, "history", s.Name); !strings.Contains(got, "master unguarded at "+master.At+" was restarted and stayed the master") {
 			return fmt.Errorf("it says %q", got)
 		}
 		return nil

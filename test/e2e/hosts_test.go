@@ -12,11 +12,12 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/test/network"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // newHosts is [newLab] with each node on a host with a network of its own, and with further hosts for Redis. The test itself reaches all of them, whatever
 // is cut. It runs by [enclose].
-func newHosts(t *testing.T, further int) (l *lab, net *network.Network, nodes, hosts []string) {
+func newHosts(t *testing.T, further int) (l *testLab, net *network.Network, nodes, hosts []string) {
 	t.Helper()
 	net, err := network.New()
 	if err != nil {
@@ -39,12 +40,8 @@ func newHosts(t *testing.T, further int) (l *lab, net *network.Network, nodes, h
 // enclose runs a test by itself in namespaces of its own, where it can make hosts and break their networks.
 func enclose(t *testing.T) {
 	t.Helper()
-	t.Parallel()
-	slots <- struct{}{}
-	defer func() { <-slots }()
-	if programs.lacking != nil {
-		t.Skipf("%v; make test brings one", programs.lacking)
-	}
+	tier.Extended(t)
+	schedule(t)
 	for _, name := range []string{"ip", "nft", "nsenter"} {
 		if _, err := exec.LookPath(name); err != nil {
 			t.Skipf("hosts with a network of their own need %s: %v", name, err)
@@ -55,7 +52,7 @@ func enclose(t *testing.T) {
 	}
 	var out bytes.Buffer
 	code, err := network.Enclose(t.Context(), &out, &out, []string{"-test.run=^" + t.Name() + "$", "-test.v", "-test.timeout=0"},
-		enclosed+"="+filepath.Dir(programs.node))
+		enclosed+"="+paths.node+string(os.PathListSeparator)+paths.ctl)
 	t.Logf("in namespaces of its own:\n%s", &out)
 	switch {
 	case errors.Is(err, os.ErrPermission):

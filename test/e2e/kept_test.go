@@ -21,7 +21,7 @@ func TestKeptBackups(t *testing.T) {
 		path, err := filepath.Abs(file)
 		l.must(err)
 		l.eventually("the level of backups, and a leader", soon, func(context.Context) error {
-			code, out, errs := execute(t, programs.ctl, "restore", path, "--replace", "--yes", "--endpoints="+l.nodes[0].GRPCAddr())
+			code, out, errs := execute(t, paths.ctl, "restore", path, "--replace", "--yes", "--endpoints="+l.Nodes[0].GRPCAddr())
 			if code != 0 {
 				return errors.New(errs)
 			}
@@ -33,10 +33,10 @@ func TestKeptBackups(t *testing.T) {
 			}
 			return nil
 		})
-		if code, _, errs := execute(t, programs.ctl, "user", "remove", "ada", "--endpoints="+l.nodes[0].GRPCAddr()); code != 0 && filepath.Base(file) >= "v0.6" { // the next one has her, too
+		if code, _, errs := execute(t, paths.ctl, "user", "remove", "ada", "--endpoints="+l.Nodes[0].GRPCAddr()); code != 0 && filepath.Base(file) >= "v0.6" { // the next one has her, too
 			t.Fatalf("user ada is not removed: %s", errs)
 		}
-		r, err := l.nodes[0].masters.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{Name: "mymaster"})
+		r, err := l.Nodes[0].Masters.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{Name: "mymaster"})
 		if m := r.GetMaster(); err != nil || m.GetAddress().GetPort() != 36002 || len(m.GetInstances()) != 2 || m.GetPause() == nil {
 			t.Errorf("%s: got %v, %v; want a paused master at port 36002 with one replica, and no error", file, m, err)
 		}

@@ -3,11 +3,10 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"strings"
-	"sync"
 	"testing"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
 // TestLossIsTold: what history says was lost is to the byte what the new master lacks where the old master's process
@@ -16,7 +15,7 @@ func TestLossIsTold(t *testing.T) {
 	l := newLab(t)
 	turn := turns(2)
 	for n := range rounds(t, 2) {
-		for name, round := range map[string]func(*lab, string){"cut-off": (*lab).cutOff, "crashed": (*lab).crashed} {
+		for name, round := range map[string]func(*testLab, string){"cut-off": (*testLab).cutOff, "crashed": (*testLab).crashed} {
 			name = fmt.Sprintf("%s-%d", name, n+1)
 			t.Run(name, func(t *testing.T) {
 				turn(t)
@@ -27,15 +26,15 @@ func TestLossIsTold(t *testing.T) {
 }
 
 // cutOff has a master go on alone with an application on its side of a partition, until another takes over.
-func (l *lab) cutOff(name string) {
+func (l *testLab) cutOff(name string) {
 	var p *proxy
 	s := l.newGroup(name, groupOptions{config: unpinged(), proxied: func(addr string) string {
 		p = newProxy(l.t, addr)
 		return p.addr()
 	}})
 	defer s.remove()
-	master := s.servers[0]
-	w := s.stray(master)
+	master := s.Servers[0]
+	w := s.writeTo(master, writer.Options{Prefix: "stray", Interval: busyInterval, ValueSize: len(value), StopOnError: true})
 	p.block(everyone)
 	to := s.switched(master)
 	p.block(nobody)
@@ -47,30 +46,30 @@ func (l *lab) cutOff(name string) {
 		}
 		return nil
 	})
-	w.end() // it has written until the old master was demoted
-	want := w.lacking(to)
+	w.Stop() // it has written until the old master was demoted
+	want := s.missingBytes(w, to)
 	if want == 0 {
 		l.t.Fatalf("%s lacks nothing: the partition did not take effect", to.Name())
 	}
 	l.t.Logf("history shows %d bytes; the new master lacks %d", recorded.GetLossBytes(), want)
 	// The last write may have been executed, and its client's connection closed by the demotion before the answer was sent.
-	if got := recorded.GetLossBytes(); got != want && got != want+int64(len(command(w.key(w.next)))) {
+	if got := recorded.GetLossBytes(); got != want && got != want+unanswered(w) {
 		l.t.Errorf("history says that %d bytes are lost; %s lacks %d: %v", recorded.GetLossBytes(), to.Name(), want, recorded)
 	}
 }
 
 // crashed kills a master under writes and has it come back.
-func (l *lab) crashed(name string) {
+func (l *testLab) crashed(name string) {
 	s := l.newGroup(name, groupOptions{config: unpinged()})
 	defer s.remove()
-	master := s.servers[0]
-	w := s.stray(master)
+	master := s.Servers[0]
+	w := s.writeTo(master, writer.Options{Prefix: "stray", Interval: busyInterval, ValueSize: len(value), StopOnError: true})
 	l.last(downAfter / 2)
 	l.must(master.Kill())
 	to := s.switched(master)
-	w.end()
+	w.Stop()
 	// The write that was under way may have been executed.
-	most := w.lacking(to) + int64(len(command(w.key(w.next))))
+	most := s.missingBytes(w, to) + unanswered(w)
 	l.must(master.Restart(l.t.Context()))
 	s.settled(to)
 	recorded := s.failovers()[0]
@@ -86,59 +85,22 @@ func (l *lab) crashed(name string) {
 // unpinged has the replication stream carry writes alone.
 func unpinged() []string { return []string{"repl-ping-replica-period 3600", "repl-timeout 3600"} }
 
-// stray is an application that writes to one server whoever is the master, until that server fails it.
-type stray struct {
-	*group
-	stop context.CancelFunc
-	work sync.WaitGroup
-	// next is the number of the first write that was not acknowledged.
-	next int
-}
-
-func (s *group) stray(to *server) *stray {
-	ctx, stop := context.WithCancel(context.Background())
-	w := &stray{group: s, stop: stop}
-	s.t.Cleanup(w.end)
-	w.work.Go(func() {
-		for ctx.Err() == nil {
-			// A write that has begun is waited for: it is there or it is not.
-			if to.client.Set(context.WithoutCancel(ctx), w.key(w.next), value, 0).Err() != nil {
-				return
-			}
-			w.next++
-		}
-	})
-	return w
-}
-
-// value makes a write about 1 KiB.
-var value = strings.Repeat("x", 1<<10)
-
-func (w *stray) key(n int) string { return fmt.Sprintf("stray-%d", n) }
-
-func (w *stray) end() {
-	w.stop()
-	w.work.Wait()
-}
-
-// lacking is how many bytes of the replication stream the acknowledged writes take that a server does not hold.
-func (w *stray) lacking(v *server) (bytes int64) {
-	w.t.Helper()
-	pipe := v.client.Pipeline()
-	for n := range w.next {
-		pipe.Exists(w.t.Context(), w.key(n))
-	}
-	there, err := pipe.Exec(w.t.Context())
-	w.must(err)
-	for n, cmd := range there {
-		if cmd.(interface{ Val() int64 }).Val() == 0 {
-			bytes += int64(len(command(w.key(n))))
-		}
+// missingBytes returns the size, in the replication stream, of the acknowledged writes that a server does not have.
+func (s *group) missingBytes(w *writer.Writer, v *server) (bytes int64) {
+	s.t.Helper()
+	missing, err := writer.Missing(s.t.Context(), v.Client, w.Acknowledged())
+	s.must(err)
+	for _, write := range missing {
+		bytes += write.Bytes()
 	}
 	return bytes
 }
 
-// command is a write as it is sent, and replicated.
-func command(key string) string {
-	return fmt.Sprintf("*3\r\n$3\r\nset\r\n$%d\r\n%s\r\n$%d\r\n%s\r\n", len(key), key, len(value), value)
+// unanswered returns the size of the write that failed, which the server may have executed all the same.
+func unanswered(w *writer.Writer) int64 {
+	n, first := w.Failures()
+	if n == 0 {
+		return 0
+	}
+	return first.Bytes()
 }

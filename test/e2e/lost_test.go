@@ -12,13 +12,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
 // TestLostWritesAreKept: what a master took alone on its side of a partition is in a file before it is demoted: exactly the writes that the new master lacks,
@@ -43,24 +43,24 @@ func TestLostWritesAreKept(t *testing.T) {
 }
 
 // keepsNothing has the option refused where one instance does not let its writes be read.
-func (l *lab) keepsNothing(name string) {
+func (l *testLab) keepsNothing(name string) {
 	s := l.newGroup(name, groupOptions{replicas: 1})
 	defer s.remove()
-	replica := s.servers[1]
-	l.must(replica.client.Do(l.t.Context(), "ACL", "SETUSER", "default", "-psync").Err())
+	replica := s.Servers[1]
+	l.must(replica.Client.Do(l.t.Context(), "ACL", "SETUSER", "default", "-psync").Err())
 	s.eventually("the option is refused", soon, func(ctx context.Context) error {
-		_, err := s.nodes[0].admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: name, Options: &sentinelv1.MasterOptions{KeepLostWrites: new(true)}})
+		_, err := s.Nodes[0].Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: name, Options: &sentinelv1.MasterOptions{KeepLostWrites: new(true)}})
 		if err == nil {
 			l.t.Fatal("it is not")
 		}
-		if !strings.Contains(err.Error(), replica.at) || !strings.Contains(err.Error(), "+psync") {
+		if !strings.Contains(err.Error(), replica.At) || !strings.Contains(err.Error(), "+psync") {
 			return err // the cluster may have to come to the feature level first
 		}
 		return nil
 	})
 }
 
-func (l *lab) keepsLost(name string, databases []int) {
+func (l *testLab) keepsLost(name string, databases []int) {
 	var p *proxy
 	s := l.newGroup(name, groupOptions{config: []string{"repl-backlog-size 64mb"}, proxied: func(addr string) string {
 		p = newProxy(l.t, addr)
@@ -68,10 +68,10 @@ func (l *lab) keepsLost(name string, databases []int) {
 	}})
 	defer s.remove()
 	s.set("keep_lost_writes", &sentinelv1.MasterOptions{KeepLostWrites: new(true)})
-	old := s.servers[0]
-	alone := s.writes(old, "old", databases)
+	old := s.Servers[0]
+	alone := s.newTransactionApp(old, "old", databases)
 	s.eventually("replicas have some of what it writes", soon, func(context.Context) error {
-		for _, replica := range s.servers[1:] {
+		for _, replica := range s.Servers[1:] {
 			if n := len(s.keys(replica)); n < 10 {
 				return fmt.Errorf("%s has %d keys", replica.Name(), n)
 			}
@@ -80,27 +80,27 @@ func (l *lab) keepsLost(name string, databases []int) {
 	})
 	p.block(everyone)
 	to := s.switched(old)
-	beside := s.writes(to, "new", databases)
+	beside := s.newTransactionApp(to, "new", databases)
 	l.last(downAfter / 4)
 	p.block(nobody)
-	alone.wait() // until the old master is demoted
+	alone.Wait() // until the old master is demoted
 	s.settled(to)
-	beside.end()
+	beside.Stop()
 
 	s.eventually("the old master has its own settings", soon, func(ctx context.Context) error { // by which it refused writes, before Redis 6.2
-		if has, err := old.client.ConfigGet(ctx, "min-replicas-to-write").Result(); err != nil || has["min-replicas-to-write"] != "0" {
+		if has, err := old.Client.ConfigGet(ctx, "min-replicas-to-write").Result(); err != nil || has["min-replicas-to-write"] != "0" {
 			return fmt.Errorf("%v, %w", has, err)
 		}
 		return nil
 	})
 	want, has := map[string]bool{}, s.keys(to)
-	for key := range alone.taken {
+	for key := range alone.keys() {
 		if !has[key] {
 			want[key] = true
 		}
 	}
-	if len(want) == 0 || len(want) == len(alone.taken) {
-		l.t.Fatalf("%s lacks %d of %d writes: the partition did not take effect", to.Name(), len(want), len(alone.taken))
+	if len(want) == 0 || len(want) == len(alone.keys()) {
+		l.t.Fatalf("%s lacks %d of %d writes: the partition did not take effect", to.Name(), len(want), len(alone.keys()))
 	}
 	told := s.failovers()[0].GetKeptWrites()
 	kept := regexp.MustCompile(`^(\d+) commands, (\d+) bytes, on n\d in (\S+)$`).FindStringSubmatch(told)
@@ -114,7 +114,7 @@ func (l *lab) keepsLost(name string, databases []int) {
 	if file, err := os.Stat(kept[3]); err != nil || fmt.Sprint(file.Size()) != kept[2] || file.Mode() != 0o600 {
 		l.t.Errorf("got %v, %v; want a file of %s bytes for its owner alone", file, err, kept[2])
 	}
-	if events := s.events(s.name); !strings.Contains(listed(events), told) {
+	if events := s.events(s.Name); !strings.Contains(listed(events), told) {
 		l.t.Errorf("no event says %q:%s", told, listed(events))
 	}
 	s.playsBack(kept[3], to, want)
@@ -122,7 +122,7 @@ func (l *lab) keepsLost(name string, databases []int) {
 
 // playsBack has sentinelctl bring the writes of a file to the master.
 func (s *group) playsBack(file string, master *server, want map[string]bool) {
-	n := s.nodes[0]
+	n := s.Nodes[0]
 	waits := func() bool {
 		return strings.Contains(s.ctl(n, 0, "lost-writes", "list", "--dir", filepath.Dir(filepath.Dir(file))), file)
 	}
@@ -163,18 +163,18 @@ func TestLateWritesAreKept(t *testing.T) {
 			return p.addr()
 		}})
 		s.set("keep_lost_writes", &sentinelv1.MasterOptions{KeepLostWrites: new(true)})
-		old, leader := s.servers[0], l.leader()
+		old, leader := s.Servers[0], l.leader()
 		var blind []func(net.Conn) bool
-		for _, node := range l.nodes {
+		for _, node := range l.Nodes {
 			if node != leader {
 				blind = append(blind, process(t, node.PID()))
 			}
 		}
-		alone := s.writes(old, "old", []int{0})
+		alone := s.newTransactionApp(old, "old", []int{0})
 		p.block(func(c net.Conn) bool { return blind[0](c) || blind[1](c) })
 		to := s.switched(old)
 		p.block(nobody)
-		alone.wait() // until it is demoted
+		alone.Wait() // until it is demoted
 		s.settled(to)
 		has, f := s.keys(to), s.failovers()[0]
 		kept := map[string]bool{}
@@ -185,13 +185,13 @@ func TestLateWritesAreKept(t *testing.T) {
 				t.Errorf("round %d: nothing is kept: %v", n, f)
 			}
 		}
-		for key := range alone.taken {
+		for key := range alone.keys() {
 			if has[key] == kept[key] {
 				t.Fatalf("round %d: key %q is on %s: %t; in the file: %t; history says %v", n, key, to.Name(), has[key], kept[key], f)
 			}
 		}
 		for key := range kept { // some that were not acknowledged any more
-			if has[key] || !strings.HasPrefix(key, "0 old-") {
+			if has[key] || !strings.HasPrefix(key, "0 old:") {
 				t.Errorf("round %d: key %q is in the file, and on %s: %t", n, key, to.Name(), has[key])
 			}
 		}
@@ -217,58 +217,10 @@ func differing(got, want map[string]bool) string {
 }
 
 // inDatabase is a client of one database.
-func (l *lab) inDatabase(addr string, db int) *redis.Client {
-	o := *l.client(addr, "").Options()
+func (l *testLab) inDatabase(addr string, db int) *redis.Client {
+	o := lab.Plain(addr)
 	o.DB = db
-	c := redis.NewClient(&o)
-	l.t.Cleanup(func() { _ = c.Close() })
-	return c
-}
-
-// application writes to databases of one server in turn, until that server fails it.
-type application struct {
-	stop context.CancelFunc
-	work sync.WaitGroup
-	// taken are the keys whose writes were acknowledged, as "database key".
-	taken map[string]bool
-}
-
-func (s *group) writes(to *server, prefix string, databases []int) *application {
-	ctx, stop := context.WithCancel(context.Background())
-	w := &application{stop: stop, taken: map[string]bool{}}
-	s.t.Cleanup(w.end)
-	clients := make([]*redis.Client, len(databases))
-	for i, db := range databases {
-		clients[i] = s.inDatabase(to.Addr(), db)
-	}
-	w.work.Go(func() {
-		for n := 0; ctx.Err() == nil; n++ {
-			c, db := clients[n%len(clients)], databases[n%len(clients)]
-			one, two := fmt.Sprintf("%s-%d", prefix, n), fmt.Sprintf("%s-%d-too", prefix, n)
-			// A write that has begun is waited for: it is there or it is not.
-			if _, err := c.TxPipelined(context.WithoutCancel(ctx), func(p redis.Pipeliner) error {
-				p.Set(context.WithoutCancel(ctx), one, value, 0)
-				if n%2 == 0 {
-					p.Set(context.WithoutCancel(ctx), two, value, 0)
-				}
-				return nil
-			}); err != nil {
-				return
-			}
-			w.taken[fmt.Sprint(db, " ", one)] = true
-			if n%2 == 0 {
-				w.taken[fmt.Sprint(db, " ", two)] = true
-			}
-		}
-	})
-	return w
-}
-
-func (w *application) wait() { w.work.Wait() }
-
-func (w *application) end() {
-	w.stop()
-	w.work.Wait()
+	return l.stage.Connect(o)
 }
 
 // keys are all of a server, as "database key".
@@ -288,7 +240,7 @@ func (s *group) keys(v *server) map[string]bool {
 // played are the keys that an empty server has after a file was played to it as people do.
 func (s *group) played(file string) map[string]bool {
 	s.t.Helper()
-	r, err := s.stage.Redis(harness.RedisOptions{Name: s.name + "-played"})
+	r, err := s.stage.Redis(harness.RedisOptions{Name: s.Name + "-played"})
 	s.must(err)
 	s.must(r.Start(s.t.Context()))
 	in, err := os.Open(file)

@@ -4,75 +4,48 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
-	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
+
 	"github.com/raftsentinel/raftsentinel/test/network"
+	"github.com/raftsentinel/raftsentinel/test/programs"
 )
 
-// programs are built once for all tests.
-var programs struct {
+// paths has the programs under test.
+var paths struct {
 	node string // sentineld, with failpoints
 	ctl  string // sentinelctl
-	// lacking is why there is no Redis server; nil where there is one.
-	lacking error
 }
 
-func TestMain(m *testing.M) { os.Exit(run(m)) }
-
-// enclosed names to a test that runs in namespaces of its own the folder of the programs.
+// enclosed is set for a test that runs in namespaces of its own. Its value is the list of the two paths.
 const enclosed = "E2E_ENCLOSED"
 
-func run(m *testing.M) int {
-	if dir := os.Getenv(enclosed); dir != "" {
-		if err := network.SettleIn(); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1
-		}
-		programs.node, programs.ctl = filepath.Join(dir, "sentineld"), filepath.Join(dir, "sentinelctl")
-		return m.Run()
-	}
-	dir, err := os.MkdirTemp("", "sentineld-e2e-")
-	if err != nil {
+func TestMain(m *testing.M) {
+	if err := prepare(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
-		return 1
+		os.Exit(1)
 	}
-	defer func() { _ = os.RemoveAll(dir) }()
-	_, programs.lacking = harness.FindRedis(dir)
-	programs.node, programs.ctl = filepath.Join(dir, "sentineld"), filepath.Join(dir, "sentinelctl")
-	for _, args := range [][]string{
-		{"build", "-tags", "failpoints", "-o", programs.node, "../../cmd/sentineld"},
-		{"build", "-o", programs.ctl, "../../cmd/sentinelctl"},
-	} {
-		if os.Getenv("E2E_RACE") != "" {
-			args = append([]string{args[0], "-race"}, args[1:]...)
-		}
-		if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
-			fmt.Fprintf(os.Stderr, "go %v: %v\n%s", args, err, out)
-			return 1
-		}
-	}
-	// Tests wait most of the time; how many labs live at a time is bounded by slots. Testing's own bound must be above the number of all
-	// tests: while those that wait for a slot take it up, the parallel parts of one that has a slot could not begin.
-	flag.Parse()
-	if err := flag.Set("test.parallel", "256"); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return m.Run()
+	os.Exit(m.Run())
 }
 
-// newStage is for tests that need a Redis server.
-func newStage(t *testing.T) *harness.Harness {
-	t.Helper()
-	if programs.lacking != nil {
-		t.Skipf("%v; make test brings one", programs.lacking)
+func prepare() (err error) {
+	flag.Parse()
+	// The number of labs is limited by slots. The limit of package testing must exceed the number of tests: otherwise tests
+	// that wait for a slot would use it up, and the parallel subtests of a test that has a slot could not start.
+	if err := flag.Set("test.parallel", "256"); err != nil {
+		return err
 	}
-	s, err := harness.New("")
-	if err != nil {
-		t.Fatal(err)
+	redis.SetLogger(&logging.VoidLogger{}) // go-redis logs every failed dial to a server that a test has killed
+	if list := filepath.SplitList(os.Getenv(enclosed)); len(list) == 2 {
+		paths.node, paths.ctl = list[0], list[1]
+		return network.SettleIn()
 	}
-	return s
+	if paths.node, err = programs.Sentineld("failpoints"); err != nil {
+		return err
+	}
+	paths.ctl, err = programs.Sentinelctl()
+	return err
 }

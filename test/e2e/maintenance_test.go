@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
 // TestMaintenance: nothing is reported of a replica in maintenance, it is not promoted and not repointed, whoever leads; when
@@ -16,14 +17,14 @@ import (
 func TestMaintenance(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("aside", groupOptions{})
-	master, aside, other := s.servers[0], s.servers[1], s.servers[2]
+	master, aside, other := s.Servers[0], s.Servers[1], s.Servers[2]
 	l.eventually("maintenance begins", soon, func(ctx context.Context) error { // as soon as the cluster is at its level
-		_, err := l.follower().admin.StartMaintenance(ctx, &sentinelv1.StartMaintenanceRequest{Instance: address(aside.at), Reason: "new memory"})
+		_, err := l.follower().Admin.StartMaintenance(ctx, &sentinelv1.StartMaintenanceRequest{Instance: lab.Address(aside.At), Reason: "new memory"})
 		return err
 	})
 	l.must(aside.Kill())
 	s.eventually("every node sees that it is down", soon, func(ctx context.Context) error {
-		for _, n := range s.running() {
+		for _, n := range s.Cluster.Running() {
 			in, err := s.instance(ctx, n, aside)
 			if err != nil || !in.GetObservation().GetDown() {
 				return fmt.Errorf("%s: %v, %w", n.Name(), in, err)
@@ -35,19 +36,19 @@ func TestMaintenance(t *testing.T) {
 	l.must(old.Kill())
 	l.leader()
 	l.last(2 * downAfter)
-	for _, n := range s.running() {
+	for _, n := range s.Cluster.Running() {
 		in, err := s.instance(t.Context(), n, aside)
 		if err != nil || len(in.GetVotes()) > 0 || in.GetMaintenance().GetReason() != "new memory" {
 			t.Errorf("%s: got %v, %v; want no votes, and a maintenance for new memory", n.Name(), in, err)
 		}
 	}
-	if events := s.events(s.name); count(events, "+sdown") > 0 || count(events, "+maintenance") != 1 {
+	if events := s.events(s.Name); count(events, "+sdown") > 0 || count(events, "+maintenance") != 1 {
 		t.Errorf("it was reported:%s", listed(events))
 	}
 	l.must(old.Restart(t.Context()))
 	l.formed()
 	l.must(aside.Restart(t.Context()))
-	s.eventually("it follows as it was left", soon, func(ctx context.Context) error { return s.follow(ctx, master) })
+	s.eventually("it follows as it was left", soon, func(ctx context.Context) error { return s.Replicating(ctx, master) })
 
 	l.must(master.Kill())
 	if to := s.switched(master); to != other {
@@ -59,11 +60,11 @@ func TestMaintenance(t *testing.T) {
 		}
 		return nil
 	})
-	if role, err := aside.role(t.Context()); err != nil || !strings.HasPrefix(role, "slave "+master.at) {
-		t.Errorf("it was repointed: %q, %v; want no error and %v at its beginning", role, err, "slave "+master.at)
+	if role, err := aside.Role(t.Context()); err != nil || !strings.HasPrefix(role, "slave "+master.At) {
+		t.Errorf("it was repointed: %q, %v; want no error and %v at its beginning", role, err, "slave "+master.At)
 	}
 	l.must(master.Restart(t.Context()))
-	code, _, stderr := execute(t, programs.ctl, "--endpoints", l.follower().GRPCAddr(), "maintenance", "end", aside.at)
+	code, _, stderr := execute(t, paths.ctl, "--endpoints", l.follower().GRPCAddr(), "maintenance", "end", aside.At)
 	if code != 0 {
 		t.Fatalf("exit %d: %s; want exit code 0", code, stderr)
 	}
@@ -73,14 +74,12 @@ func TestMaintenance(t *testing.T) {
 
 // instance is one server of the group as a node knows it.
 func (s *group) instance(ctx context.Context, n *node, v *server) (*sentinelv1.Instance, error) {
-	m, err := s.local(ctx, n)
+	m, err := n.Master(ctx, s.Name)
 	if err != nil {
 		return nil, err
 	}
-	for _, in := range m.GetInstances() {
-		if text(in.GetAddress()) == v.at {
-			return in, nil
-		}
+	if in := v.In(m); in != nil {
+		return in, nil
 	}
 	return nil, fmt.Errorf("%s does not know %s", n.Name(), v.Name())
 }
@@ -92,28 +91,28 @@ func TestHostDrain(t *testing.T) {
 	const near, far = "127.0.0.1", "127.0.0.2"
 	var groups []*group
 	for i, hosts := range [][]string{{far, near, near}, {far, near, far, near}, {near, far, near}, {near, far}} {
-		s := &group{lab: l, name: fmt.Sprintf("drain%d", i)}
+		s := l.emptyGroup(fmt.Sprintf("drain%d", i))
 		for k, host := range hosts {
-			o := harness.RedisOptions{Name: fmt.Sprintf("%s-%d", s.name, k), Host: host}
+			o := harness.RedisOptions{Name: fmt.Sprintf("%s-%d", s.Name, k), Host: host}
 			if k > 0 {
-				o.ReplicaOf = s.servers[0].at
+				o.ReplicaOf = s.Servers[0].At
 			}
 			s.add(o)
 		}
-		l.eventually(s.name+" is in sync", soon, func(ctx context.Context) error {
-			return errors.Join(s.follow(ctx, s.servers[0]), s.servers[0].client.Set(ctx, "key", "value", 0).Err())
+		l.eventually(s.Name+" is in sync", soon, func(ctx context.Context) error {
+			return errors.Join(s.Replicating(ctx, s.Servers[0]), s.Servers[0].Client.Set(ctx, "key", "value", 0).Err())
 		})
-		s.monitor(l.nodes[0], groupOptions{})
+		s.monitor(l.Nodes[0], groupOptions{})
 		groups = append(groups, s)
 	}
 	for _, s := range groups {
-		s.settled(s.servers[0])
+		s.settled(s.Servers[0])
 	}
 	leader := l.leader()
 	asked := l.follower()
 	drain := []string{"--endpoints", asked.GRPCAddr(), "--timeout", "20s", "host", "drain", far, "--reason", "kernel"}
 	l.eventually("a dry run sees the last replica", soon, func(context.Context) error {
-		code, stdout, stderr := execute(t, programs.ctl, append(drain, "--dry-run")...)
+		code, stdout, stderr := execute(t, paths.ctl, append(drain, "--dry-run")...)
 		if code != 4 || strings.Count(stdout, "in maintenance") != 4 || strings.Count(stdout, "refused") != 1 {
 			return fmt.Errorf("exit %d: %s %s", code, stdout, stderr)
 		}
@@ -123,14 +122,14 @@ func TestHostDrain(t *testing.T) {
 	go func() {
 		// As soon as anything is drained.
 		for ctx := t.Context(); ; {
-			m, err := groups[0].local(ctx, asked)
+			m, err := asked.Master(ctx, groups[0].Name)
 			if err == nil && m.GetFailover() != nil || m.GetEpoch() > 0 || ctx.Err() != nil {
 				dead <- leader.Kill()
 				return
 			}
 		}
 	}()
-	code, stdout, stderr := execute(t, programs.ctl, drain...)
+	code, stdout, stderr := execute(t, paths.ctl, drain...)
 	if code != 4 || strings.Count(stdout, "in maintenance") != 4 || strings.Count(stdout, "refused") != 1 {
 		t.Fatalf("exit %d: %s %s", code, stdout, stderr)
 	}
@@ -138,27 +137,27 @@ func TestHostDrain(t *testing.T) {
 	l.must(leader.Restart(t.Context()))
 	l.formed()
 	for i, s := range groups {
-		r, err := asked.masters.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{Name: s.name})
+		r, err := asked.Masters.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{Name: s.Name})
 		if err != nil || r.GetMaster().GetAddress().GetHost() != near {
-			t.Fatalf("%s: got %v, %v; want the master on %s", s.name, r, err, near)
+			t.Fatalf("%s: got %v, %v; want the master on %s", s.Name, r, err, near)
 		}
 		for _, in := range r.GetMaster().GetInstances() {
 			drained := in.GetAddress().GetHost() == far && i != 3
 			if p := in.GetMaintenance(); (p != nil) != drained || drained && p.GetReason() != "kernel" {
-				t.Errorf("%s: got %v; want a maintenance for the kernel: %t", s.name, in, drained)
+				t.Errorf("%s: got %v; want a maintenance for the kernel: %t", s.Name, in, drained)
 			}
 		}
 	}
-	code, _, stderr = execute(t, programs.ctl, "--endpoints", asked.GRPCAddr(), "host", "undrain", far, "--wait", "--max-wait", "30s")
+	code, _, stderr = execute(t, paths.ctl, "--endpoints", asked.GRPCAddr(), "host", "undrain", far, "--wait", "--max-wait", "30s")
 	if code != 0 {
 		t.Fatalf("exit %d: %s; want exit code 0", code, stderr)
 	}
 	for i, s := range groups {
 		if i < 2 {
 			s.switches(1)
-			s.settled(s.switched(s.servers[0]))
+			s.settled(s.switched(s.Servers[0]))
 		} else {
-			s.settled(s.servers[0])
+			s.settled(s.Servers[0])
 			s.quiet()
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,9 +16,9 @@ import (
 )
 
 // ctl runs sentinelctl against a node, and wants its exit code.
-func (l *lab) ctl(n *node, want int, args ...string) (output string) {
+func (l *testLab) ctl(n *node, want int, args ...string) (output string) {
 	l.t.Helper()
-	code, stdout, stderr := execute(l.t, programs.ctl, append([]string{"--endpoints", n.GRPCAddr()}, args...)...)
+	code, stdout, stderr := execute(l.t, paths.ctl, append([]string{"--endpoints", n.GRPCAddr()}, args...)...)
 	if code != want {
 		l.t.Fatalf("sentinelctl %v: exit %d, want %d\n%s%s", args, code, want, stdout, stderr)
 	}
@@ -27,18 +26,18 @@ func (l *lab) ctl(n *node, want int, args ...string) (output string) {
 }
 
 // wipe empties the dir of a node that does not run.
-func (l *lab) wipe(n *node) {
+func (l *testLab) wipe(n *node) {
 	l.t.Helper()
-	data := filepath.Join(n.Dir(), "data")
+	data := dataDir(n)
 	l.must(os.RemoveAll(data))
 	l.must(os.Mkdir(data, 0o700))
 }
 
 // votes waits until a node is a registered voter, by another Raft id than the one given.
-func (l *lab) votes(n *node, but string) {
+func (l *testLab) votes(n *node, but string) {
 	l.t.Helper()
 	l.eventually(n.Name()+" votes", soon, func(ctx context.Context) error {
-		r, err := n.cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{})
+		r, err := n.Cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{})
 		if err != nil {
 			return err
 		}
@@ -51,9 +50,9 @@ func (l *lab) votes(n *node, but string) {
 	})
 }
 
-func (l *lab) raftID(n *node) string {
+func (l *testLab) raftID(n *node) string {
 	l.t.Helper()
-	s, err := n.cluster.GetStatus(l.t.Context(), &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+	s, err := n.Cluster.GetStatus(l.t.Context(), &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	l.must(err)
 	return s.GetRaftId()
 }
@@ -65,7 +64,7 @@ func TestDrainedNode(t *testing.T) {
 	s := l.newGroup("drained", groupOptions{})
 	first := l.leader()
 	l.eventually("level 4", soon, func(ctx context.Context) error {
-		r, err := first.cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
+		r, err := first.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 		if err != nil || r.GetFeatureLevel() < 4 {
 			return fmt.Errorf("level %d, %w", r.GetFeatureLevel(), err)
 		}
@@ -96,9 +95,9 @@ func TestDrainedNode(t *testing.T) {
 	if out := l.ctl(first, 4, "node", "drain", third.Name()); !strings.Contains(out, "no voter beside") {
 		t.Errorf("drain of the last one: %q; want \"no voter beside\" in it", out)
 	}
-	l.must(s.servers[0].Kill())
-	to := s.switched(s.servers[0])
-	l.must(s.servers[0].Restart(t.Context()))
+	l.must(s.Servers[0].Kill())
+	to := s.switched(s.Servers[0])
+	l.must(s.Servers[0].Restart(t.Context()))
 	l.must(second.Restart(t.Context()))
 	l.formed()
 	s.settled(to)
@@ -119,7 +118,7 @@ func TestReplacedNode(t *testing.T) {
 	l.wipe(n)
 	l.must(n.Start(t.Context()))
 	l.eventually("it says why it waits", soon, func(ctx context.Context) error {
-		r, err := n.cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
+		r, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 		want := fmt.Sprintf("the member %s (%s) was heard lately", n.Name(), former)
 		if err != nil || !strings.Contains(strings.Join(r.GetProblems(), "; "), want) {
 			return fmt.Errorf("problems %q, want %q, %w", r.GetProblems(), want, err)
@@ -128,31 +127,31 @@ func TestReplacedNode(t *testing.T) {
 	})
 	l.votes(n, former)
 	l.formed()
-	s.settled(s.servers[0])
+	s.settled(s.Servers[0])
 
 	former = l.raftID(n)
 	l.ctl(l.leader(), 0, "node", "remove", n.Name(), "--yes")
 	l.refuses(n, s)
 	l.must(n.Restart(t.Context()))
 	l.refuses(n, s)
-	others := slices.DeleteFunc(slices.Clone(l.nodes), func(o *node) bool { return o == n })
-	if out := l.ctl(others[0], 4, "node", "remove", others[1].Name(), "--yes"); !strings.Contains(out, s.name) {
-		t.Errorf("what would leave a quorum of 2 to one voter: %q; want %v in it", out, s.name)
+	others := slices.DeleteFunc(slices.Clone(l.Nodes), func(o *node) bool { return o == n })
+	if out := l.ctl(others[0], 4, "node", "remove", others[1].Name(), "--yes"); !strings.Contains(out, s.Name) {
+		t.Errorf("what would leave a quorum of 2 to one voter: %q; want %v in it", out, s.Name)
 	}
 	l.must(n.Stop())
 	l.wipe(n)
 	l.must(n.Start(t.Context()))
 	l.votes(n, former)
 	l.formed()
-	s.settled(s.servers[0])
+	s.settled(s.Servers[0])
 	s.quiet()
 }
 
 // refuses waits until a removed node knows that it is one, and holds it to that on every port.
-func (l *lab) refuses(n *node, s *group) {
+func (l *testLab) refuses(n *node, s *group) {
 	l.t.Helper()
 	l.eventually(n.Name()+" knows that it was removed", soon, func(ctx context.Context) error {
-		r, err := n.cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
+		r, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 		if err != nil || r.GetRole() != sentinelv1.NodeRole_NODE_ROLE_REMOVED {
 			return fmt.Errorf("it says that it is %v, %w", r.GetRole(), err)
 		}
@@ -161,15 +160,15 @@ func (l *lab) refuses(n *node, s *group) {
 	ctx, cancel := context.WithTimeout(l.t.Context(), callLimit)
 	defer cancel()
 	for _, c := range []sentinelv1.Consistency{sentinelv1.Consistency_CONSISTENCY_LOCAL, sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE} {
-		if r, err := n.masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: s.name, Consistency: c}); err == nil || !strings.Contains(err.Error(), "was removed") {
+		if r, err := n.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: s.Name, Consistency: c}); err == nil || !strings.Contains(err.Error(), "was removed") {
 			l.t.Errorf("gRPC, %v: %v, %v; want an error with \"was removed\"", c, r, err)
 		}
-		if r, err := n.cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{Consistency: c}); err == nil {
+		if r, err := n.Cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{Consistency: c}); err == nil {
 			l.t.Errorf("nodes, %v: %v; want an error", c, r)
 		}
 	}
 	client := l.client(n.Addr(), "")
-	for _, command := range [][]any{{"SENTINEL", "GET-MASTER-ADDR-BY-NAME", s.name}, {"SENTINEL", "MASTERS"}, {"SENTINEL", "REPLICAS", s.name}} {
+	for _, command := range [][]any{{"SENTINEL", "GET-MASTER-ADDR-BY-NAME", s.Name}, {"SENTINEL", "MASTERS"}, {"SENTINEL", "REPLICAS", s.Name}} {
 		if r, err := client.Do(ctx, command...).Result(); err == nil {
 			l.t.Errorf("%v: got %v; want an error", command, r)
 		}
@@ -177,7 +176,7 @@ func (l *lab) refuses(n *node, s *group) {
 	_, port, _ := strings.Cut(n.Addr(), ":")
 	sentinel, err := strconv.Atoi(port)
 	l.must(err)
-	for _, path := range []string{"/v1/masters/" + s.name, "/v1/masters/" + s.name + "/is-master?addr=" + s.servers[0].at, "/readyz"} {
+	for _, path := range []string{"/v1/masters/" + s.Name, "/v1/masters/" + s.Name + "/is-master?addr=" + s.Servers[0].At, "/readyz"} {
 		code, err := status(ctx, fmt.Sprintf("http://127.0.0.1:%d%s", sentinel+300, path))
 		if err != nil || code != http.StatusServiceUnavailable {
 			l.t.Errorf("%s: got %d, %v; want %d and no error", path, code, err, http.StatusServiceUnavailable)

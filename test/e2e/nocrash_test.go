@@ -17,6 +17,7 @@ import (
 // TestNoCrash: with crash-after-milliseconds a master keeps its place as long as its process is there, or is back in time, whatever happens to hosts and
 // networks for less than down-after. One node's verdict would be enough here. With E2E_USUAL_CRASH_AFTER=1 the masters keep the option's default.
 func TestNoCrash(t *testing.T) {
+	alone(t)
 	if os.Getenv(enclosed) == "" {
 		enclose(t)
 		return
@@ -34,13 +35,13 @@ func TestNoCrash(t *testing.T) {
 		groups = append(groups, s)
 	}
 	var asked []*redis.Client
-	for _, n := range l.nodes {
+	for _, n := range l.Nodes {
 		asked = append(asked, l.client(n.Addr(), ""))
 	}
 	all := func(do func(master *server) error) error {
 		var errs []error
 		for _, s := range groups {
-			errs = append(errs, do(s.servers[0]))
+			errs = append(errs, do(s.Servers[0]))
 		}
 		return errors.Join(errs...)
 	}
@@ -89,7 +90,7 @@ func TestNoCrash(t *testing.T) {
 		if !t.Run(harm.name, func(t *testing.T) {
 			l := l.in(t)
 			for _, s := range groups {
-				s.lab = l
+				s.testLab = l
 				if !usual {
 					s.crashAfter(harm.crashAfter)
 				}
@@ -101,7 +102,7 @@ func TestNoCrash(t *testing.T) {
 				l.must(harm.end(round))
 				over := time.Now()
 				for _, s := range groups {
-					s.settled(s.servers[0])
+					s.settled(s.Servers[0])
 					s.heard(asked, over)
 				}
 				done += masters
@@ -116,13 +117,13 @@ func TestNoCrash(t *testing.T) {
 	}
 	t.Run("a crash", func(t *testing.T) {
 		s := groups[0]
-		s.lab = l.in(t)
+		s.testLab = l.in(t)
 		if !usual {
 			s.crashAfter(100)
 		}
 		began := time.Now()
-		s.must(s.servers[0].Kill())
-		s.switched(s.servers[0])
+		s.must(s.Servers[0].Kill())
+		s.switched(s.Servers[0])
 		t.Logf("replaced %v after the kill", time.Since(began))
 	})
 }
@@ -130,9 +131,9 @@ func TestNoCrash(t *testing.T) {
 // heard waits until the master has answered every node since a moment: harm after harm, without a pause, is one that lasts.
 func (s *group) heard(nodes []*redis.Client, since time.Time) {
 	s.t.Helper()
-	s.eventually(s.name+" answers every node", soon, func(ctx context.Context) error {
+	s.eventually(s.Name+" answers every node", soon, func(ctx context.Context) error {
 		for _, n := range nodes {
-			m := redis.NewMapStringStringCmd(ctx, "SENTINEL", "MASTER", s.name)
+			m := redis.NewMapStringStringCmd(ctx, "SENTINEL", "MASTER", s.Name)
 			if err := n.Process(ctx, m); err != nil {
 				return err
 			}

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"strconv"
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
 // TestFrozenNodes: nodes that were stopped for a while do not take their own absence for the master's. E2E_ROUNDS sets how
@@ -17,27 +17,15 @@ import (
 func TestFrozenNodes(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("steady", groupOptions{})
-	rounds := 2
-	if n, err := strconv.Atoi(os.Getenv("E2E_ROUNDS")); err == nil {
-		rounds = n
-	}
-	for i := range rounds * len(l.nodes) {
-		frozen := l.nodes[:i%len(l.nodes)+1]
-		each(frozen, func(n *node) {
-			if err := n.Freeze(); err != nil {
-				t.Error(err)
-			}
-		})
+	for i := range rounds(t, 1) * len(l.Nodes) {
+		frozen := l.Nodes[:i%len(l.Nodes)+1]
+		l.must(lab.Each(frozen, (*node).Freeze))
 		l.last(3 * downAfter)
-		each(frozen, func(n *node) {
-			if err := n.Thaw(); err != nil {
-				t.Error(err)
-			}
-		})
+		l.must(lab.Each(frozen, (*node).Thaw))
 		l.formed()
 		l.last(downAfter)
 	}
-	s.settled(s.servers[0])
+	s.settled(s.Servers[0])
 	s.quiet()
 }
 
@@ -52,7 +40,7 @@ func TestOneNodeIsCutOff(t *testing.T) {
 	lonely := l.follower()
 	p.block(process(t, lonely.PID()))
 	l.eventually("its +sdown", soon, func(ctx context.Context) error {
-		m, err := s.local(ctx, lonely)
+		m, err := lonely.Master(ctx, s.Name)
 		if err != nil || m.GetStatus() != sentinelv1.MasterStatus_MASTER_STATUS_SDOWN || m.GetDownVotes() != 1 {
 			return fmt.Errorf("%v with %d votes, %w", m.GetStatus(), m.GetDownVotes(), err)
 		}
@@ -60,11 +48,11 @@ func TestOneNodeIsCutOff(t *testing.T) {
 	})
 	l.last(3 * downAfter)
 	p.block(nobody)
-	s.settled(s.servers[0])
+	s.settled(s.Servers[0])
 	s.quiet()
-	for _, e := range s.events(s.name) {
-		if e.GetKind() == "+sdown" && (e.GetNodeId() != lonely.Name() || text(e.GetInstance()) != s.servers[0].at) {
-			t.Errorf("+sdown of %s by %s", text(e.GetInstance()), e.GetNodeId())
+	for _, e := range s.events(s.Name) {
+		if e.GetKind() == "+sdown" && (e.GetNodeId() != lonely.Name() || client.HostPort(e.GetInstance()) != s.Servers[0].At) {
+			t.Errorf("+sdown of %s by %s", client.HostPort(e.GetInstance()), e.GetNodeId())
 		}
 	}
 }
@@ -74,22 +62,22 @@ func TestOneNodeIsCutOff(t *testing.T) {
 func TestMajorityIsGone(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("frozen", groupOptions{})
-	survivor, others := l.nodes[0], l.nodes[1:]
+	survivor, others := l.Nodes[0], l.Nodes[1:]
 	for _, n := range others {
 		l.must(n.Kill())
 	}
-	before, err := survivor.masters.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{
-		Name: s.name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL,
+	before, err := survivor.Masters.GetMaster(t.Context(), &sentinelv1.GetMasterRequest{
+		Name: s.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL,
 	})
 	l.must(err)
-	master := s.servers[0]
+	master := s.Servers[0]
 	l.must(master.Kill())
 	l.last(3 * downAfter)
 	l.answers(survivor, s, master, before.GetRevision())
 	l.must(survivor.Restart(t.Context()))
 	l.answers(survivor, s, master, before.GetRevision())
-	for _, v := range s.servers[1:] {
-		if role, err := v.role(t.Context()); err != nil || role == "master" {
+	for _, v := range s.Servers[1:] {
+		if role, err := v.Role(t.Context()); err != nil || role == "master" {
 			t.Fatalf("%s says %q, %v", v.Name(), role, err)
 		}
 	}
@@ -103,18 +91,18 @@ func TestMajorityIsGone(t *testing.T) {
 }
 
 // answers waits until the node answers a local read, and checks what it says.
-func (l *lab) answers(n *node, s *group, master *server, revision uint64) {
+func (l *testLab) answers(n *node, s *group, master *server, revision uint64) {
 	l.t.Helper()
 	l.eventually(n.Name()+" answers local reads", soon, func(ctx context.Context) error {
-		r, err := n.masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{
-			Name: s.name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL,
+		r, err := n.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{
+			Name: s.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL,
 		})
 		if err != nil {
 			return err
 		}
-		if r.GetRevision() < revision || text(r.GetMaster().GetAddress()) != master.at {
-			l.t.Fatalf("%s names %s at revision %d; before it was %s at %d", n.Name(), text(r.GetMaster().GetAddress()), r.GetRevision(),
-				master.at, revision)
+		if r.GetRevision() < revision || client.HostPort(r.GetMaster().GetAddress()) != master.At {
+			l.t.Fatalf("%s names %s at revision %d; before it was %s at %d", n.Name(), client.HostPort(r.GetMaster().GetAddress()), r.GetRevision(),
+				master.At, revision)
 		}
 		return nil
 	})
@@ -122,6 +110,7 @@ func (l *lab) answers(n *node, s *group, master *server, revision uint64) {
 
 // TestOrderlyStop: a leader that is asked to stop hands leadership over and ends with status 0, in less than 3 s.
 func TestOrderlyStop(t *testing.T) {
+	alone(t)
 	l := newLab(t)
 	leader := l.leader()
 	begun := time.Now()
@@ -133,23 +122,19 @@ func TestOrderlyStop(t *testing.T) {
 		t.Error("it leads on")
 	}
 	s := l.newServers("after", groupOptions{})
-	s.monitor(l.running()[0], groupOptions{})
+	s.monitor(l.Running()[0], groupOptions{})
 	l.must(leader.Start(t.Context()))
 	l.formed()
-	s.settled(s.servers[0])
+	s.settled(s.Servers[0])
 
 	// One that does not lead, and then the whole cluster.
 	l.must(l.follower().Stop())
-	each(l.running(), func(n *node) {
-		if err := n.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
-	for _, n := range l.nodes {
+	l.must(lab.Each(l.Running(), (*node).Stop))
+	for _, n := range l.Nodes {
 		l.must(n.Start(t.Context()))
 	}
 	l.formed()
-	s.settled(s.servers[0])
+	s.settled(s.Servers[0])
 	s.quiet()
 }
 
@@ -158,22 +143,22 @@ func TestWrongPassword(t *testing.T) {
 	const former, right, wrong = "opensesame", "swordfish", "tiddlywinks"
 	l := newLab(t)
 	s := l.newGroup("locked", groupOptions{password: former})
-	for _, v := range s.servers {
-		l.must(v.client.ConfigSet(t.Context(), "requirepass", right).Err())
-		l.must(v.client.ConfigSet(t.Context(), "masterauth", right).Err())
+	for _, v := range s.Servers {
+		l.must(v.Client.ConfigSet(t.Context(), "requirepass", right).Err())
+		l.must(v.Client.ConfigSet(t.Context(), "masterauth", right).Err())
 		// Who is connected already would not notice.
-		l.must(v.client.Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal").Err())
-		v.client = l.client(v.Addr(), right)
+		l.must(v.Client.Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal").Err())
+		v.Client = l.client(v.Addr(), right)
 	}
 	l.eventually("every node says that the password is rejected", soon, func(ctx context.Context) error {
-		for _, n := range l.nodes {
-			m, err := s.local(ctx, n)
+		for _, n := range l.Nodes {
+			m, err := n.Master(ctx, s.Name)
 			if err != nil {
 				return err
 			}
 			rejected := false
 			for _, in := range m.GetInstances() {
-				rejected = rejected || text(in.GetAddress()) == s.servers[0].at && in.GetObservation().GetAuthRejected()
+				rejected = rejected || client.HostPort(in.GetAddress()) == s.Servers[0].At && in.GetObservation().GetAuthRejected()
 			}
 			if !rejected {
 				return fmt.Errorf("%s: %v", n.Name(), m.GetInstances())
@@ -183,27 +168,27 @@ func TestWrongPassword(t *testing.T) {
 	})
 	l.last(3 * downAfter)
 	s.quiet()
-	if err := s.follow(t.Context(), s.servers[0]); err != nil {
+	if err := s.Replicating(t.Context(), s.Servers[0]); err != nil {
 		t.Error(err)
 	}
-	if count(s.events(s.name), "+auth-rejected") == 0 {
-		t.Errorf("no event shows it:%s", listed(s.events(s.name)))
+	if count(s.events(s.Name), "+auth-rejected") == 0 {
+		t.Errorf("no event shows it:%s", listed(s.events(s.Name)))
 	}
 	// A wrong new password is refused, the right one heals.
 	for _, tt := range []struct {
 		password string
 		ok       bool
 	}{{wrong, false}, {right, true}} {
-		_, err := l.nodes[1].admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{
-			Name: s.name, Options: &sentinelv1.MasterOptions{AuthPass: &tt.password},
+		_, err := l.Nodes[1].Admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{
+			Name: s.Name, Options: &sentinelv1.MasterOptions{AuthPass: &tt.password},
 		})
 		if (err == nil) != tt.ok {
 			t.Fatalf("auth-pass, to be taken %v: %v", tt.ok, err)
 		}
 	}
-	s.settled(s.servers[0])
+	s.settled(s.Servers[0])
 	s.quiet()
-	for _, n := range l.nodes {
+	for _, n := range l.Nodes {
 		if log := n.Log(1 << 20); containsAny(log, former, right, wrong) {
 			t.Errorf("%s logs a password", n.Name())
 		}
@@ -214,37 +199,37 @@ func TestWrongPassword(t *testing.T) {
 func TestAnyNodeTakesAnyChange(t *testing.T) {
 	l := newLab(t)
 	s := l.newServers("shared", groupOptions{})
-	s.monitor(l.nodes[1], groupOptions{})
-	s.settled(s.servers[0])
+	s.monitor(l.Nodes[1], groupOptions{})
+	s.settled(s.Servers[0])
 	after := int64(7777)
-	_, err := l.nodes[2].admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{
-		Name: s.name, Options: &sentinelv1.MasterOptions{DownAfterMs: &after},
+	_, err := l.Nodes[2].Admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{
+		Name: s.Name, Options: &sentinelv1.MasterOptions{DownAfterMs: &after},
 	})
 	l.must(err)
-	for _, n := range l.nodes {
+	for _, n := range l.Nodes {
 		l.must(n.Kill())
 	}
-	for _, n := range l.nodes {
+	for _, n := range l.Nodes {
 		l.must(n.Launch())
 	}
 	l.formed()
-	s.settled(s.servers[0])
-	for _, n := range l.nodes {
-		m, err := s.local(t.Context(), n)
+	s.settled(s.Servers[0])
+	for _, n := range l.Nodes {
+		m, err := n.Master(t.Context(), s.Name)
 		if err != nil || m.GetOptions().GetDownAfterMs() != after {
 			t.Errorf("%s: down-after %d, %v", n.Name(), m.GetOptions().GetDownAfterMs(), err)
 		}
 		// The Sentinel protocol says the same.
-		addr, err := l.client(n.Addr(), "").Do(t.Context(), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", s.name).StringSlice()
-		if err != nil || len(addr) != 2 || addr[0]+":"+addr[1] != s.servers[0].at {
+		addr, err := l.client(n.Addr(), "").Do(t.Context(), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", s.Name).StringSlice()
+		if err != nil || len(addr) != 2 || addr[0]+":"+addr[1] != s.Servers[0].At {
 			t.Errorf("%s: GET-MASTER-ADDR-BY-NAME: %v, %v", n.Name(), addr, err)
 		}
 	}
-	_, err = l.nodes[0].admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: s.name})
+	_, err = l.Nodes[0].Admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: s.Name})
 	l.must(err)
 	l.eventually("nobody knows it", soon, func(ctx context.Context) error {
-		for _, n := range l.nodes {
-			if m, err := s.local(ctx, n); err == nil {
+		for _, n := range l.Nodes {
+			if m, err := n.Master(ctx, s.Name); err == nil {
 				return fmt.Errorf("%s knows %s", n.Name(), m.GetName())
 			}
 		}
@@ -255,9 +240,9 @@ func TestAnyNodeTakesAnyChange(t *testing.T) {
 // odown waits until every running node holds the master objectively down.
 func (s *group) odown() {
 	s.t.Helper()
-	s.eventually(s.name+" is objectively down", soon, func(ctx context.Context) error {
-		for _, n := range s.running() {
-			if m, err := s.local(ctx, n); err != nil || m.GetStatus() != sentinelv1.MasterStatus_MASTER_STATUS_ODOWN {
+	s.eventually(s.Name+" is objectively down", soon, func(ctx context.Context) error {
+		for _, n := range s.Cluster.Running() {
+			if m, err := n.Master(ctx, s.Name); err != nil || m.GetStatus() != sentinelv1.MasterStatus_MASTER_STATUS_ODOWN {
 				return fmt.Errorf("%s: %v, %w", n.Name(), m.GetStatus(), err)
 			}
 		}
@@ -269,8 +254,8 @@ func (s *group) odown() {
 func (s *group) explained(replica *server) {
 	s.t.Helper()
 	s.eventually("explain", soon, func(ctx context.Context) error {
-		for _, n := range s.running() {
-			r, err := n.admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.name})
+		for _, n := range s.Cluster.Running() {
+			r, err := n.Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.Name})
 			if err != nil {
 				return err
 			}
@@ -278,7 +263,7 @@ func (s *group) explained(replica *server) {
 				return fmt.Errorf("%s: can fail over %v, obstacles %v", n.Name(), r.GetCanFailover(), r.GetObstacles())
 			}
 			for _, c := range r.GetCandidates() {
-				if text(c.GetAddress()) == replica.at && c.GetRejection() == "" {
+				if client.HostPort(c.GetAddress()) == replica.At && c.GetRejection() == "" {
 					return errors.New("the replica is not rejected")
 				}
 			}

@@ -13,37 +13,24 @@ import (
 	"testing"
 	"time"
 
-	staged "github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
 // TestAnswersAsSentinel has the same conversation with a real Redis Sentinel and with sentineld, in both versions of the
 // protocol, and compares what they answer. differences says what is meant to differ, and why.
 func TestAnswersAsSentinel(t *testing.T) {
-	t.Parallel()
-	slots <- struct{}{}
-	t.Cleanup(func() { <-slots })
-	s := newStage(t)
-	t.Cleanup(func() {
-		if t.Failed() {
-			var b strings.Builder
-			_ = s.WriteLogs(&b, logLimit)
-			t.Log(b.String())
-		}
-		if err := s.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	ours, err := staged.NewSentineld(s, programs.node)
+	s := newEmptyLab(t).stage.Harness
+	ours, err := lab.NewSentineld(s, paths.node)
 	if err != nil {
 		t.Fatal(err)
 	}
-	theirs, err := staged.NewRedisSentinel(s)
+	theirs, err := lab.NewRedisSentinel(s)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var addrs, masters [2]string
-	for i, w := range []staged.Watcher{theirs, ours} {
-		group, err := staged.NewSite(t.Context(), s, w)
+	for i, w := range []lab.Watcher{theirs, ours} {
+		group, err := lab.NewSite(t.Context(), s, w)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -87,7 +74,7 @@ func TestAnswersAsSentinel(t *testing.T) {
 		const command = "SENTINEL FAILOVER mymaster"
 		want, got := newTalk(t, addrs[0]).ask(command).String(), ""
 		// The switchover that is among the differences must be over.
-		err := staged.Until(t.Context(), func(context.Context) error {
+		err := lab.Until(t.Context(), func(context.Context) error {
 			if got = newTalk(t, addrs[1]).ask(command).String(); strings.HasPrefix(got, "-INPROG ") {
 				return errors.New(got)
 			}

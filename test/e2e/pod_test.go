@@ -13,15 +13,15 @@ import (
 // TestPod: the steps of the chart's Redis pods, without Kubernetes. A master without a replica gives up, a new pod finds the master, and then takes over from it.
 func TestPod(t *testing.T) {
 	l := newLab(t)
-	s := &group{lab: l, name: "pods"}
+	s := l.emptyGroup("pods")
 	first := s.add(harness.RedisOptions{Name: "pod-0", Host: "127.0.0.2"})
-	s.monitor(l.nodes[0], groupOptions{})
+	s.monitor(l.Nodes[0], groupOptions{})
 	tools := t.TempDir()
-	l.ctl(l.nodes[0], 0, "pod", "init", tools)
+	l.ctl(l.Nodes[0], 0, "pod", "init", tools)
 	step := func(name string, v *server, want int) func(context.Context) error {
 		return func(context.Context) error {
-			host, port, _ := net.SplitHostPort(v.at)
-			code, stdout, stderr := execute(t, "env", "POD_HOST="+host, filepath.Join(tools, "sentinelctl"), "--endpoints", l.nodes[0].GRPCAddr(), "pod", name, s.name, port)
+			host, port, _ := net.SplitHostPort(v.At)
+			code, stdout, stderr := execute(t, "env", "POD_HOST="+host, filepath.Join(tools, "sentinelctl"), "--endpoints", l.Nodes[0].GRPCAddr(), "pod", name, s.Name, port)
 			if code != want {
 				return fmt.Errorf("pod %s: exit %d, want %d: %s%s", name, code, want, stdout, stderr)
 			}

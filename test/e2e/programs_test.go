@@ -29,17 +29,12 @@ func containsAny(s string, words ...string) bool {
 	return false
 }
 
-func killTogether(procs ...*harness.Process) error { return harness.KillAll(procs...) }
-
 func redisOptions(name, replicaOf string, config ...string) harness.RedisOptions {
 	return harness.RedisOptions{Name: name, ReplicaOf: replicaOf, Config: config}
 }
 
-// in is the lab for a subtest.
-func (l *lab) in(t *testing.T) *lab { return &lab{t: t, stage: l.stage, nodes: l.nodes} }
-
 // debugDirective reports whether the server has a directive that allows DEBUG; before Redis 7 it is always allowed.
-func (l *lab) debugDirective() bool {
+func (l *testLab) debugDirective() bool {
 	r, err := l.stage.Redis(redisOptions("debug", "", "enable-debug-command yes"))
 	l.must(err)
 	if err := r.Start(l.t.Context()); err != nil {
@@ -74,7 +69,7 @@ func TestConfigurationFaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, args := range [][]string{{conf}, {"--check-config", conf}} {
-		code, stdout, stderr := execute(t, programs.node, args...)
+		code, stdout, stderr := execute(t, paths.node, args...)
 		if code != 2 || stdout != "" {
 			t.Errorf("%v: status %d, stdout %q", args, code, stdout)
 		}
@@ -90,13 +85,13 @@ func TestConfigurationFaults(t *testing.T) {
 	if err := os.WriteFile(conf, []byte("port 26379\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, stderr := execute(t, programs.node, "--check-config", conf); code != 0 {
+	if code, _, stderr := execute(t, paths.node, "--check-config", conf); code != 0 {
 		t.Errorf("a good file: status %d; want 0\n%s", code, stderr)
 	}
 	if err := os.WriteFile(conf, []byte("port 26379\ncluster-secret-file /nowhere/secret\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, stderr := execute(t, programs.node, "--check-config", conf); code != 2 || !strings.Contains(stderr, ":2: cluster-secret-file: ") {
+	if code, _, stderr := execute(t, paths.node, "--check-config", conf); code != 2 || !strings.Contains(stderr, ":2: cluster-secret-file: ") {
 		t.Errorf("a missing secret: status %d, %q; want 2 and the line", code, stderr)
 	}
 }
@@ -106,11 +101,11 @@ func TestWrongRequests(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("right", groupOptions{})
 	other := l.newServers("other", groupOptions{})
-	endpoints := "--endpoints=" + l.nodes[0].GRPCAddr()
-	before, err := s.local(t.Context(), l.nodes[0])
+	endpoints := "--endpoints=" + l.Nodes[0].GRPCAddr()
+	before, err := l.Nodes[0].Master(t.Context(), s.Name)
 	l.must(err)
-	host, port, _ := strings.Cut(s.servers[1].at, ":")
-	otherHost, otherPort, _ := strings.Cut(other.servers[0].at, ":")
+	host, port, _ := strings.Cut(s.Servers[1].At, ":")
+	otherHost, otherPort, _ := strings.Cut(other.Servers[0].At, ":")
 	for _, tt := range []struct {
 		name string
 		args []string
@@ -135,13 +130,13 @@ func TestWrongRequests(t *testing.T) {
 			if !strings.Contains(strings.Join(args, " "), "--endpoints") {
 				args = append(args, endpoints)
 			}
-			code, stdout, stderr := execute(t, programs.ctl, args...)
+			code, stdout, stderr := execute(t, paths.ctl, args...)
 			if code != tt.code || !strings.Contains(stderr, tt.want) || stdout != "" {
 				t.Errorf("status %d, want %d; stdout %q; stderr without %q:\n%s", code, tt.code, stdout, tt.want, stderr)
 			}
 		})
 	}
-	after, err := s.local(t.Context(), l.nodes[0])
+	after, err := l.Nodes[0].Master(t.Context(), s.Name)
 	l.must(err)
 	if before.GetRevision() != after.GetRevision() || count(s.events(""), "+monitor") != 1 {
 		t.Errorf("something changed: revision %d, then %d%s", before.GetRevision(), after.GetRevision(), listed(s.events("")))

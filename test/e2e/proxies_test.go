@@ -22,16 +22,16 @@ import (
 
 // front is a client that knows one address, the port of a proxy.
 type front struct {
-	*lab
+	*testLab
 	at string
 	*redis.Client
 }
 
-func (l *lab) newFront() *front {
+func (l *testLab) newFront() *front {
 	l.t.Helper()
 	port, err := l.stage.Port()
 	l.must(err)
-	f := &front{lab: l, at: fmt.Sprintf("127.0.0.1:%d", port)}
+	f := &front{testLab: l, at: fmt.Sprintf("127.0.0.1:%d", port)}
 	f.Client = l.client(f.at, "")
 	return f
 }
@@ -50,15 +50,6 @@ func (f *front) leadsTo(v *server) {
 	})
 }
 
-// configure adds lines to the file of a node, which reads them while it runs.
-func (n *node) configure(l *lab, lines ...string) {
-	l.t.Helper()
-	text, err := os.ReadFile(n.ConfigPath())
-	l.must(err)
-	l.must(os.WriteFile(n.ConfigPath(), []byte(string(text)+strings.Join(lines, "\n")+"\n"), 0o600))
-	l.must(n.Signal(syscall.SIGHUP))
-}
-
 func readyz(n *node) (int, string) {
 	r, err := http.Get("http://" + n.HTTPAddr() + "/readyz")
 	if err != nil {
@@ -74,20 +65,17 @@ func readyz(n *node) (int, string) {
 func TestProxies(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{})
-	last := l.nodes[2]
+	last := l.Nodes[2]
 	master, readers, alone, aloneReaders := l.newFront(), l.newFront(), l.newFront(), l.newFront()
-	last.configure(l, "proxy m "+master.port(), "proxy m "+readers.port()+" replicas")
-	var endpoints []string
-	for _, n := range l.nodes {
-		endpoints = append(endpoints, n.GRPCAddr())
-	}
+	l.reloadWith(last, "proxy m "+master.port(), "proxy m "+readers.port()+" replicas")
+	endpoints := l.GRPCAddrs()
 	p, err := l.stage.Program(harness.ProgramOptions{
-		Name: "alone", Path: programs.node, Args: append([]string{"proxy", "--proxy", "m", alone.port(), "--proxy", "m", aloneReaders.port(), "replicas", "--endpoints"}, endpoints...),
+		Name: "alone", Path: paths.node, Args: append([]string{"proxy", "--proxy", "m", alone.port(), "--proxy", "m", aloneReaders.port(), "replicas", "--endpoints"}, endpoints...),
 	})
 	l.must(err)
 	l.must(p.Launch())
-	master.leadsTo(s.servers[0])
-	alone.leadsTo(s.servers[0])
+	master.leadsTo(s.Servers[0])
+	alone.leadsTo(s.Servers[0])
 	l.eventually("readers reach a replica", soon, func(ctx context.Context) error {
 		role, err := readers.Do(ctx, "ROLE").Slice()
 		if err == nil && role[0] != "slave" {
@@ -96,18 +84,18 @@ func TestProxies(t *testing.T) {
 		return err
 	})
 	s.hangs(readers)
-	s.settled(s.servers[0])
+	s.settled(s.Servers[0])
 	s.hangs(aloneReaders)
 
-	l.must(s.servers[0].Kill())
-	next := s.switched(s.servers[0])
+	l.must(s.Servers[0].Kill())
+	next := s.switched(s.Servers[0])
 	master.leadsTo(next)
 	alone.leadsTo(next)
-	l.must(s.servers[0].Restart(t.Context()))
+	l.must(s.Servers[0].Restart(t.Context()))
 	s.settled(next)
 
 	// Without a majority the last known master is served, and balancers are told to prefer another node.
-	l.must(killTogether(l.nodes[0].Process, l.nodes[1].Process))
+	l.must(harness.KillAll(l.Nodes[0].Process, l.Nodes[1].Process))
 	l.eventually("the node that is left is not ready", soon, func(context.Context) error {
 		if code, text := readyz(last); code != http.StatusServiceUnavailable {
 			return fmt.Errorf("/readyz is %d: %s", code, text)
@@ -135,30 +123,30 @@ func (s *group) hangs(readers *front) {
 	var port int
 	_, err = fmt.Fscanf(c, "*2\r\n$4\r\nport\r\n$5\r\n%d\r\n", &port)
 	s.must(err)
-	i := slices.IndexFunc(s.servers, func(v *server) bool { return v.Port() == port })
-	s.must(s.servers[i].Signal(syscall.SIGSTOP))
+	i := slices.IndexFunc(s.Servers, func(v *server) bool { return v.Port() == port })
+	s.must(s.Servers[i].Signal(syscall.SIGSTOP))
 	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
 		s.t.Errorf("the reader of a replica that hangs got %v; want the end of its connection", err)
 	}
-	s.must(s.servers[i].Signal(syscall.SIGCONT))
+	s.must(s.Servers[i].Signal(syscall.SIGCONT))
 }
 
 // TestProxyFaults: a port that is taken, that of a Redis that is down, and a name that nobody knows keep no node from its work, and are found.
 func TestProxyFaults(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{})
-	n := l.nodes[0]
+	n := l.Nodes[0]
 	wrong := l.newFront()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	l.must(err)
 	defer func() { _ = taken.Close() }()
-	replica := s.servers[1]
+	replica := s.Servers[1]
 	l.must(replica.Kill())
 	inUse, ofRedis := taken.Addr().(*net.TCPAddr).Port, replica.Port()
-	n.configure(l, fmt.Sprintf("proxy m %d", inUse), fmt.Sprintf("proxy m %d", ofRedis), "proxy n "+wrong.port())
+	l.reloadWith(n, fmt.Sprintf("proxy m %d", inUse), fmt.Sprintf("proxy m %d", ofRedis), "proxy n "+wrong.port())
 	l.eventually("the doctor finds both", soon, func(context.Context) error {
 		d, _ := l.doctor(n)
-		for _, words := range []string{fmt.Sprintf("port %d is in use", inUse), fmt.Sprintf("port %d is that of the Redis %s of m", ofRedis, replica.at)} {
+		for _, words := range []string{fmt.Sprintf("port %d is in use", inUse), fmt.Sprintf("port %d is that of the Redis %s of m", ofRedis, replica.At)} {
 			if !d.says("proxy_closed", words) {
 				return fmt.Errorf("it does not say %q: %+v", words, d.Findings)
 			}
@@ -172,7 +160,7 @@ func TestProxyFaults(t *testing.T) {
 		t.Errorf("/readyz is %d: %s; want 503 and the port that is taken", code, text)
 	}
 	l.must(replica.Restart(t.Context()))
-	s.settled(s.servers[0])
+	s.settled(s.Servers[0])
 	if err := wrong.Ping(t.Context()).Err(); err == nil || errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("a client of an unknown name got %v; want it held, and then closed", err)
 	}
@@ -193,12 +181,12 @@ func TestProxiesOfTheCluster(t *testing.T) {
 	}
 	l, _, hosts, further := newHosts(t, 1)
 	s := l.newGroup("m", groupOptions{replicas: 1, masterHost: further[0], replicaHost: hosts[2]})
-	down := l.nodes[1]
+	down := l.Nodes[1]
 
-	taken := fmt.Sprint(s.servers[1].Port())
-	l.must(s.servers[1].Kill())                             // it will need its port again
-	for _, asked := range []*node{l.nodes[0], l.nodes[2]} { // from afar, and on the spot
-		want := "node " + l.nodes[2].Name() + ": port " + taken + " is that of the Redis " + s.servers[1].at + " of m"
+	taken := fmt.Sprint(s.Servers[1].Port())
+	l.must(s.Servers[1].Kill())                             // it will need its port again
+	for _, asked := range []*node{l.Nodes[0], l.Nodes[2]} { // from afar, and on the spot
+		want := "node " + l.Nodes[2].Name() + ": port " + taken + " is that of the Redis " + s.Servers[1].At + " of m"
 		l.eventually("it is refused, for its port", soon, func(context.Context) error {
 			if out := l.ctl(asked, 4, "proxy", "add", "m", taken); !strings.Contains(out, want) {
 				return fmt.Errorf("got %q, want %q in it", out, want) // the cluster may have to come to the feature level first
@@ -206,14 +194,14 @@ func TestProxiesOfTheCluster(t *testing.T) {
 			return nil
 		})
 	}
-	l.must(s.servers[1].Restart(t.Context()))
-	s.settled(s.servers[0])
+	l.must(s.Servers[1].Restart(t.Context()))
+	s.settled(s.Servers[0])
 	l.must(down.Kill())
 	port, err := l.stage.Port()
 	l.must(err)
 	at := fmt.Sprint(port)
 	for _, want := range [][]string{{"port " + at + " of every node leads to m (master)", "node " + down.Name() + " does not say"}, {"nothing changed"}} {
-		out := l.ctl(l.nodes[0], 0, "proxy", "add", "m", at)
+		out := l.ctl(l.Nodes[0], 0, "proxy", "add", "m", at)
 		for _, words := range want {
 			if !strings.Contains(out, words) {
 				t.Errorf("got %q, want %q in it", out, words)
@@ -226,20 +214,20 @@ func TestProxiesOfTheCluster(t *testing.T) {
 	l.must(down.Launch())
 	var fronts []*front
 	for _, host := range hosts {
-		f := &front{lab: l, at: host + ":" + at}
+		f := &front{testLab: l, at: host + ":" + at}
 		f.Client = l.client(f.at, "")
-		f.leadsTo(s.servers[0])
+		f.leadsTo(s.Servers[0])
 		fronts = append(fronts, f)
 	}
 	if out := l.ctl(down, 0, "proxy", "list"); !strings.Contains(out, "the cluster") || !strings.Contains(out, at) {
 		t.Errorf("got %q, want the proxy of the cluster in it", out)
 	}
-	l.must(s.servers[0].Kill())
-	next := s.switched(s.servers[0])
+	l.must(s.Servers[0].Kill())
+	next := s.switched(s.Servers[0])
 	for _, f := range fronts {
 		f.leadsTo(next)
 	}
-	if out, want := l.ctl(l.nodes[0], 0, "proxy", "remove", at), "node "+down.Name()+" goes on with port "+at; !strings.Contains(out, want) {
+	if out, want := l.ctl(l.Nodes[0], 0, "proxy", "remove", at), "node "+down.Name()+" goes on with port "+at; !strings.Contains(out, want) {
 		t.Errorf("got %q, want %q in it", out, want)
 	}
 	for _, f := range []*front{fronts[0], fronts[2]} {

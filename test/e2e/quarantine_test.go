@@ -19,33 +19,33 @@ func TestQuarantine(t *testing.T) {
 	// This case comes first: each case leaves a group without a promotable replica, which is not healthy.
 	t.Run("discard", func(t *testing.T) {
 		s, f := l.in(t).quarantined("discard")
-		master, kept := s.servers[0], s.servers[1]
-		s.agree("quarantined", []string{"doctor", s.name}, []string{"explain", s.name})
+		master, kept := s.Servers[0], s.Servers[1]
+		s.agree("quarantined", []string{"doctor", s.Name}, []string{"explain", s.Name})
 		s.sentinelctl("status", "--wait", "healthy")
 		s.servesNoClients(kept)
-		s.ctl(s.leader(), 2, "forget", kept.at)
-		s.ctl(s.leader(), 2, "set", s.name, "quarantine=no")
-		s.ctl(s.leader(), 4, "roll", s.name, "--exec", "false", "--force")
-		s.ctl(s.leader(), 4, "drill", s.name, "--yes")
+		s.ctl(s.leader(), 2, "forget", kept.At)
+		s.ctl(s.leader(), 2, "set", s.Name, "quarantine=no")
+		s.ctl(s.leader(), 4, "roll", s.Name, "--exec", "false", "--force")
+		s.ctl(s.leader(), 4, "drill", s.Name, "--yes")
 
 		s.lead(s.follower())
-		s.sentinelctl("reset", s.name)
+		s.sentinelctl("reset", s.Name)
 		s.staysQuarantined(kept)
 
-		s.must(kept.client.Save(t.Context()).Err())
+		s.must(kept.Client.Save(t.Context()).Err())
 		s.must(kept.Kill())
 		s.must(kept.Restart(t.Context()))
 		s.staysQuarantined(kept)
 
 		s.agreeTo(f.GetCommands()[2], "permanently deletes")
 		s.recovered(master, 1)
-		s.ctl(s.leader(), 4, "quarantine", "discard", s.name, kept.at, "--yes")
+		s.ctl(s.leader(), 4, "quarantine", "discard", s.Name, kept.At, "--yes")
 	})
 	t.Run("copy", func(t *testing.T) {
 		s, f := l.in(t).quarantined("copy")
-		master, kept := s.servers[0], s.servers[1]
+		master, kept := s.Servers[0], s.Servers[1]
 		s.configure(kept, "replica-serve-stale-data", "no")
-		if out := s.ctl(s.leader(), 1, "lost-writes", "copy", s.name, kept.at, "--yes"); !strings.Contains(out, "CONFIG SET replica-serve-stale-data yes") {
+		if out := s.ctl(s.leader(), 1, "lost-writes", "copy", s.Name, kept.At, "--yes"); !strings.Contains(out, "CONFIG SET replica-serve-stale-data yes") {
 			t.Errorf("got %q, want advice on replica-serve-stale-data", out)
 		}
 		s.configure(kept, "replica-serve-stale-data", "yes")
@@ -56,30 +56,30 @@ func TestQuarantine(t *testing.T) {
 	t.Run("promote", func(t *testing.T) {
 		s, f := l.in(t).quarantined("promote")
 		s.agreeTo(f.GetCommands()[1], "replaces the data of the current master")
-		s.recovered(s.servers[1], quarantinedKeys)
+		s.recovered(s.Servers[1], quarantinedKeys)
 	})
 }
 
 // quarantined restarts a master without persistence whose only replica has priority 0. The master then gets one new key.
-func (l *lab) quarantined(name string) (*group, *sentinelv1.Finding) {
+func (l *testLab) quarantined(name string) (*group, *sentinelv1.Finding) {
 	l.t.Helper()
 	ctx := l.t.Context()
 	s := l.newServers(name, groupOptions{replicas: 1})
-	master, kept := s.servers[0], s.servers[1]
+	master, kept := s.Servers[0], s.Servers[1]
 	s.configure(kept, "replica-priority", "0")
 	s.configure(master, "repl-diskless-sync-delay", "5")
 	var pairs []any
 	for i := range quarantinedKeys - 1 { // newServers has written one
 		pairs = append(pairs, fmt.Sprint("old:", i), i)
 	}
-	s.must(errors.Join(master.client.MSet(ctx, pairs...).Err(), master.client.ConfigRewrite(ctx).Err(), kept.client.ConfigRewrite(ctx).Err()))
-	s.monitor(l.nodes[0], groupOptions{})
+	s.must(errors.Join(master.Client.MSet(ctx, pairs...).Err(), master.Client.ConfigRewrite(ctx).Err(), kept.Client.ConfigRewrite(ctx).Err()))
+	s.monitor(l.Nodes[0], groupOptions{})
 	s.settled(master)
 	s.must(master.Kill())
 	s.must(master.Restart(ctx))
-	f := s.finds("quarantined", kept.at, "key count 1000, master 0", "exists only in memory", "BGSAVE")
+	f := s.finds("quarantined", kept.At, "key count 1000, master 0", "exists only in memory", "BGSAVE")
 	s.staysQuarantined(kept)
-	s.must(master.client.Set(ctx, "new", "value", 0).Err())
+	s.must(master.Client.Set(ctx, "new", "value", 0).Err())
 	return s, f
 }
 
@@ -87,13 +87,13 @@ func (l *lab) quarantined(name string) (*group, *sentinelv1.Finding) {
 func (s *group) staysQuarantined(v *server) {
 	s.t.Helper()
 	s.eventually(v.Name()+" is quarantined with its data", soon, func(ctx context.Context) error {
-		for _, n := range s.running() {
+		for _, n := range s.Cluster.Running() {
 			if in, err := s.instance(ctx, n, v); in.GetQuarantine().GetKeys() != quarantinedKeys {
 				return fmt.Errorf("%s has %v, %w", n.Name(), in, err)
 			}
 		}
-		role, err := v.role(ctx)
-		if keys := v.client.DBSize(ctx).Val(); !strings.HasPrefix(role, "slave 127.0.0.1:1 ") || keys != quarantinedKeys {
+		role, err := v.Role(ctx)
+		if keys := v.Client.DBSize(ctx).Val(); !strings.HasPrefix(role, "slave 127.0.0.1:1 ") || keys != quarantinedKeys {
 			return fmt.Errorf("it reports %q and %d keys, %w", role, keys, err)
 		}
 		return nil
@@ -104,22 +104,22 @@ func (s *group) staysQuarantined(v *server) {
 func (s *group) servesNoClients(v *server) {
 	s.t.Helper()
 	ctx, n := s.t.Context(), s.leader()
-	if replicas, err := s.client(n.Addr(), "").Do(ctx, "SENTINEL", "REPLICAS", s.name).Slice(); !strings.Contains(fmt.Sprint(replicas), "flags s_down,slave,disconnected") {
+	if replicas, err := s.client(n.Addr(), "").Do(ctx, "SENTINEL", "REPLICAS", s.Name).Slice(); !strings.Contains(fmt.Sprint(replicas), "flags s_down,slave,disconnected") {
 		s.t.Errorf("got replicas %v, %v; want the flags s_down and disconnected", replicas, err)
 	}
 	readers := s.newFront()
-	n.configure(s.lab, "proxy "+s.name+" "+readers.port()+" replicas master")
-	readers.leadsTo(s.servers[0])
+	s.reloadWith(n, "proxy "+s.Name+" "+readers.port()+" replicas master")
+	readers.leadsTo(s.Servers[0])
 
 	verdict, err := s.verdict(ctx, n)
 	s.must(err)
 	for _, f := range verdict.GetFindings() {
-		if f.GetMaster() == s.name && f.IsProblem() && f.GetCode() != "quarantined" {
+		if f.GetMaster() == s.Name && f.IsProblem() && f.GetCode() != "quarantined" {
 			s.t.Errorf("got a second problem: %v", f)
 		}
 	}
-	host, port, _ := net.SplitHostPort(v.at)
-	if code, _, stderr := execute(s.t, "env", "POD_HOST="+host, programs.ctl, "--endpoints", n.GRPCAddr(), "pod", "ready", s.name, port); code != 0 {
+	host, port, _ := net.SplitHostPort(v.At)
+	if code, _, stderr := execute(s.t, "env", "POD_HOST="+host, paths.ctl, "--endpoints", n.GRPCAddr(), "pod", "ready", s.Name, port); code != 0 {
 		s.t.Errorf("pod ready: got exit %d, %s; want 0", code, stderr)
 	}
 }
@@ -127,7 +127,7 @@ func (s *group) servesNoClients(v *server) {
 // agreeTo runs a printed command at a terminal, waits for its warning, and answers yes.
 func (s *group) agreeTo(command, warning string) {
 	s.t.Helper()
-	s.configure(s.servers[0], "repl-diskless-sync-delay", "0")
+	s.configure(s.Servers[0], "repl-diskless-sync-delay", "0")
 	ctx, cancel := context.WithTimeout(s.t.Context(), soon)
 	defer cancel()
 	if err := s.atTerminal(ctx, command, warning, "y\n"); err != nil {
@@ -140,12 +140,12 @@ func (s *group) recovered(master *server, keys int64) {
 	s.t.Helper()
 	s.settled(master)
 	s.ends("quarantined")
-	for _, v := range s.servers {
-		if got, err := v.client.DBSize(s.t.Context()).Result(); got != keys {
+	for _, v := range s.Servers {
+		if got, err := v.Client.DBSize(s.t.Context()).Result(); got != keys {
 			s.t.Errorf("%s: got %d keys, %v; want %d", v.Name(), got, err, keys)
 		}
 	}
-	if events := s.events(s.name); count(events, "+quarantine") != 1 || count(events, "-quarantine") != 1 {
+	if events := s.events(s.Name); count(events, "+quarantine") != 1 || count(events, "-quarantine") != 1 {
 		s.t.Errorf("want one +quarantine and one -quarantine:%s", listed(events))
 	}
 }

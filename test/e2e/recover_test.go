@@ -8,42 +8,23 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
 // recover runs sentineld recover with the node's own configuration and checks its status and what it says.
-func (l *lab) recover(n *node, status int, want string, args ...string) {
+func (l *testLab) recover(n *node, status int, want string, args ...string) {
 	l.t.Helper()
-	code, stdout, stderr := execute(l.t, programs.node, append([]string{"recover", n.ConfigPath()}, args...)...)
+	code, stdout, stderr := execute(l.t, paths.node, append([]string{"recover", n.ConfigPath()}, args...)...)
 	if code != status || !strings.Contains(stdout+stderr, want) {
 		l.t.Fatalf("recover %v: status %d, want %d with %q; %s%s", args, code, status, want, stdout, stderr)
 	}
 }
 
-func (n *node) data() string { return filepath.Join(n.Dir(), "data") }
-
-// history is what a server says of its data: it changes when the server becomes a master or copies another's.
-func (v *server) history(ctx context.Context) (string, error) {
-	return v.info(ctx, "replication", "master_replid")
-}
-
-// info is a field of INFO.
-func (v *server) info(ctx context.Context, section, field string) (string, error) {
-	all, err := v.client.Info(ctx, section).Result()
-	if err != nil {
-		return "", err
-	}
-	for line := range strings.Lines(all) {
-		if value, ok := strings.CutPrefix(line, field+":"); ok {
-			return strings.TrimSpace(value), nil
-		}
-	}
-	return "", fmt.Errorf("%s has no %s", v.Name(), field)
-}
-
 // clusterID is what a node calls its cluster.
-func (n *node) clusterID(ctx context.Context) (string, error) {
-	s, err := n.cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+func clusterID(ctx context.Context, n *node) (string, error) {
+	s, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	return s.GetClusterId(), err
 }
 
@@ -52,19 +33,19 @@ func (n *node) clusterID(ctx context.Context) (string, error) {
 func TestRecover(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("kept", groupOptions{})
-	second := s.servers[1]
-	survivor, lost := l.nodes[0], l.nodes[1:]
-	before, err := survivor.clusterID(t.Context())
+	second := s.Servers[1]
+	survivor, lost := l.Nodes[0], l.Nodes[1:]
+	before, err := clusterID(t.Context(), survivor)
 	l.must(err)
 	l.must(survivor.Stop())
-	l.ctl(lost[0], 0, "switchover", s.name, "--to", second.at)
+	l.ctl(lost[0], 0, "switchover", s.Name, "--to", second.At)
 	s.settled(second)
-	replID, err := second.history(t.Context())
+	replID, err := second.Info(t.Context(), "replication", "master_replid")
 	l.must(err)
-	l.must(killTogether(lost[0].Process, lost[1].Process))
+	l.must(harness.KillAll(lost[0].Process, lost[1].Process))
 	old := filepath.Join(t.TempDir(), "old")
-	l.must(os.Rename(lost[0].data(), old))
-	l.must(os.RemoveAll(lost[1].data()))
+	l.must(os.Rename(dataDir(lost[0]), old))
+	l.must(os.RemoveAll(dataDir(lost[1])))
 
 	l.recover(survivor, 2, "usage: sentineld recover --force-new-cluster")
 	l.must(survivor.Start(t.Context()))
@@ -73,8 +54,8 @@ func TestRecover(t *testing.T) {
 	if said := l.ctl(survivor, 0, "backup", alone); !strings.Contains(said, "local") {
 		t.Errorf("a backup without a leader says %q", said)
 	}
-	if stdout := l.ctl(survivor, 0, "inspect", alone); !strings.Contains(stdout, "without a leader") || !strings.Contains(stdout, s.servers[0].at) {
-		t.Errorf("inspect says %s; want \"without a leader\" and %v in it", stdout, s.servers[0].at)
+	if stdout := l.ctl(survivor, 0, "inspect", alone); !strings.Contains(stdout, "without a leader") || !strings.Contains(stdout, s.Servers[0].At) {
+		t.Errorf("inspect says %s; want \"without a leader\" and %v in it", stdout, s.Servers[0].At)
 	}
 	l.must(survivor.Stop())
 	l.recover(survivor, 2, "there is no terminal to ask on", "--force-new-cluster")
@@ -85,12 +66,12 @@ func TestRecover(t *testing.T) {
 	// Alone it leads at once, and takes the master that the lost nodes had made for what it is.
 	l.must(survivor.Restart(t.Context()))
 	s.settled(second)
-	if now, err := second.history(t.Context()); err != nil || now != replID {
+	if now, err := second.Info(t.Context(), "replication", "master_replid"); err != nil || now != replID {
 		t.Errorf("%s was demoted in between: history %s, then %s, %v", second.Name(), replID, now, err)
 	}
-	m, err := s.local(t.Context(), survivor)
+	m, err := survivor.Master(t.Context(), s.Name)
 	l.must(err)
-	after, err := survivor.clusterID(t.Context())
+	after, err := clusterID(t.Context(), survivor)
 	l.must(err)
 	if m.GetEpoch() < 1_000_000 || after == before || after == "" {
 		t.Errorf("epoch %d, cluster %s, before %s", m.GetEpoch(), after, before)
@@ -100,7 +81,7 @@ func TestRecover(t *testing.T) {
 	}
 
 	for _, n := range lost {
-		l.must(os.Mkdir(n.data(), 0o700))
+		l.must(os.Mkdir(dataDir(n), 0o700))
 		l.must(n.Start(t.Context()))
 	}
 	l.formed()
@@ -114,26 +95,26 @@ func TestRecover(t *testing.T) {
 
 	n := lost[0]
 	l.must(n.Stop())
-	l.must(os.RemoveAll(n.data()))
-	l.must(os.Rename(old, n.data()))
+	l.must(os.RemoveAll(dataDir(n)))
+	l.must(os.Rename(old, dataDir(n)))
 	l.must(n.Start(t.Context()))
 	l.eventually("the lost node knows that it is out", soon, func(ctx context.Context) error {
-		st, err := n.cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
+		st, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 		if err == nil && st.GetRole() != sentinelv1.NodeRole_NODE_ROLE_REMOVED {
 			err = fmt.Errorf("it is %v", st.GetRole())
 		}
 		return err
 	})
-	if err := l.client(n.Addr(), "").Do(t.Context(), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", s.name).Err(); err == nil {
+	if err := l.client(n.Addr(), "").Do(t.Context(), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", s.Name).Err(); err == nil {
 		t.Error("it answers look-ups")
 	}
 	for _, other := range []*node{survivor, lost[1]} {
-		st, err := other.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
+		st, err := other.Cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
 		if err != nil || st.GetClusterId() != after || st.GetLeaderNodeId() == "" {
 			t.Errorf("%s: got %v, %v; want cluster %s with a leader", other.Name(), st, err, after)
 		}
 	}
-	if err := s.follow(t.Context(), third); err != nil {
+	if err := s.Replicating(t.Context(), third); err != nil {
 		t.Error(err)
 	}
 }
@@ -143,12 +124,12 @@ func TestRecover(t *testing.T) {
 func TestRestore(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("old", groupOptions{password: "correct-horse-battery"})
-	first, second := s.servers[0], s.servers[1]
-	l.ctl(l.nodes[0], 0, "user", "set", "ada", "on", ">late", "+ping")
+	first, second := s.Servers[0], s.Servers[1]
+	l.ctl(l.Nodes[0], 0, "user", "set", "ada", "on", ">late", "+ping")
 	file := filepath.Join(t.TempDir(), "a.backup")
 	var stdout string
 	l.eventually("a backup", soon, func(context.Context) error { // the cluster may be electing
-		code, out, stderr := execute(t, programs.ctl, "backup", file, "--force", "--endpoints="+l.follower().GRPCAddr())
+		code, out, stderr := execute(t, paths.ctl, "backup", file, "--force", "--endpoints="+l.follower().GRPCAddr())
 		if code != 0 || stderr != "" {
 			return fmt.Errorf("status %d, %s", code, stderr)
 		}
@@ -158,46 +139,46 @@ func TestRestore(t *testing.T) {
 	if !strings.Contains(stdout, "1 master of cluster sentineld") {
 		t.Errorf("backup says %q; want \"1 master of cluster sentineld\" in it", stdout)
 	}
-	if stdout = l.ctl(l.nodes[0], 0, "inspect", file); !strings.Contains(stdout, first.at) || strings.Contains(stdout, s.password) || !strings.Contains(stdout, "ada") {
+	if stdout = l.ctl(l.Nodes[0], 0, "inspect", file); !strings.Contains(stdout, first.At) || strings.Contains(stdout, s.Password) || !strings.Contains(stdout, "ada") {
 		t.Errorf("inspect says %s", stdout)
 	}
-	l.ctl(l.nodes[0], 4, "restore", file, "--yes") // it has masters
-	l.ctl(l.follower(), 0, "switchover", s.name, "--to", second.at)
+	l.ctl(l.Nodes[0], 4, "restore", file, "--yes") // it has masters
+	l.ctl(l.follower(), 0, "switchover", s.Name, "--to", second.At)
 	s.settled(second)
-	before, err := l.nodes[0].clusterID(t.Context())
+	before, err := clusterID(t.Context(), l.Nodes[0])
 	l.must(err)
 	epoch := s.failovers()[0].GetEpoch()
 	type untouched struct{ replID, full, partial string }
 	look := func() (u untouched) {
 		t.Helper()
 		var errs [3]error
-		u.replID, errs[0] = second.history(t.Context())
-		u.full, errs[1] = second.info(t.Context(), "stats", "sync_full")
-		u.partial, errs[2] = second.info(t.Context(), "stats", "sync_partial_ok")
+		u.replID, errs[0] = second.Info(t.Context(), "replication", "master_replid")
+		u.full, errs[1] = second.Info(t.Context(), "stats", "sync_full")
+		u.partial, errs[2] = second.Info(t.Context(), "stats", "sync_partial_ok")
 		for _, err := range errs {
 			l.must(err)
 		}
 		return u
 	}
 	seen := look()
-	l.ctl(l.nodes[0], 0, "remove", s.name, "--yes")
-	l.ctl(l.nodes[0], 0, "user", "remove", "ada")
-	l.ctl(l.nodes[1], 2, "restore", file) // nobody to ask
+	l.ctl(l.Nodes[0], 0, "remove", s.Name, "--yes")
+	l.ctl(l.Nodes[0], 0, "user", "remove", "ada")
+	l.ctl(l.Nodes[1], 2, "restore", file) // nobody to ask
 	if stdout = l.ctl(l.follower(), 0, "restore", file, "--yes"); !strings.HasPrefix(stdout, "restored: 1 master") {
 		t.Errorf("restore says %q; want \"restored: 1 master\" at its beginning", stdout)
 	}
 	if stdout = l.ctl(l.follower(), 0, "restore", file, "--yes"); !strings.Contains(stdout, "nothing changed") {
 		t.Errorf("restored again: %q; want \"nothing changed\" in it", stdout)
 	}
-	for _, n := range l.nodes {
-		l.eventually("ada logs in at "+n.Name(), soon, func(ctx context.Context) error { return l.login(n.Addr(), "ada", "late").Ping(ctx).Err() })
+	for _, n := range l.Nodes {
+		l.eventually("ada logs in at "+n.Name(), soon, func(ctx context.Context) error { return l.stage.Login(n.Addr(), "ada", "late").Ping(ctx).Err() })
 		l.eventually(n.Name()+" has it, paused", soon, func(ctx context.Context) error {
-			m, err := s.local(ctx, n)
+			m, err := n.Master(ctx, s.Name)
 			if err != nil {
 				return err
 			}
-			id, err := n.clusterID(ctx)
-			if text(m.GetAddress()) != first.at || !strings.HasPrefix(m.GetPause().GetReason(), "restored from a backup of ") || m.GetEpoch() <= epoch ||
+			id, err := clusterID(ctx, n)
+			if client.HostPort(m.GetAddress()) != first.At || !strings.HasPrefix(m.GetPause().GetReason(), "restored from a backup of ") || m.GetEpoch() <= epoch ||
 				len(m.GetInstances()) != 3 || id == before {
 				return fmt.Errorf("%v, cluster %s, %w", m, id, err)
 			}
@@ -205,17 +186,17 @@ func TestRestore(t *testing.T) {
 		})
 	}
 	l.last(3 * downAfter)
-	if err := s.follow(t.Context(), second); err != nil {
+	if err := s.Replicating(t.Context(), second); err != nil {
 		t.Errorf("something was done while it was paused: %v", err)
 	}
-	l.ctl(l.follower(), 0, "resume", s.name)
+	l.ctl(l.follower(), 0, "resume", s.Name)
 	s.settled(second)
 	l.last(2 * downAfter)
 	s.settled(second)
 	if now := look(); now != seen {
 		t.Errorf("%s was touched: %+v, then %+v", second.Name(), seen, now)
 	}
-	if events := s.events(s.name); count(events, "+adopt-master") != 1 || count(events, "+convert-to-slave") != 0 || count(events, "+fix-slave-config") != 0 {
+	if events := s.events(s.Name); count(events, "+adopt-master") != 1 || count(events, "+convert-to-slave") != 0 || count(events, "+fix-slave-config") != 0 {
 		t.Errorf("events:%s", listed(events))
 	}
 	// It is a group like any other.

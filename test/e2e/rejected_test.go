@@ -12,15 +12,15 @@ func TestWhatAMasterRejects(t *testing.T) {
 	l := newLab(t)
 	plain := l.newServers("plain", groupOptions{replicas: 1})
 	locked := l.newServers("locked", groupOptions{replicas: 1, password: "sesame"})
-	locked.password = "" // none is given to the cluster
-	plain.monitor(l.nodes[0], groupOptions{})
-	locked.monitor(l.nodes[0], groupOptions{})
-	l.ctl(l.nodes[0], 0, "set", "plain", "tls=yes", "--force")
+	locked.Password = "" // none is given to the cluster
+	plain.monitor(l.Nodes[0], groupOptions{})
+	locked.monitor(l.Nodes[0], groupOptions{})
+	l.ctl(l.Nodes[0], 0, "set", "plain", "tls=yes", "--force")
 	for name, want := range map[string]string{
 		"plain": "TLS handshake fails: the port speaks no TLS (n1, n2, n3)", "locked": "wants a password and none is set (n1, n2, n3)",
 	} {
 		l.eventually(want, soon, func(context.Context) error {
-			for line := range strings.Lines(l.ctl(l.nodes[1], 0, "masters")) {
+			for line := range strings.Lines(l.ctl(l.Nodes[1], 0, "masters")) {
 				if strings.HasPrefix(line, name+" ") {
 					if !strings.Contains(line, want) {
 						return errors.New(line)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -17,28 +18,28 @@ const written = 500
 // save has a server write its dump. Redis refuses that until it has reaped the process of a full copy, up to 0.1 s after the copy has ended.
 func (s *group) save(v *server) {
 	s.t.Helper()
-	s.eventually(v.Name()+" has saved", soon, func(ctx context.Context) error { return v.client.Save(ctx).Err() })
+	s.eventually(v.Name()+" has saved", soon, func(ctx context.Context) error { return v.Client.Save(ctx).Err() })
 }
 
 // fill writes keys, and waits until every replica has them in its append-only file.
 func (s *group) fill(master *server) {
 	s.t.Helper()
-	pipe := master.client.Pipeline()
+	pipe := master.Client.Pipeline()
 	for n := range written {
 		pipe.Set(s.t.Context(), fmt.Sprint("kept-", n), n, 0)
 	}
 	_, err := pipe.Exec(s.t.Context())
 	s.must(err)
 	s.eventually("all have what was written", soon, func(ctx context.Context) error {
-		for _, v := range s.servers {
-			text, err := v.client.Info(ctx, "persistence").Result()
+		for _, v := range s.Servers {
+			text, err := v.Client.Info(ctx, "persistence").Result()
 			if err != nil {
 				return err
 			}
 			if !strings.Contains(text, "aof_rewrite_in_progress:0") || !strings.Contains(text, "aof_rewrite_scheduled:0") {
 				return fmt.Errorf("%s rewrites its file", v.Name())
 			}
-			if err := v.holds(ctx); err != nil {
+			if err := holds(ctx, v); err != nil {
 				return err
 			}
 		}
@@ -47,12 +48,12 @@ func (s *group) fill(master *server) {
 }
 
 // holds reports whether a server lacks any of the keys.
-func (v *server) holds(ctx context.Context) error {
+func holds(ctx context.Context, v *server) error {
 	var keys []string
 	for n := range written {
 		keys = append(keys, fmt.Sprint("kept-", n))
 	}
-	n, err := v.client.Exists(ctx, keys...).Result()
+	n, err := v.Client.Exists(ctx, keys...).Result()
 	if err == nil && n != written {
 		err = fmt.Errorf("%s has %d of %d keys", v.Name(), n, written)
 	}
@@ -63,49 +64,49 @@ func (v *server) holds(ctx context.Context) error {
 func TestPowerLoss(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("power", groupOptions{config: []string{"appendonly yes"}})
-	master := s.servers[0]
+	master := s.Servers[0]
 	s.fill(master)
 	s.known(master)
-	for _, v := range s.servers {
+	for _, v := range s.Servers {
 		l.must(v.Kill())
 	}
-	for _, v := range s.servers[1:] {
+	for _, v := range s.Servers[1:] {
 		l.must(v.Restart(t.Context()))
 	}
 	to := s.switched(master)
 	s.settled(to)
-	l.must(to.holds(t.Context()))
+	l.must(holds(t.Context(), to))
 	l.must(master.Restart(t.Context()))
 	s.settled(to)
-	l.must(to.holds(t.Context()))
+	l.must(holds(t.Context(), to))
 }
 
 // TestRestartWithoutRoles: replication was set at run time, and no instance can save its role. After all were restarted each says that it is a master;
 // the group is what it was, and nothing is lost.
 func TestRestartWithoutRoles(t *testing.T) {
 	l := newLab(t)
-	s := &group{lab: l, name: "roles"}
+	s := l.emptyGroup("roles")
 	for i := range 3 {
 		s.add(harness.RedisOptions{Name: fmt.Sprint("roles-", i), Config: []string{"appendonly yes", `rename-command CONFIG ""`}})
 	}
-	master := s.servers[0]
-	for _, v := range s.servers[1:] {
-		l.must(v.replicaOf(t.Context(), master))
+	master := s.Servers[0]
+	for _, v := range s.Servers[1:] {
+		l.must(v.ReplicaOf(t.Context(), master))
 	}
-	l.eventually("the replicas follow", soon, func(ctx context.Context) error { return s.follow(ctx, master) })
-	s.monitor(l.nodes[0], groupOptions{})
+	l.eventually("the replicas follow", soon, func(ctx context.Context) error { return s.Replicating(ctx, master) })
+	s.monitor(l.Nodes[0], groupOptions{})
 	s.fill(master)
 	s.settled(master)
 	s.known(master)
-	for _, v := range s.servers {
+	for _, v := range s.Servers {
 		l.must(v.Kill())
 	}
-	for _, v := range s.servers {
+	for _, v := range s.Servers {
 		l.must(v.Restart(t.Context()))
 	}
 	s.settled(master)
-	for _, v := range s.servers {
-		l.must(v.holds(t.Context()))
+	for _, v := range s.Servers {
+		l.must(holds(t.Context(), v))
 	}
 }
 
@@ -114,17 +115,17 @@ func (s *group) known(master *server) {
 	s.t.Helper()
 	s.settled(master)
 	began := time.Now()
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes {
 		s.eventually(n.Name()+" has read the instances anew", soon, func(ctx context.Context) error {
 			// A node reads the instances to explain their group. By itself it does so every 10 s.
-			if _, err := n.admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL}); err != nil {
+			if _, err := n.Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL}); err != nil {
 				return err
 			}
 			most := time.Since(began).Milliseconds()
-			m, err := s.local(ctx, n)
+			m, err := n.Master(ctx, s.Name)
 			for _, in := range m.GetInstances() {
 				if age := in.GetObservation().GetInfoAgeMs(); age < 0 || age >= most {
-					return fmt.Errorf("%s was read %d ms ago", text(in.GetAddress()), age)
+					return fmt.Errorf("%s was read %d ms ago", client.HostPort(in.GetAddress()), age)
 				}
 			}
 			return err
@@ -135,12 +136,12 @@ func (s *group) known(master *server) {
 // knownFiles waits until every node knows that the instances save nothing. It asks that within a second.
 func (s *group) knownFiles() {
 	s.t.Helper()
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes {
 		s.eventually(n.Name()+" knows that the instances save nothing", soon, func(ctx context.Context) error {
-			m, err := s.local(ctx, n)
+			m, err := n.Master(ctx, s.Name)
 			for _, in := range m.GetInstances() {
 				if !in.GetObservation().GetSavesNothing() {
-					return fmt.Errorf("not of %s", text(in.GetAddress()))
+					return fmt.Errorf("not of %s", client.HostPort(in.GetAddress()))
 				}
 			}
 			return err

@@ -12,18 +12,18 @@ func TestResumeOfADeadMaster(t *testing.T) {
 	l := newLab(t)
 	for name, priority := range map[string]string{"dead": "100", "-dead*": "0"} {
 		s := l.newGroup(name, groupOptions{replicas: 1, config: []string{"replica-priority " + priority}})
-		n, old := l.follower(), s.servers[0]
-		l.ctl(n, 0, "pause", "--", s.name)
+		n, old := l.follower(), s.Servers[0]
+		l.ctl(n, 0, "pause", "--", s.Name)
 		l.must(old.Kill())
 		s.eventually("the master is objectively down", soon, func(ctx context.Context) error {
-			if m, err := s.local(ctx, n); m.GetOdownAt() == nil {
+			if m, err := n.Master(ctx, s.Name); m.GetOdownAt() == nil {
 				return fmt.Errorf("it is %v, %w", m.GetStatus(), err)
 			}
 			return nil
 		})
-		got, want := l.ctl(n, 0, "resume", "--", s.name), "its master is down, and it cannot fail over now: no replica can be promoted"
+		got, want := l.ctl(n, 0, "resume", "--", s.Name), "its master is down, and it cannot fail over now: no replica can be promoted"
 		if priority != "0" {
-			want = "it fails over to " + s.switched(old).at + " now"
+			want = "it fails over to " + s.switched(old).At + " now"
 		} else if !strings.Contains(got, "sentinelctl explain -- '-dead*'") {
 			t.Errorf("got %q; want a command that can be pasted", got)
 		}

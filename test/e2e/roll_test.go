@@ -16,12 +16,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
 // manager is the service manager of a lab. It returns a shell command that tells it what the variables expand to, and fails where do does.
-func (l *lab) manager(variables string, do func(told string) error) (command string) {
+func (l *testLab) manager(variables string, do func(told string) error) (command string) {
 	l.t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	l.must(err)
@@ -55,22 +56,19 @@ type running struct {
 	stdout, stderr bytes.Buffer
 }
 
-func (l *lab) start(args ...string) *running {
+func (l *testLab) start(args ...string) *running {
 	l.t.Helper()
-	var endpoints []string
-	for _, n := range l.nodes {
-		endpoints = append(endpoints, n.GRPCAddr())
-	}
-	return l.startProgram(programs.ctl, append([]string{"--endpoints", strings.Join(endpoints, ","), "--timeout", "20s"}, args...)...)
+	endpoints := l.GRPCAddrs()
+	return l.startProgram(paths.ctl, append([]string{"--endpoints", strings.Join(endpoints, ","), "--timeout", "20s"}, args...)...)
 }
 
-func (l *lab) startProgram(path string, args ...string) *running {
+func (l *testLab) startProgram(path string, args ...string) *running {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(l.t.Context(), 4*soon)
 	l.t.Cleanup(cancel)
 	r := &running{Cmd: exec.CommandContext(ctx, path, args...), t: l.t}
 	r.Stdout, r.Stderr, r.WaitDelay = &r.stdout, &r.stderr, time.Second
-	r.Env = append(os.Environ(), "PATH="+filepath.Dir(programs.ctl)+":"+os.Getenv("PATH"))
+	r.Env = append(os.Environ(), "PATH="+filepath.Dir(paths.ctl)+":"+os.Getenv("PATH"))
 	l.must(r.Start())
 	return r
 }
@@ -87,7 +85,7 @@ func (r *running) ends(status int, words ...string) *running {
 }
 
 // goOn runs the command that a roll has printed last, as it stands there.
-func (l *lab) goOn(r *running) *running {
+func (l *testLab) goOn(r *running) *running {
 	l.t.Helper()
 	lines := strings.Split(r.stderr.String(), "go on with: ")
 	command, _, _ := strings.Cut(lines[len(lines)-1], "\n")
@@ -97,9 +95,9 @@ func (l *lab) goOn(r *running) *running {
 // aged waits until the servers are older than a roll that begins now can take them for.
 func (s *group) aged() {
 	s.t.Helper()
-	for _, v := range s.servers {
+	for _, v := range s.Servers {
 		s.eventually(v.Name()+" has run for some seconds", soon, func(ctx context.Context) error {
-			info, err := v.client.InfoMap(ctx, "server").Result()
+			info, err := v.Client.InfoMap(ctx, "server").Result()
 			if up := info["Server"]["uptime_in_seconds"]; err == nil && len(up) == 1 && up < "4" {
 				return fmt.Errorf("%s s", up)
 			}
@@ -111,16 +109,16 @@ func (s *group) aged() {
 // untouched fails the test if anything of a roll is left, or a master was replaced otherwise than by a switchover.
 func (s *group) untouched() {
 	s.t.Helper()
-	r, err := s.leader().masters.GetMaster(s.t.Context(), &sentinelv1.GetMasterRequest{Name: s.name})
+	r, err := s.leader().Masters.GetMaster(s.t.Context(), &sentinelv1.GetMasterRequest{Name: s.Name})
 	s.must(err)
 	for _, in := range r.GetMaster().GetInstances() {
 		if in.GetMaintenance() != nil {
-			s.t.Errorf("%s is still in maintenance", text(in.GetAddress()))
+			s.t.Errorf("%s is still in maintenance", client.HostPort(in.GetAddress()))
 		}
 	}
 	for _, f := range s.failovers() {
 		if f.GetKind() != sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED || !f.GetSwitched() {
-			s.t.Errorf("%s: got %v; want switchovers alone", s.name, f)
+			s.t.Errorf("%s: got %v; want switchovers alone", s.Name, f)
 		}
 	}
 }
@@ -131,19 +129,19 @@ func TestRollHosts(t *testing.T) {
 	l := newLab(t)
 	hosts, newer := []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}, os.Getenv("E2E_NEWER")
 	var groups []*group
-	var apps []*app
+	var apps []*goredisApp
 	for i := range hosts {
-		s := &group{lab: l, name: fmt.Sprint("m", i)}
-		master := s.add(harness.RedisOptions{Name: s.name + "-0", Host: hosts[i]})
+		s := l.emptyGroup(fmt.Sprint("m", i))
+		master := s.add(harness.RedisOptions{Name: s.Name + "-0", Host: hosts[i]})
 		for k := 1; k < 3; k++ {
-			s.add(harness.RedisOptions{Name: fmt.Sprint(s.name, "-", k), Host: hosts[(i+k)%3], ReplicaOf: master.at})
+			s.add(harness.RedisOptions{Name: fmt.Sprint(s.Name, "-", k), Host: hosts[(i+k)%3], ReplicaOf: master.At})
 		}
-		s.monitor(l.nodes[0], groupOptions{downAfter: 5 * time.Second})
+		s.monitor(l.Nodes[0], groupOptions{downAfter: 5 * time.Second})
 		groups = append(groups, s)
 	}
 	for _, s := range groups {
-		apps = append(apps, s.newApp(l.nodes...))
-		s.settled(s.servers[0])
+		apps = append(apps, s.newApp(l.GRPCAddrs()...))
+		s.settled(s.Servers[0])
 	}
 	var mu sync.Mutex
 	var restarted []string
@@ -153,9 +151,9 @@ func TestRollHosts(t *testing.T) {
 		restarted = append(restarted, host)
 		var errs []error
 		for _, s := range groups {
-			for _, v := range s.servers {
-				role, err := v.role(t.Context())
-				at, _, _ := strings.Cut(v.at, ":")
+			for _, v := range s.Servers {
+				role, err := v.Role(t.Context())
+				at, _, _ := strings.Cut(v.At, ":")
 				switch {
 				case err != nil || role == "master" && (at == host || len(restarted) < 3 && slices.Contains(restarted, at)):
 					errs = append(errs, fmt.Errorf("%s says %q, %w, when %v are restarted", v.Name(), role, err, restarted))
@@ -169,7 +167,7 @@ func TestRollHosts(t *testing.T) {
 		}
 		return errors.Join(errs...)
 	})
-	l.start("roll", "--all", "--exec", command, "--dry-run").ends(0, "switch over from "+groups[0].servers[0].at, "restart "+groups[2].servers[2].at)
+	l.start("roll", "--all", "--exec", command, "--dry-run").ends(0, "switch over from "+groups[0].Servers[0].At, "restart "+groups[2].Servers[2].At)
 	if len(restarted) > 0 || len(groups[0].failovers()) > 0 {
 		t.Fatal("a dry run has done something")
 	}
@@ -179,10 +177,10 @@ func TestRollHosts(t *testing.T) {
 		t.Errorf("the command ran for %v; want %v", restarted, hosts)
 	}
 	for i, s := range groups {
-		l.must(s.follow(t.Context(), s.servers[0]))
+		l.must(s.Replicating(t.Context(), s.Servers[0]))
 		s.untouched()
-		t.Logf("%s: %d switchovers, longest pause %v, %d writes", s.name, len(s.failovers()), apps[i].outage(), len(apps[i].writes()))
-		apps[i].kept(s.servers[0])
+		t.Logf("%s: %d switchovers, longest pause %v, %d writes", s.Name, len(s.failovers()), apps[i].outage(), apps[i].Count())
+		apps[i].kept(s.Servers[0])
 		apps[i].unharmed()
 	}
 	if newer == "" {
@@ -192,21 +190,21 @@ func TestRollHosts(t *testing.T) {
 	l.must(err)
 	s := groups[0]
 	command = l.manager("$HOST:$PORT", func(string) error {
-		s.servers[1].SetProgram(older)
-		return errors.Join(s.servers[1].Stop(), os.Remove(filepath.Join(s.servers[1].Dir(), "dump.rdb")), os.WriteFile(filepath.Join(s.servers[1].Dir(), "redis.conf"),
-			fmt.Appendf(nil, "bind %s\nport %d\n", hosts[1], s.servers[1].Port()), 0o600), s.servers[1].Start(t.Context()))
+		s.Servers[1].SetProgram(older)
+		return errors.Join(s.Servers[1].Stop(), os.Remove(filepath.Join(s.Servers[1].Dir(), "dump.rdb")), os.WriteFile(filepath.Join(s.Servers[1].Dir(), "redis.conf"),
+			fmt.Appendf(nil, "bind %s\nport %d\n", hosts[1], s.Servers[1].Port()), 0o600), s.Servers[1].Start(t.Context()))
 	})
-	l.start("roll", s.name, "--exec", command).ends(5, "could load no full copy of its master")
+	l.start("roll", s.Name, "--exec", command).ends(5, "could load no full copy of its master")
 }
 
 // restarts counts how often each server of a group is restarted. before is called first; its error is the command's.
 func (s *group) restarts(before func(v *server) error) (command string, counts func() []int) {
 	var mu sync.Mutex
-	n := make([]int, len(s.servers))
+	n := make([]int, len(s.Servers))
 	command = s.manager("$HOST:$PORT", func(at string) error {
-		i := slices.IndexFunc(s.servers, func(v *server) bool { return v.at == at })
-		v := s.servers[i]
-		if role, err := v.role(s.t.Context()); role == "master" || err != nil {
+		i := slices.IndexFunc(s.Servers, func(v *server) bool { return v.At == at })
+		v := s.Servers[i]
+		if role, err := v.Role(s.t.Context()); role == "master" || err != nil {
 			return fmt.Errorf("%s says %q, %w", v.Name(), role, err)
 		}
 		if err := before(v); err != nil {
@@ -228,11 +226,11 @@ func (s *group) restarts(before func(v *server) error) (command string, counts f
 func TestRollIsKilled(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("it's", groupOptions{downAfter: 5 * time.Second})
-	a := s.newApp(l.nodes...)
+	a := s.newApp(l.GRPCAddrs()...)
 	s.aged()
 	first := make(chan *running, 1)
 	command, counts := s.restarts(func(v *server) error {
-		if v != s.servers[0] {
+		if v != s.Servers[0] {
 			return nil
 		}
 		select {
@@ -242,21 +240,21 @@ func TestRollIsKilled(t *testing.T) {
 			return nil
 		}
 	})
-	r := l.start("roll", s.name, "--exec", command, "--return")
+	r := l.start("roll", s.Name, "--exec", command, "--return")
 	first <- r
 	r.ends(-1)
-	if in, err := s.instance(t.Context(), l.leader(), s.servers[0]); err != nil || in.GetMaintenance().GetUntil() == nil {
+	if in, err := s.instance(t.Context(), l.leader(), s.Servers[0]); err != nil || in.GetMaintenance().GetUntil() == nil {
 		t.Errorf("got %v, %v; want a maintenance that ends by itself", in, err)
 	}
-	l.start("roll", s.name, "--exec", command).ends(4, "is in maintenance (sentinelctl roll --since")
-	l.goOn(r).ends(0, s.servers[1].at+" was restarted already")
+	l.start("roll", s.Name, "--exec", command).ends(4, "is in maintenance (sentinelctl roll --since")
+	l.goOn(r).ends(0, s.Servers[1].At+" was restarted already")
 	if got := counts(); !slices.Equal(got, []int{1, 1, 1}) {
 		t.Errorf("got %v restarts; want one of each", got)
 	}
-	l.must(s.follow(t.Context(), s.servers[0]))
+	l.must(s.Replicating(t.Context(), s.Servers[0]))
 	s.untouched()
 	a.outage()
-	a.kept(s.servers[0])
+	a.kept(s.Servers[0])
 	a.unharmed()
 }
 
@@ -264,7 +262,7 @@ func TestRollIsKilled(t *testing.T) {
 func TestRollStops(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{downAfter: 5 * time.Second})
-	a := s.newApp(l.nodes...)
+	a := s.newApp(l.GRPCAddrs()...)
 	s.aged()
 	l.start("roll", "m", "--exec", "exit 3 # $PORT").ends(1, "failed: exit status 3", "go on with")
 	l.start("roll", "m", "--exec", "true # $PORT", "--max-wait", "3s").ends(5, "is still the same process")
@@ -273,10 +271,10 @@ func TestRollStops(t *testing.T) {
 	l.start("roll", "--host", "127.0.0.9", "--exec", "true").ends(4, "has an instance on 127.0.0.9")
 	s.untouched()
 
-	broken := s.servers[2]
+	broken := s.Servers[2]
 	var once sync.Once
 	command := l.manager("$HOST:$PORT", func(at string) (err error) {
-		v := s.servers[slices.IndexFunc(s.servers, func(v *server) bool { return v.at == at })]
+		v := s.Servers[slices.IndexFunc(s.Servers, func(v *server) bool { return v.At == at })]
 		start := true
 		if v == broken {
 			once.Do(func() { start = false })
@@ -286,15 +284,15 @@ func TestRollStops(t *testing.T) {
 		}
 		return err
 	})
-	r := l.start("roll", "m", "--exec", command, "--max-wait", "10s").ends(5, broken.at+" of m has not come back")
+	r := l.start("roll", "m", "--exec", command, "--max-wait", "10s").ends(5, broken.At+" of m has not come back")
 	s.untouched()
 	s.quiet()
-	l.goOn(r).ends(4, broken.at+" of m gives no answer")
+	l.goOn(r).ends(4, broken.At+" of m gives no answer")
 	l.must(broken.Start(t.Context()))
-	s.settled(s.servers[0])
+	s.settled(s.Servers[0])
 	l.goOn(r).ends(0)
-	master := s.switched(s.servers[0])
-	l.must(s.follow(t.Context(), master))
+	master := s.switched(s.Servers[0])
+	l.must(s.Replicating(t.Context(), master))
 	s.untouched()
 	a.outage()
 	a.kept(master)
@@ -305,8 +303,9 @@ func TestRollPairs(t *testing.T) {
 	l := newLab(t)
 	groups := []*group{l.newGroup("m", groupOptions{replicas: 1, downAfter: 5 * time.Second}), l.newGroup("n", groupOptions{replicas: 1, downAfter: 5 * time.Second})}
 	l.start("set", "n", "fence=on").ends(0)
-	a := groups[1].newApp(l.nodes...)
-	both := &group{lab: l, servers: slices.Concat(groups[0].servers, groups[1].servers)}
+	a := groups[1].newApp(l.GRPCAddrs()...)
+	both := l.emptyGroup("both")
+	both.Servers = slices.Concat(groups[0].Servers, groups[1].Servers)
 	meet := make(chan struct{})
 	command, counts := both.restarts(func(*server) error {
 		select {
@@ -323,10 +322,10 @@ func TestRollPairs(t *testing.T) {
 		t.Errorf("got %v restarts; want one of each", got)
 	}
 	for _, s := range groups {
-		l.must(s.follow(t.Context(), s.servers[1]))
+		l.must(s.Replicating(t.Context(), s.Servers[1]))
 		s.untouched()
 	}
 	a.outage()
-	a.kept(groups[1].servers[1])
+	a.kept(groups[1].Servers[1])
 	a.unharmed()
 }

@@ -22,7 +22,7 @@ import (
 
 // fort is a cluster and its Redis servers that speak nothing but TLS, and let in who has a certificate and a password.
 type fort struct {
-	*lab
+	*testLab
 	certs     string
 	sentinels []string
 	endpoints []string
@@ -51,7 +51,7 @@ func (f *fort) ctl(user, password string, args ...string) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(f.t.Context(), soon)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, programs.ctl, append(global, args...)...).CombinedOutput()
+	out, err := exec.CommandContext(ctx, paths.ctl, append(global, args...)...).CombinedOutput()
 	return string(out), err
 }
 
@@ -65,13 +65,8 @@ func (f *fort) port() int {
 // newFort starts three nodes that have a value of tls-cluster.
 func newFort(t *testing.T, cluster string) *fort {
 	t.Helper()
-	t.Parallel()
-	slots <- struct{}{}
-	t.Cleanup(func() { <-slots })
-	s := newStage(t)
-	f := &fort{lab: &lab{t: t, stage: s}, certs: t.TempDir()}
-	t.Cleanup(f.close)
-	if out, err := exec.CommandContext(t.Context(), programs.ctl, "tls", "init", "--dir", f.certs, "node.example").CombinedOutput(); err != nil {
+	f := &fort{testLab: newEmptyLab(t), certs: t.TempDir()}
+	if out, err := exec.CommandContext(t.Context(), paths.ctl, "tls", "init", "--dir", f.certs, "node.example").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	f.secret = f.file("secret")
@@ -96,7 +91,7 @@ func newFort(t *testing.T, cluster string) *fort {
 	for i := range f.nodes {
 		f.configure(i, cluster)
 		var err error
-		f.nodes[i], err = s.Program(harness.ProgramOptions{Name: fmt.Sprint("n", i+1), Path: programs.node, Args: []string{filepath.Join(dirs[i], "node.conf")}})
+		f.nodes[i], err = f.stage.Program(harness.ProgramOptions{Name: fmt.Sprint("n", i+1), Path: paths.node, Args: []string{filepath.Join(dirs[i], "node.conf")}})
 		f.must(err)
 		f.must(f.nodes[i].Launch())
 	}
@@ -310,7 +305,7 @@ func TestRotation(t *testing.T) {
 	}
 
 	f.must(os.RemoveAll(f.file("node.example")))
-	if out, err := exec.CommandContext(t.Context(), programs.ctl, "tls", "init", "--dir", f.certs, "node.example").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), paths.ctl, "tls", "init", "--dir", f.certs, "node.example").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	dead := die("the certificate")

@@ -6,7 +6,7 @@ import (
 )
 
 // ask puts one question to the node's Sentinel port.
-func (n *node) ask(t *testing.T, command string) string {
+func askNode(t *testing.T, n *node, command string) string {
 	t.Helper()
 	return newTalk(t, n.Addr()).ask(command).String()
 }
@@ -16,13 +16,13 @@ func (n *node) ask(t *testing.T, command string) string {
 func TestSimulatedFailures(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("simulated", groupOptions{})
-	master := s.servers[0]
+	master := s.Servers[0]
 	for i, flag := range []string{"crash-after-election", "crash-after-promotion"} {
 		leader := l.leader()
-		if got := leader.ask(t, "SENTINEL SIMULATE-FAILURE "+flag); got != "+OK" {
+		if got := askNode(t, leader, "SENTINEL SIMULATE-FAILURE "+flag); got != "+OK" {
 			t.Fatalf("got %q; want +OK", got)
 		}
-		if got := leader.ask(t, "INFO sentinel"); !strings.Contains(got, "sentinel_simulate_failure_flags:"+[]string{"1", "2"}[i]+"\r\n") {
+		if got := askNode(t, leader, "INFO sentinel"); !strings.Contains(got, "sentinel_simulate_failure_flags:"+[]string{"1", "2"}[i]+"\r\n") {
 			t.Errorf("got %q; want the flag of %s", got, flag)
 		}
 		l.must(master.Kill())

@@ -13,18 +13,18 @@ import (
 func TestStuckFailover(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{replicas: 1})
-	master, replica := s.servers[0], s.servers[1]
+	master, replica := s.Servers[0], s.Servers[1]
 	l.must(master.Kill())
-	l.must(replica.client.Do(t.Context(), "ACL", "SETUSER", "default", "-replicaof", "-slaveof").Err())
+	l.must(replica.Client.Do(t.Context(), "ACL", "SETUSER", "default", "-replicaof", "-slaveof").Err())
 	l.eventually("every node says why", soon, func(ctx context.Context) error {
-		for _, n := range l.nodes {
-			st, err := n.cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
+		for _, n := range l.Nodes {
+			st, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 			if err != nil {
 				return err
 			}
 			told := false
 			for _, p := range st.GetProblemDetails() {
-				told = told || p.GetCode() == "failover_stuck" && !p.GetSettling() && strings.Contains(p.GetText(), replica.at) && strings.Contains(p.GetText(), "NOPERM")
+				told = told || p.GetCode() == "failover_stuck" && !p.GetSettling() && strings.Contains(p.GetText(), replica.At) && strings.Contains(p.GetText(), "NOPERM")
 			}
 			if !told {
 				return fmt.Errorf("%s: %v", n.Name(), st.GetProblemDetails())
@@ -32,6 +32,6 @@ func TestStuckFailover(t *testing.T) {
 		}
 		return nil
 	})
-	l.must(replica.client.Do(t.Context(), "ACL", "SETUSER", "default", "+replicaof", "+slaveof").Err())
+	l.must(replica.Client.Do(t.Context(), "ACL", "SETUSER", "default", "+replicaof", "+slaveof").Err())
 	s.switched(master)
 }

@@ -39,16 +39,7 @@ func (s *notifySocket) until(assignment string) string {
 // A real process under a service manager's socket: it is up without being asked, shows life, reloads and refuses, stops; and
 // a crash, as a watchdog makes one, is never the exit status of a wrong configuration.
 func TestSupervised(t *testing.T) {
-	t.Parallel()
-	s, err := harness.New("")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := s.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	s := newEmptyLab(t).stage
 	path := filepath.Join(t.TempDir(), "notify")
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
@@ -56,7 +47,7 @@ func TestSupervised(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = conn.Close() })
 	manager := &notifySocket{t, conn}
-	n, err := s.Node(harness.NodeOptions{Binary: programs.node, Env: []string{"NOTIFY_SOCKET=" + path, "WATCHDOG_USEC=1000000"}})
+	n, err := s.Node(harness.NodeOptions{Binary: paths.node, Env: []string{"NOTIFY_SOCKET=" + path, "WATCHDOG_USEC=1000000"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,11 +14,12 @@ import (
 	"strings"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // verdict asks a node what is wrong with the nodes and with this group.
 func (s *group) verdict(ctx context.Context, n *node) (*sentinelv1.Verdict, error) {
-	status, err := n.cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{Names: []string{s.name}})
+	status, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{Names: []string{s.Name}})
 	return status.GetVerdict(), err
 }
 
@@ -27,14 +28,14 @@ func (s *group) finds(code string, words ...string) *sentinelv1.Finding {
 	s.t.Helper()
 	var found *sentinelv1.Finding
 	s.eventually("every node finds "+code, 2*soon, func(ctx context.Context) error {
-		for _, n := range s.running() {
+		for _, n := range s.Cluster.Running() {
 			v, err := s.verdict(ctx, n)
 			i := slices.IndexFunc(v.GetFindings(), func(f *sentinelv1.Finding) bool {
 				lacks := func(w string) bool { return !strings.Contains(f.GetText()+"; "+f.GetAdvice(), w) }
 				return f.GetCode() == code && f.GetSeverity() == sentinelv1.Severity_SEVERITY_PROBLEM && !f.GetSettling() && !slices.ContainsFunc(words, lacks)
 			})
 			if i < 0 {
-				pause(ctx, 10*pollEvery)
+				wait.Sleep(ctx, 10*pollEvery)
 				return fmt.Errorf("%s says %v, %w; want %q", n.Name(), v, err, words)
 			}
 			found = v.GetFindings()[i]
@@ -48,29 +49,29 @@ func (s *group) finds(code string, words ...string) *sentinelv1.Finding {
 func (s *group) shows(code string, words ...string) *sentinelv1.Finding {
 	s.t.Helper()
 	f := s.finds(code, words...)
-	s.agree(code, []string{"doctor", s.name}, []string{"explain", s.name})
-	s.onScreens(s.running()[0], f)
+	s.agree(code, []string{"doctor", s.Name}, []string{"explain", s.Name})
+	s.onScreens(s.Cluster.Running()[0], f)
 	return f
 }
 
 // agree waits until the metrics have a code, and each command of sentinelctl begins with the verdict's headline and prints the code's commands.
 func (s *group) agree(code string, commands ...[]string) {
 	s.t.Helper()
-	n := s.running()[0]
+	n := s.Cluster.Running()[0]
 	s.eventually("all surfaces agree on "+code, soon, func(ctx context.Context) error {
 		v, err := s.verdict(ctx, n)
 		i := slices.IndexFunc(v.GetFindings(), func(f *sentinelv1.Finding) bool { return f.GetCode() == code })
 		if i < 0 || !strings.Contains(v.GetHeadline(), "problem") {
 			return fmt.Errorf("the verdict is %v, %w", v, err)
 		}
-		if !slices.ContainsFunc(s.running(), func(n *node) bool { return strings.Contains(metricsOf(ctx, n), `code="`+code+`"`) }) {
+		if !slices.ContainsFunc(s.Cluster.Running(), func(n *node) bool { return strings.Contains(metricsOf(ctx, n), `code="`+code+`"`) }) {
 			return fmt.Errorf("no node's metrics have %s", code)
 		}
 		for _, args := range commands {
-			_, out, errs := execute(s.t, programs.ctl, append([]string{"--endpoints", n.GRPCAddr()}, args...)...)
+			_, out, errs := execute(s.t, paths.ctl, append([]string{"--endpoints", n.GRPCAddr()}, args...)...)
 			lacks := func(command string) bool { return !strings.Contains(out, command) }
 			if !strings.HasPrefix(out, v.GetHeadline()+"\n") || slices.ContainsFunc(v.GetFindings()[i].GetCommands(), lacks) {
-				pause(ctx, 10*pollEvery)
+				wait.Sleep(ctx, 10*pollEvery)
 				return fmt.Errorf("%s says:\n%s%s\nthe verdict is %v", args[0], out, errs, v)
 			}
 		}
@@ -86,7 +87,7 @@ func (s *group) onScreens(n *node, f *sentinelv1.Finding) {
 		"status": s.onStatus, "masters": s.onMasters, "top": s.onTop, "the dashboard": onDashboard,
 	} {
 		s.eventually(name+" shows "+f.GetCode(), soon, func(ctx context.Context) error {
-			status, err := n.cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
+			status, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
 			v := status.GetVerdict()
 			i := slices.IndexFunc(v.GetFindings(), func(g *sentinelv1.Finding) bool {
 				return g.GetCode() == f.GetCode() && g.GetSubject() == f.GetSubject()
@@ -101,7 +102,7 @@ func (s *group) onScreens(n *node, f *sentinelv1.Finding) {
 
 // onStatus wants the finding with its commands, unless other problems fill the screen.
 func (s *group) onStatus(_ context.Context, n *node, headline string, f *sentinelv1.Finding) error {
-	_, out, errs := execute(s.t, programs.ctl, "status", "--endpoints", n.GRPCAddr())
+	_, out, errs := execute(s.t, paths.ctl, "status", "--endpoints", n.GRPCAddr())
 	lacks := func(line string) bool { return !strings.Contains(out, " "+line+"\n") }
 	filled := !strings.Contains(out, "\nwarning  ") && !lacks("more: sentinelctl doctor")
 	if !strings.HasPrefix(out, headline+"\n") || !filled && (lacks(f.GetText()) || slices.ContainsFunc(f.GetCommands(), lacks)) {
@@ -112,8 +113,8 @@ func (s *group) onStatus(_ context.Context, n *node, headline string, f *sentine
 
 // onMasters wants a row that is not ok for the finding's master.
 func (s *group) onMasters(_ context.Context, n *node, headline string, f *sentinelv1.Finding) error {
-	_, out, errs := execute(s.t, programs.ctl, "masters", "--endpoints", n.GRPCAddr())
-	row := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(s.name) + ` +(\S+)`).FindStringSubmatch(out)
+	_, out, errs := execute(s.t, paths.ctl, "masters", "--endpoints", n.GRPCAddr())
+	row := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(s.Name) + ` +(\S+)`).FindStringSubmatch(out)
 	if !strings.Contains("\n"+errs, "\n"+headline+": sentinelctl status\n") || row == nil || f.GetMaster() != "" && row[1] == "ok" {
 		return fmt.Errorf("it says:\n%s%s\nwant %q", errs, out, headline)
 	}
@@ -135,16 +136,16 @@ func onDashboard(ctx context.Context, n *node, headline string, f *sentinelv1.Fi
 }
 
 // environment is that of an operator's shell.
-func (l *lab) environment() []string {
-	env := append(os.Environ(), "PATH="+filepath.Dir(programs.ctl)+":"+os.Getenv("PATH"), "TERM=xterm", "SHELL=/bin/sh")
-	if running := l.running(); len(running) > 0 {
+func (l *testLab) environment() []string {
+	env := append(os.Environ(), "PATH="+filepath.Dir(paths.ctl)+":"+os.Getenv("PATH"), "TERM=xterm", "SHELL=/bin/sh")
+	if running := l.Running(); len(running) > 0 {
 		env = append(env, "SENTINELCTL_ENDPOINTS="+running[0].GRPCAddr())
 	}
 	return env
 }
 
 // atTerminal runs a command at a terminal, waits until it shows the words, types the keys, and waits for its end.
-func (l *lab) atTerminal(ctx context.Context, command, words, keys string) error {
+func (l *testLab) atTerminal(ctx context.Context, command, words, keys string) error {
 	cmd := exec.CommandContext(ctx, "script", "-qec", "stty cols 160 rows 50; exec "+command, os.DevNull)
 	cmd.Env = l.environment()
 	in, _ := cmd.StdinPipe()
@@ -206,12 +207,12 @@ func (s *group) paste(f *sentinelv1.Finding) {
 func (s *group) ends(code string) {
 	s.t.Helper()
 	s.eventually(code+" has ended", 2*soon, func(ctx context.Context) error {
-		for _, n := range s.running() {
+		for _, n := range s.Cluster.Running() {
 			v, err := s.verdict(ctx, n)
 			if err != nil || slices.ContainsFunc(v.GetFindings(), func(f *sentinelv1.Finding) bool {
 				return f.GetCode() == code || f.GetCode() == "not_examined" || f.GetCode() == "leader_unanswered"
 			}) {
-				pause(ctx, 10*pollEvery)
+				wait.Sleep(ctx, 10*pollEvery)
 				return fmt.Errorf("%s says %v, %w", n.Name(), v, err)
 			}
 		}
@@ -230,7 +231,7 @@ func (s *group) mends(f *sentinelv1.Finding) {
 func (s *group) sentinelctl(args ...string) (printed string) {
 	s.t.Helper()
 	s.eventually(strings.Join(args, " "), soon, func(context.Context) error {
-		code, out, errs := execute(s.t, programs.ctl, append([]string{"--endpoints", s.running()[0].GRPCAddr()}, args...)...)
+		code, out, errs := execute(s.t, paths.ctl, append([]string{"--endpoints", s.Cluster.Running()[0].GRPCAddr()}, args...)...)
 		if printed = out + errs; code != 0 {
 			return fmt.Errorf("exit %d: %s", code, printed)
 		}

@@ -5,152 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/failover/executor"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
-
-// writerCount is how many applications write at a time.
-const writerCount = 4
-
-// ledger is an application that follows the watch and writes keys that nobody else writes. What was acknowledged to it must be
-// found in the end.
-type ledger struct {
-	*group
-	stop context.CancelFunc
-	work sync.WaitGroup
-
-	mu    sync.Mutex
-	at    string // where the watch says that the master is
-	moved chan struct{}
-	kept  []string // acknowledged
-	total int
-}
-
-func (s *group) newLedger() *ledger {
-	s.t.Helper()
-	var endpoints []string
-	for _, n := range s.nodes {
-		endpoints = append(endpoints, n.GRPCAddr())
-	}
-	c, err := client.Dial(endpoints)
-	s.must(err)
-	ctx, stop := context.WithCancel(context.Background())
-	w := &ledger{group: s, stop: stop, moved: make(chan struct{})}
-	s.t.Cleanup(func() {
-		stop()
-		w.work.Wait()
-		_ = c.Close()
-	})
-	w.work.Go(func() { w.follow(ctx, c) })
-	for i := range writerCount {
-		w.work.Go(func() { w.write(ctx, fmt.Sprintf("ledger:%d:", i)) })
-	}
-	w.goesOn()
-	return w
-}
-
-func (w *ledger) follow(ctx context.Context, c *client.Client) {
-	for u, err := range c.Watch(ctx, w.name) {
-		if err != nil {
-			if ctx.Err() == nil {
-				w.t.Errorf("the watch ended: %v", err)
-			}
-			return
-		}
-		w.mu.Lock()
-		if u.Master.Addr != "" && u.Master.Addr != w.at {
-			w.at = u.Master.Addr
-			close(w.moved)
-			w.moved = make(chan struct{})
-		}
-		w.mu.Unlock()
-	}
-}
-
-// write sets one key after the other. A write that waits is given up once the master is another: the old one may hang, and answer when it goes on, before
-// it is told to follow.
-func (w *ledger) write(ctx context.Context, prefix string) {
-	for n := 0; ctx.Err() == nil; n++ {
-		w.mu.Lock()
-		at, moved := w.at, w.moved
-		w.mu.Unlock()
-		once, cancel := context.WithCancel(ctx)
-		go func() {
-			select {
-			case <-moved:
-				time.AfterFunc(100*time.Millisecond, cancel) // an answer that is under way counts
-			case <-once.Done():
-			}
-		}()
-		key, wrote := fmt.Sprint(prefix, n), false
-		for _, v := range w.servers {
-			wrote = wrote || v.at == at && v.client.Set(once, key, n, 0).Err() == nil && once.Err() == nil // the client reads on for a second
-		}
-		cancel()
-		if wrote {
-			w.mu.Lock()
-			w.kept, w.total = append(w.kept, key), w.total+1
-			w.mu.Unlock()
-		}
-		pause(ctx, 2*time.Millisecond)
-	}
-}
-
-// goesOn waits for another acknowledged write of each application.
-func (w *ledger) goesOn() {
-	w.t.Helper()
-	w.mu.Lock()
-	before := w.total
-	w.mu.Unlock()
-	w.eventually(w.name+" is written to", soon, func(context.Context) error {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		if w.total < before+2*writerCount {
-			return fmt.Errorf("%d writes were acknowledged, %d before", w.total, before)
-		}
-		return nil
-	})
-}
-
-// check holds all that was acknowledged against what the master has.
-func (w *ledger) check(master *server) {
-	w.t.Helper()
-	w.mu.Lock()
-	kept := slices.Clip(w.kept)
-	w.mu.Unlock()
-	all := len(kept)
-	lost := map[string]bool{}
-	for len(kept) > 0 {
-		n := min(1000, len(kept))
-		values, err := master.client.MGet(w.t.Context(), kept[:n]...).Result()
-		w.must(err)
-		for i, v := range values {
-			if v == nil {
-				lost[kept[i]] = true
-			}
-		}
-		kept = kept[n:]
-	}
-	if len(lost) > 0 {
-		w.t.Errorf("%s has lost %d of %d acknowledged writes: %v; want none", master.Name(), len(lost), all, lost)
-	}
-}
 
 // switchover orders one, to a replica or to the best, again and again with the same id until a node answers, and does not wait for its end.
 func (s *group) switchover(id string, to *sentinelv1.Address) {
 	s.t.Helper()
 	s.eventually("the switchover "+id+" is ordered", soon, func(ctx context.Context) error {
 		var errs []error
-		for _, n := range s.running() {
+		for _, n := range s.Cluster.Running() {
 			once, cancel := context.WithTimeout(ctx, time.Second)
-			stream, err := n.admin.SwitchoverMaster(once, &sentinelv1.SwitchoverMasterRequest{Name: s.name, To: to, RequestId: id})
+			stream, err := n.Admin.SwitchoverMaster(once, &sentinelv1.SwitchoverMasterRequest{Name: s.Name, To: to, RequestId: id})
 			if err == nil {
 				_, err = stream.Recv()
 			}
@@ -191,24 +64,24 @@ func (s *group) ended(id string) *sentinelv1.Failover {
 func (s *group) stands(harmed *server) *server {
 	s.t.Helper()
 	var master *server
-	s.eventually(s.name+" has a master", soon, func(ctx context.Context) error {
+	s.eventually(s.Name+" has a master", soon, func(ctx context.Context) error {
 		names := map[string]bool{}
-		for _, n := range s.running() {
-			m, err := s.local(ctx, n)
+		for _, n := range s.Cluster.Running() {
+			m, err := n.Master(ctx, s.Name)
 			if err != nil {
 				return err
 			}
 			if f := m.GetFailover(); f != nil && !f.GetSwitched() {
 				return fmt.Errorf("%s: failover %d is open", n.Name(), f.GetEpoch())
 			}
-			names[text(m.GetAddress())] = true
+			names[client.HostPort(m.GetAddress())] = true
 		}
-		for _, v := range s.servers {
-			if !names[v.at] || len(names) != 1 || v == harmed {
+		for _, v := range s.Servers {
+			if !names[v.At] || len(names) != 1 || v == harmed {
 				continue
 			}
 			master = v
-			if role, err := v.role(ctx); err != nil || role != "master" {
+			if role, err := v.Role(ctx); err != nil || role != "master" {
 				return fmt.Errorf("%s says %q, %w", v.Name(), role, err)
 			}
 			return nil
@@ -219,19 +92,14 @@ func (s *group) stands(harmed *server) *server {
 }
 
 // frozen waits until a process has stopped.
-func (l *lab) frozen(n *node) {
+func (l *testLab) frozen(n *node) {
 	l.t.Helper()
-	limit := time.Now().Add(soon)
-	for !stopped(n.PID()) {
-		if time.Now().After(limit) {
-			l.t.Fatalf("%s does not come to its point", n.Name())
-		}
-		time.Sleep(200 * time.Microsecond) // what comes next must happen while its clients' writes are stopped
-	}
+	// The interval is short because the test's next step must happen while the writes of clients are paused.
+	wait.Poller{Limit: soon, Interval: 200 * time.Microsecond}.True(l.t, n.Name()+" reaches its failpoint", func() bool { return stopped(n.PID()) })
 }
 
 // comesTo waits until a node has frozen, or died, at its point.
-func (l *lab) comesTo(n *node, freeze bool) {
+func (l *testLab) comesTo(n *node, freeze bool) {
 	l.t.Helper()
 	if freeze {
 		l.frozen(n)
@@ -241,7 +109,7 @@ func (l *lab) comesTo(n *node, freeze bool) {
 }
 
 // goesOnAfter has a node that had frozen go on, with time for what it was about to do.
-func (l *lab) goesOnAfter(n *node, freeze bool) {
+func (l *testLab) goesOnAfter(n *node, freeze bool) {
 	l.t.Helper()
 	if freeze {
 		l.must(n.Thaw())
@@ -259,15 +127,9 @@ func stopped(pid int) bool {
 	return strings.HasPrefix(rest, "T")
 }
 
-// awake is the group as the nodes other than n shows it.
+// awake returns the group as the nodes other than n see it.
 func (s *group) awake(n *node) *group {
-	var others []*node
-	for _, o := range s.nodes {
-		if o != n {
-			others = append(others, o)
-		}
-	}
-	return &group{lab: &lab{t: s.t, stage: s.stage, nodes: others}, name: s.name, password: s.password, servers: s.servers}
+	return &group{&testLab{Cluster: s.Without(n), t: s.t, stage: s.stage}, s.Group}
 }
 
 // TestSwitchoverUnderWrites: the master changes and nothing is lost that was acknowledged. Only a master that cannot have writes wait may stay
@@ -275,7 +137,7 @@ func (s *group) awake(n *node) *group {
 func TestSwitchoverUnderWrites(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("planned", groupOptions{})
-	w := s.newLedger()
+	w := s.newWatchingApp()
 	for n := range 3 {
 		from, id := s.stands(nil), fmt.Sprint("planned-", n)
 		s.switchover(id, nil)
@@ -287,7 +149,7 @@ func TestSwitchoverUnderWrites(t *testing.T) {
 		t.Logf("%s: switched %v %s", id, row.GetSwitched(), row.GetEndReason())
 		w.goesOn()
 		s.settled(to)
-		w.check(to)
+		w.kept(to)
 	}
 }
 
@@ -302,10 +164,10 @@ func TestSwitchoverLosesItsLeader(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)
 			s := l.newGroup(name, groupOptions{})
-			w := s.newLedger()
+			w := s.newWatchingApp()
 			for _, p := range points {
 				for _, how := range []string{"", ":freeze"} {
-					s.losesLeader(w, l.nodes[0], string(p)+how)
+					s.losesLeader(w, l.Nodes[0], string(p)+how)
 					if t.Failed() {
 						t.Fatalf("at point %s%s", p, how)
 					}
@@ -316,7 +178,7 @@ func TestSwitchoverLosesItsLeader(t *testing.T) {
 	}
 }
 
-func (s *group) losesLeader(w *ledger, n *node, point string) {
+func (s *group) losesLeader(w *app, n *node, point string) {
 	s.t.Helper()
 	began := time.Now()
 	s.arm(n, point)
@@ -331,13 +193,13 @@ func (s *group) losesLeader(w *ledger, n *node, point string) {
 	<-ordered
 	row := awake.ended(point)
 	to := awake.stands(nil)
-	if !row.GetSwitched() || to.at != text(row.GetTo()) {
+	if !row.GetSwitched() || to.At != client.HostPort(row.GetTo()) {
 		s.t.Errorf("%s: %v, %s; the master is %s", point, row.GetOutcome(), row.GetEndReason(), to.Name())
 	}
 	w.goesOn()
 	s.goesOnAfter(n, freeze)
 	awake.settled(to)
-	w.check(to)
+	w.kept(to)
 	s.t.Logf("%s: %v to %s in %v", point, row.GetOutcome(), to.Name(), time.Since(began).Truncate(time.Millisecond))
 }
 
@@ -353,11 +215,11 @@ func TestSwitchoverLosesAnInstance(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)
 			s := l.newGroup(name, groupOptions{})
-			w := s.newLedger()
-			master := s.servers[0]
+			w := s.newWatchingApp()
+			master := s.Servers[0]
 			for _, p := range points {
 				for _, freeze := range []bool{false, true} {
-					master = s.losesInstance(w, l.nodes[0], p, master, name == "master", freeze)
+					master = s.losesInstance(w, l.Nodes[0], p, master, name == "master", freeze)
 					if t.Failed() {
 						t.Fatalf("at point %s, frozen %v", p, freeze)
 					}
@@ -368,13 +230,13 @@ func TestSwitchoverLosesAnInstance(t *testing.T) {
 }
 
 // losesInstance stops the leader at a point, harms an instance, and lets the leader go on: it has no time to lose leadership.
-func (s *group) losesInstance(w *ledger, n *node, p executor.Point, master *server, old, freeze bool) *server {
+func (s *group) losesInstance(w *app, n *node, p executor.Point, master *server, old, freeze bool) *server {
 	s.t.Helper()
 	began := time.Now()
 	s.arm(n, string(p)+":freeze")
-	candidate := s.servers[1]
+	candidate := s.Servers[1]
 	if candidate == master {
-		candidate = s.servers[2]
+		candidate = s.Servers[2]
 	}
 	harmed := candidate
 	if old {
@@ -385,7 +247,7 @@ func (s *group) losesInstance(w *ledger, n *node, p executor.Point, master *serv
 	ordered := make(chan struct{})
 	go func() {
 		defer close(ordered)
-		follower.switchover(id, address(candidate.at))
+		follower.switchover(id, lab.Address(candidate.At))
 	}()
 	s.frozen(n)
 	if old && p == executor.AfterPause {
@@ -407,7 +269,7 @@ func (s *group) losesInstance(w *ledger, n *node, p executor.Point, master *serv
 		s.must(harmed.Restart(s.t.Context()))
 	}
 	s.settled(to)
-	w.check(to)
+	w.kept(to)
 	s.t.Logf("%s: %v (%s), the master is %s, in %v", id, row.GetOutcome(), row.GetEndReason(), to.Name(), time.Since(began).Truncate(time.Millisecond))
 	return to
 }
@@ -417,11 +279,11 @@ func (s *group) losesInstance(w *ledger, n *node, p executor.Point, master *serv
 func (s *group) level(master, replica *server) {
 	s.t.Helper()
 	s.eventually(replica.Name()+" is level with "+master.Name(), soon, func(ctx context.Context) error {
-		whole, err := master.client.InfoMap(ctx, "replication").Result()
+		whole, err := master.Client.InfoMap(ctx, "replication").Result()
 		if err != nil {
 			return err
 		}
-		part, err := replica.client.InfoMap(ctx, "replication").Result()
+		part, err := replica.Client.InfoMap(ctx, "replication").Result()
 		if err != nil {
 			return err
 		}
@@ -437,10 +299,10 @@ func (s *group) level(master, replica *server) {
 func TestSwitchoverLosesItsLeaderInARollback(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("rollback", groupOptions{})
-	w := s.newLedger()
+	w := s.newWatchingApp()
 	for _, p := range []executor.Point{executor.BeforeBack, executor.AfterBack} {
 		for _, how := range []string{"", ":freeze"} {
-			s.losesLeaderOnTheWayBack(w, l.nodes[0], string(p)+how)
+			s.losesLeaderOnTheWayBack(w, l.Nodes[0], string(p)+how)
 			if t.Failed() {
 				t.Fatalf("at point %s%s", p, how)
 			}
@@ -448,16 +310,16 @@ func TestSwitchoverLosesItsLeaderInARollback(t *testing.T) {
 	}
 }
 
-func (s *group) losesLeaderOnTheWayBack(w *ledger, n *node, point string) {
+func (s *group) losesLeaderOnTheWayBack(w *app, n *node, point string) {
 	s.t.Helper()
 	began := time.Now()
-	master, candidate := s.servers[0], s.servers[1]
+	master, candidate := s.Servers[0], s.Servers[1]
 	s.arm(n, string(executor.AfterDown)+":freeze,"+point)
 	awake := s.awake(n)
 	ordered := make(chan struct{})
 	go func() {
 		defer close(ordered)
-		awake.switchover(point, address(candidate.at))
+		awake.switchover(point, lab.Address(candidate.At))
 	}()
 	s.frozen(n)
 	s.must(candidate.Freeze())
@@ -473,7 +335,7 @@ func (s *group) losesLeaderOnTheWayBack(w *ledger, n *node, point string) {
 	s.must(candidate.Thaw())
 	s.goesOnAfter(n, freeze)
 	awake.settled(master)
-	w.check(master)
+	w.kept(master)
 	s.t.Logf("%s: %v (%s), in %v", point, row.GetOutcome(), row.GetEndReason(), time.Since(began).Truncate(time.Millisecond))
 }
 
@@ -481,13 +343,14 @@ func (s *group) losesLeaderOnTheWayBack(w *ledger, n *node, point string) {
 // the switchover was rolled back: the old master steps down, or the candidate becomes a master. That is put right at once, long
 // before the next reading is due or anybody counts as down.
 func TestCommandComesAfterTheRollback(t *testing.T) {
+	alone(t)
 	l := newLab(t)
 	s := l.newGroup("late", groupOptions{downAfter: 20 * time.Second})
-	w := s.newLedger()
-	master := s.servers[0]
+	w := s.newWatchingApp()
+	master := s.Servers[0]
 	for _, point := range []executor.Point{executor.BeforeDown, executor.BeforePromote} {
 		for _, still := range []time.Duration{600 * time.Millisecond, 1600 * time.Millisecond, 2500 * time.Millisecond} {
-			master = s.standsStill(w, l.nodes[0], point, master, still)
+			master = s.standsStill(w, l.Nodes[0], point, master, still)
 			if t.Failed() {
 				t.Fatalf("at point %s, for %s", point, still)
 			}
@@ -496,11 +359,11 @@ func TestCommandComesAfterTheRollback(t *testing.T) {
 }
 
 // standsStill stops an instance for a while just before it is told something in a switchover, and gives the master that is left.
-func (s *group) standsStill(w *ledger, n *node, p executor.Point, master *server, still time.Duration) *server {
+func (s *group) standsStill(w *app, n *node, p executor.Point, master *server, still time.Duration) *server {
 	s.t.Helper()
-	candidate := s.servers[1]
+	candidate := s.Servers[1]
 	if candidate == master {
-		candidate = s.servers[0]
+		candidate = s.Servers[0]
 	}
 	v := master
 	if p == executor.BeforePromote {
@@ -512,7 +375,7 @@ func (s *group) standsStill(w *ledger, n *node, p executor.Point, master *server
 	ordered := make(chan struct{})
 	go func() {
 		defer close(ordered)
-		s.awake(n).switchover(id, address(candidate.at))
+		s.awake(n).switchover(id, lab.Address(candidate.At))
 	}()
 	s.frozen(n)
 	s.must(v.Freeze())
@@ -526,8 +389,8 @@ func (s *group) standsStill(w *ledger, n *node, p executor.Point, master *server
 		master = candidate
 	}
 	s.eventually("one master, which everybody names", 3*time.Second, func(ctx context.Context) error {
-		for _, v := range s.servers {
-			role, err := v.role(ctx)
+		for _, v := range s.Servers {
+			role, err := v.Role(ctx)
 			if err != nil || (role == "master") != (v == master) {
 				return fmt.Errorf("%s says %q, %w", v.Name(), role, err)
 			}
@@ -537,7 +400,7 @@ func (s *group) standsStill(w *ledger, n *node, p executor.Point, master *server
 	took := time.Since(began)
 	s.settled(master)
 	w.goesOn()
-	w.check(master)
+	w.kept(master)
 	s.t.Logf("%s: %v (%s), right again after %v", id, row.GetOutcome(), row.GetEndReason(), took.Truncate(time.Millisecond))
 	return master
 }

@@ -3,35 +3,27 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
-)
 
-// appendTo adds lines to the configuration file of a node, which reads them when it starts anew.
-func (l *lab) appendTo(n *node, lines ...string) {
-	l.t.Helper()
-	text, err := os.ReadFile(n.ConfigPath())
-	l.must(err)
-	l.must(os.WriteFile(n.ConfigPath(), append(text, strings.Join(lines, "\n")+"\n"...), 0o600))
-}
+	"github.com/raftsentinel/raftsentinel/internal/harness"
+)
 
 // TestUsersOfOneNode: one node's file names users and turns the default one off. The least of them looks masters up, asks for the quorum,
 // and hears of a failover; the rest is refused to him, and everything to who does not log in. The other nodes let in whom they let in before.
 func TestUsersOfOneNode(t *testing.T) {
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{})
-	closed := l.nodes[0]
-	l.nodes = l.nodes[1:] // those that the lab asks without a login
-	t.Cleanup(func() { _ = closed.conn.Close() })
-	l.appendTo(closed, "user default off",
+	closed := l.Nodes[0]
+	l.Nodes = l.Nodes[1:] // those that the lab asks without a login
+	l.must(closed.AppendConfig("user default off",
 		"user least on >look &* +ping +subscribe +psubscribe +sentinel|get-master-addr-by-name +sentinel|ckquorum",
-		"user ada on >keep &* +@all")
+		"user ada on >keep &* +@all"))
 	l.must(closed.Restart(t.Context()))
 
-	nobody, least, ada := l.login(closed.Addr(), "", ""), l.login(closed.Addr(), "least", "look"), l.login(closed.Addr(), "ada", "keep")
+	nobody, least, ada := l.stage.Login(closed.Addr(), "", ""), l.stage.Login(closed.Addr(), "least", "look"), l.stage.Login(closed.Addr(), "ada", "keep")
 	ask := func(c *redis.Client, command string) string {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), callLimit)
@@ -56,10 +48,10 @@ func TestUsersOfOneNode(t *testing.T) {
 		})
 	}
 	const lookUp, ckquorum = "SENTINEL GET-MASTER-ADDR-BY-NAME m", "SENTINEL CKQUORUM m"
-	where := func(v *server) string { return "[" + strings.ReplaceAll(v.at, ":", " ") + "]" }
+	where := func(v *server) string { return "[" + strings.ReplaceAll(v.At, ":", " ") + "]" }
 	for _, c := range []*redis.Client{least, ada} {
 		says(c, "PING", "PONG")
-		says(c, lookUp, where(s.servers[0]))
+		says(c, lookUp, where(s.Servers[0]))
 		says(c, ckquorum, "OK 3 usable Sentinels")
 	}
 	for _, command := range []string{
@@ -79,7 +71,7 @@ func TestUsersOfOneNode(t *testing.T) {
 			t.Errorf("without a login: %s: %s", command, got)
 		}
 	}
-	if got := ask(l.login(closed.Addr(), "least", "keep"), "PING"); !strings.HasPrefix(got, "WRONGPASS ") {
+	if got := ask(l.stage.Login(closed.Addr(), "least", "keep"), "PING"); !strings.HasPrefix(got, "WRONGPASS ") {
 		t.Errorf("with another's password: %s; want WRONGPASS at its beginning", got)
 	}
 
@@ -89,17 +81,17 @@ func TestUsersOfOneNode(t *testing.T) {
 	defer func() { _ = events.Close() }()
 	_, err := events.Receive(ctx)
 	l.must(err)
-	l.must(s.servers[0].Kill())
+	l.must(s.Servers[0].Kill())
 	heard, err := events.ReceiveMessage(ctx)
 	l.must(err)
-	next := s.switched(s.servers[0])
-	if want := strings.NewReplacer(":", " ").Replace("m " + s.servers[0].at + " " + next.at); heard.Payload != want {
+	next := s.switched(s.Servers[0])
+	if want := strings.NewReplacer(":", " ").Replace("m " + s.Servers[0].At + " " + next.At); heard.Payload != want {
 		t.Errorf("+switch-master %s, want %s", heard.Payload, want)
 	}
 	says(least, lookUp, where(next))
-	says(l.client(l.nodes[0].Addr(), ""), lookUp, where(next))
+	says(l.client(l.Nodes[0].Addr(), ""), lookUp, where(next))
 
-	l.must(killTogether(l.nodes[0].Process, l.nodes[1].Process))
+	l.must(harness.KillAll(l.Nodes[0].Process, l.Nodes[1].Process))
 	says(least, ckquorum, "NOQUORUM ")
 	says(least, lookUp, where(next))
 }

@@ -31,8 +31,8 @@ func TestVerdictOnNodes(t *testing.T) {
 	}
 	run("ip", "link", "set", "lo", "up")
 	l := newLab(t)
-	away, full := l.nodes[0], l.nodes[1]
-	data := filepath.Join(full.Dir(), "data")
+	away, full := l.Nodes[0], l.Nodes[1]
+	data := dataDir(full)
 	l.must(full.Stop())
 	run("sh", "-ec", `mv "$0" "$0.disk"; mkdir "$0"; mount -t tmpfs -o size=160m,mode=700 none "$0"; cp -a "$0.disk/." "$0"`, data)
 	defer run("umount", "-l", data)
@@ -42,17 +42,17 @@ func TestVerdictOnNodes(t *testing.T) {
 	all := [][]string{{"status"}, {"doctor"}}
 	harmless := func(f *sentinelv1.Finding) {
 		t.Helper()
-		s.onScreens(l.nodes[2], f)
+		s.onScreens(l.Nodes[2], f)
 		for _, args := range all {
 			began := time.Now()
-			_, out, _ := execute(t, programs.ctl, args[0], "--endpoints", l.nodes[2].GRPCAddr())
+			_, out, _ := execute(t, paths.ctl, args[0], "--endpoints", l.Nodes[2].GRPCAddr())
 			if took := time.Since(began); out == "" || containsAny(out, "node remove", "recover") || took > 5*time.Second {
 				t.Errorf("%s says after %v:\n%s", args[0], took, out)
 			}
 		}
 	}
 
-	l.lead(l.nodes[2])
+	l.lead(l.Nodes[2])
 	l.must(away.Stop())
 	f := s.shows("quorum_unheard")
 	s.agree("quorum_unheard", all...)
@@ -64,19 +64,19 @@ func TestVerdictOnNodes(t *testing.T) {
 	timeout := failoverTimeout.Milliseconds()
 	stop := l.repeat(pollEvery, func(ctx context.Context) {
 		timeout++
-		_, _ = l.nodes[2].admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: s.name, Options: &sentinelv1.MasterOptions{FailoverTimeoutMs: &timeout}})
+		_, _ = l.Nodes[2].Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: s.Name, Options: &sentinelv1.MasterOptions{FailoverTimeoutMs: &timeout}})
 	})
 	defer stop()
 	f = s.finds("no_majority", "the disk of "+full.Name()+" is full", away.Name()+" does not run", "start "+away.Name())
 	stop()
 	s.agree("no_majority", all...)
 	harmless(f)
-	if code, out, _ := execute(t, programs.ctl, "ckquorum", s.name, "--endpoints", l.nodes[2].GRPCAddr()); code == 0 {
+	if code, out, _ := execute(t, paths.ctl, "ckquorum", s.Name, "--endpoints", l.Nodes[2].GRPCAddr()); code == 0 {
 		t.Errorf("ckquorum says that a failover would succeed:\n%s", out)
 	}
 	l.must(away.Start(t.Context()))
 	s.ends("no_majority")
-	s.sentinelctl("set", s.name, "parallel-syncs=2")
+	s.sentinelctl("set", s.Name, "parallel-syncs=2")
 }
 
 // TestVerdictOnACertificate: a node comes back with a certificate that has ended. The others say so, and the command that they print brings it back.
@@ -118,7 +118,7 @@ func TestVerdictOnACertificate(t *testing.T) {
 	top := fmt.Sprintf("sentinelctl top --endpoints %s --password-file %s --cacert %s --cert %s --key %s",
 		f.endpoints[0], f.file("password"), f.file("ca.crt"), f.file("client", "client.crt"), f.file("client", "client.key"))
 	f.eventually("top has the command", soon, func(ctx context.Context) error { return f.atTerminal(ctx, top, command, "q") })
-	renew := exec.CommandContext(t.Context(), programs.ctl, strings.Fields(command)[1:]...)
+	renew := exec.CommandContext(t.Context(), paths.ctl, strings.Fields(command)[1:]...)
 	renew.Dir = t.TempDir()
 	f.must(os.Symlink(f.certs, filepath.Join(renew.Dir, "sentineld-tls")))
 	if out, err := renew.CombinedOutput(); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // steady is a master with one replica that no busy machine fails over.
@@ -19,7 +20,7 @@ var steady = groupOptions{replicas: 1, downAfter: 10 * time.Second}
 // TestVerdictOnGroups: the cluster finds each incident by itself, all surfaces say the same, and the commands that they print mend it.
 func TestVerdictOnGroups(t *testing.T) {
 	l, turn := newLab(t), turns(6)
-	for name, incident := range map[string]func(*lab){
+	for name, incident := range map[string]func(*testLab){
 		"dead master that kept nothing":       deadWithoutDisk,
 		"dead master with its data on disk":   deadWithDisk,
 		"paused master dies":                  pausedMasterDies,
@@ -48,16 +49,16 @@ func TestVerdictOnGroups(t *testing.T) {
 func (s *group) configure(v *server, setting ...string) {
 	s.t.Helper()
 	for i := 0; i < len(setting); i += 2 {
-		s.must(v.client.ConfigSet(s.t.Context(), setting[i], setting[i+1]).Err())
+		s.must(v.Client.ConfigSet(s.t.Context(), setting[i], setting[i+1]).Err())
 	}
 }
 
 // repeat has a client do something again and again, until it is stopped.
-func (l *lab) repeat(every time.Duration, do func(context.Context)) (stop func()) {
+func (l *testLab) repeat(every time.Duration, do func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(l.t.Context())
 	var client sync.WaitGroup
 	client.Go(func() {
-		for ; ctx.Err() == nil; pause(ctx, every) {
+		for ; ctx.Err() == nil; wait.Sleep(ctx, every) {
 			do(ctx)
 		}
 	})
@@ -67,41 +68,41 @@ func (l *lab) repeat(every time.Duration, do func(context.Context)) (stop func()
 	}
 }
 
-func deadWithoutDisk(l *lab) {
+func deadWithoutDisk(l *testLab) {
 	s := l.newGroup("no-disk", groupOptions{replicas: 1, config: []string{"replica-priority 0"}})
 	s.knownFiles() // before Redis 7, INFO does not tell a full copy from a dump
-	l.must(s.servers[0].Kill())
-	s.mends(s.shows("master_down", "do not start Redis on "+s.servers[0].at, "priority"))
-	s.has(s.switched(s.servers[0]), "key")
+	l.must(s.Servers[0].Kill())
+	s.mends(s.shows("master_down", "do not start Redis on "+s.Servers[0].At, "priority"))
+	s.has(s.switched(s.Servers[0]), "key")
 }
 
-func deadWithDisk(l *lab) {
+func deadWithDisk(l *testLab) {
 	s := l.newGroup("disk", groupOptions{replicas: 1, config: []string{"replica-priority 0", "appendonly yes", "appendfsync always"}})
-	l.must(s.servers[0].Kill())
-	s.paste(s.shows("master_down", "start Redis on "+s.servers[0].at+" first", "newest data", s.servers[1].at))
-	l.must(s.servers[0].Start(l.t.Context()))
+	l.must(s.Servers[0].Kill())
+	s.paste(s.shows("master_down", "start Redis on "+s.Servers[0].At+" first", "newest data", s.Servers[1].At))
+	l.must(s.Servers[0].Start(l.t.Context()))
 	s.ends("master_down")
-	s.has(s.servers[0], "key")
+	s.has(s.Servers[0], "key")
 }
 
-func pausedMasterDies(l *lab) {
+func pausedMasterDies(l *testLab) {
 	s := l.newGroup("$(touch${IFS}x)", groupOptions{replicas: 1})
-	s.sentinelctl("pause", s.name, "--reason", "disks")
-	l.must(s.servers[0].Kill())
-	s.mends(s.shows("master_down", "it fails over to "+s.servers[1].at+" now"))
-	s.settled(s.servers[1])
+	s.sentinelctl("pause", s.Name, "--reason", "disks")
+	l.must(s.Servers[0].Kill())
+	s.mends(s.shows("master_down", "it fails over to "+s.Servers[1].At+" now"))
+	s.settled(s.Servers[1])
 }
 
-func writesToFormerMaster(l *lab) {
+func writesToFormerMaster(l *testLab) {
 	s := l.newGroup("writable", steady)
-	former, master := s.servers[0], s.servers[1]
+	former, master := s.Servers[0], s.Servers[1]
 	s.configure(former, "replica-read-only", "no")
-	s.sentinelctl("switchover", s.name, "--to", s.servers[1].at)
+	s.sentinelctl("switchover", s.Name, "--to", s.Servers[1].At)
 	s.settled(master)
-	stray := l.client(former.at, "")
+	stray := l.client(former.At, "")
 	l.must(stray.Do(l.t.Context(), "CLIENT", "SETNAME", "billing").Err())
 	l.must(stray.Set(l.t.Context(), "only-here", "secret", 0).Err())
-	s.mends(s.shows("replica_written", former.at, "127.0.0.1 billing (SET)"))
+	s.mends(s.shows("replica_written", former.At, "127.0.0.1 billing (SET)"))
 	s.has(master, "only-here")
 	if err := stray.Set(l.t.Context(), "more", "x", 0).Err(); err == nil {
 		l.t.Error("the former master still takes writes")
@@ -111,75 +112,75 @@ func writesToFormerMaster(l *lab) {
 // hideSettings takes CONFIG GET from the user of the nodes, as the rights that Redis documents for Sentinel do.
 func (s *group) hideSettings(v *server) {
 	s.t.Helper()
-	s.must(v.client.Do(s.t.Context(), "ACL", "SETUSER", "default", "-config", "+config|rewrite", "+config|set").Err())
+	s.must(v.Client.Do(s.t.Context(), "ACL", "SETUSER", "default", "-config", "+config|rewrite", "+config|set").Err())
 }
 
-func hiddenWritable(l *lab) {
+func hiddenWritable(l *testLab) {
 	s := l.spoiled("hidden", func(s *group, _, replica *server) {
 		s.configure(replica, "replica-read-only", "no")
 		s.hideSettings(replica)
 	})
 	s.ends("not_examined")
-	l.must(l.client(s.servers[1].at, "").Set(l.t.Context(), "only-here", "x", 0).Err())
-	s.mends(s.shows("replica_written", s.servers[1].at, "127.0.0.1 (SET)"))
-	s.has(s.servers[0], "only-here")
+	l.must(l.client(s.Servers[1].At, "").Set(l.t.Context(), "only-here", "x", 0).Err())
+	s.mends(s.shows("replica_written", s.Servers[1].At, "127.0.0.1 (SET)"))
+	s.has(s.Servers[0], "only-here")
 }
 
 // With a password, and made read-only before anything was saved: the first command asks for the password at a terminal.
-func keysOfAReplica(l *lab) {
+func keysOfAReplica(l *testLab) {
 	o := steady
 	o.password = "hush"
 	s := l.newServers("own-keys", o)
-	s.configure(s.servers[1], "replica-read-only", "no")
-	l.must(s.servers[1].client.Set(l.t.Context(), "only-here", "x", 0).Err())
-	s.configure(s.servers[1], "replica-read-only", "yes")
-	s.monitor(l.nodes[0], o)
+	s.configure(s.Servers[1], "replica-read-only", "no")
+	l.must(s.Servers[1].Client.Set(l.t.Context(), "only-here", "x", 0).Err())
+	s.configure(s.Servers[1], "replica-read-only", "yes")
+	s.monitor(l.Nodes[0], o)
 	f := s.shows("replica_written", "1 key more than the master")
 	ctx, cancel := context.WithTimeout(l.t.Context(), soon)
 	defer cancel()
 	l.must(s.atTerminal(ctx, f.GetCommands()[0], "Password of Redis:", "hush\n"))
-	s.has(s.servers[0], "only-here")
+	s.has(s.Servers[0], "only-here")
 	s.ends("replica_written")
 }
 
-func copiesNeverFinish(l *lab) {
+func copiesNeverFinish(l *testLab) {
 	s := l.newGroup("copies", steady)
-	master, replica := s.servers[0], s.servers[1]
+	master, replica := s.Servers[0], s.Servers[1]
 	s.sever(replica)
 	s.configure(master, "repl-backlog-size", "16kb", "client-output-buffer-limit", "replica 256kb 0 0", "rdb-key-save-delay", "999000")
 	big := strings.Repeat("x", 100_000)
 	for _, key := range []string{"a", "b", "c"} { // each takes a second to copy
-		l.must(master.client.Set(l.t.Context(), key, big, 0).Err())
+		l.must(master.Client.Set(l.t.Context(), key, big, 0).Err())
 	}
-	defer l.repeat(100*time.Millisecond, func(ctx context.Context) { master.client.Set(ctx, "a", big, 0) })()
+	defer l.repeat(100*time.Millisecond, func(ctx context.Context) { master.Client.Set(ctx, "a", big, 0) })()
 	s.hideSettings(master)
 	s.join(replica)
-	s.paste(s.shows("copies_repeat", "full copies since", replica.at, "may not read its limits"))
-	s.mends(s.shows("copies_repeat", "full copies since", replica.at, "client-output-buffer-limit of 262144 bytes"))
+	s.paste(s.shows("copies_repeat", "full copies since", replica.At, "may not read its limits"))
+	s.mends(s.shows("copies_repeat", "full copies since", replica.At, "client-output-buffer-limit of 262144 bytes"))
 	s.settled(master)
 }
 
-func copiesTimeOut(l *lab) {
+func copiesTimeOut(l *testLab) {
 	s := l.newGroup("timeout", steady)
-	master, replica := s.servers[0], s.servers[1]
+	master, replica := s.Servers[0], s.Servers[1]
 	s.sever(replica)
 	s.configure(master, "repl-backlog-size", "16kb", "repl-diskless-sync", "yes", "rdb-key-save-delay", "999000")
 	s.configure(replica, "repl-timeout", "1")
 	for _, key := range []string{"a", "b", "c", "d"} { // each takes a second to copy, and nothing is sent before the last
-		l.must(master.client.Set(l.t.Context(), key, strings.Repeat("x", 100_000), 0).Err())
+		l.must(master.Client.Set(l.t.Context(), key, strings.Repeat("x", 100_000), 0).Err())
 	}
 	s.join(replica)
-	s.mends(s.shows("copies_repeat", "full copies since", "repl-timeout of "+replica.at+" is 1s"))
+	s.mends(s.shows("copies_repeat", "full copies since", "repl-timeout of "+replica.At+" is 1s"))
 	s.settled(master)
 }
 
-func commandBlocksMasters(l *lab) {
+func commandBlocksMasters(l *testLab) {
 	s := l.newGroup("blocked", groupOptions{replicas: 1})
 	// The script stands still with its process, and takes no core from other tests.
 	const script = "local t = redis.call('TIME')[1]; while redis.call('TIME')[1] - t < 2 do end; return ARGV[1]"
-	master := s.servers[0]
+	master := s.Servers[0]
 	for range 3 {
-		c := l.client(master.at, "")
+		c := l.client(master.At, "")
 		l.must(c.Do(l.t.Context(), "CLIENT", "SETNAME", "report").Err())
 		begun, cancel := context.WithTimeout(l.t.Context(), 300*time.Millisecond)
 		c.Eval(begun, script, []string{"orders"}, "a-value")
@@ -197,38 +198,38 @@ func commandBlocksMasters(l *lab) {
 	s.mends(f)
 }
 
-func newMasterIsSmaller(l *lab) {
+func newMasterIsSmaller(l *testLab) {
 	s := l.newGroup("smaller", steady)
-	small := s.servers[1]
+	small := s.Servers[1]
 	s.configure(small, "maxmemory", "4mb", "maxmemory-policy", "allkeys-lru")
-	for _, args := range [][]string{{"explain", s.name}, {"switchover", s.name, "--dry-run"}} {
+	for _, args := range [][]string{{"explain", s.Name}, {"switchover", s.Name, "--dry-run"}} {
 		s.eventually(args[0]+" warns", soon, func(context.Context) error {
-			if out := s.sentinelctl(args...); !strings.Contains(out, small.at+" has maxmemory 4.0 MiB") {
+			if out := s.sentinelctl(args...); !strings.Contains(out, small.At+" has maxmemory 4.0 MiB") {
 				return errors.New(out)
 			}
 			return nil
 		})
 	}
-	s.sentinelctl("switchover", s.name, "--to", s.servers[1].at)
+	s.sentinelctl("switchover", s.Name, "--to", s.Servers[1].At)
 	s.settled(small)
-	c := l.client(small.at, "")
+	c := l.client(small.At, "")
 	n := 0
 	defer l.repeat(20*time.Millisecond, func(ctx context.Context) {
 		n++
 		c.Set(ctx, fmt.Sprint("key", n%1000), strings.Repeat("x", 20_000), 0)
 	})()
 	s.finds("master_smaller")
-	l.must(s.servers[0].Stop()) // which is what the switchover was for
+	l.must(s.Servers[0].Stop()) // which is what the switchover was for
 	s.finds("instance_silent")
-	s.mends(s.shows("master_smaller", small.at, "evicted", "allkeys-lru"))
+	s.mends(s.shows("master_smaller", small.At, "evicted", "allkeys-lru"))
 }
 
-func forgottenSentinel(l *lab) {
+func forgottenSentinel(l *testLab) {
 	s := l.newGroup("guarded", steady)
-	s.sentinelctl("switchover", s.name, "--to", s.servers[1].at)
-	s.settled(s.servers[1])
+	s.sentinelctl("switchover", s.Name, "--to", s.Servers[1].At)
+	s.settled(s.Servers[1])
 	s.ends("not_examined")
-	sentinel, err := l.stage.Sentinel(harness.SentinelOptions{Config: []string{fmt.Sprintf("sentinel monitor old-name 127.0.0.1 %d 2", s.servers[0].Port())}})
+	sentinel, err := l.stage.Sentinel(harness.SentinelOptions{Config: []string{fmt.Sprintf("sentinel monitor old-name 127.0.0.1 %d 2", s.Servers[0].Port())}})
 	l.must(err)
 	l.must(sentinel.Start(l.t.Context()))
 	began := time.Now()
@@ -240,49 +241,49 @@ func forgottenSentinel(l *lab) {
 }
 
 // spoiled starts a group, has its replica spoiled, and only then watched: the first examination finds it.
-func (l *lab) spoiled(name string, spoil func(s *group, master, replica *server)) *group {
+func (l *testLab) spoiled(name string, spoil func(s *group, master, replica *server)) *group {
 	s := l.newServers(name, steady)
-	spoil(s, s.servers[0], s.servers[1])
-	s.monitor(l.nodes[0], steady)
+	spoil(s, s.Servers[0], s.Servers[1])
+	s.monitor(l.Nodes[0], steady)
 	return s
 }
 
-func replicaDenies(l *lab) {
+func replicaDenies(l *testLab) {
 	s := l.spoiled("denies", func(_ *group, _, replica *server) {
-		l.must(replica.client.Do(l.t.Context(), "ACL", "SETUSER", "default", "-config", "+config|get", "+config|set").Err())
+		l.must(replica.Client.Do(l.t.Context(), "ACL", "SETUSER", "default", "-config", "+config|get", "+config|set").Err())
 	})
-	s.mends(s.shows("command_denied", s.servers[1].at, "CONFIG REWRITE"))
+	s.mends(s.shows("command_denied", s.Servers[1].At, "CONFIG REWRITE"))
 }
 
-func replicaSavesNothing(l *lab) {
+func replicaSavesNothing(l *testLab) {
 	s := l.spoiled("unsaved", func(s *group, master, _ *server) { s.configure(master, "save", "3600 1 300 100") })
-	s.mends(s.shows("persistence_missing", s.servers[1].at))
+	s.mends(s.shows("persistence_missing", s.Servers[1].At))
 }
 
-func noPriority(l *lab) {
+func noPriority(l *testLab) {
 	s := l.spoiled("barred", func(s *group, _, replica *server) { s.configure(replica, "replica-priority", "0") })
 	s.mends(s.shows("no_promotable", "give a replica a priority"))
 }
 
-func masterNeedsReplica(l *lab) {
+func masterNeedsReplica(l *testLab) {
 	s := l.newGroup("needs", steady)
-	s.configure(s.servers[0], "min-replicas-to-write", "1")
-	l.must(s.servers[1].Kill())
-	s.mends(s.shows("min_replicas_unmet", s.servers[0].at))
-	l.must(s.servers[0].client.Set(l.t.Context(), "key", "new", 0).Err())
+	s.configure(s.Servers[0], "min-replicas-to-write", "1")
+	l.must(s.Servers[1].Kill())
+	s.mends(s.shows("min_replicas_unmet", s.Servers[0].At))
+	l.must(s.Servers[0].Client.Set(l.t.Context(), "key", "new", 0).Err())
 }
 
-func quorumAboveVoters(l *lab) {
+func quorumAboveVoters(l *testLab) {
 	s := l.newGroup("four", steady)
 	s.set("quorum", &sentinelv1.MasterOptions{Quorum: new(int32(4))})
 	s.mends(s.shows("quorum_unreachable"))
 }
 
-func masterIsFull(l *lab) {
+func masterIsFull(l *testLab) {
 	s := l.spoiled("full", func(s *group, master, _ *server) {
-		l.must(master.client.SetRange(l.t.Context(), "big", 8<<20, "x").Err())
+		l.must(master.Client.SetRange(l.t.Context(), "big", 8<<20, "x").Err())
 		s.configure(master, "maxmemory", "4mb")
 	})
-	s.mends(s.shows("master_full", s.servers[0].at))
-	l.must(s.servers[0].client.Set(l.t.Context(), "key", "new", 0).Err())
+	s.mends(s.shows("master_full", s.Servers[0].At))
+	l.must(s.Servers[0].Client.Set(l.t.Context(), "key", "new", 0).Err())
 }
