@@ -1,12 +1,11 @@
 package main
 
 import (
-	"bytes"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -94,25 +93,21 @@ func TestProxyCommands(t *testing.T) {
 
 // TestEventsAtATerminal begin with the last ten; in a pipe they begin now.
 func TestEventsAtATerminal(t *testing.T) {
-	c := sample()
-	c.events = nil
-	for i := range 12 {
-		c.events = append(c.events, &sentinelv1.Event{Cursor: &sentinelv1.EventCursor{Index: uint64(i + 1)}, Kind: fmt.Sprintf("+e%d", i)})
-	}
-	endpoint := c.serve(t)
-	for terminal, want := range map[bool]int{true: eventsBefore, false: 0} {
-		var out bytes.Buffer
-		a := &app{stdin: strings.NewReader(""), stdout: &out, stderr: &bytes.Buffer{}, isTerminal: func(any) bool { return terminal }}
-		root := a.root()
-		root.SetArgs([]string{"events", "-f", "--endpoints", endpoint})
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		_ = root.ExecuteContext(ctx) // it ends with ctx alone
-		cancel()
-		a.close()
-		if got := strings.Count(out.String(), "+e"); got != want || want > 0 && strings.Contains(out.String(), "+e1 ") {
-			t.Errorf("at a terminal %v: got %d events, want the last %d:\n%s", terminal, got, want, out.String())
+	synctest.Test(t, func(t *testing.T) {
+		c := sample()
+		c.events = nil
+		for i := range 12 {
+			c.events = append(c.events, &sentinelv1.Event{Cursor: &sentinelv1.EventCursor{Index: uint64(i + 1)}, Kind: fmt.Sprintf("+e%d", i)})
 		}
-	}
+		for terminal, want := range map[bool]int{true: eventsBefore, false: 0} {
+			a := memoryApp(t, c)
+			a.isTerminal = func(any) bool { return terminal }
+			out := execute(interruptAfter(t, time.Second), a, "events", "-f").stdout
+			if got := strings.Count(out, "+e"); got != want || want > 0 && strings.Contains(out, "+e1 ") {
+				t.Errorf("at a terminal %v: got %d events, want the last %d:\n%s", terminal, got, want, out)
+			}
+		}
+	})
 }
 
 // TestTopWantsATerminal: a pipe gets no screen full of control characters, and is told what to use.

@@ -17,9 +17,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -82,6 +84,13 @@ func serveNode(t *testing.T, c services) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	serveOn(t, l, c)
+	return l.Addr().String()
+}
+
+// serveOn serves a node until the test ends.
+func serveOn(t *testing.T, l net.Listener, c services) {
+	t.Helper()
 	s := grpc.NewServer()
 	sentinelv1.RegisterSentinelServiceServer(s, c)
 	sentinelv1.RegisterAdminServiceServer(s, c)
@@ -95,7 +104,6 @@ func serveNode(t *testing.T, c services) string {
 			t.Error(err)
 		}
 	})
-	return l.Addr().String()
 }
 
 func (c *cluster) note(ctx context.Context, q proto.Message, how sentinelv1.Consistency) error {
@@ -496,22 +504,46 @@ func ctl(ctx context.Context, t *testing.T, endpoints string, stdin io.Reader, a
 	return result{code, stdout.String(), stderr.String()}
 }
 
-// hung runs a command against a node that answers no change, with ever more time until the node has been asked for it: on a
-// busy machine a short time may be over before, and then nothing is unknown. Each node is a new one, which nothing can have
-// asked later than it was looked at.
-func hung(t *testing.T, args ...string) (r result, endpoint string) {
+// memoryEndpoint is the name of a node that is served in memory.
+const memoryEndpoint = "node:26479"
+
+// memoryApp returns the program with an in-memory connection to a node. Unlike a socket, such a connection works in the
+// virtual time of testing/synctest, in which a timeout expires only after the node has done all that it can.
+func memoryApp(t *testing.T, node services) *app {
 	t.Helper()
-	for timeout := 50 * time.Millisecond; timeout < time.Minute; timeout *= 2 {
-		fake := sample()
-		fake.hang = true
-		endpoint = fake.serve(t)
-		r = ctl(t.Context(), t, endpoint, nil, append(args, "--timeout", timeout.String())...)
-		if fake.askedToChange() {
-			return r, endpoint
-		}
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	t.Setenv("SENTINELCTL_ENDPOINTS", memoryEndpoint)
+	l := bufconn.Listen(1 << 16)
+	serveOn(t, l, node)
+	c, err := client.Dial([]string{memoryEndpoint}, grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+		return l.DialContext(ctx)
+	}))
+	if err != nil {
+		t.Fatal(err)
 	}
-	t.Fatalf("the node was never asked: exit %d, stderr %q", r.status, r.stderr)
-	return r, endpoint
+	return &app{stdin: strings.NewReader(""), isTerminal: func(any) bool { return false }, cluster: c}
+}
+
+// execute runs one command line, like [run], and closes the program's connection.
+func execute(ctx context.Context, a *app, args ...string) result {
+	var stdout, stderr bytes.Buffer
+	a.stdout, a.stderr = &stdout, &stderr
+	root := a.root() //nolint:contextcheck // each command gets ctx from cobra
+	root.SetArgs(args)
+	root.SetOut(&stdout)
+	root.SetErr(&stderr)
+	cmd, err := root.ExecuteContextC(ctx)
+	a.close()
+	code := a.report(ctx, cmd, err)
+	return result{code, stdout.String(), stderr.String()}
+}
+
+// interruptAfter returns a context that is cancelled after d, as by Ctrl-C.
+func interruptAfter(t *testing.T, d time.Duration) context.Context {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	time.AfterFunc(d, cancel)
+	return ctx
 }
 
 // askedToChange reports whether the last request was not one that reads.

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -374,25 +375,31 @@ func TestUnknownOutcome(t *testing.T) {
 		{[]string{"switchover", "cache"}, "operation [0-9a-f]{32} --wait\nsentinelctl: outcome unknown: no answer"},
 	} {
 		t.Run(c.args[0], func(t *testing.T) {
-			r, endpoint := hung(t, c.args...)
-			says := regexp.MustCompile(strings.ReplaceAll(c.says, "ENDPOINT", regexp.QuoteMeta(endpoint)))
-			if r.status != exitUnknown || !says.MatchString(r.stderr) {
-				t.Errorf("exit %d, stderr %q; want %q", r.status, r.stderr, says)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				fake := sample()
+				fake.hang = true
+				r := execute(t.Context(), memoryApp(t, fake), append(c.args, "--timeout", "50ms")...)
+				if !fake.askedToChange() {
+					t.Fatalf("the node received no change: exit %d, stderr %q", r.status, r.stderr)
+				}
+				says := regexp.MustCompile(strings.ReplaceAll(c.says, "ENDPOINT", regexp.QuoteMeta(memoryEndpoint)))
+				if r.status != exitUnknown || !says.MatchString(r.stderr) {
+					t.Errorf("exit %d, stderr %q; want %q", r.status, r.stderr, says)
+				}
+			})
 		})
 	}
 }
 
 func TestInterrupt(t *testing.T) {
-	fake := sample()
-	fake.hang = true
-	endpoint := fake.serve(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	time.AfterFunc(50*time.Millisecond, cancel)
-	r := ctl(ctx, t, endpoint, nil, "reset", "*")
-	if r.status != exitInterrupted || !strings.Contains(r.stderr, "the operation goes on") {
-		t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exitInterrupted, "the operation goes on")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		fake := sample()
+		fake.hang = true
+		r := execute(interruptAfter(t, 50*time.Millisecond), memoryApp(t, fake), "reset", "*")
+		if r.status != exitInterrupted || !strings.Contains(r.stderr, "the operation goes on") {
+			t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exitInterrupted, "the operation goes on")
+		}
+	})
 }
 
 // TestLocal: what reads the state does so without a leader, and says how old it is.
@@ -402,28 +409,29 @@ func TestLocal(t *testing.T) {
 		"silence":   func(c *cluster) { c.hang = true },
 	} {
 		t.Run(name, func(t *testing.T) {
-			fake := sample()
-			with(fake)
-			endpoint := fake.serve(t)
-			for _, args := range [][]string{
-				{"masters"},
-				{"master", "cache"},
-				{"replicas", "cache"},
-				{"get-master-addr", "cache"},
-				{"nodes"},
-				{"explain", "cache"},
-				{"ckquorum", "cache"},
-				{"ckquorum", "--all"},
-				{"history"},
-			} {
-				r := ctl(t.Context(), t, endpoint, nil, append(args, "--timeout", "500ms", "-o", "json")...)
-				if r.status != exitDone || !strings.Contains(r.stdout, `"local": true`) {
-					t.Errorf("%v: got exit %d, %s %s; want %d, with %q", args, r.status, r.stdout, r.stderr, exitDone, `"local": true`)
+			synctest.Test(t, func(t *testing.T) {
+				fake := sample()
+				with(fake)
+				for _, args := range [][]string{
+					{"masters"},
+					{"master", "cache"},
+					{"replicas", "cache"},
+					{"get-master-addr", "cache"},
+					{"nodes"},
+					{"explain", "cache"},
+					{"ckquorum", "cache"},
+					{"ckquorum", "--all"},
+					{"history"},
+				} {
+					r := execute(t.Context(), memoryApp(t, fake), append(args, "--timeout", "500ms", "-o", "json")...)
+					if r.status != exitDone || !strings.Contains(r.stdout, `"local": true`) {
+						t.Errorf("%v: got exit %d, %s %s; want %d, with %q", args, r.status, r.stdout, r.stderr, exitDone, `"local": true`)
+					}
+					if args[0] != "explain" && r.stderr != "sentinelctl: local, 2500 ms old\n" {
+						t.Errorf("%v: stderr %q; want a word that the answer is local and 2500 ms old", args, r.stderr)
+					}
 				}
-				if args[0] != "explain" && r.stderr != "sentinelctl: local, 2500 ms old\n" {
-					t.Errorf("%v: stderr %q; want a word that the answer is local and 2500 ms old", args, r.stderr)
-				}
-			}
+			})
 		})
 	}
 	r := ctl(t.Context(), t, sample().serve(t), nil, "get-master-addr", "cache", "--local")
@@ -433,16 +441,16 @@ func TestLocal(t *testing.T) {
 }
 
 func TestEventsSince(t *testing.T) {
-	endpoint := sample().serve(t)
-	r := ctl(t.Context(), t, endpoint, nil, "events", "--since", "2026-11-22T12:00:01.005Z")
-	if strings.Count(r.stdout, "\n") != 1 || !strings.Contains(r.stdout, "+switch-master") {
-		t.Errorf("got %q %q; want with %q", r.stdout, r.stderr, "+switch-master")
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	time.AfterFunc(200*time.Millisecond, cancel)
-	if r = ctl(ctx, t, endpoint, nil, "events", "-f"); r.status != exitInterrupted || r.stdout != "" {
-		t.Errorf("-f: got exit %d, %q; want %d, %q", r.status, r.stdout, exitInterrupted, "")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := execute(t.Context(), memoryApp(t, sample()), "events", "--since", "2026-11-22T12:00:01.005Z")
+		if strings.Count(r.stdout, "\n") != 1 || !strings.Contains(r.stdout, "+switch-master") {
+			t.Errorf("got %q %q; want with %q", r.stdout, r.stderr, "+switch-master")
+		}
+		r = execute(interruptAfter(t, 200*time.Millisecond), memoryApp(t, sample()), "events", "-f")
+		if r.status != exitInterrupted || r.stdout != "" {
+			t.Errorf("-f: got exit %d, %q; want %d, %q", r.status, r.stdout, exitInterrupted, "")
+		}
+	})
 }
 
 // TestSecrets: a password comes from a file or from stdin, and is never shown.

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -148,13 +149,15 @@ func TestFailoverPrintsItsSteps(t *testing.T) {
 
 // TestFailoverEndsWithoutTheDead: an open failover that waits for nothing but what is down is done for its operator.
 func TestFailoverEndsWithoutTheDead(t *testing.T) {
-	fake := sample()
-	fake.failovers[0].Outcome = 0
-	fake.masters[0].Instances[2].Observation = &sentinelv1.Observation{Down: true}
-	r := ctl(t.Context(), t, fake.serve(t), nil, "failover", "cache", "--force", "--yes")
-	if r.status != exitDone || !strings.Contains(r.stderr, "will follow when back: [fe80::1]:6380") {
-		t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exitDone, "will follow when back: [fe80::1]:6380")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		fake := sample()
+		fake.failovers[0].Outcome = 0
+		fake.masters[0].Instances[2].Observation = &sentinelv1.Observation{Down: true}
+		r := execute(t.Context(), memoryApp(t, fake), "failover", "cache", "--force", "--yes")
+		if r.status != exitDone || !strings.Contains(r.stderr, "will follow when back: [fe80::1]:6380") {
+			t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exitDone, "will follow when back: [fe80::1]:6380")
+		}
+	})
 }
 
 // TestFailoverToTheMaster changes nothing and asks nothing.

@@ -1,10 +1,10 @@
 package main
 
 import (
-	"context"
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -129,30 +129,31 @@ func TestSwitchoverExitStatus(t *testing.T) {
 
 // TestInterruptedSwitchover goes on, and the command that asks for it is printed.
 func TestInterruptedSwitchover(t *testing.T) {
-	fake := planned()
-	fake.silent = true
-	endpoint := fake.serve(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	time.AfterFunc(100*time.Millisecond, cancel)
-	r := ctl(ctx, t, endpoint, nil, "switchover", "cache")
-	if r.status != exitInterrupted || !strings.Contains(r.stderr, "sentinelctl operation ") || !strings.Contains(r.stderr, "the operation goes on") {
-		t.Errorf("got exit %d, %q; want %d, with %q, with %q", r.status, r.stderr, exitInterrupted, "sentinelctl operation ", "the operation goes on")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		fake := planned()
+		fake.silent = true
+		r := execute(interruptAfter(t, 100*time.Millisecond), memoryApp(t, fake), "switchover", "cache")
+		if r.status != exitInterrupted || !strings.Contains(r.stderr, "sentinelctl operation ") || !strings.Contains(r.stderr, "the operation goes on") {
+			t.Errorf("got exit %d, %q; want %d, with %q, with %q", r.status, r.stderr, exitInterrupted, "sentinelctl operation ", "the operation goes on")
+		}
+	})
 }
 
 // TestOperationThatWaitsForTheDead: a replica that is down holds up nobody once the master is switched.
 func TestOperationThatWaitsForTheDead(t *testing.T) {
-	fake := planned()
-	f := fake.failovers[0]
-	f.Outcome, f.EndedAt = sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_UNSPECIFIED, nil
-	for _, in := range fake.masters[0].GetInstances() {
-		in.Observation = &sentinelv1.Observation{Connected: true, LinkUp: true, Follows: f.GetTo()}
-	}
-	fake.masters[0].Instances[2].Observation = &sentinelv1.Observation{Down: true}
-	r := ctl(t.Context(), t, fake.serve(t), nil, "operation", "OP4", "--wait")
-	if r.status != exitDone || !strings.Contains(r.stderr, "will follow when back: [fe80::1]:6380") || !strings.Contains(r.stdout, "open") {
-		t.Errorf("got exit %d, %s, stderr %q; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exitDone, "will follow when back: [fe80::1]:6380", "open")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		fake := planned()
+		f := fake.failovers[0]
+		f.Outcome, f.EndedAt = sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_UNSPECIFIED, nil
+		for _, in := range fake.masters[0].GetInstances() {
+			in.Observation = &sentinelv1.Observation{Connected: true, LinkUp: true, Follows: f.GetTo()}
+		}
+		fake.masters[0].Instances[2].Observation = &sentinelv1.Observation{Down: true}
+		r := execute(t.Context(), memoryApp(t, fake), "operation", "OP4", "--wait")
+		if r.status != exitDone || !strings.Contains(r.stderr, "will follow when back: [fe80::1]:6380") || !strings.Contains(r.stdout, "open") {
+			t.Errorf("got exit %d, %s, stderr %q; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exitDone, "will follow when back: [fe80::1]:6380", "open")
+		}
+	})
 }
 
 // TestSwitchoverThatIsNotHeardToEnd: the bound of the switchover bounds the wait for its end.
