@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/access"
@@ -52,16 +53,14 @@ func (l *muteFirst) Accept() (net.Conn, error) {
 
 // TestARefusalWaitsForNobody: while a client that is turned away does not listen, others are answered.
 func TestARefusalWaitsForNobody(t *testing.T) {
-	lis, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := newHarnessOn(t, &muteFirst{Listener: lis}, nil, bounded(0))
-	silent, began := r.client(t), time.Now()
-	if got := r.client(t).read(); got != "-ERR max number of clients reached" || time.Since(began) > refuseLimit/2 {
-		t.Errorf("got %s after %v; want the refusal at once", got, time.Since(began))
-	}
-	if _, err := silent.conn.Read(make([]byte, 1)); err == nil {
-		t.Error("a client that is turned away is served")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newHarness(t, nil, bounded(0), func(o *Options) { o.Listener = &muteFirst{Listener: o.Listener} })
+		silent, began := r.client(t), time.Now()
+		if got := r.client(t).read(); got != "-ERR max number of clients reached" || time.Since(began) > refuseLimit/2 {
+			t.Errorf("got %s after %v; want the refusal at once", got, time.Since(began))
+		}
+		if _, err := silent.conn.Read(make([]byte, 1)); err == nil {
+			t.Error("a client that is turned away is served")
+		}
+	})
 }

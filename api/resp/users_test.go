@@ -161,21 +161,23 @@ func TestBoundsBeforeTheLogin(t *testing.T) {
 // TestUsersStillToCome: while a node does not know the users of its cluster yet, the default user seems to need no password. A change waits for them, and is
 // then refused; so does a login.
 func TestUsersStillToCome(t *testing.T) {
-	users, err := acl.Parse("user default on >door &* +@all\nuser shop on >secret +@all")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var gate *access.Gate
-	r := newHarness(t, nil, func(o *Options) {
-		gate = o.Access
-		gate.Expect()
+	synctest.Test(t, func(t *testing.T) {
+		users, err := acl.Parse("user default on >door &* +@all\nuser shop on >secret +@all")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var gate *access.Gate
+		r := newHarness(t, nil, func(o *Options) {
+			gate = o.Access
+			gate.Expect()
+		})
+		c, other := r.client(t), r.client(t)
+		c.converse(step{"PING", "+PONG"})
+		time.AfterFunc(100*time.Millisecond, func() { gate.Share(users) })
+		c.converse(step{"ACL SETUSER evil on nopass +@all", "-NOAUTH Authentication required."}, step{"PING", "-NOAUTH Authentication required."})
+		other.converse(step{"AUTH shop secret", "+OK"}, step{"ACL WHOAMI", "shop"})
+		if got := gate.Users().Names(); len(got) != 2 {
+			t.Errorf("got users %v, want default and shop", got)
+		}
 	})
-	c, other := r.client(t), r.client(t)
-	c.converse(step{"PING", "+PONG"})
-	time.AfterFunc(100*time.Millisecond, func() { gate.Share(users) })
-	c.converse(step{"ACL SETUSER evil on nopass +@all", "-NOAUTH Authentication required."}, step{"PING", "-NOAUTH Authentication required."})
-	other.converse(step{"AUTH shop secret", "+OK"}, step{"ACL WHOAMI", "shop"})
-	if got := gate.Users().Names(); len(got) != 2 {
-		t.Errorf("got users %v, want default and shop", got)
-	}
 }

@@ -8,7 +8,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 )
@@ -17,6 +16,8 @@ import (
 type browser struct {
 	s      *Server
 	cookie *http.Cookie
+	// onEvent, if set, is called by events for the first event that arrives.
+	onEvent func()
 }
 
 const pageHost = "10.0.0.1:26679"
@@ -68,6 +69,9 @@ func (b *browser) events(t *testing.T, query string, names ...string) map[string
 	name := ""
 	for lines := bufio.NewScanner(answer.Body); lines.Scan(); {
 		if event, is := strings.CutPrefix(lines.Text(), "event: "); is {
+			if name == "" && b.onEvent != nil {
+				b.onEvent()
+			}
 			name = event
 		}
 		if data, is := strings.CutPrefix(lines.Text(), "data: "); is && got[name] == "" {
@@ -225,7 +229,7 @@ func TestDashboardLogin(t *testing.T) {
 	if w := ada.send(http.MethodGet, "/dashboard/orders/pause", ""); w.Code != 405 {
 		t.Errorf("an order by GET: got %d, want 405", w.Code)
 	}
-	time.AfterFunc(50*time.Millisecond, func() { s.ServeHTTP(httptest.NewRecorder(), logout(ada.cookie)) })
+	ada.onEvent = func() { s.ServeHTTP(httptest.NewRecorder(), logout(ada.cookie)) }
 	if got := ada.events(t, "", "refused"); !strings.Contains(got["refused"], "the login has ended") {
 		t.Errorf("events after the logout: got %v", got)
 	}
