@@ -60,14 +60,49 @@ clients: ## real clients, HAProxy and redis_exporter, for the test with them
 demo: redis build ## a whole cluster with real Redis on this machine, a crash, and its timeline
 	bin/sentinelctl demo
 
+# The test runner is go test with progress and a summary of the failures.
+RUN := bin/test/run
+.PHONY: runner
+runner:
+	@$(GO) build -o $(RUN) ./test/run
+
+PACKAGES = $(patsubst $(CURDIR)%,.%,$(shell $(GO) list -f '{{.Dir}}' ./...))
+# Each of these suites has a target of its own.
+SUITES  := $(addprefix ./test/,browser clients e2e kube packages soak systemd upgrade)
+UNITS    = $(filter-out $(SUITES),$(PACKAGES))
+# These packages start no goroutines, so the race detector has nothing to find in them.
+PURE    := . ./raftfsm ./detector ./failover ./doctor $(addprefix ./internal/,acl conf options plan roll text)
+
 .PHONY: test
-# -count 1: Go's cache does not know of the programs that the end-to-end tests build, and would pass over a change of theirs.
-test: redis cc nft tmux clients ## everything that needs only Redis and no root, with the race detector
-	@GO='$(GO)' scripts/test-race.sh ./...
+# The two runs are separate because some end-to-end tests need the machine to themselves.
+test: test-units ## unit tests, scenarios, the simulation and one real-process test per feature; needs only Go and Redis
+	@$(RUN) ./test/e2e
+
+.PHONY: test-units
+test-units: redis runner ## the first part of make test: everything but test/e2e
+	@$(RUN) -timeout 30m $(UNITS)
+
+.PHONY: test-race
+test-race: redis cc tmux runner ## the tests of all concurrent code, with the race detector
+	@$(RUN) TEST_EXTENDED=1 CGO_ENABLED=1 -race -timeout 20m $(filter-out $(PURE),$(UNITS))
+
+.PHONY: e2e
+e2e: redis nft runner ## all end-to-end tests; those with network partitions need root
+	@$(RUN) TEST_EXTENDED=1 -timeout 20m ./test/e2e
+
+.PHONY: test-clients
+test-clients: redis clients runner ## real client libraries, HAProxy and redis_exporter
+	@$(RUN) TEST_EXTENDED=1 ./test/clients
+
+.PHONY: test-long
+test-long: ## before a release: more seeds, rounds and server versions, mutants and the soak test; needs root
+	TEST_LONG=1 $(MAKE) test-units test-race e2e-long test-clients test-browser test-upgrade test-systemd test-kube
+	$(MAKE) simulate mutants test-servers soak
+	TEST_LONG=1 $(MAKE) chaos CHAOS=10m
 
 .PHONY: test-fresh
 ONLY ?=
-test-fresh: ## README.md's first commands on a minimal Debian with nothing but Go, git and make; needs root. ONLY=demo for one of them
+test-fresh: ## README.md's first commands on a minimal Debian with nothing but Go, git and make, then make test as an ordinary user; needs root. ONLY=demo for one of them
 	@scripts/try-fresh.sh '$(ONLY)'
 
 .PHONY: test-unpacked
@@ -77,9 +112,9 @@ test-unpacked: clients ## starts each program that is unpacked from Debian's pac
 
 .PHONY: test-browser
 # PICTURES=DIR has it write a screenshot of every page.
-test-browser: redis ## the dashboard in a real Chromium, with real nodes and Redis; skips where no browser can be had
+test-browser: redis runner ## the dashboard in a real Chromium, with real nodes and Redis; skips where no browser can be had
 	@scripts/get-browser.sh
-	$(GO) test -count 1 -v -timeout 5m ./test/browser -args -modules $(CURDIR)/bin/browser/node_modules -pictures '$(PICTURES)'
+	$(RUN) -timeout 5m ./test/browser -args -modules $(CURDIR)/bin/browser/node_modules -pictures '$(PICTURES)'
 
 .PHONY: pictures
 pictures: ## the screenshots of docs/images, by the same test
@@ -89,30 +124,26 @@ pictures: ## the screenshots of docs/images, by the same test
 	cd api/web/dashboard/page && sha256sum * >$(CURDIR)/docs/images/page.sha256
 
 .PHONY: test-packages
-test-packages: ## builds everything that is handed out for this architecture, twice, and looks into it
+test-packages: runner ## builds everything that is handed out for this architecture, twice, and looks into it
 	@scripts/get-rpm.sh
-	TEST_PACKAGES=1 $(GO) test -count 1 -v -timeout 20m ./test/packages
-
-.PHONY: e2e
-e2e: redis cc nft ## real processes alone
-	CGO_ENABLED=1 $(GO) test -race -count 1 -v -timeout 15m ./test/e2e
+	$(RUN) TEST_PACKAGES=1 -timeout 20m ./test/packages
 
 .PHONY: test-systemd
 # Root boots three hosts with a systemd of their own. The two packages differ in their version alone.
 LAB_ROOTFS ?= bookworm
-test-systemd: ## packages on hosts with a real systemd; needs root. LAB_ROOTFS=trixie for another one
+test-systemd: runner ## packages on hosts with a real systemd; needs root. LAB_ROOTFS=trixie for another one
 	@scripts/get-rootfs.sh $(LAB_ROOTFS)
 	@rm -rf bin/lab && mkdir -p bin/lab
 	@for n in 1 2; do \
 		$(MAKE) --no-print-directory packages VERSION=$$(cat internal/version/RELEASE)-lab.$$n ARCHES=$$($(GO) env GOARCH) FORMATS=deb && \
 		mv dist/sentineld_*lab.$${n}_*.deb bin/lab/$$n.deb || exit 1; \
 	done
-	$(GO) test -count 1 -v -timeout 10m ./test/systemd -args -rootfs $(CURDIR)/bin/rootfs/$(LAB_ROOTFS) \
+	$(RUN) -timeout 10m ./test/systemd -args -rootfs $(CURDIR)/bin/rootfs/$(LAB_ROOTFS) \
 		-deb $(CURDIR)/bin/lab/1.deb -newer $(CURDIR)/bin/lab/2.deb
 
 .PHONY: e2e-long
-e2e-long: redis cc nft ## the same with 200 sets that are explained and 20 rounds of losses and frozen nodes
-	E2E_SETS=200 E2E_ROUNDS=20 CGO_ENABLED=1 $(GO) test -race -count 1 -v -timeout 60m ./test/e2e
+e2e-long: redis cc nft runner ## all end-to-end tests with 20 rounds, 200 random groups and the race detector
+	@$(RUN) TEST_LONG=1 CGO_ENABLED=1 -race -timeout 0 ./test/e2e
 
 .PHONY: releases
 releases: ## bin/releases: sentineld of the oldest and of the last release, from their commits
@@ -124,14 +155,14 @@ keep: redis ## a data directory and a backup that RELEASE leaves, into raftfsm/n
 	$(GO) test -count 1 -v -run '^TestKeep$$' ./test/upgrade -args -releases $(CURDIR)/bin/releases -keep $(RELEASE)
 
 .PHONY: test-upgrade
-test-upgrade: redis releases ## clusters of released programs, rolled to this build and back while masters fail
-	$(GO) test -count 1 -v -run '^TestReleasesApplyAlike$$' ./raftfsm -args -releases $(CURDIR)/bin/releases
-	$(GO) test -count 1 -v -timeout 15m ./test/upgrade -args -releases $(CURDIR)/bin/releases
+test-upgrade: redis releases runner ## clusters of released programs, rolled to this build and back while masters fail
+	$(RUN) -run '^TestReleasesApplyAlike$$' ./raftfsm -args -releases $(CURDIR)/bin/releases
+	$(RUN) -timeout 15m ./test/upgrade -args -releases $(CURDIR)/bin/releases
 
 .PHONY: soak
 SOAK ?= 2m
-soak: redis ## everything comes and goes that does so in years, and nothing may be left of it; SOAK=2h for longer than 2 minutes
-	SOAK=$(SOAK) $(GO) test -count 1 -v -timeout 0 ./test/soak
+soak: redis runner ## everything comes and goes that does so in years, and nothing may be left of it; SOAK=2h for longer than 2 minutes
+	$(RUN) SOAK=$(SOAK) -v -timeout 0 ./test/soak
 
 .PHONY: simulate
 SCHEDULES ?= 200
@@ -159,16 +190,16 @@ test-kube: ## deploy/chart in a real Kubernetes while clients write; as root, on
 .PHONY: test-servers
 # Where versions differ: crashes and returns, lost writes, restarts of all, empty restarts, a forced failover, switchovers under writes.
 HEART = ^TestMasterEnds$$/^(sigkill|shutdown)$$|^TestCandidateDies$$|^TestGoRedisForced$$|^TestSwitchoverUnderWrites$$|^TestPowerLoss$$|^TestRestartWithoutRoles$$|^TestEmptyRestart$$|^TestEmptyRestartOfOneLargeKey$$|^TestLostWritesAreKept$$|^TestLateWritesAreKept$$|^TestReplicaThatLacksWrites$$|^TestWaitOutlivesLeaders$$|^TestNobodyHasAnyData$$|^TestNobodyIsTheMaster$$
-test-servers: ## the heart of e2e with real servers of five versions, which are fetched into bin/servers
+test-servers: runner ## the heart of e2e with real servers of five versions, which are fetched into bin/servers
 	@set -e; servers=$$(scripts/get-servers.sh); for dir in $$servers; do \
 		$$dir/redis-server --version; \
-		PATH=$$dir:$$PATH $(GO) test -count 1 -v -timeout 6m -run '$(HEART)' ./test/e2e; \
-		PATH=$$dir:$$PATH $(GO) test -count 1 -v -run '^TestDemotionKeepsOffsets$$' ./detector/instance; \
+		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -timeout 6m -run '$(HEART)' ./test/e2e; \
+		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -run '^TestDemotionKeepsOffsets$$' ./detector/instance; \
 	done
 	@set -e; for upgrade in bookworm-redis:trixie-redis trixie-valkey:sid-valkey; do \
 		echo "roll from $${upgrade%:*} to $${upgrade#*:}"; \
-		PATH=$(CURDIR)/bin/servers/$${upgrade%:*}:$$PATH E2E_NEWER=$(CURDIR)/bin/servers/$${upgrade#*:}/redis-server \
-			$(GO) test -count 1 -v -timeout 6m -run '^TestRollHosts$$' ./test/e2e; \
+		$(RUN) PATH=$(CURDIR)/bin/servers/$${upgrade%:*}:$$PATH E2E_NEWER=$(CURDIR)/bin/servers/$${upgrade#*:}/redis-server \
+			TEST_EXTENDED=1 -timeout 6m -run '^TestRollHosts$$' ./test/e2e; \
 	done
 
 .PHONY: bench

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs the first commands of README.md, as they stand there, in a clone of what is committed, on a minimal Debian that has Go, git and make, and nothing
-# else. Needs root. scripts/try-fresh.sh demo runs those alone that have this word; another release of Debian: LAB_ROOTFS=trixie.
+# else. Then runs make test again as an ordinary user.
+# Needs root. scripts/try-fresh.sh demo runs those alone that have this word; another release of Debian: LAB_ROOTFS=trixie.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 release=${LAB_ROOTFS:-bookworm}
@@ -33,14 +34,22 @@ inside() {
 	cp -L /etc/ssl/certs/ca-certificates.crt etc/ssl/certs/
 	apt-config dump Acquire >etc/apt/apt.conf.d/99here
 	proxy=$(go env GOPROXY)
-	for command in "${@:3}"; do
-		echo "\$ $command"
+	# Both users share Go's caches, so that everything is compiled once.
+	as() {
+		echo "$1\$ $2"
 		began=$SECONDS
-		env -i HOME=/root TERM=dumb PATH=/usr/local/go/bin:/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin GOPROXY="$proxy" \
-			NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt \
-			chroot . bash -c 'cd /sentineld && eval "$1"' bash "$command"
+		env -i HOME=/home/shared TERM=dumb PATH=/usr/local/go/bin:/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin GOPROXY="$proxy" \
+			chroot --userspec "$1:" . bash -c 'cd /sentineld && eval "$1"' bash "$2"
 		echo "done in $((SECONDS - began)) s"
+	}
+	mkdir home/shared
+	for command in "${@:3}"; do
+		as root "$command"
 	done
+	if [[ " ${*:3} " == *" make test "* ]]; then
+		chroot . sh -c 'useradd --no-create-home tester && chown -R tester: /home/shared /sentineld'
+		as tester "make test"
+	fi
 }
 export -f inside
 unshare --mount --pid --fork --kill-child bash -c 'inside "$@"' bash "$disk" "$PWD/bin/rootfs/$release-${packages//,/-}" "${commands[@]}"

@@ -11,15 +11,16 @@ import (
 	"testing"
 )
 
-// SkipMessage is the reason that a test of the extended tier gives in a default run. The test runner counts these tests
+// SkipAttribute marks a test that is skipped because its tier is not selected. The test runner counts these tests
 // separately from those that are skipped because something is missing.
-const SkipMessage = "extended test: set TEST_EXTENDED=1 to run it"
+const SkipAttribute = "skipped-tier"
 
 // Extended skips the test unless the extended or the long tier is selected.
 func Extended(t testing.TB) {
 	t.Helper()
 	if os.Getenv("TEST_EXTENDED") == "" && !Long() {
-		t.Skip(SkipMessage)
+		t.Attr(SkipAttribute, "extended")
+		t.Skip("extended test: set TEST_EXTENDED=1 to run it")
 	}
 }
 
