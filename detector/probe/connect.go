@@ -46,7 +46,7 @@ func (w *watch) open(ctx context.Context) *instance.Conn {
 // connect tries until a connection stands, or the context ends.
 func (w *watch) connect(ctx context.Context) *instance.Conn {
 	for ctx.Err() == nil {
-		w.wait(ctx, time.Now().Add(w.retryDelay()))
+		w.backOff(ctx)
 		if !w.slot(ctx) {
 			break
 		}
@@ -56,6 +56,22 @@ func (w *watch) connect(ctx context.Context) *instance.Conn {
 		w.askLinks()
 	}
 	return nil
+}
+
+// backOff waits until the next attempt to connect is due, and judges the instance whenever a deadline passes meanwhile.
+// A refresh shortens the wait as far as the rate limit on redials allows: a restarted instance may be back, and a command is waiting for its INFO.
+func (w *watch) backOff(ctx context.Context) {
+	began, delay := time.Now(), w.retryDelay()
+	for ctx.Err() == nil {
+		if w.redial.Load() {
+			delay = min(delay, redialPeriod(guardPeriod, w.f.lost.Load()))
+		}
+		if time.Since(began) >= delay {
+			break
+		}
+		w.sleep(ctx, began.Add(delay), nil)
+	}
+	w.redial.Store(false)
 }
 
 // retryDelay is nothing before the first attempt after a break, then the period of probes, or more where many are lost, with one

@@ -51,10 +51,13 @@ func (w *watch) loadsAsMaster() bool {
 	return w.info != nil && w.info.Loading && w.info.Role == raftfsm.RoleMaster
 }
 
-// refresh asks for an INFO now.
+// refresh asks for an INFO now. If the instance is disconnected but not yet considered down, it also asks for an early attempt to connect.
 func (w *watch) refresh() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if o := w.snapshot.Load().obs; !o.Connected && !o.Down {
+		w.redial.Store(true)
+	}
 	w.urgent = true
 	w.wakeUp()
 }

@@ -33,6 +33,7 @@ type watch struct {
 	loans    chan *loan    // at most one, that [watch.lend] has not looked at yet
 	loop     watchdog.Loop // rests while it waits for time or the network
 	tried    atomic.Bool   // an attempt to connect has ended
+	redial   atomic.Bool   // a refresh is waiting for a connection
 
 	mu       sync.Mutex
 	plan     *plan
@@ -360,14 +361,7 @@ func (w *watch) logVerdict(o detector.Observation) {
 		"cause", o.Why(), "silent_ms", time.Since(o.DownSince).Milliseconds())
 }
 
-// wait sleeps until the moment, and judges the instance whenever a deadline passes meanwhile. It returns early when the context ends.
-func (w *watch) wait(ctx context.Context, until time.Time) {
-	for now := time.Now(); now.Before(until) && ctx.Err() == nil; now = time.Now() {
-		w.sleep(ctx, until, nil)
-	}
-}
-
-// slot waits until a slot for a dial is free and takes it, and judges the instance as [watch.wait] does. Where the context ends it returns false, and
+// slot waits until a slot for a dial is free and takes it, and judges the instance as [watch.backOff] does. Where the context ends it returns false, and
 // holds none.
 func (w *watch) slot(ctx context.Context) bool {
 	for ctx.Err() == nil {

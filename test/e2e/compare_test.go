@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
-	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
 // TestCompare: the commands that are printed make the instances alike as they are pasted, also after a restart. They lose no key and no link.
@@ -75,16 +74,6 @@ func TestCompare(t *testing.T) {
 	l.must(small.Restart(ctx))
 	s.settled(master)
 	compare(0, "no instance differs")
-	// The leader may take a probe period to connect to a replica that was restarted, and promotes none that it has not read lately.
-	l.eventually("the leader has read "+other.Name(), soon, func(ctx context.Context) error {
-		e, err := l.Nodes[0].Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: s.Name})
-		for _, c := range e.GetPlannedCandidates() {
-			if !c.GetChosen() && c.GetRejection() != "outranked" {
-				return fmt.Errorf("%v", c)
-			}
-		}
-		return err
-	})
 	l.ctl(l.Nodes[0], 0, "switchover", s.Name, "--to", other.At) // the master needs its masterauth now
 	s.settled(other)
 	for _, v := range s.Servers {

@@ -1,0 +1,30 @@
+package executor
+
+import (
+	"testing"
+	"time"
+)
+
+// With a long down-after, the leader reconnects to a stopped replica only every 2 s. A switchover must not be refused
+// because of that: the leader connects and reads the replica when the operator asks.
+func TestSwitchoverToAReplicaThatHasJustRestarted(t *testing.T) {
+	for _, stopped := range []time.Duration{4100 * time.Millisecond, 5 * time.Second, 6 * time.Second, 7 * time.Second} {
+		t.Run(stopped.String(), func(t *testing.T) {
+			play(t, func(t *testing.T, w *harness) {
+				replica := w.redis(1, "down-after-milliseconds", "30000")[1]
+				replica.SetLinkDelay(0, 0)
+				o, end := w.office("a", nil)
+				defer end()
+				w.pass(6 * time.Second)
+				replica.Crash()
+				w.pass(stopped)
+				replica.Restart(false)
+				w.pass(10 * time.Millisecond)
+				if _, err := o.e.Begin(w.ctx, w.planned(replica.Addr(), 5*time.Second)); err != nil {
+					t.Fatal(err)
+				}
+				w.until("the replica is the master", 10*time.Second, func() bool { return w.master().Address == replica.Addr() && w.converged() })
+			})
+		})
+	}
+}
