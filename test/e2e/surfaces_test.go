@@ -14,7 +14,6 @@ import (
 	"strings"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
-	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // verdict asks a node what is wrong with the nodes and with this group.
@@ -35,7 +34,6 @@ func (s *group) finds(code string, words ...string) *sentinelv1.Finding {
 				return f.GetCode() == code && f.GetSeverity() == sentinelv1.Severity_SEVERITY_PROBLEM && !f.GetSettling() && !slices.ContainsFunc(words, lacks)
 			})
 			if i < 0 {
-				wait.Sleep(ctx, 10*pollEvery)
 				return fmt.Errorf("%s says %v, %w; want %q", n.Name(), v, err, words)
 			}
 			found = v.GetFindings()[i]
@@ -71,7 +69,6 @@ func (s *group) agree(code string, commands ...[]string) {
 			_, out, errs := execute(s.t, paths.ctl, append([]string{"--endpoints", n.GRPCAddr()}, args...)...)
 			lacks := func(command string) bool { return !strings.Contains(out, command) }
 			if !strings.HasPrefix(out, v.GetHeadline()+"\n") || slices.ContainsFunc(v.GetFindings()[i].GetCommands(), lacks) {
-				wait.Sleep(ctx, 10*pollEvery)
 				return fmt.Errorf("%s says:\n%s%s\nthe verdict is %v", args[0], out, errs, v)
 			}
 		}
@@ -212,7 +209,6 @@ func (s *group) ends(code string) {
 			if err != nil || slices.ContainsFunc(v.GetFindings(), func(f *sentinelv1.Finding) bool {
 				return f.GetCode() == code || f.GetCode() == "not_examined" || f.GetCode() == "leader_unanswered"
 			}) {
-				wait.Sleep(ctx, 10*pollEvery)
 				return fmt.Errorf("%s says %v, %w", n.Name(), v, err)
 			}
 		}

@@ -23,7 +23,7 @@ import (
 const Limit = 60 * time.Second
 
 // Poll waits for a condition of real processes.
-var Poll = wait.Poller{Limit: Limit, Interval: 20 * time.Millisecond, CheckLimit: 3 * time.Second}
+var Poll = wait.Poller{Limit: Limit, Interval: 20 * time.Millisecond, MaxInterval: 250 * time.Millisecond, CheckLimit: 3 * time.Second}
 
 // Lab owns processes, their ports and files, and the connections to them.
 type Lab struct {

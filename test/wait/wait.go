@@ -24,6 +24,9 @@ type Poller struct {
 	Limit time.Duration
 	// Interval is the pause between two checks.
 	Interval time.Duration
+	// MaxInterval lets the pause grow after a slow check, up to this duration, so that polling does not take the CPU
+	// from the processes that it waits for. Zero means a constant pause.
+	MaxInterval time.Duration
 	// CheckLimit is the deadline of a single check, so that one call to a frozen process does not use up Limit.
 	// Zero means no deadline other than Limit.
 	CheckLimit time.Duration
@@ -43,6 +46,7 @@ func (p Poller) Until(ctx context.Context, check func(context.Context) error) er
 	defer cancel()
 	var last error
 	for {
+		began := time.Now()
 		err := p.once(ctx, check)
 		if err == nil {
 			return nil
@@ -54,9 +58,15 @@ func (p Poller) Until(ctx context.Context, check func(context.Context) error) er
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %w", context.Cause(ctx), last)
-		case <-time.After(cmp.Or(p.Interval, defaultInterval)):
+		case <-time.After(p.pause(time.Since(began))):
 		}
 	}
+}
+
+// pause returns the time to wait after a check that took the given time.
+func (p Poller) pause(took time.Duration) time.Duration {
+	const idleRatio = 10
+	return max(cmp.Or(p.Interval, defaultInterval), min(idleRatio*took, p.MaxInterval))
 }
 
 func (p Poller) once(ctx context.Context, check func(context.Context) error) error {
