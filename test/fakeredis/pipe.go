@@ -1,6 +1,7 @@
 package fakeredis
 
 import (
+	"bytes"
 	"io"
 	"net"
 	"os"
@@ -11,26 +12,27 @@ import (
 )
 
 // pipe is a buffered connection in memory, with what TCP adds: a reset, a silent cut, and deadlines that win over data
-// which has already arrived. Every wait is on a channel, so that a synctest bubble sees it as idle.
+// which has already arrived. Readers wait on a sync.Cond, which a synctest bubble counts as idle. Writes never block.
 type pipe struct {
-	mu      sync.Mutex
-	changed chan struct{} // closed and replaced at every change
-	cut     bool
+	mu  sync.Mutex
+	cut bool
 }
 
 // end is one side of a pipe.
 type end struct {
 	*pipe
-	peer   *end
-	local  net.Addr
-	in     []byte
-	late   []packet             // what is on its way here, in the order it was sent
-	delay  func() time.Duration // of what is written here; nil = none
-	eof    bool                 // the peer closed
-	reset  bool                 // the peer reset
-	closed bool
-	read   deadline
-	write  deadline
+	peer    *end
+	local   net.Addr
+	changed sync.Cond // wakes the readers of this end
+	in      bytes.Buffer
+	late    []packet             // what is on its way here, in the order it was sent
+	delay   func() time.Duration // of what is written here; nil = none
+	eof     bool                 // the peer closed
+	reset   bool                 // the peer reset
+	closed  bool
+	read    deadline
+	write   deadline
+	timer   *time.Timer // fires at the read deadline; nil until the first deadline is set
 }
 
 // packet is what one Write has sent over a slow link.
@@ -39,64 +41,55 @@ type packet struct {
 	data []byte
 }
 
-type deadline struct {
-	at    time.Time
-	timer *time.Timer
-}
+type deadline struct{ at time.Time }
 
-func (d *deadline) passed() bool { return !d.at.IsZero() && !time.Now().Before(d.at) }
-
-func (d *deadline) stop() {
-	if d.timer != nil {
-		d.timer.Stop()
-	}
-}
+func (d deadline) passed() bool { return !d.at.IsZero() && !time.Now().Before(d.at) }
 
 func newPipe(clientAddr, serverAddr net.Addr) (client, server *end) {
-	p := &pipe{changed: make(chan struct{})}
+	p := &pipe{}
 	client = &end{pipe: p, local: clientAddr}
 	server = &end{pipe: p, local: serverAddr, peer: client}
 	client.peer = server
+	client.changed.L, server.changed.L = &p.mu, &p.mu
 	return client, server
 }
 
-// wake reports all waiters; mu is held.
-func (p *pipe) wake() {
-	close(p.changed)
-	p.changed = make(chan struct{})
+// wakeBoth wakes the readers of both ends; mu is held.
+func (e *end) wakeBoth() {
+	e.changed.Broadcast()
+	e.peer.changed.Broadcast()
 }
 
-func (p *pipe) lockAndWake() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.wake()
+func (e *end) lockAndWake() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.changed.Broadcast()
 }
 
-func (p *pipe) setCut(on bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.cut != on {
-		p.cut = on
-		p.wake()
+func (e *end) setCut(on bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.cut != on {
+		e.cut = on
+		e.wakeBoth()
 	}
 }
 
 func (e *end) Read(b []byte) (int, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	for {
-		e.mu.Lock()
-		n, ready, err := e.tryRead(b)
-		changed := e.changed
-		e.mu.Unlock()
-		if ready {
+		if n, ready, err := e.tryRead(b); ready {
 			return n, err
 		}
-		<-changed
+		e.changed.Wait()
 	}
 }
 
 func (e *end) tryRead(b []byte) (n int, ready bool, err error) {
 	for len(e.late) > 0 && !time.Now().Before(e.late[0].due) {
-		e.in, e.late = append(e.in, e.late[0].data...), e.late[1:]
+		e.in.Write(e.late[0].data)
+		e.late = e.late[1:]
 	}
 	switch {
 	case e.closed:
@@ -105,10 +98,9 @@ func (e *end) tryRead(b []byte) (n int, ready bool, err error) {
 		return 0, true, e.fault("read", os.ErrDeadlineExceeded)
 	case e.cut:
 		return 0, false, nil
-	case len(e.in) > 0:
-		n = copy(b, e.in)
-		e.in = e.in[n:]
-		return n, true, nil
+	case e.in.Len() > 0:
+		n, err = e.in.Read(b)
+		return n, true, err
 	case len(e.late) > 0:
 		return 0, false, nil
 	case e.reset:
@@ -142,16 +134,16 @@ func (e *end) send(b []byte) {
 		delay = e.delay()
 	}
 	if delay == 0 && len(e.peer.late) == 0 {
-		e.peer.in = append(e.peer.in, b...)
-		e.wake()
+		e.peer.in.Write(b)
+		e.peer.changed.Broadcast()
 		return
 	}
 	e.peer.late = append(e.peer.late, packet{time.Now().Add(delay), slices.Clone(b)})
 	if delay == 0 {
-		e.wake()
+		e.peer.changed.Broadcast()
 		return
 	}
-	time.AfterFunc(delay, e.lockAndWake)
+	time.AfterFunc(delay, e.peer.lockAndWake)
 }
 
 // Close closes with a FIN.
@@ -178,9 +170,14 @@ func (e *end) abort() {
 
 func (e *end) end() {
 	e.closed = true
-	e.read.stop()
-	e.write.stop()
-	e.wake()
+	e.stopTimer()
+	e.wakeBoth()
+}
+
+func (e *end) stopTimer() {
+	if e.timer != nil {
+		e.timer.Stop()
+	}
 }
 
 func (e *end) LocalAddr() net.Addr  { return e.local }
@@ -197,17 +194,20 @@ func (e *end) arm(t time.Time, deadlines ...*deadline) error {
 		return e.fault("set", net.ErrClosed)
 	}
 	for _, d := range deadlines {
-		d.stop()
-		d.at, d.timer = t, nil
+		d.at = t
 	}
-	switch left := time.Until(t); {
-	case t.IsZero():
+	switch left := time.Until(e.read.at); {
+	case e.read.at.IsZero():
+		e.stopTimer()
 	case left <= 0:
 		// No timer for what has passed: with the race detector, Go 1.26's runtime can crash when a bubble's timer is due as
 		// it is made.
-		e.wake()
+		e.stopTimer()
+		e.changed.Broadcast()
+	case e.timer == nil:
+		e.timer = time.AfterFunc(left, e.lockAndWake)
 	default:
-		deadlines[0].timer = time.AfterFunc(left, e.lockAndWake)
+		e.timer.Reset(left)
 	}
 	return nil
 }
