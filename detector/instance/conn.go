@@ -20,6 +20,8 @@ var (
 	errListens  = errors.New("it listens to a channel")
 	errTooLong  = errors.New("a reply longer than allowed")
 	errPassword = errors.New("password rejected")
+	// errDeadline is built once, because every idle period between two probes returns it.
+	errDeadline = fmt.Errorf("%w: %w", os.ErrDeadlineExceeded, context.DeadlineExceeded)
 )
 
 // Bounds on one exchange, in bytes. Memory grows with what has arrived, never with what a length announces.
@@ -215,7 +217,7 @@ func (c *Conn) within(ctx context.Context, f func() error) error {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return context.Canceled
 	}
-	return fmt.Errorf("%w: %w", os.ErrDeadlineExceeded, context.DeadlineExceeded)
+	return errDeadline
 }
 
 // fault says what failed. Of the command only its name is shown: arguments may be secrets.
