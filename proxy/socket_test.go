@@ -8,12 +8,15 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"io"
 	"log/slog"
 	"math/big"
 	"net"
 	"testing"
 	"time"
+
+	polling "github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // onSocket is a proxy on a real socket, before an instance that serve is.
@@ -75,11 +78,12 @@ func TestClientHasLeft(t *testing.T) {
 	}
 	until := func(what string, holds func(Status) bool) {
 		t.Helper()
-		for deadline := time.Now().Add(20 * time.Second); !holds(p.Status()[0]); time.Sleep(time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("got %+v; want %s", p.Status()[0], what)
+		polling.Poller{Limit: 20 * time.Second, Interval: time.Millisecond}.For(t, what, func(context.Context) error {
+			if s := p.Status()[0]; !holds(s) {
+				return fmt.Errorf("got %+v", s)
 			}
-		}
+			return nil
+		})
 	}
 	until("a client that is held", func(s Status) bool { return s.Held == 1 })
 	_ = c.Close()

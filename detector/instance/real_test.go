@@ -16,6 +16,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // limit bounds what must happen; it is no measure of how long it takes.
@@ -77,20 +78,8 @@ func mustDial(t *testing.T, d *Dialer, tg Target, name string) *Conn {
 	return c
 }
 
-// eventually asks until f is content.
-func eventually(t *testing.T, what string, f func() bool) {
-	t.Helper()
-	ctx := bounded(t)
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for !f() {
-		select {
-		case <-ctx.Done():
-			t.Fatalf("never came: %s", what)
-		case <-tick.C:
-		}
-	}
-}
+// poll waits for a real server to reach a state.
+var poll = wait.Poller{Limit: limit}
 
 func infoOf(t *testing.T, c *Conn) *detector.Info {
 	t.Helper()
@@ -113,7 +102,7 @@ func TestRealVerbs(t *testing.T) {
 	if class, err := mc.Ping(ctx); class != detector.ReplyPong || err != nil || mc.RTT() <= 0 {
 		t.Fatalf("ping: %v, %v after %v; want %v, no error and a round trip", class, err, mc.RTT(), detector.ReplyPong)
 	}
-	eventually(t, "the replica's link", func() bool { return infoOf(t, rc).InSync() })
+	poll.True(t, "the replica's link", func() bool { return infoOf(t, rc).InSync() })
 	mi, ri := infoOf(t, mc), infoOf(t, rc)
 	if mi.Role != raftfsm.RoleMaster || len(mi.RunID) != 40 || mi.Version == "" || !mi.History().SameHistory(ri.History()) ||
 		len(mi.Replicas) != 1 || mi.Replicas[0].Addr.String() != replica.Addr() || mi.FailoverState != "no-failover" {
@@ -130,7 +119,7 @@ func TestRealVerbs(t *testing.T) {
 	if _, err := mc.Do(ctx, "SET", "k", strings.Repeat("v", 5000)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the bytes", func() bool { return infoOf(t, rc).Offset == infoOf(t, mc).Offset })
+	poll.True(t, "the bytes", func() bool { return infoOf(t, rc).Offset == infoOf(t, mc).Offset })
 
 	info, err := rc.Promote(ctx)
 	if err != nil || info.Role != raftfsm.RoleMaster || !info.History().PromotedFrom(mi.ReplID) {
@@ -150,7 +139,7 @@ func TestRealVerbs(t *testing.T) {
 	if _, err := normal.Do(ctx, "PING"); CauseOf(err) != raftfsm.CauseReset {
 		t.Errorf("an application's connection after follow with disconnect: %v; want %v", err, raftfsm.CauseReset)
 	}
-	eventually(t, "the old master's link", func() bool { return infoOf(t, mc).InSync() })
+	poll.True(t, "the old master's link", func() bool { return infoOf(t, mc).InSync() })
 	got, err := mc.Do(ctx, "GET", "k")
 	if err != nil || len(got.(string)) != 5000 {
 		t.Errorf("GET: %.20v, %v; want 5000 bytes and no error", got, err)
@@ -212,7 +201,7 @@ func TestRealLook(t *testing.T) {
 	if err := v.Start(bounded(t)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the Sentinel listens", func() bool { return subscribers() == 1 })
+	poll.True(t, "the Sentinel listens", func() bool { return subscribers() == 1 })
 	list, err := c.Clients(bounded(t), func(o Client) bool { return strings.HasPrefix(o.Name, "sentinel-") })
 	if err != nil || len(list) != 2 || list[0].Host != "127.0.0.1" || list[0].Subscribed == list[1].Subscribed {
 		t.Errorf("connections %+v, %v; want two of 127.0.0.1, one of them subscribed, and no error", list, err)
@@ -308,7 +297,7 @@ func TestRealAuth(t *testing.T) {
 		if beside != nil || err != nil {
 			t.Fatalf("follow: %v, %v; want no error", beside, err)
 		}
-		eventually(t, "the link", func() bool { return infoOf(t, c).InSync() })
+		poll.True(t, "the link", func() bool { return infoOf(t, c).InSync() })
 		if info, err := c.Promote(bounded(t)); err != nil || info.Role != raftfsm.RoleMaster {
 			t.Errorf("promote: %+v, %v; want no error and %v", info, err, raftfsm.RoleMaster)
 		}
@@ -380,7 +369,7 @@ func TestRealMaxClients(t *testing.T) {
 	r := realRedis(t, newStage(t), harness.RedisOptions{Config: []string{"maxclients 2"}})
 	tg := target(t, r.Addr())
 	first := mustDial(t, &Dialer{}, tg, "a")
-	eventually(t, "a refusal", func() bool {
+	poll.True(t, "a refusal", func() bool {
 		c, err := new(Dialer).Dial(bounded(t), tg, "b")
 		if err == nil {
 			t.Cleanup(func() { _ = c.Close() })
@@ -418,7 +407,7 @@ func TestRealBusyScript(t *testing.T) {
 		_, err := script.Do(t.Context(), "EVAL", "while true do end", "0")
 		ended <- err
 	}()
-	eventually(t, "-BUSY", func() bool {
+	poll.True(t, "-BUSY", func() bool {
 		class, err := c.Ping(bounded(t))
 		return err == nil && class == detector.ReplyBusy
 	})
@@ -452,7 +441,7 @@ func TestRealInfoHasTheSizeOfAReplica(t *testing.T) {
 	}
 	replica := realRedis(t, s, harness.RedisOptions{ReplicaOf: master.Addr()})
 	c := mustDial(t, &Dialer{}, target(t, replica.Addr()), "")
-	eventually(t, "the replica to sync", func() bool { return infoOf(t, c).InSync() })
+	poll.True(t, "the replica to sync", func() bool { return infoOf(t, c).InSync() })
 	if i := infoOf(t, c); i.Keys != 2*fewKeys || i.Size == 0 {
 		t.Errorf("got %d keys and a size of %d; want %d keys and their size", i.Keys, i.Size, 2*fewKeys)
 	}
@@ -495,7 +484,7 @@ func TestDemoteClosesClients(t *testing.T) {
 			t.Fatal(err)
 		}
 		name, _, _ := strings.Cut(command, " ")
-		eventually(t, command, func() bool {
+		poll.True(t, command, func() bool {
 			list, err := c.Do(bounded(t), "CLIENT", "LIST")
 			text, _ := list.(string)
 			return err == nil && strings.Contains(text, "cmd="+strings.ToLower(name))
@@ -533,15 +522,15 @@ func TestDemotionKeepsOffsets(t *testing.T) {
 		first := realRedis(t, s, harness.RedisOptions{Config: quiet})
 		second := realRedis(t, s, harness.RedisOptions{Config: quiet, ReplicaOf: first.Addr()})
 		old, next := mustDial(t, &Dialer{}, target(t, first.Addr()), ""), mustDial(t, &Dialer{}, target(t, second.Addr()), "")
-		eventually(t, "the replica has a link", func() bool { return infoOf(t, next).MasterLinkUp })
+		poll.True(t, "the replica has a link", func() bool { return infoOf(t, next).MasterLinkUp })
 		write(t, old, "set a 1")
 		want := infoOf(t, old).Offset
-		eventually(t, "the replica has the write", func() bool { return infoOf(t, next).Offset == want })
+		poll.True(t, "the replica has the write", func() bool { return infoOf(t, next).Offset == want })
 		write(t, next, "REPLICAOF NO ONE")
 		if had, err := demote(old, target(t, second.Addr()).Addr); err != nil || had != want {
 			t.Fatalf("%s: it had %d, %v; want %d", name, had, err, want)
 		}
-		eventually(t, "the old master has a link", func() bool { return infoOf(t, old).MasterLinkUp })
+		poll.True(t, "the old master has a link", func() bool { return infoOf(t, old).MasterLinkUp })
 		write(t, old, "REPLICAOF NO ONE")
 		if got := infoOf(t, old).Offset; got != want {
 			t.Errorf("%s: the old master is at offset %d, want %d", name, got, want)

@@ -52,11 +52,11 @@ func TestRealReadWrites(t *testing.T) {
 	old := realRedis(t, s, harness.RedisOptions{})
 	next := realRedis(t, s, harness.RedisOptions{ReplicaOf: old.Addr()})
 	app, other := mustDial(t, &Dialer{}, target(t, old.Addr()), "app"), mustDial(t, &Dialer{}, target(t, next.Addr()), "other")
-	eventually(t, "a replica in sync", func() bool { return infoOf(t, other).InSync() })
+	poll.True(t, "a replica in sync", func() bool { return infoOf(t, other).InSync() })
 	write(t, app, "SELECT 3", "set both 1")
 	before := infoOf(t, app)
 	write(t, app, "set both 2", "SELECT 7", "set both 3")
-	eventually(t, "all writes at the replica", func() bool { return infoOf(t, other).Offset >= infoOf(t, app).Offset })
+	poll.True(t, "all writes at the replica", func() bool { return infoOf(t, other).Offset >= infoOf(t, app).Offset })
 	promoted, err := other.Promote(bounded(t))
 	if err != nil {
 		t.Fatal(err)
@@ -124,7 +124,7 @@ func TestRealReadWrites(t *testing.T) {
 	if nowFull, nowPartial := counted(t, app); nowFull != full || nowPartial == partial {
 		t.Errorf("all data was sent %s times, and %s before; a stream continued %s times, and %s before", nowFull, full, nowPartial, partial)
 	}
-	eventually(t, "no replica left", func() bool {
+	poll.True(t, "no replica left", func() bool {
 		list, err := app.Do(bounded(t), "INFO", "replication")
 		return err == nil && strings.Contains(list.(string), "connected_slaves:0\r\n")
 	})
@@ -138,10 +138,10 @@ func TestRealReadWritesOfKeysThatExpire(t *testing.T) {
 	next := realRedis(t, s, harness.RedisOptions{ReplicaOf: old.Addr()})
 	app, other := mustDial(t, &Dialer{}, target(t, old.Addr()), "app"), mustDial(t, &Dialer{}, target(t, next.Addr()), "other")
 	write(t, app, "set session 1", "set evicted 1")
-	eventually(t, "a replica in sync", func() bool { return infoOf(t, other).InSync() && infoOf(t, other).Offset >= infoOf(t, app).Offset })
+	poll.True(t, "a replica in sync", func() bool { return infoOf(t, other).InSync() && infoOf(t, other).Offset >= infoOf(t, app).Offset })
 	at := infoOf(t, app)
 	write(t, app, "PEXPIRE session 1", "set short 1 PX 1", "CONFIG SET maxmemory-policy allkeys-lru", "CONFIG SET maxmemory 1")
-	eventually(t, "no key left", func() bool {
+	poll.True(t, "no key left", func() bool {
 		_, err := app.Do(bounded(t), "set", "more", "1") // which has keys evicted, and is refused
 		return err != nil && infoOf(t, app).Keys <= 0
 	})
@@ -165,7 +165,7 @@ func TestRealReaderIsNoReplica(t *testing.T) {
 	master := realRedis(t, s, harness.RedisOptions{})
 	replica := realRedis(t, s, harness.RedisOptions{ReplicaOf: master.Addr()})
 	c := mustDial(t, &Dialer{}, target(t, master.Addr()), "")
-	eventually(t, "the replica", func() bool { return len(infoOf(t, c).Replicas) == 1 })
+	poll.True(t, "the replica", func() bool { return len(infoOf(t, c).Replicas) == 1 })
 	reader, at := mustDial(t, &Dialer{}, target(t, master.Addr()), ""), infoOf(t, c)
 	if err := reader.within(bounded(t), func() error {
 		_, err := reader.psync(at.ReplID, at.Offset+1)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // stalled is a connection of a process that stalls until a moment: a read that is under way comes back only then, with an
@@ -79,9 +80,7 @@ func TestAnswerThatArrivedInAShortStall(t *testing.T) {
 		r.start()
 		time.Sleep(time.Second)
 		i.Hang()
-		for r.observe(master).LastPingSent.IsZero() {
-			time.Sleep(time.Millisecond)
-		}
+		wait.Poller{Interval: time.Millisecond}.True(r.t, "a PING is unanswered", func() bool { return !r.observe(master).LastPingSent.IsZero() })
 		sent := r.observe(master).LastPingSent
 		time.Sleep(time.Until(sent.Add(600 * time.Millisecond)))
 		until.Store(sent.Add(1050 * time.Millisecond).UnixNano())

@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 func TestFactsAreStatedOnce(t *testing.T) {
@@ -422,9 +423,7 @@ func TestInSyncIsStatedAfterTheMastersDeath(t *testing.T) {
 			w, ok := r.fleet.watch(addrOf(replica))
 			return ok && w.snapshot.Load().obs.Info != nil && w.snapshot.Load().obs.Info.InSync()
 		}
-		for !seen() {
-			time.Sleep(time.Millisecond)
-		}
+		wait.Poller{Interval: time.Millisecond}.True(r.t, "the replica is seen in sync", seen)
 		if in, _ := must(r.fakeCluster.State().Master("m")).Instance(addrOf(replica)); in.SyncedReplID != "" {
 			t.Fatalf("it is stated already: %+v", in)
 		}

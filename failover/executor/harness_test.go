@@ -21,9 +21,13 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-var errDeposed = errors.New("not the leader")
+var (
+	errDeposed = errors.New("not the leader")
+	errNotYet  = errors.New("the condition is false")
+)
 
 // harness is three nodes with real fleets and executors over one log that runs the real state machine, and a simulated Redis network.
 type harness struct {
@@ -477,14 +481,18 @@ func (w *harness) master() *raftfsm.Master {
 	return m
 }
 
-// until passes time until the condition holds.
+// until advances virtual time until cond returns true.
 func (w *harness) until(what string, limit time.Duration, cond func() bool) {
 	w.t.Helper()
-	for end := time.Now().Add(limit); !cond(); {
-		if time.Now().After(end) {
-			w.t.Fatalf("not within %s: %s\n%s", limit, what, w.describe())
+	poll := wait.Poller{Limit: limit, Interval: 5 * time.Millisecond}
+	err := poll.Until(w.t.Context(), func(context.Context) error {
+		if synctest.Wait(); !cond() {
+			return errNotYet
 		}
-		w.pass(5 * time.Millisecond)
+		return nil
+	})
+	if err != nil {
+		w.t.Fatalf("%s: %v\n%s", what, err, w.describe())
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // pairs adds masters of one replica each at 10.1.0.0 and 10.2.0.0, and lets them be found.
@@ -86,9 +87,7 @@ func TestHundredsOfMastersDieAtOnce(t *testing.T) {
 			}
 			return true
 		}
-		for end := time.Now().Add(time.Minute); !ended() && time.Now().Before(end); {
-			w.pass(50 * time.Millisecond)
-		}
+		wait.Poller{Limit: time.Minute, Interval: 50 * time.Millisecond}.True(t, "every master has a finished failover", ended)
 		for i, r := range replicas {
 			m, _ := o.State().Master(fmt.Sprintf("n%03d", i))
 			if m.Address != r.Addr() || len(m.History) != 1 || m.History[0].Outcome != raftfsm.OutcomeCompleted {

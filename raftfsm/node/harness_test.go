@@ -27,6 +27,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // harness runs nodes in virtual time, with raft's in-memory transport, stores that survive a restart, and direct calls instead of gRPC.
@@ -327,14 +328,7 @@ func (h *harness) cutRaft(m, to *member) {
 // eventually waits, in virtual time, until ok holds.
 func (h *harness) eventually(what string, ok func() bool) {
 	h.t.Helper()
-	for range 1000 {
-		synctest.Wait()
-		if ok() {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	h.t.Fatalf("not within 10 s: %s", what)
+	wait.Poller{Limit: 10 * time.Second}.True(h.t, what, func() bool { synctest.Wait(); return ok() })
 }
 
 // leader waits until one of the running members leads, and returns it.

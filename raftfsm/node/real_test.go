@@ -16,6 +16,7 @@ import (
 
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // process is a node as the daemon runs it: bolt in a directory, Raft and gRPC over loopback TCP.
@@ -86,20 +87,13 @@ func (p *process) end() {
 	p.stop = nil
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(60 * time.Second); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		if ok() {
-			return
-		}
-	}
-	t.Fatalf("not within a minute: %s", what)
-}
+// realTime polls in the tests that use real sockets and disks.
+var realTime = wait.Poller{Limit: time.Minute, Interval: 5 * time.Millisecond}
 
 // mustMonitor proposes to monitor a master until the cluster, which may be electing, accepts it.
 func (p *process) mustMonitor(number int) {
 	p.t.Helper()
-	eventually(p.t, fmt.Sprintf("%s proposes m%d", p.name, number), func() bool {
+	realTime.True(p.t, fmt.Sprintf("%s proposes m%d", p.name, number), func() bool {
 		res, err := p.Propose(p.t.Context(), monitor(fmt.Sprintf("m%d", number), 100+number))
 		return err == nil && res.Code == raftfsm.OK
 	})
@@ -140,7 +134,7 @@ func TestRealCluster(t *testing.T) {
 		}
 		return true
 	}
-	eventually(t, "three voters, all registered", whole)
+	realTime.True(t, "three voters, all registered", whole)
 	for i, p := range procs {
 		p.mustMonitor(i)
 	}
@@ -159,12 +153,12 @@ func TestRealCluster(t *testing.T) {
 		for _, p := range procs[:count] {
 			p.start()
 		}
-		eventually(t, fmt.Sprintf("whole after a restart of %d", count), whole)
+		realTime.True(t, fmt.Sprintf("whole after a restart of %d", count), whole)
 		procs[0].mustMonitor(next)
 		next++
 		for _, p := range procs {
 			if s, err := p.Read(t.Context()); err != nil || s.MasterCount() != next {
-				eventually(t, "a linearizable read shows every write", func() bool {
+				realTime.True(t, "a linearizable read shows every write", func() bool {
 					s, err := p.Read(t.Context())
 					return err == nil && s.MasterCount() == next
 				})
@@ -185,7 +179,7 @@ func TestRealCluster(t *testing.T) {
 	}
 	for i, p := range procs {
 		p.start()
-		eventually(t, p.name+" answers alone", func() bool { _, _, err := p.Local(); return err == nil })
+		realTime.True(t, p.name+" answers alone", func() bool { _, _, err := p.Local(); return err == nil })
 		if s, _, err := p.Local(); err != nil || s.Index() < answered[i] || s.MasterCount() != next {
 			t.Errorf("%s alone: index %d after it has answered with %d, %v; want no error, index at least %v and %v masters", p.name, s.Index(), answered[i], err, answered[i], next)
 		}
@@ -197,7 +191,7 @@ func TestRealCluster(t *testing.T) {
 	for _, p := range procs {
 		p.start()
 	}
-	eventually(t, "whole again", whole)
+	realTime.True(t, "whole again", whole)
 	procs[0].mustMonitor(next)
 	if st := procs[0].Status(); st.FsyncP50 <= 0 || st.ClusterID == "" {
 		t.Errorf("status %+v; want a cluster, and how long a write takes", st)
@@ -285,7 +279,7 @@ func TestRemoveDeadNodesKeepsNodeWithOtherSecret(t *testing.T) {
 	}
 	leader := func() *process {
 		var found *process
-		eventually(t, "a leader", func() bool {
+		realTime.True(t, "a leader", func() bool {
 			for _, p := range procs[:2] {
 				if p.leads.get() != nil {
 					found = p
@@ -305,7 +299,7 @@ func TestRemoveDeadNodesKeepsNodeWithOtherSecret(t *testing.T) {
 		t.Errorf("got %v; members %v; want an error because the secrets differ, and %s still a member", err, l.State().Servers(), other.self)
 	}
 	other.end()
-	eventually(t, "it is removed once it has stopped", func() bool {
+	realTime.True(t, "it is removed once it has stopped", func() bool {
 		l := leader()
 		return l.removeSilent(t.Context(), l.State(), dead) == nil && !isMember(l.State(), other.self)
 	})

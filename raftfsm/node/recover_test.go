@@ -33,7 +33,7 @@ func lostCluster(t *testing.T) []*process {
 		p.start()
 	}
 	for _, p := range procs {
-		eventually(t, p.name+" knows three registered voters", func() bool {
+		realTime.True(t, p.name+" knows three registered voters", func() bool {
 			s, _, err := p.Local()
 			return err == nil && s.Voters() == 3 && len(slices.Collect(s.Nodes())) == 3 && s.FeatureLevel() == raftfsm.Level
 		})
@@ -42,7 +42,7 @@ func lostCluster(t *testing.T) []*process {
 	procs[1].mustMonitor(2)
 	index := procs[1].State().Index()
 	for _, p := range procs {
-		eventually(t, p.name+" has both masters", func() bool { return p.State().Index() >= index })
+		realTime.True(t, p.name+" has both masters", func() bool { return p.State().Index() >= index })
 	}
 	for _, p := range procs {
 		p.end()
@@ -124,7 +124,7 @@ func TestRecoverOnOneSurvivor(t *testing.T) {
 		p.start()
 	}
 	for _, p := range procs {
-		eventually(t, p.name+" is a voter of the new cluster", func() bool {
+		realTime.True(t, p.name+" is a voter of the new cluster", func() bool {
 			s, _, err := p.Local()
 			return err == nil && s.Voters() == 3 && s.Cluster() == after.Cluster() && s.MasterCount() == 3
 		})
@@ -135,13 +135,13 @@ func TestRecoverOnOneSurvivor(t *testing.T) {
 	procs[1].end()
 	old.start()
 	defer old.end()
-	eventually(t, "the old node knows that it was removed", func() bool { return old.Status().Role == "removed" })
+	realTime.True(t, "the old node knows that it was removed", func() bool { return old.Status().Role == "removed" })
 	if _, _, err := old.Local(); !errors.Is(err, ErrRemoved) {
 		t.Errorf("it answers: %v; want %v", err, ErrRemoved)
 	}
 	old.end()
 	old.start()
-	eventually(t, "it still knows it after a restart", func() bool { return old.Status().Role == "removed" })
+	realTime.True(t, "it still knows it after a restart", func() bool { return old.Status().Role == "removed" })
 	if s := survivor.State(); s.Voters() != 3 || s.Cluster() != after.Cluster() {
 		t.Errorf("the new cluster: %d voters, %+v; want 3 voters, %+v", s.Voters(), s.Cluster(), after.Cluster())
 	}
@@ -164,7 +164,7 @@ func TestInterruptedRecovery(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.start()
-	eventually(t, "it answers local reads", func() bool { _, _, err := p.Local(); return err == nil })
+	realTime.True(t, "it answers local reads", func() bool { _, _, err := p.Local(); return err == nil })
 	if _, err := p.Propose(t.Context(), monitor("x", 200)); !errors.Is(err, ErrNoLeader) {
 		t.Errorf("it found a majority: %v; want %v", err, ErrNoLeader)
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // gatedStore is a log store whose writes hang while its gate is shut. The gate is a channel: waiting for a mutex would
@@ -92,15 +95,22 @@ func stallCluster(t *testing.T, limit time.Duration) []*stallNode {
 }
 
 // leaderBut waits until another node than but leads and accepts a command, and returns how long that took.
-func leaderBut(nodes []*stallNode, but *stallNode, within time.Duration) (*stallNode, time.Duration) {
-	for begun := time.Now(); time.Since(begun) < within; time.Sleep(10 * time.Millisecond) {
+func leaderBut(t *testing.T, nodes []*stallNode, but *stallNode, within time.Duration) (leader *stallNode, took time.Duration) {
+	t.Helper()
+	begun := time.Now()
+	err := wait.Poller{Limit: within}.Until(t.Context(), func(context.Context) error {
 		for _, n := range nodes {
 			if n != but && n.raft.State() == raft.Leader && n.raft.Apply([]byte("x"), time.Second).Error() == nil {
-				return n, time.Since(begun)
+				leader = n
+				return nil
 			}
 		}
+		return ErrNoLeader
+	})
+	if err != nil {
+		return nil, within
 	}
-	return nil, within
+	return leader, time.Since(begun)
 }
 
 func stopAll(t *testing.T, nodes []*stallNode) {
@@ -125,13 +135,13 @@ func TestLeaderWithHangingStoreIsReplaced(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				nodes := stallCluster(t, tc.limit)
 				defer stopAll(t, nodes)
-				old, _ := leaderBut(nodes, nil, 10*time.Second)
+				old, _ := leaderBut(t, nodes, nil, 10*time.Second)
 				if old == nil {
 					t.Fatal("no first leader")
 				}
 				old.store.shut()
 				pending := old.raft.Apply([]byte("hangs"), time.Second)
-				next, took := leaderBut(nodes, old, 10*time.Minute)
+				next, took := leaderBut(t, nodes, old, 10*time.Minute)
 				switch {
 				case tc.want && next == nil:
 					t.Error("no other node leads")
@@ -146,7 +156,7 @@ func TestLeaderWithHangingStoreIsReplaced(t *testing.T) {
 					t.Error("a deposed leader's command was committed")
 				}
 				time.Sleep(5 * time.Second)
-				if got, _ := leaderBut(nodes, nil, time.Minute); got == nil {
+				if got, _ := leaderBut(t, nodes, nil, time.Minute); got == nil {
 					t.Error("no leader after the store recovered")
 				}
 				if old.disk.stalled() {
@@ -167,7 +177,7 @@ func TestShortStallChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := stallCluster(t, time.Second)
 		defer stopAll(t, nodes)
-		old, _ := leaderBut(nodes, nil, 10*time.Second)
+		old, _ := leaderBut(t, nodes, nil, 10*time.Second)
 		term := old.raft.CurrentTerm()
 		old.store.shut()
 		pending := old.raft.Apply([]byte("late"), time.Second)
@@ -187,14 +197,14 @@ func TestLeaderWithFullDiskIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := stallCluster(t, time.Second)
 		defer stopAll(t, nodes)
-		old, _ := leaderBut(nodes, nil, 10*time.Second)
+		old, _ := leaderBut(t, nodes, nil, 10*time.Second)
 		old.store.shut()
 		old.store.open(errors.New("no space left on device"))
 		if err := old.raft.Apply([]byte("x"), time.Second).Error(); err == nil {
 			t.Error("a command was committed by a leader that cannot write")
 		}
 		// It has the longest log, and may be elected and step down again.
-		if next, took := leaderBut(nodes, old, time.Minute); next == nil {
+		if next, took := leaderBut(t, nodes, old, time.Minute); next == nil {
 			t.Errorf("no other node leads after %v", took)
 		}
 	})

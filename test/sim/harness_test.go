@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -25,6 +26,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 func TestMain(m *testing.M) {
@@ -320,21 +322,25 @@ func (w *harness) rest(d time.Duration) {
 	}
 }
 
-// until passes time until the condition holds.
+var errNotYet = errors.New("the condition is false")
+
+// poll calls check whenever the cluster has settled, and fails the test with a dump of the cluster if the limit passes first.
+func (w *harness) poll(p wait.Poller, what string, check func() error) {
+	w.t.Helper()
+	if err := p.Until(w.t.Context(), func(context.Context) error { synctest.Wait(); return check() }); err != nil {
+		w.t.Fatalf("%s: %v\n%s", what, err, w.describe())
+	}
+}
+
+// until advances virtual time until cond returns true. The checker runs at every step.
 func (w *harness) until(what string, limit time.Duration, cond func() bool) {
 	w.t.Helper()
-	began := time.Now()
-	for {
-		synctest.Wait()
-		w.look()
-		if cond() {
-			return
+	w.poll(wait.Poller{Limit: limit, Interval: 5 * time.Millisecond}, what, func() error {
+		if w.look(); !cond() {
+			return errNotYet
 		}
-		if time.Since(began) > limit {
-			w.t.Fatalf("not within %s: %s\n%s", limit, what, w.describe())
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
+		return nil
+	})
 }
 
 // alive are the nodes that run.
@@ -466,20 +472,16 @@ func (w *harness) whole(g *group) string {
 	return ""
 }
 
+// converge waits until every group has converged. If limit is 0, they must have converged already.
 func (w *harness) converge(limit time.Duration) {
 	w.t.Helper()
-	began, missing := time.Now(), ""
-	for {
-		synctest.Wait()
+	w.poll(wait.Poller{Limit: max(limit, time.Nanosecond), Interval: 20 * time.Millisecond}, "convergence", func() error {
 		w.look()
-		if missing = w.converged(); missing == "" {
-			return
+		if missing := w.converged(); missing != "" {
+			return errors.New(missing)
 		}
-		if time.Since(began) > limit {
-			w.t.Fatalf("not converged within %s: %s\n%s", limit, missing, w.describe())
-		}
-		w.pass(50 * time.Millisecond)
-	}
+		return nil
+	})
 }
 
 // controls are the commands that changed a role or would have, since the entry number from.
@@ -554,15 +556,12 @@ func (w *harness) note(format string, args ...any) {
 // catch waits in steps shorter than a message takes, for what lasts no longer.
 func (w *harness) catch(what string, limit time.Duration, cond func() bool) {
 	w.t.Helper()
-	for end := time.Now().Add(limit); ; time.Sleep(50 * time.Microsecond) {
-		synctest.Wait()
-		if cond() {
-			return
+	w.poll(wait.Poller{Limit: limit, Interval: 50 * time.Microsecond}, what, func() error {
+		if !cond() {
+			return errNotYet
 		}
-		if time.Now().After(end) {
-			w.t.Fatalf("not within %s: %s\n%s", limit, what, w.describe())
-		}
-	}
+		return nil
+	})
 }
 
 // killAll ends every node at the same moment.

@@ -19,6 +19,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 	"github.com/raftsentinel/raftsentinel/test/sim"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 func TestMain(m *testing.M) {
@@ -211,14 +212,7 @@ func (r *runner) must(args ...string) {
 
 func (w *harness) until(what string, cond func() bool) {
 	w.t.Helper()
-	for range 3000 {
-		synctest.Wait()
-		if cond() {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	w.t.Fatalf("not within 30 s: %s", what)
+	wait.True(w.t, what, func() bool { synctest.Wait(); return cond() })
 }
 
 // master waits until a node knows the master m.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/internal/conf"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // TestNodeRunsScripts: the script of the file runs for each event, and not again after a restart; another path does not run at all.
@@ -123,22 +124,15 @@ func TestNodeDeliversWebhooks(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- d.Run(ctx) }()
-	await := func(what string, cond func() bool) {
-		t.Helper()
-		for deadline := time.Now().Add(20 * time.Second); !cond(); time.Sleep(5 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("not within 20 s: %s", what)
-			}
-		}
-	}
-	await("a first place in the log", func() bool { return d.State().Delivered().Index > 0 })
+	poll := wait.Poller{Limit: 20 * time.Second, Interval: 5 * time.Millisecond}
+	poll.True(t, "a first place in the log", func() bool { return d.State().Delivered().Index > 0 })
 	first := d.State().Delivered()
 	if _, err := d.node.Propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
 		Name: "m", Address: &raftlogv1.Address{Host: "127.0.0.1", Port: 1}, Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "1"}},
 	}}}); err != nil {
 		t.Fatal(err)
 	}
-	await("the event", func() bool {
+	poll.True(t, "the event", func() bool {
 		select {
 		case e := <-got:
 			return e == delivery{"+monitor", "m", "sentineld"}
@@ -146,7 +140,7 @@ func TestNodeDeliversWebhooks(t *testing.T) {
 			return false
 		}
 	})
-	await("a further place", func() bool { return d.State().Delivered().Compare(first) > 0 })
+	poll.True(t, "a further place", func() bool { return d.State().Delivered().Compare(first) > 0 })
 	stop()
 	if err := <-done; err != nil {
 		t.Error(err)
