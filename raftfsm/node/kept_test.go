@@ -17,12 +17,14 @@ import (
 
 // TestKeptDataDirectories starts a node on the data directory of each release: log, snapshot and identity.
 func TestKeptDataDirectories(t *testing.T) {
+	t.Parallel()
 	archives, err := filepath.Glob("testdata/v*.tar.gz")
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("no kept directories: %v", err)
 	}
 	for _, archive := range archives {
 		t.Run(filepath.Base(archive), func(t *testing.T) {
+			t.Parallel()
 			dir := unpack(t, archive)
 			n := startKept(t, dir)
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)

@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	fixture "github.com/raftsentinel/raftsentinel/internal/harness"
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/wait"
@@ -99,27 +100,50 @@ func (p *process) mustMonitor(number int) {
 	})
 }
 
-func TestRealCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("real sockets and disks")
+// startProcesses starts three nodes, and stops them when the test finishes. Their ports are reserved for the whole test
+// and lie outside the ephemeral range, so no other socket can take one while its node is stopped.
+func startProcesses(t *testing.T) []*process {
+	t.Helper()
+	ports, err := fixture.New(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := ports.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	address := func() string {
+		port, err := ports.Port()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return fmt.Sprintf("127.0.0.1:%d", port)
 	}
 	var procs []*process
 	var peers []string
 	for i := range 3 {
-		rl, gl := listen(t, "127.0.0.1:0"), listen(t, "127.0.0.1:0")
-		p := &process{t: t, name: fmt.Sprintf("n%d", i), dir: t.TempDir(), raft: rl.Addr().String(), grpc: gl.Addr().String()}
-		_, _ = rl.Close(), gl.Close()
+		p := &process{t: t, name: fmt.Sprintf("n%d", i), dir: t.TempDir(), raft: address(), grpc: address()}
 		procs, peers = append(procs, p), append(peers, p.grpc)
 	}
-	defer func() {
+	t.Cleanup(func() {
 		for _, p := range procs {
 			p.end()
 		}
-	}()
+	})
 	for _, p := range procs {
 		p.peers = peers
 		p.start()
 	}
+	return procs
+}
+
+func TestRealCluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("real sockets and disks")
+	}
+	t.Parallel()
+	procs := startProcesses(t)
 	whole := func() bool {
 		for _, p := range procs {
 			s, _, err := p.Local()
@@ -271,6 +295,7 @@ func TestRemoveDeadNodesKeepsNodeWithOtherSecret(t *testing.T) {
 	if testing.Short() {
 		t.Skip("real sockets and disks")
 	}
+	t.Parallel()
 	procs := lostCluster(t)
 	other := procs[2]
 	other.secret = "the next one"

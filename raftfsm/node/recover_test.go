@@ -15,23 +15,7 @@ import (
 // lostCluster returns three stopped nodes of a cluster with two masters, on real disks.
 func lostCluster(t *testing.T) []*process {
 	t.Helper()
-	var procs []*process
-	var peers []string
-	for _, name := range []string{"n0", "n1", "n2"} {
-		rl, gl := listen(t, "127.0.0.1:0"), listen(t, "127.0.0.1:0")
-		p := &process{t: t, name: name, dir: t.TempDir(), raft: rl.Addr().String(), grpc: gl.Addr().String()}
-		_, _ = rl.Close(), gl.Close()
-		procs, peers = append(procs, p), append(peers, p.grpc)
-	}
-	t.Cleanup(func() {
-		for _, p := range procs {
-			p.end()
-		}
-	})
-	for _, p := range procs {
-		p.peers = peers
-		p.start()
-	}
+	procs := startProcesses(t)
 	for _, p := range procs {
 		realTime.True(t, p.name+" knows three registered voters", func() bool {
 			s, _, err := p.Local()
@@ -77,6 +61,7 @@ func TestRecoverOnOneSurvivor(t *testing.T) {
 	if testing.Short() {
 		t.Skip("real sockets and disks")
 	}
+	t.Parallel()
 	procs := lostCluster(t)
 	survivor := procs[0]
 	before := survivor.State()
@@ -153,6 +138,7 @@ func TestInterruptedRecovery(t *testing.T) {
 	if testing.Short() {
 		t.Skip("real sockets and disks")
 	}
+	t.Parallel()
 	procs := lostCluster(t)
 	p := procs[0]
 	r, err := p.recovery()
