@@ -125,6 +125,7 @@ func playAt(t *testing.T, level uint32, test func(t *testing.T, w *harness)) {
 			hosts: map[string][]string{},
 			log:   slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		}
+		w.net.LogOnly(func(args []string) bool { return args[0] != "PING" && args[0] != "INFO" })
 		defer func() {
 			cancel()
 			w.running.Wait()
@@ -145,6 +146,9 @@ func playAt(t *testing.T, level uint32, test func(t *testing.T, w *harness)) {
 		test(t, w)
 	})
 }
+
+// logProbes adds PING and INFO to the command log, which omits them by default.
+func (w *harness) logProbes() { w.net.LogOnly(func([]string) bool { return true }) }
 
 // start runs the fleet of a node.
 func (w *harness) start(id string) {
@@ -340,8 +344,13 @@ func (o *office) NotProbing(master string) (out []string) {
 	o.w.mu.Lock()
 	st, nodes := o.w.state, maps.Clone(o.w.nodes)
 	o.w.mu.Unlock()
+	m, ok := st.Master(master)
+	if !ok {
+		return nil
+	}
 	for _, id := range slices.Sorted(maps.Keys(nodes)) {
-		if id != o.id && slices.Contains(nodes[id].fleet.Unjudged(st), master) {
+		// Fleet.Unjudged applies the same rule to all masters, which is too slow for every decision about hundreds of them.
+		if seen, ok := nodes[id].fleet.Observe(m.Address); id != o.id && (!ok || !seen.Judged()) {
 			out = append(out, id)
 		}
 	}

@@ -164,6 +164,7 @@ func TestFailoverWithoutNewConnections(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
+				w.logProbes()
 				all := w.redis(2)
 				all[2].SetPriority(200)
 				var confirming, confirmed atomic.Int64 // the commands that had been carried out by then, for the promotion
@@ -228,6 +229,7 @@ func (w *harness) lent(a raftfsm.Addr, n int) (out []string) {
 // After an error, a connection that was lent is closed: the probe makes a new one.
 func TestLentConnectionIsClosedAfterAnError(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
+		w.logProbes()
 		all := w.redis(2)
 		all[2].SetPriority(200)
 		w.lead("a", nil)
