@@ -18,10 +18,11 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 var (
-	schedules = flag.Int("schedules", 200, "how many random schedules are played")
+	schedules = flag.Int("schedules", tier.Pick(50, 200), "how many random schedules are played")
 	seed      = flag.Uint64("seed", 1, "the seed of the first one; each further one has the next")
 )
 
@@ -51,7 +52,7 @@ func TestSchedules(t *testing.T) {
 				if first {
 					s = s.shorten(f.kind)
 					c, f := s.play()
-					t.Errorf("seed %d: %s\n\n%s", *seed+n, f.what, c.scenario(s))
+					t.Errorf("seed %d: %s\n\n%s\nrerun: go test ./failover -run TestSchedules -seed %[1]d -schedules 1", *seed+n, f.what, c.scenario(s))
 				}
 			}
 		})

@@ -7,6 +7,7 @@ import (
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 func TestSnapshotIsTheState(t *testing.T) {
@@ -50,12 +51,13 @@ func TestSnapshotIsTheState(t *testing.T) {
 	}
 }
 
-// places are where a test damages data: everywhere at its beginning and end, and at every seventh byte between, because
+// places are where a test damages data: everywhere at its beginning and end, and at regular intervals between, because
 // reading it from the beginning each time is quadratic.
 func places(data []byte) []int {
+	stride := tier.Pick(61, 7)
 	var out []int
 	for i := range data {
-		if i < 512 || i >= len(data)-512 || i%7 == 0 {
+		if i < 512 || i >= len(data)-512 || i%stride == 0 {
 			out = append(out, i)
 		}
 	}

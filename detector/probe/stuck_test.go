@@ -5,6 +5,7 @@ import (
 	"time"
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // stuck looks for a while, and returns the longest that the fleet was seen stuck.
@@ -34,7 +35,7 @@ func TestNotStuck(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withGroup(t, func(r *harness) {
 				what(r)
-				if longest := r.stuck(10 * time.Minute); longest > time.Second {
+				if longest := r.stuck(tier.Pick(90*time.Second, 10*time.Minute)); longest > time.Second {
 					t.Errorf("stuck for %v; want at most %v", longest, time.Second)
 				}
 			})

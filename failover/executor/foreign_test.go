@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // details are those of the events of a kind, in order.
@@ -61,7 +62,7 @@ func TestTwoClustersDoNotPullForEver(t *testing.T) {
 		other.Write(5)
 		w.lead("a", nil)
 		w.pass(20 * time.Second)
-		for range 30 {
+		for range tier.Pick(9, 30) {
 			if all[2].State().Follows != other.Addr() {
 				w.hand(all[2], "10.0.9.9", "6379")
 			}

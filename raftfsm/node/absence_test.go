@@ -10,6 +10,7 @@ import (
 
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // A node without state replaces the member with its node id, at the same address or at another one, once that has been silent for ten seconds of this
@@ -70,7 +71,7 @@ func TestRemoveDeadNodes(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		time.Sleep(time.Hour)
+		time.Sleep(tier.Pick(11*time.Minute, time.Hour)) // longer than the limit that is set below
 		if n := members(); n != 5 {
 			t.Fatalf("%d members without remove-dead-nodes-after, want all", n)
 		}
@@ -122,7 +123,7 @@ func TestRemoveDeadNodesKeepsRunningMembers(t *testing.T) {
 		h.mustPropose(l, setting("remove-dead-nodes-after", "60"))
 		m := h.others(l)[0]
 		h.cutRaft(m, l)
-		time.Sleep(time.Hour)
+		time.Sleep(tier.Pick(5*time.Minute, time.Hour))
 		if n := len(l.State().Servers()); n != 3 {
 			t.Errorf("got %d members; want 3", n)
 		}

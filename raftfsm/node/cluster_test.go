@@ -15,6 +15,7 @@ import (
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // inBubble runs f with three voters in virtual time, and stops them.
@@ -182,7 +183,7 @@ func TestLinearizableReadsAreNeverStale(t *testing.T) {
 				}
 			})
 		}
-		for i := range 9 {
+		for i := range tier.Pick(3, 9) {
 			m := h.members[i%3]
 			h.isolate(m, true)
 			time.Sleep(1500 * time.Millisecond)

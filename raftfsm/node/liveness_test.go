@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // stuck observes a loop for a while, and returns the longest time for which it was stuck.
@@ -159,7 +161,7 @@ func TestHangingStoreIsNotStuck(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l, hang := h.hangingLeader()
 		h.mustPropose(h.leader(h.others(l)...), monitor("m", 100))
-		if longest := max(stuck(l.RaftStuck, time.Hour), l.ApplyStuck()); longest > 2*time.Second {
+		if longest := max(stuck(l.RaftStuck, tier.Pick(5*time.Minute, time.Hour)), l.ApplyStuck()); longest > 2*time.Second {
 			t.Errorf("stuck for %v; want at most %v", longest, 2*time.Second)
 		}
 		if !l.disk.stalled() {

@@ -19,6 +19,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // apply asks all nodes for admission, as a node without state does.
@@ -517,7 +518,7 @@ func TestRemovalIsAnEvent(t *testing.T) {
 		h.converge()
 		l := h.leader()
 		gone := h.others(l)[0]
-		time.Sleep(time.Hour)
+		time.Sleep(tier.Pick(time.Minute, time.Hour))
 		at := time.Now()
 		if err := l.RemoveNode(t.Context(), string(gone.self), nil); err != nil {
 			t.Fatal(err)

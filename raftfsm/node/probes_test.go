@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // Every leader knows which voters would not notice the death of a master, also while nothing is committed.
@@ -20,7 +22,7 @@ func TestNotProbing(t *testing.T) {
 			}
 		}
 		want("at first", "m", 0)
-		time.Sleep(time.Hour)
+		time.Sleep(tier.Pick(2*time.Minute, time.Hour))
 		want("at rest", "m", 0)
 		a.probes.Store(&Probes{Unjudged: []string{"m", "n"}})
 		want("one has no answer of m", "m", probesEvery+time.Second, string(a.self))

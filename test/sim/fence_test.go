@@ -8,6 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/fence"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // A master is cut off with one node, and perhaps with a replica. With a fence it stops to take writes soon after its replicas are gone; without one, two
@@ -15,6 +16,9 @@ import (
 func TestFenceInAPartition(t *testing.T) {
 	for _, option := range []string{"on", "off"} {
 		for _, replicas := range []int{1, 2, 3, 4} {
+			if option == "off" && replicas != 2 && !tier.Long() {
+				continue // one group size is enough to show the split-brain that the fence prevents
+			}
 			for _, leads := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s, %d replicas, with the leader %t", option, replicas, leads), func(t *testing.T) {
 					play(t, 3, func(t *testing.T, w *harness) {

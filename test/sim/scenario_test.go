@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // A crashed master is replaced exactly once, by the replica that was selected, and follows when it returns.
@@ -178,7 +179,7 @@ func TestTwoOfThreeNodesDead(t *testing.T) {
 				return err == nil
 			})
 		}
-		for range 60 {
+		for range tier.Pick(7, 60) {
 			w.rest(10 * time.Second)
 			knows("alone")
 		}
@@ -222,7 +223,7 @@ func TestLeaderIsolatedWithTheMaster(t *testing.T) {
 		if _, err := w.ask(old, "SENTINEL", "SET", "m", "parallel-syncs", "2"); err == nil {
 			t.Error("the minority accepted a change")
 		}
-		w.rest(3 * time.Minute)
+		w.rest(tier.Pick(70*time.Second, 3*time.Minute)) // longer than failover-timeout
 		for _, c := range w.controls(before) {
 			if c.Host == old.host {
 				t.Errorf("the minority's leader sent %v to %s", c.Args, c.Instance)
@@ -254,7 +255,7 @@ func TestFlappingLink(t *testing.T) {
 		w.must(w.nodes[0], "SENTINEL", "SET", "m", "down-after-milliseconds", "3200")
 		w.pass(45 * time.Second)
 		before, index := goroutines(), w.nodes[0].State().Index()
-		limit := time.Duration(minutes(3)) * time.Minute
+		limit := time.Duration(minutes(tier.Pick(1, 3))) * time.Minute
 		for began := time.Now(); time.Since(began) < limit; {
 			w.redis.Drop("*", address(1))
 			w.rest(300*time.Millisecond + r.Duration(2700*time.Millisecond))
@@ -281,7 +282,7 @@ func TestFlappingBeyondDownAfter(t *testing.T) {
 	threeNodes(t, func(t *testing.T, w *harness) {
 		r := random(61)
 		before, outages := goroutines(), 0
-		limit := time.Duration(minutes(2)) * time.Minute
+		limit := time.Duration(minutes(tier.Pick(1, 2))) * time.Minute
 		for began := time.Now(); time.Since(began) < limit; {
 			at := w.master(w.nodes[0]).Address
 			away := 300*time.Millisecond + r.Duration(2700*time.Millisecond)
@@ -359,7 +360,7 @@ func TestWrongPassword(t *testing.T) {
 
 // A node that was away for minutes has what it missed within a second of its return, and counts for a majority again.
 func TestReturningNodeCatchesUp(t *testing.T) {
-	for _, away := range []time.Duration{45 * time.Second, 4 * time.Minute} {
+	for _, away := range []time.Duration{45 * time.Second, tier.Pick(2*time.Minute, 4*time.Minute)} {
 		threeNodes(t, func(t *testing.T, w *harness) {
 			leader := w.leader()
 			one, other := w.others(leader)[0], w.others(leader)[1]

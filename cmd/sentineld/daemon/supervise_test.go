@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/web"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // manager is a service manager that keeps what it is sent.
@@ -100,7 +101,7 @@ func TestServiceManagerGetsTheStatus(t *testing.T) {
 		})
 		w.until("no problem", func() bool { return !strings.Contains(m.status(), "problem") })
 		quiet := len(m.all())
-		time.Sleep(10 * time.Minute)
+		time.Sleep(tier.Pick(2*time.Minute, 10*time.Minute))
 		if got := m.all(); len(got) != quiet {
 			t.Errorf("sent at rest: got %q, want nothing", got[quiet:])
 		}

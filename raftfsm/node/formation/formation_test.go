@@ -23,6 +23,7 @@ import (
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // harness is a network in memory with nodes without state. Node i has the address 10.0.0.i:1.
@@ -693,9 +694,10 @@ func TestFormationFoundersRace(t *testing.T) {
 }
 
 // Nodes crash, restart and lose calls and answers at random, until all is well again.
+// To rerun one seed: TEST_LONG=1 go test -run 'TestFormationUnderFaults/seed=7$'.
 func TestFormationUnderFaults(t *testing.T) {
-	for seed := range uint64(60) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+	for seed := range tier.Pick[uint64](15, 60) {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r, wire := mathrand.New(mathrand.NewPCG(seed, 1)), mathrand.New(mathrand.NewPCG(seed, 2))
 				size := 2 + r.IntN(4)
