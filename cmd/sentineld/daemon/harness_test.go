@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -26,6 +27,7 @@ func TestMain(m *testing.M) {
 	// The runtime's goroutine for signals must not start in a synctest bubble.
 	hup := make(chan os.Signal, 1)
 	signal.Notify(hup, syscall.SIGHUP)
+	debug.SetGCPercent(400) // these tests allocate quickly on a small heap
 	os.Exit(m.Run())
 }
 
