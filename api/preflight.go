@@ -145,7 +145,7 @@ func (s *Server) visitLogin(ctx context.Context, v *visit, m *raftfsm.Master, o 
 	found := s.visitAll(bound, m.Instances, o)
 	both.Wait()
 	var no, mute []string
-	var rejecting []raftfsm.Addr
+	var rejecting []raftfsm.Instance
 	var met meeting
 	for i, f := range found {
 		a := m.Instances[i].Addr
@@ -155,7 +155,7 @@ func (s *Server) visitLogin(ctx context.Context, v *visit, m *raftfsm.Master, o 
 		case f.err != nil:
 			v.warn("%s does not answer; the login could not be tried there: %v", a, f.err)
 		case f.seen.AuthRejected != "":
-			no, rejecting = append(no, fmt.Sprintf("%s (%s)", a, f.seen.AuthRejected)), append(rejecting, a)
+			no, rejecting = append(no, fmt.Sprintf("%s (%s)", a, f.seen.AuthRejected)), append(rejecting, m.Instances[i])
 		default:
 			met.add(a, f.seen.Sentinels)
 		}
@@ -243,15 +243,12 @@ const loginLevel = 5
 
 // fallsBack reports whether the instances that reject a new login accept one that nodes fall back to: the present one, or the one before.
 // A login is rejected for a while where user and password are changed one after the other, or here before they are changed on Redis.
-func (s *Server) fallsBack(ctx context.Context, m *raftfsm.Master, set *raftlogv1.Set, rejecting []raftfsm.Addr) bool {
+func (s *Server) fallsBack(ctx context.Context, m *raftfsm.Master, set *raftlogv1.Set, rejecting []raftfsm.Instance) bool {
 	if s.node.State().FeatureLevel() < loginLevel {
 		return false
 	}
 	accepted := func(o raftfsm.Options) bool {
-		return !slices.ContainsFunc(rejecting, func(a raftfsm.Addr) bool {
-			seen, err := s.inspector.Inspect(ctx, a, o)
-			return err != nil || seen.AuthRejected != ""
-		})
+		return !slices.ContainsFunc(s.visitAll(ctx, rejecting, o), func(f finding) bool { return f.err != nil || f.seen.AuthRejected != "" })
 	}
 	if accepted(m.Options) {
 		return true
