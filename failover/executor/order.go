@@ -2,6 +2,7 @@ package executor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -52,8 +53,24 @@ func (e *Executor) Rehearse(ctx context.Context, o failover.Order) (*raftfsm.Fai
 	return m.Failover, nil
 }
 
-// prepare measures the group and makes the failover of an order, by the state that it gives.
+// prepare measures the group and plans the failover of a command. It also returns the state that the plan is based on.
+//
+// With a short down-after, a reading expires within milliseconds, so one slow response can leave the group without a valid one.
+// If measuring was slow and the command would be refused, prepare measures again, until the executor's deadline.
 func (e *Executor) prepare(ctx context.Context, o failover.Order) (*raftfsm.State, steps.Begin, error) {
+	deadline := time.Now().Add(e.o.Deadline)
+	for {
+		began := time.Now()
+		st, b, err := e.prepareOnce(ctx, o)
+		m, monitored := e.o.Cluster.State().Master(o.Master)
+		slow := monitored && time.Since(began) >= detector.ProbePeriod(m.Options.DownAfter)
+		if _, refused := errors.AsType[raftfsm.Refusal](err); !refused || !slow || !time.Now().Before(deadline) {
+			return st, b, err
+		}
+	}
+}
+
+func (e *Executor) prepareOnce(ctx context.Context, o failover.Order) (*raftfsm.State, steps.Begin, error) {
 	sel, err := e.measure(ctx, o.Master, func(v observed.View) candidates.Selection {
 		if o.Kind == raftfsm.KindForced && !o.To.IsZero() {
 			return candidates.SelectNamed(v, o.To)

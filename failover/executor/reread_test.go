@@ -28,3 +28,19 @@ func TestSwitchoverToAReplicaThatHasJustRestarted(t *testing.T) {
 		})
 	}
 }
+
+// With a down-after of 1 s, a reading is valid for 200 ms. A replica on a busy host may respond more slowly than that.
+func TestSwitchoverToAReplicaThatRespondsSlowly(t *testing.T) {
+	play(t, func(t *testing.T, w *harness) {
+		replica := w.redis(1)[1]
+		o, end := w.office("a", nil)
+		defer end()
+		w.pass(6 * time.Second)
+		replica.Hang()
+		time.AfterFunc(400*time.Millisecond, replica.Resume)
+		if _, err := o.e.Begin(w.ctx, w.planned(replica.Addr(), 5*time.Second)); err != nil {
+			t.Fatal(err)
+		}
+		w.until("the replica is the master", 10*time.Second, func() bool { return w.master().Address == replica.Addr() && w.converged() })
+	})
+}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/tier"
@@ -138,6 +139,9 @@ func (s *group) measured(ctx context.Context, x *sentinelv1.ExplainMasterRespons
 					return fmt.Errorf("%s does not answer, and is shown as %v", v.At, c)
 				}
 				continue
+			}
+			if c.GetRejection() == candidates.RejectStale {
+				return fmt.Errorf("%s responded too late for this explanation: %v", v.At, c)
 			}
 			info, err := v.Client.InfoMap(ctx, "replication").Result()
 			if err != nil {
