@@ -13,10 +13,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestNobodyIsTheMaster: groups of which every instance says that it is a replica, or whose master is gone before anybody has seen it.
 func TestNobodyIsTheMaster(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t, "failover-brake 0")
 	for name, try := range map[string]func(s *group){
 		"fresh": fresh, "restarted": restarted, "outside": outside, "unseen": unseen, "emptied": emptied, "copied": copied,

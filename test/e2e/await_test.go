@@ -15,6 +15,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // cut is for how long a replica gets nothing: more than may be lost without waiting, by the ten seconds between two readings.
@@ -30,6 +31,7 @@ var (
 
 // TestReplicaThatLacksWrites: a replica lacks what clients wrote last, and then the master is gone. What a failover would lose is weighed against waiting.
 func TestReplicaThatLacksWrites(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	for i, r := range []struct {
 		name     string
@@ -241,6 +243,7 @@ func (s *group) restartsEmpty(v *server) {
 
 // TestNobodyHasAnyData: nothing is kept on disk. Whoever is back alone is the master, empty as it is.
 func TestNobodyHasAnyData(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	both, turns := l.newGroup("both", groupOptions{replicas: 1, config: nowhere}), l.newGroup("turns", groupOptions{replicas: 1, config: nowhere})
 	for _, s := range []*group{both, turns} {
@@ -264,6 +267,7 @@ func TestNobodyHasAnyData(t *testing.T) {
 // TestWaitOutlivesLeaders: a master dies again and again while it loads, and other nodes lead, each started just now. It is waited for until the moment that
 // was said first.
 func TestWaitOutlivesLeaders(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("loads", groupOptions{replicas: 1, config: onDisk})
 	master, replica := s.Servers[0], s.Servers[1]

@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestMasterEnds: however a master ends, there is exactly one failover, and the old master becomes a replica when it is back. Its replicas refuse
@@ -60,6 +61,9 @@ func TestMasterEnds(t *testing.T) {
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			if tt.name == "sleep" { // it takes 30 s
+				tier.Extended(t)
+			}
 			t.Parallel()
 			l := l.in(t)
 			s := l.newGroup(tt.name, groupOptions{config: config})
@@ -84,37 +88,42 @@ func TestMasterEnds(t *testing.T) {
 // TestFailoverIsCrossedByHand: somebody moves the master himself while the cluster does, and makes the new one a replica of the other. One of the two takes
 // writes again within two seconds, whatever down-after is.
 func TestFailoverIsCrossedByHand(t *testing.T) {
+	tier.Extended(t)
 	alone(t)
 	l := newLab(t)
 	for _, after := range []time.Duration{0, 150 * time.Millisecond, 2 * time.Second} {
-		s := l.newGroup(fmt.Sprint("crossed-", after.Milliseconds()), groupOptions{downAfter: 30 * time.Second})
-		s.crashAfter(500)
-		old := s.Servers[0]
-		s.must(old.Kill())
-		to := s.switched(old)
-		other := s.Servers[1]
-		if other == to {
-			other = s.Servers[2]
-		}
-		l.last(after)
-		s.must(to.ReplicaOf(t.Context(), other))
-		began := time.Now()
-		s.eventually("one of them takes writes", 4*time.Second, func(ctx context.Context) error {
-			err := to.Client.Set(ctx, "crossed", "", 0).Err()
-			if err != nil {
-				err = other.Client.Set(ctx, "crossed", "", 0).Err()
+		t.Run(after.String(), func(t *testing.T) {
+			t.Parallel()
+			l := l.in(t)
+			s := l.newGroup(fmt.Sprint("crossed-", after.Milliseconds()), groupOptions{downAfter: 30 * time.Second})
+			s.crashAfter(500)
+			old := s.Servers[0]
+			s.must(old.Kill())
+			to := s.switched(old)
+			other := s.Servers[1]
+			if other == to {
+				other = s.Servers[2]
 			}
-			return err
+			l.last(after)
+			s.must(to.ReplicaOf(t.Context(), other))
+			began := time.Now()
+			s.eventually("one of them takes writes", 4*time.Second, func(ctx context.Context) error {
+				err := to.Client.Set(ctx, "crossed", "", 0).Err()
+				if err != nil {
+					err = other.Client.Set(ctx, "crossed", "", 0).Err()
+				}
+				return err
+			})
+			t.Logf("%v after the failover: nobody took writes for %v", after, time.Since(began).Round(time.Millisecond))
+			s.must(old.Restart(t.Context()))
+			s.settled(s.stands(nil))
 		})
-		t.Logf("%v after the failover: nobody took writes for %v", after, time.Since(began).Round(time.Millisecond))
-		s.must(old.Restart(t.Context()))
-		s.settled(s.stands(nil))
-		s.remove()
 	}
 }
 
 // TestPortDropsPackets: the master's host is well and nothing gets through to its port.
 func TestPortDropsPackets(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	var p *proxy
 	s := l.newGroup("dropped", groupOptions{proxied: func(addr string) string {
@@ -131,11 +140,12 @@ func TestPortDropsPackets(t *testing.T) {
 
 // TestShortPause: a pause shorter than down-after is never a failover.
 func TestShortPause(t *testing.T) {
+	tier.Extended(t)
 	alone(t)
 	l := newLab(t)
 	const after = 2 * time.Second
 	s := l.newGroup("pausing", groupOptions{downAfter: after})
-	for range 4 {
+	for range rounds(t, 2) {
 		l.must(s.Servers[0].Freeze())
 		l.last(after / 2)
 		l.must(s.Servers[0].Thaw())
@@ -161,6 +171,7 @@ func TestLeaderAndMasterDieTogether(t *testing.T) {
 
 // TestCandidateDies: the replica that was promoted dies at once, and the other one becomes master under another epoch.
 func TestCandidateDies(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("candidate", groupOptions{})
 	master := s.Servers[0]
@@ -206,6 +217,7 @@ func newest(epochs map[uint64]string) uint64 {
 
 // TestAllNodesDieWhenFailoverIsDue: the nodes return long after the master has recovered, and touch nothing.
 func TestAllNodesDieWhenFailoverIsDue(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("late", groupOptions{})
 	master := s.Servers[0]
@@ -242,6 +254,7 @@ func TestAllNodesDieWhenFailoverIsDue(t *testing.T) {
 
 // TestNeverSyncedReplica: a replica that still waits for its first copy of the data is not promoted; it would empty the group.
 func TestNeverSyncedReplica(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.emptyGroup("unsynced")
 	// The master lists its replica, and lets it wait for a minute.

@@ -1,3 +1,13 @@
-// Package e2e tries whole clusters: real sentineld processes, real Redis, real signals. Its tests know the daemon by its
-// ports and its programs by their exit codes, and nothing else.
+// Package e2e tests whole clusters: real sentineld processes, real Redis servers and real signals. The tests use only the
+// ports of the daemon and the output and exit codes of the programs.
+//
+// "make test" runs one test per feature. A further test of a feature begins with tier.Extended, and runs in "make e2e".
+// Tests run in parallel, except those that assert a tight real time limit: see schedule_test.go.
+//
+// These environment variables change a run:
+//
+//	E2E_ROUNDS  how often tests repeat their fault
+//	E2E_SETS    how many random groups TestExplainNamesTheWinner tries
+//	E2E_SEED    the seed of those groups
+//	E2E_RACE    if set, sentineld and sentinelctl are built with the race detector
 package e2e

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // drillReport is the JSON of a drill.
@@ -114,6 +115,7 @@ func TestDrill(t *testing.T) {
 // TestDrillCrash: no acknowledged write is lost, no pause is left, and the outage that is reported is that of an application beside it. In every
 // fourth round, from the second on, the leader dies with the master. E2E_ROUNDS sets how many there are.
 func TestDrillCrash(t *testing.T) {
+	tier.Extended(t)
 	alone(t)
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{downAfter: 30 * time.Second})
@@ -166,6 +168,7 @@ func TestDrillCrash(t *testing.T) {
 // TestDrillWithoutFailover: the command fails, or leaves the process alone, or a service manager starts Redis again at once, which would load an old dump.
 // Each is reported as it was, writes go on, and none is lost.
 func TestDrillWithoutFailover(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{downAfter: 30 * time.Second, config: []string{"save 3600 1000000"}})
 	l.start("set", "m", "crash-after-milliseconds=10000").ends(0)

@@ -50,7 +50,7 @@ var troubles = []struct {
 // dies, and none is where it names none. E2E_SETS sets how many there are.
 func TestExplainNamesTheWinner(t *testing.T) {
 	t.Parallel()
-	groups := number(t, "E2E_SETS", tier.Pick(12, 200))
+	groups := number(t, "E2E_SETS", tier.Pick(groupsAtOnce, 200))
 	seed := uint64(number(t, "E2E_SEED", rand.IntN(1<<30)))
 	t.Logf("to repeat this run, set E2E_SEED=%d", seed)
 	for first := 0; first < groups; first += groupsOfLab {

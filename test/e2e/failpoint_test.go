@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/failover/executor"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // arm has a node die, or freeze, at a point of its next failover as the leader, and makes it the leader.
@@ -42,6 +43,7 @@ func (l *testLab) dies(n *node) {
 // TestLeaderDiesAtEachPoint: the leader of a failover dies between two of its effects. Another finishes the work: one
 // master, everyone follows it, the failover is closed, and the master moved once.
 func TestLeaderDiesAtEachPoint(t *testing.T) {
+	tier.Extended(t)
 	t.Parallel()
 	var points []executor.Point
 	for _, p := range executor.Points() {
@@ -99,6 +101,7 @@ func (s *group) leaderDiesAt(n *node, p executor.Point, master *server) *server 
 // TestLeaderDiesWhilePuttingBack: the leader dies with the candidate promoted and nothing switched, the old master is
 // back before another leads, and that one dies while it makes the candidate a replica again.
 func TestLeaderDiesWhilePuttingBack(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("putback", groupOptions{})
 	master := s.Servers[0]
@@ -123,6 +126,7 @@ func TestLeaderDiesWhilePuttingBack(t *testing.T) {
 // TestLeaderDiesWhileCorrecting: the group was changed by hand, and the leader dies while it makes the master a master again,
 // or adopts the new one.
 func TestLeaderDiesWhileCorrecting(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("byhand", groupOptions{})
 	master, other := s.Servers[0], s.Servers[1]

@@ -15,6 +15,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
@@ -103,6 +104,7 @@ func (s *group) limited(v *server, want string) {
 // TestFenceInAPartition: the master is cut off, alone or with a replica, and applications write on both sides. With a fence it refuses writes soon after its
 // replicas are gone; without one it takes them until the partition ends, and they are lost.
 func TestFenceInAPartition(t *testing.T) {
+	tier.Extended(t)
 	if os.Getenv(enclosed) == "" {
 		enclose(t)
 		return

@@ -10,10 +10,12 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestGoRedisCrash: the application's outage is that of the cluster, no command fails, and nothing is lost.
 func TestGoRedisCrash(t *testing.T) {
+	tier.Extended(t)
 	alone(t)
 	l := newLab(t)
 	s := l.newGroup("crash", groupOptions{})
@@ -82,6 +84,7 @@ func TestGoRedisForced(t *testing.T) {
 // TestGoRedisWatchedNodeFreezes with the master, as where they share a host: the application asks another node. Commands
 // that wait for a frozen master end by their read timeout, which go-redis does not repeat.
 func TestGoRedisWatchedNodeFreezes(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("host", groupOptions{})
 	watched := l.follower()
@@ -103,6 +106,7 @@ func TestGoRedisWatchedNodeFreezes(t *testing.T) {
 // TestGoRedisWithoutLeader: of three nodes one is left. The application is told that nobody can vouch for the master, and
 // writes on.
 func TestGoRedisWithoutLeader(t *testing.T) {
+	tier.Extended(t)
 	alone(t)
 	l := newLab(t)
 	s := l.newGroup("alone", groupOptions{})

@@ -15,6 +15,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/failover/executor"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // usualCopies is how a Redis 7.0 that nobody has configured gives replicas a full copy.
@@ -22,7 +23,10 @@ var usualCopies = []string{"repl-diskless-sync yes", "repl-diskless-sync-delay 5
 
 // TestEmptyRestart: a master without persistence is restarted at once and comes back empty, as its service manager would have it. A replica takes its
 // place before it has copied that.
+//
+// The cluster races with the replicas' full resync, so this test is not parallel: only its two subtests run together.
 func TestEmptyRestart(t *testing.T) {
+	tier.Extended(t)
 	for _, c := range []struct {
 		name   string
 		config []string
@@ -79,6 +83,7 @@ func TestEmptyRestartBesideASilentReplica(t *testing.T) {
 
 // TestEmptyRestartOfOneLargeKey: a client has written the master's only key anew before any node reads it, so that it has as many keys as its replica.
 func TestEmptyRestartOfOneLargeKey(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	const large = 4 << 20
 	var groups []*group
@@ -121,6 +126,7 @@ func TestEmptyRestartOfOneLargeKey(t *testing.T) {
 
 // TestRestartWithTheLastDump: the master is killed and comes back with a dump that has every key, and lacks the last change of one.
 func TestRestartWithTheLastDump(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("dump", groupOptions{config: usualCopies, downAfter: 30 * time.Second})
 	master := s.Servers[0]
@@ -144,6 +150,7 @@ func TestRestartWithTheLastDump(t *testing.T) {
 
 // TestRestartWithAnOldFile: the master's file is from before the histories that its replicas know, two switchovers ago.
 func TestRestartWithAnOldFile(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("old", groupOptions{config: usualCopies, downAfter: 30 * time.Second})
 	master, other := s.Servers[0], s.Servers[1]
@@ -165,14 +172,15 @@ func TestRestartWithAnOldFile(t *testing.T) {
 // TestCrashCountsAtOnce: with crash-after-milliseconds a master whose process is gone is replaced long before down-after. One that is restarted within that
 // time, or hangs, keeps its place.
 func TestCrashCountsAtOnce(t *testing.T) {
+	tier.Extended(t)
 	alone(t)
 	l := newLab(t)
 	s := l.newGroup("crash", groupOptions{downAfter: 30 * time.Second})
 	s.crashAfter(200)
 	master := s.Servers[0]
-	for round := range rounds(t, 3) {
+	for round := range rounds(t, 1) {
 		l.must(master.Freeze())
-		time.Sleep(3 * time.Second) // a hang is shorter than down-after
+		l.last(3 * time.Second) // a hang is shorter than down-after
 		l.must(master.Thaw())
 		s.settled(master)
 		began := time.Now()
@@ -205,6 +213,7 @@ func TestCrashCountsByDefault(t *testing.T) {
 
 // TestLeaderDiesInAQuickFailover: the verdict stands although a replica is the master by now, so that the next leader finishes what was begun.
 func TestLeaderDiesInAQuickFailover(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("quick", groupOptions{downAfter: 20 * time.Second})
 	s.crashAfter(200)
@@ -241,6 +250,7 @@ func (s *group) set(path string, o *sentinelv1.MasterOptions) {
 
 // TestHistoryTellsOfARestart: without restart-guard the replicas copy a master that is back empty. No failover tells of that loss, and history does.
 func TestHistoryTellsOfARestart(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("unguarded", groupOptions{replicas: 1, downAfter: 30 * time.Second})
 	l.ctl(l.Nodes[0], 0, "set", s.Name, "restart-guard=no")

@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/test/network"
-	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // newHosts is [newLab] with each node on a host with a network of its own, and with further hosts for Redis. The test itself reaches all of them, whatever
@@ -40,7 +39,6 @@ func newHosts(t *testing.T, further int) (l *testLab, net *network.Network, node
 // enclose runs a test by itself in namespaces of its own, where it can make hosts and break their networks.
 func enclose(t *testing.T) {
 	t.Helper()
-	tier.Extended(t)
 	schedule(t)
 	for _, name := range []string{"ip", "nft", "nsenter"} {
 		if _, err := exec.LookPath(name); err != nil {

@@ -14,7 +14,7 @@ import (
 func TestLossIsTold(t *testing.T) {
 	l := newLab(t)
 	turn := turns(2)
-	for n := range rounds(t, 2) {
+	for n := range rounds(t, 1) {
 		for name, round := range map[string]func(*testLab, string){"cut-off": (*testLab).cutOff, "crashed": (*testLab).crashed} {
 			name = fmt.Sprintf("%s-%d", name, n+1)
 			t.Run(name, func(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestLostWritesAreKept: what a master took alone on its side of a partition is in a file before it is demoted: exactly the writes that the new master lacks,
@@ -154,6 +155,7 @@ func (s *group) playsBack(file string, master *server, want map[string]bool) {
 // TestLateWritesAreKept: two nodes do not reach a master that takes writes, and the leader has it give way. Every write that was acknowledged is on the new
 // master, or in a file: before Redis 6.2 one may come between the last reading and the demotion.
 func TestLateWritesAreKept(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	late := 0
 	for n := range rounds(t, 2) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // ctl runs sentinelctl against a node, and wants its exit code.
@@ -110,6 +111,7 @@ func TestDrainedNode(t *testing.T) {
 // TestReplacedNode: a node whose disk is gone, and one that was removed and emptied, take the place of their former selves
 // without a command; a removed one refuses everything, restarted too.
 func TestReplacedNode(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("kept", groupOptions{})
 	n := l.follower()

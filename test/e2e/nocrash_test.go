@@ -12,11 +12,13 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/raftsentinel/raftsentinel/test/network"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestNoCrash: with crash-after-milliseconds a master keeps its place as long as its process is there, or is back in time, whatever happens to hosts and
 // networks for less than down-after. One node's verdict would be enough here. With E2E_USUAL_CRASH_AFTER=1 the masters keep the option's default.
 func TestNoCrash(t *testing.T) {
+	tier.Extended(t)
 	alone(t)
 	if os.Getenv(enclosed) == "" {
 		enclose(t)

@@ -10,11 +10,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestFrozenNodes: nodes that were stopped for a while do not take their own absence for the master's. E2E_ROUNDS sets how
 // often one, two and all are frozen.
 func TestFrozenNodes(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("steady", groupOptions{})
 	for i := range rounds(t, 1) * len(l.Nodes) {
@@ -110,6 +112,7 @@ func (l *testLab) answers(n *node, s *group, master *server, revision uint64) {
 
 // TestOrderlyStop: a leader that is asked to stop hands leadership over and ends with status 0, in less than 3 s.
 func TestOrderlyStop(t *testing.T) {
+	tier.Extended(t)
 	alone(t)
 	l := newLab(t)
 	leader := l.leader()

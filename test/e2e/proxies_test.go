@@ -18,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // front is a client that knows one address, the port of a proxy.
@@ -133,6 +134,7 @@ func (s *group) hangs(readers *front) {
 
 // TestProxyFaults: a port that is taken, that of a Redis that is down, and a name that nobody knows keep no node from its work, and are found.
 func TestProxyFaults(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{})
 	n := l.Nodes[0]
@@ -175,6 +177,7 @@ func TestProxyFaults(t *testing.T) {
 
 // TestProxiesOfTheCluster: one command opens a port on every node, also on one that was down, unless another program has it on any of them.
 func TestProxiesOfTheCluster(t *testing.T) {
+	tier.Extended(t)
 	if os.Getenv(enclosed) == "" {
 		enclose(t)
 		return

@@ -5,10 +5,13 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestWhatAMasterRejects: a master that is spoken to by TLS and speaks none is reported as such, and one that wants a password as that.
 func TestWhatAMasterRejects(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	plain := l.newServers("plain", groupOptions{replicas: 1})
 	locked := l.newServers("locked", groupOptions{replicas: 1, password: "sesame"})

@@ -10,6 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // written is how many keys the groups of these tests have.
@@ -84,6 +85,7 @@ func TestPowerLoss(t *testing.T) {
 // TestRestartWithoutRoles: replication was set at run time, and no instance can save its role. After all were restarted each says that it is a master;
 // the group is what it was, and nothing is lost.
 func TestRestartWithoutRoles(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.emptyGroup("roles")
 	for i := range 3 {

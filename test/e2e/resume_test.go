@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestResumeOfADeadMaster: resume says where the master goes, or why it stays.
 func TestResumeOfADeadMaster(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	for name, priority := range map[string]string{"dead": "100", "-dead*": "0"} {
 		s := l.newGroup(name, groupOptions{replicas: 1, config: []string{"replica-priority " + priority}})

@@ -19,6 +19,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // manager is the service manager of a lab. It returns a shell command that tells it what the variables expand to, and fails where do does.
@@ -224,6 +225,7 @@ func (s *group) restarts(before func(v *server) error) (command string, counts f
 
 // TestRollIsKilled between the switchover and the old master's restart. The printed command does what is left, and brings the first master back.
 func TestRollIsKilled(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("it's", groupOptions{downAfter: 5 * time.Second})
 	a := s.newApp(l.GRPCAddrs()...)
@@ -260,6 +262,7 @@ func TestRollIsKilled(t *testing.T) {
 
 // TestRollStops where the command fails or does nothing, and where a replica does not come back. It goes on once that is mended.
 func TestRollStops(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("m", groupOptions{downAfter: 5 * time.Second})
 	a := s.newApp(l.GRPCAddrs()...)
@@ -300,6 +303,7 @@ func TestRollStops(t *testing.T) {
 
 // TestRollPairs: a master with one replica wants --force. Two masters are rolled at the same time, one of them with a fence.
 func TestRollPairs(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	groups := []*group{l.newGroup("m", groupOptions{replicas: 1, downAfter: 5 * time.Second}), l.newGroup("n", groupOptions{replicas: 1, downAfter: 5 * time.Second})}
 	l.start("set", "n", "fence=on").ends(0)

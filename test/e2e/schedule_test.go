@@ -16,7 +16,8 @@ var slots = make(chan struct{}, 3*runtime.GOMAXPROCS(0))
 // solitary has the tests that have called [alone].
 var solitary sync.Map
 
-// alone makes a test run while no other test does. It is for tests that assert a real time limit, and for tests that overload the machine.
+// alone makes a test run while no other test does. It is for tests that overload the machine, and for tests that assert a real time
+// limit with less than a few seconds to spare.
 func alone(t *testing.T) { solitary.Store(t, true) }
 
 // schedule makes a test parallel and waits for a free slot, unless the test runs [alone]. Package testing starts the

@@ -18,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // fort is a cluster and its Redis servers that speak nothing but TLS, and let in who has a certificate and a password.
@@ -261,6 +262,7 @@ func TestSecureCluster(t *testing.T) {
 
 // TestToTLSAndBack: a running cluster goes to TLS node by node, by way of both, and back. Its leader is heard after every step.
 func TestToTLSAndBack(t *testing.T) {
+	tier.Extended(t)
 	f := newFort(t, "no")
 	f.plain = true
 	f.healthy("the cluster is formed")
@@ -281,6 +283,7 @@ func TestToTLSAndBack(t *testing.T) {
 
 // TestRotation: certificates, the cluster's secret and the password of Redis are changed while the cluster runs. The master dies in the midst of each, and is replaced.
 func TestRotation(t *testing.T) {
+	tier.Extended(t)
 	f := newFort(t, "yes")
 	f.healthy("the cluster is formed")
 	servers := f.servers("requirepass one", "masterauth one")

@@ -13,6 +13,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/executor"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
@@ -156,6 +157,7 @@ func TestSwitchoverUnderWrites(t *testing.T) {
 // TestSwitchoverLosesItsLeader: the leader dies, or freezes, between two effects of a switchover that clients write through. The
 // next leader carries it to its end: one master, nothing lost that was acknowledged, moved once.
 func TestSwitchoverLosesItsLeader(t *testing.T) {
+	tier.Extended(t)
 	t.Parallel()
 	for name, points := range map[string][]executor.Point{
 		"early": {executor.BeforePause, executor.AfterPause, executor.BeforeDown, executor.AfterDown, executor.AfterCheck, executor.BeforePromote},
@@ -207,6 +209,7 @@ func (s *group) losesLeader(w *app, n *node, point string) {
 // through. It ends, in one master that has all that was acknowledged. Before writes are paused an instance that is lost is a crash
 // like any other.
 func TestSwitchoverLosesAnInstance(t *testing.T) {
+	tier.Extended(t)
 	t.Parallel()
 	points := []executor.Point{
 		executor.AfterPause, executor.BeforeDown, executor.AfterDown, executor.AfterCheck, executor.BeforePromote, executor.AfterPromote, executor.BeforeSwitch,
@@ -297,6 +300,7 @@ func (s *group) level(master, replica *server) {
 // TestSwitchoverLosesItsLeaderInARollback: the candidate freezes after the old master has stepped down, and the leader dies, or
 // freezes, on the way back. The next one brings the old master back, which has all that was acknowledged.
 func TestSwitchoverLosesItsLeaderInARollback(t *testing.T) {
+	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("rollback", groupOptions{})
 	w := s.newWatchingApp()
@@ -342,19 +346,23 @@ func (s *group) losesLeaderOnTheWayBack(w *app, n *node, point string) {
 // TestCommandComesAfterTheRollback: a command that waited in the connection of an instance which stood still is executed after
 // the switchover was rolled back: the old master steps down, or the candidate becomes a master. That is put right at once, long
 // before the next reading is due or anybody counts as down.
+//
+// The test has a real time limit, so it is not parallel: only its two subtests run together.
 func TestCommandComesAfterTheRollback(t *testing.T) {
-	alone(t)
-	l := newLab(t)
-	s := l.newGroup("late", groupOptions{downAfter: 20 * time.Second})
-	w := s.newWatchingApp()
-	master := s.Servers[0]
+	tier.Extended(t)
 	for _, point := range []executor.Point{executor.BeforeDown, executor.BeforePromote} {
-		for _, still := range []time.Duration{600 * time.Millisecond, 1600 * time.Millisecond, 2500 * time.Millisecond} {
-			master = s.standsStill(w, l.Nodes[0], point, master, still)
-			if t.Failed() {
-				t.Fatalf("at point %s, for %s", point, still)
+		t.Run(string(point), func(t *testing.T) {
+			l := newLab(t)
+			s := l.newGroup("late", groupOptions{downAfter: 20 * time.Second})
+			w := s.newWatchingApp()
+			master := s.Servers[0]
+			for _, still := range []time.Duration{600 * time.Millisecond, 1600 * time.Millisecond, 2500 * time.Millisecond} {
+				master = s.standsStill(w, l.Nodes[0], point, master, still)
+				if t.Failed() {
+					t.Fatalf("frozen for %s", still)
+				}
 			}
-		}
+		})
 	}
 }
 

@@ -15,10 +15,12 @@ import (
 	"time"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestVerdictOnNodes: a node is away where the quorum is all three; then another one's disk fills up.
 func TestVerdictOnNodes(t *testing.T) {
+	tier.Extended(t)
 	if os.Getenv(enclosed) == "" {
 		enclose(t)
 		return
@@ -81,6 +83,7 @@ func TestVerdictOnNodes(t *testing.T) {
 
 // TestVerdictOnACertificate: a node comes back with a certificate that has ended. The others say so, and the command that they print brings it back.
 func TestVerdictOnACertificate(t *testing.T) {
+	tier.Extended(t)
 	f := newFort(t, "yes")
 	f.healthy("a cluster")
 	f.order("tls", "init", "--dir", f.certs, "old.example")

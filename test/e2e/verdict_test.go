@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
@@ -19,6 +20,7 @@ var steady = groupOptions{replicas: 1, downAfter: 10 * time.Second}
 
 // TestVerdictOnGroups: the cluster finds each incident by itself, all surfaces say the same, and the commands that they print mend it.
 func TestVerdictOnGroups(t *testing.T) {
+	tier.Extended(t)
 	l, turn := newLab(t), turns(6)
 	for name, incident := range map[string]func(*testLab){
 		"dead master that kept nothing":       deadWithoutDisk,
