@@ -57,6 +57,10 @@ type Options struct {
 	Workers int
 	// Interval is each worker's pause between two writes.
 	Interval time.Duration
+	// Pause replaces Interval if it is not nil. It is called after each write, and returns the pause before the next one.
+	Pause func() time.Duration
+	// Period makes each worker write at a fixed rate instead: the time that a write takes counts towards the period.
+	Period time.Duration
 	// ValueSize is the minimum length of a value.
 	ValueSize int
 	// StopOnError makes a worker exit at its first failed write.
@@ -78,6 +82,7 @@ type Writer struct {
 
 	mu          sync.Mutex
 	acked       []Write
+	latest      Write
 	count       int
 	failures    int
 	first, last Failure
@@ -94,6 +99,8 @@ func Start(ctx context.Context, o Options, send Send) *Writer {
 }
 
 func (w *Writer) work(ctx context.Context, worker int) {
+	pause, stop := w.pacer()
+	defer stop()
 	for seq := 0; ctx.Err() == nil; seq++ {
 		write := Write{
 			Key: fmt.Sprintf("%s:%d:%d", w.options.Prefix, worker, seq), Worker: worker, Seq: seq, Sent: time.Now(), size: w.options.ValueSize,
@@ -106,10 +113,30 @@ func (w *Writer) work(ctx context.Context, worker int) {
 		if err != nil && w.options.StopOnError {
 			return
 		}
-		if w.options.Interval > 0 {
-			wait.Sleep(ctx, w.options.Interval)
-		}
+		pause(ctx)
 	}
+}
+
+// pacer returns the function that one worker calls between two writes.
+func (w *Writer) pacer() (pause func(context.Context), stop func()) {
+	if w.options.Period > 0 {
+		tick := time.NewTicker(w.options.Period)
+		return func(ctx context.Context) {
+			select {
+			case <-ctx.Done():
+			case <-tick.C:
+			}
+		}, tick.Stop
+	}
+	return func(ctx context.Context) {
+		d := w.options.Interval
+		if w.options.Pause != nil {
+			d = w.options.Pause()
+		}
+		if d > 0 {
+			wait.Sleep(ctx, d)
+		}
+	}, func() {}
 }
 
 func (w *Writer) record(write Write, err error) {
@@ -117,7 +144,7 @@ func (w *Writer) record(write Write, err error) {
 	defer w.mu.Unlock()
 	if err == nil {
 		write.Acked = time.Now()
-		w.acked = append(w.acked, write)
+		w.acked, w.latest = append(w.acked, write), write
 		w.count++
 		return
 	}
@@ -141,6 +168,22 @@ func (w *Writer) Acknowledged() []Write {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clip(w.acked)
+}
+
+// Take is like [Writer.Acknowledged], but also forgets the writes, so that a long run needs constant memory.
+func (w *Writer) Take() []Write {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	taken := w.acked
+	w.acked = nil
+	return taken
+}
+
+// Latest returns the most recent acknowledged write and the most recent failure. Each is zero if there was none.
+func (w *Writer) Latest() (Write, Failure) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.latest, w.last
 }
 
 // Count returns the number of acknowledged writes.

@@ -36,6 +36,33 @@ func TestFailedWritesMakeAGap(t *testing.T) {
 	})
 }
 
+func TestPace(t *testing.T) {
+	for name, c := range map[string]struct {
+		options writer.Options
+		gap     time.Duration
+	}{
+		"interval": {writer.Options{Interval: 3 * time.Second}, 4 * time.Second},
+		"pause":    {writer.Options{Pause: func() time.Duration { return 5 * time.Second }}, 6 * time.Second},
+		"period":   {writer.Options{Period: 3 * time.Second}, 3 * time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := writer.Start(t.Context(), c.options, func(context.Context, *writer.Write) error {
+				time.Sleep(time.Second)
+				return nil
+			})
+			lab.Poll.For(t, "three writes", w.Progress(3))
+			w.Stop()
+			taken := w.Take()
+			if gap := writer.LongestGap(taken, time.Time{}); gap != c.gap {
+				t.Errorf("%s: got a gap of %v, want %v", name, gap, c.gap)
+			}
+			if latest, _ := w.Latest(); latest != taken[len(taken)-1] || len(w.Take()) > 0 || w.Count() != len(taken) {
+				t.Errorf("%s: Take must forget the writes, but not their count or the latest one", name)
+			}
+		})
+	}
+}
+
 // Every data-loss test relies on Missing, so it must notice a deleted key and a changed value on a real server.
 func TestMissingFindsLostWrites(t *testing.T) {
 	ctx := t.Context()
