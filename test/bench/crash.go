@@ -10,9 +10,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/internal/harness"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/network"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // stableFor is how long redis-sentinel must leave a healthy master alone on an overloaded machine.
@@ -69,20 +69,19 @@ func leastDownAfter(ctx context.Context, progress io.Writer) (int, error) {
 
 // falseFailovers is how often redis-sentinel fails over a master that is only slow.
 func falseFailovers(ctx context.Context, downAfter int) (string, error) {
-	s, err := harness.New("")
+	s, err := lab.New("")
 	if err != nil {
 		return "", err
 	}
 	defer func() { _ = s.Close() }()
-	w, err := lab.NewRedisSentinel(s)
+	w, err := s.NewRedisSentinel()
 	if err != nil {
 		return "", err
 	}
-	l, err := lab.NewSite(ctx, s, w)
+	l, err := s.StartSite(ctx, w)
 	if err != nil {
 		return "", withLogs(s, err)
 	}
-	defer func() { _ = l.Close() }()
 	if err := errors.Join(l.Settle(ctx), set(ctx, l, "down-after-milliseconds", downAfter)); err != nil {
 		return "", withLogs(s, err)
 	}
@@ -90,10 +89,7 @@ func falseFailovers(ctx context.Context, downAfter int) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(stableFor):
-	}
+	wait.Sleep(ctx, stableFor)
 	end()
 	c := redis.NewSentinelClient(lab.Plain(l.Addrs()[0]))
 	m, err := c.Master(ctx, lab.MasterName).Result()

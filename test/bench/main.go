@@ -18,10 +18,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 
-	"github.com/raftsentinel/raftsentinel/internal/harness"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // unpipelined is the value of -only for the rate at -P 1 alone.
@@ -93,16 +93,16 @@ func bench(ctx context.Context, o options, stdout, stderr io.Writer) error {
 	switch {
 	case o.protocol:
 		table, name = clientRows(), "bench-protocol"
-		redis.SetLogger(quiet{})
+		logging.Disable()
 	case o.switchover:
 		table, name = nil, "bench-switchover"
-		redis.SetLogger(quiet{})
+		logging.Disable()
 	case o.proxy:
 		table, name = nil, "bench-proxy"
-		redis.SetLogger(quiet{})
+		logging.Disable()
 	case o.crash:
 		name = "bench-crash"
-		redis.SetLogger(quiet{})
+		logging.Disable()
 		if table, err = crashRows(ctx, o.sentinel, stderr); err != nil {
 			return err
 		}
@@ -139,12 +139,6 @@ func bench(ctx context.Context, o options, stdout, stderr io.Writer) error {
 	return replaceIn(o.write, name, text)
 }
 
-// quiet keeps go-redis from telling of each dial that fails while a master is dead.
-type quiet struct{}
-
-// Printf is dropped.
-func (quiet) Printf(context.Context, string, ...any) {}
-
 // binaries are the programs under test: as they are released, and with failpoints.
 type binaries struct{ node, failpoints string }
 
@@ -177,15 +171,15 @@ func (r *report) measure(ctx context.Context, row row, programs binaries, o opti
 		binary = programs.failpoints
 	}
 	var err error
-	res.ours, err = rounds(ctx, o.rounds, row, progress, func(s *harness.Harness) (lab.Watcher, error) {
+	res.ours, err = rounds(ctx, o.rounds, row, progress, func(s *lab.Lab) (lab.Watcher, error) {
 		return newOurs(s, binary, row.timing)
 	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", row.name, err)
 	}
 	if o.sentinel && row.sentinel {
-		res.theirs, err = rounds(ctx, o.rounds, row, progress, func(s *harness.Harness) (lab.Watcher, error) {
-			return lab.NewRedisSentinel(s)
+		res.theirs, err = rounds(ctx, o.rounds, row, progress, func(s *lab.Lab) (lab.Watcher, error) {
+			return s.NewRedisSentinel()
 		})
 		if err != nil {
 			return fmt.Errorf("%s with redis-sentinel: %w", row.name, err)
@@ -196,8 +190,8 @@ func (r *report) measure(ctx context.Context, row row, programs binaries, o opti
 }
 
 // rounds stages one cluster and one group for all rounds of a failover.
-func rounds(ctx context.Context, n int, row row, progress io.Writer, begin func(*harness.Harness) (lab.Watcher, error)) ([]time.Duration, error) {
-	s, err := harness.New("")
+func rounds(ctx context.Context, n int, row row, progress io.Writer, begin func(*lab.Lab) (lab.Watcher, error)) ([]time.Duration, error) {
+	s, err := lab.New("")
 	if err != nil {
 		return nil, err
 	}
@@ -206,11 +200,10 @@ func rounds(ctx context.Context, n int, row row, progress io.Writer, begin func(
 	if err != nil {
 		return nil, withLogs(s, err)
 	}
-	l, err := lab.NewSite(ctx, s, w)
+	l, err := s.StartSite(ctx, w)
 	if err != nil {
 		return nil, withLogs(s, err)
 	}
-	defer func() { _ = l.Close() }()
 	took := make([]time.Duration, 0, n)
 	for i := range n {
 		if err := settle(ctx, l); err != nil {
@@ -232,12 +225,8 @@ func settle(ctx context.Context, l *lab.Site) error {
 	if err := l.Settle(ctx); err != nil {
 		return err
 	}
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(time.Duration(500+time.Now().UnixNano()%500) * time.Millisecond):
-		return nil
-	}
+	wait.Sleep(ctx, time.Duration(500+time.Now().UnixNano()%500)*time.Millisecond)
+	return ctx.Err()
 }
 
 // others are the Sentinel addresses of all nodes but one.
@@ -245,7 +234,7 @@ func others(l *lab.Site, not int) []string {
 	return slices.Delete(l.Addrs(), not, not+1)
 }
 
-func withLogs(s *harness.Harness, err error) error {
+func withLogs(s *lab.Lab, err error) error {
 	var b strings.Builder
 	_ = s.WriteLogs(&b, 8<<10)
 	return fmt.Errorf("%w\n%s", err, b.String())

@@ -2,14 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
@@ -20,12 +18,12 @@ const stallFile = "stall"
 // writes makes every change another value.
 var writes atomic.Int64
 
-func newOurs(s *harness.Harness, binary, timing string) (*lab.Sentineld, error) {
-	o, err := lab.NewSentineld(s, binary, "raft-timing "+timing)
+func newOurs(s *lab.Lab, binary, timing string) (*lab.Sentineld, error) {
+	o, err := s.NewSentineld(binary, "raft-timing "+timing)
 	if err != nil {
 		return nil, err
 	}
-	for _, n := range o.Cluster.Nodes {
+	for _, n := range o.Nodes {
 		n.SetEnv("SENTINELD_STALL_FILE=" + filepath.Join(n.Dir(), stallFile))
 	}
 	return o, nil
@@ -44,7 +42,7 @@ func write(ctx context.Context, o *lab.Sentineld, node int) error {
 
 // steady counts the elections that a cluster at rest goes through beside two busy threads.
 func steady(ctx context.Context, binary string, d time.Duration) (announced string, err error) {
-	s, err := harness.New("")
+	s, err := lab.New("")
 	if err != nil {
 		return "", err
 	}
@@ -53,11 +51,10 @@ func steady(ctx context.Context, binary string, d time.Duration) (announced stri
 	if err != nil {
 		return "", err
 	}
-	l, err := lab.NewSite(ctx, s, o)
+	l, err := s.StartSite(ctx, o)
 	if err != nil {
 		return "", err
 	}
-	defer func() { err = errors.Join(err, l.Close()) }()
 	if err := l.Settle(ctx); err != nil {
 		return "", err
 	}

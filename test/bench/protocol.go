@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/raftsentinel/raftsentinel/internal/harness"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
@@ -27,7 +26,7 @@ const (
 
 // protocol measures look-ups, sentineld and redis-sentinel in turns in one run, and what idle subscribers cost.
 func protocol(ctx context.Context, binary, only string, rounds int, progress io.Writer) (string, error) {
-	s, err := harness.New("")
+	s, err := lab.New("")
 	if err != nil {
 		return "", err
 	}
@@ -36,20 +35,19 @@ func protocol(ctx context.Context, binary, only string, rounds int, progress io.
 	if err != nil {
 		return "", withLogs(s, err)
 	}
-	others, err := lab.NewRedisSentinel(s)
+	others, err := s.NewRedisSentinel()
 	if err != nil {
 		return "", withLogs(s, err)
 	}
-	tls, err := secure(s, [2]string{mine.Cluster.Nodes[0].ConfigPath(), others.ConfigPath()})
+	tls, err := secure(s, [2]string{mine.Nodes[0].ConfigPath(), others.ConfigPath()})
 	if err != nil {
 		return "", err
 	}
 	for _, w := range []lab.Watcher{mine, others} {
-		l, err := lab.NewSite(ctx, s, w)
+		l, err := s.StartSite(ctx, w)
 		if err != nil {
 			return "", withLogs(s, err)
 		}
-		defer func() { _ = l.Close() }()
 		if err := settle(ctx, l); err != nil {
 			return "", withLogs(s, err)
 		}

@@ -59,7 +59,7 @@ type ways struct {
 
 // proxied measures clients that know one address, by way of a proxy and of HAProxy in turns.
 func proxied(ctx context.Context, binary, only string, rounds int, progress io.Writer) (string, error) {
-	s, err := harness.New("")
+	s, err := lab.New("")
 	if err != nil {
 		return "", err
 	}
@@ -68,7 +68,6 @@ func proxied(ctx context.Context, binary, only string, rounds int, progress io.W
 	if err != nil {
 		return "", withLogs(s, err)
 	}
-	defer func() { _ = w.group.Close() }()
 	var b strings.Builder
 	b.WriteString("| `redis-benchmark -t set -c 50` | direct | HAProxy | proxy | proxy to HAProxy |\n|---|---|---|---|---|\n")
 	for _, load := range []struct{ pipeline, requests int }{{1, 50_000}, {16, 800_000}} {
@@ -93,7 +92,7 @@ func proxied(ctx context.Context, binary, only string, rounds int, progress io.W
 	return b.String() + wrong, nil
 }
 
-func newWays(ctx context.Context, s *harness.Harness, binary string) (*ways, error) {
+func newWays(ctx context.Context, s *lab.Lab, binary string) (*ways, error) {
 	program, err := filepath.Abs(haproxyProgram)
 	if err != nil {
 		return nil, err
@@ -106,25 +105,20 @@ func newWays(ctx context.Context, s *harness.Harness, binary string) (*ways, err
 	}
 	at := func(i int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(ports[i])) }
 	w := &ways{haproxy: at(0), proxy: at(1), alone: at(2)}
-	d, err := lab.NewSentineld(s, binary)
+	d, err := s.NewSentineld(binary)
 	if err != nil {
 		return nil, err
 	}
 	// One node has a proxy, because all are on one host.
-	first := d.Cluster.Nodes[0].ConfigPath()
-	text, err := os.ReadFile(first)
-	if err != nil {
+	if err := d.Nodes[0].AppendConfig(fmt.Sprintf("proxy %s %d", lab.MasterName, ports[1])); err != nil {
 		return nil, err
 	}
-	if err := os.WriteFile(first, fmt.Appendf(text, "proxy %s %d\n", lab.MasterName, ports[1]), 0o600); err != nil {
-		return nil, err
-	}
-	if w.group, err = lab.NewSite(ctx, s, d); err != nil {
+	if w.group, err = s.StartSite(ctx, d); err != nil {
 		return nil, err
 	}
 	var config strings.Builder
 	fmt.Fprintf(&config, checks, ports[0])
-	for i, server := range w.group.Servers() {
+	for i, server := range w.group.Group.Addrs() {
 		fmt.Fprintf(&config, "\tserver r%d %s\n", i+1, server)
 	}
 	file := filepath.Join(s.Dir(), "haproxy.cfg")
@@ -138,7 +132,7 @@ func newWays(ctx context.Context, s *harness.Harness, binary string) (*ways, err
 		{harness.ProgramOptions{Name: "haproxy", Path: program, Args: []string{"-db", "-f", file}}, &w.haproxyPID},
 		{harness.ProgramOptions{
 			Name: "alone", Path: binary,
-			Args: append([]string{"proxy", "--proxy", lab.MasterName, strconv.Itoa(ports[2]), "--endpoints"}, d.Cluster.GRPCAddrs()...),
+			Args: append([]string{"proxy", "--proxy", lab.MasterName, strconv.Itoa(ports[2]), "--endpoints"}, d.GRPCAddrs()...),
 		}, &w.alonePID},
 	} {
 		p, err := s.Program(o.ProgramOptions)
@@ -158,7 +152,7 @@ func (w *ways) settle(ctx context.Context) error {
 	if err := settle(ctx, w.group); err != nil {
 		return err
 	}
-	return lab.Until(ctx, func(ctx context.Context) error {
+	return lab.Poll.Until(ctx, func(ctx context.Context) error {
 		for _, addr := range []string{w.haproxy, w.proxy, w.alone} {
 			for range 6 { // HAProxy takes turns among all that it takes for masters
 				p := prober{addr: addr}

@@ -73,7 +73,7 @@ func hang(ctx context.Context, l *lab.Site) (time.Duration, error) {
 }
 
 func together(ctx context.Context, l *lab.Site) (time.Duration, error) {
-	leader, err := l.Leader(ctx)
+	leader, err := l.LeaderIndex(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -87,7 +87,7 @@ func leaderKilled(ctx context.Context, l *lab.Site) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	leader, err := l.Leader(ctx)
+	leader, err := l.LeaderIndex(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -103,11 +103,11 @@ func storeHangs(ctx context.Context, l *lab.Site) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	leader, err := l.Leader(ctx)
+	leader, err := l.LeaderIndex(ctx)
 	if err != nil {
 		return 0, err
 	}
-	file := filepath.Join(o.Cluster.Nodes[leader].Dir(), stallFile)
+	file := filepath.Join(o.Nodes[leader].Dir(), stallFile)
 	begun := time.Now()
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		return 0, err
@@ -133,7 +133,7 @@ func untilWritten(ctx context.Context, o *lab.Sentineld, not int, begun time.Tim
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	tick := time.NewTicker(lab.PollEvery)
+	tick := time.NewTicker(lab.Poll.Interval)
 	defer tick.Stop()
 	for n := 0; ; n++ {
 		for i := range o.Nodes {

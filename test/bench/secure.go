@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/raftsentinel/raftsentinel/internal/certs"
-	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
 // secured is where sentineld and redis-sentinel speak TLS, and what redis-benchmark logs in with.
@@ -18,7 +18,7 @@ type secured struct {
 }
 
 // secure has both programs serve TLS beside their plain ports, with the same lines in their files. Clients present a certificate.
-func secure(s *harness.Harness, files [2]string) (out secured, err error) {
+func secure(s *lab.Lab, files [2]string) (out secured, err error) {
 	dir := s.Dir()
 	authority, _, err := certs.OpenAuthority(dir, "bench")
 	if err != nil {

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
 // around is how long is written before the command, and after the switchover has ended.
@@ -22,9 +22,9 @@ const around = 500 * time.Millisecond
 
 // switched is what the rounds of planned switchovers gave.
 type switched struct {
-	// all are the keys of all rounds that were acknowledged; lost are those that were not there after their round, and those
+	// all are the writes of all rounds that were acknowledged; lost are those that were not there after their round, and those
 	// that were not there in the end, refused the writes that failed for the applications.
-	all           []string
+	all           []writer.Write
 	lost, refused int
 	fullSyncs     int
 	// paused: the old master's writes are, or nobody is the master, until the new one takes writes; untold is from the same moment
@@ -35,7 +35,7 @@ type switched struct {
 
 // switchovers moves one group's master in every round, while an application writes.
 func switchovers(ctx context.Context, binary string, rounds int, progress io.Writer) (string, error) {
-	s, err := harness.New("")
+	s, err := lab.New("")
 	if err != nil {
 		return "", err
 	}
@@ -44,12 +44,11 @@ func switchovers(ctx context.Context, binary string, rounds int, progress io.Wri
 	if err != nil {
 		return "", withLogs(s, err)
 	}
-	l, err := lab.NewSite(ctx, s, o)
+	l, err := s.StartSite(ctx, o)
 	if err != nil {
 		return "", withLogs(s, err)
 	}
-	defer func() { _ = l.Close() }()
-	cluster, err := client.Dial(o.Cluster.GRPCAddrs())
+	cluster, err := client.Dial(o.GRPCAddrs())
 	if err != nil {
 		return "", err
 	}
@@ -65,7 +64,7 @@ func (r *switched) rounds(ctx context.Context, l *lab.Site, cluster *client.Clie
 	if err := l.Settle(ctx); err != nil {
 		return err
 	}
-	before, err := l.FullSyncs(ctx)
+	before, err := l.Group.FullSyncs(ctx)
 	if err != nil {
 		return err
 	}
@@ -83,18 +82,18 @@ func (r *switched) rounds(ctx context.Context, l *lab.Site, cluster *client.Clie
 	if err := settle(ctx, l); err != nil {
 		return fmt.Errorf("after the last round: %w", err)
 	}
-	after, err := l.FullSyncs(ctx)
+	after, err := l.Group.FullSyncs(ctx)
 	if err != nil {
 		return err
 	}
 	r.fullSyncs = after - before
-	master := l.Client(l.Master)
-	gone, err := lost(ctx, master, r.all)
+	master := l.Master.Client
+	gone, err := writer.Missing(ctx, master, r.all)
 	if err != nil {
 		return err
 	}
-	r.lost = max(r.lost, gone)
-	if gone > 0 {
+	r.lost = max(r.lost, len(gone))
+	if len(gone) > 0 {
 		return nil // it sees
 	}
 	return sighted(ctx, master, r.all)
@@ -104,7 +103,7 @@ func (r *switched) rounds(ctx context.Context, l *lab.Site, cluster *client.Clie
 func (r *switched) round(ctx context.Context, l *lab.Site, cluster *client.Client, n int) (*sentinelv1.Failover, error) {
 	ctx, cancel := context.WithTimeout(ctx, lab.Limit)
 	defer cancel()
-	w := newWriter(ctx, cluster, n)
+	w := startApplications(ctx, cluster, n)
 	time.Sleep(around)
 	began := time.Now()
 	answers, row, err := switchOver(ctx, l, cluster, fmt.Sprintf("bench-%d", n))
@@ -117,7 +116,7 @@ func (r *switched) round(ctx context.Context, l *lab.Site, cluster *client.Clien
 		return nil, err
 	}
 	for i := range r.outages {
-		outage, err := w.outage(i, began)
+		outage, err := workerOutage(w.writers[i].Acknowledged(), began, w.ended)
 		if err != nil {
 			return nil, err
 		}
@@ -129,12 +128,12 @@ func (r *switched) round(ctx context.Context, l *lab.Site, cluster *client.Clien
 	if to := net.JoinHostPort(row.GetTo().GetHost(), strconv.Itoa(int(row.GetTo().GetPort()))); to != l.Master.Addr() {
 		return nil, fmt.Errorf("the record says that the master went to %s; it is at %s", to, l.Master.Addr())
 	}
-	keys, refused := w.keys()
-	gone, err := lost(ctx, l.Client(l.Master), keys)
+	acked, refused := w.writes()
+	gone, err := writer.Missing(ctx, l.Master.Client, acked)
 	if err != nil {
 		return nil, err
 	}
-	r.all, r.lost, r.refused = append(r.all, keys...), r.lost+gone, r.refused+refused
+	r.all, r.lost, r.refused = append(r.all, acked...), r.lost+len(gone), r.refused+refused
 	r.paused, r.unannounced, r.answers = append(r.paused, paused), append(r.unannounced, unannounced), append(r.answers, answers)
 	return row, nil
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
 func TestPauseOf(t *testing.T) {
@@ -25,31 +26,27 @@ func TestPauseOf(t *testing.T) {
 	}
 }
 
-func TestOutage(t *testing.T) {
+func TestWorkerOutage(t *testing.T) {
 	begun := time.Now()
-	at := func(ms int) acked { return acked{at: begun.Add(time.Duration(ms) * time.Millisecond)} }
-	w := &writer{ended: begun.Add(6 * time.Millisecond)}
-	for hand := range hands {
-		w.acked[hand] = []acked{at(-90), at(-1), at(3), at(5)}
-	}
-	if d, err := w.outage(1, begun); err != nil || d != 4*time.Millisecond {
-		t.Errorf("got %v, %v; want 4ms", d, err)
-	}
-	w.acked[2], w.ended = []acked{at(-7), at(15), at(16)}, begun.Add(17*time.Millisecond)
-	w.acked[0], w.acked[1] = append(w.acked[0], at(9), at(13)), append(w.acked[1], at(9), at(13))
-	w.acked[3] = append(w.acked[3], at(9), at(13))
-	for i, want := range []time.Duration{4 * time.Millisecond, 22 * time.Millisecond} {
-		if d, err := w.outage(i, begun); err != nil || d != want {
-			t.Errorf("application %d: got %v, %v; want %v", i, d, err, want)
+	at := func(ms int) time.Time { return begun.Add(time.Duration(ms) * time.Millisecond) }
+	for name, c := range map[string]struct {
+		acked       [workers][]int
+		ended, want int // a want of 0 stands for an error
+	}{
+		"an earlier gap is ignored":      {[workers][]int{{-90, -1, 3, 5}, {-90, -1, 3, 5}}, 6, 4},
+		"a gap that began earlier":       {[workers][]int{{-7, 15, 16}, {-90, -1, 3, 5, 9, 13}}, 17, 22},
+		"a worker that does not recover": {[workers][]int{{-1, 1, 250, 499}, {-1, 1, 2}}, 500, 498},
+		"a worker that had stopped":      {[workers][]int{{-1, 1, 499}, {-7, -3}}, 500, 0},
+	} {
+		var writes []writer.Write
+		for worker, times := range c.acked {
+			for _, ms := range times {
+				writes = append(writes, writer.Write{Worker: worker, Acked: at(ms)})
+			}
 		}
-	}
-	w.ended = begun.Add(500 * time.Millisecond)
-	w.acked[0], w.acked[1] = []acked{at(-1), at(1), at(499)}, []acked{at(-1), at(1), at(2)}
-	if d, err := w.outage(0, begun); err != nil || d != 498*time.Millisecond {
-		t.Errorf("a hand that did not come back gives %v, %v; want 498ms", d, err)
-	}
-	w.acked[1] = []acked{at(-7), at(-3)}
-	if d, err := w.outage(0, begun); err == nil {
-		t.Errorf("a hand that wrote nothing any more gives %v; want an error", d)
+		got, err := workerOutage(writes, begun, at(c.ended))
+		if (err != nil) != (c.want == 0) || got != time.Duration(c.want)*time.Millisecond {
+			t.Errorf("%s: got %v, %v; want %d ms", name, got, err, c.want)
+		}
 	}
 }

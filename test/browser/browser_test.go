@@ -15,9 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/programs"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 var (
@@ -28,53 +29,22 @@ var (
 // limit bounds one scenario.
 const limit = 2 * time.Minute
 
-// programs is what the tests run, and why they cannot.
-var programs struct{ node, chromium, lacking string }
-
-func TestMain(m *testing.M) { os.Exit(run(m)) }
-
-func run(m *testing.M) int {
-	flag.Parse()
-	dir, err := os.MkdirTemp("", "sentineld-browser-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
+// chromium returns the path of the browser. It skips the test if the browser or Playwright is missing.
+func chromium(t *testing.T) string {
+	t.Helper()
+	if *modules == "" {
+		t.Skip("make test-browser runs this")
 	}
-	defer func() { _ = os.RemoveAll(dir) }()
-	if err := prepare(dir); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
+	if _, err := os.Stat(filepath.Join(*modules, "playwright-core")); err != nil {
+		t.Skip("no Playwright:", err)
 	}
-	return m.Run()
-}
-
-func prepare(dir string) error {
 	for _, name := range []string{"chromium", "google-chrome"} {
 		if path, err := exec.LookPath(name); err == nil {
-			programs.chromium = path
-			break
+			return path
 		}
 	}
-	_, noRedis := harness.FindRedis(dir)
-	_, noModules := os.Stat(filepath.Join(*modules, "playwright-core"))
-	switch {
-	case *modules == "":
-		programs.lacking = "make test-browser runs this"
-	case programs.chromium == "":
-		programs.lacking = "no browser: Chromium is not in PATH"
-	case noModules != nil:
-		programs.lacking = "no Playwright: " + noModules.Error()
-	case noRedis != nil:
-		programs.lacking = noRedis.Error()
-	}
-	if programs.lacking != "" {
-		return nil
-	}
-	programs.node = filepath.Join(dir, "sentineld")
-	if out, err := exec.Command("go", "build", "-o", programs.node, "../../cmd/sentineld").CombinedOutput(); err != nil {
-		return fmt.Errorf("go build: %w\n%s", err, out)
-	}
-	return nil
+	t.Skip("no browser: Chromium is not in PATH")
+	return ""
 }
 
 // play runs a scenario of scenarios.mjs in the browser. What that asks of the test, by its name, is done by the commands.
@@ -97,7 +67,7 @@ func play(t *testing.T, scenario, url string, commands map[string]func(context.C
 	}))
 	defer control.Close()
 	c := exec.CommandContext(ctx, "node", "scenarios.mjs", scenario, url, control.URL, *pictures)
-	c.Env = append(os.Environ(), "CHROMIUM="+programs.chromium, "MODULES="+*modules)
+	c.Env = append(os.Environ(), "CHROMIUM="+chromium(t), "MODULES="+*modules, "ALL_SCHEMES="+tier.Pick("", "1"))
 	c.Cancel = func() error { return c.Process.Signal(os.Interrupt) } // which has Playwright end the browser
 	c.WaitDelay = 5 * time.Second
 	out, err := c.CombinedOutput()
@@ -108,66 +78,36 @@ func play(t *testing.T, scenario, url string, commands map[string]func(context.C
 }
 
 // newGroup is a master with two replicas, watched by three nodes.
-func newGroup(t *testing.T, config ...string) (*harness.Harness, *lab.Site, *lab.Sentineld) {
+func newGroup(t *testing.T, config ...string) (*lab.Lab, *lab.Site, *lab.Sentineld) {
 	t.Helper()
-	if programs.lacking != "" {
-		t.Skip(programs.lacking)
-	}
-	s, err := harness.New("")
+	chromium(t)
+	binary, err := programs.Sentineld()
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			var b strings.Builder
-			_ = s.WriteLogs(&b, 4<<10)
-			t.Log(b.String())
-		}
-		if err := s.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	nodes, err := lab.NewSentineld(s, programs.node, config...)
+	s := lab.ForTest(t)
+	nodes, err := s.NewSentineld(binary, config...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
-	defer cancel()
-	g, err := lab.NewSite(ctx, s, nodes)
+	site, err := s.StartSite(t.Context(), nodes)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if err := g.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return s, g, nodes
+	return s, site, nodes
 }
 
-// watchAnother has the cluster watch one more master, which is returned, with a replica.
-func watchAnother(t *testing.T, s *harness.Harness, nodes *lab.Sentineld, name string) *harness.Redis {
+// watchAnother makes the cluster monitor one more master with a replica, and returns the master.
+func watchAnother(t *testing.T, s *lab.Lab, nodes *lab.Sentineld, name string) *lab.Server {
 	t.Helper()
-	master, err := s.Redis(harness.RedisOptions{Name: name})
+	g, err := s.StartGroup(t.Context(), name, 1)
+	if err == nil {
+		err = nodes.Nodes[0].Monitor(t.Context(), g, &sentinelv1.MasterOptions{Quorum: new(int32(2)), DownAfterMs: new(int64(5000))})
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	replica, err := s.Redis(harness.RedisOptions{Name: name + "-replica", ReplicaOf: master.Addr()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, r := range []*harness.Redis{master, replica} {
-		if err := r.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if _, err := nodes.Nodes[0].Admin.MonitorMaster(t.Context(), &sentinelv1.MonitorMasterRequest{
-		Name: name, Address: &sentinelv1.Address{Host: "127.0.0.1", Port: uint32(master.Port())},
-		Options: &sentinelv1.MasterOptions{Quorum: new(int32(2)), DownAfterMs: new(int64(5000))},
-	}); err != nil {
-		t.Fatal(err)
-	}
-	return master
+	return g.Servers[0]
 }
 
 // TestReading: the page as everybody sees it who may read, through the crash of a master and of nodes.
@@ -179,8 +119,8 @@ func TestReading(t *testing.T) {
 		watchAnother(t, s, nodes, name)
 	}
 	dead := g.Master
-	first := nodes.Cluster.Nodes[0]
-	other := nodes.Cluster.Nodes[2]
+	first := nodes.Nodes[0]
+	other := nodes.Nodes[2]
 	play(t, "reading", "http://"+first.HTTPAddr(), map[string]func(context.Context) (string, error){
 		"crash":   func(context.Context) (string, error) { return dead.Addr(), dead.Kill() },
 		"restart": func(ctx context.Context) (string, error) { return "", dead.Start(ctx) },
@@ -195,10 +135,10 @@ func TestReading(t *testing.T) {
 		"kill-other":  func(context.Context) (string, error) { return other.Name(), other.Kill() },
 		"start-other": func(ctx context.Context) (string, error) { return "", other.Start(ctx) },
 		"kill-others": func(context.Context) (string, error) {
-			return "", errors.Join(nodes.Cluster.Nodes[1].Kill(), other.Kill())
+			return "", errors.Join(nodes.Nodes[1].Kill(), other.Kill())
 		},
 		"start-others": func(ctx context.Context) (string, error) {
-			return "", errors.Join(nodes.Cluster.Nodes[1].Start(ctx), other.Start(ctx))
+			return "", errors.Join(nodes.Nodes[1].Start(ctx), other.Start(ctx))
 		},
 		"kill-orders":  func(context.Context) (string, error) { return "", orders.Kill() },
 		"start-orders": func(ctx context.Context) (string, error) { return "", orders.Start(ctx) },
@@ -226,14 +166,11 @@ func TestOrders(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	play(t, "orders", "http://"+nodes.Cluster.Nodes[1].HTTPAddr(), nil)
+	play(t, "orders", "http://"+nodes.Nodes[1].HTTPAddr(), nil)
 }
 
 // TestValues: how the page shows what a node tells it. There is no node, and time is the test's.
 func TestValues(t *testing.T) {
 	t.Parallel()
-	if programs.lacking != "" {
-		t.Skip(programs.lacking)
-	}
 	play(t, "values", "http://dashboard.invalid", nil)
 }

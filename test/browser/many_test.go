@@ -73,9 +73,7 @@ func (ready) Ready(*raftfsm.State, *raftfsm.Master) api.Readiness { return api.R
 // TestTenThousand: scrolling, searching and updates of very many masters cost little.
 func TestTenThousand(t *testing.T) {
 	t.Parallel()
-	if programs.lacking != "" {
-		t.Skip(programs.lacking)
-	}
+	chromium(t)
 	n := &alone{st: raftfsm.New(), changed: make(chan struct{})}
 	do := func(op *raftlogv1.Command) {
 		t.Helper()

@@ -36,11 +36,16 @@ const hide = (tab, hidden) => tab.evaluate(hidden => {
   document.dispatchEvent(new Event("visibilitychange"))
 }, hidden)
 
-/** Checks a page by axe in light and dark, and that it fits each width; and takes its picture. */
+// Axe takes most of the time, so a short run checks the dark scheme on the first page of each scenario only.
+let darkChecked = false
+
+/** Checks a page with axe, checks that it fits each width, and takes its screenshots. */
 async function look(name) {
-  for (const colorScheme of ["dark", "light"]) {
+  const schemes = process.env.ALL_SCHEMES || pictures || !darkChecked ? ["dark", "light"] : ["light"]
+  darkChecked = true
+  if (!await page.evaluate(() => "axe" in globalThis)) await page.evaluate(axe)
+  for (const colorScheme of schemes) {
     await page.emulateMedia({ colorScheme })
-    await page.evaluate(axe)
     const found = await page.evaluate(() => axe.run())
     assert.deepEqual(found.violations.map(v => `${v.id}: ${v.nodes.map(n => n.html + " " + n.failureSummary).join("; ")}`), [], `${name}, ${colorScheme}`)
     if (pictures && colorScheme === "dark") await page.screenshot({ path: `${pictures}/${name}-dark.png` })

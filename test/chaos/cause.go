@@ -64,9 +64,9 @@ func explain(lost []write, h history, c circumstances) losses {
 			out.by[bySwitchover]++
 			wrong[switchoverLost] = append(wrong[switchoverLost], w)
 		case f != nil && w.found == 0:
-			used[f] += w.bytes()
+			used[f] += w.Bytes()
 			out.by[toldByHistory]++
-			if h.kept[w.key] {
+			if h.kept[w.Key] {
 				out.kept++
 			} else if c.keeps && owesFile(f) {
 				wrong[notKept] = append(wrong[notKept], w)
@@ -85,7 +85,7 @@ func explain(lost []write, h history, c circumstances) losses {
 		if ws := wrong[p]; len(ws) > 0 {
 			first, last := ws[0], ws[len(ws)-1]
 			out.broken = append(out.broken, violation{p, fmt.Sprintf("%d writes, from %s (%s at %s) to %s (%s at %s)%s",
-				len(ws), first.key, first.server, clock(first.acked), last.key, last.server, clock(last.acked), h)})
+				len(ws), first.Key, first.Server, clock(first.Acked), last.Key, last.Server, clock(last.Acked), h)})
 		}
 	}
 	return out
@@ -94,12 +94,12 @@ func explain(lost []write, h history, c circumstances) losses {
 // covering returns the first failover that can have lost a write and whose loss has room for it beside the bytes that are used; nil for none.
 func (h history) covering(w write, used map[*sentinelv1.Failover]int64) *sentinelv1.Failover {
 	// A write is lost by the failover that replaces the server which took it, or by a later one.
-	replaced := w.found > 0 || w.server == ""
+	replaced := w.found > 0 || w.Server == ""
 	for i, f := range h.failovers {
 		if !f.GetSwitched() {
 			continue
 		}
-		replaced = replaced || client.HostPort(f.GetFrom()) == w.server && !promotedBefore(h.failovers[i:], w.server, w.sent)
+		replaced = replaced || client.HostPort(f.GetFrom()) == w.Server && !promotedBefore(h.failovers[i:], w.Server, w.Sent)
 		if !replaced || f.GetKind() == sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED {
 			continue
 		}
@@ -107,7 +107,7 @@ func (h history) covering(w write, used map[*sentinelv1.Failover]int64) *sentine
 		case sentinelv1.LossKind_LOSS_KIND_UNKNOWN, sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND:
 			return f
 		case sentinelv1.LossKind_LOSS_KIND_EXACT:
-			if used[f]+w.bytes() <= f.GetLossBytes() {
+			if used[f]+w.Bytes() <= f.GetLossBytes() {
 				return f
 			}
 		case sentinelv1.LossKind_LOSS_KIND_UNSPECIFIED:

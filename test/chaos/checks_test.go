@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
 func at(second int64) time.Time { return time.Unix(second, 0) }
@@ -33,7 +34,7 @@ func TestExplain(t *testing.T) {
 	of := func(failovers ...*sentinelv1.Failover) history { return history{failovers: failovers} }
 	planned, aborted := failover("a", "b", 11, unknown, 0), failover("a", "b", 11, unknown, 0)
 	planned.Kind, aborted.Switched = sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED, false
-	w := write{key: "k", server: "a:1", sent: at(10)}
+	w := write{Write: writer.Write{Key: "k", Server: "a:1", Sent: at(10)}}
 	replicated := w
 	replicated.found = 1
 	for name, c := range map[string]struct {
@@ -54,7 +55,7 @@ func TestExplain(t *testing.T) {
 			lost: []write{w}, history: of(failover("a", "b", 8, unknown, 0), failover("b", "a", 9, unknown, 0)), by: [causes]int{untold: 1}, broken: []promise{lostUntold},
 		},
 		"one byte too few": {
-			lost: []write{w, w}, history: of(failover("a", "b", 11, exact, 2*w.bytes()-1)), by: [causes]int{toldByHistory: 1, untold: 1}, broken: []promise{lostUntold},
+			lost: []write{w, w}, history: of(failover("a", "b", 11, exact, 2*w.Bytes()-1)), by: [causes]int{toldByHistory: 1, untold: 1}, broken: []promise{lostUntold},
 		},
 		"not in the file": {
 			lost: []write{w}, history: of(failover("a", "b", 11, exact, 99)), known: circumstances{keeps: true}, by: [causes]int{toldByHistory: 1}, broken: []promise{notKept},
@@ -105,7 +106,8 @@ func TestNamed(t *testing.T) {
 }
 
 func TestLongestGap(t *testing.T) {
-	writes := []write{{acked: at(1)}, {acked: at(15)}, {acked: at(12)}, {acked: at(14), route: byProxy}}
+	acked := func(second int64, r route) write { return write{Write: writer.Write{Acked: at(second)}, route: r} }
+	writes := []write{acked(1, bySentinel), acked(15, bySentinel), acked(12, bySentinel), acked(14, byProxy)}
 	if got := longestGap(writes, bySentinel, at(10)); got != 3*time.Second {
 		t.Errorf("by Sentinel: %v, want 3s", got)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/network"
 )
 
@@ -32,7 +33,7 @@ func kill(victims ...*member) error {
 
 // stop sends SIGSTOP, and waits until the kernel says that the processes are stopped.
 func stop(ctx context.Context, victims ...*member) error {
-	return together(victims, func(m *member) error {
+	return lab.Each(victims, func(m *member) error {
 		if err := m.Freeze(); err != nil {
 			return err
 		}
@@ -48,7 +49,7 @@ func stop(ctx context.Context, victims ...*member) error {
 
 // silent returns an error where one of the members accepts or refuses a connection from a host.
 func silent(ctx context.Context, from string, members []*member) error {
-	return together(members, func(m *member) error {
+	return lab.Each(members, func(m *member) error {
 		ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
 		defer cancel()
 		c, err := network.Dial(ctx, from, m.addr)

@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // fault is one kind of fault. It strikes all groups at once.
@@ -42,8 +45,8 @@ var faults = []fault{
 	}},
 	{name: "kill: leader in a switchover", strike: killInSwitchover, planned: true},
 	{name: "kill: all nodes", inSync: true, strike: func(ctx context.Context, s *step) error {
-		err := together(s.nodes, func(n *node) error { return kill(&n.member) })
-		pause(ctx, time.Second)
+		err := lab.Each(s.nodes, func(n *node) error { return kill(&n.member) })
+		wait.Sleep(ctx, time.Second)
 		return err
 	}},
 	{name: "kill: host of master and node", strike: func(ctx context.Context, s *step) error {
@@ -76,7 +79,7 @@ var faults = []fault{
 	}},
 	{name: "partition: replicas, then master's kill", prepare: prepareRestart, strike: killAheadOfReplicas},
 	{name: "full disk: all nodes, then master's kill", inSync: true, strike: func(ctx context.Context, s *step) error {
-		err := together(s.nodes, func(n *node) error { return n.disk.fill(ctx) })
+		err := lab.Each(s.nodes, func(n *node) error { return n.disk.fill(ctx) })
 		return errors.Join(err, kill(s.masters()...), s.replaced(ctx))
 	}},
 	{name: "full disk: master", strike: fillMasters},
@@ -111,14 +114,14 @@ func (s *step) setDownAfter(ctx context.Context, d time.Duration) error {
 			return nil
 		}
 		return until(ctx, "down-after is set", func() error {
-			return s.node.client.Do(ctx, "SENTINEL", "SET", g.name, "down-after-milliseconds", d.Milliseconds()).Err()
+			return s.node.client.Do(ctx, "SENTINEL", "SET", g.Name, "down-after-milliseconds", d.Milliseconds()).Err()
 		})
 	})
 }
 
 // aroundFailover waits for a moment at which some groups are likely to be in the midst of a failover.
 func (s *step) aroundFailover(ctx context.Context) {
-	pause(ctx, time.Duration(s.rand.Int64N(int64(downAfter+downAfter/4))))
+	wait.Sleep(ctx, time.Duration(s.rand.Int64N(int64(downAfter+downAfter/4))))
 }
 
 // cutOffMasters parts the masters and some hosts from all others, until the masters are replaced and those with a fence refuse writes.
@@ -151,7 +154,7 @@ func killInSwitchover(ctx context.Context, s *step) error {
 	var killed time.Time
 	for range s.groups {
 		if err := <-begun; err == nil && killed.IsZero() {
-			pause(ctx, delay)
+			wait.Sleep(ctx, delay)
 			killed, s.away = time.Now(), s.leader
 			if err := kill(&s.leader.member); err != nil {
 				return err
@@ -173,7 +176,7 @@ func killAheadOfReplicas(ctx context.Context, s *step) error {
 		if err := s.net.Refuse(g.master.host, false, replicas[0].host, replicas[1].host); err != nil {
 			return err
 		}
-		return together(replicas, func(r *server) error {
+		return lab.Each(replicas, func(r *server) error {
 			return until(ctx, "the replica loses its link", func() error {
 				info, err := r.replication(ctx)
 				if err == nil && info["master_link_status"] == "up" && info["master_host"] == g.master.host {
@@ -186,7 +189,7 @@ func killAheadOfReplicas(ctx context.Context, s *step) error {
 	if err != nil {
 		return err
 	}
-	pause(ctx, 2*time.Second)
+	wait.Sleep(ctx, 2*time.Second)
 	// The guard goes by what the nodes have read, and a busy machine may have kept them from it.
 	if err := s.each(func(g *group) error {
 		if !g.guards.has(maxLoss) {
@@ -199,7 +202,7 @@ func killAheadOfReplicas(ctx context.Context, s *step) error {
 	if err := errors.Join(kill(s.masters()...), s.each(func(g *group) error { return s.net.Admit(g.master.host) })); err != nil {
 		return err
 	}
-	pause(ctx, 2*downAfter)
+	wait.Sleep(ctx, 2*downAfter)
 	_ = s.each(func(g *group) error {
 		if !g.guards.has(maxLoss) && !g.guards.has(fence) { // a fence may have given both replicas up
 			s.hold(g, unserved, s.servedIn(ctx, g, successor))
@@ -227,7 +230,7 @@ func fillMasters(ctx context.Context, s *step) error {
 			damaged = append(damaged, g.master)
 		}
 	}
-	s.afterRest = func() error { return together(damaged, func(v *server) error { return v.rewriteLog(ctx) }) }
+	s.afterRest = func() error { return lab.Each(damaged, func(v *server) error { return v.rewriteLog(ctx) }) }
 	return errors.Join(s.each(func(g *group) error { return fillMaster(ctx, g) }), s.replaced(ctx))
 }
 
@@ -257,7 +260,7 @@ func prepareRestart(ctx context.Context, s *step) error {
 	for _, g := range s.groups {
 		masters = append(masters, g.master)
 	}
-	s.afterRest = func() error { return together(masters, func(m *server) error { return delayCopies(ctx, m, "0") }) }
+	s.afterRest = func() error { return lab.Each(masters, func(m *server) error { return delayCopies(ctx, m, "0") }) }
 	return s.each(func(g *group) error {
 		if err := delayCopies(ctx, g.master, "5"); err != nil || g.appendOnly {
 			return err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -16,16 +17,17 @@ import (
 
 // group is a master with two replicas, and its writers.
 type group struct {
+	*lab.Group
 	plan
-	name      string
 	proxyPort int
 	servers   []*server
-	writers   []*writer
+	writers   []*application
 	// master is who it was when the group was last at rest.
 	master *server
 
-	ledger ledger
-	named  named
+	// carried are the writes of earlier steps that are checked again.
+	carried []write
+	named   named
 	// restart is the step's restart of a master that no guard promises to cover; nil for none. wiped: it has lost its disk.
 	restart *server
 	wiped   bool
@@ -39,15 +41,15 @@ type server struct {
 }
 
 func (w *world) newGroup(ctx context.Context, place int, p plan) (*group, error) {
-	g := &group{plan: p, name: fmt.Sprint("g", place+1), proxyPort: 6401 + place}
+	g := &group{Group: w.lab.NewGroup(fmt.Sprint("g", place+1)), plan: p, proxyPort: 6401 + place}
 	for i := range 3 {
 		s := &server{port: 7011 + 10*place + i}
 		var err error
 		if s.host, err = w.newHost(); err != nil {
 			return nil, err
 		}
-		name := fmt.Sprint(g.name, "-", s.port)
-		data := filepath.Join(w.stage.Dir(), name, "data")
+		name := fmt.Sprint(g.Name, "-", s.port)
+		data := filepath.Join(w.lab.Dir(), name, "data")
 		o := harness.RedisOptions{Name: name, Binary: p.program.path, Host: s.host, Port: s.port, Config: []string{fmt.Sprintf("dir %q", data), "save 86400 1"}}
 		if p.appendOnly {
 			o.Config = append(o.Config[:1], "appendonly yes", "auto-aof-rewrite-min-size 4mb")
@@ -55,29 +57,19 @@ func (w *world) newGroup(ctx context.Context, place int, p plan) (*group, error)
 		if i > 0 {
 			o.ReplicaOf = g.servers[0].addr
 		}
-		r, err := w.stage.Redis(o)
+		r, err := g.Add(o)
 		if err != nil {
 			return nil, err
 		}
-		if err := s.place(ctx, r.Process, r.Addr(), data); err != nil {
+		if err := s.attach(ctx, r.Process, r.Addr(), data); err != nil {
 			return nil, err
 		}
-		s.client = redis.NewClient(direct(s.addr))
+		s.client = r.Client
 		g.servers = append(g.servers, s)
 	}
 	g.master = g.servers[0]
 	return g, nil
 }
-
-// direct returns the options of the harness's own clients, which no partition cuts.
-func direct(addr string) *redis.Options {
-	o := lab.Plain(addr)
-	o.DialerRetries, o.PoolSize = 1, neverFull
-	return o
-}
-
-// neverFull is a size of go-redis's pool. After so many failed dials in a row it dials once a second only, which would count as time without a master.
-const neverFull = 1000
 
 // replicas returns the servers that were replicas when the group was last at rest.
 func (g *group) replicas() []*server {
@@ -105,32 +97,13 @@ func (s *server) replication(ctx context.Context) (map[string]string, error) {
 	return info["Replication"], err
 }
 
-// replicating returns the master where the servers themselves say that they are one master and two replicas with a link to it.
+// replicating returns the master if all three servers run, and two of them replicate from the third.
 func (g *group) replicating(ctx context.Context) (*server, error) {
-	var master *server
-	follows := map[string]int{}
-	for _, s := range g.servers {
-		info, err := s.replication(ctx)
-		switch {
-		case err != nil:
-			return nil, fmt.Errorf("%s: %w", s.addr, err)
-		case info["role"] == "master" && master != nil:
-			return nil, fmt.Errorf("both %s and %s are masters", master.addr, s.addr)
-		case info["role"] == "master":
-			master = s
-		case info["master_link_status"] != "up":
-			return nil, fmt.Errorf("%s has no link to %s", s.addr, info["master_host"])
-		default:
-			follows[info["master_host"]]++
-		}
+	master, err := g.Intact(ctx)
+	if err != nil {
+		return nil, err
 	}
-	if master == nil {
-		return nil, errors.New("nobody is the master")
-	}
-	if follows[master.host] != 2 {
-		return nil, fmt.Errorf("%s is the master, and the replicas follow %v", master.addr, follows)
-	}
-	return master, nil
+	return g.servers[slices.Index(g.Servers, master)], nil
 }
 
 // fenced returns an error unless a master with a fence needs both replicas, and every other server needs none.

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
+// value is what probes write.
 const value = "x"
 
 // looks is after how many steps a write is looked for. Then its key is deleted, so that a full copy takes as long in the last hour as in the first minute.
@@ -15,103 +17,76 @@ const looks = 4
 
 // write is one that was acknowledged.
 type write struct {
-	key         string
-	route       route
-	server      string // who acknowledged it; "" where the connection broke before that was told
-	sent, acked time.Time
+	// Server is empty if the connection broke before the server identified itself.
+	writer.Write
+	route route
 	// found counts the steps after which all three servers had it.
 	found int
 }
 
-// bytes returns its size in the replication stream.
-func (w write) bytes() int64 {
-	return int64(len(fmt.Sprintf("*3\r\n$3\r\nset\r\n$%d\r\n%s\r\n$%d\r\n%s\r\n", len(w.key), w.key, len(value), value)))
-}
-
-// ledger holds the writes of a group that are still to be looked for.
-type ledger struct {
-	mu     sync.Mutex
-	writes []write
-}
-
-func (l *ledger) add(writes ...write) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.writes = append(l.writes, writes...)
-}
-
-func (l *ledger) take() []write {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	writes := l.writes
-	l.writes = nil
-	return writes
-}
-
-// lookFor returns which of the writes all servers have and which none has. It is an error that they differ.
-func (g *group) lookFor(ctx context.Context, writes []write) (found, lost []write, err error) {
-	for part := range slices.Chunk(writes, 1000) {
-		have := make([]int, len(part))
-		for _, s := range g.servers {
-			values, err := s.client.MGet(ctx, keys(part)...).Result()
-			if err != nil {
-				return nil, nil, fmt.Errorf("%s: %w", s.addr, err)
-			}
-			for i, v := range values {
-				if v == value {
-					have[i]++
-				}
-			}
+// takeWrites returns the writes to check in this step: those carried over, and then the new ones in the order of their acknowledgements.
+func (g *group) takeWrites() []write {
+	var fresh []write
+	for _, a := range g.writers {
+		for _, w := range a.Take() {
+			fresh = append(fresh, write{Write: w, route: a.route})
 		}
-		for i, w := range part {
-			switch have[i] {
-			case 0:
-				lost = append(lost, w)
-			case len(g.servers):
-				found = append(found, w)
-			default:
-				return nil, nil, fmt.Errorf("%d of the servers have %s, which %s acknowledged at %s", have[i], w.key, w.server, clock(w.acked))
-			}
+	}
+	slices.SortFunc(fresh, func(a, b write) int { return a.Acked.Compare(b.Acked) })
+	carried := g.carried
+	g.carried = nil
+	return append(carried, fresh...)
+}
+
+// lookFor returns the writes that all servers have and those that none has. It returns an error if the servers differ.
+func (g *group) lookFor(ctx context.Context, writes []write) (found, lost []write, err error) {
+	missingOn := map[string]int{}
+	for _, s := range g.servers {
+		missing, err := writer.Missing(ctx, s.client, plain(writes))
+		if err != nil {
+			return nil, nil, fmt.Errorf("%s: %w", s.addr, err)
+		}
+		for _, w := range missing {
+			missingOn[w.Key]++
+		}
+	}
+	for _, w := range writes {
+		switch missingOn[w.Key] {
+		case 0:
+			found = append(found, w)
+		case len(g.servers):
+			lost = append(lost, w)
+		default:
+			return nil, nil, fmt.Errorf("%d of the servers are missing %s, which %s acknowledged at %s", missingOn[w.Key], w.Key, w.Server, clock(w.Acked))
 		}
 	}
 	return found, lost, nil
 }
 
-// keep puts writes that were found back into the ledger, and deletes those that were found often enough.
+// keep carries the writes that were found over to the next step, and deletes those that were found often enough.
 func (g *group) keep(ctx context.Context, found []write) {
 	var done []write
 	for _, w := range found {
 		if w.found++; w.found < looks {
-			g.ledger.add(w)
+			g.carried = append(g.carried, w)
 		} else {
 			done = append(done, w)
 		}
 	}
 	for part := range slices.Chunk(done, 1000) {
-		g.master.client.Del(ctx, keys(part)...) // a key that stays does no harm
+		g.master.client.Del(ctx, writer.Keys(plain(part))...) // a key that stays does no harm
 	}
 }
 
-func keys(writes []write) []string {
-	out := make([]string, len(writes))
+func plain(writes []write) []writer.Write {
+	out := make([]writer.Write, len(writes))
 	for i, w := range writes {
-		out[i] = w.key
+		out[i] = w.Write
 	}
 	return out
 }
 
 // longestGap returns the longest time since then in which no writer of that route had one of the writes acknowledged.
 func longestGap(writes []write, r route, since time.Time) time.Duration {
-	times := []time.Time{since}
-	for _, w := range writes {
-		if w.route == r && w.acked.After(since) {
-			times = append(times, w.acked)
-		}
-	}
-	slices.SortFunc(times, time.Time.Compare)
-	var longest time.Duration
-	for i, t := range times[1:] {
-		longest = max(longest, t.Sub(times[i]))
-	}
-	return longest
+	return writer.LongestGap(plain(slices.DeleteFunc(slices.Clone(writes), func(w write) bool { return w.route != r })), since)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/raftsentinel/raftsentinel/test/network"
+	"github.com/raftsentinel/raftsentinel/test/programs"
 )
 
 // enclosed names the run's directory to the process that runs in namespaces of its own.
@@ -40,8 +41,8 @@ func main() {
 	flag.DurationVar(&o.length, "for", 0, "go on for so long; every kind of fault comes once at least")
 	flag.Uint64Var(&o.seed, "seed", 0, "chooses servers and faults; 0 for a new one")
 	flag.StringVar(&o.only, "only", "", "only the faults whose names have this text")
-	flag.StringVar(&o.node, "sentineld", "bin/sentineld", "the program of the nodes")
-	flag.StringVar(&o.ctl, "sentinelctl", "bin/sentinelctl", "the program that tells their history")
+	flag.StringVar(&o.node, "sentineld", "", "the program of the nodes; by default it is built")
+	flag.StringVar(&o.ctl, "sentinelctl", "", "the program that shows their history; by default it is built")
 	flag.BoolVar(&o.redisSentinel, "redis-sentinel", false, "run redis-sentinel in their place, and report what would fail")
 	flag.BoolVar(&o.keep, "keep", false, "keep the logs of a run that passes, too")
 	check := flag.Bool("check", false, "only say whether this machine can run it")
@@ -83,11 +84,15 @@ func lacking() error {
 
 // enclose runs this program again in namespaces of its own, with which all processes, mounts and networks end. It keeps the logs of a run that fails.
 func enclose(ctx context.Context, out io.Writer, o options) error {
+	args, err := withPrograms(o)
+	if err != nil {
+		return err
+	}
 	dir, err := os.MkdirTemp("", "sentineld-chaos-")
 	if err != nil {
 		return err
 	}
-	code, err := network.Enclose(ctx, out, out, os.Args[1:], enclosed+"="+dir)
+	code, err := network.Enclose(ctx, out, out, args, enclosed+"="+dir)
 	if code != 0 {
 		return fmt.Errorf("the logs are in %s", dir)
 	}
@@ -99,4 +104,19 @@ func enclose(ctx context.Context, out io.Writer, o options) error {
 		err = fmt.Errorf("%s: %w", needs, err)
 	}
 	return errors.Join(err, os.RemoveAll(dir))
+}
+
+// withPrograms returns the arguments for the enclosed run. It builds the programs that no flag names.
+func withPrograms(o options) (args []string, err error) {
+	if o.node == "" {
+		if o.node, err = programs.Sentineld(); err != nil {
+			return nil, err
+		}
+	}
+	if o.ctl == "" {
+		if o.ctl, err = programs.Sentinelctl(); err != nil {
+			return nil, err
+		}
+	}
+	return append([]string{"-sentineld", o.node, "-sentinelctl", o.ctl}, os.Args[1:]...), nil
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // named holds whom the nodes have named as a group's master, and where writers have arrived.
@@ -125,13 +127,13 @@ func (n *named) judge(arrivals map[arrival]bool, epoch uint64) []violation {
 
 // ask asks a node for all masters by the Sentinel protocol, again and again until the context ends.
 func (w *world) ask(ctx context.Context, n *node) {
-	for ; ctx.Err() == nil; pause(ctx, 150*time.Millisecond) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, 150*time.Millisecond) {
 		// The answer that clients use has no epoch, so that is asked for before and after it.
 		pid, p := n.PID(), n.client.Pipeline()
 		before := p.Do(ctx, "SENTINEL", "MASTERS")
 		var addrs []*redis.Cmd
 		for _, g := range w.groups {
-			addrs = append(addrs, p.Do(ctx, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", g.name))
+			addrs = append(addrs, p.Do(ctx, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", g.Name))
 		}
 		after := p.Do(ctx, "SENTINEL", "MASTERS")
 		if _, err := p.Exec(ctx); err != nil || pid != n.PID() {
@@ -140,8 +142,8 @@ func (w *world) ask(ctx context.Context, n *node) {
 		first, second := fieldsByName(before), fieldsByName(after)
 		for i, g := range w.groups {
 			addr, _ := addrs[i].StringSlice()
-			epoch, err := strconv.ParseUint(first[g.name]["config-epoch"], 10, 64)
-			if err == nil && len(addr) == 2 && first[g.name]["config-epoch"] == second[g.name]["config-epoch"] {
+			epoch, err := strconv.ParseUint(first[g.Name]["config-epoch"], 10, 64)
+			if err == nil && len(addr) == 2 && first[g.Name]["config-epoch"] == second[g.Name]["config-epoch"] {
 				g.named.name(n.addr, epoch, net.JoinHostPort(addr[0], addr[1]))
 				g.named.answered(n, answer{pid, epoch})
 			}

@@ -36,5 +36,5 @@ type brokenError struct {
 }
 
 func (b *brokenError) Error() string {
-	return fmt.Sprintf("BROKEN in %s (%s) by %q: %s: %s", b.group.name, b.group.plan, b.fault, b.promise, b.detail)
+	return fmt.Sprintf("BROKEN in %s (%s) by %q: %s: %s", b.group.Name, b.group.plan, b.fault, b.promise, b.detail)
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,9 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/network"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // redisSentinel is three processes of Redis Sentinel. They have no proxy, no guards and no history.
@@ -24,30 +26,33 @@ func newRedisSentinel(ctx context.Context, w *world, server program) (*redisSent
 	}
 	for i, n := range w.nodes {
 		name := fmt.Sprint("n", i+1)
-		data := filepath.Join(w.stage.Dir(), name, "data")
+		data := filepath.Join(w.lab.Dir(), name, "data")
 		conf := filepath.Join(data, "sentinel.conf")
-		p, err := w.stage.Program(harness.ProgramOptions{Name: name, Path: server.path, Args: []string{conf, "--sentinel"}})
+		p, err := w.lab.Program(harness.ProgramOptions{Name: name, Path: server.path, Args: []string{conf, "--sentinel"}})
 		if err != nil {
 			return nil, err
 		}
-		if err := n.place(ctx, p, n.host+":26379", data); err != nil {
+		if err := n.attach(ctx, p, n.host+":26379", data); err != nil {
 			return nil, err
 		}
 		if err := os.WriteFile(conf, fmt.Appendf(nil, "bind %s\nport 26379\nprotected-mode no\n", n.host), 0o600); err != nil {
 			return nil, err
 		}
-		n.client = redis.NewClient(direct(n.addr))
+		if err := p.Via(network.On(n.host)...); err != nil {
+			return nil, err
+		}
+		n.client = w.lab.Login(n.addr, "", "")
 	}
 	return &redisSentinel{w.nodes}, nil
 }
 
 func (r *redisSentinel) monitor(ctx context.Context, g *group) error {
-	return together(r.nodes, func(n *node) error {
-		err := n.client.Do(ctx, "SENTINEL", "MONITOR", g.name, g.master.host, g.master.port, 2).Err()
+	return lab.Each(r.nodes, func(n *node) error {
+		err := n.client.Do(ctx, "SENTINEL", "MONITOR", g.Name, g.master.host, g.master.port, 2).Err()
 		if err != nil && !strings.Contains(err.Error(), "Duplicate") {
 			return err
 		}
-		return n.client.Do(ctx, "SENTINEL", "SET", g.name, "down-after-milliseconds", downAfter.Milliseconds(), "failover-timeout", failoverTimeout.Milliseconds()).Err()
+		return n.client.Do(ctx, "SENTINEL", "SET", g.Name, "down-after-milliseconds", downAfter.Milliseconds(), "failover-timeout", failoverTimeout.Milliseconds()).Err()
 	})
 }
 
@@ -56,21 +61,21 @@ func (r *redisSentinel) leader(_ context.Context, otherwise *node) (*node, error
 }
 
 func (r *redisSentinel) switchover(ctx context.Context, at *node, g *group) error {
-	return at.client.Do(ctx, "SENTINEL", "FAILOVER", g.name).Err()
+	return at.client.Do(ctx, "SENTINEL", "FAILOVER", g.Name).Err()
 }
 
 func (r *redisSentinel) rested(ctx context.Context, g *group, master *server) error {
 	for _, n := range r.nodes {
-		m := fieldsByName(n.client.Do(ctx, "SENTINEL", "MASTERS"))[g.name]
+		m := fieldsByName(n.client.Do(ctx, "SENTINEL", "MASTERS"))[g.Name]
 		if m["ip"] != master.host || m["flags"] != "master" || m["num-slaves"] != "2" || m["num-other-sentinels"] != "2" {
 			return fmt.Errorf("%s: %v", n.Name(), m)
 		}
-		for _, v := range fieldsByName(n.client.Do(ctx, "SENTINEL", "REPLICAS", g.name)) {
+		for _, v := range fieldsByName(n.client.Do(ctx, "SENTINEL", "REPLICAS", g.Name)) {
 			if v["flags"] != "slave" || v["master-link-status"] != "ok" || v["master-host"] != master.host {
 				return fmt.Errorf("%s: %v", n.Name(), v)
 			}
 		}
-		if err := n.client.Do(ctx, "SENTINEL", "CKQUORUM", g.name).Err(); err != nil {
+		if err := n.client.Do(ctx, "SENTINEL", "CKQUORUM", g.Name).Err(); err != nil {
 			return fmt.Errorf("%s: %w", n.Name(), err)
 		}
 	}
@@ -79,16 +84,19 @@ func (r *redisSentinel) rested(ctx context.Context, g *group, master *server) er
 
 // history returns the event +reboot of a restarted master. A Sentinel notices a restart by its next INFO, which it sends every 10 s.
 func (r *redisSentinel) history(ctx context.Context, g *group, since time.Time) (history, error) {
-	for range 12 {
-		if g.restart == nil {
-			break
-		}
-		if slices.ContainsFunc(r.nodes, func(n *node) bool { return logsReboot(n, g.restart, since) }) {
-			return history{restarted: []string{g.restart.addr}}, nil
-		}
-		pause(ctx, time.Second)
+	if g.restart == nil {
+		return history{}, nil
 	}
-	return history{}, nil
+	var h history
+	// If the event never comes, the empty history makes the step report the loss.
+	_ = wait.Poller{Limit: 12 * time.Second, Interval: time.Second}.Until(ctx, func(context.Context) error {
+		if !slices.ContainsFunc(r.nodes, func(n *node) bool { return logsReboot(n, g.restart, since) }) {
+			return errors.New("no Sentinel has logged +reboot")
+		}
+		h.restarted = []string{g.restart.addr}
+		return nil
+	})
+	return h, nil
 }
 
 // logsReboot reports whether a Sentinel has logged the restart of a server since then.

@@ -21,9 +21,9 @@ func (w *world) report(ctx context.Context, failure error) {
 	history, servers := []string{"history"}, []*server(nil)
 	other := func(string) bool { return false }
 	if b, ok := errors.AsType[*brokenError](failure); ok {
-		history, servers = append(history, b.group.name), b.group.servers
+		history, servers = append(history, b.group.Name), b.group.servers
 		other = func(line string) bool {
-			return strings.Contains(line, " master=") && !strings.Contains(line, " master="+b.group.name)
+			return strings.Contains(line, " master=") && !strings.Contains(line, " master="+b.group.Name)
 		}
 	}
 	if d, ok := w.watcher.(*sentineld); ok {

@@ -35,14 +35,19 @@ func run(ctx context.Context, out io.Writer, dir string, o options) error {
 		wg.Go(func() { w.ask(clients, n) })
 	}
 	for _, g := range w.groups {
-		for _, writer := range g.writers {
-			wg.Go(func() { writer.run(clients, w) })
+		for _, a := range g.writers {
+			a.start(clients, w)
 		}
 	}
 	r := &runner{world: w, options: o, checked: began}
 	err = r.play(ctx, kinds, began.Add(o.length))
 	stop()
 	wg.Wait()
+	for _, g := range w.groups {
+		for _, a := range g.writers {
+			a.stop()
+		}
+	}
 	if err == nil { // the writes since the last checks are looked for, too
 		last := &step{world: w, fault: fault{name: "end"}, since: r.checked, struck: time.Now()}
 		err = errors.Join(w.each(func(g *group) error { return last.check(ctx, g) }), r.verdict(), w.tally.enough())

@@ -10,9 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
-	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -24,40 +21,38 @@ const callTimeout = 5 * time.Second
 
 // sentineld is three nodes, each with a proxy for every group.
 type sentineld struct {
-	nodes []*node
-	api   map[*node]lab.API
+	nodes   []*node
+	cluster *lab.Cluster
+	api     map[*node]*lab.Node
 	// ctl is the program sentinelctl, and endpoints are the nodes as it takes them.
 	ctl, endpoints string
 }
 
 func newSentineld(ctx context.Context, w *world, binary, ctl string) (*sentineld, error) {
-	secret := filepath.Join(w.stage.Dir(), "secret")
+	secret := filepath.Join(w.lab.Dir(), "secret")
 	if err := os.WriteFile(secret, []byte(strings.Repeat("secret", 8)), 0o600); err != nil {
 		return nil, err
 	}
 	o := harness.ClusterOptions{Binary: binary, Config: []string{"protected-mode no", "cluster-secret-file " + secret}}
 	for _, g := range w.groups {
-		o.Config = append(o.Config, fmt.Sprint("proxy ", g.name, " ", g.proxyPort))
+		o.Config = append(o.Config, fmt.Sprint("proxy ", g.Name, " ", g.proxyPort))
 		w.addWriters(g, bySentinel)
 		w.addWriters(g, byProxy)
 	}
 	for _, n := range w.nodes {
 		o.Hosts = append(o.Hosts, n.host)
 	}
-	c, err := w.stage.Cluster(len(w.nodes), o)
+	c, err := w.lab.NewCluster(len(w.nodes), o)
 	if err != nil {
 		return nil, err
 	}
-	d := &sentineld{nodes: w.nodes, api: map[*node]lab.API{}, ctl: ctl, endpoints: strings.Join(c.GRPCAddrs(), ",")}
+	d := &sentineld{nodes: w.nodes, api: map[*node]*lab.Node{}, cluster: c, ctl: ctl, endpoints: strings.Join(c.GRPCAddrs(), ",")}
 	for i, n := range w.nodes {
 		p := c.Nodes[i]
-		if err := n.place(ctx, p.Process, p.Addr(), filepath.Join(p.Dir(), "data")); err != nil {
+		if err := n.attach(ctx, p.Process, p.Addr(), filepath.Join(p.Dir(), "data")); err != nil {
 			return nil, err
 		}
-		n.client = redis.NewClient(direct(n.addr))
-		if d.api[n], err = lab.Dial(p); err != nil {
-			return nil, err
-		}
+		n.client, d.api[n] = p.Client, p
 	}
 	return d, nil
 }
@@ -72,7 +67,7 @@ func (d *sentineld) monitor(ctx context.Context, g *group) error {
 		return &on
 	}
 	_, err := d.api[d.nodes[0]].Admin.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
-		Name: g.name, Address: &sentinelv1.Address{Host: g.master.host, Port: uint32(g.master.port)},
+		Name: g.Name, Address: lab.Address(g.master.addr),
 		Options: &sentinelv1.MasterOptions{
 			Quorum: new(int32(2)), DownAfterMs: new(downAfter.Milliseconds()), FailoverTimeoutMs: new(failoverTimeout.Milliseconds()),
 			FailoverCooldownMs: new(int64(0)), // a master that fails every few seconds would count as flapping
@@ -86,19 +81,17 @@ func (d *sentineld) monitor(ctx context.Context, g *group) error {
 func (d *sentineld) leader(ctx context.Context, _ *node) (*node, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	for _, n := range d.nodes {
-		s, err := d.api[n].Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
-		if err == nil && s.GetRole() == sentinelv1.NodeRole_NODE_ROLE_LEADER {
-			return n, nil
-		}
+	leader, err := d.cluster.Leader(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return nil, errors.New("no node leads")
+	return d.nodes[slices.Index(d.cluster.Nodes, leader)], nil
 }
 
 func (d *sentineld) switchover(ctx context.Context, at *node, g *group) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	stream, err := d.api[at].Admin.SwitchoverMaster(ctx, &sentinelv1.SwitchoverMasterRequest{Name: g.name})
+	stream, err := d.api[at].Admin.SwitchoverMaster(ctx, &sentinelv1.SwitchoverMasterRequest{Name: g.Name})
 	if err == nil {
 		_, err = stream.Recv()
 	}
@@ -109,22 +102,21 @@ func (d *sentineld) rested(ctx context.Context, g *group, master *server) error 
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	for _, n := range d.nodes {
-		r, err := d.api[n].Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: g.name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
+		r, err := d.api[n].Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: g.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
 		if err != nil {
 			return fmt.Errorf("%s: %w", n.Name(), err)
 		}
 		m := r.GetMaster()
-		if client.HostPort(m.GetAddress()) != master.addr || m.GetFailover() != nil || m.GetHold() != nil || len(m.GetInstances()) != len(g.servers) {
-			return fmt.Errorf("%s names %s of %d instances; failover: %v; hold: %v", n.Name(), client.HostPort(m.GetAddress()), len(m.GetInstances()),
-				m.GetFailover(), m.GetHold())
+		if err := errors.Join(g.Stable(m, g.Server(master.addr)), g.Complete(m)); err != nil {
+			return fmt.Errorf("%s: %w", n.Name(), err)
 		}
 		for _, in := range m.GetInstances() {
-			if len(in.GetVotes()) > 0 || in.GetMaintenance() != nil || in.GetRole() == sentinelv1.Role_ROLE_REPLICA && in.GetSyncedReplId() == "" {
+			if in.GetMaintenance() != nil {
 				return fmt.Errorf("%s: %v", n.Name(), in)
 			}
 		}
 	}
-	q, err := d.api[d.nodes[0]].Admin.CheckQuorum(ctx, &sentinelv1.CheckQuorumRequest{Name: g.name})
+	q, err := d.api[d.nodes[0]].Admin.CheckQuorum(ctx, &sentinelv1.CheckQuorumRequest{Name: g.Name})
 	if err == nil && (!q.GetOk() || int(q.GetUsable()) != len(d.nodes)) {
 		return errors.New(q.GetMessage())
 	}
@@ -136,8 +128,8 @@ func (d *sentineld) rested(ctx context.Context, g *group, master *server) error 
 func (d *sentineld) forbidsFailover(ctx context.Context, g *group) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return together(d.nodes, func(n *node) error {
-		x, err := d.api[n].Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: g.name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+	return lab.Each(d.nodes, func(n *node) error {
+		x, err := d.api[n].Admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: g.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 		if err == nil && !slices.ContainsFunc(x.GetFailoverBlockers(), func(b *sentinelv1.Blocker) bool {
 			return strings.Contains(b.GetDetail(), "max-failover-loss-milliseconds") || strings.Contains(b.GetDetail(), "option fence")
 		}) {
@@ -152,11 +144,11 @@ func (d *sentineld) endHold(ctx context.Context, g *group) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	api := d.api[d.nodes[0]]
-	m, _ := api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: g.name}) // without an answer there is no reason
+	m, _ := api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: g.Name}) // without an answer there is no reason
 	if why := m.GetMaster().GetHold().GetReason(); !strings.Contains(why, "both say that they are masters") {
 		return false
 	}
-	r, err := api.Admin.ResumeMaster(ctx, &sentinelv1.ResumeMasterRequest{Name: g.name, Enforce: true})
+	r, err := api.Admin.ResumeMaster(ctx, &sentinelv1.ResumeMasterRequest{Name: g.Name, Enforce: true})
 	return err == nil && r.GetChanged()
 }
 
@@ -165,12 +157,12 @@ func (d *sentineld) discardQuarantined(ctx context.Context, g *group) (discarded
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	api := d.api[d.nodes[0]]
-	m, _ := api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: g.name}) // without an answer there are no instances
+	m, _ := api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: g.Name}) // without an answer there are no instances
 	for _, in := range m.GetMaster().GetInstances() {
 		if in.GetQuarantine() == nil {
 			continue
 		}
-		if _, err := api.Admin.DiscardQuarantine(ctx, &sentinelv1.DiscardQuarantineRequest{Name: g.name, Instance: in.GetAddress()}); err == nil {
+		if _, err := api.Admin.DiscardQuarantine(ctx, &sentinelv1.DiscardQuarantineRequest{Name: g.Name, Instance: in.GetAddress()}); err == nil {
 			discarded = append(discarded, in)
 		}
 	}
@@ -181,7 +173,7 @@ func (d *sentineld) history(ctx context.Context, g *group, since time.Time) (his
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var h history
-	r, err := d.api[d.nodes[0]].Admin.ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Name: g.name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
+	r, err := d.api[d.nodes[0]].Admin.ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Name: g.Name, Consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE})
 	if err != nil {
 		return h, err
 	}
@@ -192,7 +184,7 @@ func (d *sentineld) history(ctx context.Context, g *group, since time.Time) (his
 	}
 	slices.SortFunc(h.failovers, func(a, b *sentinelv1.Failover) int { return int(a.GetEpoch()) - int(b.GetEpoch()) })
 	if g.restart != nil {
-		text, err := d.sentinelctl(ctx, "history", g.name)
+		text, err := d.sentinelctl(ctx, "history", g.Name)
 		if err != nil {
 			return h, err
 		}
@@ -208,7 +200,7 @@ func (d *sentineld) history(ctx context.Context, g *group, since time.Time) (his
 func (d *sentineld) kept(g *group, since time.Time) (map[string]bool, error) {
 	kept := map[string]bool{}
 	for _, n := range d.nodes {
-		files, err := filepath.Glob(filepath.Join(string(n.disk), lostwrites.Dir, g.name+"-*.resp"))
+		files, err := filepath.Glob(filepath.Join(string(n.disk), lostwrites.Dir, g.Name+"-*.resp"))
 		if err != nil {
 			return nil, err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
 // step is one fault or one set of switchovers: from rest, under fast writes, back to rest and through all checks.
@@ -79,14 +80,9 @@ func (s *step) take(ctx context.Context) (checked time.Time, err error) {
 
 // writing waits until every writer of a group has had further writes acknowledged.
 func writing(ctx context.Context, g *group) error {
-	return together(g.writers, func(w *writer) error {
-		want := w.acknowledged() + leadIn
-		return until(ctx, "there is enough traffic", func() error {
-			if lacks := want - w.acknowledged(); lacks > 0 {
-				return fmt.Errorf("%s lacks %d writes", w, lacks)
-			}
-			return nil
-		})
+	return lab.Each(g.writers, func(w *application) error {
+		progress := w.Progress(leadIn)
+		return until(ctx, w.String()+" writes", func() error { return progress(ctx) })
 	})
 }
 
@@ -147,7 +143,7 @@ func (s *step) broke(g *group, all ...violation) {
 
 // heal ends every fault.
 func (s *step) heal(ctx context.Context) error {
-	err := together(s.members(), func(m *member) error {
+	err := lab.Each(s.members(), func(m *member) error {
 		if m.Running() {
 			_ = m.Thaw() // it may just have ended
 		}
@@ -180,7 +176,7 @@ func (s *step) rest(ctx context.Context) error {
 			}
 			master, err := g.replicating(ctx)
 			if err != nil {
-				return errors.Join(err, together(g.servers, func(v *server) error { return v.revive(ctx) }))
+				return errors.Join(err, lab.Each(g.servers, func(v *server) error { return v.revive(ctx) }))
 			}
 			for _, w := range g.writers {
 				if err := w.served(since, func(server string) bool { return server == master.addr }); err != nil {
@@ -219,7 +215,7 @@ func (s *step) discardQuarantined(ctx context.Context, g *group) {
 
 // check looks for the group's writes, and judges what was lost and where writers were led.
 func (s *step) check(ctx context.Context, g *group) error {
-	writes, arrivals := g.ledger.take(), g.named.takeArrivals()
+	writes, arrivals := g.takeWrites(), g.named.takeArrivals()
 	var found, lost []write
 	if err := until(ctx, "all servers have the same writes", func() (err error) { found, lost, err = g.lookFor(ctx, writes); return err }); err != nil {
 		return err

@@ -2,19 +2,19 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/network"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 const (
@@ -27,7 +27,7 @@ const (
 // world is everything that runs. Every node, server and application has a host of its own, so that a fault can take any of them together.
 type world struct {
 	out   io.Writer
-	stage *harness.Harness
+	lab   *lab.Lab
 	net   *network.Network
 	hosts []string
 
@@ -76,7 +76,7 @@ func newWorld(ctx context.Context, out io.Writer, dir string, o options) (*world
 	if err != nil {
 		return nil, err
 	}
-	if w.stage, err = harness.New(dir); err != nil {
+	if w.lab, err = lab.New(dir); err != nil {
 		return nil, err
 	}
 	if w.net, err = network.New(); err != nil {
@@ -100,7 +100,7 @@ func newWorld(ctx context.Context, out io.Writer, dir string, o options) (*world
 		if err != nil {
 			return nil, err
 		}
-		fmt.Fprintf(out, "%s: %s\n", g.name, p)
+		fmt.Fprintf(out, "%s: %s\n", g.Name, p)
 		w.groups = append(w.groups, g)
 	}
 	if o.redisSentinel {
@@ -116,7 +116,7 @@ func newWorld(ctx context.Context, out io.Writer, dir string, o options) (*world
 	}
 	return w, w.each(func(g *group) error {
 		return until(ctx, "the master is watched", func() error {
-			if _, err := g.replicating(ctx); err != nil {
+			if _, err := g.Intact(ctx); err != nil {
 				return err
 			}
 			return w.watcher.monitor(ctx, g)
@@ -132,13 +132,11 @@ func (w *world) newHost() (string, error) {
 	return host, w.net.Join(host, place)
 }
 
-// place gives a process its host and its disk.
-func (m *member) place(ctx context.Context, p *harness.Process, addr, dir string) (err error) {
+// attach makes a process the member, and mounts its disk.
+func (m *member) attach(ctx context.Context, p *harness.Process, addr, dir string) (err error) {
 	m.Process, m.addr = p, addr
-	if m.disk, err = newDisk(ctx, dir); err != nil {
-		return err
-	}
-	return p.Via(network.On(m.host)...)
+	m.disk, err = newDisk(ctx, dir)
+	return err
 }
 
 func (w *world) members() []*member {
@@ -156,7 +154,7 @@ func (w *world) members() []*member {
 
 // start starts every process that does not run.
 func (w *world) start(ctx context.Context) error {
-	return together(w.members(), func(m *member) error {
+	return lab.Each(w.members(), func(m *member) error {
 		if m.Running() {
 			return nil
 		}
@@ -171,42 +169,22 @@ func (w *world) hostsBut(hosts []string) []string {
 
 // each does something for all groups side by side.
 func (w *world) each(do func(*group) error) error {
-	return together(w.groups, func(g *group) error {
+	return lab.Each(w.groups, func(g *group) error {
 		if err := do(g); err != nil {
-			return fmt.Errorf("%s: %w", g.name, err)
+			return fmt.Errorf("%s: %w", g.Name, err)
 		}
 		return nil
 	})
 }
 
-func together[T any](all []T, do func(T) error) error {
-	errs := make([]error, len(all))
-	var wg sync.WaitGroup
-	for i, one := range all {
-		wg.Go(func() { errs[i] = do(one) })
+// until polls a check for up to patience. If the run is interrupted, it returns the cause alone.
+func until(ctx context.Context, what string, check func() error) error {
+	err := wait.Poller{Limit: patience, Interval: 100 * time.Millisecond}.Until(ctx, func(context.Context) error { return check() })
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
 	}
-	wg.Wait()
-	return errors.Join(errs...)
-}
-
-// until asks until the answer is no error.
-func until(ctx context.Context, what string, ask func() error) error {
-	for began := time.Now(); ; pause(ctx, 100*time.Millisecond) {
-		err := ask()
-		switch {
-		case err == nil:
-			return nil
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
-		case time.Since(began) > patience:
-			return fmt.Errorf("not within %v: %s: %w", patience, what, err)
-		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
+	return fmt.Errorf("%s: %w", what, err)
 }

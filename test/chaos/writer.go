@@ -2,14 +2,16 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
-	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/network"
+	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
 // The pauses of a writer between two writes.
@@ -29,44 +31,45 @@ const (
 
 func (r route) String() string { return [...]string{"by Sentinel", "through a proxy"}[r] }
 
-// writer is an application that sets one new key after the other, and never sends a write twice.
-type writer struct {
+// application is a writer on a host of its own. It records which server responds to each write.
+type application struct {
+	*writer.Writer
 	name  string
 	group *group
 	route route
 	// node is the one whose proxy it uses. The writer runs on that node's app host.
 	node *node
 
-	mu    sync.Mutex
-	last  write // the last one that was acknowledged
-	acked int
-	err   error // of the last write
+	// These fields belong to the writer's goroutine.
+	client *redis.Client
+	epoch  uint64 // the oldest epoch whose master it may reach
+	failed bool   // whether the last pipeline failed
 }
 
 func (w *world) addWriters(g *group, r route) {
 	for i, n := range w.nodes {
-		g.writers = append(g.writers, &writer{name: fmt.Sprintf("%c%d", "sp"[r], i+1), group: g, route: r, node: n})
+		g.writers = append(g.writers, &application{name: fmt.Sprintf("%c%d", "sp"[r], i+1), group: g, route: r, node: n})
 	}
 }
 
-func (w *writer) String() string { return fmt.Sprintf("writer %s (%s)", w.name, w.route) }
+func (w *application) String() string { return fmt.Sprintf("writer %s (%s)", w.name, w.route) }
 
-func (w *writer) dial(ctx context.Context, _, addr string) (net.Conn, error) {
+func (w *application) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, 400*time.Millisecond)
 	defer cancel()
 	return network.Dial(ctx, w.node.app, addr)
 }
 
-func (w *writer) connect(nodes []*node) *redis.Client {
+func (w *application) connect(nodes []*node) *redis.Client {
 	if w.route == byProxy {
-		o := direct(fmt.Sprint(w.node.host, ":", w.group.proxyPort))
+		o := lab.Plain(fmt.Sprint(w.node.host, ":", w.group.proxyPort))
 		o.Dialer, o.ReadTimeout, o.PoolSize, o.PipelinePoolSize = w.dial, 2*downAfter, 1, -1
 		return redis.NewClient(o)
 	}
 	// DialTimeout includes the look-up. It is long enough for go-redis to give a silent node up and to ask the others.
 	o := &redis.FailoverOptions{
-		MasterName: w.group.name, Dialer: w.dial, Protocol: 2, DisableIdentity: true, MaxRetries: -1, DialerRetries: 1,
-		PoolSize: neverFull, PipelinePoolSize: -1, DialTimeout: 3 * time.Second, ReadTimeout: 500 * time.Millisecond,
+		MasterName: w.group.Name, Dialer: w.dial, Protocol: 2, DisableIdentity: true, MaxRetries: -1, DialerRetries: 1,
+		PoolSize: lab.Plain("").PoolSize, PipelinePoolSize: -1, DialTimeout: 3 * time.Second, ReadTimeout: 500 * time.Millisecond,
 	}
 	for _, n := range nodes {
 		o.SentinelAddrs = append(o.SentinelAddrs, n.addr)
@@ -74,66 +77,60 @@ func (w *writer) connect(nodes []*node) *redis.Client {
 	return redis.NewFailoverClient(o)
 }
 
-// run writes until the context ends. A writer by Sentinel keeps its client; one through a proxy connects anew after an error and after 50 writes.
-func (w *writer) run(ctx context.Context, in *world) {
-	named := &w.group.named
-	epoch, c := named.epochAt(w.node), w.connect(in.nodes)
-	for n := 1; ctx.Err() == nil; n++ {
-		if w.route == bySentinel {
-			epoch = named.epochAtRest()
+// start starts to write. A writer by Sentinel keeps its client. A writer through a proxy reconnects after an error and after 50 writes.
+func (w *application) start(ctx context.Context, in *world) {
+	pause := func() time.Duration {
+		if in.busy.Load() && !w.failed {
+			return busyPause
 		}
-		server, err := w.write(ctx, c, fmt.Sprint(w.name, ":", n))
-		if server != "" {
-			named.led(arrival{w.String(), epoch, server})
-		}
-		if in.busy.Load() && err == nil {
-			pause(ctx, busyPause)
-		} else {
-			pause(ctx, calmPause)
-		}
-		if w.route == byProxy && (err != nil || n%50 == 0) {
-			_ = c.Close()
-			epoch, c = named.epochAt(w.node), w.connect(in.nodes)
-		}
+		return calmPause
 	}
-	_ = c.Close()
+	w.epoch, w.client = w.group.named.epochAt(w.node), w.connect(in.nodes)
+	w.Writer = writer.Start(ctx, writer.Options{Prefix: w.name, Pause: pause}, func(ctx context.Context, next *writer.Write) error {
+		if w.route == bySentinel {
+			w.epoch = w.group.named.epochAtRest()
+		} else if w.failed || next.Seq%50 == 0 {
+			_ = w.client.Close()
+			w.epoch, w.client = w.group.named.epochAt(w.node), w.connect(in.nodes)
+		}
+		return w.send(ctx, next)
+	})
 }
 
-// write sets a key and returns who has answered, also with an error; "" where that is not known.
-func (w *writer) write(ctx context.Context, c *redis.Client, key string) (server string, err error) {
-	sent := time.Now()
-	p := c.Pipeline()
-	set, port := p.Set(ctx, key, value, 0), p.ConfigGet(ctx, "port")
-	_, err = p.Exec(ctx)
-	if port.Val()["port"] != "" {
-		server = w.group.addrOf(port.Val()["port"])
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if set.Val() != "OK" {
-		w.err = err
-		return server, err
-	}
-	w.last, w.err = write{key: key, route: w.route, server: server, sent: sent, acked: time.Now()}, nil
-	w.acked++
-	w.group.ledger.add(w.last)
-	return server, err
+func (w *application) stop() {
+	w.Stop()
+	_ = w.client.Close()
 }
+
+// send sets a key, and records the server that responded, even if that server rejected the write.
+func (w *application) send(ctx context.Context, next *writer.Write) error {
+	p := w.client.Pipeline()
+	set, port := p.Set(ctx, next.Key, next.Value(), 0), p.ConfigGet(ctx, "port")
+	_, err := p.Exec(ctx)
+	w.failed = err != nil
+	if port.Val()["port"] != "" {
+		next.Server = w.group.addrOf(port.Val()["port"])
+		w.group.named.led(arrival{w.String(), w.epoch, next.Server})
+	}
+	if set.Val() != "OK" {
+		return errors.Join(errNotAcknowledged, err)
+	}
+	return nil
+}
+
+var errNotAcknowledged = errors.New("SET was not acknowledged")
 
 // served returns an error unless the last acknowledged write was sent since then, and went to a server that is wanted.
-func (w *writer) served(since time.Time, wanted func(server string) bool) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.last.sent.After(since) && w.last.server != "" && wanted(w.last.server) {
+func (w *application) served(since time.Time, wanted func(server string) bool) error {
+	last, failure := w.Latest()
+	if last.Sent.After(since) && last.Server != "" && wanted(last.Server) {
 		return nil
 	}
-	return fmt.Errorf("%s had its last write acknowledged at %s by %s; error: %v", w, clock(w.last.acked), w.last.server, w.err) //nolint:errorlint // it may be nil
-}
-
-func (w *writer) acknowledged() int {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.acked
+	err := fmt.Errorf("%s had its last write acknowledged at %s by %s", w, clock(last.Acked), last.Server)
+	if failure.Sent.After(last.Sent) {
+		return errors.Join(err, failure.Err)
+	}
+	return err
 }
 
 func clock(t time.Time) string { return t.UTC().Format("15:04:05.000") }

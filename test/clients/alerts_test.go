@@ -18,6 +18,7 @@ const deploy = "../../deploy/"
 
 // TestAlerts has Prometheus's own tool try the alert rules, and holds their links against what there is.
 func TestAlerts(t *testing.T) {
+	t.Parallel()
 	promtool(t, deploy+"prometheus", "test", "rules", "sentineld.tests.yml")
 	rules := read(t, deploy+"prometheus/sentineld.rules.yml")
 	areMetrics(t, rules)
@@ -47,6 +48,7 @@ func TestAlerts(t *testing.T) {
 
 // TestBoards: Prometheus understands what Grafana's boards ask it.
 func TestBoards(t *testing.T) {
+	t.Parallel()
 	paths, err := filepath.Glob(deploy + "grafana/*.json")
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("no boards: %v", err)
@@ -76,10 +78,8 @@ func TestBoards(t *testing.T) {
 
 func promtool(t *testing.T, dir string, args ...string) {
 	t.Helper()
-	if programs.lacking {
-		t.Skip("Prometheus's promtool is not here; make test brings it")
-	}
-	cmd := exec.CommandContext(t.Context(), filepath.Join(programs.provided, "promtool"), args...)
+	needClients(t)
+	cmd := exec.CommandContext(t.Context(), filepath.Join(provided, "promtool"), args...)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)

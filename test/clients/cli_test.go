@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -17,6 +18,7 @@ import (
 
 // TestRedisCLI has redis-cli ask one cluster for everything.
 func TestRedisCLI(t *testing.T) {
+	t.Parallel()
 	s, l := newGroup(t)
 	other, err := s.Redis(harness.RedisOptions{})
 	if err != nil {
@@ -53,7 +55,7 @@ func readme(t *testing.T, l *lab.Site) {
 			}
 		}
 		// With -e, an error of the node is one of redis-cli.
-		out, err := exec.Command(filepath.Join(programs.provided, "redis-cli"), append([]string{"-e"}, args...)...).CombinedOutput()
+		out, err := exec.Command(filepath.Join(provided, "redis-cli"), append([]string{"-e"}, args...)...).CombinedOutput()
 		if err != nil || len(out) == 0 {
 			t.Errorf("%s: got %v: %q; want an answer and no error", command, err, out)
 		}
@@ -71,7 +73,7 @@ func portOf(addr string) string {
 // ask has redis-cli put one question, and gives what a person would see.
 func ask(t *testing.T, addr string, args ...string) string {
 	t.Helper()
-	out, err := exec.Command(filepath.Join(programs.provided, "redis-cli"), append([]string{"--no-raw", "-p", portOf(addr)}, args...)...).Output()
+	out, err := exec.Command(filepath.Join(provided, "redis-cli"), append([]string{"--no-raw", "-p", portOf(addr)}, args...)...).Output()
 	if err != nil {
 		t.Fatalf("redis-cli %v: %v", args, err)
 	}
@@ -225,13 +227,13 @@ func maps(t *testing.T, l *lab.Site) {
 }
 
 // subscriber waits for events on one node, while a group comes and goes on that node.
-func subscriber(t *testing.T, s *harness.Harness, l *lab.Site, other *harness.Redis) {
+func subscriber(t *testing.T, s *lab.Lab, l *lab.Site, other *harness.Redis) {
 	t.Helper()
 	node, port := l.Addrs()[0], portOf(other.Addr())
 	p := start(t, s, "redis-cli", "-p", portOf(node), "PSUBSCRIBE", "*")
 	heard := func(what string) {
 		t.Helper()
-		eventually(t, "redis-cli hears "+what, func() error {
+		lab.Poll.For(t, "redis-cli hears "+what, func(context.Context) error {
 			if err := alive(p); err != nil {
 				return err
 			}
@@ -254,11 +256,11 @@ func subscriber(t *testing.T, s *harness.Harness, l *lab.Site, other *harness.Re
 func shutdown(t *testing.T, l *lab.Site) {
 	t.Helper()
 	last := l.Procs()[2]
-	out, err := exec.Command(filepath.Join(programs.provided, "redis-cli"), "-p", portOf(l.Addrs()[2]), "SHUTDOWN").CombinedOutput()
+	out, err := exec.Command(filepath.Join(provided, "redis-cli"), "-p", portOf(l.Addrs()[2]), "SHUTDOWN").CombinedOutput()
 	if err != nil {
 		t.Fatalf("SHUTDOWN: %v: %s", err, out)
 	}
-	eventually(t, "the node ends", func() error {
+	lab.Poll.For(t, "the node ends", func(context.Context) error {
 		if last.Running() {
 			return fmt.Errorf("it lives; redis-cli printed %q", out)
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
 // writeEvery is the pause between two writes of a client.
@@ -73,13 +74,13 @@ func (c *client) outage(from, to time.Time) time.Duration {
 }
 
 // newClients starts all clients that there are.
-func newClients(t *testing.T, s *harness.Harness, sentinels []string) []*client {
+func newClients(t *testing.T, s *lab.Lab, sentinels []string) []*client {
 	t.Helper()
-	return append(scripts(t, s, sentinels), goRedis(t, sentinels))
+	return append(scripts(t, s, sentinels), goRedis(t, s, sentinels))
 }
 
 // scripts starts those that are no Go, with more in their environment.
-func scripts(t *testing.T, s *harness.Harness, sentinels []string, env ...string) []*client {
+func scripts(t *testing.T, s *lab.Lab, sentinels []string, env ...string) []*client {
 	t.Helper()
 	return []*client{
 		script(t, s, "redis-py", "python3", "redis_py.py", sentinels, env...),
@@ -89,16 +90,16 @@ func scripts(t *testing.T, s *harness.Harness, sentinels []string, env ...string
 }
 
 // script starts one of the clients beside these tests.
-func script(t *testing.T, s *harness.Harness, name, program, file string, sentinels []string, env ...string) *client {
+func script(t *testing.T, s *lab.Lab, name, program, file string, sentinels []string, env ...string) *client {
 	t.Helper()
 	here, err := os.Getwd()
 	if err != nil {
 		t.Fatal(err)
 	}
 	p, err := s.Program(harness.ProgramOptions{
-		Name: name, Path: filepath.Join(programs.provided, program),
+		Name: name, Path: filepath.Join(provided, program),
 		Args: append([]string{filepath.Join(here, file), lab.MasterName, name}, sentinels...),
-		Env:  append(env, "NODE_PATH="+filepath.Join(programs.provided, "node_modules")),
+		Env:  append(env, "NODE_PATH="+filepath.Join(provided, "node_modules")),
 	})
 	if err == nil {
 		err = p.Launch()
@@ -151,44 +152,35 @@ func (f *follower) read() ([]write, error) {
 }
 
 // goRedis writes from this process.
-func goRedis(t *testing.T, sentinels []string) *client {
+func goRedis(t *testing.T, s *lab.Lab, sentinels []string) *client {
 	t.Helper()
 	const prefix = "go-redis"
 	c := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: lab.MasterName, SentinelAddrs: sentinels})
+	s.Own(c)
+	return loop(t, prefix, func(ctx context.Context, n int) error { return c.Set(ctx, fmt.Sprintf("%s:%d", prefix, n), n, 0).Err() })
+}
+
+// loop calls run repeatedly until the test ends, and reports each outcome in the same form as the scripts do.
+func loop(t *testing.T, prefix string, run func(ctx context.Context, n int) error) *client {
+	t.Helper()
 	var mu sync.Mutex
-	var line []write
-	ctx, cancel := context.WithCancel(t.Context())
-	var wg sync.WaitGroup
-	t.Cleanup(func() {
-		cancel()
-		wg.Wait()
-		if err := c.Close(); err != nil {
-			t.Error(err)
+	var unread []write
+	t.Cleanup(writer.Start(t.Context(), writer.Options{Interval: writeEvery}, func(ctx context.Context, next *writer.Write) error {
+		w := write{n: next.Seq + 1}
+		err := run(ctx, w.n)
+		if w.at = time.Now(); err != nil {
+			w.error = err.Error()
 		}
-	})
-	wg.Go(func() {
-		tick := time.NewTicker(writeEvery)
-		defer tick.Stop()
-		for n := 1; ctx.Err() == nil; n++ {
-			w := write{n: n}
-			err := c.Set(ctx, fmt.Sprintf("%s:%d", prefix, n), n, 0).Err()
-			if w.at = time.Now(); err != nil {
-				w.error = err.Error()
-			}
-			mu.Lock()
-			line = append(line, w)
-			mu.Unlock()
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
-			}
-		}
-	})
+		mu.Lock()
+		defer mu.Unlock()
+		unread = append(unread, w)
+		return err
+	}).Stop)
 	return &client{prefix: prefix, read: func() ([]write, error) {
 		mu.Lock()
 		defer mu.Unlock()
-		out := line
-		line = nil
+		out := unread
+		unread = nil
 		return out, nil
 	}}
 }

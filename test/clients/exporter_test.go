@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 
 // TestExporter has redis_exporter scrape a node, as it scrapes a Sentinel.
 func TestExporter(t *testing.T) {
+	t.Parallel()
 	s, l := newGroup(t)
 	port, err := s.Port()
 	if err != nil {
@@ -38,7 +40,7 @@ func TestExporter(t *testing.T) {
 			`master_name="` + lab.MasterName + `",message="OK 3 usable Sentinels. Quorum and failover authorization can be reached"} 1`,
 	}
 	var metrics string
-	eventually(t, "the exporter scrapes", func() error {
+	lab.Poll.For(t, "the exporter scrapes", func(context.Context) error {
 		if err := alive(p); err != nil {
 			return err
 		}

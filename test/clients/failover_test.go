@@ -7,14 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
-	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
 // outageBound is what a client may take, down-after included. Its own waits between tries are the most of it.
+// The tests that assert this limit do not run in parallel with others.
 const outageBound = 10 * time.Second
 
 // TestClientsGoOn has every client write through a crash of the master, a forced failover and one by SENTINEL FAILOVER.
@@ -83,14 +81,13 @@ func TestCopyTakesLong(t *testing.T) {
 	s, l := newGroup(t)
 	clients := newClients(t, s, l.Addrs())
 	writing(t, clients)
-	for _, r := range l.Servers() {
-		c := redis.NewClient(lab.Plain(r))
+	for _, server := range l.Group.Servers {
+		c := server.Client
 		if err := errors.Join(
 			c.ConfigSet(t.Context(), "repl-diskless-sync-delay", "25").Err(),
 			c.ACLSetUser(t.Context(), "replica", "on", ">secret", "+psync", "+replconf", "+ping").Err(),
 			c.ConfigSet(t.Context(), "masteruser", "replica").Err(),
 			c.ConfigSet(t.Context(), "masterauth", "secret").Err(),
-			c.Close(),
 		); err != nil {
 			t.Fatal(err)
 		}
@@ -99,7 +96,7 @@ func TestCopyTakesLong(t *testing.T) {
 	// The master takes a write that no replica gets, so that it needs a full copy afterwards. The replicas are refused at their login: one that
 	// is refused only its SYNC says between two tries that it is getting a copy, and is no candidate then.
 	for _, command := range [][]any{{"ACL", "SETUSER", "replica", "off"}, {"CLIENT", "KILL", "TYPE", "replica"}, {"INCR", "diverging"}} {
-		if err := l.Client(old).Do(t.Context(), command...).Err(); err != nil {
+		if err := old.Client.Do(t.Context(), command...).Err(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -122,8 +119,8 @@ func TestCopyTakesLong(t *testing.T) {
 			t.Errorf("%s wrote nothing for %v, want at most %v", c.prefix, d, outageBound)
 		}
 	}
-	eventually(t, "the former master still copies", func() error {
-		info, err := l.Client(old).InfoMap(t.Context(), "replication").Result()
+	lab.Poll.For(t, "the former master still copies", func(context.Context) error {
+		info, err := old.Client.InfoMap(t.Context(), "replication").Result()
 		if err == nil && (info["Replication"]["role"] != "slave" || info["Replication"]["master_link_status"] != "down") {
 			err = fmt.Errorf("it is %v", info)
 		}
@@ -148,14 +145,15 @@ func (c *client) errors(from time.Time) map[string]int {
 
 // TestWorkerGoesOn has a worker wait for jobs, as job queues do, while the master changes: it takes those that come afterwards.
 func TestWorkerGoesOn(t *testing.T) {
+	t.Parallel()
 	s, l := newGroup(t)
 	worker := script(t, s, "jobs", "python3", "redis_py_worker.py", l.Addrs())
 	take := func(n int) {
 		t.Helper()
-		if err := l.Client(l.Master).LPush(t.Context(), "jobs", n).Err(); err != nil {
+		if err := l.Master.Client.LPush(t.Context(), "jobs", n).Err(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, fmt.Sprint("job ", n), func() error {
+		lab.Poll.For(t, fmt.Sprint("job ", n), func(context.Context) error {
 			if err := worker.catchUp(); err != nil {
 				return err
 			}
@@ -185,7 +183,7 @@ func writing(t *testing.T, clients []*client) {
 	t.Helper()
 	from := time.Now()
 	for _, c := range clients {
-		eventually(t, c.prefix+" writes", func() error {
+		lab.Poll.For(t, c.prefix+" writes", func(context.Context) error {
 			if err := c.catchUp(); err != nil {
 				return err
 			}
@@ -206,9 +204,9 @@ func (c *client) last() write {
 }
 
 // moved waits until the new master holds what the client wrote after it was one: nothing else can have brought that there.
-func moved(t *testing.T, l *lab.Site, c *client, master *harness.Redis, since time.Time) {
+func moved(t *testing.T, l *lab.Site, c *client, master *lab.Server, since time.Time) {
 	t.Helper()
-	eventually(t, c.prefix+" writes to the new master", func() error {
+	lab.Poll.For(t, c.prefix+" writes to the new master", func(context.Context) error {
 		if err := c.catchUp(); err != nil {
 			return err
 		}
@@ -216,7 +214,7 @@ func moved(t *testing.T, l *lab.Site, c *client, master *harness.Redis, since ti
 		if len(acked) == 0 {
 			return fmt.Errorf("no write since %v; last: %v", since, c.last())
 		}
-		there, err := l.Client(master).Exists(t.Context(), c.key(acked[len(acked)-1])).Result()
+		there, err := master.Client.Exists(t.Context(), c.key(acked[len(acked)-1])).Result()
 		if err == nil && there == 0 {
 			err = errors.New("it writes elsewhere")
 		}
@@ -229,7 +227,7 @@ func (c *client) lost(t *testing.T, l *lab.Site, from time.Time) (total, lost in
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), lab.Limit)
 	defer cancel()
-	pipe := l.Client(l.Master).Pipeline()
+	pipe := l.Master.Client.Pipeline()
 	for _, w := range c.acked(from) {
 		total++
 		pipe.Exists(ctx, c.key(w))

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"context"
 	"encoding/csv"
 	"fmt"
 	"net"
@@ -39,6 +40,7 @@ const farewell = `	tcp-check send QUIT\r\n
 
 // TestHAProxy has HAProxy check the nodes, one of which is killed and comes back.
 func TestHAProxy(t *testing.T) {
+	t.Parallel()
 	s, l := newGroup(t)
 	dir := t.TempDir()
 	socket, config := filepath.Join(s.Dir(), "haproxy.sock"), filepath.Join(dir, "haproxy.cfg")
@@ -55,7 +57,7 @@ func TestHAProxy(t *testing.T) {
 	p := start(t, s, "haproxy", "-db", "-f", config)
 	states := func(what string, want ...string) {
 		t.Helper()
-		eventually(t, what, func() error {
+		lab.Poll.For(t, what, func(context.Context) error {
 			if err := alive(p); err != nil {
 				return err
 			}

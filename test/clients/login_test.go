@@ -2,7 +2,6 @@ package clients
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -21,7 +20,10 @@ type guarded struct{ *lab.Sentineld }
 
 // Start implements [lab.Watcher]. Nobody waits for an answer without TLS.
 func (d guarded) Start(context.Context) error {
-	for _, n := range d.Cluster.Nodes {
+	for _, n := range d.Nodes {
+		if n.Running() {
+			continue
+		}
 		if err := n.Launch(); err != nil {
 			return err
 		}
@@ -43,38 +45,30 @@ func appUser(t *testing.T) string {
 	return line
 }
 
-func newGuarded(t *testing.T, s *harness.Harness, p pki) guarded {
+func newGuarded(t *testing.T, s *lab.Lab, p pki) guarded {
 	t.Helper()
-	c, err := s.Cluster(3, harness.ClusterOptions{Binary: programs.node, Config: []string{
+	c, err := s.NewCluster(3, harness.ClusterOptions{Binary: sentineld(t), Config: []string{
 		"requirepass door", appUser(t), "tls-cert-file " + p.file("node.crt"), "tls-key-file " + p.file("node.key"), "tls-ca-cert-file " + p.file("ca.crt"),
 	}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := guarded{&lab.Sentineld{Cluster: c}}
 	for _, n := range c.Nodes {
-		f, err := os.OpenFile(n.ConfigPath(), os.O_APPEND|os.O_WRONLY, 0)
-		if err != nil {
+		if err := n.AppendConfig("port 0", "tls-port "+portOf(n.Addr())); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := fmt.Fprintf(f, "port 0\ntls-port %s\n", portOf(n.Addr())); err != nil {
+		if n.API, err = lab.Dial(n.Node, sdk.WithLogin("", "door")); err != nil {
 			t.Fatal(err)
 		}
-		if err := f.Close(); err != nil {
-			t.Fatal(err)
-		}
-		api, err := lab.Dial(n, sdk.WithLogin("", "door"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		d.Nodes = append(d.Nodes, api)
+		s.Own(n.API)
 	}
-	return d
+	return guarded{&lab.Sentineld{Cluster: c}}
 }
 
 // TestLoginByTLS: clients that log in at Sentinels by TLS, with the rights that the documentation gives to applications, find the master and follow a failover.
 func TestLoginByTLS(t *testing.T) {
-	s, p := newStage(t), newPKI(t)
+	t.Parallel()
+	s, p := newLab(t), newPKI(t)
 	l := watched(t, s, newGuarded(t, s, p))
 	named := redis.NewSentinelClient(&redis.Options{Addr: l.Addrs()[0], Username: "app", Password: "another-secret", ClientName: "shop", TLSConfig: p.config(t, certified)})
 	defer func() { _ = named.Close() }()

@@ -1,120 +1,76 @@
 package clients
 
 import (
-	"bytes"
-	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/programs"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // theirs has everything run against redis-sentinel, from which the expectations of these tests come.
 var theirs = flag.Bool("redis-sentinel", false, "run against three redis-sentinel instead of sentineld")
 
-// programs is where everything is that the tests run.
-var programs struct {
-	node     string // sentineld
-	provided string // what make clients provides
-	// lacking: there is no Redis server, or make clients has not run, or not since the clients changed.
-	lacking bool
+func TestMain(m *testing.M) {
+	logging.Disable() // go-redis would log every failed dial while a master is down
+	os.Exit(m.Run())
 }
 
-func TestMain(m *testing.M) { os.Exit(run(m)) }
-
-func run(m *testing.M) int {
-	flag.Parse()
-	dir, err := os.MkdirTemp("", "sentineld-clients-")
+// provided is the directory that "make clients" fills. It is absolute, because clients run in directories of their own.
+var provided = func() string {
+	dir, err := filepath.Abs(filepath.Join("..", "..", "bin", "clients"))
 	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
+		panic(err)
 	}
-	defer func() { _ = os.RemoveAll(dir) }()
-	if err := prepare(dir); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	redis.SetLogger(quiet{})
-	return m.Run()
-}
+	return dir
+}()
 
-func prepare(dir string) error {
-	if _, err := harness.FindRedis(dir); err != nil {
-		programs.lacking = true
-		return nil
-	}
-	root, err := filepath.Abs(filepath.Join("..", ".."))
-	if err != nil {
-		return err
-	}
-	programs.node, programs.provided = filepath.Join(dir, "sentineld"), filepath.Join(root, "bin", "clients")
-	want, err := os.ReadFile(filepath.Join("node", "package-lock.json"))
-	if err != nil {
-		return err
-	}
-	// The last thing that make clients writes.
-	if have, err := os.ReadFile(filepath.Join(programs.provided, "complete.json")); err != nil || !bytes.Equal(have, want) {
-		programs.lacking = true
-		return nil
-	}
-	if _, err := os.Stat(filepath.Join(programs.provided, "php")); err != nil {
-		programs.lacking = true
-		return nil
-	}
-	if out, err := exec.Command("go", "build", "-o", programs.node, "../../cmd/sentineld").CombinedOutput(); err != nil {
-		return fmt.Errorf("go build: %w\n%s", err, out)
-	}
-	return nil
-}
-
-// quiet keeps go-redis from telling of each dial that fails while a master is dead.
-type quiet struct{}
-
-// Printf is dropped.
-func (quiet) Printf(context.Context, string, ...any) {}
-
-// newStage is for tests that need real clients and a Redis server.
-func newStage(t *testing.T) *harness.Harness {
+// needClients puts a test into the extended tier, and fails it if the clients are missing or outdated.
+func needClients(t *testing.T) {
 	t.Helper()
-	if programs.lacking {
-		t.Skip("real clients or a Redis server are not here; make test brings them")
+	tier.Extended(t)
+	// complete.json is the last file that "make clients" writes.
+	installed, err := os.ReadFile(filepath.Join(provided, "complete.json"))
+	_, noPHP := os.Stat(filepath.Join(provided, "php"))
+	if err != nil || noPHP != nil || string(installed) != read(t, filepath.Join("node", "package-lock.json")) {
+		t.Fatalf("The clients in %s are missing or outdated. Install them with: make clients", provided)
 	}
-	s, err := harness.New("")
+}
+
+// sentineld returns the path of the program.
+func sentineld(t *testing.T) string {
+	t.Helper()
+	path, err := programs.Sentineld()
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			var b strings.Builder
-			_ = s.WriteLogs(&b, 4<<10)
-			t.Log(b.String())
-		}
-		if err := s.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return s
+	return path
+}
+
+// newLab returns an empty lab for a test that needs the real clients.
+func newLab(t *testing.T) *lab.Lab {
+	t.Helper()
+	needClients(t)
+	return lab.ForTest(t)
 }
 
 // newGroup stages a group at rest with what watches it.
-func newGroup(t *testing.T) (*harness.Harness, *lab.Site) {
+func newGroup(t *testing.T) (*lab.Lab, *lab.Site) {
 	t.Helper()
-	s := newStage(t)
+	s := newLab(t)
 	var w lab.Watcher
 	var err error
 	if *theirs {
-		w, err = lab.NewRedisSentinel(s)
+		w, err = s.NewRedisSentinel()
 	} else {
-		w, err = lab.NewSentineld(s, programs.node)
+		w, err = s.NewSentineld(sentineld(t))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -123,17 +79,12 @@ func newGroup(t *testing.T) (*harness.Harness, *lab.Site) {
 }
 
 // watched is a group at rest with a watcher.
-func watched(t *testing.T, s *harness.Harness, w lab.Watcher) *lab.Site {
+func watched(t *testing.T, s *lab.Lab, w lab.Watcher) *lab.Site {
 	t.Helper()
-	l, err := lab.NewSite(t.Context(), s, w)
+	l, err := s.StartSite(t.Context(), w)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if err := l.Close(); err != nil {
-			t.Error(err)
-		}
-	})
 	if err := l.Settle(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -141,9 +92,9 @@ func watched(t *testing.T, s *harness.Harness, w lab.Watcher) *lab.Site {
 }
 
 // start starts one of the programs that are provided.
-func start(t *testing.T, s *harness.Harness, name string, args ...string) *harness.Process {
+func start(t *testing.T, s *lab.Lab, name string, args ...string) *harness.Process {
 	t.Helper()
-	p, err := s.Program(harness.ProgramOptions{Name: name, Path: filepath.Join(programs.provided, name), Args: args})
+	p, err := s.Program(harness.ProgramOptions{Name: name, Path: filepath.Join(provided, name), Args: args})
 	if err == nil {
 		err = p.Launch()
 	}
@@ -151,15 +102,6 @@ func start(t *testing.T, s *harness.Harness, name string, args ...string) *harne
 		t.Fatal(err)
 	}
 	return p
-}
-
-// eventually asks until the answer is no error.
-func eventually(t *testing.T, what string, ask func() error) {
-	t.Helper()
-	err := lab.Until(t.Context(), func(context.Context) error { return ask() })
-	if err != nil {
-		t.Fatalf("%s: %v", what, err)
-	}
 }
 
 // alive reports whether a process that should run has ended.

@@ -18,42 +18,30 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/internal/harness"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // newProxies is a group that three nodes watch, with a proxy at each of them.
-func newProxies(t *testing.T, lines ...string) (*harness.Harness, *lab.Site, []string) {
+func newProxies(t *testing.T, lines ...string) (*lab.Lab, *lab.Site, []string) {
 	t.Helper()
-	s := newStage(t)
-	d, err := lab.NewSentineld(s, programs.node, lines...)
+	s := newLab(t)
+	d, err := s.NewSentineld(sentineld(t), lines...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var at []string
-	for _, n := range d.Cluster.Nodes {
+	for _, n := range d.Nodes {
 		port, err := s.Port()
 		if err != nil {
 			t.Fatal(err)
 		}
-		add(t, n.ConfigPath(), fmt.Sprintf("proxy %s %d\n", lab.MasterName, port))
+		if err := n.AppendConfig(fmt.Sprintf("proxy %s %d", lab.MasterName, port)); err != nil {
+			t.Fatal(err)
+		}
 		at = append(at, fmt.Sprintf("127.0.0.1:%d", port))
 	}
 	return s, watched(t, s, d), at
-}
-
-func add(t *testing.T, path, text string) {
-	t.Helper()
-	f, err := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
-	if err == nil {
-		_, err = f.WriteString(text)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Close(); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // balanced is HAProxy before Redis as charts and guides have it: each server is asked for its role.
@@ -85,7 +73,7 @@ func checked(servers []string) []string {
 	return out
 }
 
-func newBalancer(t *testing.T, s *harness.Harness, name, config string, servers []string) (addr string) {
+func newBalancer(t *testing.T, s *lab.Lab, name, config string, servers []string) (addr string) {
 	t.Helper()
 	port, err := s.Port()
 	if err != nil {
@@ -101,7 +89,7 @@ func newBalancer(t *testing.T, s *harness.Harness, name, config string, servers 
 	}
 	p := start(t, s, name, "-db", "-f", path)
 	// Until its first checks have ended it takes every server for a good one.
-	eventually(t, name+" has found the master", func() error {
+	lab.Poll.For(t, name+" has found the master", func(context.Context) error {
 		if err := alive(p); err != nil {
 			return err
 		}
@@ -115,44 +103,11 @@ func newBalancer(t *testing.T, s *harness.Harness, name, config string, servers 
 	return fmt.Sprintf("127.0.0.1:%d", port)
 }
 
-// loop runs a program again and again, as a script would, and takes its word for how each run ended.
-func loop(t *testing.T, prefix string, run func(ctx context.Context, n int) error) *client {
-	t.Helper()
-	var mu sync.Mutex
-	var line []write
-	ctx, cancel := context.WithCancel(t.Context())
-	var wg sync.WaitGroup
-	t.Cleanup(func() {
-		cancel()
-		wg.Wait()
-	})
-	wg.Go(func() {
-		for n := 1; ctx.Err() == nil; n++ {
-			w := write{n: n}
-			if err := run(ctx, n); err != nil {
-				w.error = err.Error()
-			}
-			w.at = time.Now()
-			mu.Lock()
-			line = append(line, w)
-			mu.Unlock()
-			time.Sleep(writeEvery)
-		}
-	})
-	return &client{prefix: prefix, read: func() ([]write, error) {
-		mu.Lock()
-		defer mu.Unlock()
-		out := line
-		line = nil
-		return out, nil
-	}}
-}
-
 // output is what a program says, as an error unless it is the word that is expected.
 func output(ctx context.Context, want, name string, args ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, outageBound) // redis-benchmark waits for ever for some answers
 	defer cancel()
-	out, err := exec.CommandContext(ctx, filepath.Join(programs.provided, name), args...).CombinedOutput()
+	out, err := exec.CommandContext(ctx, filepath.Join(provided, name), args...).CombinedOutput()
 	text := string(out)
 	if err == nil && strings.Contains(text, want) {
 		return nil
@@ -164,7 +119,7 @@ func output(ctx context.Context, want, name string, args ...string) error {
 }
 
 // oneAddress are programs that know one address. Those that write keys come first.
-func oneAddress(t *testing.T, s *harness.Harness, way, addr string) (writers, others []*client) {
+func oneAddress(t *testing.T, s *lab.Lab, way, addr string) (writers, others []*client) {
 	t.Helper()
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -219,7 +174,7 @@ func feed(t *testing.T, sentinels []string, to []*client) {
 func TestPlainPrograms(t *testing.T) {
 	s, l, at := newProxies(t)
 	writers, others := oneAddress(t, s, "proxy:", at[2])
-	hisWriters, hisOthers := oneAddress(t, s, "haproxy:", newBalancer(t, s, "haproxy", balanced, checked(l.Servers())))
+	hisWriters, hisOthers := oneAddress(t, s, "haproxy:", newBalancer(t, s, "haproxy", balanced, checked(l.Group.Addrs())))
 	feed(t, l.Addrs(), []*client{others[0], others[1], hisOthers[0], hisOthers[1]})
 	ours := slices.Concat(writers, others)
 	all := slices.Concat(ours, hisWriters, hisOthers)
@@ -273,7 +228,7 @@ func TestPlainPrograms(t *testing.T) {
 func goOn(t *testing.T, clients []*client, from time.Time, steps int) {
 	t.Helper()
 	for _, c := range clients {
-		eventually(t, c.prefix+" goes on", func() error {
+		lab.Poll.For(t, c.prefix+" goes on", func(context.Context) error {
 			if err := c.catchUp(); err != nil {
 				return err
 			}
@@ -307,8 +262,9 @@ func documented(t *testing.T, page string, words ...string) string {
 
 // TestOneAddress has the same programs go on while nodes die and are restarted one after the other, by one address over the proxies of all, and without a majority.
 func TestOneAddress(t *testing.T) {
+	t.Parallel()
 	s, l, at := newProxies(t)
-	nodes := l.Watcher.(*lab.Sentineld).Cluster.Nodes
+	nodes := l.Watcher.(*lab.Sentineld).Nodes
 	words := []string{"bind :6400", "bind 127.0.0.1:%d"}
 	for i, n := range nodes {
 		words = append(words, fmt.Sprintf("10.0.0.%d:6400", i+1), at[i]+" port "+portOf(n.HTTPAddr()))
@@ -316,14 +272,14 @@ func TestOneAddress(t *testing.T) {
 	writers, others := oneAddress(t, s, "", newBalancer(t, s, "haproxy", documented(t, "proxy.md", words...), nil))
 	feed(t, l.Addrs(), others[:2])
 	all := slices.Concat(writers, others)
-	for _, round := range []struct {
+	for i, round := range []struct {
 		name string
-		harm func(n *harness.Node) error
+		harm func(n *lab.Node) error
 	}{
-		{"a node is killed", func(n *harness.Node) error { return n.Kill() }},
-		{"a node is upgraded", func(n *harness.Node) error { return n.Stop() }},
+		{"a node is killed", func(n *lab.Node) error { return n.Kill() }},
+		{"a node is upgraded", func(n *lab.Node) error { return n.Stop() }},
 	} {
-		for _, n := range nodes {
+		for _, n := range tier.Pick(nodes[i:i+1], nodes) {
 			goOn(t, all, time.Now(), 5)
 			begun := time.Now()
 			if err := round.harm(n); err != nil {
@@ -350,7 +306,7 @@ func TestOneAddress(t *testing.T) {
 }
 
 // withoutMajority kills all nodes but the last, and has programs go on.
-func withoutMajority(t *testing.T, nodes []*harness.Node, all []*client) {
+func withoutMajority(t *testing.T, nodes []*lab.Node, all []*client) {
 	t.Helper()
 	for _, n := range nodes[:len(nodes)-1] {
 		if err := n.Kill(); err != nil {
@@ -358,7 +314,7 @@ func withoutMajority(t *testing.T, nodes []*harness.Node, all []*client) {
 		}
 	}
 	last := nodes[len(nodes)-1]
-	eventually(t, "the last node hears no leader, and is left to by the balancer", func() error {
+	lab.Poll.For(t, "the last node hears no leader, and is left to by the balancer", func(context.Context) error {
 		r, err := http.Get("http://" + last.HTTPAddr() + "/v1/masters/" + lab.MasterName)
 		if err != nil {
 			return err
@@ -375,17 +331,18 @@ func withoutMajority(t *testing.T, nodes []*harness.Node, all []*client) {
 
 // TestBalancedRedis has HAProxy lead to Redis itself, as the nodes say who the master is, through a crash, and without a majority.
 func TestBalancedRedis(t *testing.T) {
+	t.Parallel()
 	s, l, _ := newProxies(t)
-	third := redis.NewClient(lab.Plain(l.Servers()[2])) // HAProxy has two
-	if err := errors.Join(third.ConfigSet(t.Context(), "replica-priority", "0").Err(), third.Close()); err != nil {
+	third := l.Group.Servers[2].Client // HAProxy has two
+	if err := third.ConfigSet(t.Context(), "replica-priority", "0").Err(); err != nil {
 		t.Fatal(err)
 	}
-	nodes, checks, reads := l.Watcher.(*lab.Sentineld).Cluster.Nodes, freePort(t, s), freePort(t, s)
+	nodes, checks, reads := l.Watcher.(*lab.Sentineld).Nodes, freePort(t, s), freePort(t, s)
 	words := []string{"bind :6379", "bind 127.0.0.1:%d", "bind :6380", "bind 127.0.0.1:" + reads, "26670", checks, "%[", "%%["}
 	for i, n := range nodes {
 		words = append(words, fmt.Sprintf("10.0.0.%d:26679", i+1), n.HTTPAddr())
 	}
-	for i, addr := range l.Servers()[:2] {
+	for i, addr := range l.Group.Addrs()[:2] {
 		words = append(words, fmt.Sprintf("10.0.0.%d:6379", i+11), addr)
 	}
 	at := newBalancer(t, s, "haproxy", documented(t, "http.md", words...), nil)

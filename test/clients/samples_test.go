@@ -69,7 +69,8 @@ var samples = map[string][]caller{
 
 // TestSamples starts a node with each file, and has go-redis and redis-cli look the master up.
 func TestSamples(t *testing.T) {
-	s := newStage(t)
+	t.Parallel()
+	s := newLab(t)
 	files, err := filepath.Glob(filepath.Join("testdata", "samples", "*.conf"))
 	if err != nil || len(files) != len(samples) {
 		t.Fatalf("%d files, want %d, %v", len(files), len(samples), err)
@@ -128,9 +129,9 @@ func TestSamples(t *testing.T) {
 }
 
 // sample starts a node, or a redis-sentinel, with a file. What the file does not say, and what would reach out of the test, is given by flags.
-func sample(t *testing.T, s *harness.Harness, name, conf string) *harness.Process {
+func sample(t *testing.T, s *lab.Lab, name, conf string) *harness.Process {
 	t.Helper()
-	path, args := programs.node, []string{conf, "--grpc-port", freePort(t, s), "--raft-port", freePort(t, s), "--http-port", "0"}
+	path, args := sentineld(t), []string{conf, "--grpc-port", freePort(t, s), "--raft-port", freePort(t, s), "--http-port", "0"}
 	if *theirs {
 		redisServer, err := harness.FindRedis(t.TempDir())
 		if err != nil {
@@ -150,7 +151,7 @@ func sample(t *testing.T, s *harness.Harness, name, conf string) *harness.Proces
 	return p
 }
 
-func freePort(t *testing.T, s *harness.Harness) string {
+func freePort(t *testing.T, s *lab.Lab) string {
 	t.Helper()
 	p, err := s.Port()
 	if err != nil {
@@ -224,7 +225,7 @@ func (p pki) config(t *testing.T, how wire) *tls.Config {
 // server is a Redis at two ports.
 type server struct{ plain, tls string }
 
-func (p pki) redis(t *testing.T, s *harness.Harness, config ...string) server {
+func (p pki) redis(t *testing.T, s *lab.Lab, config ...string) server {
 	t.Helper()
 	port := freePort(t, s)
 	r, err := s.Redis(harness.RedisOptions{Config: append(config, "tls-port "+port, "tls-cert-file "+p.file("node.crt"),
@@ -249,7 +250,7 @@ func (p pki) looksUp(t *testing.T, node *harness.Process, at string, c caller, p
 		return client.GetMasterAddrByName(ctx, lab.MasterName).Result()
 	}
 	want := []string{"127.0.0.1", port}
-	eventually(t, fmt.Sprintf("%+v looks the master up", c), func() error {
+	lab.Poll.For(t, fmt.Sprintf("%+v looks the master up", c), func(context.Context) error {
 		if err := alive(node); err != nil {
 			t.Fatal(err)
 		}

@@ -19,26 +19,21 @@ import (
 // TestAnswersAsSentinel has the same conversation with a real Redis Sentinel and with sentineld, in both versions of the
 // protocol, and compares what they answer. differences says what is meant to differ, and why.
 func TestAnswersAsSentinel(t *testing.T) {
-	s := newEmptyLab(t).stage.Harness
-	ours, err := lab.NewSentineld(s, paths.node)
+	s := newEmptyLab(t).stage
+	ours, err := s.NewSentineld(paths.node)
 	if err != nil {
 		t.Fatal(err)
 	}
-	theirs, err := lab.NewRedisSentinel(s)
+	theirs, err := s.NewRedisSentinel()
 	if err != nil {
 		t.Fatal(err)
 	}
 	var addrs, masters [2]string
 	for i, w := range []lab.Watcher{theirs, ours} {
-		group, err := lab.NewSite(t.Context(), s, w)
+		group, err := s.StartSite(t.Context(), w)
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() {
-			if err := group.Close(); err != nil {
-				t.Error(err)
-			}
-		})
 		if err := group.Settle(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -74,7 +69,7 @@ func TestAnswersAsSentinel(t *testing.T) {
 		const command = "SENTINEL FAILOVER mymaster"
 		want, got := newTalk(t, addrs[0]).ask(command).String(), ""
 		// The switchover that is among the differences must be over.
-		err := lab.Until(t.Context(), func(context.Context) error {
+		err := lab.Poll.Until(t.Context(), func(context.Context) error {
 			if got = newTalk(t, addrs[1]).ask(command).String(); strings.HasPrefix(got, "-INPROG ") {
 				return errors.New(got)
 			}

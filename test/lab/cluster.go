@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
@@ -142,17 +141,10 @@ func (c *Cluster) Settled(ctx context.Context, g *Group, master *Server) error {
 // Settled is the part of [Cluster.Settled] that concerns one node.
 func (n *Node) Settled(ctx context.Context, g *Group, master *Server) error {
 	m, err := n.Master(ctx, g.Name)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case client.HostPort(m.GetAddress()) != master.At:
-		return fmt.Errorf("%s reports %s as the master", n.Name(), client.HostPort(m.GetAddress()))
-	case m.GetFailover() != nil:
-		return fmt.Errorf("%s: failover %d is open: %v", n.Name(), m.GetFailover().GetEpoch(), m.GetFailover().GetSteps())
-	case m.GetHold() != nil || m.GetPause() != nil:
-		return fmt.Errorf("%s: held %v, paused %v", n.Name(), m.GetHold(), m.GetPause())
 	}
-	if err := g.InSync(m, master); err != nil {
+	if err := g.Stable(m, master); err != nil {
 		return fmt.Errorf("%s: %w", n.Name(), err)
 	}
 	return nil

@@ -125,6 +125,15 @@ func (g *Group) Running() []*Server {
 	return slices.DeleteFunc(slices.Clone(g.Servers), func(s *Server) bool { return !s.Running() })
 }
 
+// Addrs returns the address that the cluster knows each server by.
+func (g *Group) Addrs() []string {
+	var addrs []string
+	for _, s := range g.Servers {
+		addrs = append(addrs, s.At)
+	}
+	return addrs
+}
+
 // Server returns the server that the cluster knows by an address, or nil.
 func (g *Group) Server(at string) *Server {
 	for _, s := range g.Servers {
@@ -162,6 +171,44 @@ func (g *Group) Replicating(ctx context.Context, master *Server) error {
 		if role != want {
 			return fmt.Errorf("%s reports %q, want %q", s.Name(), role, want)
 		}
+	}
+	return nil
+}
+
+// Intact checks that all servers run and that they are one master with its connected replicas. It returns the master.
+func (g *Group) Intact(ctx context.Context) (*Server, error) {
+	master, err := g.Promoted(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	if err := g.Replicating(ctx, master); err != nil {
+		return nil, err
+	}
+	for _, s := range g.Servers {
+		if !s.Running() {
+			return nil, fmt.Errorf("%s does not run", s.Name())
+		}
+	}
+	return master, nil
+}
+
+// Stable checks a node's record of the group: it has the given master, no open failover, hold or pause, and is [Group.InSync].
+func (g *Group) Stable(m *sentinelv1.Master, master *Server) error {
+	switch {
+	case client.HostPort(m.GetAddress()) != master.At:
+		return fmt.Errorf("the master is %s, want %s", client.HostPort(m.GetAddress()), master.At)
+	case m.GetFailover() != nil:
+		return fmt.Errorf("failover %d is open: %v", m.GetFailover().GetEpoch(), m.GetFailover().GetSteps())
+	case m.GetHold() != nil || m.GetPause() != nil:
+		return fmt.Errorf("held %v, paused %v", m.GetHold(), m.GetPause())
+	}
+	return g.InSync(m, master)
+}
+
+// Complete checks that a node's record of the group has as many instances as the group has servers.
+func (g *Group) Complete(m *sentinelv1.Master) error {
+	if got := len(m.GetInstances()); got != len(g.Servers) {
+		return fmt.Errorf("%d instances are known, want %d", got, len(g.Servers))
 	}
 	return nil
 }

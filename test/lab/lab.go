@@ -52,7 +52,7 @@ func ForTest(t testing.TB) *Lab {
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			l.keepLogs(t)
+			l.KeepLogs(t)
 		}
 		if err := l.Close(); err != nil {
 			t.Error(err)
@@ -61,8 +61,8 @@ func ForTest(t testing.TB) *Lab {
 	return l
 }
 
-// keepLogs copies every file named *.log or log into a new directory under $TEST_LOGS, which the test runner sets.
-func (l *Lab) keepLogs(t testing.TB) {
+// KeepLogs copies every file named *.log or log into a new directory under $TEST_LOGS, which the test runner sets.
+func (l *Lab) KeepLogs(t testing.TB) {
 	t.Helper()
 	dir, err := os.MkdirTemp(cmp.Or(os.Getenv("TEST_LOGS"), os.TempDir()), strings.ReplaceAll(t.Name(), "/", "-")+"-")
 	if err != nil {

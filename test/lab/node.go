@@ -38,7 +38,12 @@ type API struct {
 
 // Dial returns a connection to a node, which need not run yet. The caller closes it.
 func Dial(n *harness.Node, more ...grpc.DialOption) (API, error) {
-	conn, err := grpc.NewClient("passthrough:///"+n.GRPCAddr(), append([]grpc.DialOption{
+	return DialAddr(n.GRPCAddr(), more...)
+}
+
+// DialAddr is [Dial] for a node that the lab has not started.
+func DialAddr(addr string, more ...grpc.DialOption) (API, error) {
+	conn, err := grpc.NewClient("passthrough:///"+addr, append([]grpc.DialOption{
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.5, MaxDelay: 200 * time.Millisecond},

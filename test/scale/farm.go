@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
 // groupsPerFarm keeps a farm below 15,000 descriptors: two servers a group, each with a listener and, of redis-sentinel, two
@@ -31,7 +32,7 @@ type farm struct {
 func hostOf(port, k int) string { return fmt.Sprintf("127.%d.%d.1", port/100%250, k) }
 
 // newFarm starts the k-th farm.
-func newFarm(ctx context.Context, s *harness.Harness, program string, k, groups int) (*farm, error) {
+func newFarm(ctx context.Context, s *lab.Lab, program string, k, groups int) (*farm, error) {
 	port, err := s.Port()
 	if err != nil {
 		return nil, err
@@ -57,13 +58,14 @@ func newFarm(ctx context.Context, s *harness.Harness, program string, k, groups 
 		case <-alive.Done():
 		}
 	}()
-	err = until(alive, func(ctx context.Context) error {
+	err = poll.Until(alive, func(ctx context.Context) error {
 		f.conn, err = new(net.Dialer).DialContext(ctx, "tcp", control)
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w\n%s", f.Name(), err, f.Log(1000))
 	}
+	s.Own(f.conn)
 	f.in = bufio.NewReader(f.conn)
 	_, err = f.ask("PING")
 	return f, err

@@ -135,7 +135,7 @@ func (w *setup) importAll(ctx context.Context, groups []*group, options ...strin
 			fmt.Fprintf(&b, "sentinel %s %s %s\n", name, s.name, value)
 		}
 	}
-	file := filepath.Join(w.harness.Dir(), "sets.conf")
+	file := filepath.Join(w.lab.Dir(), "sets.conf")
 	if err := os.WriteFile(file, []byte(b.String()), 0o600); err != nil {
 		return 0, err
 	}

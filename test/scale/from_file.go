@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"strings"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/internal/harness"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
@@ -20,54 +20,43 @@ func fromFile(ctx context.Context, o Options, _ bool) (out sample, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
-	if err := w.watcher.Close(); err != nil {
-		return nil, err
-	}
-	one, err := lab.NewNodes(w.harness, 1, o.Node, "raft-timing wan")
+	one, err := w.lab.NewCluster(1, harness.ClusterOptions{Binary: o.Node, Config: []string{"raft-timing wan"}})
 	if err != nil {
 		return nil, err
 	}
-	w.watcher = one
-	if err := w.write(one.Cluster.Nodes[0].ConfigPath()); err != nil {
+	w.Watcher = &lab.Sentineld{Cluster: one}
+	if err := w.write(one.Nodes[0]); err != nil {
 		return nil, err
 	}
 	start := time.Now()
 	if err := w.begin(ctx); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 10*limit)
-	defer cancel()
-	for {
-		known, err := w.known(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if known == len(w.groups) {
-			return sample{"file": time.Since(start).Seconds()}, nil
-		}
-		o.say("%d masters are watched", known)
-		if err := sleep(ctx, time.Second); err != nil {
-			return nil, err
-		}
+	if _, _, err := w.leaderAndFollower(ctx); err != nil {
+		return nil, err
 	}
+	err = slowPoll.Until(ctx, func(ctx context.Context) error {
+		known, err := w.known(ctx)
+		if err == nil && known != len(w.groups) {
+			err = fmt.Errorf("%d masters are monitored", known)
+			o.say("%v", err)
+		}
+		return err
+	})
+	return sample{"file": time.Since(start).Seconds()}, err
 }
 
-// write adds all masters to a configuration file.
-func (w *setup) write(path string) error {
-	var lines strings.Builder
+// write adds all masters to the configuration file of a node.
+func (w *setup) write(n *lab.Node) error {
+	var lines []string
 	for _, s := range w.groups {
 		host, port, err := net.SplitHostPort(s.master)
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(&lines, "sentinel monitor %s %s %s 1\n", s.name, host, port)
+		lines = append(lines, fmt.Sprintf("sentinel monitor %s %s %s 1", s.name, host, port))
 	}
-	f, err := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(lines.String())
-	return errors.Join(err, f.Close())
+	return n.AppendConfig(lines...)
 }
 
 // known is how many masters the first node knows.

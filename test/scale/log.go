@@ -15,7 +15,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/raftsentinel/raftsentinel/internal/harness"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
@@ -60,14 +59,14 @@ func longLog(ctx context.Context, o Options, _ bool) (out sample, err error) {
 		o.say("round %d: the last of %d switches took %.0f ms, the round %v; %.1f MiB on disk",
 			round+1, len(took), most, time.Since(begun).Round(time.Second), used)
 	}
-	nodes := w.watcher.(*lab.Sentineld).Cluster.Nodes
+	nodes := w.Watcher.(*lab.Sentineld).Nodes
 	out["log-restart"], err = w.restart(ctx, nodes[len(nodes)-1])
 	return out, err
 }
 
 // disk is how much the largest node's data directory takes on disk, in MiB.
 func (w *setup) disk() (most float64, err error) {
-	for _, n := range w.watcher.(*lab.Sentineld).Cluster.Nodes {
+	for _, n := range w.Watcher.(*lab.Sentineld).Nodes {
 		used, err := diskOf(filepath.Join(n.Dir(), "data"))
 		if err != nil {
 			return 0, err
@@ -89,7 +88,7 @@ func (w *setup) comeBack(ctx context.Context) error {
 	}
 	for _, n := range w.nodes {
 		for _, s := range w.groups {
-			if err := until(ctx, func(ctx context.Context) error { return follows(ctx, n, s) }); err != nil {
+			if err := poll.Until(ctx, func(ctx context.Context) error { return follows(ctx, n, s) }); err != nil {
 				return err
 			}
 		}
@@ -132,17 +131,16 @@ func diskOf(dir string) (bytes float64, err error) {
 
 // restart kills a node and starts it again, and reports for how long it was not ready: it answers on the Sentinel port, knows a
 // master, and says of itself that it is behind with nothing.
-func (w *setup) restart(ctx context.Context, node *harness.Node) (float64, error) {
+func (w *setup) restart(ctx context.Context, node *lab.Node) (float64, error) {
 	if err := node.Kill(); err != nil {
 		return 0, err
 	}
-	client := redis.NewClient(lab.Plain(node.Addr()))
-	defer func() { _ = client.Close() }()
+	client := w.lab.Login(node.Addr(), "", "")
 	begun := time.Now()
 	if err := node.Launch(); err != nil {
 		return 0, err
 	}
-	err := until(ctx, func(ctx context.Context) error {
+	err := poll.Until(ctx, func(ctx context.Context) error {
 		if err := client.Ping(ctx).Err(); err != nil {
 			return err
 		}

@@ -18,8 +18,8 @@ import (
 
 // profiled has every node serve its profiles, where they are wanted.
 func (w *setup) profiled() {
-	if d, ours := w.watcher.(*lab.Sentineld); ours && w.o.Profiles != "" {
-		for _, n := range d.Cluster.Nodes {
+	if d, ours := w.Watcher.(*lab.Sentineld); ours && w.o.Profiles != "" {
+		for _, n := range d.Nodes {
 			n.SetEnv("SENTINELD_PPROF=" + filepath.Join(n.Dir(), "pprof"))
 		}
 	}
@@ -28,13 +28,13 @@ func (w *setup) profiled() {
 // profile writes what every node does from now on for a while into Options.Profiles, and what its heap holds at the end.
 // wait returns when that is done. Where no profiles are wanted it does nothing.
 func (w *setup) profile(ctx context.Context, name string, d time.Duration) (wait func() error) {
-	ours, is := w.watcher.(*lab.Sentineld)
+	ours, is := w.Watcher.(*lab.Sentineld)
 	if !is || w.o.Profiles == "" {
 		return func() error { return nil }
 	}
 	var wg sync.WaitGroup
-	errs := make([]error, len(ours.Cluster.Nodes))
-	for i, n := range ours.Cluster.Nodes {
+	errs := make([]error, len(ours.Nodes))
+	for i, n := range ours.Nodes {
 		client := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(n.Dir(), "pprof"))
 		}}}

@@ -82,7 +82,7 @@ func (w *setup) readFrom(ctx context.Context, node int, c sentinelv1.Consistency
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	req := &sentinelv1.GetMasterRequest{Name: w.groups[0].name, Consistency: c}
-	addr := w.watcher.(*lab.Sentineld).Cluster.Nodes[node].GRPCAddr()
+	addr := w.Watcher.(*lab.Sentineld).Nodes[node].GRPCAddr()
 	var (
 		wg   sync.WaitGroup
 		errs [readerConns]error

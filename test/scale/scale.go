@@ -6,6 +6,8 @@ import (
 	"io"
 	"strings"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // Options say what is measured.
@@ -73,28 +75,16 @@ func (o Options) say(format string, args ...any) {
 	_, _ = fmt.Fprintf(o.Progress, "%s "+format+"\n", append([]any{time.Now().Format(time.TimeOnly)}, args...)...)
 }
 
-// until asks until the answer is no error, at most for limit.
-func until(ctx context.Context, ask func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	for {
-		err := ask(ctx)
-		if err == nil {
-			return nil
-		}
-		if sleep(ctx, time.Millisecond) != nil {
-			return fmt.Errorf("not within %v: %w", limit, err)
-		}
-	}
-}
+// poll checks every millisecond, because some waits are measured.
+var poll = wait.Poller{Limit: limit, Interval: time.Millisecond}
 
+// slowPoll waits for thousands of masters, for which a single check is expensive.
+var slowPoll = wait.Poller{Limit: 10 * limit, Interval: time.Second}
+
+// sleep pauses for d, and returns an error if ctx is cancelled.
 func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
-	}
+	wait.Sleep(ctx, d)
+	return context.Cause(ctx)
 }
 
 // millis is a time in milliseconds.

@@ -17,20 +17,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
 
-// watcher is three nodes of one kind.
-type watcher interface {
-	Start(ctx context.Context) error
-	Name() string
-	Procs() []*harness.Process
-	Addrs() []string
-	Close() error
-}
-
 // setup is one cluster of watchers and what they watch.
 type setup struct {
-	o       Options
-	harness *harness.Harness
-	watcher
+	o   Options
+	lab *lab.Lab
+	lab.Watcher
 	// each is whether a change must be made on every node.
 	each   bool
 	nodes  []*redis.Client
@@ -54,7 +45,11 @@ func newSetup(ctx context.Context, o Options, theirs bool, groups, genuine int, 
 	if err != nil {
 		return nil, err
 	}
-	if err := w.begin(ctx); err != nil {
+	err = w.begin(ctx)
+	if err == nil && !theirs {
+		err = poll.Until(ctx, w.Watcher.(*lab.Sentineld).Formed)
+	}
+	if err != nil {
 		return nil, errors.Join(err, w.Close())
 	}
 	return w, nil
@@ -62,20 +57,20 @@ func newSetup(ctx context.Context, o Options, theirs bool, groups, genuine int, 
 
 // prepare starts the servers alone.
 func prepare(ctx context.Context, o Options, theirs bool, groups, genuine int, config ...string) (_ *setup, err error) {
-	s, err := harness.New("")
+	s, err := lab.New("")
 	if err != nil {
 		return nil, err
 	}
-	w := &setup{o: o, harness: s, each: theirs}
+	w := &setup{o: o, lab: s, each: theirs}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, w.Close())
 		}
 	}()
 	if theirs {
-		w.watcher, err = lab.NewRedisSentinel(s)
+		w.Watcher, err = s.NewRedisSentinel()
 	} else {
-		w.watcher, err = lab.NewSentineld(s, o.Node, config...)
+		w.Watcher, err = s.NewSentineld(o.Node, config...)
 	}
 	if err != nil {
 		return nil, err
@@ -92,7 +87,7 @@ func prepare(ctx context.Context, o Options, theirs bool, groups, genuine int, c
 	return w, nil
 }
 
-// begin starts the nodes, and waits until a leader is known everywhere.
+// begin starts the nodes and connects to them.
 func (w *setup) begin(ctx context.Context) error {
 	if err := w.Start(ctx); err != nil {
 		return err
@@ -100,32 +95,15 @@ func (w *setup) begin(ctx context.Context) error {
 	for _, a := range w.Addrs() {
 		options := lab.Plain(a)
 		options.ReadTimeout = limit
-		w.nodes = append(w.nodes, redis.NewClient(options))
-	}
-	return until(ctx, w.leads)
-}
-
-// leads says why changes cannot be made yet.
-func (w *setup) leads(ctx context.Context) error {
-	if w.each {
-		return nil
-	}
-	for i, n := range w.nodes {
-		text, err := n.Info(ctx, "raft").Result()
-		if err != nil {
-			return err
-		}
-		if strings.Contains(text, "raft_leader:\r\n") || !strings.Contains(text, "raft_leader:") {
-			return fmt.Errorf("node %d hears no leader", i+1)
-		}
+		w.nodes = append(w.nodes, w.lab.Connect(options))
 	}
 	return nil
 }
 
 // leaderAndFollower are the places of the leader and of another node.
 func (w *setup) leaderAndFollower(ctx context.Context) (leader, follower int, err error) {
-	err = until(ctx, func(ctx context.Context) error {
-		leader, err = w.watcher.(*lab.Sentineld).Leader(ctx)
+	err = poll.Until(ctx, func(ctx context.Context) error {
+		leader, err = w.LeaderIndex(ctx)
 		return err
 	})
 	if err != nil {
@@ -136,45 +114,32 @@ func (w *setup) leaderAndFollower(ctx context.Context) (leader, follower int, er
 
 // grpc is HOST:PORT of every node's API.
 func (w *setup) grpc() string {
-	return strings.Join(w.watcher.(*lab.Sentineld).Cluster.GRPCAddrs(), ",")
+	return strings.Join(w.Watcher.(*lab.Sentineld).GRPCAddrs(), ",")
 }
 
-// Close ends everything that runs.
-func (w *setup) Close() error {
-	var errs []error
-	for _, n := range w.nodes {
-		errs = append(errs, n.Close())
-	}
-	for _, f := range w.farms {
-		if f.conn != nil {
-			errs = append(errs, f.conn.Close())
-		}
-	}
-	if w.watcher != nil {
-		errs = append(errs, w.watcher.Close())
-	}
-	return errors.Join(append(errs, w.harness.Close())...)
-}
+// Close stops all processes.
+func (w *setup) Close() error { return w.lab.Close() }
 
 // genuine starts real servers.
 func (w *setup) genuine(ctx context.Context, n int) error {
-	var servers []*harness.Redis
-	port, err := w.harness.Port()
+	var servers []*lab.Server
+	port, err := w.lab.Port()
 	if err != nil {
 		return err
 	}
 	host := hostOf(port, 200)
 	for i := range n {
-		m, err := w.harness.Redis(harness.RedisOptions{Name: fmt.Sprintf("m%d", i), Host: host, Port: firstPort + 2*i})
+		g := w.lab.NewGroup(fmt.Sprintf("set-%05d", len(w.groups)))
+		m, err := g.Add(harness.RedisOptions{Name: fmt.Sprintf("m%d", i), Host: host, Port: firstPort + 2*i})
 		if err != nil {
 			return err
 		}
-		r, err := w.harness.Redis(harness.RedisOptions{Name: fmt.Sprintf("r%d", i), Host: host, Port: firstPort + 2*i + 1, ReplicaOf: m.Addr()})
+		r, err := g.Add(harness.RedisOptions{Name: fmt.Sprintf("r%d", i), Host: host, Port: firstPort + 2*i + 1, ReplicaOf: m.Addr()})
 		if err != nil {
 			return err
 		}
 		servers = append(servers, m, r)
-		w.groups = append(w.groups, &group{name: fmt.Sprintf("set-%05d", len(w.groups)), master: m.Addr(), replica: r.Addr(), process: m.Process})
+		w.groups = append(w.groups, &group{name: g.Name, master: m.Addr(), replica: r.Addr(), process: m.Process})
 	}
 	for _, s := range servers {
 		if err := s.Launch(); err != nil {
@@ -191,7 +156,7 @@ func (w *setup) genuine(ctx context.Context, n int) error {
 
 // plant starts a farm.
 func (w *setup) plant(ctx context.Context, k, groups int) error {
-	f, err := newFarm(ctx, w.harness, w.o.Farm, k, groups)
+	f, err := newFarm(ctx, w.lab, w.o.Farm, k, groups)
 	if err != nil {
 		return err
 	}
@@ -234,7 +199,7 @@ func (w *setup) changeEach(ctx context.Context, groups []*group, change func(con
 
 // everywhere waits until every node knows the last and the first of the groups.
 func (w *setup) everywhere(ctx context.Context, groups []*group) error {
-	return until(ctx, func(ctx context.Context) error {
+	return poll.Until(ctx, func(ctx context.Context) error {
 		for i, n := range w.nodes {
 			for _, s := range []*group{groups[len(groups)-1], groups[0]} {
 				if a, err := w.ask(ctx, n, s.name); err != nil || a == "" {
@@ -248,30 +213,20 @@ func (w *setup) everywhere(ctx context.Context, groups []*group) error {
 
 // ask is the master's address by one node.
 func (w *setup) ask(ctx context.Context, n *redis.Client, name string) (string, error) {
-	v, err := n.Do(ctx, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", name).StringSlice()
-	if errors.Is(err, redis.Nil) {
-		return "", nil
+	addr, err := lab.LookUp(ctx, n, name)
+	if err != nil && !errors.Is(err, redis.Nil) {
+		return "", fmt.Errorf("address of %s: %w", name, err)
 	}
-	if err != nil || len(v) != 2 {
-		return "", fmt.Errorf("address of %s: %v: %w", name, v, err)
-	}
-	return net.JoinHostPort(v[0], v[1]), nil
+	return addr, nil
 }
 
 // settle waits until every node sees every master with its replica and nothing down, and then until every instance has
 // been asked for INFO once more.
 func (w *setup) settle(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 10*limit)
-	defer cancel()
-	for {
-		err := w.settled(ctx)
-		if err == nil {
-			return sleep(ctx, 12*time.Second)
-		}
-		if sleep(ctx, time.Second) != nil {
-			return fmt.Errorf("not at rest: %w", err)
-		}
+	if err := slowPoll.Until(ctx, w.settled); err != nil {
+		return fmt.Errorf("the masters have not settled: %w", err)
 	}
+	return sleep(ctx, 12*time.Second)
 }
 
 func (w *setup) settled(ctx context.Context) error {

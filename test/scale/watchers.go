@@ -79,7 +79,7 @@ func (o Options) watched(ctx context.Context, out sample, name string, conns int
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	begun := time.Now()
-	if err := a.gather(ctx, w.watcher.(*lab.Sentineld).Cluster.Nodes[at].GRPCAddr(), conns); err != nil {
+	if err := a.gather(ctx, w.Watcher.(*lab.Sentineld).Nodes[at].GRPCAddr(), conns); err != nil {
 		return err
 	}
 	o.say("%s: %d watches over %d connections in %.0f ms", name, watches, conns, millisSince(begun))

@@ -81,7 +81,7 @@ func watchMasters(ctx context.Context, n *node) error {
 
 // watch begins a watch over a connection of its own, and closes the connection.
 func watch(n *node, begin func(lab.API) error) error {
-	api, err := lab.Dial(n.Node)
+	api, err := lab.DialAddr(n.GRPCAddr())
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
@@ -42,23 +43,23 @@ func (l *life) check(t *testing.T, when string) {
 
 // mends breaks all connections to the master, which is well and stays the master.
 func (l *life) mends(ctx context.Context) error {
-	if err := l.Client(l.Master).Do(ctx, "CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes").Err(); err != nil {
+	if err := l.Master.Client.Do(ctx, "CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes").Err(); err != nil {
 		return err
 	}
 	broken := time.Now()
-	return lab.Until(ctx, func(ctx context.Context) error {
+	return lab.Poll.Until(ctx, func(ctx context.Context) error {
 		for _, n := range l.nodes {
-			r, err := n.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: lab.MasterName, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+			m, err := n.Master(ctx, lab.MasterName)
 			if err != nil {
 				return err
 			}
-			for _, in := range r.GetMaster().GetInstances() {
+			for _, in := range m.GetInstances() {
 				o := in.GetObservation()
-				if at(in.GetAddress()) == l.Master.Addr() && (!o.GetConnected() || o.GetLastReplyAgeMs() >= time.Since(broken).Milliseconds()) {
+				if client.HostPort(in.GetAddress()) == l.Master.Addr() && (!o.GetConnected() || o.GetLastReplyAgeMs() >= time.Since(broken).Milliseconds()) {
 					return fmt.Errorf("%s is not connected to %s", n.Name(), l.Master.Addr())
 				}
 			}
-			if now := at(r.GetMaster().GetAddress()); now != l.Master.Addr() {
+			if now := client.HostPort(m.GetAddress()); now != l.Master.Addr() {
 				return fmt.Errorf("%s was well, and %s has taken its place", l.Master.Addr(), now)
 			}
 		}
@@ -66,19 +67,17 @@ func (l *life) mends(ctx context.Context) error {
 	})
 }
 
-func at(a *sentinelv1.Address) string { return fmt.Sprintf("%s:%d", a.GetHost(), a.GetPort()) }
-
 // commits changes an option by one node, and sees it on all.
 func (l *life) commits(ctx context.Context) error {
 	timeout := int64(200000 + l.next())
 	if err := l.set(ctx, lab.MasterName, &sentinelv1.MasterOptions{FailoverTimeoutMs: &timeout}); err != nil {
 		return err
 	}
-	return lab.Until(ctx, func(ctx context.Context) error {
+	return lab.Poll.Until(ctx, func(ctx context.Context) error {
 		for _, n := range l.nodes {
-			r, err := n.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: lab.MasterName, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
-			if err != nil || r.GetMaster().GetOptions().GetFailoverTimeoutMs() != timeout {
-				return fmt.Errorf("%s has %d, want %d, %w", n.Name(), r.GetMaster().GetOptions().GetFailoverTimeoutMs(), timeout, err)
+			m, err := n.Master(ctx, lab.MasterName)
+			if err != nil || m.GetOptions().GetFailoverTimeoutMs() != timeout {
+				return fmt.Errorf("%s has %d, want %d, %w", n.Name(), m.GetOptions().GetFailoverTimeoutMs(), timeout, err)
 			}
 		}
 		return nil

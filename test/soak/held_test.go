@@ -17,36 +17,36 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // figures are what a node holds, and how much more of it there may be at rest than before.
 var figures = []struct {
 	name  string
 	slack int
-	read  func(ctx context.Context, n *harness.Node) (int, error)
+	read  func(ctx context.Context, n *node) (int, error)
 }{
 	// Probes and connections between nodes come and go at rest, too.
-	{"goroutines", 5, func(ctx context.Context, n *harness.Node) (int, error) {
+	{"goroutines", 5, func(ctx context.Context, n *node) (int, error) {
 		return profiled(ctx, n, "goroutine?debug=1", `^goroutine profile: total (\d+)`)
 	}},
-	{"descriptors", 5, func(_ context.Context, n *harness.Node) (int, error) {
+	{"descriptors", 5, func(_ context.Context, n *node) (int, error) {
 		open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.PID()))
 		return len(open), err
 	}},
 	// The events that are kept differ in length, and a first snapshot makes tables that stay.
-	{"KiB of heap", 1024, func(ctx context.Context, n *harness.Node) (int, error) {
+	{"KiB of heap", 1024, func(ctx context.Context, n *node) (int, error) {
 		size, err := profiled(ctx, n, "heap?gc=1&debug=1", `(?m)^# HeapAlloc = (\d+)`)
 		return size >> 10, err
 	}},
 	// A first snapshot is a few.
-	{"files", 6, func(_ context.Context, n *harness.Node) (int, error) {
+	{"files", 6, func(_ context.Context, n *node) (int, error) {
 		files, _, err := disk(n)
 		return files, err
 	}},
 	// The log's file has room for what was ever written between two snapshots.
-	{"KiB of disk", 8192, func(_ context.Context, n *harness.Node) (int, error) {
+	{"KiB of disk", 8192, func(_ context.Context, n *node) (int, error) {
 		_, size, err := disk(n)
 		return size >> 10, err
 	}},
@@ -60,10 +60,10 @@ type holding struct {
 }
 
 // profiles is the socket where a node serves them.
-func profiles(n *harness.Node) string { return filepath.Join(n.Dir(), "pprof") }
+func profiles(n *node) string { return filepath.Join(n.Dir(), "pprof") }
 
 // profiled reads a number from a profile.
-func profiled(ctx context.Context, n *harness.Node, profile, number string) (int, error) {
+func profiled(ctx context.Context, n *node, profile, number string) (int, error) {
 	text, err := getProfile(ctx, n, profile)
 	if err != nil {
 		return 0, err
@@ -75,7 +75,7 @@ func profiled(ctx context.Context, n *harness.Node, profile, number string) (int
 	return strconv.Atoi(string(m[1]))
 }
 
-func getProfile(ctx context.Context, n *harness.Node, profile string) ([]byte, error) {
+func getProfile(ctx context.Context, n *node, profile string) ([]byte, error) {
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", profiles(n))
 	}}}
@@ -92,7 +92,7 @@ func getProfile(ctx context.Context, n *harness.Node, profile string) ([]byte, e
 }
 
 // disk is what lies in a node's directory, its log aside.
-func disk(n *harness.Node) (files, size int, err error) {
+func disk(n *node) (files, size int, err error) {
 	err = filepath.WalkDir(n.Dir(), func(path string, d fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) || path == n.LogPath() {
 			return nil // a snapshot that was replaced meanwhile
@@ -109,36 +109,34 @@ func disk(n *harness.Node) (files, size int, err error) {
 	return files, size, err
 }
 
-// hold waits until every node holds no more than before, at most for patience, and keeps what it holds then.
+// hold waits until every node holds no more than before, for up to 30 s, and keeps what it holds then.
 func (l *life) hold(t *testing.T, when string) {
 	t.Helper()
-	const patience = 30 * time.Second
-	before, since := l.held, time.Now()
-	for {
+	before, node := l.held, 0
+	err := wait.Poller{Limit: 30 * time.Second, Interval: 200 * time.Millisecond}.Until(t.Context(), func(context.Context) error {
 		for _, n := range l.nodes { // so that connections between nodes, which end after a while, are there each time
 			_, err := n.Cluster.ListNodes(t.Context(), &sentinelv1.ListNodesRequest{})
 			must(t, err)
 		}
 		l.held = nil
 		for _, n := range l.nodes {
-			h, err := holds(t.Context(), n.Node)
+			h, err := holds(t.Context(), n)
 			must(t, err)
 			l.held = append(l.held, h)
 		}
-		more, node := l.more(before)
-		if len(more) == 0 {
-			return
+		var more []string
+		if more, node = l.more(before); len(more) > 0 {
+			return errors.New(strings.Join(more, "; "))
 		}
-		if time.Since(since) > patience {
-			t.Errorf("%s: %s", when, strings.Join(more, "; "))
-			compare(t, before[node], l.held[node])
-			return
-		}
-		time.Sleep(200 * time.Millisecond)
+		return nil
+	})
+	if err != nil {
+		t.Errorf("%s: %v", when, err)
+		compare(t, before[node], l.held[node])
 	}
 }
 
-func holds(ctx context.Context, n *harness.Node) (holding, error) {
+func holds(ctx context.Context, n *node) (holding, error) {
 	h := holding{profiles: map[string][]byte{}}
 	for _, f := range figures {
 		v, err := f.read(ctx, n)

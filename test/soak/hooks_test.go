@@ -39,7 +39,7 @@ func hooks(ctx context.Context, l *life) (int, error) {
 	}
 	script, none := l.file("script"), ""
 	// One change for each poll: so the nodes log no more in a round on a faster machine.
-	err = lab.Until(ctx, func(ctx context.Context) error {
+	err = lab.Poll.Until(ctx, func(ctx context.Context) error {
 		timeout := int64(300000 + l.next())
 		if err := l.set(ctx, lab.MasterName, &sentinelv1.MasterOptions{NotificationScript: &script, FailoverTimeoutMs: &timeout}); err != nil {
 			return err
@@ -65,4 +65,4 @@ func (l *life) writeHooks() error {
 	)
 }
 
-func (l *life) file(name string) string { return filepath.Join(l.stage.Dir(), name) }
+func (l *life) file(name string) string { return filepath.Join(l.lab.Dir(), name) }

@@ -24,35 +24,24 @@ func leaders(ctx context.Context, l *life) (int, error) {
 	if err := last.Kill(); err != nil {
 		return 0, err
 	}
-	if err := lab.Until(ctx, func(ctx context.Context) error { _, err := l.Leader(ctx); return err }); err != nil {
+	if err := lab.Poll.Until(ctx, func(ctx context.Context) error { _, err := l.cluster.Leader(ctx); return err }); err != nil {
 		return 0, err
 	}
-	if err := os.Remove(profiles(last.Node)); err != nil {
+	if err := os.Remove(profiles(last)); err != nil {
 		return 0, err
 	}
-	return len(l.nodes) + 2, last.rejoin(ctx)
-}
-
-// rejoin starts a node, and waits until it names the leader over the test's own connection. That connection refuses calls for up to 0.2 s
-// after the node listens again: gRPC waits so long between two attempts to connect.
-func (n *node) rejoin(ctx context.Context) error {
-	if err := n.Start(ctx); err != nil {
-		return err
+	if err := last.Start(ctx); err != nil {
+		return 0, err
 	}
-	return lab.Until(ctx, func(ctx context.Context) error {
-		s, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
-		if err == nil && s.GetLeaderNodeId() == "" {
-			return fmt.Errorf("%s knows no leader", n.Name())
-		}
-		return err
-	})
+	// Formed also waits for the test's own connection, which gRPC restores up to 0.2 s after the node listens again.
+	return len(l.nodes) + 2, lab.Poll.Until(ctx, l.cluster.Formed)
 }
 
 // lead has a node lead.
 func (l *life) lead(ctx context.Context, n *node) error {
-	return lab.Until(ctx, func(ctx context.Context) error {
+	return lab.Poll.Until(ctx, func(ctx context.Context) error {
 		_, err := l.any().Cluster.TransferLeadership(ctx, &sentinelv1.TransferLeadershipRequest{Node: n.Name()})
-		if leader, err := l.Leader(ctx); err == nil && l.nodes[leader] == n {
+		if leader, err := l.cluster.Leader(ctx); err == nil && leader == n.Node {
 			return nil
 		}
 		return errors.Join(fmt.Errorf("%s does not lead", n.Name()), err)

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -23,8 +22,9 @@ import (
 // life is a cluster of three nodes that watches a master with two replicas, all of them real.
 type life struct {
 	*lab.Site
-	stage *harness.Harness
-	nodes []*node
+	lab     *lab.Lab
+	cluster *lab.Cluster
+	nodes   []*node
 	// held is what each node held when everything was last at rest.
 	held []holding
 	// checked is how long it took to see that all is well.
@@ -36,8 +36,7 @@ type life struct {
 }
 
 type node struct {
-	*harness.Node
-	lab.API
+	*lab.Node
 	config []byte
 }
 
@@ -47,25 +46,22 @@ var hosts = []string{"127.0.0.11", "127.0.0.12", "127.0.0.13"}
 // begin starts it.
 func (l *life) begin(t *testing.T, binary string) {
 	t.Helper()
-	s, err := harness.New("")
+	s, err := lab.New("")
 	must(t, err)
-	l.stage, l.binary = s, binary
+	l.lab, l.binary = s, binary
 	must(t, l.writeHooks())
 	l.spare, err = s.Port()
 	must(t, err)
-	c, err := s.Cluster(len(hosts), harness.ClusterOptions{Binary: binary, Hosts: hosts, Config: []string{"failover-brake 0", "scripts-dir " + s.Dir(), "deny-scripts-reconfig no"}})
+	l.cluster, err = s.NewCluster(len(hosts), harness.ClusterOptions{Binary: binary, Hosts: hosts, Config: []string{"failover-brake 0", "scripts-dir " + s.Dir(), "deny-scripts-reconfig no"}})
 	must(t, err)
-	d := &lab.Sentineld{Cluster: c}
-	for _, n := range c.Nodes {
+	for _, member := range l.cluster.Nodes {
+		text, err := os.ReadFile(member.ConfigPath())
+		must(t, err)
+		n := &node{member, text}
 		n.SetEnv("SENTINELD_PPROF="+profiles(n), "TMPDIR="+n.Dir(), "GODEBUG=memprofilerate=4096")
-		api, err := lab.Dial(n)
-		must(t, err)
-		d.Nodes = append(d.Nodes, api)
-		text, err := os.ReadFile(n.ConfigPath())
-		must(t, err)
-		l.nodes = append(l.nodes, &node{n, api, text})
+		l.nodes = append(l.nodes, n)
 	}
-	l.Site, err = lab.NewSite(t.Context(), s, d)
+	l.Site, err = s.StartSite(t.Context(), &lab.Sentineld{Cluster: l.cluster})
 	must(t, err)
 	must(t, l.Settle(t.Context()))
 	must(t, l.age(t.Context()))
@@ -99,32 +95,18 @@ func (l *life) configure(lines ...string) error {
 	return each(len(l.nodes), func(i int) error { return l.nodes[i].configure(lines...) })
 }
 
-// configure replaces the file whole, for the node may still be reading it after the last signal.
+// configure reloads the node with its initial configuration and additional lines.
 func (n *node) configure(lines ...string) error {
-	text := string(n.config) + strings.Join(lines, "\n") + "\n"
-	next := n.ConfigPath() + ".next"
-	return errors.Join(os.WriteFile(next, []byte(text), 0o600), os.Rename(next, n.ConfigPath()), n.Signal(syscall.SIGHUP))
+	return errors.Join(n.WriteConfig([]byte(string(n.config)+strings.Join(lines, "\n")+"\n")), n.Reload())
 }
 
 // close ends all that was started. A nil life has ended.
 func (l *life) close(t *testing.T) {
 	t.Helper()
-	if l == nil || l.stage == nil {
+	if l == nil || l.lab == nil {
 		return
 	}
-	if l.Site != nil {
-		must(t, l.Site.Close())
-	}
-	must(t, l.stage.Close())
-}
-
-func (l *life) explain(t *testing.T) {
-	t.Helper()
-	var b strings.Builder
-	if err := l.stage.WriteLogs(&b, 10_000); err != nil {
-		t.Error(err)
-	}
-	t.Log(b.String())
+	must(t, l.lab.Close())
 }
 
 // next is a number that was never given before.

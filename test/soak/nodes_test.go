@@ -12,16 +12,13 @@ import (
 
 // nodes join, at an address and with a name of their own, and are removed: pods that are replaced.
 func nodes(ctx context.Context, l *life) (_ int, err error) {
-	s, err := harness.New("")
+	s, err := lab.New("")
 	if err != nil {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
 	k := l.next()
-	var peers []string
-	for _, n := range l.nodes {
-		peers = append(peers, n.GRPCAddr())
-	}
+	peers := l.cluster.GRPCAddrs()
 	x, err := s.Node(harness.NodeOptions{
 		Name: fmt.Sprintf("x%d", k), Binary: l.binary, Host: address(5, k), Peers: peers, BootstrapExpect: len(peers),
 	})
@@ -31,7 +28,7 @@ func nodes(ctx context.Context, l *life) (_ int, err error) {
 	if err := x.Start(ctx); err != nil {
 		return 0, err
 	}
-	if err := lab.Until(ctx, func(ctx context.Context) error {
+	if err := lab.Poll.Until(ctx, func(ctx context.Context) error {
 		r, err := l.any().Cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{})
 		for _, m := range r.GetNodes() {
 			if m.GetNodeId() == x.Name() && m.GetVoter() {
@@ -42,7 +39,7 @@ func nodes(ctx context.Context, l *life) (_ int, err error) {
 	}); err != nil {
 		return 0, err
 	}
-	return 1, lab.Until(ctx, func(ctx context.Context) error {
+	return 1, lab.Poll.Until(ctx, func(ctx context.Context) error {
 		_, err := l.any().Cluster.RemoveNode(ctx, &sentinelv1.RemoveNodeRequest{Node: x.Name(), AllowMissing: true})
 		return err
 	})

@@ -23,7 +23,7 @@ func proxies(ctx context.Context, l *life) (int, error) {
 		return 0, err
 	}
 	err := each(n, func(i int) error {
-		return lab.Until(ctx, func(ctx context.Context) error { return clients[i].Set(ctx, "through", "a proxy", 0).Err() })
+		return lab.Poll.Until(ctx, func(ctx context.Context) error { return clients[i].Set(ctx, "through", "a proxy", 0).Err() })
 	})
 	_, removed := l.any().Admin.RemoveProxy(ctx, &sentinelv1.RemoveProxyRequest{Port: uint32(l.spare)})
 	return n, errors.Join(err, removed)

@@ -21,7 +21,7 @@ func reloads(ctx context.Context, l *life) (int, error) {
 			if err := n.configure(change.line); err != nil {
 				return err
 			}
-			if err := lab.Until(ctx, func(ctx context.Context) error {
+			if err := lab.Poll.Until(ctx, func(ctx context.Context) error {
 				c := redis.NewClient(lab.Plain(change.addr))
 				defer func() { _ = c.Close() }()
 				return c.Ping(ctx).Err()

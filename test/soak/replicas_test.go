@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 )
@@ -26,7 +27,7 @@ func replicas(ctx context.Context, l *life) (int, error) {
 func fencedReplicas(ctx context.Context, l *life) (int, error) {
 	const n = 30
 	return n, l.replicate(ctx, n, true, func(ctx context.Context, addrs []string) error {
-		settings, err := l.Client(l.Master).ConfigGet(ctx, "min-replicas-to-write").Result()
+		settings, err := l.Master.Client.ConfigGet(ctx, "min-replicas-to-write").Result()
 		if want := fmt.Sprint(n + 2); err != nil || settings["min-replicas-to-write"] != want {
 			return fmt.Errorf("min-replicas-to-write of the master is %q, want %s, %w", settings["min-replicas-to-write"], want, errors.Join(err, l.lists(ctx, addrs)))
 		}
@@ -39,7 +40,7 @@ func (l *life) replicate(ctx context.Context, n int, fence bool, taken func(ctx 
 	if err := l.set(ctx, lab.MasterName, &sentinelv1.MasterOptions{Fence: &fence}); err != nil {
 		return err
 	}
-	info, err := l.Client(l.Master).InfoMap(ctx, "replication").Result()
+	info, err := l.Master.Client.InfoMap(ctx, "replication").Result()
 	if err != nil {
 		return err
 	}
@@ -63,7 +64,7 @@ func (l *life) replicate(ctx context.Context, n int, fence bool, taken func(ctx 
 	}); err != nil {
 		return err
 	}
-	return lab.Until(ctx, func(ctx context.Context) error { return taken(ctx, addrs) })
+	return lab.Poll.Until(ctx, func(ctx context.Context) error { return taken(ctx, addrs) })
 }
 
 // follow is a replica's connection to its master, which lists it until ctx ends. The replica says that it has what the master has, so that nothing is copied.
@@ -102,10 +103,10 @@ func (l *life) forget(ctx context.Context) error {
 	}
 	known := r.GetMaster().GetInstances()
 	return each(len(known), func(i int) error {
-		if slices.Contains(l.Servers(), at(known[i].GetAddress())) {
+		if slices.Contains(l.Group.Addrs(), client.HostPort(known[i].GetAddress())) {
 			return nil
 		}
-		return lab.Until(ctx, func(ctx context.Context) error {
+		return lab.Poll.Until(ctx, func(ctx context.Context) error {
 			_, err := l.any().Admin.ForgetReplica(ctx, &sentinelv1.ForgetReplicaRequest{Address: known[i].GetAddress()})
 			return err
 		})
@@ -123,7 +124,7 @@ func (l *life) lists(ctx context.Context, addrs []string) error {
 	}
 	known := map[string]bool{}
 	for _, in := range r.GetMaster().GetInstances() {
-		known[at(in.GetAddress())] = true
+		known[client.HostPort(in.GetAddress())] = true
 	}
 	for _, a := range addrs {
 		if !known[a] {

@@ -4,11 +4,12 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
+
+	"github.com/raftsentinel/raftsentinel/test/programs"
 )
 
 // kind is a sort of thing that comes and goes.
@@ -46,16 +47,17 @@ func TestSoak(t *testing.T) {
 	if err != nil {
 		t.Fatalf("SOAK: %v", err)
 	}
-	redis.SetLogger(quiet{})
-	binary := build(t)
+	logging.Disable()
+	binary, err := programs.Sentineld("grpcnotrace", "profile")
+	must(t, err)
 	var results []*result
 	var l *life
 	defer func() { l.close(t) }()
 	for _, k := range kinds {
 		if !t.Run(k.name, func(t *testing.T) {
 			defer func() {
-				if t.Failed() && l.stage != nil {
-					l.explain(t)
+				if t.Failed() && l.lab != nil {
+					l.lab.KeepLogs(t)
 				}
 			}()
 			end := time.Now().Add(whole / time.Duration(len(kinds)))
@@ -93,16 +95,3 @@ func (l *life) soak(t *testing.T, k kind, end time.Time, r *result) {
 	l.check(t, fmt.Sprintf("after %d %s", r.n, k.name))
 	r.after = l.held
 }
-
-// build makes sentineld with its profiles.
-func build(t *testing.T) (path string) {
-	t.Helper()
-	path = filepath.Join(t.TempDir(), "sentineld")
-	run(t, "go", "build", "-tags", "grpcnotrace,profile", "-o", path, "../../cmd/sentineld")
-	return path
-}
-
-// quiet keeps what go-redis says of lost connections out of the output: losing them is what is tried.
-type quiet struct{}
-
-func (quiet) Printf(context.Context, string, ...any) {}

@@ -23,7 +23,7 @@ func users(ctx context.Context, l *life) (int, error) {
 		o.Username, o.Password = name, "secret"
 		c := redis.NewClient(o)
 		defer func() { _ = c.Close() }()
-		if err := lab.Until(ctx, func(ctx context.Context) error { return c.Ping(ctx).Err() }); err != nil {
+		if err := lab.Poll.Until(ctx, func(ctx context.Context) error { return c.Ping(ctx).Err() }); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		s := c.Subscribe(ctx, "*")

@@ -16,21 +16,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-	"golang.org/x/sync/errgroup"
-
+	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/programs"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // node is a sentineld, of changing versions, with a connection to it.
 type node struct {
-	*harness.Node
+	*lab.Node
 	version string
 	begun   time.Time
-	api     lab.API
-	client  *redis.Client // of the Sentinel protocol
 	// fileUser: its file has a user, and its version knows users.
 	fileUser atomic.Bool
 }
@@ -38,7 +36,7 @@ type node struct {
 // cluster is rolled from one version to another while its groups fail over.
 type cluster struct {
 	t       *testing.T
-	stage   *harness.Harness
+	lab     *lab.Lab
 	nodes   []*node
 	groups  []*group
 	apps    []*application
@@ -50,50 +48,24 @@ type cluster struct {
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
 	t.Parallel()
-	s, err := harness.New("")
-	if err != nil {
-		t.Fatal(err)
+	return &cluster{t: t, lab: lab.ForTest(t), witness: newWitness()}
+}
+
+// all returns the nodes as a cluster of the fixture.
+func (c *cluster) all() *lab.Cluster {
+	all := &lab.Cluster{}
+	for _, n := range c.nodes {
+		all.Nodes = append(all.Nodes, n.Node)
 	}
-	c := &cluster{t: t, stage: s, witness: newWitness()}
-	t.Cleanup(func() {
-		if t.Failed() {
-			var b bytes.Buffer
-			_ = s.WriteLogs(&b, 4000)
-			t.Log(b.String())
-		}
-		if err := s.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return c
+	return all
 }
 
 // add makes a node of a version known to the test. It does not run yet.
 func (c *cluster) add(version string, o harness.NodeOptions) *node {
 	c.t.Helper()
 	o.Config = append(o.Config, "loglevel debug")
-	path, err := program(version)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	o.Binary = path
-	sn, err := c.stage.Node(o)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return c.take(sn, version)
-}
-
-// take connects to a node that was made of a version.
-func (c *cluster) take(sn *harness.Node, version string) *node {
-	c.t.Helper()
-	api, err := lab.Dial(sn)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	n := &node{Node: sn, version: version, api: api, client: redis.NewClient(lab.Plain(sn.Addr()))}
-	c.t.Cleanup(func() { _, _ = n.api.Close(), n.client.Close() })
-	return n
+	o.Binary = must(program(version))(c.t)
+	return &node{Node: must(c.lab.NewNode(o))(c.t), version: version}
 }
 
 func (c *cluster) start(n *node) {
@@ -104,23 +76,14 @@ func (c *cluster) start(n *node) {
 	}
 }
 
-// until asks until the answer is no error, and ends the test where that takes too long.
-func (c *cluster) until(what string, ask func(ctx context.Context) error) {
-	c.t.Helper()
-	if err := lab.Until(c.t.Context(), ask); err != nil {
-		c.t.Fatalf("%s: %v", what, err)
-	}
-}
-
 // formed waits until all nodes are voters that have registered, and remembers them.
 func (c *cluster) formed() {
 	c.t.Helper()
-	c.until("all nodes vote", func(ctx context.Context) error {
-		ids, err := c.members(ctx)
-		if err == nil && len(ids) != len(c.nodes) {
-			err = fmt.Errorf("%d voters are registered", len(ids))
+	lab.Poll.For(c.t, "all nodes vote", func(ctx context.Context) error {
+		err := c.all().Formed(ctx)
+		if err == nil {
+			c.ids, err = c.members(ctx)
 		}
-		c.ids = ids
 		return err
 	})
 }
@@ -129,15 +92,9 @@ func (c *cluster) formed() {
 func (c *cluster) members(ctx context.Context) ([]string, error) {
 	var all []string
 	for i, n := range c.nodes {
-		r, err := n.api.Cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{Consistency: local})
+		ids, err := n.Voters(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", n.Name(), err)
-		}
-		var ids []string
-		for _, v := range r.GetNodes() {
-			if v.GetRegistered() && v.GetVoter() {
-				ids = append(ids, v.GetRaftId())
-			}
+			return nil, err
 		}
 		if i > 0 && !slices.Equal(ids, all) {
 			return nil, fmt.Errorf("%s knows the members %v, and another %v", n.Name(), ids, all)
@@ -151,17 +108,12 @@ func (c *cluster) members(ctx context.Context) ([]string, error) {
 func (c *cluster) serve(names ...string) {
 	c.t.Helper()
 	for _, name := range names {
-		s := newGroup(c.t, c.stage, name)
-		c.groups = append(c.groups, s)
-		quorum, after := int32(2), lab.DownAfter.Milliseconds()
-		c.until(name+" is watched", func(ctx context.Context) error {
-			host, port := "127.0.0.1", uint32(s.master().Port())
-			_, err := c.nodes[0].api.Admin.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
-				Name: name, Address: &sentinelv1.Address{Host: host, Port: port},
-				Options: &sentinelv1.MasterOptions{Quorum: &quorum, DownAfterMs: &after},
-			})
-			return err
-		})
+		g := must(c.lab.StartGroup(c.t.Context(), name, 2))(c.t)
+		c.groups = append(c.groups, &group{Group: g, masters: []*lab.Server{g.Servers[0]}})
+		options := &sentinelv1.MasterOptions{Quorum: new(int32(2)), DownAfterMs: new(lab.DownAfter.Milliseconds())}
+		if err := c.nodes[0].Monitor(c.t.Context(), g, options); err != nil {
+			c.t.Fatalf("monitor %s: %v", name, err)
+		}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
@@ -170,23 +122,23 @@ func (c *cluster) serve(names ...string) {
 		work.Wait()
 	})
 	for _, s := range c.groups {
-		app := newApplication(s, c.nodes)
+		app := startApplication(ctx, s, c.nodes)
 		c.apps = append(c.apps, app)
-		work.Go(func() { app.run(ctx) })
+		c.t.Cleanup(app.Stop)
 		work.Go(func() { c.witness.confirm(ctx, c.nodes, s) })
-		work.Go(func() { c.operate(ctx, s.name) })
+		work.Go(func() { c.operate(ctx, s.Name) })
 	}
 	for _, n := range c.nodes {
 		work.Go(func() { c.witness.watch(ctx, n, c.groups) })
-		work.Go(func() { c.witness.logIn(ctx, n, c.groups[0]) })
+		work.Go(func() { c.witness.logIn(ctx, n, c.lab.Login(n.Addr(), fileUser, password), c.groups[0]) })
 	}
 	for _, s := range c.groups {
-		c.until("the replicas of "+s.name+" are known", func(ctx context.Context) error {
-			m, err := ask(ctx, c.nodes[0], s.name, linearizable)
-			if err == nil && len(m.GetInstances()) != 3 {
-				err = fmt.Errorf("%d instances", len(m.GetInstances()))
+		lab.Poll.For(c.t, "the replicas of "+s.Name+" are known", func(ctx context.Context) error {
+			m, err := ask(ctx, c.nodes[0], s.Name, linearizable)
+			if err != nil {
+				return err
 			}
-			return err
+			return s.Complete(m)
 		})
 	}
 }
@@ -196,11 +148,11 @@ func (c *cluster) operate(ctx context.Context, group string) {
 	for i := int32(0); ctx.Err() == nil; i++ {
 		syncs := 1 + i%2
 		once, cancel := context.WithTimeout(ctx, time.Second)
-		_, _ = c.nodes[int(i)%len(c.nodes)].api.Admin.UpdateMaster(once, &sentinelv1.UpdateMasterRequest{
+		_, _ = c.nodes[int(i)%len(c.nodes)].Admin.UpdateMaster(once, &sentinelv1.UpdateMasterRequest{
 			Name: group, Options: &sentinelv1.MasterOptions{ParallelSyncs: &syncs},
 		})
 		cancel()
-		pause(ctx, 15*time.Millisecond)
+		wait.Sleep(ctx, 15*time.Millisecond)
 	}
 }
 
@@ -238,11 +190,7 @@ func (c *cluster) turn(n *node, version string, level uint32) {
 		c.t.Fatal(err)
 	}
 	back := time.Now()
-	var g errgroup.Group
-	for _, s := range []*group{first, second} {
-		g.Go(func() error { return s.revive(c.t.Context()) })
-	}
-	if err := g.Wait(); err != nil {
+	if err := lab.Each([]*group{first, second}, func(s *group) error { return s.revive(c.t.Context()) }); err != nil {
 		c.t.Fatal(err)
 	}
 	over := time.Now()
@@ -261,7 +209,7 @@ func (c *cluster) turn(n *node, version string, level uint32) {
 func (c *cluster) under(n *node, level uint32) {
 	c.t.Helper()
 	begun := time.Now()
-	c.until(n.Name()+" leads", func(context.Context) error {
+	lab.Poll.For(c.t, n.Name()+" leads", func(context.Context) error {
 		if code, _, errs := c.ctl("node", "transfer-leadership", n.Name()); code != 0 {
 			return fmt.Errorf("exit %d: %s", code, errs)
 		}
@@ -297,12 +245,12 @@ func (c *cluster) healthy(level uint32) (leader string) {
 	}
 	for _, s := range c.groups {
 		for _, n := range c.nodes {
-			if at, err := lookUp(c.t.Context(), n.client, s.name); err != nil || at != s.master().Addr() {
-				c.t.Errorf("healthy, and %s names %s as the master of %s, %v; it is %s", n.Name(), at, s.name, err, s.master().Addr())
+			if at, err := lab.LookUp(c.t.Context(), n.Client, s.Name); err != nil || at != s.master().Addr() {
+				c.t.Errorf("healthy, and %s names %s as the master of %s, %v; it is %s", n.Name(), at, s.Name, err, s.master().Addr())
 			}
 			for _, consistency := range []sentinelv1.Consistency{local, linearizable} {
-				if m, err := ask(c.t.Context(), n, s.name, consistency); err != nil || text(m.GetAddress()) != s.master().Addr() {
-					c.t.Errorf("healthy, and %s knows %s as the master of %s, %v; it is %s", n.Name(), text(m.GetAddress()), s.name, err, s.master().Addr())
+				if m, err := ask(c.t.Context(), n, s.Name, consistency); err != nil || client.HostPort(m.GetAddress()) != s.master().Addr() {
+					c.t.Errorf("healthy, and %s knows %s as the master of %s, %v; it is %s", n.Name(), client.HostPort(m.GetAddress()), s.Name, err, s.master().Addr())
 				}
 			}
 		}
@@ -311,19 +259,13 @@ func (c *cluster) healthy(level uint32) (leader string) {
 		c.t.Errorf("healthy, and the members are %v, %v; they were %v", ids, err, c.ids)
 	}
 	for _, n := range c.nodes {
-		s, err := n.api.Cluster.GetStatus(c.t.Context(), &sentinelv1.GetStatusRequest{Consistency: local})
+		s, err := n.Cluster.GetStatus(c.t.Context(), &sentinelv1.GetStatusRequest{Consistency: local})
 		if err != nil || s.GetFeatureLevel() != level {
 			c.t.Errorf("%s is at level %d, %v; want %d", n.Name(), s.GetFeatureLevel(), err, level)
 		}
 	}
 	for _, a := range c.apps {
-		before := a.writes()
-		c.until("an application writes to "+a.group.name, func(context.Context) error {
-			if a.writes() == before {
-				return errors.New("no write was acknowledged")
-			}
-			return nil
-		})
+		lab.Poll.For(c.t, "an application writes to "+a.group.Name, a.Progress(1))
 	}
 	var status struct {
 		Leader string `json:"leader_node_id"`
@@ -337,13 +279,10 @@ func (c *cluster) healthy(level uint32) (leader string) {
 // ctl runs this build's sentinelctl, which may ask any node.
 func (c *cluster) ctl(args ...string) (code int, stdout, stderr string) {
 	c.t.Helper()
-	var at []string
-	for _, n := range c.nodes {
-		at = append(at, n.GRPCAddr())
-	}
+	at := c.all().GRPCAddrs()
 	var out, errs bytes.Buffer
-	cmd := exec.CommandContext(c.t.Context(), programs.ctl, append([]string{"--endpoints", strings.Join(at, ",")}, args...)...)
-	cmd.Stdout, cmd.Stderr, cmd.Dir = &out, &errs, c.stage.Dir()
+	cmd := exec.CommandContext(c.t.Context(), must(programs.Sentinelctl())(c.t), append([]string{"--endpoints", strings.Join(at, ",")}, args...)...)
+	cmd.Stdout, cmd.Stderr, cmd.Dir = &out, &errs, c.lab.Dir()
 	err := cmd.Run()
 	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited {
 		c.t.Fatal(err)
@@ -354,9 +293,9 @@ func (c *cluster) ctl(args ...string) (code int, stdout, stderr string) {
 // risen waits until every node is at the level.
 func (c *cluster) risen(level uint32) {
 	c.t.Helper()
-	c.until(fmt.Sprintf("level %d", level), func(ctx context.Context) error {
+	lab.Poll.For(c.t, fmt.Sprintf("level %d", level), func(ctx context.Context) error {
 		for _, n := range c.nodes {
-			s, err := n.api.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: local})
+			s, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: local})
 			if err != nil || s.GetFeatureLevel() != level {
 				return fmt.Errorf("%s is at level %d, %w", n.Name(), s.GetFeatureLevel(), err)
 			}
@@ -368,8 +307,8 @@ func (c *cluster) risen(level uint32) {
 // level waits until the cluster is at the level that all its nodes support, and reports it.
 func (c *cluster) level() (level uint32) {
 	c.t.Helper()
-	c.until("the level that all support", func(ctx context.Context) error {
-		r, err := c.nodes[0].api.Cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{Consistency: local})
+	lab.Poll.For(c.t, "the level that all support", func(ctx context.Context) error {
+		r, err := c.nodes[0].Cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{Consistency: local})
 		if err != nil {
 			return err
 		}
@@ -377,7 +316,7 @@ func (c *cluster) level() (level uint32) {
 		for _, n := range r.GetNodes() {
 			level = min(level, n.GetFeatureLevel())
 		}
-		s, err := c.nodes[0].api.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: local})
+		s, err := c.nodes[0].Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: local})
 		if err == nil && s.GetFeatureLevel() != level {
 			err = fmt.Errorf("it is %d, and all support %d", s.GetFeatureLevel(), level)
 		}
@@ -390,25 +329,14 @@ func (c *cluster) level() (level uint32) {
 func (c *cluster) snapshot(n *node) {
 	c.t.Helper()
 	begun := time.Now()
-	ctx, cancel := context.WithTimeout(c.t.Context(), 90*time.Second)
-	defer cancel()
-	for {
-		entries, err := os.ReadDir(filepath.Join(n.Dir(), "data", "snapshots"))
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		for _, e := range entries {
-			if info, err := e.Info(); err == nil && info.ModTime().After(n.begun) && !strings.HasSuffix(e.Name(), ".tmp") {
-				c.t.Logf("%s of %s has made a snapshot, waited for %v", n.Name(), n.version, time.Since(begun).Round(time.Millisecond))
-				return
-			}
-		}
-		select {
-		case <-ctx.Done():
-			c.t.Fatalf("%s of %s makes no snapshot", n.Name(), n.version)
-		case <-time.After(200 * time.Millisecond):
-		}
-	}
+	poll := wait.Poller{Limit: 90 * time.Second, Interval: 200 * time.Millisecond}
+	poll.True(c.t, n.Name()+" of "+n.version+" writes a snapshot", func() bool {
+		return slices.ContainsFunc(must(os.ReadDir(filepath.Join(n.Dir(), "data", "snapshots")))(c.t), func(e os.DirEntry) bool {
+			info, err := e.Info()
+			return err == nil && info.ModTime().After(n.begun) && !strings.HasSuffix(e.Name(), ".tmp")
+		})
+	})
+	c.t.Logf("%s of %s has made a snapshot, waited for %v", n.Name(), n.version, time.Since(begun).Round(time.Millisecond))
 }
 
 // verify compares what the cluster keeps with what was seen: every failover has its record, and nobody was given a master that
@@ -417,40 +345,40 @@ func (c *cluster) verify() {
 	c.t.Helper()
 	asked, failovers, writes := 0, 0, 0
 	for i, s := range c.groups {
-		r, err := c.nodes[0].api.Admin.ListFailovers(c.t.Context(), &sentinelv1.ListFailoversRequest{Name: s.name, Consistency: linearizable, PageSize: 1000})
+		r, err := c.nodes[0].Admin.ListFailovers(c.t.Context(), &sentinelv1.ListFailoversRequest{Name: s.Name, Consistency: linearizable, PageSize: 1000})
 		if err != nil {
 			c.t.Fatal(err)
 		}
 		records := r.GetFailovers()
 		slices.SortFunc(records, func(a, b *sentinelv1.Failover) int { return int(int64(a.GetEpoch()) - int64(b.GetEpoch())) })
-		kept := []string{s.servers[0].Addr()}
+		kept := []string{s.Servers[0].Addr()}
 		for _, f := range records {
 			if !f.GetSwitched() {
 				continue
 			}
-			if from := kept[len(kept)-1]; text(f.GetFrom()) != from {
-				c.t.Errorf("%s: failover %d is from %s, and the master was %s", s.name, f.GetEpoch(), text(f.GetFrom()), from)
+			if from := kept[len(kept)-1]; client.HostPort(f.GetFrom()) != from {
+				c.t.Errorf("%s: failover %d is from %s, and the master was %s", s.Name, f.GetEpoch(), client.HostPort(f.GetFrom()), from)
 			}
 			if f.GetOutcome() == sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_UNSPECIFIED || f.GetEndedAt() == nil {
-				c.t.Errorf("%s: failover %d has not ended", s.name, f.GetEpoch())
+				c.t.Errorf("%s: failover %d has not ended", s.Name, f.GetEpoch())
 			}
-			kept = append(kept, text(f.GetTo()))
+			kept = append(kept, client.HostPort(f.GetTo()))
 		}
 		var seen []string
 		for _, m := range s.masters {
 			seen = append(seen, m.Addr())
 		}
 		if !slices.Equal(seen, kept) {
-			c.t.Errorf("%s: its masters were %v, and the records shows %v", s.name, seen, kept)
+			c.t.Errorf("%s: its masters were %v, and the records shows %v", s.Name, seen, kept)
 		}
 		a := c.apps[i]
 		a.mu.Lock()
 		for at := range a.seen {
 			if !slices.Contains(kept, at) {
-				c.t.Errorf("%s: an application was told that %s is the master, which it never was", s.name, at)
+				c.t.Errorf("%s: an application was told that %s is the master, which it never was", s.Name, at)
 			}
 		}
-		writes += a.acknowledged
+		writes += a.Count()
 		a.mu.Unlock()
 		failovers += len(kept) - 1
 	}

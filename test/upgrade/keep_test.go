@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
@@ -32,20 +30,15 @@ func TestKeep(t *testing.T) {
 	c.nodes = []*node{n}
 	c.formed()
 	c.level()
-	var servers []*harness.Redis
-	for _, o := range []harness.RedisOptions{{Port: 36001}, {Port: 36002, ReplicaOf: "127.0.0.1:36001"}} {
-		r, err := c.stage.Redis(o)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := r.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		servers = append(servers, r)
+	g := c.lab.NewGroup("mymaster")
+	master := must(g.Add(harness.RedisOptions{Port: 36001}))(t)
+	must(g.Add(harness.RedisOptions{Port: 36002, ReplicaOf: master.At}))(t)
+	if err := g.Start(t.Context()); err != nil {
+		t.Fatal(err)
 	}
 	quorum, after := int32(1), lab.DownAfter.Milliseconds()
 	for name, port := range map[string]uint32{"mymaster": 36001, "other": 36003} {
-		_, err := n.api.Admin.MonitorMaster(t.Context(), &sentinelv1.MonitorMasterRequest{
+		_, err := n.Admin.MonitorMaster(t.Context(), &sentinelv1.MonitorMasterRequest{
 			Name: name, Address: &sentinelv1.Address{Host: "127.0.0.1", Port: port},
 			Options: &sentinelv1.MasterOptions{Quorum: &quorum, DownAfterMs: &after},
 		})
@@ -53,22 +46,16 @@ func TestKeep(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := n.api.Admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: "other"}); err != nil {
+	if _, err := n.Admin.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: "other"}); err != nil {
 		t.Fatal(err)
 	}
-	c.until("the replica is known to be in sync", func(ctx context.Context) error {
-		m, err := ask(ctx, n, "mymaster", linearizable)
-		if err == nil && !slices.ContainsFunc(m.GetInstances(), func(in *sentinelv1.Instance) bool {
-			return in.GetRole() == sentinelv1.Role_ROLE_REPLICA && in.GetSyncedReplId() != ""
-		}) {
-			err = fmt.Errorf("it is not: %v", m)
-		}
-		return err
+	lab.Poll.For(c.t, "the replica is known to be in sync", func(ctx context.Context) error {
+		return n.Settled(ctx, g, master)
 	})
-	if err := servers[0].Kill(); err != nil {
+	if err := master.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	c.until("the failover is over", func(ctx context.Context) error {
+	lab.Poll.For(c.t, "the failover is over", func(ctx context.Context) error {
 		m, err := ask(ctx, n, "mymaster", linearizable)
 		if err == nil && (m.GetAddress().GetPort() != 36002 || m.GetFailover() != nil) {
 			err = errors.New("it is not")
@@ -76,7 +63,7 @@ func TestKeep(t *testing.T) {
 		return err
 	})
 	if knowsUsers(*keep) {
-		if err := n.client.Do(t.Context(), "ACL", "SETUSER", "ada", "on", ">"+password, "&*", "+@all").Err(); err != nil {
+		if err := n.Client.Do(t.Context(), "ACL", "SETUSER", "ada", "on", ">"+password, "&*", "+@all").Err(); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -2,19 +2,17 @@ package upgrade
 
 import (
 	"bufio"
-	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 
-	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/raftsentinel/raftsentinel/test/programs"
 )
 
 // releases is where scripts/get-releases.sh has built the released programs.
@@ -22,12 +20,6 @@ var releases = flag.String("releases", "", "the `directory` that holds VERSION/s
 
 // present is the version that this build goes by here.
 const present = "present"
-
-// programs are those of this build.
-var programs struct {
-	node string // sentineld
-	ctl  string // sentinelctl
-}
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
@@ -37,42 +29,14 @@ func run(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, "Nothing is tried: this needs the programs of released versions. make test-upgrade builds them and tries it.")
 		return 0
 	}
-	dir, err := os.MkdirTemp("", "sentineld-upgrade-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer func() { _ = os.RemoveAll(dir) }()
-	if err := prepare(dir); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	redis.SetLogger(quiet{})
+	logging.Disable()
 	return m.Run()
 }
-
-func prepare(dir string) error {
-	if _, err := harness.FindRedis(dir); err != nil {
-		return err
-	}
-	programs.node, programs.ctl = filepath.Join(dir, "sentineld"), filepath.Join(dir, "sentinelctl")
-	for _, args := range [][]string{{"-o", programs.node, "../../cmd/sentineld"}, {"-o", programs.ctl, "../../cmd/sentinelctl"}} {
-		if out, err := exec.Command("go", append([]string{"build"}, args...)...).CombinedOutput(); err != nil {
-			return fmt.Errorf("go build %v: %w\n%s", args, err, out)
-		}
-	}
-	return nil
-}
-
-// quiet keeps what go-redis says of lost connections out of the tests' output: losing them is what is tried.
-type quiet struct{}
-
-func (quiet) Printf(context.Context, string, ...any) {}
 
 // program of a version.
 func program(version string) (string, error) {
 	if version == present {
-		return programs.node, nil
+		return programs.Sentineld()
 	}
 	path, err := filepath.Abs(filepath.Join(*releases, version, "sentineld"))
 	if err != nil {

@@ -13,10 +13,11 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestFromTheOldest starts the oldest release on the data directory that it left, grows that node to a cluster, and rolls it
-// to this build; back, while one node is old still; and to the end.
+// to this build. In the long tier it also rolls two nodes back, after they have written snapshots, before it upgrades the last.
 func TestFromTheOldest(t *testing.T) {
 	c := newCluster(t)
 	old := must(released())(t)[0]
@@ -27,7 +28,7 @@ func TestFromTheOldest(t *testing.T) {
 	}
 	c.start(kept)
 	c.nodes = []*node{kept}
-	c.until("the node knows what it left", func(ctx context.Context) error {
+	lab.Poll.For(c.t, "the node knows what it left", func(ctx context.Context) error {
 		m, err := ask(ctx, kept, "mymaster", linearizable)
 		if err == nil && (m.GetEpoch() != 1 || m.GetAddress().GetPort() != 36002) {
 			t.Fatalf("it has forgotten: %v", m)
@@ -43,8 +44,8 @@ func TestFromTheOldest(t *testing.T) {
 	}
 	c.formed()
 	// Its servers are long gone.
-	c.until("the old group is removed", func(ctx context.Context) error {
-		_, err := kept.api.Admin.RemoveMaster(ctx, &sentinelv1.RemoveMasterRequest{Name: "mymaster", AllowMissing: true})
+	lab.Poll.For(c.t, "the old group is removed", func(ctx context.Context) error {
+		_, err := kept.Admin.RemoveMaster(ctx, &sentinelv1.RemoveMasterRequest{Name: "mymaster", AllowMissing: true})
 		return err
 	})
 	c.serve("a", "b", "c", "d")
@@ -53,15 +54,18 @@ func TestFromTheOldest(t *testing.T) {
 	n1, n2, n3 := c.nodes[0], c.nodes[1], c.nodes[2]
 	c.turn(n1, present, level)
 	c.turn(n2, present, level)
-	c.snapshot(n1)
-	c.snapshot(n2)
+	if tier.Long() {
+		c.snapshot(n1)
+		c.snapshot(n2)
+	}
 	c.under(n2, level)
-	c.turn(n2, old, level)
-	c.under(n1, level)
-	c.turn(n1, old, level)
-
-	c.turn(n1, present, level)
-	c.turn(n2, present, level)
+	if tier.Long() {
+		c.turn(n2, old, level)
+		c.under(n1, level)
+		c.turn(n1, old, level)
+		c.turn(n1, present, level)
+		c.turn(n2, present, level)
+	}
 	c.last(n3, level)
 }
 
@@ -70,12 +74,12 @@ func TestFromTheNewest(t *testing.T) {
 	c := newCluster(t)
 	versions := must(released())(t)
 	old := versions[len(versions)-1]
-	made, err := c.stage.Cluster(3, harness.ClusterOptions{Binary: must(program(old))(t)})
+	made, err := c.lab.NewCluster(3, harness.ClusterOptions{Binary: must(program(old))(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, sn := range made.Nodes {
-		c.nodes = append(c.nodes, c.take(sn, old))
+	for _, n := range made.Nodes {
+		c.nodes = append(c.nodes, &node{Node: n, version: old})
 	}
 	if err := made.Start(t.Context()); err != nil {
 		t.Fatal(err)
@@ -112,7 +116,7 @@ func (c *cluster) last(n *node, before uint32) {
 		c.t.Fatal(err)
 	}
 	want := fmt.Sprintf("the cluster is at feature level %d and node blank supports %d: upgrade it first", raftfsm.Level, before)
-	c.until("a blank node of "+old+" is refused", func(context.Context) error {
+	lab.Poll.For(c.t, "a blank node of "+old+" is refused", func(context.Context) error {
 		if log := blank.Log(1 << 20); !strings.Contains(log, want) {
 			return fmt.Errorf("it does not say %q:\n%s", want, log)
 		}
@@ -151,7 +155,7 @@ func (c *cluster) refused(n *node, old string) {
 // name is the cluster's.
 func (c *cluster) name() string {
 	c.t.Helper()
-	s, err := c.nodes[0].api.Cluster.GetStatus(c.t.Context(), &sentinelv1.GetStatusRequest{Consistency: local})
+	s, err := c.nodes[0].Cluster.GetStatus(c.t.Context(), &sentinelv1.GetStatusRequest{Consistency: local})
 	if err != nil {
 		c.t.Fatal(err)
 	}

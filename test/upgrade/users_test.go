@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 const (
@@ -39,29 +40,20 @@ func (c *cluster) exchange(n *node, version string) {
 	if knowsUsers(version) {
 		text += line
 	}
-	if err := os.WriteFile(n.ConfigPath(), []byte(text), 0o600); err != nil {
+	if err := n.WriteConfig([]byte(text)); err != nil {
 		c.t.Fatal(err)
 	}
 	n.version, n.begun = version, time.Now()
 	n.fileUser.Store(knowsUsers(version))
 }
 
-// login is a client of the Sentinel protocol that logs in.
-func login(n *node, user string) *redis.Client {
-	o := lab.Plain(n.Addr())
-	o.Username, o.Password = user, password
-	return redis.NewClient(o)
-}
-
 // logIn looks a master up all the while as the user of a node's file. One that starts refuses connections, but not this user.
-func (w *witness) logIn(ctx context.Context, n *node, s *group) {
-	client := login(n, fileUser)
-	defer func() { _ = client.Close() }()
-	for ; ctx.Err() == nil; pause(ctx, 20*time.Millisecond) {
+func (w *witness) logIn(ctx context.Context, n *node, client *redis.Client, s *group) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, 20*time.Millisecond) {
 		if !n.fileUser.Load() {
 			continue
 		}
-		_, err := lookUp(ctx, client, s.name)
+		_, err := lab.LookUp(ctx, client, s.Name)
 		if err != nil && n.fileUser.Load() && slices.ContainsFunc([]string{"WRONGPASS", "NOPERM", "NOAUTH"}, func(p string) bool { return strings.HasPrefix(err.Error(), p) }) {
 			w.fault("%s refuses the user of its file: %v", n.Name(), err)
 		}
@@ -84,7 +76,7 @@ func (c *cluster) users() {
 			continue
 		}
 		user := fmt.Sprintf("ada-%d-%d", c.turns, i)
-		err := n.client.Do(c.t.Context(), "ACL", "SETUSER", user, "on", ">"+password, "+@all").Err()
+		err := n.Client.Do(c.t.Context(), "ACL", "SETUSER", user, "on", ">"+password, "+@all").Err()
 		code, _, errs := c.ctl("user", "set", user+"-ctl", "on", ">"+password, "+@all")
 		if len(old) > 0 {
 			if err == nil || !strings.Contains(err.Error(), refusal) || code != 4 || !strings.Contains(errs, refusal) {
@@ -105,10 +97,10 @@ func (c *cluster) users() {
 // lookUpAs waits until a user may look masters up at a node.
 func (c *cluster) lookUpAs(n *node, user string) {
 	c.t.Helper()
-	client := login(n, user)
+	client := c.lab.Login(n.Addr(), user, password)
 	defer func() { _ = client.Close() }()
-	c.until(user+" looks up at "+n.Name(), func(ctx context.Context) error {
-		at, err := lookUp(ctx, client, c.groups[0].name)
+	lab.Poll.For(c.t, user+" looks up at "+n.Name(), func(ctx context.Context) error {
+		at, err := lab.LookUp(ctx, client, c.groups[0].Name)
 		if err == nil && at != c.groups[0].master().Addr() {
 			err = fmt.Errorf("got %s", at)
 		}

@@ -3,12 +3,12 @@ package upgrade
 import (
 	"context"
 	"fmt"
-	"net"
-	"strconv"
 	"sync"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 const (
@@ -31,11 +31,11 @@ func newWitness() *witness { return &witness{agreed: map[string]map[uint64]strin
 func (w *witness) watch(ctx context.Context, n *node, groups []*group) {
 	for ctx.Err() == nil {
 		for _, s := range groups {
-			if m, err := ask(ctx, n, s.name, local); err == nil {
+			if m, err := ask(ctx, n, s.Name, local); err == nil {
 				w.note(n, m)
 			}
 		}
-		pause(ctx, 20*time.Millisecond)
+		wait.Sleep(ctx, 20*time.Millisecond)
 	}
 }
 
@@ -44,19 +44,19 @@ func (w *witness) confirm(ctx context.Context, nodes []*node, s *group) {
 	newest := uint64(0)
 	for i := 0; ctx.Err() == nil; i++ {
 		n := nodes[i%len(nodes)]
-		if m, err := ask(ctx, n, s.name, linearizable); err == nil {
+		if m, err := ask(ctx, n, s.Name, linearizable); err == nil {
 			w.note(n, m)
 			if m.GetEpoch() < newest {
-				w.fault("%s answered with epoch %d of %s after epoch %d", n.Name(), m.GetEpoch(), s.name, newest)
+				w.fault("%s answered with epoch %d of %s after epoch %d", n.Name(), m.GetEpoch(), s.Name, newest)
 			}
 			newest = max(newest, m.GetEpoch())
 		}
-		pause(ctx, 20*time.Millisecond)
+		wait.Sleep(ctx, 20*time.Millisecond)
 	}
 }
 
 func (w *witness) note(n *node, m *sentinelv1.Master) {
-	at := text(m.GetAddress())
+	at := client.HostPort(m.GetAddress())
 	w.mu.Lock()
 	epochs := w.agreed[m.GetName()]
 	if epochs == nil {
@@ -82,13 +82,9 @@ func (w *witness) fault(format string, args ...any) {
 func ask(ctx context.Context, n *node, name string, c sentinelv1.Consistency) (*sentinelv1.Master, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	r, err := n.api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name, Consistency: c})
+	r, err := n.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name, Consistency: c})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", n.Name(), err)
 	}
 	return r.GetMaster(), nil
-}
-
-func text(a *sentinelv1.Address) string {
-	return net.JoinHostPort(a.GetHost(), strconv.Itoa(int(a.GetPort())))
 }
