@@ -11,6 +11,7 @@ import (
 	"time"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // failover: the master's process is killed.
@@ -24,7 +25,7 @@ func failover(t *testing.T, l *lab) {
 	sh(t, l.hosts[1], "sentinelctl", "monitor", masterName, master.addr, redisPort, "2",
 		"--set", fmt.Sprintf("down-after-milliseconds=%d", downAfter.Milliseconds()), "--set", "failover-cooldown=0")
 	l.healthy(t, l.hosts[1])
-	eventually(t, "every replica is known", soon, func(ctx context.Context) error {
+	poll.For(t, "every replica is known", func(ctx context.Context) error {
 		_, err := l.hosts[2].run(ctx, "sentinelctl", "explain", masterName)
 		return err
 	})
@@ -59,6 +60,9 @@ func kill(t *testing.T, l *lab) {
 
 // freeze: a process that is stopped is found by the watchdog, and the others go on without it.
 func freeze(t *testing.T, l *lab) {
+	if !tier.Long() {
+		t.Skip("it waits for the watchdog's time limit: set TEST_LONG=1 to run it")
+	}
 	before := l.picture(t, l.hosts[0])
 	leader := l.leader(t)
 	since, n := mark(t, leader), restarts(t, leader)
@@ -81,7 +85,7 @@ func freeze(t *testing.T, l *lab) {
 func stall(t *testing.T, l *lab) {
 	before := l.picture(t, l.hosts[0])
 	h := l.others(before.master)[0]
-	eventually(t, h.name+" leads", soon, func(ctx context.Context) error {
+	poll.For(t, h.name+" leads", func(ctx context.Context) error {
 		_, err := h.run(ctx, "sentinelctl", "node", "transfer-leadership", h.name)
 		return err
 	})
@@ -96,8 +100,8 @@ func stall(t *testing.T, l *lab) {
 		}
 	}()
 	next := l.leader(t, l.others(h)...)
-	eventually(t, "its Redis is held down", soon, func(ctx context.Context) error {
-		r, err := next.api.masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: masterName})
+	poll.For(t, "its Redis is held down", func(ctx context.Context) error {
+		r, err := next.api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: masterName})
 		if err != nil {
 			return err
 		}
@@ -131,7 +135,7 @@ func powerCut(t *testing.T, l *lab) {
 	must(t, first.boot(t.Context()))
 	unitIs(t, first, sentineld, "ActiveState=active", "SubState=running")
 	l.say(t, "%s: alone after the power cut, ready, STATUS=%s", first.name, statusTells(t, first, "leader"))
-	eventually(t, first.name+" names the master", soon, func(ctx context.Context) error {
+	poll.For(t, first.name+" names the master", func(ctx context.Context) error {
 		named, err := l.named(ctx, first)
 		if err == nil && named != before.master {
 			t.Fatalf("%s names %s", first.name, named.name)
@@ -141,9 +145,7 @@ func powerCut(t *testing.T, l *lab) {
 	if f := fails(t, first, "sentinelctl", "status", "--wait", "healthy", "--max-wait", "1s"); f.code != 5 && f.code != 3 {
 		t.Errorf("got %v; want exit code 3 or 5", f)
 	}
-	for _, h := range l.others(first) {
-		must(t, h.boot(t.Context()))
-	}
+	boot(t, l.others(first))
 	l.following(t, before.master)
 	l.healthy(t, first)
 	l.inSync(t, before.master)
@@ -154,7 +156,7 @@ func powerCut(t *testing.T, l *lab) {
 // partition: the host of leader and master together is cut off. It loses both, and joins again as a follower and a replica.
 func partition(t *testing.T, l *lab) {
 	alone := l.picture(t, l.hosts[0]).master
-	eventually(t, alone.name+" leads", soon, func(ctx context.Context) error {
+	poll.For(t, alone.name+" leads", func(ctx context.Context) error {
 		_, err := alone.run(ctx, "sentinelctl", "node", "transfer-leadership", alone.name)
 		return err
 	})

@@ -12,13 +12,15 @@ import (
 	"time"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/wait"
+	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
 // examine: the doctor finds nothing, and then a cut cable, from both ends.
 func examine(t *testing.T, l *lab) {
 	a, b, c := l.hosts[0], l.hosts[1], l.hosts[2]
 	var out string
-	eventually(t, "the doctor finds no problem", soon, func(ctx context.Context) (err error) {
+	poll.For(t, "the doctor finds no problem", func(ctx context.Context) (err error) {
 		out, err = a.run(ctx, "sentinelctl", "doctor")
 		if err != nil {
 			err = fmt.Errorf("%w\n%s", err, out)
@@ -51,13 +53,7 @@ func backUp(t *testing.T, l *lab) {
 	sh(t, h, "systemctl", "start", unit)
 	first := list()
 	// Its name tells the second.
-	next := time.Now().Truncate(time.Second).Add(time.Second)
-	eventually(t, "the next second", soon, func(context.Context) error {
-		if time.Now().Before(next) {
-			return errors.New("not yet")
-		}
-		return nil
-	})
+	wait.Sleep(t.Context(), time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 	sh(t, h, "systemctl", "start", unit)
 	second := list()
 	if second == first || strings.Contains(second, "\n") {
@@ -162,13 +158,13 @@ func reboot(t *testing.T, l *lab) {
 	must(t, l.givenBack(t.Context(), h))
 	l.say(t, "%s: Redis, sentineld and the drain's unit are restarted, and nothing is moved", h.name)
 	// Redis began a new history when it was restarted; the cluster soon knows who has it.
-	eventually(t, h.name+" can be drained", soon, func(ctx context.Context) error {
+	poll.For(t, h.name+" can be drained", func(ctx context.Context) error {
 		_, err := h.run(ctx, "sentinelctl", "host", "drain", h.addr, "--dry-run")
 		return err
 	})
 
-	w := l.newWriter(t)
-	eventually(t, "the writer writes", soon, func(context.Context) error { return w.wrote() })
+	w := l.startWriter(t)
+	poll.For(t, "the writer writes", w.Progress(1))
 	l.following(t, h)
 	begun := time.Now()
 	must(t, h.reboot(t.Context()))
@@ -182,15 +178,17 @@ func reboot(t *testing.T, l *lab) {
 	next := l.switched(t, h, l.hosts...)
 	l.following(t, next)
 	l.healthy(t, h)
-	lost, all := w.lost(t, next)
+	w.Stop()
+	acked := w.Acknowledged()
+	lost := next.missing(t, acked)
 	l.say(t, "%s: rebooted in %.1f s; the master is %s; of %d acknowledged writes %d are lost, the longest pause was %d ms", h.name,
-		booted.Seconds(), next.name, all, lost, w.gap.Milliseconds())
+		booted.Seconds(), next.name, len(acked), lost, writer.LongestGap(acked, time.Time{}).Milliseconds())
 	if lost > 0 {
 		t.Errorf("%d writes are lost; want none", lost)
 	}
-	eventually(t, h.name+" is given back", limit, func(ctx context.Context) error { return l.givenBack(ctx, h) })
+	poll.Within(limit).For(t, h.name+" is given back", func(ctx context.Context) error { return l.givenBack(ctx, h) })
 	l.say(t, "%s: undrained after %.1f s", h.name, time.Since(begun).Seconds())
-	f, err := h.api.admin.ListFailovers(t.Context(), &sentinelv1.ListFailoversRequest{Name: masterName})
+	f, err := h.api.Admin.ListFailovers(t.Context(), &sentinelv1.ListFailoversRequest{Name: masterName})
 	must(t, err)
 	planned := 0
 	for _, f := range f.GetFailovers() {
@@ -207,7 +205,7 @@ func reboot(t *testing.T, l *lab) {
 func (l *lab) givenBack(ctx context.Context, h *host) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	r, err := h.api.masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: masterName})
+	r, err := h.api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: masterName})
 	if err != nil {
 		return err
 	}

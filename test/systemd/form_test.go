@@ -78,7 +78,7 @@ func replace(t *testing.T, l *lab) {
 	startRedis(t, lost, before.master)
 	l.say(t, "%s: a blank host asks to join, STATUS=%s", lost.name, sh(t, lost, "systemctl", "show", "--property=StatusText", "--value", sentineld))
 	var n *sentinelv1.Node
-	eventually(t, "the new "+lost.name+" is a voter and the old one no member", limit, func(context.Context) error {
+	poll.Within(limit).For(t, "the new "+lost.name+" is a voter and the old one no member", func(context.Context) error {
 		if n = l.member(t, asked, lost.name); n.GetRaftId() == id || !n.GetVoter() {
 			return fmt.Errorf("%v", n)
 		}
@@ -99,7 +99,7 @@ func (l *lab) member(t *testing.T, asked *host, name string) *sentinelv1.Node {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	r, err := asked.api.cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+	r, err := asked.api.Cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	must(t, err)
 	var found *sentinelv1.Node
 	for _, n := range r.GetNodes() {

@@ -183,7 +183,7 @@ func (h *host) power(off chan struct{}) {
 
 // up waits until systemd has started everything, and nothing has failed.
 func (h *host) up(ctx context.Context) error {
-	return until(ctx, bootLimit, func(ctx context.Context) error {
+	return poll.Within(bootLimit).Until(ctx, func(ctx context.Context) error {
 		out, err := h.run(ctx, "systemctl", "is-system-running", "--wait")
 		if err == nil {
 			return nil
@@ -280,7 +280,7 @@ func (h *host) reboot(ctx context.Context) error {
 	if _, err := h.run(ctx, "systemctl", "reboot"); err != nil {
 		return err
 	}
-	err := until(ctx, bootLimit, func(context.Context) error {
+	err := poll.Within(bootLimit).Until(ctx, func(context.Context) error {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if h.boots == before || h.nspawn == nil {
@@ -323,21 +323,4 @@ func (h *host) freeze(still bool) error {
 		state = "1"
 	}
 	return os.WriteFile(filepath.Join(h.cgroups()[0], "payload", "cgroup.freeze"), []byte(state), 0o644)
-}
-
-// until asks until the answer is no error, at most for the limit.
-func until(ctx context.Context, limit time.Duration, ask func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	for {
-		err := ask(ctx)
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("not within %v: %w", limit, err)
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
 }

@@ -114,7 +114,7 @@ func upgrade(t *testing.T, l *lab) {
 		begun := time.Now()
 		dpkg(t, h, *newer)
 		var is *sentinelv1.GetStatusResponse
-		eventually(t, h.name+" runs the newer version", soon, func(ctx context.Context) error {
+		poll.For(t, h.name+" runs the newer version", func(ctx context.Context) error {
 			if is, err = h.api.status(ctx); err == nil && is.GetVersion() == was.GetVersion() {
 				err = fmt.Errorf("it is %s still", is.GetVersion())
 			}

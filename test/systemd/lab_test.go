@@ -13,12 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/credentials/insecure"
-
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	fixture "github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/network"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 const (
@@ -56,10 +54,16 @@ func newLab(t *testing.T) *lab {
 	})
 	for _, h := range l.hosts {
 		must(t, l.naming(h, l.hosts))
-		must(t, h.boot(t.Context()))
 	}
+	boot(t, l.hosts)
 	l.say(t, "three hosts are up, %s", strings.TrimSpace(firstLine(sh(t, l.hosts[0], "systemctl", "--version"))))
 	return l
+}
+
+// boot boots hosts concurrently.
+func boot(t *testing.T, hosts []*host) {
+	t.Helper()
+	must(t, fixture.Each(hosts, func(h *host) error { return h.boot(t.Context()) }))
 }
 
 // naming has one host know the names of others, and its own.
@@ -93,13 +97,8 @@ func (l *lab) dump(t *testing.T) {
 	}
 }
 
-// eventually asks until the answer is no error.
-func eventually(t *testing.T, what string, limit time.Duration, ask func(context.Context) error) {
-	t.Helper()
-	if err := until(t.Context(), limit, ask); err != nil {
-		t.Fatalf("%s: %v", what, err)
-	}
-}
+// poll waits for a condition on the hosts.
+var poll = wait.Poller{Limit: soon, Interval: 50 * time.Millisecond}
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -139,34 +138,19 @@ func firstLine(text string) string {
 	return line
 }
 
-// api is what a host's node serves over gRPC.
-type api struct {
-	masters sentinelv1.SentinelServiceClient
-	admin   sentinelv1.AdminServiceClient
-	cluster sentinelv1.ClusterServiceClient
-}
+// api is the gRPC connection to the node of a host.
+type api struct{ fixture.API }
 
 func newAPI(addr string) (*api, error) {
-	conn, err := grpc.NewClient("passthrough:///"+net.JoinHostPort(addr, "26479"),
-		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		// A host that was off is found again at once.
-		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1, MaxDelay: 100 * time.Millisecond},
-			MinConnectTimeout: time.Second,
-		}))
-	if err != nil {
-		return nil, err
-	}
-	return &api{
-		sentinelv1.NewSentinelServiceClient(conn), sentinelv1.NewAdminServiceClient(conn), sentinelv1.NewClusterServiceClient(conn),
-	}, nil
+	conn, err := fixture.DialAddr(net.JoinHostPort(addr, "26479"))
+	return &api{conn}, err
 }
 
 // status is the node's own account.
 func (a *api) status(ctx context.Context) (*sentinelv1.GetStatusResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	return a.cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
+	return a.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 }
 
 // leader waits until one of the hosts leads, and gives it.
@@ -176,7 +160,7 @@ func (l *lab) leader(t *testing.T, among ...*host) *host {
 		among = l.hosts
 	}
 	var leader *host
-	eventually(t, "a leader", soon, func(ctx context.Context) error {
+	poll.For(t, "a leader", func(ctx context.Context) error {
 		for _, h := range among {
 			s, err := h.api.status(ctx)
 			if err == nil && s.GetRole() == sentinelv1.NodeRole_NODE_ROLE_LEADER {
@@ -205,7 +189,7 @@ func (l *lab) healthy(t *testing.T, asked *host) {
 	t.Helper()
 	begun := time.Now()
 	sh(t, asked, "sentinelctl", "status", "--wait", "healthy", "--max-wait", "80s")
-	eventually(t, "every node is a voter that has heard the leader", soon, func(ctx context.Context) error {
+	poll.For(t, "every node is a voter that has heard the leader", func(ctx context.Context) error {
 		for _, h := range l.hosts {
 			s, err := h.api.status(ctx)
 			if err != nil {

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/raftsentinel/raftsentinel/test/network"
 )
@@ -46,7 +46,7 @@ func run(m *testing.M) int {
 			fmt.Fprintln(os.Stderr, err)
 			return 1
 		}
-		redis.SetLogger(quiet{})
+		logging.Disable()
 		return m.Run()
 	}
 	if err := gate(); err != nil {
@@ -60,12 +60,6 @@ func run(m *testing.M) int {
 	}
 	return code
 }
-
-// quiet keeps go-redis from telling of each dial that fails while a host is down.
-type quiet struct{}
-
-// Printf is dropped.
-func (quiet) Printf(context.Context, string, ...any) {}
 
 // gate reports everything that is missing to boot hosts.
 func gate() error {

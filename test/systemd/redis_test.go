@@ -7,14 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strconv"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/writer"
 )
 
 const (
@@ -76,14 +75,14 @@ type picture struct {
 func (l *lab) picture(t *testing.T, asked *host) picture {
 	t.Helper()
 	var p picture
-	eventually(t, asked.name+" shows the master", soon, func(ctx context.Context) error {
+	poll.For(t, asked.name+" shows the master", func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
-		m, err := asked.api.masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: masterName})
+		m, err := asked.api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: masterName})
 		if err != nil {
 			return err
 		}
-		f, err := asked.api.admin.ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Name: masterName})
+		f, err := asked.api.Admin.ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Name: masterName})
 		if err != nil {
 			return err
 		}
@@ -102,9 +101,9 @@ func (l *lab) picture(t *testing.T, asked *host) picture {
 // inSync waits until every node knows that the replicas have the history that the master has now: without that none takes its place.
 func (l *lab) inSync(t *testing.T, master *host) {
 	t.Helper()
-	eventually(t, "every node knows the replicas in sync", limit, func(ctx context.Context) error {
+	poll.Within(limit).For(t, "every node knows the replicas in sync", func(ctx context.Context) error {
 		for _, h := range l.hosts {
-			r, err := h.api.masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: masterName})
+			r, err := h.api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: masterName})
 			if err != nil {
 				return err
 			}
@@ -141,7 +140,7 @@ func (h *host) redis() string { return net.JoinHostPort(h.addr, redisPort) }
 func (l *lab) switched(t *testing.T, before *host, nodes ...*host) *host {
 	t.Helper()
 	var master *host
-	eventually(t, "every node names the same new master", soon, func(ctx context.Context) error {
+	poll.For(t, "every node names the same new master", func(ctx context.Context) error {
 		master = nil
 		for _, n := range nodes {
 			named, err := l.named(ctx, n)
@@ -180,7 +179,7 @@ func (l *lab) named(ctx context.Context, node *host) (*host, error) {
 func (l *lab) following(t *testing.T, master *host) {
 	t.Helper()
 	had := int64(-1)
-	eventually(t, "every Redis follows "+master.name, limit, func(ctx context.Context) error {
+	poll.Within(limit).For(t, "every Redis follows "+master.name, func(ctx context.Context) error {
 		role, err := master.role(ctx)
 		if err != nil {
 			return err
@@ -237,88 +236,31 @@ func (h *host) role(ctx context.Context) (role, error) {
 	return out, nil
 }
 
-// writer writes to the master that Sentinels name, each key once, and remembers what was acknowledged.
-type writer struct {
-	client *redis.Client
-	stop   context.CancelFunc
-	done   chan struct{}
-	count  atomic.Int64
-	// Read these once done is closed.
-	acked []string
-	gap   time.Duration // The longest between two acknowledged writes.
-}
-
-// newWriter begins to write.
-func (l *lab) newWriter(t *testing.T) *writer {
+// startWriter starts a client that finds the master through the Sentinel protocol and writes every 5 ms.
+func (l *lab) startWriter(t *testing.T) *writer.Writer {
 	t.Helper()
 	var sentinels []string
 	for _, h := range l.hosts {
 		sentinels = append(sentinels, net.JoinHostPort(h.addr, "26379"))
 	}
-	ctx, stop := context.WithCancel(t.Context())
-	w := &writer{
-		client: redis.NewFailoverClient(&redis.FailoverOptions{
-			MasterName: masterName, SentinelAddrs: sentinels, MaxRetries: -1, DialTimeout: time.Second,
-			ReadTimeout: time.Second, WriteTimeout: time.Second,
-		}),
-		stop: stop, done: make(chan struct{}),
-	}
-	t.Cleanup(func() {
-		stop()
-		<-w.done
-		_ = w.client.Close()
+	c := redis.NewFailoverClient(&redis.FailoverOptions{
+		MasterName: masterName, SentinelAddrs: sentinels, MaxRetries: -1, DialTimeout: time.Second,
+		ReadTimeout: time.Second, WriteTimeout: time.Second,
 	})
-	prefix := "written:" + strconv.FormatInt(time.Now().UnixNano(), 36) + ":"
-	go w.write(ctx, prefix)
+	w := writer.Start(t.Context(), writer.Options{Prefix: "written", Period: 5 * time.Millisecond}, writer.To(c))
+	t.Cleanup(func() {
+		w.Stop()
+		_ = c.Close()
+	})
 	return w
 }
 
-func (w *writer) write(ctx context.Context, prefix string) {
-	defer close(w.done)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	last := time.Now()
-	for n := 0; ; n++ {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		key := prefix + strconv.Itoa(n)
-		if w.client.Set(ctx, key, key, 0).Err() != nil {
-			continue
-		}
-		w.acked = append(w.acked, key)
-		w.count.Add(1)
-		w.gap = max(w.gap, time.Since(last))
-		last = time.Now()
-	}
-}
-
-// wrote reports that nothing is acknowledged yet.
-func (w *writer) wrote() error {
-	if w.count.Load() == 0 {
-		return errors.New("no write is acknowledged")
-	}
-	return nil
-}
-
-// lost stops writing, and gives how many of the acknowledged writes the host's Redis does not have, and how many there were.
-func (w *writer) lost(t *testing.T, master *host) (lost, all int) {
+// missing returns the number of writes that the host's Redis does not have.
+func (h *host) missing(t *testing.T, writes []writer.Write) int {
 	t.Helper()
-	w.stop()
-	<-w.done
-	c := redis.NewClient(&redis.Options{Addr: master.redis()})
+	c := redis.NewClient(&redis.Options{Addr: h.redis()})
 	defer func() { _ = c.Close() }()
-	for begin := 0; begin < len(w.acked); begin += 1000 {
-		keys := w.acked[begin:min(begin+1000, len(w.acked))]
-		values, err := c.MGet(t.Context(), keys...).Result()
-		must(t, err)
-		for i, v := range values {
-			if v != keys[i] {
-				lost++
-			}
-		}
-	}
-	return lost, len(w.acked)
+	missing, err := writer.Missing(t.Context(), c, writes)
+	must(t, err)
+	return len(missing)
 }

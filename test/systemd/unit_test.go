@@ -36,7 +36,7 @@ func unitIs(t *testing.T, h *host, unit string, want ...string) {
 // unitBecomes waits for properties of a unit: NAME=VALUE each.
 func unitBecomes(t *testing.T, h *host, unit string, want ...string) {
 	t.Helper()
-	eventually(t, h.name+": "+unit, limit, func(ctx context.Context) error {
+	poll.Within(limit).For(t, h.name+": "+unit, func(ctx context.Context) error {
 		for _, w := range want {
 			name, value, _ := strings.Cut(w, "=")
 			got, err := property(ctx, h, unit, name)
@@ -55,7 +55,7 @@ func unitBecomes(t *testing.T, h *host, unit string, want ...string) {
 func statusTells(t *testing.T, h *host, pattern string) string {
 	t.Helper()
 	var out string
-	eventually(t, h.name+" tells systemd how it is", soon, func(ctx context.Context) (err error) {
+	poll.For(t, h.name+" tells systemd how it is", func(ctx context.Context) (err error) {
 		if out, err = property(ctx, h, sentineld, "StatusText"); err == nil && !regexp.MustCompile(pattern).MatchString(out) {
 			err = fmt.Errorf("STATUS is %q", out)
 		}
@@ -101,7 +101,7 @@ func journalLine(t *testing.T, h *host, unit, since, pattern string) string {
 	t.Helper()
 	re := regexp.MustCompile(pattern)
 	var found string
-	eventually(t, h.name+": the journal of "+unit, soon, func(ctx context.Context) error {
+	poll.For(t, h.name+": the journal of "+unit, func(ctx context.Context) error {
 		out, err := journal(ctx, h, unit, since)
 		if err != nil {
 			return err
