@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // downAfter is the chart's down-after-milliseconds.
@@ -95,7 +97,10 @@ func TestFaults(t *testing.T) {
 	r.helm("redis.image=localhost/redis:6.2")
 	r.password = r.secret("a-sentineld", "password")
 	r.write()
-	r.bear(installed, masterDeleted, upgraded, hostDrained, hostLost, allDeleted, volumeLost, scaled)
+	r.bear(tier.Pick(
+		[]fault{installed, masterDeleted, upgraded, hostLost},
+		[]fault{installed, masterDeleted, upgraded, hostDrained, hostLost, allDeleted, volumeLost, scaled},
+	)...)
 	if role := r.info("a-replicas"+domain, "Replication", "role"); role != "slave" {
 		t.Errorf("the Service of the replicas leads to a %s", role)
 	}
@@ -114,7 +119,10 @@ func TestOtherValues(t *testing.T) {
 	r.helm("redis.image=localhost/valkey:8,redis.persistence.enabled=false,nodes.persistence.enabled=false,redis.antiAffinity=required," +
 		"existingSecret=b,tlsSecret=b-tls,users.app=~b* +@all -@admin,networkPolicy.enabled=true")
 	r.write()
-	r.bear(installed, masterDeleted, allDeletedWithoutVolumes)
+	r.bear(installed, masterDeleted)
+	if tier.Long() {
+		r.bear(allDeletedWithoutVolumes)
+	}
 	for addr, command := range map[string][]any{"b-master" + domain + ":6379": {"GET", "other"}, "b-sentinel" + domain + ":26379": {"SENTINEL", "REMOVE", "mymaster"}} {
 		c := r.client(addr)
 		if err := c.Do(t.Context(), command...).Err(); !strings.HasPrefix(fmt.Sprint(err), "NOPERM") {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 var lab = flag.String("lab", "", "the folder of lab.sh, inside whose cluster the test runs")
@@ -30,7 +32,7 @@ type release struct {
 	name, chart    string
 	user, password string
 	tls            *tls.Config
-	writers        []*writer
+	writers        []*application
 }
 
 // newRelease installs nothing yet. It removes what is installed when the test ends.
@@ -80,21 +82,11 @@ func (r *release) run(line string) string {
 // retry runs a line until it succeeds.
 func (r *release) retry(line string) {
 	r.Helper()
-	r.until(func() error { _, err := try(line); return err })
+	poll.For(r.T, "the command succeeds", func(context.Context) error { _, err := try(line); return err })
 }
 
-func (r *release) until(done func() error) {
-	r.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(500 * time.Millisecond) {
-		err := done()
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			r.Fatalf("after %v: %v", patience, err)
-		}
-	}
-}
+// poll waits for the cluster. Its interval is long because most checks start kubectl.
+var poll = wait.Poller{Limit: patience, Interval: 500 * time.Millisecond}
 
 // ctl is the line that runs sentinelctl on a node.
 func (r *release) ctl(args string) string {
@@ -132,7 +124,7 @@ func (r *release) healthy() {
 	r.Helper()
 	r.ready()
 	if r.chart == usualChart {
-		r.until(r.sentinelsAgree)
+		poll.For(r.T, "the Sentinels agree", r.sentinelsAgree)
 	} else {
 		r.retry(r.ctl("status --wait healthy --max-wait 20s"))
 	}
@@ -173,8 +165,8 @@ func (r *release) info(host, section, field string) (value string) {
 	r.Helper()
 	c := r.client(host + ":6379")
 	defer func() { _ = c.Close() }()
-	r.until(func() error {
-		info := c.InfoMap(r.Context(), section)
+	poll.For(r.T, host+" responds to INFO", func(ctx context.Context) error {
+		info := c.InfoMap(ctx, section)
 		value = info.Item(section, field)
 		return info.Err()
 	})
@@ -213,7 +205,7 @@ func (r *release) writeBySentinel(host string) {
 func (r *release) resumed() {
 	r.Helper()
 	for _, w := range r.writers {
-		w.resumed(r.T, patience)
+		w.resumed(r.T)
 	}
 }
 
@@ -253,7 +245,7 @@ func (r *release) measure(f fault) {
 		if w.name == byService {
 			bound += f.serviceExtra
 		}
-		r.until(func() (err error) { lost, err = w.lost(r.Context()); return err })
+		poll.For(r.T, "the writes are read back", func(ctx context.Context) (err error) { lost, err = w.lost(ctx); return err })
 		r.Logf("%s: longest pause %d ms, counted %d ms, bound %v; %d writes lost", w.name, w.pause(begun).Milliseconds(), pause.Milliseconds(), bound, lost)
 		if r.chart != usualChart && (pause >= bound || lost > f.mayLose) {
 			r.Errorf("%s: beyond the bound", w.name)

@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"testing"
@@ -25,10 +26,10 @@ func installUsual(t *testing.T, name, values string) *release {
 }
 
 // sentinelsAgree is nil where each Sentinel knows the two others, and two replicas that are in sync.
-func (r *release) sentinelsAgree() error {
+func (r *release) sentinelsAgree(ctx context.Context) error {
 	for i := range 3 {
 		c := redis.NewSentinelClient(&redis.Options{Addr: r.host(fmt.Sprint(r.name, "-redis-", i)) + ":26379", Password: r.password})
-		all := append(c.Replicas(r.Context(), "mymaster").Val(), c.Sentinels(r.Context(), "mymaster").Val()...)
+		all := append(c.Replicas(ctx, "mymaster").Val(), c.Sentinels(ctx, "mymaster").Val()...)
 		_ = c.Close()
 		well := 0
 		for _, x := range all {
