@@ -37,6 +37,7 @@ type node struct {
 type cluster struct {
 	t       *testing.T
 	lab     *lab.Lab
+	ctlPath string
 	nodes   []*node
 	groups  []*group
 	apps    []*application
@@ -48,7 +49,10 @@ type cluster struct {
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
 	t.Parallel()
-	return &cluster{t: t, lab: lab.ForTest(t), witness: newWitness()}
+	// Build first: a compiler next to a running cluster would starve its nodes.
+	must(programs.Sentineld())(t)
+	ctl := must(programs.Sentinelctl())(t)
+	return &cluster{t: t, ctlPath: ctl, lab: lab.ForTest(t), witness: newWitness()}
 }
 
 // all returns the nodes as a cluster of the fixture.
@@ -281,7 +285,7 @@ func (c *cluster) ctl(args ...string) (code int, stdout, stderr string) {
 	c.t.Helper()
 	at := c.all().GRPCAddrs()
 	var out, errs bytes.Buffer
-	cmd := exec.CommandContext(c.t.Context(), must(programs.Sentinelctl())(c.t), append([]string{"--endpoints", strings.Join(at, ",")}, args...)...)
+	cmd := exec.CommandContext(c.t.Context(), c.ctlPath, append([]string{"--endpoints", strings.Join(at, ",")}, args...)...)
 	cmd.Stdout, cmd.Stderr, cmd.Dir = &out, &errs, c.lab.Dir()
 	err := cmd.Run()
 	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited {
