@@ -21,6 +21,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/programs"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
@@ -115,6 +116,9 @@ func (c *cluster) serve(names ...string) {
 		g := must(c.lab.StartGroup(c.t.Context(), name, 2))(c.t)
 		c.groups = append(c.groups, &group{Group: g, masters: []*lab.Server{g.Servers[0]}})
 		options := &sentinelv1.MasterOptions{Quorum: new(int32(2)), DownAfterMs: new(lab.DownAfter.Milliseconds())}
+		if !tier.Long() { // by default, a group that has failed over twice is unhealthy for 10 s
+			options.FailoverCooldownMs = new(int64(0))
+		}
 		if err := c.nodes[0].Monitor(c.t.Context(), g, options); err != nil {
 			c.t.Fatalf("monitor %s: %v", name, err)
 		}
