@@ -83,7 +83,9 @@ func (s *Site) Settle(ctx context.Context) error {
 
 // Promoted waits until a server other than Master reports the master role, and returns that server.
 func (s *Site) Promoted(ctx context.Context) (promoted *Server, err error) {
-	err = Poll.Until(ctx, func(ctx context.Context) (err error) {
+	steady := Poll
+	steady.MaxInterval = 0 // no backoff, because a benchmark times the promotion
+	err = steady.Until(ctx, func(ctx context.Context) (err error) {
 		promoted, err = s.Group.Promoted(ctx, s.Master)
 		return err
 	})
