@@ -265,7 +265,7 @@ func (s *group) newMigratingApp(addrs []string) *migratingApp {
 }
 
 func (a *migratingApp) stop() {
-	a.stop()
+	a.Stop()
 	a.stopWatching()
 }
 

@@ -128,8 +128,7 @@ func TestFenceInAPartition(t *testing.T) {
 						s.fence(true)
 						s.limited(master, fmt.Sprint(replicas, " 4"))
 					}
-					old := s.writeTo(master, writer.Options{Prefix: "old", Interval: busyInterval})
-					now := s.writeTo(s.Servers[1], writer.Options{Prefix: "new", Interval: busyInterval})
+					old, now := s.increment(master), s.increment(s.Servers[1])
 					s.eventually("the master accepts writes", soon, old.Progress(1))
 					others := slices.Concat(nodes, hosts[1:2])
 					s.must(errors.Join(net.CutOff(hosts[0], others...), net.CutOff(beside, others...)))
@@ -151,4 +150,11 @@ func TestFenceInAPartition(t *testing.T) {
 			})
 		}
 	}
+}
+
+// increment starts an application that writes a single key. A former master with many keys of its own would be quarantined.
+func (s *group) increment(v *server) *writer.Writer {
+	return s.startWriter(writer.Options{Interval: busyInterval}, func(ctx context.Context, _ *writer.Write) error {
+		return v.Client.Incr(ctx, "acknowledged").Err()
+	})
 }
