@@ -10,6 +10,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
@@ -68,10 +69,10 @@ func TestAMasterThatIsDownGoesFirst(t *testing.T) {
 	})
 }
 
-// Hundreds of masters die at the same moment, far more than there are workers: each is replaced once, and each failover is completed.
+// Many masters (200 with TEST_LONG) die at the same moment, far more than there are workers: each is replaced once, and each failover is completed.
 func TestHundredsOfMastersDieAtOnce(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
-		const n = 200
+		n := tier.Pick(50, 200)
 		w.parallel = 20
 		masters, replicas := w.pairs(n)
 		o, _ := w.office("a", nil)

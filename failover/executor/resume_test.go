@@ -9,6 +9,7 @@ import (
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // failoverPoints are passed by a crash failover whose old master returns while the failover is open.
@@ -93,9 +94,17 @@ func TestStaleLeaderHarmsNothing(t *testing.T) {
 	}
 }
 
+// variantPoints returns the points for the variants of TestStaleLeaderHarmsNothing. By default these are the points
+// just before an action, because a leader that is frozen there acts first when it resumes.
+func variantPoints() []Point {
+	return tier.Pick([]Point{
+		BeforeBegin, BeforeFence, BeforePromote, BeforeSwitch, BeforeSave, BeforeRepoint, BeforeDemote, BeforeRecord, BeforeEnd,
+	}, failoverPoints)
+}
+
 // The same where no control connection can be made, so that all orders go over the probes' connections.
 func TestStaleLeaderOnBorrowedConnectionsHarmsNothing(t *testing.T) {
-	for _, target := range failoverPoints {
+	for _, target := range variantPoints() {
 		t.Run(string(target), func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
 				w.redis(2)
@@ -108,7 +117,7 @@ func TestStaleLeaderOnBorrowedConnectionsHarmsNothing(t *testing.T) {
 
 // The same where the connections of earlier leaders cannot be listed.
 func TestStaleLeaderWithDocumentedRightsHarmsNothing(t *testing.T) {
-	for _, target := range failoverPoints {
+	for _, target := range variantPoints() {
 		t.Run(string(target), func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
 				w.restrict(w.redis(2), "sentinel", documented...)

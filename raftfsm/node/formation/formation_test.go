@@ -281,7 +281,7 @@ func TestFormationInAnyOrder(t *testing.T) {
 	orders := [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}}
 	for _, expect := range []int{2, 3} {
 		for _, order := range orders {
-			for _, gap := range []time.Duration{0, 10 * time.Millisecond, time.Second, 5 * time.Minute} {
+			for _, gap := range []time.Duration{0, 10 * time.Millisecond, time.Second, tier.Pick(time.Minute, 5*time.Minute)} {
 				t.Run(fmt.Sprint(expect, order, gap), func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
 						_, all := newHarness(t, 3, expect)
