@@ -64,6 +64,7 @@ func ForTest(t testing.TB) *Lab {
 // KeepLogs copies every file named *.log or log into a new directory under $TEST_LOGS, which the test runner sets.
 func (l *Lab) KeepLogs(t testing.TB) {
 	t.Helper()
+	//nolint:usetesting // the logs must outlive the test
 	dir, err := os.MkdirTemp(cmp.Or(os.Getenv("TEST_LOGS"), os.TempDir()), strings.ReplaceAll(t.Name(), "/", "-")+"-")
 	if err != nil {
 		t.Errorf("keep the logs: %v", err)
