@@ -83,8 +83,10 @@ test-units: redis runner ## the first part of make test: everything but test/e2e
 	@$(RUN) -timeout 30m $(UNITS)
 
 .PHONY: test-race
+# -cpu 1: in Go 1.26, all timers of a testing/synctest bubble share one context of the race detector, which crashes if two threads
+# run timers at the same time. The detector compares happens-before orders, so it finds races on one thread too.
 test-race: redis cc tmux runner ## the tests of all concurrent code, with the race detector
-	@$(RUN) TEST_EXTENDED=1 CGO_ENABLED=1 -race -timeout 20m $(filter-out $(PURE),$(UNITS))
+	@$(RUN) TEST_EXTENDED=1 CGO_ENABLED=1 -race -cpu 1 -timeout 30m $(filter-out $(PURE),$(UNITS))
 
 .PHONY: e2e
 e2e: redis nft runner ## all end-to-end tests; those with network partitions need root
@@ -173,8 +175,7 @@ simulate: ## whole clusters under random faults and orders, in virtual time; SCH
 .PHONY: chaos
 CHAOS ?= 0s
 chaos: nft ## real nodes, Redis, Valkey and writers under faults, for two minutes; needs root. CHAOS=2h for longer, SEED, ONLY, RS=1 for redis-sentinel
-	@$(GO) run ./test/chaos -check
-	$(GO) build -tags $(TAGS) -ldflags '$(LDFLAGS)' -o bin/ ./cmd/sentineld ./cmd/sentinelctl ./test/chaos
+	@$(GO) build -o bin/ ./test/chaos && bin/chaos -check
 	@servers=$$(scripts/get-servers.sh) && bin/chaos -for $(CHAOS) -seed $(SEED) -only '$(ONLY)' $(if $(RS),-redis-sentinel) $$servers
 
 .PHONY: test-compose
