@@ -11,6 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
+	"github.com/raftsentinel/raftsentinel/failover/history"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -242,9 +243,10 @@ func (h *handover) startOver(ctx context.Context, why error) (both pair, err err
 }
 
 // commitHistory commits the replication id of an old master that was made the master again, by this leader or an earlier one. The next leader knows by
-// that id alone that the candidate was promoted from this group.
+// that id alone that the candidate was promoted from this group. The history is too short for a probe to see, so its branch is committed here too.
 func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error {
-	m, ok := h.d.e.o.Cluster.State().Master(h.m.Name)
+	st := h.d.e.o.Cluster.State()
+	m, ok := st.Master(h.m.Name)
 	if !ok {
 		return errChanged
 	}
@@ -252,8 +254,12 @@ func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error 
 	if old.ReplID == h.f.OldReplID || old.ReplID == in.ReplID {
 		return nil
 	}
+	var branch *raftlogv1.Branch
+	if b, missing := history.MasterBranch(h.d.viewOf(h.s, st, m), old); missing {
+		branch = b.Proto()
+	}
 	_, err := h.d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
-		Master: m.Name, Generation: m.Generation, Instances: []*raftlogv1.InstanceFacts{{
+		Master: m.Name, Generation: m.Generation, Branch: branch, Instances: []*raftlogv1.InstanceFacts{{
 			Address: h.f.From.Proto(), RunId: plain(old.RunID), Role: old.Role, ReplId: plain(old.ReplID), ReplId2: plain(old.ReplID2),
 			SecondOffset: old.SecondOffset, SyncedReplId: in.SyncedReplID, KeptReplId: in.KeptReplID,
 		}},

@@ -228,6 +228,12 @@ func TestSwitchoverWhereWritesDoNotWait(t *testing.T) {
 				if masters(all) != 1 {
 					t.Errorf("want one master; got\n%s", w.describe())
 				}
+				// After a gap, an instance that restarts from an older RDB file would look diverged, and might be quarantined.
+				for i, l := 1, w.master().Lineage; f.Switched && i < len(l); i++ {
+					if l[i].Parent.ReplID != l[i-1].ReplID {
+						t.Errorf("the lineage has a gap before branch %d: %+v", i, l)
+					}
+				}
 			})
 		})
 	}

@@ -85,6 +85,14 @@ func (l lineage) lastRecorded(in raftfsm.Instance) raftfsm.Position {
 	return raftfsm.Position{ReplID: in.SyncedReplID, Offset: -1}
 }
 
+// MasterBranch returns the branch that the lineage is missing according to a new reading of the
+// committed master. It returns false if there is none, or if the state does not record lineages yet.
+func MasterBranch(v observed.View, master *detector.Info) (raftfsm.Branch, bool) {
+	o, _ := v.Observe(v.Master.Address)
+	b, missing := o.With(master, v.Now).Branch(v.Master.Lineage)
+	return b, missing && v.State.FeatureLevel() >= raftfsm.QuarantineLevel
+}
+
 // NewBranch returns the branch that a failover's candidate has begun by being promoted, or false if
 // the state does not record lineages yet.
 func NewBranch(v observed.View, f *raftfsm.Failover, promoted *detector.Info) (raftfsm.Branch, bool) {
