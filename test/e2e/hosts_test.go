@@ -11,7 +11,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/raftsentinel/raftsentinel/internal/harness"
 	"github.com/raftsentinel/raftsentinel/test/network"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // newHosts is [newLab] with each node on a host with a network of its own, and with further hosts for Redis. The test itself reaches all of them, whatever
@@ -59,5 +61,26 @@ func enclose(t *testing.T) {
 		t.Fatal(err)
 	case code != 0:
 		t.Errorf("exit code %d", code)
+	}
+}
+
+// TestOwnAddress: a single node that listens on all addresses announces the one that other hosts can reach.
+func TestOwnAddress(t *testing.T) {
+	tier.Extended(t)
+	if os.Getenv(enclosed) == "" {
+		enclose(t)
+		return
+	}
+	l, host := newEmptyLab(t), network.Subnet+"1"
+	net, err := network.New()
+	l.must(err)
+	l.must(net.Join(host, 1))
+	n, err := l.stage.NewNode(harness.NodeOptions{Binary: paths.node, Host: host, Config: []string{"bind *", "protected-mode no"}})
+	l.must(err)
+	l.Nodes = []*node{n}
+	l.must(l.Start(t.Context()))
+	l.formed()
+	if out := l.ctl(n, 0, "nodes"); !strings.Contains(out, n.GRPCAddr()) {
+		t.Errorf("got\n%swant the address %s", out, n.GRPCAddr())
 	}
 }

@@ -203,7 +203,4 @@ func TestAnnouncedHost(t *testing.T) {
 			t.Errorf("%s: %q, %v, want %q", c.name, got, err, c.want)
 		}
 	}
-	if own := ownAddress(t.Context()); own != "" && (net.ParseIP(own) == nil || net.ParseIP(own).IsLoopback()) {
-		t.Errorf("got own address %q, want an IP address that others can reach", own)
-	}
 }
