@@ -15,6 +15,7 @@ import (
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 var (
@@ -29,7 +30,7 @@ var levels = map[string][2]uint32{"v0.5.0": {1, 4}, "v0.6.0": {1, 5}, "v0.7.0": 
 // TestReleasesApplyAlike: during a rolling upgrade nodes of two versions apply the same entries, and must come to the same state.
 func TestReleasesApplyAlike(t *testing.T) {
 	if *releases == "" {
-		t.Skip("this needs programs of released versions: make test-upgrade builds them and tries it")
+		tier.Elsewhere(t, "this needs programs of released versions: make test-upgrade builds them and tries it")
 	}
 	for version, span := range levels {
 		t.Run(version, func(t *testing.T) {

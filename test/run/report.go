@@ -39,8 +39,8 @@ type result struct {
 	output []string
 	// paused is set while a parallel test waits to start.
 	paused bool
-	// extended is set if the test belongs to a tier that is not selected.
-	extended bool
+	// elsewhere is set if the test is skipped because it belongs to another run.
+	elsewhere bool
 }
 
 // report follows the events of go test.
@@ -53,7 +53,7 @@ type report struct {
 	running          map[testID]*result
 	builds           map[string][]string
 	failed, skipped  []*result
-	passed, extended int
+	passed, elsewhere int
 }
 
 func newReport(out io.Writer, c command) *report {
@@ -88,7 +88,7 @@ func (r *report) add(e event) {
 			r.printf("%s", e.Output)
 		}
 	case "attr":
-		t.extended = t.extended || e.Key == tier.SkipAttribute
+		t.elsewhere = t.elsewhere || e.Key == tier.SkipAttribute
 	case "pause", "cont":
 		t.paused = e.Action == "pause"
 	case "pass", "fail", "skip":
@@ -108,8 +108,8 @@ func (r *report) finish(t *result, e event) {
 		}
 	case e.Action == "pass":
 		r.passed++
-	case t.extended:
-		r.extended++
+	case t.elsewhere:
+		r.elsewhere++
 	default:
 		r.skipped = append(r.skipped, t)
 	}
@@ -164,8 +164,8 @@ func (r *report) summarize(logs string) error {
 		r.printf("NOT RUN  %v: %s\n", t.testID, reason)
 	}
 	r.printf("%d passed, %d failed, %d not run, in %v", r.passed, len(r.failed), len(r.skipped), r.elapsed())
-	if r.extended > 0 {
-		r.printf("; %d more belong to the extended tests of .ci/run", r.extended)
+	if r.elsewhere > 0 {
+		r.printf("; %d more belong to other make targets", r.elsewhere)
 	}
 	r.printf("\n")
 	if len(r.failed) == 0 {

@@ -61,7 +61,7 @@ func kill(t *testing.T, l *lab) {
 // freeze: a process that is stopped is found by the watchdog, and the others go on without it.
 func freeze(t *testing.T, l *lab) {
 	if !tier.Long() {
-		t.Skip("it waits for the watchdog's time limit: set TEST_LONG=1 to run it")
+		tier.Elsewhere(t, "it waits for the watchdog's time limit: set TEST_LONG=1 to run it")
 	}
 	before := l.picture(t, l.hosts[0])
 	leader := l.leader(t)

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// SkipAttribute marks a test that is skipped because its tier is not selected. The test runner counts these tests
+// SkipAttribute marks a test that is skipped because it belongs to another run. The test runner counts these tests
 // separately from those that are skipped because something is missing.
 const SkipAttribute = "skipped-tier"
 
@@ -19,9 +19,15 @@ const SkipAttribute = "skipped-tier"
 func Extended(t testing.TB) {
 	t.Helper()
 	if os.Getenv("TEST_EXTENDED") == "" && !Long() {
-		t.Attr(SkipAttribute, "extended")
-		t.Skip("extended test: set TEST_EXTENDED=1 to run it")
+		Elsewhere(t, "set TEST_EXTENDED=1 to run it")
 	}
+}
+
+// Elsewhere skips a test that belongs to another run. How tells the reader how to run the test.
+func Elsewhere(t testing.TB, how string) {
+	t.Helper()
+	t.Attr(SkipAttribute, how)
+	t.Skip(how)
 }
 
 // Long reports whether the long tier is selected.

@@ -11,6 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // archives is where what releases left is kept: VERSION.tar.gz, a data directory, and VERSION.backup.
@@ -22,7 +23,7 @@ var keep = flag.String("keep", "", "the `VERSION` of which a data directory and 
 // the release knows users, a snapshot, and a log that goes on behind it.
 func TestKeep(t *testing.T) {
 	if *keep == "" {
-		t.Skip("nothing is to be kept: -args -keep VERSION writes what a release leaves")
+		tier.Elsewhere(t, "nothing is to be kept: -args -keep VERSION writes what a release leaves")
 	}
 	c := newCluster(t)
 	n := c.add(*keep, harness.NodeOptions{Name: "kept", Config: []string{"cluster-name kept"}})
