@@ -56,18 +56,28 @@ func (e *Executor) Rehearse(ctx context.Context, o failover.Order) (*raftfsm.Fai
 // prepare measures the group and plans the failover of a command. It also returns the state that the plan is based on.
 //
 // With a short down-after, a reading expires within milliseconds, so one slow response can leave the group without a valid one.
-// If measuring was slow and the command would be refused, prepare measures again, until the executor's deadline.
+// If measuring was slow and the command would be refused for the state of an instance, prepare measures again, until the
+// executor's deadline. If a failover begins meanwhile, the refusal stands: the command was meant for the former master.
 func (e *Executor) prepare(ctx context.Context, o failover.Order) (*raftfsm.State, steps.Begin, error) {
-	deadline := time.Now().Add(e.o.Deadline)
-	for {
-		began := time.Now()
-		st, b, err := e.prepareOnce(ctx, o)
-		m, monitored := e.o.Cluster.State().Master(o.Master)
-		slow := monitored && time.Since(began) >= detector.ProbePeriod(m.Options.DownAfter)
-		if _, refused := errors.AsType[raftfsm.Refusal](err); !refused || !slow || !time.Now().Before(deadline) {
-			return st, b, err
+	first, monitored := e.o.Cluster.State().Master(o.Master)
+	began := time.Now()
+	deadline := began.Add(e.o.Deadline)
+	st, b, err := e.prepareOnce(ctx, o)
+	for monitored && dependsOnReadings(err) && time.Since(began) >= detector.ProbePeriod(first.Options.DownAfter) && time.Now().Before(deadline) {
+		refusal := err
+		began = time.Now()
+		st, b, err = e.prepareOnce(ctx, o)
+		if m, ok := e.o.Cluster.State().Master(o.Master); !ok || m.Generation != first.Generation || m.Failover != nil && first.Failover == nil {
+			return nil, steps.Begin{}, refusal
 		}
 	}
+	return st, b, err
+}
+
+// dependsOnReadings reports whether err is a refusal that a newer reading of the instances could lift.
+func dependsOnReadings(err error) bool {
+	refusal, ok := errors.AsType[raftfsm.Refusal](err)
+	return ok && (refusal.Code == raftfsm.BadCandidate || refusal.Code == raftfsm.MasterDown)
 }
 
 func (e *Executor) prepareOnce(ctx context.Context, o failover.Order) (*raftfsm.State, steps.Begin, error) {

@@ -3,6 +3,8 @@ package executor
 import (
 	"testing"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // With a long down-after, the leader reconnects to a stopped replica only every 2 s. A switchover must not be refused
@@ -42,5 +44,23 @@ func TestSwitchoverToAReplicaThatRespondsSlowly(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.until("the replica is the master", 10*time.Second, func() bool { return w.master().Address == replica.Addr() && w.converged() })
+	})
+}
+
+// The master dies as the command arrives, and is replaced while the leader still measures. The command must not move the new master.
+func TestSwitchoverOfAMasterThatIsReplacedMeanwhile(t *testing.T) {
+	play(t, func(t *testing.T, w *harness) {
+		all := w.redis(2, "crash-after-milliseconds", "200")
+		o, end := w.office("a", nil)
+		defer end()
+		w.pass(6 * time.Second)
+		all[0].Crash()
+		if _, err := o.e.Begin(w.ctx, w.planned(raftfsm.Addr{}, 5*time.Second)); err == nil {
+			t.Error("the switchover began")
+		}
+		w.pass(5 * time.Second)
+		if n := w.begins(); n != 1 {
+			t.Errorf("%d failovers began; want only the automatic one\n%s", n, w.describe())
+		}
 	})
 }
