@@ -9,7 +9,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
-	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // Redis 7.0 and earlier reject every command queued in MULTI at maxmemory. Comparing values writes nothing, so it must still work.
@@ -18,12 +17,6 @@ func TestValuesAreComparedAtMaxmemory(t *testing.T) {
 	c := Copy{Master: r.start("master", harness.RedisOptions{}), Wait: 20 * time.Second}
 	r.do(c.Master, "SET", "k", "master")
 	c.Replica = r.start("slave", harness.RedisOptions{ReplicaOf: c.Master.Addr, Config: []string{"replica-read-only no"}})
-	// A master changes its replication ID when its first replica connects, and catchUp reads that ID only once.
-	wait.Poller{Limit: c.Wait}.True(t, "the replica is connected", func() bool {
-		info, err := c.Replica.Info(t.Context(), "replication")
-		r.must(err)
-		return info["master_link_status"] == "up"
-	})
 	r.must(c.catchUp(t.Context()))
 	r.do(c.Replica, "SET", "k", "replica")
 	r.do(c.Master, "CONFIG", "SET", "maxmemory", "1")
