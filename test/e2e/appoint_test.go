@@ -18,13 +18,15 @@ import (
 
 // TestNobodyIsTheMaster: groups of which every instance says that it is a replica, or whose master is gone before anybody has seen it.
 func TestNobodyIsTheMaster(t *testing.T) {
-	tier.Extended(t)
 	l := newLab(t, "failover-brake 0")
 	for name, try := range map[string]func(s *group){
 		"fresh": fresh, "restarted": restarted, "outside": outside, "unseen": unseen, "emptied": emptied, "copied": copied,
 		"missing": missing, "misconfigured": misconfigured, "keyless": keyless,
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "fresh" {
+				tier.Extended(t)
+			}
 			t.Parallel()
 			try(l.in(t).emptyGroup(name))
 		})

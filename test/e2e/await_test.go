@@ -31,7 +31,6 @@ var (
 
 // TestReplicaThatLacksWrites: a replica lacks what clients wrote last, and then the master is gone. What a failover would lose is weighed against waiting.
 func TestReplicaThatLacksWrites(t *testing.T) {
-	tier.Extended(t)
 	l := newLab(t)
 	for i, r := range []struct {
 		name     string
@@ -125,6 +124,9 @@ func TestReplicaThatLacksWrites(t *testing.T) {
 		}},
 	} {
 		t.Run(r.name, func(t *testing.T) {
+			if i > 0 {
+				tier.Extended(t)
+			}
 			t.Parallel()
 			s := l.in(t).newGroup(fmt.Sprint("lacks-", i), groupOptions{replicas: r.replicas, config: r.config})
 			r.play(s, s.Servers[0], s.Servers[1])

@@ -85,6 +85,7 @@ func TestGoRedisForced(t *testing.T) {
 // that wait for a frozen master end by their read timeout, which go-redis does not repeat.
 func TestGoRedisWatchedNodeFreezes(t *testing.T) {
 	tier.Extended(t)
+	alone(t)
 	l := newLab(t)
 	s := l.newGroup("host", groupOptions{})
 	watched := l.follower()

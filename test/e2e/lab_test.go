@@ -50,7 +50,7 @@ func newLab(t *testing.T, config ...string) *testLab {
 	return newLabOn(t, nil, config...)
 }
 
-// newLabOn is [newLab] with each node on a host of package network. Without hosts, all nodes use loopback.
+// newLabOn is [newLab] with each node at its own address: a loopback address, or a host of package network. Without hosts, all nodes use 127.0.0.1.
 func newLabOn(t *testing.T, hosts []string, config ...string) *testLab {
 	t.Helper()
 	l := newEmptyLab(t)

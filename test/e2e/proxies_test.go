@@ -234,11 +234,37 @@ func TestProxiesOfTheCluster(t *testing.T) {
 		t.Errorf("got %q, want %q in it", out, want)
 	}
 	for _, f := range []*front{fronts[0], fronts[2]} {
-		l.eventually("nobody listens at "+f.at, soon, func(ctx context.Context) error {
-			if err := f.Ping(ctx).Err(); !errors.Is(err, syscall.ECONNREFUSED) {
-				return fmt.Errorf("got %w", cmp.Or(err, errors.New("an answer")))
-			}
-			return nil
-		})
+		f.closes()
 	}
+}
+
+// TestProxyAdd: one command opens the same port on every node, and another closes it.
+func TestProxyAdd(t *testing.T) {
+	hosts := []string{"127.0.0.11", "127.0.0.12", "127.0.0.13"}
+	l := newLabOn(t, hosts)
+	s := l.newGroup("m", steady)
+	port := l.newFront().port()
+	s.sentinelctl("proxy", "add", s.Name, port)
+	var fronts []*front
+	for _, host := range hosts {
+		at := net.JoinHostPort(host, port)
+		f := &front{testLab: l, at: at, Client: l.client(at, "")}
+		f.leadsTo(s.Servers[0])
+		fronts = append(fronts, f)
+	}
+	l.ctl(l.Nodes[1], 0, "proxy", "remove", port)
+	for _, f := range fronts {
+		f.closes()
+	}
+}
+
+// closes waits until the proxy's port refuses connections.
+func (f *front) closes() {
+	f.t.Helper()
+	f.eventually("nothing listens at "+f.at, soon, func(ctx context.Context) error {
+		if err := f.Ping(ctx).Err(); !errors.Is(err, syscall.ECONNREFUSED) {
+			return fmt.Errorf("got %w", cmp.Or(err, errors.New("a response")))
+		}
+		return nil
+	})
 }

@@ -283,7 +283,6 @@ func TestToTLSAndBack(t *testing.T) {
 
 // TestRotation: certificates, the cluster's secret and the password of Redis are changed while the cluster runs. The master dies in the midst of each, and is replaced.
 func TestRotation(t *testing.T) {
-	tier.Extended(t)
 	f := newFort(t, "yes")
 	f.healthy("the cluster is formed")
 	servers := f.servers("requirepass one", "masterauth one")

@@ -3,8 +3,6 @@ package e2e
 import (
 	"strings"
 	"testing"
-
-	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // ask puts one question to the node's Sentinel port.
@@ -16,7 +14,6 @@ func askNode(t *testing.T, n *node, command string) string {
 // TestSimulatedFailures: the leader ends with Sentinel's status at the point that SENTINEL SIMULATE-FAILURE named, and another
 // node finishes its work; SHUTDOWN ends a node as SIGTERM does.
 func TestSimulatedFailures(t *testing.T) {
-	tier.Extended(t)
 	l := newLab(t)
 	s := l.newGroup("simulated", groupOptions{})
 	master := s.Servers[0]
