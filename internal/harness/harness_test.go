@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
 // TestMain lets the test binary play sentineld: it answers on the ports of its configuration file until SIGTERM.
@@ -191,11 +193,7 @@ func TestProgram(t *testing.T) {
 	if err := p.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(10 * time.Second); p.Log(100) != "hello\n"; time.Sleep(pollEvery) {
-		if time.Now().After(deadline) {
-			t.Fatalf("it wrote %q", p.Log(100))
-		}
-	}
+	wait.Poller{Limit: 10 * time.Second}.True(t, "the program has written hello", func() bool { return p.Log(100) == "hello\n" })
 	if err := s.Close(); err != nil || p.Running() {
 		t.Errorf("close: got %v, running %v; want no error", err, p.Running())
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/programs"
 	"github.com/raftsentinel/raftsentinel/test/tier"
 	"github.com/raftsentinel/raftsentinel/test/wait"
@@ -153,19 +154,11 @@ func TestTerminal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h, err := harness.New("")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := h.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	h := lab.ForTest(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	servers := startRedis(ctx, t, h)
-	nodes, err := h.Cluster(3, harness.ClusterOptions{Binary: sentineld})
+	nodes, err := h.NewCluster(3, harness.ClusterOptions{Binary: sentineld})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -217,7 +210,7 @@ func TestTerminal(t *testing.T) {
 	}
 	m.shows(t, "a switchover, from its order on", "EVENTS", moved)
 
-	if err := nodes.Stop(); err != nil {
+	if err := lab.Each(nodes.Nodes, (*lab.Node).Stop); err != nil {
 		t.Fatal(err)
 	}
 	m.begins(t, "no node left", "No answer for ")
@@ -232,28 +225,20 @@ func TestTerminal(t *testing.T) {
 }
 
 // startRedis starts a master and two replicas, of which the first is preferred.
-func startRedis(ctx context.Context, t *testing.T, h *harness.Harness) []*harness.Redis {
+func startRedis(ctx context.Context, t *testing.T, l *lab.Lab) []*lab.Server {
 	t.Helper()
-	var servers []*harness.Redis
-	for i, priority := range []string{"100", "10", "100"} {
-		o := harness.RedisOptions{Config: []string{"replica-priority " + priority}}
-		if i > 0 {
-			o.ReplicaOf = servers[0].Addr()
-		}
-		r, err := h.Redis(o)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := r.Start(ctx); err != nil {
-			t.Fatal(err)
-		}
-		servers = append(servers, r)
+	g, err := l.StartGroup(ctx, "orders", 2)
+	if err == nil {
+		err = g.Servers[1].Client.ConfigSet(ctx, "replica-priority", "10").Err()
 	}
-	return servers
+	if err != nil {
+		t.Fatal(err)
+	}
+	return g.Servers
 }
 
 // monitor puts the master under watch as soon as there is a cluster, and gives the name of the node that leads.
-func monitor(ctx context.Context, t *testing.T, c *client.Client, master *harness.Redis) string {
+func monitor(ctx context.Context, t *testing.T, c *client.Client, master *lab.Server) string {
 	t.Helper()
 	if err := poll.Until(ctx, func(ctx context.Context) error {
 		s, err := sentinelv1.NewClusterServiceClient(c).GetStatus(ctx, &sentinelv1.GetStatusRequest{})

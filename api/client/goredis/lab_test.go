@@ -2,27 +2,20 @@ package goredis_test
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"testing"
-	"time"
-
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
-	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/lab"
 	"github.com/raftsentinel/raftsentinel/test/programs"
-	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// lab is what the example runs against; it is made when that begins.
-var lab struct {
-	stage  *harness.Harness
-	master *harness.Redis
-	nodes  *harness.Cluster
+// fixture is what the example runs against. It is created when the example begins.
+var fixture struct {
+	lab  *lab.Lab
+	site *lab.Site
 }
 
 func TestMain(m *testing.M) {
@@ -53,71 +46,46 @@ func passOverExample() error {
 }
 
 func endLab() error {
-	if lab.stage == nil {
+	if fixture.lab == nil {
 		return nil
 	}
-	return lab.stage.Close()
+	return fixture.lab.Close()
 }
 
-// startLab starts a master with a replica and three nodes that watch them as mymaster, and gives the nodes' gRPC ports once
-// a failover could happen. Without them the example fails.
+// startLab starts a master with replicas and three nodes that monitor it as mymaster. It returns the nodes' gRPC addresses
+// once a failover is possible. Without them, the example fails.
 func startLab() []string {
-	if err := setUp(); err != nil {
+	endpoints, err := setUp(context.Background())
+	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
-		return nil
 	}
-	return lab.nodes.GRPCAddrs()
+	return endpoints
 }
 
-func setUp() error {
-	err := endLab() // of the run before, with -count
-	if err != nil {
-		return err
-	}
-	if lab.stage, err = harness.New(""); err != nil {
-		return err
+func setUp(ctx context.Context) ([]string, error) {
+	if err := endLab(); err != nil { // of the previous run, with -count
+		return nil, err
 	}
 	binary, err := programs.Sentineld()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if lab.master, err = lab.stage.Redis(harness.RedisOptions{}); err != nil {
-		return err
+	if fixture.lab, err = lab.New(""); err != nil {
+		return nil, err
 	}
-	replica, err := lab.stage.Redis(harness.RedisOptions{ReplicaOf: lab.master.Addr()})
+	nodes, err := fixture.lab.NewSentineld(binary)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	lab.nodes, err = lab.stage.Cluster(3, harness.ClusterOptions{Binary: binary, Config: []string{
-		fmt.Sprintf("sentinel monitor mymaster 127.0.0.1 %d 2", lab.master.Port()),
-		"sentinel down-after-milliseconds mymaster 1000",
-	}})
-	if err != nil {
-		return err
+	if fixture.site, err = fixture.lab.StartSite(ctx, nodes); err != nil {
+		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	if err := errors.Join(lab.master.Start(ctx), replica.Start(ctx), lab.nodes.Start(ctx)); err != nil {
-		return err
-	}
-	conn, err := grpc.NewClient("passthrough:///"+lab.nodes.Nodes[0].GRPCAddr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close() }()
-	poll := wait.Poller{Limit: time.Minute, Interval: 20 * time.Millisecond, CheckLimit: time.Second}
-	return poll.Until(ctx, func(ctx context.Context) error {
-		r, err := sentinelv1.NewAdminServiceClient(conn).ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: "mymaster"})
-		if err == nil && !r.GetCanFailover() {
-			return fmt.Errorf("the cluster cannot fail over yet: %v", r.GetObstacles())
-		}
-		return err
-	})
+	return nodes.GRPCAddrs(), fixture.site.Settle(ctx)
 }
 
 // crash kills the master's process.
 func crash() {
-	if err := lab.master.Kill(); err != nil {
+	if err := fixture.site.Master.Kill(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 	}
 }
