@@ -66,7 +66,7 @@ RUN := bin/test/run
 runner:
 	@$(GO) build -o $(RUN) ./test/run
 
-PACKAGES = $(patsubst $(CURDIR)%,.%,$(shell $(GO) list -f '{{.Dir}}' ./...))
+PACKAGES = $(patsubst github.com/raftsentinel/raftsentinel%,.%,$(shell $(GO) list -e ./...))
 # Each of these suites has a target of its own.
 SUITES  := $(addprefix ./test/,browser clients e2e kube packages soak systemd upgrade)
 UNITS    = $(filter-out $(SUITES),$(PACKAGES))

@@ -137,7 +137,12 @@ in) inside "${@:2}" ;;
 test)
 	trap down EXIT
 	up
-	inside "$LAB/bin/kube.test" -test.v -test.timeout 20m -lab "$LAB" "${@:2}"
+	if ! inside "$LAB/bin/kube.test" -test.v -test.timeout 20m -lab "$LAB" "${@:2}" 2>&1 | tee "$LAB/test.log"; then
+		printf '\nThe last messages of the tests:\n'
+		grep -E '^panic: |--- FAIL|^ +[a-z_]+_test\.go:[0-9]+: ' "$LAB/test.log" | tail -n 8 | cut -c 1-400
+		printf 'Rerun: %s\nLogs: %s\n' "$0$(printf ' %q' "$@")" "$LAB"
+		exit 1
+	fi
 	;;
 *) sed -n '2,/^set/s/^# \{0,1\}//p' "$0" >&2; exit 2 ;;
 esac

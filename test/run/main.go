@@ -38,6 +38,9 @@ func main() {
 
 // run runs the tests in dir. The directory for logs is removed unless a test fails.
 func run(ctx context.Context, out io.Writer, dir string, c command) error {
+	if len(c.packages) == 0 {
+		return errors.New("no packages are given")
+	}
 	logs, err := os.MkdirTemp("", "sentineld-test-logs-")
 	if err != nil {
 		return err

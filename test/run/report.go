@@ -39,6 +39,8 @@ type result struct {
 	output []string
 	// paused is set while a parallel test waits to start.
 	paused bool
+	// crashed is set if the test program exited during the test. Any test that ran at the same time may be the cause.
+	crashed bool
 	// elsewhere is set if the test is skipped because it belongs to another run.
 	elsewhere bool
 }
@@ -122,6 +124,7 @@ func (r *report) fail(t *result) {
 		if open := r.running[id]; t.test == "" && t.contains(id) {
 			delete(r.running, id)
 			if len(open.output) > 0 {
+				open.crashed = true
 				r.fail(open)
 			}
 		}
@@ -175,7 +178,11 @@ func (r *report) summarize(logs string) error {
 	for _, t := range r.failed {
 		output := strings.Join(t.output, "")
 		fmt.Fprintf(&all, "FAIL  %v\n%s\n", t.testID, output)
-		r.printf("\nFAIL  %v\n%sRerun: %s\n", t.testID, excerpt(output), r.command.rerun(t.pkg, t.test))
+		rerun := r.command.rerun(t.pkg, t.test)
+		if t.crashed {
+			rerun = r.command.rerun(t.pkg, "")
+		}
+		r.printf("\nFAIL  %v\n%sRerun: %s\n", t.testID, excerpt(output), rerun)
 	}
 	if err := os.WriteFile(filepath.Join(logs, "output.txt"), []byte(all.String()), 0o600); err != nil {
 		return err

@@ -57,7 +57,7 @@ func TestReport(t *testing.T) {
 	}
 
 	matches(summary(nil, "./good"), `NOT RUN  ./good TestSkips: .*no such tool\n1 passed, 0 failed, 1 not run, in \w+; 1 more belong`)
-	matches(summary(errFailed, "./crash"), `\nFAIL  ./crash TestCrashes\npanic: in a goroutine\n`)
+	matches(summary(errFailed, "./crash"), `(?s)\nFAIL  ./crash TestCrashes\npanic: in a goroutine\n.*Rerun: go test -count 1 ./crash\n`)
 	matches(summary(errFailed, "./broken"), `(?s)\nFAIL  ./broken\n.*undefined: undefinedName\nRerun: go test -count 1 ./broken\n`)
 
 	found := matches(summary(errFailed, "TEST_VALUE=one two", "-run", "Table", "./bad"),
