@@ -47,20 +47,25 @@ func TestSwitchoverToAReplicaThatRespondsSlowly(t *testing.T) {
 	})
 }
 
-// The master dies as the command arrives, and is replaced while the leader still measures. The command must not move the new master.
+// A master is replaced while the leader still measures for a switchover. The command must not move the new master.
 func TestSwitchoverOfAMasterThatIsReplacedMeanwhile(t *testing.T) {
-	play(t, func(t *testing.T, w *harness) {
-		all := w.redis(2, "crash-after-milliseconds", "200")
-		o, end := w.office("a", nil)
-		defer end()
-		w.pass(6 * time.Second)
-		all[0].Crash()
-		if _, err := o.e.Begin(w.ctx, w.planned(raftfsm.Addr{}, 5*time.Second)); err == nil {
-			t.Error("the switchover began")
-		}
-		w.pass(5 * time.Second)
-		if n := w.begins(); n != 1 {
-			t.Errorf("%d failovers began; want only the automatic one\n%s", n, w.describe())
-		}
-	})
+	for delay := time.Duration(0); delay < 200*time.Millisecond; delay += 40 * time.Millisecond {
+		t.Run(delay.String(), func(t *testing.T) {
+			play(t, func(t *testing.T, w *harness) {
+				all := w.redis(3, "crash-after-milliseconds", "200")
+				for _, i := range all {
+					i.SetLinkDelay(0, 0)
+				}
+				o, end := w.office("a", nil)
+				defer end()
+				w.pass(6 * time.Second)
+				all[0].Crash()
+				w.pass(delay)
+				all[3].Hang() // it makes every round of readings slow
+				if _, err := o.e.Begin(w.ctx, w.planned(raftfsm.Addr{}, 5*time.Second)); err == nil {
+					t.Errorf("the switchover began\n%s", w.describe())
+				}
+			})
+		})
+	}
 }

@@ -52,9 +52,9 @@ type report struct {
 	began   time.Time
 	verbose bool
 
-	running          map[testID]*result
-	builds           map[string][]string
-	failed, skipped  []*result
+	running           map[testID]*result
+	builds            map[string][]string
+	failed, skipped   []*result
 	passed, elsewhere int
 }
 
