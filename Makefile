@@ -69,7 +69,9 @@ runner:
 PACKAGES = $(patsubst github.com/raftsentinel/raftsentinel%,.%,$(shell $(GO) list -e ./...))
 # Each of these suites has a target of its own.
 SUITES  := $(addprefix ./test/,browser clients e2e kube packages soak systemd upgrade)
-UNITS    = $(filter-out $(SUITES),$(PACKAGES))
+# The slowest packages start first, so that neither is left running alone at the end.
+SLOWEST := ./failover/executor ./test/sim
+UNITS    = $(SLOWEST) $(filter-out $(SUITES) $(SLOWEST),$(PACKAGES))
 # These packages start no goroutines, so the race detector has nothing to find in them.
 PURE    := . ./raftfsm ./detector ./failover ./doctor $(addprefix ./internal/,acl conf options plan roll text)
 
