@@ -218,8 +218,9 @@ func (s *subscribers) none() bool {
 func (s *Server) Publish(channel, payload string) { s.subscribers.publish(channel, payload) }
 
 // publishEvents publishes the events of the replicated state as they are applied here, in their order, until ctx ends. Events from
-// before the node could answer look-ups are not published.
-func (s *Server) publishEvents(ctx context.Context) {
+// before the node could answer look-ups are not published. It calls started once it has read the state that the first events follow.
+func (s *Server) publishEvents(ctx context.Context, started func()) {
+	started = sync.OnceFunc(started)
 	var cluster, self string
 	var last *raftfsm.State
 	for {
@@ -232,6 +233,7 @@ func (s *Server) publishEvents(ctx context.Context) {
 			s.publishAfter(last, st, self)
 			last = st
 		}
+		started()
 		select {
 		case <-changed:
 		case <-ctx.Done():

@@ -369,3 +369,33 @@ func TestTooManySubscriptions(t *testing.T) {
 		t.Errorf("got %.80q; want %q at the beginning", got, "[subscribe x")
 	}
 }
+
+// slowToStart is a node whose first call of Local is delayed, as if the scheduler had not run the caller yet.
+type slowToStart struct {
+	*testNode
+	started atomic.Bool
+}
+
+func (n *slowToStart) Local() (*raftfsm.State, time.Duration, error) {
+	if !n.started.Swap(true) {
+		time.Sleep(time.Second)
+	}
+	return n.testNode.Local()
+}
+
+// TestTheFirstSubscriberMissesNothing: an event that follows a confirmed subscription is published, even right after the start.
+func TestTheFirstSubscriberMissesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newHarness(t, nil, func(o *Options) { o.Node = &slowToStart{testNode: o.Node.(*testNode)} })
+		synctest.Wait()
+		listener := r.client(t)
+		listener.converse(step{"SUBSCRIBE +monitor", "[subscribe +monitor :1]"})
+		r.node.MustCommit(t, monitor("m"))
+		if err := listener.conn.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
+			t.Fatal(err)
+		}
+		if got, want := listener.read(), "[message +monitor master m m.example 6379 quorum 1]"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	})
+}

@@ -144,7 +144,9 @@ func (s *Server) Run(ctx context.Context) error {
 		_ = s.o.Listener.Close()
 		s.killAll()
 	})
-	wg.Go(func() { s.publishEvents(ctx) })
+	publishing := make(chan struct{})
+	wg.Go(func() { s.publishEvents(ctx, func() { close(publishing) }) })
+	<-publishing // a client that subscribed earlier could miss events
 	for {
 		nc, err := s.o.Listener.Accept()
 		switch {
