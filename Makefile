@@ -82,7 +82,7 @@ test: test-units ## unit tests, scenarios, the simulation and one real-process t
 
 .PHONY: test-units
 test-units: redis runner ## the first part of make test: everything but test/e2e
-	@$(RUN) -timeout 30m $(UNITS)
+	@$(RUN) -timeout $(if $(TEST_LONG),60m,5m) $(UNITS)
 
 .PHONY: test-race
 # -cpu 1: in Go 1.26, all timers of a testing/synctest bubble share one context of the race detector, which crashes if two threads
