@@ -137,14 +137,17 @@ func TestReplicaThatLacksWrites(t *testing.T) {
 // sever breaks the replication of one replica, by a password that nobody accepts.
 func (s *group) sever(replica *server) {
 	s.t.Helper()
-	s.must(replica.Client.ConfigSet(s.t.Context(), "masterauth", "wrong").Err())
+	s.configure(replica, "masteruser", "", "masterauth", "wrong")
 	s.must(replica.Client.Do(s.t.Context(), "CLIENT", "KILL", "TYPE", "master").Err())
 }
 
-// join lets a replica replicate again.
+// join lets a replica replicate again: the default user accepts any password if AUTH names it.
+//
+// Clearing masterauth would race with the replica's next handshake. If Redis has already sent AUTH, it takes that reply for the reply
+// to the next command, and abandons a full resync that the master has begun.
 func (s *group) join(replica *server) {
 	s.t.Helper()
-	s.must(replica.Client.ConfigSet(s.t.Context(), "masterauth", "").Err())
+	s.configure(replica, "masteruser", "default")
 }
 
 // write has clients write to a master for as long as a cut lasts. Its last key is "last".
