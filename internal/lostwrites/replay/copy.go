@@ -101,38 +101,27 @@ func (c *Copy) scan(ctx context.Context, visit func([]Key) error) error {
 
 // catchUp waits until the replica has all that the master has written by now. For a detached replica it only checks the role of the master.
 func (c *Copy) catchUp(ctx context.Context) error {
-	history, want, err := c.masterPosition(ctx)
-	if err != nil || c.Detached {
+	master, err := c.Master.Info(ctx, "replication")
+	if err != nil {
 		return err
+	}
+	want, err := strconv.ParseInt(master["master_repl_offset"], 10, 64)
+	if err != nil || master["role"] != "master" {
+		return fmt.Errorf("%s is no master any more: repeat the command", c.Master.Addr)
+	}
+	if c.Detached {
+		return nil
 	}
 	for end := time.Now().Add(c.Wait); time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
 		replica, err := c.Replica.Info(ctx, "replication")
 		if err != nil {
 			return err
 		}
-		if replica["master_replid"] != history { // a master changes its replication ID when its first replica connects
-			if history, want, err = c.masterPosition(ctx); err != nil {
-				return err
-			}
-		}
-		if has, err := strconv.ParseInt(replica["slave_repl_offset"], 10, 64); err == nil && has >= want && replica["master_replid"] == history {
+		if has, err := strconv.ParseInt(replica["slave_repl_offset"], 10, 64); err == nil && has >= want && replica["master_replid"] == master["master_replid"] {
 			return nil
 		}
 	}
 	return fmt.Errorf("%s has not caught up with %s within %v, so %w", c.Replica.Addr, c.Master.Addr, c.Wait, ErrNotInSync)
-}
-
-// masterPosition returns the master's replication ID and offset.
-func (c *Copy) masterPosition(ctx context.Context) (replID string, offset int64, err error) {
-	master, err := c.Master.Info(ctx, "replication")
-	if err != nil {
-		return "", 0, err
-	}
-	offset, err = strconv.ParseInt(master["master_repl_offset"], 10, 64)
-	if err != nil || master["role"] != "master" {
-		return "", 0, fmt.Errorf("%s is no master any more: repeat the command", c.Master.Addr)
-	}
-	return master["master_replid"], offset, nil
 }
 
 // copyMissing copies keys that the master lacks from before the replica catches up until they are written. So no deletion of them is on its way.

@@ -3,13 +3,35 @@ package replay
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/raftsentinel/raftsentinel/test/wait"
 )
+
+// A full resync deletes the keys that only the replica has. If one happens during a copy, the command must not report success.
+func TestCopyFailsIfTheReplicaResyncs(t *testing.T) {
+	r := newRig(t)
+	c := Copy{Master: r.start("master", harness.RedisOptions{}), Replica: r.start("master", harness.RedisOptions{}), Wait: 3 * time.Second}
+	r.do(c.Replica, "SET", "only-here", "value")
+	operator := redis.NewClient(&redis.Options{Addr: c.Replica.Addr})
+	defer func() { _ = operator.Close() }()
+
+	result := make(chan error, 1)
+	go func() { result <- c.Run(t.Context()) }()
+	wait.True(t, "the copy waits for the replica", func() bool {
+		return strings.Contains(operator.ClientList(t.Context()).Val(), "cmd=info")
+	})
+	host, port, _ := strings.Cut(c.Master.Addr, ":")
+	r.must(operator.Do(t.Context(), "REPLICAOF", host, port).Err())
+	if err := <-result; !errors.Is(err, ErrNotInSync) {
+		t.Errorf("got %v after copying %d keys, want %v", err, c.Copied, ErrNotInSync)
+	}
+}
 
 // Redis 7.0 and earlier reject every command queued in MULTI at maxmemory. Comparing values writes nothing, so it must still work.
 func TestValuesAreComparedAtMaxmemory(t *testing.T) {
@@ -17,6 +39,12 @@ func TestValuesAreComparedAtMaxmemory(t *testing.T) {
 	c := Copy{Master: r.start("master", harness.RedisOptions{}), Wait: 20 * time.Second}
 	r.do(c.Master, "SET", "k", "master")
 	c.Replica = r.start("slave", harness.RedisOptions{ReplicaOf: c.Master.Addr, Config: []string{"replica-read-only no"}})
+	// A master changes its replication ID when its first replica connects, and catchUp reads that ID only once.
+	wait.Poller{Limit: c.Wait}.True(t, "the replica is connected", func() bool {
+		info, err := c.Replica.Info(t.Context(), "replication")
+		r.must(err)
+		return info["master_link_status"] == "up"
+	})
 	r.must(c.catchUp(t.Context()))
 	r.do(c.Replica, "SET", "k", "replica")
 	r.do(c.Master, "CONFIG", "SET", "maxmemory", "1")
