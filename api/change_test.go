@@ -401,6 +401,36 @@ func TestLoginInTwoSteps(t *testing.T) {
 	}
 }
 
+// slowInspector takes a fixed time for each instance, as a TLS handshake on a busy host does.
+type slowInspector struct {
+	loginInspector
+	takes time.Duration
+}
+
+func (s *slowInspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) (Inspection, error) {
+	select {
+	case <-time.After(s.takes):
+		return s.loginInspector.Inspect(ctx, a, o)
+	case <-ctx.Done():
+		return Inspection{}, ctx.Err()
+	}
+}
+
+// TestPasswordRotationWithSlowInstances: the time to verify the previous password does not grow with the number of instances.
+func TestPasswordRotationWithSlowInstances(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newHarness(t, func(o *Options) { o.Inspector = &slowInspector{takes: inspectLimit / 3} })
+		r.node.SetFeatureLevel(t, raftfsm.Level)
+		r.monitor(t, "m", "10.0.0.1")
+		r.replica(t, "10.0.0.2")
+		r.replica(t, "10.0.0.3")
+		_, err := r.admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{AuthPass: new("next")}})
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // TestSecretsNeverComeOut looks for the password in everything that is answered, watched or logged.
 func TestSecretsNeverComeOut(t *testing.T) {
 	const secret = "s3cr3t-w0rd"
