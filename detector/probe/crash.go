@@ -37,10 +37,7 @@ func (f *Fleet) hasSuccessor(m *raftfsm.Master, exited time.Time) bool {
 	if m.Failover != nil && !m.Failover.Switched {
 		return true
 	}
-	return slices.ContainsFunc(m.Instances, func(in raftfsm.Instance) bool {
-		if in.Addr == m.Address {
-			return false
-		}
+	return slices.ContainsFunc(m.Replicas(), func(in raftfsm.Instance) bool {
 		o, _ := f.Observe(in.Addr)
 		return o.Connected && !o.Down && in.Maintenance == nil && in.Quarantine == nil && o.InSyncUntil(exited) && o.Info.Priority > 0
 	})
@@ -50,11 +47,7 @@ func (f *Fleet) hasSuccessor(m *raftfsm.Master, exited time.Time) bool {
 // replica is a master itself by now, or follows another member.
 func (f *Fleet) unlinked(m *raftfsm.Master, since time.Time) bool {
 	said := false
-	for i := range m.Instances { // Replicas would copy the instances at every probe of a crashed master
-		in := &m.Instances[i]
-		if in.Addr == m.Address {
-			continue
-		}
+	for _, in := range m.Replicas() {
 		o, _ := f.Observe(in.Addr)
 		switch {
 		case !o.Connected || o.Down || o.Info == nil || in.Quarantine != nil:
