@@ -11,7 +11,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,7 +32,6 @@ func TestMain(m *testing.M) {
 	// The runtime's goroutine for signals must not be born in a bubble.
 	hup := make(chan os.Signal, 1)
 	signal.Notify(hup, syscall.SIGHUP)
-	debug.SetGCPercent(400) // the heap is small, and each collection scans the stacks of thousands of goroutines
 	os.Exit(m.Run())
 }
 

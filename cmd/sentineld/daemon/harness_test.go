@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"runtime/debug"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -27,7 +26,6 @@ func TestMain(m *testing.M) {
 	// The runtime's goroutine for signals must not start in a synctest bubble.
 	hup := make(chan os.Signal, 1)
 	signal.Notify(hup, syscall.SIGHUP)
-	debug.SetGCPercent(400) // these tests allocate quickly on a small heap
 	os.Exit(m.Run())
 }
 
