@@ -150,9 +150,6 @@ func run(t *testing.T, node string) (out, log string, err error) {
 }
 
 func TestDemo(t *testing.T) {
-	if testing.Short() {
-		t.Skip("real processes")
-	}
 	node, err := programs.Sentineld()
 	if err != nil {
 		t.Fatal(err)

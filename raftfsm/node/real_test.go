@@ -139,9 +139,6 @@ func startProcesses(t *testing.T) []*process {
 }
 
 func TestRealCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("real sockets and disks")
-	}
 	t.Parallel()
 	procs := startProcesses(t)
 	whole := func() bool {
@@ -292,9 +289,6 @@ func TestCloseWithoutRun(t *testing.T) {
 
 // While the cluster secret is changed, a node with the other one cannot be reached by the leader. It is not removed as dead, because it runs.
 func TestRemoveDeadNodesKeepsNodeWithOtherSecret(t *testing.T) {
-	if testing.Short() {
-		t.Skip("real sockets and disks")
-	}
 	t.Parallel()
 	procs := lostCluster(t)
 	other := procs[2]

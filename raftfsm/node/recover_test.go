@@ -58,9 +58,6 @@ func (p *process) recovered() *raftfsm.State {
 }
 
 func TestRecoverOnOneSurvivor(t *testing.T) {
-	if testing.Short() {
-		t.Skip("real sockets and disks")
-	}
 	t.Parallel()
 	procs := lostCluster(t)
 	survivor := procs[0]
@@ -135,9 +132,6 @@ func TestRecoverOnOneSurvivor(t *testing.T) {
 
 // A recovery that was interrupted can be repeated, also after the node was started in between.
 func TestInterruptedRecovery(t *testing.T) {
-	if testing.Short() {
-		t.Skip("real sockets and disks")
-	}
 	t.Parallel()
 	procs := lostCluster(t)
 	p := procs[0]
