@@ -217,7 +217,7 @@ func (r *harness) ended(t *testing.T) {
 // newHarness serves over pipes until the test ends; alter changes the options.
 func newHarness(t *testing.T, fleet api.Fleet, alter ...func(*Options)) *harness {
 	t.Helper()
-	return newHarnessOn(t, &pipeListener{Listener: bufconn.Listen(1 << 16)}, fleet, alter...)
+	return newHarnessOn(t, bufconn.Listen(1<<16), fleet, alter...)
 }
 
 // newHarnessOnTCP serves on a port of this machine, because sockets are read and written in another way than pipes.
@@ -287,7 +287,7 @@ func (r *harness) client(t *testing.T) *peer {
 func (r *harness) dial(t *testing.T) (conn net.Conn) {
 	t.Helper()
 	var err error
-	if pipes, ok := r.lis.(*pipeListener); ok {
+	if pipes, ok := r.lis.(*bufconn.Listener); ok {
 		conn, err = pipes.DialContext(t.Context())
 	} else {
 		conn, err = new(net.Dialer).DialContext(t.Context(), "tcp", r.lis.Addr().String())
