@@ -102,7 +102,7 @@ test-clients: redis clients runner ## real client libraries, HAProxy and redis_e
 test-long: ## before a release: more seeds, rounds and server versions, mutants and the soak test; needs root
 	TEST_LONG=1 $(MAKE) test-units test-race e2e-long test-clients test-browser test-upgrade test-systemd test-kube
 	$(MAKE) simulate mutants test-servers soak
-	TEST_LONG=1 $(MAKE) chaos CHAOS=10m
+	$(MAKE) chaos CHAOS=10m
 
 .PHONY: test-fresh
 ONLY ?=

@@ -361,8 +361,8 @@ func (w *watch) logVerdict(o detector.Observation) {
 		"cause", o.Why(), "silent_ms", time.Since(o.DownSince).Milliseconds())
 }
 
-// slot waits until a slot for a dial is free and takes it, and judges the instance as [watch.backOff] does. Where the context ends it returns false, and
-// holds none.
+// slot waits until a slot for a dial is free and takes it, and judges the instance as [watch.backOff] does. If the context is cancelled, it returns
+// false without a slot.
 func (w *watch) slot(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		if !w.sleep(ctx, time.Now().Add(time.Hour), w.f.dials) {

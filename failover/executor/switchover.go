@@ -243,7 +243,7 @@ func (h *handover) startOver(ctx context.Context, why error) (both pair, err err
 }
 
 // commitHistory commits the replication id of an old master that was made the master again, by this leader or an earlier one. The next leader knows by
-// that id alone that the candidate was promoted from this group. The history is too short for a probe to see, so its branch is committed here too.
+// that id alone that the candidate was promoted from this group. A probe may never see this short history, so its lineage branch is committed here too.
 func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error {
 	st := h.d.e.o.Cluster.State()
 	m, ok := st.Master(h.m.Name)

@@ -216,8 +216,8 @@ func (s *group) ends(code string) {
 	})
 }
 
-// mends pastes the commands of a finding, and waits until it has ended.
-func (s *group) mends(f *sentinelv1.Finding) {
+// resolve runs the commands of a finding as printed, and waits until the finding is gone.
+func (s *group) resolve(f *sentinelv1.Finding) {
 	s.t.Helper()
 	s.paste(f)
 	s.ends(f.GetCode())

@@ -59,7 +59,7 @@ func TestVerdictOnNodes(t *testing.T) {
 	f := s.shows("quorum_unheard")
 	s.agree("quorum_unheard", all...)
 	harmless(f)
-	s.mends(f)
+	s.resolve(f)
 
 	// The log's file has room in reserve, within it and beyond its end. That is taken from it as months of entries would.
 	run("sh", "-c", `cat /dev/zero >>"$0/fill"; for i in 1 2; do truncate -s +0 "$0"/*.db; fallocate --dig-holes "$0"/*.db; cat /dev/zero >>"$0/fill"; done; true`, data)

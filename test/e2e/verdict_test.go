@@ -18,7 +18,7 @@ import (
 // steady is a master with one replica that no busy machine fails over.
 var steady = groupOptions{replicas: 1, downAfter: 10 * time.Second}
 
-// TestVerdictOnGroups: the cluster finds each incident by itself, all surfaces say the same, and the commands that they print mend it.
+// TestVerdictOnGroups: the cluster finds each incident by itself, all surfaces say the same, and the commands that they print fix it.
 func TestVerdictOnGroups(t *testing.T) {
 	tier.Extended(t)
 	l, turn := newLab(t), turns(6)
@@ -74,7 +74,7 @@ func deadWithoutDisk(l *testLab) {
 	s := l.newGroup("no-disk", groupOptions{replicas: 1, config: []string{"replica-priority 0"}})
 	s.knownFiles() // before Redis 7, INFO does not tell a full copy from a dump
 	l.must(s.Servers[0].Kill())
-	s.mends(s.shows("master_down", "do not start Redis on "+s.Servers[0].At, "priority"))
+	s.resolve(s.shows("master_down", "do not start Redis on "+s.Servers[0].At, "priority"))
 	s.has(s.switched(s.Servers[0]), "key")
 }
 
@@ -91,7 +91,7 @@ func pausedMasterDies(l *testLab) {
 	s := l.newGroup("$(touch${IFS}x)", groupOptions{replicas: 1})
 	s.sentinelctl("pause", s.Name, "--reason", "disks")
 	l.must(s.Servers[0].Kill())
-	s.mends(s.shows("master_down", "it fails over to "+s.Servers[1].At+" now"))
+	s.resolve(s.shows("master_down", "it fails over to "+s.Servers[1].At+" now"))
 	s.settled(s.Servers[1])
 }
 
@@ -104,7 +104,7 @@ func writesToFormerMaster(l *testLab) {
 	stray := l.client(former.At, "")
 	l.must(stray.Do(l.t.Context(), "CLIENT", "SETNAME", "billing").Err())
 	l.must(stray.Set(l.t.Context(), "only-here", "secret", 0).Err())
-	s.mends(s.shows("replica_written", former.At, "127.0.0.1 billing (SET)"))
+	s.resolve(s.shows("replica_written", former.At, "127.0.0.1 billing (SET)"))
 	s.has(master, "only-here")
 	if err := stray.Set(l.t.Context(), "more", "x", 0).Err(); err == nil {
 		l.t.Error("the former master still takes writes")
@@ -124,7 +124,7 @@ func hiddenWritable(l *testLab) {
 	})
 	s.ends("not_examined")
 	l.must(l.client(s.Servers[1].At, "").Set(l.t.Context(), "only-here", "x", 0).Err())
-	s.mends(s.shows("replica_written", s.Servers[1].At, "127.0.0.1 (SET)"))
+	s.resolve(s.shows("replica_written", s.Servers[1].At, "127.0.0.1 (SET)"))
 	s.has(s.Servers[0], "only-here")
 }
 
@@ -158,7 +158,7 @@ func copiesNeverFinish(l *testLab) {
 	s.hideSettings(master)
 	s.join(replica)
 	s.paste(s.shows("copies_repeat", "full copies since", replica.At, "may not read its limits"))
-	s.mends(s.shows("copies_repeat", "full copies since", replica.At, "client-output-buffer-limit of 262144 bytes"))
+	s.resolve(s.shows("copies_repeat", "full copies since", replica.At, "client-output-buffer-limit of 262144 bytes"))
 	s.settled(master)
 }
 
@@ -172,7 +172,7 @@ func copiesTimeOut(l *testLab) {
 		l.must(master.Client.Set(l.t.Context(), key, strings.Repeat("x", 100_000), 0).Err())
 	}
 	s.join(replica)
-	s.mends(s.shows("copies_repeat", "full copies since", "repl-timeout of "+replica.At+" is 1s"))
+	s.resolve(s.shows("copies_repeat", "full copies since", "repl-timeout of "+replica.At+" is 1s"))
 	s.settled(master)
 }
 
@@ -197,7 +197,7 @@ func commandBlocksMasters(l *testLab) {
 	if containsAny(f.String(), "a-value", "redis.call") {
 		l.t.Errorf("a value is shown: %v", f)
 	}
-	s.mends(f)
+	s.resolve(f)
 }
 
 func newMasterIsSmaller(l *testLab) {
@@ -223,7 +223,7 @@ func newMasterIsSmaller(l *testLab) {
 	s.finds("master_smaller")
 	l.must(s.Servers[0].Stop()) // which is what the switchover was for
 	s.finds("instance_silent")
-	s.mends(s.shows("master_smaller", small.At, "evicted", "allkeys-lru"))
+	s.resolve(s.shows("master_smaller", small.At, "evicted", "allkeys-lru"))
 }
 
 func forgottenSentinel(l *testLab) {
@@ -239,7 +239,7 @@ func forgottenSentinel(l *testLab) {
 	if took := time.Since(began); took > 20*time.Second {
 		l.t.Errorf("found after %v, want 20 s at most", took)
 	}
-	s.mends(s.shows("sentinels_active", sentinel.Addr()))
+	s.resolve(s.shows("sentinels_active", sentinel.Addr()))
 }
 
 // spoiled starts a group, has its replica spoiled, and only then watched: the first examination finds it.
@@ -254,31 +254,31 @@ func replicaDenies(l *testLab) {
 	s := l.spoiled("denies", func(_ *group, _, replica *server) {
 		l.must(replica.Client.Do(l.t.Context(), "ACL", "SETUSER", "default", "-config", "+config|get", "+config|set").Err())
 	})
-	s.mends(s.shows("command_denied", s.Servers[1].At, "CONFIG REWRITE"))
+	s.resolve(s.shows("command_denied", s.Servers[1].At, "CONFIG REWRITE"))
 }
 
 func replicaSavesNothing(l *testLab) {
 	s := l.spoiled("unsaved", func(s *group, master, _ *server) { s.configure(master, "save", "3600 1 300 100") })
-	s.mends(s.shows("persistence_missing", s.Servers[1].At))
+	s.resolve(s.shows("persistence_missing", s.Servers[1].At))
 }
 
 func noPriority(l *testLab) {
 	s := l.spoiled("barred", func(s *group, _, replica *server) { s.configure(replica, "replica-priority", "0") })
-	s.mends(s.shows("no_promotable", "give a replica a priority"))
+	s.resolve(s.shows("no_promotable", "give a replica a priority"))
 }
 
 func masterNeedsReplica(l *testLab) {
 	s := l.newGroup("needs", steady)
 	s.configure(s.Servers[0], "min-replicas-to-write", "1")
 	l.must(s.Servers[1].Kill())
-	s.mends(s.shows("min_replicas_unmet", s.Servers[0].At))
+	s.resolve(s.shows("min_replicas_unmet", s.Servers[0].At))
 	l.must(s.Servers[0].Client.Set(l.t.Context(), "key", "new", 0).Err())
 }
 
 func quorumAboveVoters(l *testLab) {
 	s := l.newGroup("four", steady)
 	s.set("quorum", &sentinelv1.MasterOptions{Quorum: new(int32(4))})
-	s.mends(s.shows("quorum_unreachable"))
+	s.resolve(s.shows("quorum_unreachable"))
 }
 
 func masterIsFull(l *testLab) {
@@ -286,6 +286,6 @@ func masterIsFull(l *testLab) {
 		l.must(master.Client.SetRange(l.t.Context(), "big", 8<<20, "x").Err())
 		s.configure(master, "maxmemory", "4mb")
 	})
-	s.mends(s.shows("master_full", s.Servers[0].At))
+	s.resolve(s.shows("master_full", s.Servers[0].At))
 	l.must(s.Servers[0].Client.Set(l.t.Context(), "key", "new", 0).Err())
 }
