@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"os"
 	"os/signal"
@@ -506,8 +507,17 @@ func (w *harness) events(n *simNode, kind string) (out []raftfsm.Event) {
 	return out
 }
 
-// goroutines counts those of the whole process.
-func goroutines() int { return runtime.NumGoroutine() }
+// restingGoroutines passes a minute and returns the lowest goroutine count of the process in that time. The leader connects
+// to the other nodes once a minute and closes those connections when they are idle, so a single count would depend on its moment.
+func (w *harness) restingGoroutines() int {
+	w.t.Helper()
+	lowest := math.MaxInt
+	for range 60 {
+		w.pass(time.Second)
+		lowest = min(lowest, runtime.NumGoroutine())
+	}
+	return lowest
+}
 
 // describe returns the state of the nodes, what they have of each group, and what its instances are and were told.
 func (w *harness) describe() string {

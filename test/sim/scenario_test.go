@@ -253,8 +253,8 @@ func TestFlappingLink(t *testing.T) {
 	threeNodes(t, func(t *testing.T, w *harness) {
 		r := random(6)
 		w.must(w.nodes[0], "SENTINEL", "SET", "m", "down-after-milliseconds", "3200")
-		w.pass(45 * time.Second)
-		before, index := goroutines(), w.nodes[0].State().Index()
+		before := w.restingGoroutines()
+		index := w.nodes[0].State().Index()
 		limit := time.Duration(minutes(tier.Pick(1, 3))) * time.Minute
 		for began := time.Now(); time.Since(began) < limit; {
 			w.redis.Drop("*", address(1))
@@ -262,14 +262,14 @@ func TestFlappingLink(t *testing.T) {
 			w.redis.Heal("*", address(1))
 			w.rest(300*time.Millisecond + r.Duration(2700*time.Millisecond))
 		}
-		w.pass(time.Minute) // so that connections between nodes that nobody uses are closed
+		after := w.restingGoroutines()
 		if n := len(w.events(w.nodes[0], raftfsm.EventSDown)); n != 0 || w.master(w.nodes[0]).Address != address(1) {
 			t.Errorf("%d reports of pauses shorter than down-after:\n%s\nwant 0 and master %v", n, w.describe(), address(1))
 		}
-		if grown := w.nodes[0].State().Index() - index; grown > 200 {
+		if grown := w.nodes[0].State().Index() - index; grown > tier.Pick[uint64](66, 200) {
 			t.Errorf("%d entries were written for nothing", grown)
 		}
-		if after := goroutines(); after > before+10 {
+		if after > before+10 {
 			t.Errorf("%d goroutines before, %d after", before, after)
 		}
 		w.converge(time.Minute)
@@ -281,7 +281,7 @@ func TestFlappingLink(t *testing.T) {
 func TestFlappingBeyondDownAfter(t *testing.T) {
 	threeNodes(t, func(t *testing.T, w *harness) {
 		r := random(61)
-		before, outages := goroutines(), 0
+		before, outages := w.restingGoroutines(), 0
 		limit := time.Duration(minutes(tier.Pick(1, 2))) * time.Minute
 		for began := time.Now(); time.Since(began) < limit; {
 			at := w.master(w.nodes[0]).Address
@@ -299,7 +299,7 @@ func TestFlappingBeyondDownAfter(t *testing.T) {
 		if failovers := int(w.master(w.nodes[0]).Epoch); failovers > outages || failovers == 0 {
 			t.Errorf("%d failovers for %d outages", failovers, outages)
 		}
-		if after := goroutines(); after > before+10 {
+		if after := w.restingGoroutines(); after > before+10 {
 			t.Errorf("%d goroutines before, %d after", before, after)
 		}
 		for _, n := range w.nodes {
