@@ -206,28 +206,28 @@ test-servers: runner ## the heart of e2e with real servers of five versions, whi
 	done
 
 .PHONY: bench
-bench: redis ## many masters, beside redis-sentinel, into docs/benchmarks.md; RUNS=3 by default, ONLY names one experiment
-	$(GO) run ./test/bench -scale -rounds $(or $(RUNS),3) -only '$(ONLY)' -write docs/benchmarks.md
+bench: redis ## many masters, beside redis-sentinel, into docs/reference/benchmarks.md; RUNS=3 by default, ONLY names one experiment
+	$(GO) run ./test/bench -scale -rounds $(or $(RUNS),3) -only '$(ONLY)' -write docs/reference/benchmarks.md
 
 .PHONY: bench-failover
-bench-failover: redis ## the figures of docs/benchmarks.md; ROUNDS=20 by default
-	$(GO) run ./test/bench -rounds $(or $(ROUNDS),20) -write docs/benchmarks.md
+bench-failover: redis ## the figures of docs/reference/benchmarks.md; ROUNDS=20 by default
+	$(GO) run ./test/bench -rounds $(or $(ROUNDS),20) -write docs/reference/benchmarks.md
 
 .PHONY: bench-protocol
-bench-protocol: redis ## the Sentinel protocol's figures of docs/benchmarks.md, beside redis-sentinel; ROUNDS=20 by default
-	$(GO) run ./test/bench -protocol -rounds $(or $(ROUNDS),20) -write docs/benchmarks.md
+bench-protocol: redis ## the Sentinel protocol's figures of docs/reference/benchmarks.md, beside redis-sentinel; ROUNDS=20 by default
+	$(GO) run ./test/bench -protocol -rounds $(or $(ROUNDS),20) -write docs/reference/benchmarks.md
 
 .PHONY: bench-crash
-bench-crash: redis ## a writer's outage with crash-after-milliseconds, into docs/benchmarks.md; ROUNDS=20 by default
-	$(GO) run ./test/bench -crash -rounds $(or $(ROUNDS),20) -write docs/benchmarks.md
+bench-crash: redis ## a writer's outage with crash-after-milliseconds, into docs/reference/benchmarks.md; ROUNDS=20 by default
+	$(GO) run ./test/bench -crash -rounds $(or $(ROUNDS),20) -write docs/reference/benchmarks.md
 
 .PHONY: bench-switchover
-bench-switchover: redis ## what planned switchovers cost those who write, into docs/benchmarks.md; ROUNDS=20 by default
-	$(GO) run ./test/bench -switchover -rounds $(or $(ROUNDS),20) -write docs/benchmarks.md
+bench-switchover: redis ## what planned switchovers cost those who write, into docs/reference/benchmarks.md; ROUNDS=20 by default
+	$(GO) run ./test/bench -switchover -rounds $(or $(ROUNDS),20) -write docs/reference/benchmarks.md
 
 .PHONY: bench-proxy
-bench-proxy: redis clients ## clients that know one address, through a proxy and through HAProxy, into docs/benchmarks.md; ROUNDS=5 by default
-	$(GO) run ./test/bench -proxy -rounds $(or $(ROUNDS),5) -write docs/benchmarks.md
+bench-proxy: redis clients ## clients that know one address, through a proxy and through HAProxy, into docs/reference/benchmarks.md; ROUNDS=5 by default
+	$(GO) run ./test/bench -proxy -rounds $(or $(ROUNDS),5) -write docs/reference/benchmarks.md
 
 .PHONY: mutants
 mutants: ## deliberate faults, one at a time, each of which a test must catch; writes test/mutants/README.md. ONLY=text for some

@@ -15,7 +15,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// Bounds of the gRPC port; docs/security.md states them.
+// Bounds of the gRPC port; docs/guides/security.md states them.
 const (
 	// surplusLimit is how long a connection beyond the bound stays open, so that its first call gets an error that says why.
 	surplusLimit = 5 * time.Second

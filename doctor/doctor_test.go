@@ -365,9 +365,9 @@ func TestUnmade(t *testing.T) {
 	}
 }
 
-// TestCatalogueIsDocumented: docs/doctor.md lists every code with its severity, and none that is not there.
+// TestCatalogueIsDocumented: docs/guides/health-checks.md lists every code with its severity, and none that is not there.
 func TestCatalogueIsDocumented(t *testing.T) {
-	text, err := os.ReadFile("../docs/doctor.md")
+	text, err := os.ReadFile("../docs/guides/health-checks.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -378,12 +378,12 @@ func TestCatalogueIsDocumented(t *testing.T) {
 	words := map[Severity]string{Warning: "warning", Problem: "problem"}
 	for code, entry := range Catalogue {
 		if listed[code] != words[entry.Severity] {
-			t.Errorf("%s: got severity %q in docs/doctor.md, want %q", code, listed[code], words[entry.Severity])
+			t.Errorf("%s: got severity %q in docs/guides/health-checks.md, want %q", code, listed[code], words[entry.Severity])
 		}
 	}
 	for code := range listed {
 		if _, known := Catalogue[code]; !known {
-			t.Errorf("got %s in docs/doctor.md, want no code that the catalogue lacks", code)
+			t.Errorf("got %s in docs/guides/health-checks.md, want no code that the catalogue lacks", code)
 		}
 	}
 }

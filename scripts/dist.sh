@@ -47,7 +47,7 @@ stage() {
 	done
 	gzip -9n "$tree"/man/*
 	cp -R deploy/systemd/. "$tree/systemd"
-	cp docs/*.md "$tree/docs"
+	cp -R docs/*.md docs/concepts docs/guides docs/reference "$tree/docs"
 	cp README.md CHANGELOG.md LICENSE "$tree"
 	find "$tree" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Records what a real cluster of three hosts answers, for the output that docs/commands.md shows. The hosts are addresses in a network namespace of its own,
+# Records what a real cluster of three hosts answers, for the output that docs/guides/sentinelctl.md shows. The hosts are addresses in a network namespace of its own,
 # so it needs root. Usage: record-manual.sh DIR-WITH-PROGRAMS
 set -euo pipefail
 cd "$(dirname "$0")/.."

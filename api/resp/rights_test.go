@@ -9,10 +9,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 )
 
-// TestEachCommandWantsARight: every command and subcommand, as nobody, and as the users that docs/security.md proposes for an operator, an application
+// TestEachCommandWantsARight: every command and subcommand, as nobody, and as the users that docs/guides/security.md proposes for an operator, an application
 // and an exporter. A new command is refused to the last two, and to the first as well until rules can name it.
 func TestEachCommandWantsARight(t *testing.T) {
-	page, err := os.ReadFile("../../docs/security.md")
+	page, err := os.ReadFile("../../docs/guides/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}

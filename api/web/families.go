@@ -16,7 +16,7 @@ import (
 // roles are the roles of a node, as [api.NodeStatus] has them.
 var roles = []string{"candidate", "follower", "joining", "leader", "none", "observer", "removed"}
 
-// families are the metrics. None is ever renamed or changes its meaning. docs/metrics.md describes them.
+// families are the metrics. None is ever renamed or changes its meaning. docs/reference/metrics.md describes them.
 var families = slices.Concat(nodeFamilies, findingFamilies, proxyFamilies)
 
 var nodeFamilies = []*family{

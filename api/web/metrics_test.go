@@ -76,7 +76,7 @@ func scrapeText(t testing.TB, s http.Handler) (samples map[string]string, text s
 }
 
 // TestPromise: dashboards and alerts rely on the names, types and meanings of metrics, so that the golden file only grows. Each of them is
-// described in docs/metrics.md.
+// described in docs/reference/metrics.md.
 func TestPromise(t *testing.T) {
 	n, o := exposed(t)
 	n.begin(t, "m", raftfsm.KindForced, two)
@@ -111,18 +111,18 @@ func TestPromise(t *testing.T) {
 	if got != string(want) {
 		t.Errorf("metrics differ from %s; an addition is written by -update, anything else breaks what others built\n%s", golden, got)
 	}
-	docs, err := os.ReadFile("../../docs/metrics.md")
+	docs, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, f := range families {
 		if !strings.Contains(string(docs), "| `"+f.name) {
-			t.Errorf("docs/metrics.md does not describe %s", f.name)
+			t.Errorf("docs/reference/metrics.md does not describe %s", f.name)
 		}
 	}
 	for name := range strings.FieldsFuncSeq(string(docs), func(r rune) bool { return r != '_' && (r < 'a' || r > 'z') && (r < '0' || r > '9') }) {
 		if strings.HasPrefix(name, "sentineld_") && !strings.Contains(got, name+" ") {
-			t.Errorf("docs/metrics.md describes %s, which does not exist", name)
+			t.Errorf("docs/reference/metrics.md describes %s, which does not exist", name)
 		}
 	}
 }

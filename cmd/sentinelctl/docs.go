@@ -108,11 +108,11 @@ sentinel monitor mymaster 10.0.0.11 6379 2`)
 	return p.String()
 }
 
-// configurationPage is docs/configuration.md.
+// configurationPage is docs/reference/configuration.md.
 func configurationPage() string {
 	var b strings.Builder
 	b.WriteString("<!-- Made by: go test ./cmd/sentinelctl -run TestDocsConfiguration -update -->\n# Configuration\n\n" + markdown(aboutConfiguration) + "\n\n" +
-		"A reload takes some directives over without a restart: [systemd.md](systemd.md#reload). How one file serves three nodes: [quickstart.md](quickstart.md).\n")
+		"A reload takes some directives over without a restart: [systemd.md](../guides/systemd.md#reload). How one file serves three nodes: [quickstart.md](../guides/quickstart.md).\n")
 	for _, c := range conf.Manual() {
 		b.WriteString("\n## " + c.Title + "\n")
 		if c.Intro != "" {

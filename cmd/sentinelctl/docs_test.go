@@ -24,9 +24,9 @@ func TestDocsSample(t *testing.T) {
 	golden(t, "docs-sentineld.conf", doc(t, "sentineld.conf"))
 }
 
-// TestDocsConfiguration holds docs/configuration.md to the table of directives; -update writes it.
+// TestDocsConfiguration holds docs/reference/configuration.md to the table of directives; -update writes it.
 func TestDocsConfiguration(t *testing.T) {
-	current(t, "../../docs/configuration.md", doc(t, "configuration.md"))
+	current(t, "../../docs/reference/configuration.md", doc(t, "configuration.md"))
 }
 
 // TestDocsPages: every command and every directive has its place, and every line that is a request is one that man(7) knows.

@@ -64,9 +64,9 @@ func recorded(t *testing.T) *cluster {
 	return c
 }
 
-// TestDocsCommands runs what docs/commands.md shows; -update writes the output anew.
+// TestDocsCommands runs what docs/guides/sentinelctl.md shows; -update writes the output anew.
 func TestDocsCommands(t *testing.T) {
-	const path = "../../docs/commands.md"
+	const path = "../../docs/guides/sentinelctl.md"
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,6 @@
 # The name that clients ask for, as with Redis Sentinel.
 masterName: mymaster
-# Options of the master at the first install, as in docs/configuration.md. Later `sentinelctl set` changes them.
+# Options of the master at the first install, as in docs/reference/configuration.md. Later `sentinelctl set` changes them.
 masterOptions:
   down-after-milliseconds: 5000
 # A Secret with the keys `password` (of Redis and of the nodes), `cluster-secret` (32 bytes or more) and `password-NAME` for each user.
@@ -8,7 +8,7 @@ masterOptions:
 existingSecret: ""
 # Users beside the default one, each with its rules of Redis's ACL, such as app: "~app:* &* +@all -@admin". At the nodes they may only look the master up.
 users: {}
-# A Secret with `tls.crt`, `tls.key` and `ca.crt`. Redis and the nodes then speak TLS alone. docs/kubernetes.md lists the names that it must be for.
+# A Secret with `tls.crt`, `tls.key` and `ca.crt`. Redis and the nodes then speak TLS alone. docs/guides/kubernetes.md lists the names that it must be for.
 tlsSecret: ""
 # The end of the names of this cluster's Services.
 clusterDomain: cluster.local

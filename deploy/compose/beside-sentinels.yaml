@@ -10,11 +10,11 @@
 #
 # Or take over. First move the applications, which find no master once their Sentinels are gone: have their containers join the network
 # sentineld-beside_default, and give them n1:26379, n2:26379 and n3:26379. These ports have no password and are not published: applications on other hosts
-# need nodes as in docs/quickstart.md. Then stop all Sentinels for good, and at once
+# need nodes as in docs/guides/quickstart.md. Then stop all Sentinels for good, and at once
 #
 #   docker compose exec n1 sentinelctl resume --all
 #
-# docs/moving.md has each step, and what import needs where Redis wants a password. The dashboard is at http://127.0.0.1:26679/. Three nodes on one host stand no loss
+# docs/guides/migrate-from-sentinel.md has each step, and what import needs where Redis wants a password. The dashboard is at http://127.0.0.1:26679/. Three nodes on one host stand no loss
 # of that host: for good, run one on each of three hosts.
 name: sentineld-beside
 

@@ -10,10 +10,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// recommended are the rights of the line in docs/rights.md.
+// recommended are the rights of the line in docs/reference/acl-permissions.md.
 func recommended(t *testing.T) string {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/rights.md")
+	text, err := os.ReadFile("../../docs/reference/acl-permissions.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -312,7 +312,7 @@ func TestNobodyCanComeIn(t *testing.T) {
 			t.Errorf("%q: got warnings %v, %v; want %v", text, warnings, got, want)
 		}
 	}
-	for _, page := range []string{"quickstart.md", "quickstart.ko.md", "moving.md"} {
+	for _, page := range []string{"guides/quickstart.md", "guides/quickstart.ko.md", "guides/migrate-from-sentinel.md"} {
 		text, err := os.ReadFile("../../docs/" + page)
 		if err != nil {
 			t.Fatal(err)

@@ -151,13 +151,13 @@ func TestReading(t *testing.T) {
 func TestOrders(t *testing.T) {
 	t.Parallel()
 	_, _, nodes := newGroup(t)
-	text, err := os.ReadFile("../../docs/dashboard.md")
+	text, err := os.ReadFile("../../docs/guides/dashboard.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	reader := regexp.MustCompile(`(?m)^user reader on >a-long-secret (.*)$`).FindSubmatch(text)
 	if reader == nil {
-		t.Fatal("docs/dashboard.md has no user reader with the password a-long-secret")
+		t.Fatal("docs/guides/dashboard.md has no user reader with the password a-long-secret")
 	}
 	for _, user := range [][]string{
 		append([]string{"reader", "on", ">looks"}, strings.Fields(string(reader[1]))...), {"ada", "on", ">orders", "&*", "+@all"}, {"default", "on", ">door", "&*", "+@all"},

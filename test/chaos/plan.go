@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// guards says which options of docs/guards.md a group has on: none, one or all.
+// guards says which options of docs/concepts/data-loss.md a group has on: none, one or all.
 type guards string
 
 const (

@@ -31,16 +31,16 @@ func (d guarded) Start(context.Context) error {
 	return nil
 }
 
-// appUser is the line of docs/security.md that lets applications in.
+// appUser is the line of docs/guides/security.md that lets applications in.
 func appUser(t *testing.T) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "security.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "guides", "security.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	line := regexp.MustCompile(`(?m)^user app on >another-secret .*$`).FindString(string(text))
 	if line == "" {
-		t.Fatal("docs/security.md has no user app with the password another-secret")
+		t.Fatal("docs/guides/security.md has no user app with the password another-secret")
 	}
 	return line
 }

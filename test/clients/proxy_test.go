@@ -269,7 +269,7 @@ func TestOneAddress(t *testing.T) {
 	for i, n := range nodes {
 		words = append(words, fmt.Sprintf("10.0.0.%d:6400", i+1), at[i]+" port "+portOf(n.HTTPAddr()))
 	}
-	writers, others := oneAddress(t, s, "", newBalancer(t, s, "haproxy", documented(t, "proxy.md", words...), nil))
+	writers, others := oneAddress(t, s, "", newBalancer(t, s, "haproxy", documented(t, "guides/proxy.md", words...), nil))
 	feed(t, l.Addrs(), others[:2])
 	all := slices.Concat(writers, others)
 	for i, round := range []struct {
@@ -345,7 +345,7 @@ func TestBalancedRedis(t *testing.T) {
 	for i, addr := range l.Group.Addrs()[:2] {
 		words = append(words, fmt.Sprintf("10.0.0.%d:6379", i+11), addr)
 	}
-	at := newBalancer(t, s, "haproxy", documented(t, "http.md", words...), nil)
+	at := newBalancer(t, s, "haproxy", documented(t, "reference/http-api.md", words...), nil)
 	writer := loop(t, "redis-cli", func(ctx context.Context, n int) error {
 		return output(ctx, "OK", "redis-cli", "-p", portOf(at), "SET", fmt.Sprint("redis-cli:", n), "x")
 	})

@@ -100,7 +100,7 @@ func (m *move) reload() {
 	}
 }
 
-// TestMovingALiveSystem: the way from Sentinels to this cluster, as docs/moving.md has it, with masters that die while the
+// TestMovingALiveSystem: the way from Sentinels to this cluster, as docs/guides/migrate-from-sentinel.md has it, with masters that die while the
 // Sentinels guard, in the gap between the two, and afterwards. Nobody ever sees two masters, and no write is lost that
 // every replica had.
 func TestMovingALiveSystem(t *testing.T) {

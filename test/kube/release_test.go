@@ -209,7 +209,7 @@ func (r *release) resumed() {
 	}
 }
 
-// fault is a row of the table in docs/kubernetes.md.
+// fault is a row of the table in docs/guides/kubernetes.md.
 type fault struct {
 	name string
 	do   func(r *release)

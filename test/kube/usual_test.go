@@ -56,7 +56,7 @@ func TestUsualWithoutVolumes(t *testing.T) {
 	r.bear(installed, allDeletedWithoutVolumes)
 }
 
-// TestMoveFromUsual types the steps of docs/kubernetes.md.
+// TestMoveFromUsual types the steps of docs/guides/kubernetes.md.
 func TestMoveFromUsual(t *testing.T) {
 	old, r := installUsual(t, "old", "volumes=false"), newRelease(t, "new", "chart")
 	r.password = old.password

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"os"
 	"os/exec"
@@ -185,12 +186,14 @@ func testFiles(t *testing.T, got map[string]file, others ...string) {
 	for _, name := range others {
 		want[name] = ""
 	}
-	pages, err := filepath.Glob("../../docs/*.md")
-	if err != nil || len(pages) == 0 {
-		t.Fatalf("docs: %v, %v", pages, err)
-	}
-	for _, page := range pages {
-		want[docs+filepath.Base(page)] = ""
+	for _, pattern := range []string{"*.md", "*/*.md"} {
+		pages, err := fs.Glob(os.DirFS("../../docs"), pattern)
+		if err != nil || len(pages) == 0 {
+			t.Fatalf("docs/%s: %v, %v", pattern, pages, err)
+		}
+		for _, page := range pages {
+			want[docs+page] = ""
+		}
 	}
 	for name, f := range got {
 		if f.mode[0] == 'd' {
@@ -264,7 +267,7 @@ func testTarball(t *testing.T, tarball string) {
 	root := "/" + strings.TrimSuffix(filepath.Base(tarball), ".tar.gz")
 	files := untar(t, run(t, "gzip", "-dc", tarball))
 	for _, name := range []string{
-		"sentineld", "sentinelctl", "sentineld.conf", "LICENSE", "README.md", "CHANGELOG.md", "docs/install.md", "man/sentineld.8.gz",
+		"sentineld", "sentinelctl", "sentineld.conf", "LICENSE", "README.md", "CHANGELOG.md", "docs/guides/install.md", "man/sentineld.8.gz",
 		"man/sentineld.conf.5.gz", "man/sentinelctl.1.gz", "completions/sentinelctl.bash", "completions/sentinelctl.zsh",
 		"completions/sentinelctl.fish", "systemd/sentineld.service", "systemd/sentineld.sysusers.conf",
 	} {

@@ -151,7 +151,7 @@ func (s *supervised) sign() {
 
 // describes keeps the status that the service manager shows current until ctx ends, and reports when the node is up: when its ports are
 // open and its last state is loaded, or when a person has to make room on its disk first. That needs no leader and no other node: see
-// docs/systemd.md.
+// docs/guides/systemd.md.
 func (d *Daemon) describes(ctx context.Context) error {
 	if d.supervised.Notify == nil {
 		return nil
