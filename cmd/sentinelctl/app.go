@@ -63,16 +63,23 @@ Exit status: 0 done, 1 failed, 2 wrong usage, 3 no node reachable or no leader, 
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.SetFlagErrorFunc(flagError)
 	a.set.register(root)
-	root.AddCommand(
-		a.mastersCmd(), a.masterCmd(), a.replicasCmd(), a.addrCmd(),
-		a.monitorCmd(), a.setCmd(), a.removeCmd(), a.resetCmd(), a.forgetCmd(),
-		a.applyCmd(), a.importCmd(),
-		a.maintenanceCmd(), a.quarantineCmd(), a.hostCmd(), a.podCmd(), a.rollCmd(), a.drillCmd(),
-		a.switchoverCmd(), a.failoverCmd(), a.operationCmd(), a.pauseCmd(), a.resumeCmd(), a.ckquorumCmd(), a.explainCmd(),
-		a.topCmd(), a.eventsCmd(), a.historyCmd(), a.statusCmd(), a.nodesCmd(), a.nodeCmd(), a.doctorCmd(), a.compareCmd(), a.debugCmd(), a.settingsCmd(),
-		a.backupCmd(), a.inspectCmd(), a.restoreCmd(), a.userCmd(), a.proxyCmd(), a.tlsCmd(), a.lostWritesCmd(),
-		a.versionCmd(), a.completionCmd(), a.docsCmd(), a.demoCmd(),
-	)
+	wrapFlagUsages(root)
+	addGroup(root, "status", "Status and diagnostics",
+		a.statusCmd(), a.topCmd(), a.doctorCmd(), a.eventsCmd(), a.compareCmd(), a.debugCmd())
+	addGroup(root, "masters", "Masters and replicas",
+		a.mastersCmd(), a.masterCmd(), a.replicasCmd(), a.addrCmd(), a.monitorCmd(), a.setCmd(), a.removeCmd(), a.resetCmd(), a.forgetCmd(),
+		a.applyCmd(), a.importCmd())
+	addGroup(root, "failover", "Failover and switchover",
+		a.switchoverCmd(), a.failoverCmd(), a.explainCmd(), a.ckquorumCmd(), a.drillCmd(), a.historyCmd(), a.operationCmd())
+	addGroup(root, "maintenance", "Maintenance",
+		a.pauseCmd(), a.resumeCmd(), a.maintenanceCmd(), a.hostCmd(), a.rollCmd(), a.podCmd())
+	addGroup(root, "recovery", "Backup and data recovery",
+		a.backupCmd(), a.inspectCmd(), a.restoreCmd(), a.lostWritesCmd(), a.quarantineCmd())
+	addGroup(root, "cluster", "Cluster administration and security",
+		a.nodesCmd(), a.nodeCmd(), a.settingsCmd(), a.proxyCmd(), a.userCmd(), a.tlsCmd())
+	addGroup(root, "other", "Other commands",
+		a.demoCmd(), a.versionCmd(), a.completionCmd(), a.docsCmd())
+	root.SetHelpCommandGroupID("other")
 	return root
 }
 

@@ -97,8 +97,8 @@ func (a *app) setCmd() *cobra.Command {
 		Long: "Set options of a master, all or none. OPTION=@FILE and OPTION=- read the value from a file and from stdin. OPTION VALUE, as\n" +
 			"SENTINEL SET takes it, works too.\n\n" +
 			"A user, password or tls is tried on every instance first. It is refused where an instance rejects it (--force overrides), and\n" +
-			"where it shows that Sentinels are active on a master that is not paused: pause it first.\n\nOptions: " +
-			strings.Join(options.Names(), ", "),
+			"where it shows that Sentinels are active on a master that is not paused: pause it first.\n\n" +
+			wrap("Options: "+strings.Join(options.Names(), ", ")),
 		Example:     "  sentinelctl set mymaster down-after-milliseconds=5000 quorum=2\n  sentinelctl set mymaster auth-pass=- <pass",
 		Args:        args(2, -1),
 		Annotations: changes,
