@@ -21,6 +21,9 @@ const (
 	nothing       = "clients feel nothing"
 )
 
+// effects lists the constants above.
+var effects = []string{noWrites, lostWrites, someClients, noFailover, noSuccessor, afterFailover, nothing}
+
 func run(commands ...string) []string { return commands }
 
 // causes lists, by code, the findings about the same subject or about the cluster that say the same better. One cause is reported once.

@@ -3,7 +3,6 @@ package doctor
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -75,6 +74,7 @@ func adviseOnDown(f *Finding, say *reporter, w Watched, blockers []failover.Bloc
 		return slices.ContainsFunc(blockers, func(b failover.Blocker) bool { return slices.Contains(codes, b.Code) })
 	}
 	resume := say.fill(m.Address, "sentinelctl resume {master}")
+	aboutRestart := false // the advice says whether to start the master again
 	switch {
 	case has(failover.BlockQuorumImpossible), has(failover.BlockVotersUnheard) && w.Ready.Quorum.MajorityOK:
 		f.advise("lower the quorum to a majority of the voters, so that their votes are enough for a failover",
@@ -84,14 +84,16 @@ func adviseOnDown(f *Finding, say *reporter, w Watched, blockers []failover.Bloc
 	case !m.IsODown():
 		f.Effect = "clients on the side of those nodes cannot write"
 	case has(failover.BlockNoReplica):
+		aboutRestart = true
 		f.advise("start Redis on "+m.Address.String()+": there is no replica", say.fill(m.Address, "{redis-cli} PING"))
 	case has(failover.BlockNoGoodReplica, failover.BlockHistory, failover.BlockSyncing):
+		aboutRestart = true
 		adviseWithoutSuccessor(f, say, w)
 	case has(failover.BlockPaused) && len(blockers) == 1:
 		f.advise("resume it: it fails over to "+w.Successor().String()+" now", resume)
 		return
 	}
-	if cause := w.Seen(m.Address).Cause; strings.Contains(f.Advice, "start Redis") && (cause == raftfsm.CauseTimeout || cause == raftfsm.CauseError) {
+	if cause := w.Seen(m.Address).Cause; aboutRestart && (cause == raftfsm.CauseTimeout || cause == raftfsm.CauseError) {
 		f.Advice = "its process may still run, with all data: then do not end it, but mend what blocks it or the way to it. If it is gone, " + f.Advice
 	}
 	if has(failover.BlockPaused) {

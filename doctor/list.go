@@ -59,6 +59,10 @@ func (l *List) Order() {
 
 // rank is lower for what is to be read first.
 func (f *Finding) rank() int {
+	effect := f.Effect
+	if !slices.Contains(effects, effect) { // a node of another version may word it differently
+		effect = Catalogue[f.Code].Effect
+	}
 	switch {
 	case f.Severity != Problem:
 		return 7
@@ -68,11 +72,11 @@ func (f *Finding) rank() int {
 		return 5
 	case f.Code == "no_majority", f.Code == "no_leader":
 		return 0
-	case f.Code == "master_down", f.Effect == noWrites:
+	case f.Code == "master_down", effect == noWrites:
 		return 1
-	case f.Effect == lostWrites:
+	case effect == lostWrites:
 		return 2
-	case f.Effect != nothing:
+	case effect != nothing:
 		return 3
 	}
 	return 4

@@ -201,6 +201,22 @@ func TestOrder(t *testing.T) {
 	}
 }
 
+// TestOrderIgnoresWording checks that findings from a node that words its effects differently are ranked by their codes.
+func TestOrderIgnoresWording(t *testing.T) {
+	var l List
+	for _, code := range []string{"disk_full", "no_promotable", "lost_writes", "master_full"} {
+		l.Add([]Finding{{Severity: Problem, Code: code, Effect: "the wording of another version"}})
+	}
+	l.Order()
+	var got []string
+	for _, f := range l.Findings {
+		got = append(got, f.Code)
+	}
+	if want := []string{"master_full", "lost_writes", "no_promotable", "disk_full"}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
 func TestEachProblemHasACommand(t *testing.T) {
 	for code, entry := range Catalogue {
 		if entry.Severity == Problem && len(entry.Commands) == 0 && code != "master_smaller" { // whose check makes them
