@@ -185,7 +185,7 @@ const scenarios = {
     await look("switchover")
     await page.getByRole("dialog").getByRole("button", { name: "Switch over" }).click()
     await page.waitForFunction(before => document.querySelector(".tree .root > .card b").textContent !== before, before)
-    await see(/^Ordered by ada@127\.0\.0\.1\./)
+    await see(/^Requested by: ada@127\.0\.0\.1\./)
     await see("caught up")
     await page.locator(".failover .badge", { hasText: "completed" }).waitFor()
 
@@ -267,7 +267,7 @@ const scenarios = {
       problem("version_mixed", "a", "master a has two versions", { severity: "SEVERITY_WARNING" }),
     ])
     await texts("h1", "2 problems need you")
-    await texts(".verdict > ul p", "master b has quorum 5", "Clients feel nothing.", "Do: lower the quorum", "master c has not answered for 8 s", "The cluster is at work on it.")
+    await texts(".verdict > ul p", "master b has quorum 5 View b", "Clients feel nothing.", "Do: lower the quorum", "master c has not answered for 8 s View c", "The cluster is at work on it.")
     await states("cannot fail over", "master silent", "ok")
     await page.locator(".verdict pre").click()
     assert.equal(await page.evaluate(() => getSelection().toString()), command)

@@ -26,7 +26,9 @@ function Story({ f }: { f: Failover }) {
   const lost = loss(f.loss_kind, f.loss_bytes)
   const end = Math.max(1, ...f.steps.map(s => s.at_ms))
   return <>
-    <p>{f.reason[0]?.toUpperCase() + f.reason.slice(1)}{f.actor && !f.reason.includes(f.actor) && `, ordered by ${f.actor}`}.{f.end_reason && ` It ended because ${f.end_reason}.`}</p>
+    {f.reason && <p>Reason: {f.reason}.</p>}
+    {f.actor && <p>Requested by: {f.actor}.</p>}
+    {f.end_reason && <p>Result: {f.end_reason}.</p>}
     {f.votes.length > 0 && <p>{seenDown(f.votes)}.</p>}
     <p>From {at(f.from)} to {at(f.to)}{f.switched_at && <>, <b>{took(f)}</b> from the decision to the new master</>}.{lost && <> Writes lost: <b>{lost}</b>.</>}
       {f.kept_writes && ` Kept: ${f.kept_writes}.`}</p>

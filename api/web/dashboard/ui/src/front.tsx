@@ -21,7 +21,7 @@ function Verdict({ o }: { o: Overview }) {
     <h1>{live.lost ? "Not known: this page has no connection" : v.headline}</h1>
     {live.lost && <p>When the node last answered: {v.headline.toLowerCase()}.</p>}
     {o.status.masters === 0 && <p>No master is watched yet. Add one: <code>sentinelctl monitor NAME HOST PORT QUORUM</code></p>}
-    <Findings of={v.findings} />
+    <Findings of={v.findings} linked />
     {more > 0 && <p><code>sentinelctl doctor</code> has {count(more, "more finding")}.</p>}
   </section>
 }
@@ -47,7 +47,7 @@ function Nodes({ nodes, led }: { nodes: ClusterNode[]; led: boolean }) {
 const shows: Record<string, [string, (m: Known) => boolean]> = {
   "": ["All", () => true],
   attention: ["Not ok", m => m.state.kind !== "good"],
-  down: ["Down", m => m.status === "odown" || m.status === "sdown" || m.state.text === "down"],
+  down: ["Down", m => m.status === "odown" || m.status === "sdown" || !!m.state.down],
   paused: ["Paused or held", m => m.paused !== null || m.held !== null],
 }
 

@@ -1,7 +1,7 @@
 import type { Problem, Row } from "./types"
 
 /** What is wrong with a master in the list; the lower the rank, the worse. */
-export interface State { rank: number; text: string; kind: string }
+export interface State { rank: number; text: string; kind: string; down?: boolean }
 
 /** Codes in the words of the list; any other stands for itself. */
 const names: Record<string, string> = { master_down: "down", failover_blocked: "cannot fail over", instance_silent: "replica down" }
@@ -16,7 +16,10 @@ export function stateOf(m: Row, p: Problem | undefined): State {
     case "auth_rejected": return { rank: 4, text: "rejects login", kind: "bad" }
     case "unknown": return { rank: 5, text: "never reached", kind: "bad" }
   }
-  if (p) return { rank: p.code === "master_down" ? 1 : p.settling ? 7 : 6, text: names[p.code] ?? p.code.replaceAll("_", " "), kind: p.settling ? "busy" : "bad" }
+  if (p) {
+    const down = p.code === "master_down"
+    return { rank: down ? 1 : p.settling ? 7 : 6, text: names[p.code] ?? p.code.replaceAll("_", " "), kind: p.settling ? "busy" : "bad", down }
+  }
   if (m.paused !== null) return { rank: 8, text: "paused", kind: "busy" }
   if (m.down > 0) return { rank: 9, text: "replica down", kind: "busy" }
   if (m.replicas === 0) return { rank: 10, text: "no replica", kind: "busy" }

@@ -50,9 +50,7 @@ const steps: Record<string, string> = { fence: "connect to", pause: "pause write
 export const stepName = (s: Step) => steps[s.name] ?? s.name
 
 /** What the leader noted at a step. */
-export const stepDetail = (s: Step) => s.detail ? s.detail.replace(/^1 connections/, "1 connection").replace(/^follows$/, "follows the new master")
-  .replace(/^has all of history \w+ up to offset \d+$/, "has every write that the old master took")
-  : s.name === "fence" ? "and cut off any earlier leader, so that nobody else commands it" : ""
+export const stepDetail = (s: Step) => s.detail || (s.name === "fence" ? "and cut off any earlier leader, so that nobody else commands it" : "")
 
 export const isOpen = (f: Failover) => f.outcome === "FAILOVER_OUTCOME_UNSPECIFIED"
 
