@@ -44,7 +44,7 @@ func MasterNote(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *
 	if f := m.GetFailover(); f != nil {
 		notes = append(notes, "failover to "+client.HostPort(f.GetTo()))
 	}
-	if h := m.GetHold(); h != nil && !strings.Contains(strings.Join(notes, ""), "held: "+h.GetReason()) { // the problem may have said it
+	if h := m.GetHold(); h != nil && (!shown || !strings.Contains(problem.GetText(), h.GetReason())) { // the problem may already quote the reason
 		notes = append(notes, "held: "+h.GetReason())
 	}
 	if p := m.GetPause(); p != nil {
