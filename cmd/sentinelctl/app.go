@@ -43,15 +43,22 @@ var orders = map[string]string{"changes": "operation"}
 func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "sentinelctl",
-		Short: "Operate a sentineld cluster",
-		Long: `sentinelctl does everything an operator does with a sentineld cluster, over gRPC, from anywhere.
-Any node takes any command.
+		Short: "Manage a sentineld cluster",
+		Long: `Manage a sentineld cluster and the Redis masters that it monitors. Commands use the gRPC API, so you
+can run them on any host and send them to any node.
 
-Each global flag may also be set by SENTINELCTL_* in the environment, such as SENTINELCTL_ENDPOINTS, and by a line
-"name value" in ~/.config/sentinelctl/config or /etc/sentineld/sentinelctl.conf; the flag wins, then the environment.
+You can also set each global flag with an environment variable, such as SENTINELCTL_ENDPOINTS, or
+with a "name value" line in ~/.config/sentinelctl/config or /etc/sentineld/sentinelctl.conf. A flag
+overrides the environment, which overrides the files.
 
-Exit status: 0 done, 1 failed, 2 wrong usage, 3 no node reachable or no leader, 4 refused and nothing changed,
-5 a check found something wrong, 6 outcome unknown, 7 not allowed, 130 interrupted.`,
+Exit codes: 0 success, 1 failure, 2 invalid usage, 3 no reachable node or no leader, 4 refused
+(nothing was changed), 5 a check found a problem, 6 outcome unknown, 7 access denied,
+130 interrupted.`,
+		Example: `  # Check the cluster through the node on this host
+  sentinelctl status
+
+  # List the masters of a remote cluster
+  sentinelctl masters --endpoints 10.0.0.1:26479,10.0.0.2:26479,10.0.0.3:26479`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          cobra.ArbitraryArgs,
@@ -103,10 +110,10 @@ func flagError(cmd *cobra.Command, err error) error {
 		}
 	}
 	if found := negative.FindStringSubmatch(err.Error()); found != nil {
-		return usagef("%s: no argument may be negative; usage: %s", found[1], usage(cmd))
+		return usagef("%s: arguments cannot be negative; usage: %s", found[1], usage(cmd))
 	}
 	if strings.HasPrefix(err.Error(), "unknown shorthand flag") && strings.Contains(cmd.Use, "NAME") {
-		return usagef("%w; a name that begins with - stands behind all flags and --", err)
+		return usagef("%w; if a name begins with -, put it last, after all flags and a -- separator", err)
 	}
 	return usagef("%w", err)
 }
@@ -114,9 +121,9 @@ func flagError(cmd *cobra.Command, err error) error {
 // group is the command that only holds others: it lists them, or says that there is no such one.
 func group(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
-		return usagef("name a command\n\n%s", strings.TrimSpace(cmd.UsageString()))
+		return usagef("a command is required\n\n%s", strings.TrimSpace(cmd.UsageString()))
 	}
-	hint := fmt.Sprintf("run %s --help for a list", cmd.CommandPath())
+	hint := fmt.Sprintf("run %s --help to list the commands", cmd.CommandPath())
 	cmd.SuggestionsMinimumDistance = 2
 	near := cmd.SuggestionsFor(args[0])
 	for _, c := range cmd.Commands() {
@@ -170,7 +177,7 @@ func (a *app) login() ([]grpc.DialOption, error) {
 		return nil, nil
 	}
 	if a.set.passwordFile == "" {
-		return nil, usagef("--user %s: give the password too, by --password-file FILE", a.set.user)
+		return nil, usagef("--user %s also requires --password-file FILE", a.set.user)
 	}
 	password, err := a.password()
 	return []grpc.DialOption{client.WithLogin(a.set.user, password)}, err
@@ -206,12 +213,12 @@ func (a *app) report(ctx context.Context, cmd *cobra.Command, err error) int {
 	case exitDone:
 	case exitInterrupted:
 		if change {
-			a.say("interrupted; the operation goes on")
+			a.say("interrupted; the operation continues in the cluster")
 		} else {
 			a.say("interrupted")
 		}
 	case exitUnknown:
-		hint := "; ask again, or repeat the command: it changes nothing twice"
+		hint := "; check the result or repeat the command, which never applies a change twice"
 		if cmd.Annotations["changes"] == orders["changes"] {
 			hint = ""
 		}
@@ -227,9 +234,9 @@ func (a *app) words(err error) string {
 	text := words(err)
 	switch {
 	case late(err):
-		text += "; asked: " + strings.Join(a.set.endpointList(), ", ")
+		text += "; endpoints: " + strings.Join(a.set.endpointList(), ", ")
 	case status.Code(err) == codes.Unauthenticated && a.set.passwordFile == "":
-		text += ": --password-file FILE, and --user NAME"
+		text += "; authenticate with --password-file FILE and --user NAME"
 	}
 	return text
 }
@@ -256,11 +263,11 @@ func words(err error) string {
 		return none.Error()
 	}
 	if late(err) {
-		return "no answer within the time allowed (--timeout)"
+		return "timed out waiting for a response (--timeout)"
 	}
 	if s, ok := status.FromError(err); ok && err != nil {
 		if s.Code() == codes.Unimplemented {
-			return "no node that answers knows this command, they run an older version: upgrade them first (" + s.Message() + ")"
+			return "the reachable nodes run an older version that does not support this command; upgrade them first (" + s.Message() + ")"
 		}
 		return s.Message()
 	}

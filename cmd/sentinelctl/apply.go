@@ -22,13 +22,21 @@ func (a *app) applyCmd() *cobra.Command {
 	var dryRun, prune, yes bool
 	cmd := &cobra.Command{
 		Use:   "apply FILE",
-		Short: "Bring the cluster to what a sentinel.conf says of masters",
-		Long: `Bring the cluster to what a file in sentinel.conf's syntax says of masters: what is missing is created, options that the file
-names and that differ are set, and with --prune masters that it does not name are removed. An option that the file does not
-name is left as it is, and no master's address is ever moved. FILE may be - for stdin; lines about a node are passed over.
+		Short: "Create and update masters to match a sentinel.conf file",
+		Long: `Update the cluster to match the masters in a file that uses sentinel.conf syntax. Missing masters
+are created, and options that differ from the file are updated. With --prune, masters that are not
+in the file are removed. Use - as FILE to read from stdin.
 
-With --dry-run the differences are printed, nothing is changed, and the exit status is 5 if there are any.`,
-		Example:     "  sentinelctl apply /etc/redis/sentinel.conf --dry-run",
+Options that the file does not mention keep their current values. The address of an existing master
+is never changed. Cluster-wide settings in the file are applied. Directives that configure a single
+node are ignored.
+
+With --dry-run, the command only prints the differences, and exits with code 5 if there are any.`,
+		Example: `  # Preview the changes
+  sentinelctl apply /etc/redis/sentinel.conf --dry-run
+
+  # Apply the file, and remove the masters that are not in it
+  sentinelctl apply /etc/redis/sentinel.conf --prune`,
 		Args:        args(1, 1),
 		Annotations: changes,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -39,8 +47,8 @@ With --dry-run the differences are printed, nothing is changed, and the exit sta
 			return a.apply(cmd.Context(), w, dryRun, prune, yes)
 		},
 	}
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print what differs and change nothing")
-	cmd.Flags().BoolVar(&prune, "prune", false, "remove masters that the file does not name")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the differences without applying them")
+	cmd.Flags().BoolVar(&prune, "prune", false, "remove masters that are not in the file")
 	yesFlag(cmd, &yes)
 	return cmd
 }
@@ -85,9 +93,9 @@ func (a *app) apply(ctx context.Context, w *conf.Wanted, dryRun, prune, yes bool
 	var removals []*plan.Change
 	switch {
 	case prune && len(extra) > 0 && !dryRun:
-		err = a.confirm(yes, "stop monitoring %s on every node: they will not be failed over any more", strings.Join(extra, ", "))
+		err = a.confirm(yes, "stop monitoring %s on every node, so they will no longer be failed over", strings.Join(extra, ", "))
 	case !prune && len(extra) > 0:
-		a.say("not in the file, and left as they are (--prune removes them): %s", render.Printable(strings.Join(extra, ", ")))
+		a.say("these masters are not in the file and were not changed (use --prune to remove them): %s", render.Printable(strings.Join(extra, ", ")))
 	}
 	if err != nil {
 		return err
@@ -120,7 +128,7 @@ func (a *app) carryOut(ctx context.Context, first, removals []*plan.Change, dryR
 				renamed = append(renamed, c)
 				continue
 			}
-			c.Err, c.Error = err, "could not take the place of "+old.Name+", which is not removed: "+a.words(err)
+			c.Err, c.Error = err, "could not replace "+old.Name+", so "+old.Name+" was not removed: "+a.words(err)
 		}
 		if c.Err != nil {
 			failed = append(failed, c)
@@ -128,7 +136,7 @@ func (a *app) carryOut(ctx context.Context, first, removals []*plan.Change, dryR
 	}
 	if len(failed) > 0 {
 		for _, c := range removals {
-			c.Err, c.Error = failed[0].Err, "not tried: nothing is removed while something else could not be done"
+			c.Err, c.Error = failed[0].Err, "skipped: masters are not removed if another change fails"
 		}
 		return
 	}
@@ -156,7 +164,7 @@ func (a *app) rehearse(ctx context.Context, c, old *plan.Change) error {
 	}
 	answer, err := a.updateMaster(ctx, q)
 	if w := answer.GetWarnings(); err == nil && len(w) > 0 && old.Master.GetOptions().GetAuthPassSet() {
-		return fmt.Errorf("the login could not be tried everywhere, and the password of %s cannot be read back: %s", old.Name, text.Few(w, "; "))
+		return fmt.Errorf("the credentials could not be tested on every instance, and the password of %s cannot be retrieved for a rollback: %s", old.Name, text.Few(w, "; "))
 	}
 	return err
 }
@@ -171,13 +179,13 @@ func (a *app) monitorAgain(ctx context.Context, c, old *plan.Change) {
 	switch why {
 	case "NOT_A_MASTER", "AUTH_REJECTED", "LOOPBACK_MASTER":
 		// What is wrong with its instances was wrong before it was removed, and is no reason to leave them alone.
-		old.Note("put back although %s", a.words(err))
+		old.Note("added back despite this error: %s", a.words(err))
 		q.Force = true
 		_, err = a.send(ctx, old, q, false)
 	case "ADDRESS_TAKEN":
 		if present, err := a.present(ctx); err == nil && c.MadeIn(present) {
 			c.Err, c.Error, c.Done = nil, "", true
-			c.Note("the answer to its creation was lost; it is there")
+			c.Note("the master was created, although the response was lost")
 			return
 		}
 	case "DUPLICATE_MASTER":
@@ -185,14 +193,14 @@ func (a *app) monitorAgain(ctx context.Context, c, old *plan.Change) {
 	}
 	switch {
 	case err == nil:
-		old.Err, old.Error = c.Err, "removed, and put back: "+c.Name+" could not take its place"
-		c.Error += "; " + old.Name + " was put back"
+		old.Err, old.Error = c.Err, "removed, then added back because "+c.Name+" could not replace it"
+		c.Error += "; " + old.Name + " was added back"
 	case exitStatus(err, true, false) == exitUnknown:
 		old.Err = err
-		old.Error = "removed, and it is not known whether it was put back; look whether " + old.Address + " is watched"
+		old.Error = "removed, and may not have been added back; check whether " + old.Address + " is monitored"
 		c.Error += "; " + old.Error
 	default:
-		c.Error += "; " + old.Name + " was removed and could not be put back: nobody watches " + old.Address + ": " + a.words(err)
+		c.Error += "; " + old.Name + " was removed and could not be added back, so " + old.Address + " is no longer monitored: " + a.words(err)
 	}
 }
 
@@ -227,7 +235,7 @@ func (a *app) present(ctx context.Context) (map[string]*sentinelv1.Master, error
 		return nil, err
 	}
 	if r.local() {
-		return nil, &exitError{exitUnreachable, fmt.Errorf("no leader is known; nothing changed")}
+		return nil, &exitError{exitUnreachable, fmt.Errorf("no leader is available; nothing was changed")}
 	}
 	out := map[string]*sentinelv1.Master{}
 	for _, m := range list.GetMasters() {

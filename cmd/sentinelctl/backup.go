@@ -35,29 +35,36 @@ func (a *app) backupCmd() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "backup FILE",
-		Short: "Write a backup of the cluster's state",
-		Long: `Write a backup of the cluster's state: masters with their options and passwords, replicas, epochs, past failovers, settings.
-FILE may be - for stdout. It holds passwords in clear, so its mode is 0600; it appears whole or not at all, and is read back
-before it does. A FILE that exists is only replaced with --force.
+		Short: "Back up the cluster state to a file",
+		Long: `Back up the cluster state: the masters with their options and passwords, replicas, epochs, failover
+history and settings. The backup does not include Redis data. Use - as FILE to write to stdout.
 
-Any node gives it. Where no leader answers it is the asked node's own copy, which may be old; it says so.`,
-		Example:           "  sentinelctl backup /var/backups/sentineld/$(date +%F).backup",
+The backup contains passwords in plain text, so the file is created with mode 0600. The backup is
+verified first and then written atomically. An existing file is replaced only if you use --force.
+
+Any node can provide a backup. If no leader responds, the backup contains that node's local state,
+which may be stale. The command reports when this happens.`,
+		Example:           "  sentinelctl backup sentineld-$(date +%F).backup",
 		Args:              args(1, 1),
 		ValidArgsFunction: completeFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.backup(cmd.Context(), args[0], force)
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "replace a FILE that exists")
+	cmd.Flags().BoolVar(&force, "force", false, "overwrite FILE if it exists")
 	return cmd
 }
 
 func (a *app) inspectCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "inspect FILE",
-		Short: "Show what a backup holds",
-		Long: `Show what a backup holds, without a cluster: of which cluster it is and from when, and every master with its address,
-replicas and options. Passwords are not shown. FILE may be - for stdin. Exit 5 if it is damaged, cut short or no backup.`,
+		Short: "Show the contents of a backup",
+		Long: `Show which cluster a backup came from, when it was taken, and every master with its address,
+replicas and options. Passwords are not shown. The command does not contact the cluster. Use - as
+FILE to read from stdin.
+
+Exits with code 5 if the file is corrupt, truncated or not a backup.`,
+		Example:           "  sentinelctl inspect sentineld.backup",
 		Args:              args(1, 1),
 		ValidArgsFunction: completeFile,
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -84,14 +91,24 @@ func (a *app) restoreCmd() *cobra.Command {
 	var replace, dryRun, yes bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
-		Short: "Bring back what a backup holds",
-		Long: `Bring back what a backup holds, all or nothing: masters with their options, replicas, epochs, past failovers and settings; never
-who the nodes are. Then proxies and users that the cluster lacks are added; existing ones are not changed. FILE may be - for stdin.
-All masters come up paused, and each is compared with its instances before anything is done about them, so that nothing is demoted
-on old state: look at them, then run resume.
+		Short: "Restore the cluster state from a backup",
+		Long: `Restore the masters with their options, replicas, epochs, failover history and settings in one
+atomic step. Then add the proxies and users that the cluster does not have yet. Existing proxies and
+users are not changed, and cluster membership is never restored. Use - as FILE to read from stdin.
 
-Only into a cluster without masters, unless --replace has those that it has give way. A backup of a cluster of another name is
-refused, and so is one of a feature level above the cluster's. With --dry-run nothing is changed.`,
+All restored masters start paused. Each one is compared with its Redis instances before any instance
+is reconfigured, so that an outdated backup cannot demote the current master. Check the masters,
+then run "sentinelctl resume".
+
+The cluster must have no masters, unless you use --replace. The restore is refused if the backup
+comes from a cluster with a different name, or has a higher feature level than this cluster.`,
+		Example: `  # Preview the restore
+  sentinelctl restore sentineld.backup --dry-run
+
+  # Restore, check the masters, and enable failovers again
+  sentinelctl restore sentineld.backup
+  sentinelctl masters
+  sentinelctl resume --all`,
 		Args:              args(1, 1),
 		Annotations:       changes,
 		ValidArgsFunction: completeFile,
@@ -107,8 +124,8 @@ refused, and so is one of a feature level above the cluster's. With --dry-run no
 			return a.restore(cmd.Context(), restoring{data: data, summary: summaryOf(b, len(data)), state: b.State, replace: replace}, dryRun, yes)
 		},
 	}
-	cmd.Flags().BoolVar(&replace, "replace", false, "have the masters that the cluster has give way to those of the backup")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print what would be done and change nothing")
+	cmd.Flags().BoolVar(&replace, "replace", false, "replace the cluster's current masters with the masters in the backup")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the planned changes without applying them")
 	yesFlag(cmd, &yes)
 	return cmd
 }
@@ -125,7 +142,7 @@ type restoring struct {
 func (a *app) restore(ctx context.Context, r restoring, dryRun, yes bool) error {
 	plan, err := a.sendBackup(ctx, r, true)
 	if status.Code(err) == codes.DeadlineExceeded {
-		return &exitError{exitUnreachable, errors.New(words(err) + "; nothing changed")}
+		return &exitError{exitUnreachable, errors.New(words(err) + "; nothing was changed")}
 	}
 	if err != nil {
 		return err
@@ -138,9 +155,9 @@ func (a *app) restore(ctx context.Context, r restoring, dryRun, yes bool) error 
 	}
 	gone := ""
 	if names := plan.GetRemoved(); len(names) > 0 {
-		gone = "; watched no more: " + render.Printable(strings.Join(names, ", "))
+		gone = ". It will also stop monitoring " + render.Printable(strings.Join(names, ", "))
 	}
-	if err := a.confirm(yes, "bring back %s, taken on %s, paused%s", r.summary, r.summary.TakenAt, gone); err != nil {
+	if err := a.confirm(yes, "restore %s, taken at %s, with all masters paused%s", r.summary, r.summary.TakenAt, gone); err != nil {
 		return err
 	}
 	done, err := a.sendBackup(ctx, r, false)
@@ -160,15 +177,15 @@ func (a *app) printRestored(m *sentinelv1.RestoreBackupResponse, summary backupS
 	}
 	if m.GetChanged() {
 		if names := m.GetRemoved(); len(names) > 0 {
-			a.say("watched no more: %s", render.Printable(strings.Join(names, ", ")))
+			a.say("masters that the restore removes: %s", render.Printable(strings.Join(names, ", ")))
 		}
 		if dryRun {
-			a.say("the masters would be paused, until resume NAME or resume --all")
+			a.say("the masters would stay paused until you run sentinelctl resume NAME or sentinelctl resume --all")
 		} else {
-			a.say("the masters are paused: look at them with masters and explain, then run resume NAME or resume --all")
+			a.say("the masters are paused; check them with sentinelctl masters and sentinelctl explain, then run sentinelctl resume NAME or sentinelctl resume --all")
 		}
 	}
-	return a.printChange(m, fmt.Sprintf("%s: %s", done, summary), "the cluster was restored from this backup already; nothing changed")
+	return a.printChange(m, fmt.Sprintf("%s: %s", done, summary), "the cluster was already restored from this backup; nothing was changed")
 }
 
 // sendBackup sends a backup within the time of a request, or of one for each MiB of it.
@@ -194,7 +211,7 @@ func (a *app) sendBackup(ctx context.Context, r restoring, validate bool) (*sent
 // backup fetches a backup whole, reads it back, and only then lets anybody see it.
 func (a *app) backup(ctx context.Context, file string, force bool) error {
 	if file == "-" && terminal.Is(a.stdout) {
-		return usagef("a backup is not for a terminal: name a file, or redirect stdout")
+		return usagef("cannot write a backup to a terminal; specify a file or redirect stdout")
 	}
 	if err := refuseExisting(file, force); err != nil {
 		return err
@@ -207,7 +224,7 @@ func (a *app) backup(ctx context.Context, file string, force bool) error {
 	defer r.mark()
 	b, err := raftfsm.ReadBackup(bytes.NewReader(data))
 	if err != nil {
-		return failedf("what the cluster sent is no good: %w", err)
+		return failedf("the cluster sent an invalid backup: %w", err)
 	}
 	summary := summaryOf(b, len(data))
 	if file == "-" {
@@ -241,7 +258,7 @@ func refuseExisting(file string, force bool) error {
 	}
 	switch _, err := os.Lstat(file); {
 	case err == nil:
-		return &exitError{exitRefused, fmt.Errorf("%s exists: give another name, or --force to replace it", render.Printable(file))}
+		return &exitError{exitRefused, fmt.Errorf("%s already exists; specify a different file, or use --force to overwrite it", render.Printable(file))}
 	case !errors.Is(err, fs.ErrNotExist):
 		return failedf("write the backup: %w", err)
 	}
@@ -319,7 +336,7 @@ func parseBackup(file string, data []byte) (*raftfsm.Backup, error) {
 	b, err := raftfsm.ReadBackup(bytes.NewReader(data))
 	switch {
 	case errors.Is(err, raftfsm.ErrTooNew):
-		return nil, failedf("%s: %w; or use the sentinelctl of the cluster that it is of", render.Printable(file), err)
+		return nil, failedf("%s: %w; or use the sentinelctl version of the cluster that the backup came from", render.Printable(file), err)
 	case err != nil:
 		return nil, checkf("%s: %w", render.Printable(file), err)
 	}
@@ -341,7 +358,7 @@ func (a *app) readBackupFile(file string) ([]byte, error) {
 	case err != nil:
 		return nil, failedf("read the backup: %w", err)
 	case len(data) > raftfsm.MaxBackupBytes:
-		return nil, checkf("%s: has more than %d bytes, which no backup has", render.Printable(file), raftfsm.MaxBackupBytes)
+		return nil, checkf("%s is not a backup: it exceeds the maximum backup size of %d bytes", render.Printable(file), raftfsm.MaxBackupBytes)
 	}
 	return data, nil
 }
@@ -478,13 +495,13 @@ func (i inspection) table() *render.Table {
 	t.Add("cluster", fmt.Sprintf("%s (%s)", i.ClusterName, i.ClusterID))
 	t.Add("taken", fmt.Sprintf("%s by node %s, version %s", i.TakenAt, i.NodeID, i.Version))
 	if i.Local {
-		t.Add("", "without a leader: that node's own copy, "+ageWord(i.AgeMs))
+		t.Add("", "from that node's local state (no leader), "+ageWord(i.AgeMs))
 	}
 	t.Add("revision", i.Revision)
 	t.Add("feature level", i.FeatureLevel)
 	t.Add("highest epoch", i.Epoch)
 	t.Add("masters", i.MasterCount)
-	t.Add("removed by hand", strings.Join(i.Removed, ", "))
+	t.Add("removed manually", strings.Join(i.Removed, ", "))
 	t.Add("settings", optionWords(i.Settings))
 	t.Add("nodes", strings.Join(i.Nodes, ", "))
 	t.Add("users", strings.Join(i.Users, ", "))
@@ -495,7 +512,7 @@ func (i inspection) table() *render.Table {
 
 func ageWord(ms int64) string {
 	if ms < 0 {
-		return "which had heard from no leader since it started"
+		return "with no leader contact since the node started"
 	}
 	return fmt.Sprintf("%d ms old", ms)
 }

@@ -38,7 +38,7 @@ func (a *app) send(ctx context.Context, c *plan.Change, request proto.Message, v
 			q.ValidateOnly = validate
 			return admin.UpdateSettings(ctx, q)
 		}
-		return nil, fmt.Errorf("no call takes a %T", request)
+		return nil, fmt.Errorf("unsupported request type %T", request)
 	})
 	if err != nil {
 		return false, err
@@ -109,7 +109,7 @@ func (a *app) attemptAll(ctx context.Context, try sender, changes []*plan.Change
 		}
 		turn <- struct{}{}
 		if first := silent.Load(); first != nil {
-			c.Err, c.Error = first.Err, "not tried: "+first.Error
+			c.Err, c.Error = first.Err, "skipped: "+first.Error
 			<-turn
 			continue
 		}
@@ -144,20 +144,20 @@ func verdict(changes []*plan.Change, dryRun bool) error {
 	if dryRun {
 		return dryVerdict(todo, differ, failed, states)
 	}
-	others := "the others are as they should be"
+	others := "everything else is up to date"
 	if len(differ) > 0 {
-		others = "left as they are, and differ: " + strings.Join(differ, ", ")
+		others = "differences remain in: " + strings.Join(differ, ", ")
 	}
 	switch {
 	case len(unknown) > 0:
-		return &exitError{exitUnknown, fmt.Errorf("outcome unknown: %s; look whether it was done, or do it again (not done for certain: %s)",
+		return &exitError{exitUnknown, fmt.Errorf("the changes to %s may or may not have been applied (definitely failed: %s)",
 			strings.Join(unknown, ", "), cmp.Or(strings.Join(without(failed, unknown), ", "), "none"))}
 	case len(failed) > 0 && !done && len(slices.Compact(states)) == 1:
-		return &exitError{states[0], fmt.Errorf("not done: %s; nothing was changed", strings.Join(failed, ", "))}
+		return &exitError{states[0], fmt.Errorf("failed: %s; nothing was changed", strings.Join(failed, ", "))}
 	case len(failed) > 0:
-		return failedf("not done: %s; %s", strings.Join(failed, ", "), others)
+		return failedf("failed: %s; %s", strings.Join(failed, ", "), others)
 	case len(differ) > 0:
-		return checkf("left as they are, and differ: %s", strings.Join(differ, ", "))
+		return checkf("differences remain in: %s", strings.Join(differ, ", "))
 	}
 	return nil
 }
@@ -167,14 +167,14 @@ func verdict(changes []*plan.Change, dryRun bool) error {
 func dryVerdict(todo, differ, failed []string, states []int) error {
 	for _, s := range states {
 		if s == exitUnreachable || s == exitUnknown || s == exitForbidden || s == exitInterrupted {
-			return &exitError{s, fmt.Errorf("could not be tried: %s; nothing was changed", strings.Join(slices.Concat(todo, differ, failed), ", "))}
+			return &exitError{s, fmt.Errorf("could not check: %s; nothing was changed", strings.Join(slices.Concat(todo, differ, failed), ", "))}
 		}
 	}
 	var parts []string
 	for _, p := range []struct {
 		what  string
 		names []string
-	}{{"to do", todo}, {"would be left as they are, and differ", differ}, {"would fail", failed}} {
+	}{{"pending changes", todo}, {"differences would remain in", differ}, {"would fail", failed}} {
 		if len(p.names) > 0 {
 			parts = append(parts, p.what+": "+strings.Join(p.names, ", "))
 		}
@@ -183,7 +183,7 @@ func dryVerdict(todo, differ, failed []string, states []int) error {
 	case len(parts) == 0:
 		return nil
 	case len(differ)+len(failed) == 0:
-		return checkf("nothing is wrong, and nothing was changed; %s", parts[0])
+		return checkf("the dry run found no errors, and nothing was changed; %s", parts[0])
 	}
 	return checkf("%s; nothing was changed", strings.Join(parts, "; "))
 }

@@ -27,7 +27,7 @@ func (r *reading) checks(ctx context.Context, masters []*sentinelv1.Master) chec
 			return nil
 		}
 		if err != nil {
-			r.a.say("warning: whether failovers would succeed is not known: %s", r.a.words(err))
+			r.a.say("warning: could not check whether failovers would succeed: %s", r.a.words(err))
 			return nil
 		}
 		for _, m := range answer.GetMasters() {

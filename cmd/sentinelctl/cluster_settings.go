@@ -16,10 +16,14 @@ import (
 func (a *app) settingsCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "settings [NAME=VALUE ...]",
-		Short: "Show or change the settings of the whole cluster",
-		Long: "Show the settings of the whole cluster, or change those that are named, all or none.\n\nSettings: " +
-			strings.Join(conf.SettingNames(), ", ") + "; man sentineld.conf says what each means.",
-		Example:     "  sentinelctl settings\n  sentinelctl settings failover-brake=30",
+		Short: "Show or change cluster-wide settings",
+		Long: `Without arguments, show the cluster-wide settings. With arguments, change the specified settings.
+The change is atomic: either all settings are changed, or none. The sentineld.conf(5) man page
+describes each setting.
+
+` + wrap("Settings: "+strings.Join(conf.SettingNames(), ", ")),
+		Example: `  sentinelctl settings
+  sentinelctl settings failover-brake=30`,
 		Args:        args(0, -1),
 		Annotations: changes,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -55,7 +59,7 @@ func (a *app) changeSettings(ctx context.Context, pairs []string) error {
 	for _, pair := range pairs {
 		name, value, ok := strings.Cut(pair, "=")
 		if !ok || !slices.Contains(conf.SettingNames(), strings.ToLower(name)) {
-			return usagef("%q: want NAME=VALUE, with one of %s", pair, strings.Join(conf.SettingNames(), ", "))
+			return usagef("%q: expected NAME=VALUE; valid names are %s", pair, strings.Join(conf.SettingNames(), ", "))
 		}
 		flags = append(flags, "--"+name, value)
 	}
@@ -64,5 +68,5 @@ func (a *app) changeSettings(ctx context.Context, pairs []string) error {
 		return usagef("%w", err)
 	}
 	q := &sentinelv1.UpdateSettingsRequest{Settings: options.Settings(wanted.Settings)}
-	return do(ctx, a, calls.UpdateSettings, q, "settings of the cluster changed", "the cluster has these settings already; nothing changed")
+	return do(ctx, a, calls.UpdateSettings, q, "updated the cluster settings", "the cluster already has these settings; nothing was changed")
 }

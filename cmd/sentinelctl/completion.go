@@ -18,9 +18,15 @@ const completeWithin = time.Second
 func (a *app) completionCmd() *cobra.Command {
 	shells := []string{"bash", "zsh", "fish"}
 	return &cobra.Command{
-		Use:       "completion bash|zsh|fish",
-		Short:     "Print the completion script of a shell",
-		Example:   "  source <(sentinelctl completion bash)\n  sentinelctl completion fish >~/.config/fish/completions/sentinelctl.fish",
+		Use:   "completion bash|zsh|fish",
+		Short: "Print a shell completion script",
+		Long: `Print the completion script for bash, zsh or fish. It completes commands, flags and options, and
+looks up the names of masters and nodes in the cluster.`,
+		Example: `  # Enable completion in the current bash session
+  source <(sentinelctl completion bash)
+
+  # Install completion for fish
+  sentinelctl completion fish >~/.config/fish/completions/sentinelctl.fish`,
 		Args:      args(1, 1),
 		ValidArgs: shells,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -32,7 +38,7 @@ func (a *app) completionCmd() *cobra.Command {
 			case "fish":
 				return cmd.Root().GenFishCompletion(a.stdout, true)
 			}
-			return usagef("shell %q: want bash, zsh or fish", args[0])
+			return usagef("shell %q: must be bash, zsh or fish", args[0])
 		},
 	}
 }

@@ -13,11 +13,11 @@ func (a *app) confirm(yes bool, format string, args ...any) error {
 		return nil
 	}
 	if !a.isTerminal(a.stdin) {
-		return usagef("this will %s; there is no terminal to ask on: confirm by --yes", what)
+		return usagef("this will %s; stdin is not a terminal, so use --yes to confirm", what)
 	}
 	wanted, err := terminal.Confirm(a.stdin, a.stderr, what)
 	if err == nil && !wanted {
-		err = failedf("not confirmed; nothing changed")
+		err = failedf("not confirmed; nothing was changed")
 	}
 	return err
 }

@@ -23,7 +23,13 @@ import (
 )
 
 func (a *app) debugCmd() *cobra.Command {
-	cmd := &cobra.Command{Use: "debug", Short: "Collect what a bug report needs", Args: args(0, -1), RunE: group}
+	cmd := &cobra.Command{
+		Use:     "debug",
+		Short:   "Collect diagnostic data for a bug report",
+		Example: "  sentinelctl debug bundle",
+		Args:    args(0, -1),
+		RunE:    group,
+	}
 	cmd.AddCommand(a.bundleCmd())
 	return cmd
 }
@@ -32,17 +38,26 @@ func (a *app) bundleCmd() *cobra.Command {
 	var limit time.Duration
 	cmd := &cobra.Command{
 		Use:   "bundle [FILE]",
-		Short: "Write a tar.gz for a bug report, with every node's state, log and figures and without secrets",
-		Long: `Write a tar.gz for a bug report: of every node its version, configuration, state, events, history, metrics, Raft's
-figures, goroutines, heap and the end of its log; and what the doctor finds. A manifest lists what is in it and what is missing.
-Passwords, secrets and the paths of webhooks are not in it; names and addresses of nodes, masters and instances are.
+		Short: "Write a diagnostic archive for a bug report",
+		Long: `Write a tar.gz archive to attach to a bug report. For every node, it contains the version,
+configuration, state, events, failover history, metrics, Raft statistics, goroutine and heap
+profiles, and the most recent log lines. It also contains the findings of "sentinelctl doctor", and
+a manifest that lists the included and missing files.
 
-FILE is sentineld-debug-TIME.tar.gz unless it is given. It must not exist, and only its owner can read it.
-It works without a leader. With --local, the asked node alone is asked.`,
+The archive contains no passwords, secrets or webhook URL paths. It does contain the names and
+addresses of nodes, masters and instances.
+
+FILE defaults to sentineld-debug-TIME.tar.gz and must not exist yet. Only its owner can read it. The
+command works without a leader. With --local, it collects data only from the node that handles the
+request.`,
+		Example: `  sentinelctl debug bundle
+
+  # Collect data from a single node
+  sentinelctl debug bundle n1.tar.gz --local --endpoints 10.0.0.1:26479`,
 		Args: args(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit <= 0 {
-				return usagef("--max-wait %v: want more than 0", limit)
+				return usagef("--max-wait %v: must be greater than 0", limit)
 			}
 			now := time.Now().UTC()
 			file := "sentineld-debug-" + now.Format("20060102T150405Z") + ".tar.gz"
@@ -50,7 +65,7 @@ It works without a leader. With --local, the asked node alone is asked.`,
 				file = args[0]
 			}
 			if file == "-" {
-				return usagef("FILE -: a bundle is not written to stdout; name a file")
+				return usagef("a bundle cannot be written to stdout; specify a file name instead of -")
 			}
 			m, err := a.writeBundle(cmd.Context(), file, now, limit)
 			if err != nil {
@@ -59,7 +74,7 @@ It works without a leader. With --local, the asked node alone is asked.`,
 			return a.printBundle(m)
 		},
 	}
-	cmd.Flags().DurationVar(&limit, "max-wait", 2*time.Minute, "how long it may take")
+	cmd.Flags().DurationVar(&limit, "max-wait", 2*time.Minute, "maximum time to collect the data")
 	return cmd
 }
 
@@ -114,7 +129,7 @@ func (a *app) writeBundle(ctx context.Context, file string, now time.Time, limit
 	}
 	out, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return nil, &exitError{exitRefused, fmt.Errorf("%s exists already: nothing was written; name another file", file)}
+		return nil, &exitError{exitRefused, fmt.Errorf("%s already exists, so nothing was written; specify a different file", file)}
 	}
 	if err != nil {
 		return nil, failedf("%w", err)
@@ -198,7 +213,7 @@ func (b *bundle) take(part *sentinelv1.CollectBundleResponse, next func() (*sent
 		text.Write(part.GetData())
 	}
 	if !errors.Is(err, io.EOF) {
-		node.Error = "it broke off: " + words(err)
+		node.Error = "the transfer was interrupted: " + words(err)
 	}
 	return finish()
 }
@@ -257,7 +272,7 @@ func (a *app) printBundle(m *written) error {
 		}
 	}
 	if m.Doctor.Error != "" {
-		a.say("warning: the doctor was not asked: %s", render.Printable(m.Doctor.Error))
+		a.say("warning: could not run the doctor checks: %s", render.Printable(m.Doctor.Error))
 	}
 	if a.set.json() {
 		return a.writeValue(m)

@@ -22,19 +22,33 @@ func (a *app) doctorCmd() *cobra.Command {
 	var limit time.Duration
 	cmd := &cobra.Command{
 		Use:   "doctor [NAME...]",
-		Short: "Look for what is wrong with the cluster, its nodes and the masters that it watches; exit 5 if there is a problem",
-		Long: `Look for what is wrong: with the configuration of every node, with the reachability of every port from every node, with
-clocks, disks, names and certificates; at every Redis, with commands that sentineld is not allowed to use and with settings that
-would make a replica a bad master; with quorums that cannot be reached. With names, only those masters are looked at, and all nodes.
+		Short: "Run health checks on the cluster, its nodes and the monitored masters",
+		Long: `Run health checks on the cluster, its nodes and the monitored masters. The command changes nothing
+and works without a leader. It checks:
 
-A problem is what does not work, or will not when it is needed: the exit status is 5. A warning is what works now, and less well
-than it should, or not in every case that may come: warnings alone end with 0. Nothing is changed. It works without a leader.`,
-		Example:           "  sentinelctl doctor\n  sentinelctl doctor mymaster --all\n  sentinelctl doctor -o json",
+  - The configuration, clock, disk, host names and certificates of every node.
+  - Whether every port is reachable from every node.
+  - Whether sentineld has the ACL permissions that it needs on every Redis instance.
+  - Redis settings that would make a replica unsuitable as a master.
+  - Whether the quorum of every master can be reached.
+
+If you specify names, only those masters are checked. All nodes are always checked.
+
+A problem means that something does not work, or will not work when it is needed. A warning means
+that something works now, but is degraded or could fail in some situations. The command exits with
+code 5 if it finds a problem, and with code 0 if it finds only warnings.`,
+		Example: `  sentinelctl doctor
+
+  # Check one master, and also list the checks that passed
+  sentinelctl doctor mymaster --all
+
+  # Print the findings as JSON for a monitoring system
+  sentinelctl doctor -o json`,
 		Args:              args(0, -1),
 		ValidArgsFunction: a.completeMasters,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit <= 0 {
-				return usagef("--max-wait %v: want more than 0", limit)
+				return usagef("--max-wait %v: must be greater than 0", limit)
 			}
 			d, err := a.diagnose(cmd.Context(), &sentinelv1.DiagnoseRequest{
 				Consistency: a.reading().consistency, Names: args, IncludePassed: all,
@@ -51,18 +65,18 @@ than it should, or not in every case that may come: warnings alone end with 0. N
 				err = a.printDiagnosis(d)
 			}
 			if n := d.GetSummary().GetProblems(); err == nil && n > 0 {
-				return checkf("%s", text.Count(n, "problem"))
+				return checkf("found %s", text.Count(n, "problem"))
 			}
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "show the checks that passed, too")
-	cmd.Flags().DurationVar(&limit, "max-wait", 5*time.Second, "how long it may take")
+	cmd.Flags().BoolVar(&all, "all", false, "also show the checks that passed")
+	cmd.Flags().DurationVar(&limit, "max-wait", 5*time.Second, "maximum time for all checks")
 	return cmd
 }
 
 // errCutShort: the answer of a stream ended where more was to come.
-var errCutShort = failedf("the node ended its answer before it was whole; ask again")
+var errCutShort = failedf("the node sent an incomplete response; try again")
 
 // diagnose is a diagnosis as one message.
 func (a *app) diagnose(ctx context.Context, q *sentinelv1.DiagnoseRequest, limit time.Duration) (*sentinelv1.DiagnoseResponse, error) {
@@ -108,17 +122,17 @@ func (a *app) printDiagnosis(d *sentinelv1.DiagnoseResponse) error {
 			fmt.Fprintf(&b, "%s\n", render.Printable(subject))
 		}
 		fmt.Fprintf(&b, "  %-7s  %-*s  %s\n", render.Enum(f.GetSeverity()), width, render.Printable(f.GetCode()), render.Printable(f.GetWhat()))
-		for _, more := range []struct{ word, text string }{{"now:", f.GetEffect()}, {"why:", f.GetWhy()}, {"do:", f.GetAdvice()}} {
+		for _, more := range []struct{ word, text string }{{"impact:", f.GetEffect()}, {"why:", f.GetWhy()}, {"fix:", f.GetAdvice()}} {
 			if more.text != "" {
-				fmt.Fprintf(&b, "           %-4s %s\n", more.word, render.Printable(more.text))
+				fmt.Fprintf(&b, "           %-7s %s\n", more.word, render.Printable(more.text))
 			}
 		}
 		for _, command := range f.GetCommands() {
-			fmt.Fprintf(&b, "                %s\n", render.Printable(command))
+			fmt.Fprintf(&b, "                   %s\n", render.Printable(command))
 		}
 	}
 	s := d.GetSummary()
-	fmt.Fprintf(&b, "%s, %s, %s passed; %d of %s answered, %d of %s visited\n", text.Count(s.GetProblems(), "problem"),
+	fmt.Fprintf(&b, "%s, %s, %s passed; %d of %s responded, %d of %s checked\n", text.Count(s.GetProblems(), "problem"),
 		text.Count(s.GetWarnings(), "warning"), text.Count(s.GetPassed(), "check"), s.GetNodesAnswered(), text.Count(s.GetNodes(), "node"),
 		s.GetInstancesVisited(), text.Count(s.GetInstances(), "instance"))
 	_, err := io.WriteString(a.stdout, b.String())

@@ -22,11 +22,18 @@ func (a *app) eventsCmd() *cobra.Command {
 	var since, master string
 	cmd := &cobra.Command{
 		Use:   "events",
-		Short: "Show what happened, as far back as the cluster keeps it",
-		Long: `Show what happened, as far back as the cluster keeps it. With -f what happens from now on, until interrupted, at a
-terminal after the last ten events; with -f and --since both, without a gap. Any node has the events, with or without a leader.`,
-		Example: "  sentinelctl events --since 10m\n  sentinelctl events -f --master mymaster -o json",
-		Args:    args(0, 0),
+		Short: "Show or follow the event log",
+		Long: `Show all events that the cluster has retained. Any node can serve them, even if there is no leader.
+
+With --follow, the command prints new events until you interrupt it. On a terminal, it prints the
+last ten events first. With both --follow and --since, it prints past events and then new events,
+without a gap.`,
+		Example: `  # Show the events of the last 10 minutes
+  sentinelctl events --since 10m
+
+  # Stream the new events of one master as JSON
+  sentinelctl events -f --master mymaster -o json`,
+		Args: args(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			from, err := parseSince(since, time.Now())
 			if err != nil {
@@ -43,9 +50,9 @@ terminal after the last ten events; with -f and --since both, without a gap. Any
 			return a.events(cmd.Context(), after, master, from, last, followOn)
 		},
 	}
-	cmd.Flags().BoolVarP(&followOn, "follow", "f", false, "go on with what happens")
-	cmd.Flags().StringVar(&since, "since", "", "only from here on: a `SPAN` such as 10m, or a time such as 2026-11-22T12:00:00Z")
-	cmd.Flags().StringVar(&master, "master", "", "only events of the master `NAME`")
+	cmd.Flags().BoolVarP(&followOn, "follow", "f", false, "keep printing new events until interrupted")
+	cmd.Flags().StringVar(&since, "since", "", "show only events since `TIME`: a duration such as 10m, or a timestamp such as 2026-11-22T12:00:00Z")
+	cmd.Flags().StringVar(&master, "master", "", "show only the events of master `NAME`")
 	_ = cmd.RegisterFlagCompletionFunc("master", a.completeMaster)
 	return cmd
 }
@@ -60,7 +67,7 @@ func parseSince(s string, now time.Time) (time.Time, error) {
 	}
 	t, err := time.Parse(time.RFC3339Nano, s)
 	if err != nil {
-		return time.Time{}, usagef("--since %q: want a span such as 10m, or a time such as 2026-11-22T12:00:00Z", s)
+		return time.Time{}, usagef("--since %q: expected a duration such as 10m, or a timestamp such as 2026-11-22T12:00:00Z", s)
 	}
 	return t, nil
 }
@@ -109,10 +116,10 @@ func (a *app) events(ctx context.Context, after *sentinelv1.EventCursor, master 
 			}
 		case *sentinelv1.WatchEventsResponse_Compacted:
 			if u.Compacted.GetAfter().GetIndex() > 0 {
-				a.say("earlier events are no longer kept: %s", render.Printable(u.Compacted.GetReason()))
+				a.say("earlier events are no longer retained: %s", render.Printable(u.Compacted.GetReason()))
 			}
 		case *sentinelv1.WatchEventsResponse_Reset_:
-			a.say("another cluster answers now: %s", render.Printable(u.Reset_.GetReason()))
+			a.say("now connected to a different cluster: %s", render.Printable(u.Reset_.GetReason()))
 		case *sentinelv1.WatchEventsResponse_Synced:
 			if !followOn {
 				return nil

@@ -9,14 +9,23 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/render"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
 func (a *app) ckquorumCmd() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
-		Use:               "ckquorum NAME | --all",
-		Short:             "Check whether a failover would succeed if the master died now; exit 5 if not",
+		Use:   "ckquorum NAME | --all",
+		Short: "Check whether a failover would succeed if the master failed now",
+		Long: `Check whether a failover would succeed if the master failed now. The command checks that enough
+nodes are reachable to agree on the failover, and that nothing else blocks it.
+
+Exits with code 5 if a failover would not succeed.`,
+		Example: `  sentinelctl ckquorum mymaster
+
+  # Check every master
+  sentinelctl ckquorum --all`,
 		Args:              args(0, 1),
 		ValidArgsFunction: a.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -36,7 +45,7 @@ func (a *app) ckquorumCmd() *cobra.Command {
 			return a.printQuorum(r, names, answers, all)
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "all masters")
+	cmd.Flags().BoolVar(&all, "all", false, "check all masters")
 	return cmd
 }
 
@@ -73,7 +82,7 @@ func (a *app) printQuorum(r *reading, names []string, answers []*sentinelv1.Chec
 	if err != nil || bad == 0 {
 		return err
 	}
-	return checkf("no failover could succeed now for %d of %d", bad, len(answers))
+	return checkf("a failover would not succeed now for %d of %s", bad, text.Count(len(answers), "master"))
 }
 
 func yesNo(b bool) string {
@@ -85,8 +94,17 @@ func yesNo(b bool) string {
 
 func (a *app) explainCmd() *cobra.Command {
 	return &cobra.Command{
-		Use:               "explain NAME",
-		Short:             "Show which replica would be promoted now, and why each other would not; exit 5 if a failover could not happen",
+		Use:   "explain NAME",
+		Short: "Show which replica would be promoted now, and why",
+		Long: `Show which replica would be promoted if the master failed now, and why each of the other replicas
+would not be. The output also shows the predicted data loss and anything that blocks a failover or a
+switchover. Nothing is changed.
+
+LAG is the replication lag in bytes. LAST I/O is the time since the replica last received data from
+the master. An idle master sends data only every 10 seconds, so LAST I/O is not a measure of lag.
+
+Exits with code 5 if an automatic failover is not possible now.`,
+		Example:           "  sentinelctl explain mymaster",
 		Args:              args(1, 1),
 		ValidArgsFunction: a.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -104,7 +122,7 @@ func (a *app) explainCmd() *cobra.Command {
 				return err
 			}
 			if !answer.GetCanFailover() {
-				return checkf("no automatic failover of %s could happen now", args[0])
+				return checkf("an automatic failover of %s is not possible now", args[0])
 			}
 			return nil
 		},
@@ -131,12 +149,12 @@ func (r *reading) printExplanation(e *sentinelv1.ExplainMasterResponse, v *senti
 // explainTable says first what can be done and what cannot, and why.
 func explainTable(e *sentinelv1.ExplainMasterResponse) *render.Table {
 	t := render.NewTable()
-	winner := "nobody"
+	winner := "none"
 	if e.GetWinner() != nil {
 		winner = client.HostPort(e.GetWinner())
 	}
-	t.Add("would win", winner)
-	t.Add("would lose", render.Loss(e.GetPredictedLossKind(), e.GetPredictedLossBytes()))
+	t.Add("would promote", winner)
+	t.Add("predicted loss", render.Loss(e.GetPredictedLossKind(), e.GetPredictedLossBytes()))
 	addPlanned(t, e)
 	for _, kind := range []struct {
 		name     string
@@ -151,7 +169,7 @@ func explainTable(e *sentinelv1.ExplainMasterResponse) *render.Table {
 	}
 	seen := e.GetNodeId()
 	if e.GetFromLeader() {
-		seen += ", which leads"
+		seen += " (leader)"
 	}
 	for _, b := range e.GetWarnings() {
 		t.Add("warning", b.GetDetail())
@@ -161,10 +179,10 @@ func explainTable(e *sentinelv1.ExplainMasterResponse) *render.Table {
 		for i, a := range need {
 			at[i] = client.HostPort(a)
 		}
-		t.Add("writes need", strings.Join(at, " and ")+" in sync")
+		t.Add("writes require", strings.Join(at, " and ")+" in sync")
 	}
-	t.Add("master read", render.Ago(e.GetMasterAgeMs()))
-	t.Add("seen by", seen)
+	t.Add("master last seen", render.Ago(e.GetMasterAgeMs()))
+	t.Add("reported by", seen)
 	return t
 }
 
@@ -175,26 +193,26 @@ func addPlanned(t *render.Table, e *sentinelv1.ExplainMasterResponse) {
 		rejection[client.HostPort(c.GetAddress())] = c.GetRejection()
 	}
 	if e.GetWinner() != nil && e.GetPlannedWinner() == nil && len(e.GetPlannedCandidates()) > 0 {
-		t.Add("by switchover", "nobody")
+		t.Add("switchover target", "none")
 	}
 	for _, c := range e.GetPlannedCandidates() {
 		at := client.HostPort(c.GetAddress())
 		switch {
 		case c.GetRejection() == rejection[at]:
 		case c.GetChosen():
-			t.Add("by switchover", at)
+			t.Add("switchover target", at)
 		default:
-			t.Add("by switchover", "not "+at+": "+render.WhyNot(c))
+			t.Add("switchover target", "not "+at+": "+render.WhyNot(c))
 		}
 	}
 }
 
 func candidateTable(candidates []*sentinelv1.Candidate) *render.Table {
-	t := render.NewTable("REPLICA", "VERDICT", "BEHIND", "SILENT", "OFFSET", "PRIORITY", "MEASURED", "WHY")
+	t := render.NewTable("REPLICA", "SELECTED", "LAG", "LAST I/O", "OFFSET", "PRIORITY", "MEASURED", "REASON")
 	for _, c := range candidates {
 		verdict := "no"
 		if c.GetChosen() {
-			verdict = "would win"
+			verdict = "yes"
 		}
 		silent := "?"
 		if c.GetBehindMs() >= 0 {

@@ -15,13 +15,22 @@ func (a *app) historyCmd() *cobra.Command {
 	var limit int
 	var steps bool
 	cmd := &cobra.Command{
-		Use:               "history [NAME]",
-		Short:             "List failovers, newest first",
+		Use:   "history [NAME]",
+		Short: "List past failovers and switchovers, newest first",
+		Long: `List the failovers and switchovers of one master or of all masters, newest first.
+
+Unless you use --limit or JSON output, the command also reports two kinds of events on stderr:
+masters that restarted without being failed over, which can lose writes, and masters that were
+chosen by key count.`,
+		Example: `  sentinelctl history
+
+  # Show the last failover of a master in detail
+  sentinelctl history mymaster --limit 1 --steps`,
 		Args:              args(0, 1),
 		ValidArgsFunction: a.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 0 {
-				return usagef("--limit %d: want 0 or more", limit)
+				return usagef("--limit %d: must be 0 or greater", limit)
 			}
 			q := &sentinelv1.ListFailoversRequest{}
 			if len(args) == 1 {
@@ -42,9 +51,9 @@ func (a *app) historyCmd() *cobra.Command {
 			return r.print(all, func() *render.Table { return historyTable(all.GetFailovers()) })
 		},
 	}
-	cmd.Flags().IntVar(&limit, "limit", 0, "at most that many; 0 = all")
-	cmd.Flags().BoolVar(&steps, "steps", false, "show each with its votes, candidates and steps")
-	cmd.Flags().BoolVar(&steps, "story", false, "the same; the name that --steps had up to v0.6.0")
+	cmd.Flags().IntVar(&limit, "limit", 0, "maximum number of failovers to show; 0 shows all")
+	cmd.Flags().BoolVar(&steps, "steps", false, "show the votes, candidates and steps of each failover")
+	cmd.Flags().BoolVar(&steps, "story", false, "alias for --steps, which had this name up to v0.6.0")
 	_ = cmd.Flags().MarkHidden("story")
 	return cmd
 }
@@ -55,7 +64,7 @@ func (r *reading) failovers(ctx context.Context, q *sentinelv1.ListFailoversRequ
 }
 
 func historyTable(failovers []*sentinelv1.Failover) *render.Table {
-	t := render.NewTable("BEGUN", "MASTER", "EPOCH", "KIND", "FROM", "TO", "OUTCOME", "SWITCHED AFTER", "LOST")
+	t := render.NewTable("STARTED", "MASTER", "EPOCH", "KIND", "FROM", "TO", "OUTCOME", "SWITCHED AFTER", "LOST")
 	for _, f := range failovers {
 		t.Add(render.Time(f.GetBegunAt()), f.GetMaster(), f.GetEpoch(), render.Kind(f),
 			client.HostPort(f.GetFrom()), client.HostPort(f.GetTo()), render.Outcome(f.GetOutcome()), render.Took(f), render.Loss(f.GetLossKind(), f.GetLossBytes()))

@@ -24,26 +24,38 @@ func (a *app) importCmd() *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "import --from-sentinel HOST:PORT,...",
-		Short: "Take masters, replicas and options over from running Sentinels, all paused",
-		Long: `Ask every Sentinel that is named for its masters, their replicas and options, and monitor them here, paused: the Sentinels
-stay in charge. Disagreements are printed: on a master's address it is not imported, of options the safest value is
-taken. What Sentinels do not show (auth-user, auth-pass, rename-command) is read from --with FILE, in sentinel.conf's syntax;
-what the file names wins. A master that exists and is paused is brought up to date; one that is not is only compared.
+		Short: "Import masters from running Redis Sentinels",
+		Long: `Import masters, with their replicas and options, from running Redis Sentinels. The imported masters
+are paused, so the Sentinels remain responsible for failovers. After you stop the Sentinels, run
+"sentinelctl resume NAME".
 
-When the Sentinels are stopped: sentinelctl resume NAME. With --dry-run nothing is changed, and the exit status is 5 if there
-is something to do.`,
-		Example: "  sentinelctl import --from-sentinel 10.0.0.1:26379,10.0.0.2:26379,10.0.0.3:26379 --with /etc/redis/sentinel.conf --dry-run",
-		Args:    args(0, 0), Annotations: changes,
+The command queries every listed Sentinel and prints any disagreements. If the Sentinels disagree on
+the address of a master, that master is not imported. If they disagree on an option, the safest
+value is used.
+
+Sentinels do not report auth-user, auth-pass or rename-command. To import these options, pass a file
+in sentinel.conf syntax with --with. Values in the file override values from the Sentinels.
+
+If a master already exists and is paused, it is updated. If it is not paused, the command only
+reports the differences. With --dry-run, nothing is changed, and the command exits with code 5 if
+there are changes to make.`,
+		Example: `  # Preview the import
+  sentinelctl import --from-sentinel 10.0.0.1:26379,10.0.0.2:26379,10.0.0.3:26379 --dry-run
+
+  # Import the masters, and read their passwords from the Sentinel configuration
+  sentinelctl import --from-sentinel 10.0.0.1:26379,10.0.0.2:26379,10.0.0.3:26379 \
+    --with /etc/redis/sentinel.conf`,
+		Args: args(0, 0), Annotations: changes,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(from) == 0 {
-				return usagef("usage: %s: name the Sentinels", usage(cmd))
+				return usagef("--from-sentinel is required; usage: %s", usage(cmd))
 			}
 			for i, at := range from {
 				if _, err := raftfsm.ParseAddr(at); err != nil {
 					return usagef("--from-sentinel: %w", err)
 				}
 				if slices.Contains(from[:i], at) {
-					return usagef("--from-sentinel: %s is named twice", at)
+					return usagef("--from-sentinel: %s is listed twice", at)
 				}
 			}
 			if passFile != "" {
@@ -56,11 +68,11 @@ is something to do.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&from, "from-sentinel", nil, "the running Sentinels, as `HOST:PORT,...`")
-	f.StringVar(&with, "with", "", "a `FILE` in sentinel.conf's syntax with what Sentinels do not show")
-	f.StringVar(&login.user, "sentinel-user", "", "the ACL user of the Sentinels themselves")
-	f.StringVar(&passFile, "sentinel-password-file", "", "a `FILE` with the password of the Sentinels themselves")
-	f.BoolVar(&dryRun, "dry-run", false, "print what would be done and change nothing")
+	f.StringSliceVar(&from, "from-sentinel", nil, "addresses of the running Sentinels, as `HOST:PORT,...`")
+	f.StringVar(&with, "with", "", "read the options that Sentinels do not report from `FILE`, in sentinel.conf syntax")
+	f.StringVar(&login.user, "sentinel-user", "", "`NAME` of the ACL user to authenticate to the Sentinels as")
+	f.StringVar(&passFile, "sentinel-password-file", "", "read the password for the Sentinels from `FILE`")
+	f.BoolVar(&dryRun, "dry-run", false, "show the planned changes without applying them")
 	return cmd
 }
 
@@ -122,7 +134,7 @@ func (a *app) fileFor(sentinels []plan.Sentinel, with string) ([]conf.Seed, erro
 	return slices.DeleteFunc(w.Seeds, func(s conf.Seed) bool {
 		unknown := !slices.Contains(names, s.Name)
 		if unknown {
-			a.say("%s is in %s, and no Sentinel knows it: it is not imported", s.Name, with)
+			a.say("%s is in %s, but no Sentinel monitors it, so it is not imported", s.Name, with)
 		}
 		return unknown
 	}), nil
@@ -152,11 +164,11 @@ func (a *app) askSentinels(ctx context.Context, at []string, login sentinelLogin
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
 		case redis.HasErrorPrefix(err, "NOAUTH"), redis.HasErrorPrefix(err, "WRONGPASS"), redis.HasErrorPrefix(err, "NOPERM"):
-			return nil, &exitError{exitForbidden, fmt.Errorf("the Sentinel %s lets us not ask: %w; give its password by "+
-				"--sentinel-password-file; nothing was imported", at[i], err)}
+			return nil, &exitError{exitForbidden, fmt.Errorf("the Sentinel at %s denied access: %w; nothing was imported; "+
+				"provide its password with --sentinel-password-file", at[i], err)}
 		default:
-			return nil, &exitError{exitUnreachable, fmt.Errorf("the Sentinel %s cannot be asked: %w; nothing was imported: "+
-				"let it answer, or leave it out of --from-sentinel", at[i], err)}
+			return nil, &exitError{exitUnreachable, fmt.Errorf("cannot query the Sentinel at %s: %w; nothing was imported; "+
+				"make sure that it is reachable, or remove it from --from-sentinel", at[i], err)}
 		}
 	}
 	return out, nil

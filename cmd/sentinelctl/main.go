@@ -23,7 +23,7 @@ func main() {
 func checkText(args []string) error {
 	for _, arg := range args {
 		if !utf8.ValidString(arg) {
-			return usagef("argument %q: is not UTF-8 text", arg)
+			return usagef("argument %q is not valid UTF-8", arg)
 		}
 	}
 	return nil

@@ -24,10 +24,22 @@ func (a *app) mastersCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:        "masters",
 		SuggestFor: []string{"list", "ls"},
-		Short:      "List the watched masters",
-		Long: `List the watched masters. STATUS is ok where the master is up, has no problem and would be replaced if it died now; no-failover where it is
-up and would not; silent where it gives no answer and is not down yet; problem where anything else is wrong with it or a replica. NOTE says why. A
-master without any replica is ok, and NOTE says that there is none. Where there are problems, a line on stderr counts them first.`,
+		Short:      "List the monitored masters",
+		Long: `List the monitored masters. If there are problems, a line on stderr first reports how many. The NOTE
+column gives the reason for the STATUS. Common values of STATUS are:
+
+  ok           The master is up, has no problems, and could be failed over now.
+  no-failover  The master is up, but could not be failed over if it failed now.
+  silent       The master does not respond, but is not yet considered down.
+  sdown        At least one node considers the master down (subjectively down).
+  odown        A quorum of nodes considers the master down (objectively down).
+  problem      The master or one of its replicas has some other problem.
+
+A master that has no replicas at all is shown as ok, with a note.`,
+		Example: `  sentinelctl masters
+
+  # Print the list as JSON for a script
+  sentinelctl masters -o json`,
 		Args: args(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r := a.reading()
@@ -87,7 +99,8 @@ func (r *reading) master(ctx context.Context, name string) (*sentinelv1.GetMaste
 func (a *app) masterCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:               "master NAME",
-		Short:             "Show one master with its options",
+		Short:             "Show the status and options of a master",
+		Example:           "  sentinelctl master mymaster",
 		Args:              args(1, 1),
 		ValidArgsFunction: a.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -124,8 +137,11 @@ func masterTable(m *sentinelv1.Master, c checks, v *sentinelv1.Verdict) *render.
 
 func (a *app) replicasCmd() *cobra.Command {
 	return &cobra.Command{
-		Use:               "replicas NAME",
-		Short:             "List the replicas of a master, as the asked node sees them",
+		Use:   "replicas NAME",
+		Short: "List the replicas of a master",
+		Long: `List the replicas of a master, with their status, replication link, replication lag and priority.
+The values are those observed by the node that handles the request.`,
+		Example:           "  sentinelctl replicas mymaster",
 		Args:              args(1, 1),
 		ValidArgsFunction: a.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -144,7 +160,7 @@ func (r *reading) replicas(ctx context.Context, name string) (*sentinelv1.ListRe
 }
 
 func replicasTable(replicas []*sentinelv1.Instance) *render.Table {
-	head := []string{"ADDRESS", "STATUS", "LINK", "FOLLOWS", "LAG", "OFFSET", "PRIORITY", "PING", "SEEN AS DOWN BY"}
+	head := []string{"ADDRESS", "STATUS", "LINK", "REPLICA OF", "LAG", "OFFSET", "PRIORITY", "PING", "SEEN AS DOWN BY"}
 	some := slices.ContainsFunc(replicas, func(in *sentinelv1.Instance) bool { return in.GetMaintenance() != nil })
 	if some {
 		head = append(head, "MAINTENANCE")
@@ -200,8 +216,13 @@ type addrAnswer struct {
 
 func (a *app) addrCmd() *cobra.Command {
 	return &cobra.Command{
-		Use:               "get-master-addr NAME",
-		Short:             "Print the address of a master as HOST PORT",
+		Use:   "get-master-addr NAME",
+		Short: "Print the current address of a master as HOST PORT",
+		Example: `  sentinelctl get-master-addr mymaster
+
+  # Connect to the current master
+  read -r host port <<<"$(sentinelctl get-master-addr mymaster)"
+  redis-cli -h "$host" -p "$port" ping`,
 		Args:              args(1, 1),
 		ValidArgsFunction: a.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -228,7 +249,7 @@ func (a *app) addrCmd() *cobra.Command {
 func parseAddress(s string) (*sentinelv1.Address, error) {
 	host, port, err := net.SplitHostPort(s)
 	if err != nil {
-		return nil, usagef("address %q: want HOST:PORT", s)
+		return nil, usagef("address %q: expected HOST:PORT", s)
 	}
 	return newAddress(host, port)
 }
@@ -237,7 +258,7 @@ func parseAddress(s string) (*sentinelv1.Address, error) {
 func newAddress(host, port string) (*sentinelv1.Address, error) {
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil || n == 0 {
-		return nil, usagef("port %q: want 1 to 65535", port)
+		return nil, usagef("port %q: must be between 1 and 65535", port)
 	}
 	if host == "" {
 		return nil, usagef("the host is empty")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/options"
+	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -22,10 +23,19 @@ func (a *app) monitorCmd() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "monitor NAME HOST PORT QUORUM",
-		Short: "Monitor a master, on every node",
-		Long: "Monitor a master, on every node. A master whose process is gone counts as down after 2 s (crash-after-milliseconds), a silent one after\n" +
-			"30 s (down-after-milliseconds). With a down-after-milliseconds above 30000, crash-after-milliseconds is 0, which is off, unless it is given.",
-		Example:     "  sentinelctl monitor mymaster 10.0.0.5 6379 2 --set down-after-milliseconds=5000 --set auth-pass=@pass",
+		Short: "Start monitoring a master",
+		Long: `Start monitoring a master on every node. Its replicas are discovered automatically. QUORUM is the
+number of nodes that must consider the master down before a failover starts.
+
+By default, a master is considered down 2 seconds after its process exits
+(crash-after-milliseconds), or after it has been unresponsive for 30 seconds
+(down-after-milliseconds). If you set down-after-milliseconds above 30000, crash-after-milliseconds
+defaults to 0, which disables it.`,
+		Example: `  sentinelctl monitor mymaster 10.0.0.5 6379 2
+
+  # Use a shorter timeout, and read the Redis password from a file
+  sentinelctl monitor mymaster 10.0.0.5 6379 2 \
+    --set down-after-milliseconds=5000 --set auth-pass=@/etc/sentineld/redis-password`,
 		Args:        args(4, 4),
 		Annotations: changes,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -46,11 +56,11 @@ func (a *app) monitorCmd() *cobra.Command {
 				a.awaitReplicas(cmd.Context(), m.GetName())
 			}
 			return a.printChange(answer, fmt.Sprintf("monitoring %s at %s%s", m.GetName(), client.HostPort(m.GetAddress()), downWords(m.GetOptions())),
-				fmt.Sprintf("%s is monitored already, at %s; nothing changed", m.GetName(), client.HostPort(m.GetAddress())))
+				fmt.Sprintf("%s is already monitored at %s; nothing was changed", m.GetName(), client.HostPort(m.GetAddress())))
 		},
 	}
-	cmd.Flags().StringArrayVar(&pairs, "set", nil, "set `OPTION=VALUE`; OPTION=@FILE or OPTION=- reads the value")
-	cmd.Flags().BoolVar(&force, "force", false, "go on even if the instance is a replica, rejects the password, or is loopback with remote replicas")
+	cmd.Flags().StringArrayVar(&pairs, "set", nil, "set an option, as `OPTION=VALUE` (repeatable); OPTION=@FILE reads the value from a file, and OPTION=- from stdin")
+	cmd.Flags().BoolVar(&force, "force", false, "continue even if the instance is a replica, rejects the password, or has a loopback address while its replicas are remote")
 	_ = cmd.RegisterFlagCompletionFunc("set", completeOption)
 	return cmd
 }
@@ -59,9 +69,9 @@ func (a *app) monitorCmd() *cobra.Command {
 func downWords(o *sentinelv1.MasterOptions) string {
 	crash, silence := o.GetCrashAfterMs(), o.GetDownAfterMs()
 	if crash == 0 || crash >= silence {
-		return fmt.Sprintf("; a crash or silence counts after %d ms (down-after-milliseconds)", silence)
+		return fmt.Sprintf("; it is considered down after %d ms without a response (down-after-milliseconds)", silence)
 	}
-	return fmt.Sprintf("; a crash counts after %d ms (crash-after-milliseconds), silence after %d ms (down-after-milliseconds)", crash, silence)
+	return fmt.Sprintf("; it is considered down %d ms after a crash (crash-after-milliseconds), or after %d ms without a response (down-after-milliseconds)", crash, silence)
 }
 
 // replicasLimit is how long monitor waits for the replicas of a new master.
@@ -93,13 +103,21 @@ func (a *app) setCmd() *cobra.Command {
 	var force, yes bool
 	cmd := &cobra.Command{
 		Use:   "set NAME OPTION=VALUE ...",
-		Short: "Set options of a master, all or none",
-		Long: "Set options of a master, all or none. OPTION=@FILE and OPTION=- read the value from a file and from stdin. OPTION VALUE, as\n" +
-			"SENTINEL SET takes it, works too.\n\n" +
-			"A user, password or tls is tried on every instance first. It is refused where an instance rejects it (--force overrides), and\n" +
-			"where it shows that Sentinels are active on a master that is not paused: pause it first.\n\n" +
-			wrap("Options: "+strings.Join(options.Names(), ", ")),
-		Example:     "  sentinelctl set mymaster down-after-milliseconds=5000 quorum=2\n  sentinelctl set mymaster auth-pass=- <pass",
+		Short: "Change the options of a master",
+		Long: `Change the options of a master. The change is atomic: either all options are set, or none.
+
+Use OPTION=@FILE to read a value from a file, or OPTION=- to read it from stdin. The "OPTION VALUE"
+syntax of SENTINEL SET also works.
+
+A change to auth-user, auth-pass or tls is first tested on every instance. If an instance rejects
+it, the change is refused unless you use --force. It is also refused if the test finds Redis
+Sentinels that are active on a master that is not paused. In that case, pause the master first.
+
+` + wrap("Options: "+strings.Join(options.Names(), ", ")),
+		Example: `  sentinelctl set mymaster down-after-milliseconds=5000 quorum=2
+
+  # Read the Redis password from a file, to keep it out of the process list
+  sentinelctl set mymaster auth-pass=@/etc/sentineld/redis-password`,
 		Args:        args(2, -1),
 		Annotations: changes,
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
@@ -128,11 +146,11 @@ func (a *app) setCmd() *cobra.Command {
 					return err
 				}
 			}
-			return do(cmd.Context(), a, calls.UpdateMaster, q, "options of "+args[0]+" set", args[0]+" has these options already; nothing changed")
+			return do(cmd.Context(), a, calls.UpdateMaster, q, "updated the options of "+args[0], args[0]+" already has these options; nothing was changed")
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "set a password even if instances reject it")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask before quarantine=no discards quarantined data")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation before quarantine=no discards quarantined data")
 	return cmd
 }
 
@@ -169,7 +187,7 @@ func (a *app) presentRenames(ctx context.Context, q *sentinelv1.UpdateMasterRequ
 		return err
 	}
 	if r.local() {
-		return &exitError{exitUnreachable, status.Error(codes.Unavailable, "no leader is known; nothing changed")}
+		return &exitError{exitUnreachable, status.Error(codes.Unavailable, "no leader is available; nothing was changed")}
 	}
 	q.Options.RenameCommand = answer.GetMaster().GetOptions().GetRenameCommand()
 	q.ExpectedRevision = answer.GetMaster().GetRevision()
@@ -179,32 +197,42 @@ func (a *app) presentRenames(ctx context.Context, q *sentinelv1.UpdateMasterRequ
 func (a *app) removeCmd() *cobra.Command {
 	var ifExists, yes bool
 	cmd := &cobra.Command{
-		Use:               "remove NAME",
-		Short:             "Stop monitoring a master, on every node",
+		Use:   "remove NAME",
+		Short: "Stop monitoring a master",
+		Long:  `Stop monitoring a master on every node. The master will no longer be failed over.`,
+		Example: `  sentinelctl remove mymaster
+
+  # In a script: do not prompt, and succeed if the master is already removed
+  sentinelctl remove mymaster --if-exists --yes`,
 		Args:              args(1, 1),
 		Annotations:       changes,
 		ValidArgsFunction: a.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := a.confirm(yes, "stop monitoring %s on every node: it will not be failed over any more", args[0]); err != nil {
+			if err := a.confirm(yes, "stop monitoring %s on every node, so it will no longer be failed over", args[0]); err != nil {
 				return err
 			}
-			return do(cmd.Context(), a, calls.RemoveMaster, &sentinelv1.RemoveMasterRequest{Name: args[0], AllowMissing: ifExists}, args[0]+" is watched no more", args[0]+" is not watched; nothing changed")
+			return do(cmd.Context(), a, calls.RemoveMaster, &sentinelv1.RemoveMasterRequest{Name: args[0], AllowMissing: ifExists}, args[0]+" is no longer monitored", args[0]+" is not monitored; nothing was changed")
 		},
 	}
-	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "succeed where there is no such master")
+	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "succeed even if the master does not exist")
 	yesFlag(cmd, &yes)
 	return cmd
 }
 
 func yesFlag(cmd *cobra.Command, yes *bool) {
-	cmd.Flags().BoolVar(yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(yes, "yes", false, "do not ask for confirmation")
 }
 
 func (a *app) resetCmd() *cobra.Command {
 	return &cobra.Command{
-		Use:               "reset PATTERN",
-		Short:             "Forget what was learned about the masters whose names match, and look again",
-		Example:           "  sentinelctl reset 'cache-*'",
+		Use:   "reset PATTERN",
+		Short: "Reset the discovered state of masters and rediscover their replicas",
+		Long: `Reset the discovered state of every master whose name matches the glob-style PATTERN, and discover
+its replicas again.`,
+		Example: `  sentinelctl reset mymaster
+
+  # Reset every master whose name begins with cache-
+  sentinelctl reset 'cache-*'`,
 		Args:              args(1, 1),
 		Annotations:       changes,
 		ValidArgsFunction: a.completeMaster,
@@ -213,8 +241,8 @@ func (a *app) resetCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.printChange(answer, fmt.Sprintf("reset %d: %s", len(answer.GetNames()), strings.Join(answer.GetNames(), ", ")),
-				fmt.Sprintf("no name matches %q; nothing changed", args[0]))
+			return a.printChange(answer, fmt.Sprintf("reset %s: %s", text.Count(len(answer.GetNames()), "master"), strings.Join(answer.GetNames(), ", ")),
+				fmt.Sprintf("no master name matches %q; nothing was changed", args[0]))
 		},
 	}
 }
@@ -222,8 +250,11 @@ func (a *app) resetCmd() *cobra.Command {
 func (a *app) forgetCmd() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
-		Use:         "forget HOST:PORT",
-		Short:       "Drop a replica from its master; it comes back if the master still lists it",
+		Use:   "forget HOST:PORT",
+		Short: "Stop monitoring a replica",
+		Long: `Remove a replica from the known replicas of its master, for example after you decommission it. If
+the master still lists the replica, it is discovered again.`,
+		Example:     "  sentinelctl forget 10.0.0.7:6379",
 		Args:        args(1, 1),
 		Annotations: changes,
 
@@ -236,10 +267,10 @@ func (a *app) forgetCmd() *cobra.Command {
 			if err := a.confirmForget(cmd.Context(), addr, yes); err != nil {
 				return err
 			}
-			return do(cmd.Context(), a, calls.ForgetReplica, &sentinelv1.ForgetReplicaRequest{Address: addr}, args[0]+" forgotten", args[0]+" is not known; nothing changed")
+			return do(cmd.Context(), a, calls.ForgetReplica, &sentinelv1.ForgetReplicaRequest{Address: addr}, "removed replica "+args[0], args[0]+" is not a known replica; nothing was changed")
 		},
 	}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask if the replica is quarantined")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation if the replica is quarantined")
 	return cmd
 }
 

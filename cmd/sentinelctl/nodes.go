@@ -14,7 +14,13 @@ func (a *app) nodesCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "nodes",
 		Short: "List the nodes of the cluster",
-		Args:  args(0, 0),
+		Long: `List the nodes of the cluster, with their roles, Raft progress, versions and addresses.
+
+REACHABLE shows whether the leader has had recent contact with the node, and LAST CONTACT shows how
+long ago. LAG is in Raft log entries. PROBES is the number of Redis instances that the node probes,
+and SEES DOWN is the number that it considers down.`,
+		Example: "  sentinelctl nodes",
+		Args:    args(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r := a.reading()
 			answer, err := r.nodes(cmd.Context())
@@ -31,7 +37,7 @@ func (r *reading) nodes(ctx context.Context) (*sentinelv1.ListNodesResponse, err
 }
 
 func nodesTable(nodes []*sentinelv1.Node) *render.Table {
-	t := render.NewTable("NODE", "ROLE", "HEARD", "CONTACT", "TERM", "INDEX", "LAG", "UPTIME", "PROBES", "SEES DOWN", "VERSION", "GRPC", "SENTINEL",
+	t := render.NewTable("NODE", "ROLE", "REACHABLE", "LAST CONTACT", "TERM", "INDEX", "LAG", "UPTIME", "PROBES", "SEES DOWN", "VERSION", "GRPC", "SENTINEL",
 		"RAFT", "RAFT ID")
 	for _, n := range nodes {
 		heard := "?"
@@ -57,9 +63,12 @@ func nodesTable(nodes []*sentinelv1.Node) *render.Table {
 func (a *app) nodeCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "node",
-		Short: "Change who the nodes are and which one leads",
-		Args:  cobra.ArbitraryArgs,
-		RunE:  group,
+		Short: "Remove or drain a node, or transfer leadership",
+		Example: `  sentinelctl node drain n1 --reason 'slow disk'
+  sentinelctl node transfer-leadership n2
+  sentinelctl node remove n3`,
+		Args: cobra.ArbitraryArgs,
+		RunE: group,
 	}
 	cmd.AddCommand(a.nodeRemoveCmd(), a.nodeDrainCmd(), a.nodeUndrainCmd(), a.transferCmd())
 	return cmd
@@ -69,21 +78,25 @@ func (a *app) nodeRemoveCmd() *cobra.Command {
 	var ifExists, force, yes bool
 	cmd := &cobra.Command{
 		Use:   "remove NODE",
-		Short: "Take a node out of the cluster",
-		Long: `Take a node out of the cluster. It does not join again before its dir is emptied. Refused where the voters that are left
-would be no majority that is heard; and, unless --force, where they would be fewer than the quorum of some master.`,
+		Short: "Remove a node from the cluster",
+		Long: `Remove a node from the cluster. The node cannot join again until you empty its data directory (the
+dir directive).
+
+The command is refused if a majority of the remaining voters would not be reachable. Unless you use
+--force, it is also refused if fewer voters would remain than the quorum of any master.`,
+		Example:           "  sentinelctl node remove n3",
 		Args:              args(1, 1),
 		Annotations:       changes,
 		ValidArgsFunction: a.completeNode,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := a.confirm(yes, "take node %s out of the cluster; it joins again only with an emptied dir", args[0]); err != nil {
+			if err := a.confirm(yes, "remove node %s from the cluster. It cannot join again until you empty its data directory", args[0]); err != nil {
 				return err
 			}
-			return do(cmd.Context(), a, calls.RemoveNode, &sentinelv1.RemoveNodeRequest{Node: args[0], AllowMissing: ifExists, Force: force}, "node "+args[0]+" is removed", "there is no node "+args[0]+"; nothing changed")
+			return do(cmd.Context(), a, calls.RemoveNode, &sentinelv1.RemoveNodeRequest{Node: args[0], AllowMissing: ifExists, Force: force}, "removed node "+args[0], "node "+args[0]+" does not exist; nothing was changed")
 		},
 	}
-	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "succeed where there is no such node")
-	cmd.Flags().BoolVar(&force, "force", false, "remove it even if the quorum of some master can then never be reached")
+	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "succeed even if the node does not exist")
+	cmd.Flags().BoolVar(&force, "force", false, "remove the node even if too few voters remain to reach the quorum of a master")
 	yesFlag(cmd, &yes)
 	return cmd
 }
@@ -92,9 +105,11 @@ func (a *app) nodeDrainCmd() *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
 		Use:   "drain NODE",
-		Short: "Have a node give up leadership and not lead until it is undrained",
-		Long: `Have a node give up leadership and not lead until it is undrained, over restarts too. It goes on voting, probing and
-answering. Refused where no other voter is heard that may lead.`,
+		Short: "Prevent a node from being the leader",
+		Long: `Make a node give up leadership, and prevent it from becoming the leader until you undrain it. The
+node stays drained across restarts. It continues to vote, probe instances and serve clients.
+
+The command is refused if no other reachable voter can become the leader.`,
 		Example:           "  sentinelctl node drain n1 --reason 'slow disk'",
 		Args:              args(1, 1),
 		Annotations:       changes,
@@ -108,34 +123,41 @@ answering. Refused where no other voter is heard that may lead.`,
 			switch leader := answer.GetLeaderNodeId(); leader {
 			case "":
 			case args[0]:
-				done += "; it leads until another voter takes over"
+				done += "; it remains the leader until another voter takes over"
 			default:
-				done += "; " + leader + " leads"
+				done += "; " + leader + " is the leader"
 			}
-			return a.printChange(answer, done, "node "+args[0]+" is drained already; nothing changed")
+			return a.printChange(answer, done, "node "+args[0]+" is already drained; nothing was changed")
 		},
 	}
-	cmd.Flags().StringVar(&why, "reason", "", "why, as others see it")
+	cmd.Flags().StringVar(&why, "reason", "", "reason for the drain, shown to other operators")
 	return cmd
 }
 
 func (a *app) nodeUndrainCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:               "undrain NODE",
-		Short:             "Let a drained node lead again",
+		Short:             "Allow a drained node to become the leader again",
+		Example:           "  sentinelctl node undrain n1",
 		Args:              args(1, 1),
 		Annotations:       changes,
 		ValidArgsFunction: a.completeDrained,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return do(cmd.Context(), a, calls.UndrainNode, &sentinelv1.UndrainNodeRequest{Node: args[0]}, "node "+args[0]+" may lead again", "node "+args[0]+" is not drained; nothing changed")
+			return do(cmd.Context(), a, calls.UndrainNode, &sentinelv1.UndrainNodeRequest{Node: args[0]}, "node "+args[0]+" can become the leader again", "node "+args[0]+" is not drained; nothing was changed")
 		},
 	}
 }
 
 func (a *app) transferCmd() *cobra.Command {
 	return &cobra.Command{
-		Use:               "transfer-leadership [NODE]",
-		Short:             "Hand leadership to a voter: the one named, or any other",
+		Use:   "transfer-leadership [NODE]",
+		Short: "Transfer leadership to another node",
+		Long: `Transfer Raft leadership to NODE, which must be a voter. If you omit NODE, another voter is chosen
+automatically.`,
+		Example: `  sentinelctl node transfer-leadership n2
+
+  # Let the cluster choose the new leader
+  sentinelctl node transfer-leadership`,
 		Args:              args(0, 1),
 		Annotations:       changes,
 		ValidArgsFunction: a.completeNode,
@@ -149,11 +171,11 @@ func (a *app) transferCmd() *cobra.Command {
 				return err
 			}
 			// The new leader may not be known yet.
-			done := "leadership has been handed over"
+			done := "leadership was transferred"
 			if leader := answer.GetLeaderNodeId(); leader != "" {
-				done = leader + " leads"
+				done = leader + " is the leader"
 			}
-			return a.printChange(answer, done, answer.GetLeaderNodeId()+" leads already; nothing changed")
+			return a.printChange(answer, done, answer.GetLeaderNodeId()+" is already the leader; nothing was changed")
 		},
 	}
 }

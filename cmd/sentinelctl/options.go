@@ -23,16 +23,16 @@ func (a *app) setOptions(o *sentinelv1.MasterOptions, pairs []string) ([]string,
 	for _, pair := range pairs {
 		as, value, ok := strings.Cut(pair, "=")
 		if !ok {
-			return nil, usagef("%q: want OPTION=VALUE, OPTION=@FILE or OPTION=-", as)
+			return nil, usagef("%q: expected OPTION=VALUE, OPTION=@FILE or OPTION=-", as)
 		}
 		name := strings.ToLower(as)
 		if !slices.Contains(options.Names(), name) {
-			return nil, usagef("unknown option %q; known are %s", as, strings.Join(options.Names(), ", "))
+			return nil, usagef("unknown option %q; valid options are %s", as, strings.Join(options.Names(), ", "))
 		}
 		if !slices.Contains(given, name) {
 			given = append(given, name)
 		} else if name != options.Rename {
-			return nil, usagef("option %s: is given twice", as)
+			return nil, usagef("option %s is specified twice", as)
 		}
 		if value == "-" && stdinRead {
 			return nil, usagef("option %s: only one value can be read from stdin", as)
@@ -75,7 +75,7 @@ func (a *app) value(v string) (string, error) {
 		return "", fmt.Errorf("%s %w", what, err)
 	}
 	if !utf8.ValidString(text) {
-		return "", fmt.Errorf("what %s holds is not UTF-8 text", what)
+		return "", fmt.Errorf("%s does not contain valid UTF-8", what)
 	}
 	return strings.TrimRight(text, "\n"), nil
 }

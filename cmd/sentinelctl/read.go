@@ -85,10 +85,10 @@ func (r *reading) mark() {
 		return
 	}
 	if r.ageMs < 0 {
-		r.a.say("local: the node has heard from no leader since it started")
+		r.a.say("showing the node's local state; the node has had no contact with a leader since it started")
 		return
 	}
-	r.a.say("local, %d ms old", r.ageMs)
+	r.a.say("showing the node's local state, which is %d ms old", r.ageMs)
 }
 
 // key is one more key of a JSON document.
@@ -120,7 +120,7 @@ func (a *app) print(m proto.Message, t func() *render.Table, more ...key) error 
 func (a *app) writeJSON(b []byte) error {
 	var out bytes.Buffer
 	if err := json.Indent(&out, b, "", "  "); err != nil {
-		return fmt.Errorf("encode the answer: %w", err)
+		return fmt.Errorf("encode the response: %w", err)
 	}
 	out.WriteByte('\n')
 	_, err := a.stdout.Write(out.Bytes())

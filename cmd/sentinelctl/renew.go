@@ -18,11 +18,12 @@ const renewWithin = 30 * 24 * time.Hour
 func (a *app) renewCertificates(dir string) error {
 	caFile := filepath.Join(dir, "ca.crt")
 	if _, err := os.Stat(caFile); err != nil {
-		return failedf("%w: run this where tls init was run, or name its directory by --dir; certificates of another authority are renewed there", err)
+		return failedf("%w; run this command in the directory where you ran tls init, or point --dir at the certificates. "+
+			"If another CA issued the certificates, renew them with that CA", err)
 	}
 	authority, _, err := certs.OpenAuthority(dir, "sentineld")
 	if errors.Is(err, fs.ErrNotExist) {
-		return failedf("%w: put the authority's key back there. If it is lost, every node and client needs a certificate of a new authority: "+
+		return failedf("%w; restore the CA key to that path. If the key is lost, create a new CA and new certificates for every node and client: "+
 			"sentinelctl tls init --dir NEWDIR HOST", err)
 	}
 	if err != nil {
@@ -40,7 +41,7 @@ func (a *app) renewCertificates(dir string) error {
 	for _, e := range entries {
 		file, to := filepath.Join(dir, e.Name(), "node.crt"), "/etc/sentineld/tls on "+e.Name()
 		if e.Name() == "client" {
-			file, to = filepath.Join(dir, "client", "client.crt"), "/etc/sentineld/client where sentinelctl runs, and to applications"
+			file, to = filepath.Join(dir, "client", "client.crt"), "/etc/sentineld/client on each host that runs sentinelctl, and to your applications"
 		}
 		if _, err := os.Stat(file); !e.IsDir() || errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -57,9 +58,10 @@ func (a *app) renewCertificates(dir string) error {
 		errs = append(errs, err)
 	}
 	if err = errors.Join(errs...); copies != "" {
-		a.line("\nCopy, in any order:%s\nThe keys stay as they are. A node reads new files within ten seconds, without a restart.", copies)
+		a.line("\nCopy these files, in any order:%s\nThe private keys have not changed. Nodes load the new files within ten seconds, without a restart.", copies)
 	} else if err == nil {
-		a.line("\nNothing here ends within 30 days. A node whose certificate does has older files: copy those of its directory to /etc/sentineld/tls there.")
+		a.line("\nNo certificate in this directory expires within 30 days. If a node reports an expiring certificate, it has outdated files.\n" +
+			"Copy the files from that node's directory to /etc/sentineld/tls on the node.")
 	}
 	return err
 }
@@ -71,12 +73,12 @@ func (a *app) renew(authority *certs.Authority, file string) (bool, error) {
 		return false, err
 	}
 	if time.Until(cert.NotAfter) > renewWithin {
-		a.line("%s is good until %s, and left as it is", file, cert.NotAfter.Format(time.DateOnly))
+		a.line("%s is valid until %s and was not changed", file, cert.NotAfter.Format(time.DateOnly))
 		return false, nil
 	}
 	end, err := authority.Renew(file)
 	if err == nil {
-		a.line("%s renewed until %s", file, end.UTC().Format(time.DateOnly))
+		a.line("renewed %s, now valid until %s", file, end.UTC().Format(time.DateOnly))
 	}
 	return err == nil, err
 }

@@ -23,7 +23,7 @@ const (
 func (a *app) sayRestarts(ctx context.Context, master string, failovers []*sentinelv1.Failover) {
 	events, err := a.keptEvents(ctx, master)
 	if err != nil {
-		a.say("restarts of masters are not shown, for the events could not be read: %v", err)
+		a.say("master restarts are not shown because the events could not be read: %v", err)
 		return
 	}
 	for _, e := range slices.Backward(events) {
@@ -34,11 +34,11 @@ func (a *app) sayRestarts(ctx context.Context, master string, failovers []*senti
 	}
 	all := unreplaced(events, failovers)
 	for _, e := range slices.Backward(all[max(0, len(all)-restartsShown):]) {
-		a.say("%s: master %s at %s was restarted and stayed the master; writes that were not on its disk are lost",
+		a.say("%s: master %s at %s restarted and remained the master; any writes that it had not saved to disk were lost",
 			render.Time(e.GetAt()), render.Printable(e.GetMaster()), render.Printable(client.HostPort(e.GetInstance())))
 	}
 	if more := len(all) - restartsShown; more > 0 {
-		a.say("and %d more: sentinelctl events shows each as %s", more, raftfsm.EventReboot)
+		a.say("and %d more; sentinelctl events lists each restart as %s", more, raftfsm.EventReboot)
 	}
 }
 

@@ -37,16 +37,16 @@ type settings struct {
 
 func (s *settings) register(root *cobra.Command) {
 	f := root.PersistentFlags()
-	f.StringVar(&s.endpoints, "endpoints", "127.0.0.1:26479", "nodes to ask, as `HOST:PORT,...`")
-	f.DurationVar(&s.timeout, "timeout", 5*time.Second, "how long one request may take")
-	f.BoolVar(&s.local, "local", false, "ask the node for its own copy of the state, which may be old")
-	f.StringVarP(&s.output, "output", "o", "table", "`table` or json")
-	f.StringVar(&s.user, "user", "", "the user of the cluster to ask as; default is the default user")
-	f.StringVar(&s.passwordFile, "password-file", "", "a `FILE` with the user's password")
-	f.BoolVar(&s.tls, "tls", false, "dial the nodes by TLS; the following flags do so too")
-	f.StringVar(&s.caFile, "cacert", "", "a `FILE` with the authorities that nodes are checked by, in place of the system's")
-	f.StringVar(&s.certFile, "cert", "", "a `FILE` with the certificate to present")
-	f.StringVar(&s.keyFile, "key", "", "a `FILE` with its key")
+	f.StringVar(&s.endpoints, "endpoints", "127.0.0.1:26479", "gRPC addresses of the nodes, as `HOST:PORT,...`")
+	f.DurationVar(&s.timeout, "timeout", 5*time.Second, "timeout for each request")
+	f.BoolVar(&s.local, "local", false, "read the node's local copy of the state, which may be stale")
+	f.StringVarP(&s.output, "output", "o", "table", "output `FORMAT`: table or json")
+	f.StringVar(&s.user, "user", "", "`NAME` of the sentineld user to authenticate as; if omitted, the default user")
+	f.StringVar(&s.passwordFile, "password-file", "", "read the user's password from `FILE`")
+	f.BoolVar(&s.tls, "tls", false, "connect with TLS; implied by --cacert, --cert and --key")
+	f.StringVar(&s.caFile, "cacert", "", "CA bundle `FILE` used to verify server certificates, instead of the system CAs")
+	f.StringVar(&s.certFile, "cert", "", "client certificate `FILE` for mutual TLS")
+	f.StringVar(&s.keyFile, "key", "", "private key `FILE` for the client certificate")
 }
 
 // resolve fills what no flag gave from the environment and the configuration files, and checks the values.
@@ -74,9 +74,9 @@ func (s *settings) resolve(cmd *cobra.Command) error {
 	}
 	switch {
 	case s.output != "table" && s.output != "json":
-		return usagef("output %q: want table or json", s.output)
+		return usagef("output %q: must be table or json", s.output)
 	case s.timeout <= 0:
-		return usagef("timeout %v: want more than 0", s.timeout)
+		return usagef("timeout %v: must be greater than 0", s.timeout)
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func parseConfig(r io.Reader, path string, into map[string]configValue) error {
 		value = strings.TrimSpace(value)
 		switch {
 		case !slices.Contains(configKeys, name):
-			return usagef("%s: unknown name %q: want one of %s", from, name, strings.Join(configKeys, ", "))
+			return usagef("%s: unknown setting %q: expected one of %s", from, name, strings.Join(configKeys, ", "))
 		case value == "":
 			return usagef("%s: %s has no value", from, name)
 		}

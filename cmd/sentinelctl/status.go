@@ -20,22 +20,34 @@ func (a *app) statusCmd() *cobra.Command {
 	var limit time.Duration
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show how the cluster is",
-		Long: `Show how the cluster is, as its nodes see it. The first line counts the problems. Each follows with its effect on clients, what to do,
-and the next commands; sentinelctl doctor has the same for warnings.
+		Short: "Show cluster status",
+		Long: `Show the status of the cluster, as reported by its nodes. The first line gives the number of
+problems. Each problem is then listed with its client impact, the fix and the commands to run next.
+For the same details about warnings, run "sentinelctl doctor".
 
---wait healthy waits until a leader is known and hears every node, each
-node answers, keeps up, probes the masters and votes, every master is up and would be replaced if it died now, no failover is under
-way, and nothing else is wrong for any node; exit 5 if that does not come true within --max-wait. It passes when it is safe to stop
-the next node, in an upgrade for example: run it before each one. A paused master would not be replaced. A master without any replica
-counts as healthy: there is nothing to replace it by, and "masters" says how many there are.`,
+With --wait healthy, the command waits until it is safe to stop one node. Use it before you stop
+each node, for example during an upgrade. It exits with code 5 if the cluster is not healthy within
+--max-wait. The cluster is healthy when all of these conditions are met:
+
+  - There is a leader, and it can reach every node.
+  - Every node responds, is up to date, probes the masters and votes.
+  - Every master is up, and a replica could take over if the master failed now.
+  - No failover is in progress.
+  - No node reports anything else wrong.
+
+A paused master would not be failed over, so it makes the cluster unhealthy. A master that has no
+replicas at all counts as healthy. The "masters" row shows how many masters have no replica.`,
+		Example: `  sentinelctl status
+
+  # Wait up to 5 minutes until it is safe to stop the next node
+  sentinelctl status --wait healthy --max-wait 5m`,
 		Args: args(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if wait != "" && wait != "healthy" {
-				return usagef("--wait %q: want healthy", wait)
+				return usagef("--wait %q: the only supported value is healthy", wait)
 			}
 			if limit <= 0 {
-				return usagef("--max-wait %v: want more than 0", limit)
+				return usagef("--max-wait %v: must be greater than 0", limit)
 			}
 			ask := a.status
 			if wait != "" {
@@ -55,13 +67,13 @@ counts as healthy: there is nothing to replace it by, and "masters" says how man
 				return err
 			}
 			if wait != "" && !s.GetHealthy() {
-				return checkf("not healthy within %v", limit)
+				return checkf("the cluster did not become healthy within %v", limit)
 			}
 			return nil
 		},
 	}
 	cmd.Flags().StringVar(&wait, "wait", "", "wait until the cluster is `healthy`")
-	cmd.Flags().DurationVar(&limit, "max-wait", time.Minute, "how long --wait waits")
+	cmd.Flags().DurationVar(&limit, "max-wait", time.Minute, "maximum time to wait with --wait")
 	_ = cmd.RegisterFlagCompletionFunc("wait", cobra.FixedCompletions([]string{"healthy"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
@@ -109,14 +121,14 @@ func statusTable(s *sentinelv1.GetStatusResponse) *render.Table {
 	t.Add("node", fmt.Sprintf("%s, %s, version %s, up for %s, probes %s",
 		s.GetNodeId(), render.Enum(s.GetRole()), s.GetVersion(), render.Age(ms(s.GetUptimeMs())), text.Count(s.GetInstancesProbed(), "instance")))
 	t.Add("leader", leaderWord(s))
-	t.Add("nodes", fmt.Sprintf("%d, of which %d vote", s.GetMembers(), s.GetVoters()))
+	t.Add("nodes", fmt.Sprintf("%d (%d voting)", s.GetMembers(), s.GetVoters()))
 	t.Add("versions", versionsWord(s.GetVersions()))
 	t.Add("feature level", s.GetFeatureLevel())
 	if len(s.GetDrained()) > 0 {
 		t.Add("drained", strings.Join(s.GetDrained(), ", "))
 	}
 	t.Add("masters", mastersWord(s))
-	t.Add("failovers open", s.GetFailoversOpen())
+	t.Add("active failovers", s.GetFailoversOpen())
 	t.Add("highest epoch", s.GetEpoch())
 	t.Add("revision", fmt.Sprintf("%d applied, %d committed, term %d", s.GetAppliedIndex(), s.GetCommitIndex(), s.GetTerm()))
 	fsync := "?" // nothing was written since the start
@@ -131,11 +143,11 @@ func statusTable(s *sentinelv1.GetStatusResponse) *render.Table {
 func healthyWord(s *sentinelv1.GetStatusResponse) string {
 	switch {
 	case !s.GetHealthy() && sentinelv1.VerdictOf(s).GetProblems() == 0 && len(s.GetProblems()) > 0:
-		return "no: do not stop a node now: " + s.GetProblems()[0]
+		return "no (do not stop a node now): " + s.GetProblems()[0]
 	case !s.GetHealthy():
-		return "no: do not stop a node now"
+		return "no (do not stop a node now)"
 	case s.GetVerdict().GetProblems() > 0:
-		return "yes, for an upgrade: no problem above keeps the next node from being stopped"
+		return "yes (safe to stop one node)"
 	}
 	return "yes"
 }
@@ -143,13 +155,13 @@ func healthyWord(s *sentinelv1.GetStatusResponse) string {
 func leaderWord(s *sentinelv1.GetStatusResponse) string {
 	switch {
 	case s.GetLeaderNodeId() == "":
-		return "none known"
+		return "unknown"
 	case s.GetAgeMs() < 0:
-		return s.GetLeaderNodeId() + ", not heard yet"
+		return s.GetLeaderNodeId() + ", no contact yet"
 	case s.GetRole() == sentinelv1.NodeRole_NODE_ROLE_LEADER:
 		return s.GetLeaderNodeId()
 	}
-	return fmt.Sprintf("%s, heard %d ms ago", s.GetLeaderNodeId(), s.GetAgeMs())
+	return fmt.Sprintf("%s, last contact %d ms ago", s.GetLeaderNodeId(), s.GetAgeMs())
 }
 
 // versionsWord is the version of the nodes, and which node runs what where that differs.

@@ -30,7 +30,7 @@ func (a *app) tlsConfig(host string) (*tls.Config, error) {
 		return nil, nil
 	}
 	if (s.certFile == "") != (s.keyFile == "") {
-		return nil, usagef("--cert and --key belong together")
+		return nil, usagef("--cert and --key must be used together")
 	}
 	store, err := certs.New(certs.Files{Server: certs.Pair{Cert: s.certFile, Key: s.keyFile}, CAFile: s.caFile, Names: true})
 	if err != nil {
@@ -40,24 +40,40 @@ func (a *app) tlsConfig(host string) (*tls.Config, error) {
 }
 
 func (a *app) tlsCmd() *cobra.Command {
-	cmd := &cobra.Command{Use: "tls", Short: "Certificates for a cluster", Args: cobra.ArbitraryArgs, RunE: group}
+	cmd := &cobra.Command{
+		Use:     "tls",
+		Short:   "Create and renew TLS certificates for a cluster",
+		Example: "  sentinelctl tls init 10.0.0.1 10.0.0.2 10.0.0.3",
+		Args:    cobra.ArbitraryArgs,
+		RunE:    group,
+	}
 	var dir string
 	var renew bool
 	begin := &cobra.Command{
 		Use:   "init HOST... | --renew",
-		Short: "Make an authority and a certificate for each node",
-		Long: `Make a small authority and a certificate for each HOST, an address or a name, and one for clients. Nothing is sent anywhere. In --dir are then
+		Short: "Create a CA and a certificate for each node, or renew them",
+		Long: `Create a private CA, a certificate for each HOST, and a client certificate. The command only writes
+local files and does not contact the cluster. It creates these files in --dir:
 
-  ca.crt, ca.key      the authority; keep its key where no node is
-  HOST/               node.crt, node.key and ca.crt, to copy to /etc/sentineld/tls on that host
-  client/             client.crt, client.key and ca.crt, for sentinelctl and applications
+  ca.crt, ca.key   The CA. Keep its key on a host that does not run a node.
+  HOST/            node.crt, node.key and ca.crt. Copy them to /etc/sentineld/tls on that host.
+  client/          client.crt, client.key and ca.crt, for sentinelctl and applications.
 
-Called again, it makes what is missing by the same authority. A HOST with several names or addresses is written with commas between them: the first names
-the directory.
+HOST is an IP address or a host name. If a host has several names or addresses, separate them with
+commas. The first one is used as the directory name. If you run the command again, it creates only
+the missing certificates and signs them with the same CA.
 
---renew replaces the certificates in --dir that have ended or end within 30 days, the authority's too, and says what to copy where. Names and keys stay.`,
-		Example: "  sentinelctl tls init 10.0.0.1 10.0.0.2 10.0.0.3",
-		Args:    cobra.ArbitraryArgs,
+With --renew, the command renews the certificates in --dir that have expired or will expire within
+30 days, including the CA certificate. It then lists the files to copy to each host. Names and
+private keys do not change.`,
+		Example: `  sentinelctl tls init 10.0.0.1 10.0.0.2 10.0.0.3
+
+  # Add a node that has both a host name and an IP address
+  sentinelctl tls init n4.example.com,10.0.0.4
+
+  # Renew the certificates that expire soon
+  sentinelctl tls init --renew`,
+		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, hosts []string) error {
 			if renew == (len(hosts) > 0) {
 				return usagef("usage: %s", usage(cmd))
@@ -68,8 +84,8 @@ the directory.
 			return a.makeCertificates(dir, hosts)
 		},
 	}
-	begin.Flags().StringVar(&dir, "dir", "sentineld-tls", "where to write, a `DIR`")
-	begin.Flags().BoolVar(&renew, "renew", false, "replace the certificates that have ended or end within 30 days")
+	begin.Flags().StringVar(&dir, "dir", "sentineld-tls", "write the CA and the certificates to `DIR`")
+	begin.Flags().BoolVar(&renew, "renew", false, "renew certificates that have expired or will expire within 30 days")
 	cmd.AddCommand(begin)
 	return cmd
 }
@@ -80,7 +96,7 @@ var local = []string{"localhost", "127.0.0.1", "::1"}
 func (a *app) makeCertificates(dir string, hosts []string) error {
 	for _, h := range hosts {
 		if h == "" || strings.ContainsAny(h, "/\\ ") || strings.HasPrefix(h, ".") || strings.HasPrefix(h, ",") {
-			return usagef("%q: want an address or a name", h)
+			return usagef("%q: expected an IP address or a host name", h)
 		}
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -91,7 +107,7 @@ func (a *app) makeCertificates(dir string, hosts []string) error {
 		return err
 	}
 	if made {
-		a.line("%s made: it signs certificates, keep it where no node is", filepath.Join(dir, "ca.key"))
+		a.line("created %s; this key signs certificates, so keep it on a host that does not run a node", filepath.Join(dir, "ca.key"))
 	}
 	issue := func(name, file string, hosts []string) error {
 		to := filepath.Join(dir, name)
@@ -100,13 +116,13 @@ func (a *app) makeCertificates(dir string, hosts []string) error {
 		}
 		certFile := filepath.Join(to, file+".crt")
 		if _, err := os.Lstat(certFile); err == nil {
-			a.line("%s is there already, and left as it is", certFile)
+			a.line("%s already exists and was not changed", certFile)
 			return nil
 		}
 		if err := authority.Issue(certFile, filepath.Join(to, file+".key"), name, hosts...); err != nil {
 			return err
 		}
-		a.line("%s made", certFile)
+		a.line("created %s", certFile)
 		return os.WriteFile(filepath.Join(to, "ca.crt"), authority.PEM, 0o644) //nolint:gosec // everybody may know it
 	}
 	for _, h := range hosts {
@@ -119,14 +135,17 @@ func (a *app) makeCertificates(dir string, hosts []string) error {
 		return err
 	}
 	a.line(`
-On each host, copy its directory to /etc/sentineld/tls, run chown -R sentineld: /etc/sentineld/tls, and add to the configuration:
+Copy each host's directory to /etc/sentineld/tls on that host, and run
+  chown -R sentineld: /etc/sentineld/tls
+Then add these lines to the node's configuration file:
   tls-cert-file /etc/sentineld/tls/node.crt
   tls-key-file /etc/sentineld/tls/node.key
   tls-ca-cert-file /etc/sentineld/tls/ca.crt
   tls-cluster optional
-Restart one node after the other; then write tls-cluster yes and do it once more.
+Restart the nodes one at a time. Then set tls-cluster to yes, and restart them one at a time again.
 
-Where sentinelctl runs, copy client/ to /etc/sentineld/client, and add to /etc/sentineld/sentinelctl.conf:
+On each host that runs sentinelctl, copy client/ to /etc/sentineld/client.
+Then add these lines to /etc/sentineld/sentinelctl.conf:
   cacert /etc/sentineld/client/ca.crt
   cert /etc/sentineld/client/client.crt
   key /etc/sentineld/client/client.key`)

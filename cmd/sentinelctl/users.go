@@ -16,7 +16,14 @@ import (
 )
 
 func (a *app) userCmd() *cobra.Command {
-	cmd := &cobra.Command{Use: "user", Short: "Who may log in at the nodes", Args: cobra.ArbitraryArgs, RunE: group}
+	cmd := &cobra.Command{
+		Use:   "user",
+		Short: "Manage the users that can authenticate to sentineld",
+		Example: `  sentinelctl user list
+  sentinelctl user set admin on '&*' +@all --generate`,
+		Args: cobra.ArbitraryArgs,
+		RunE: group,
+	}
 	cmd.AddCommand(a.userListCmd(), a.userSetCmd(), a.userRemoveCmd())
 	return cmd
 }
@@ -24,19 +31,22 @@ func (a *app) userCmd() *cobra.Command {
 func (a *app) userListCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
-		Short: "List who may log in at the asked node",
-		Args:  args(0, 0),
+		Short: "List users and their ACL rules",
+		Long: `List the users that can authenticate to the node that handles the request, with their ACL rules.
+SOURCE shows whether a user is stored in the cluster or defined in that node's configuration file.`,
+		Example: "  sentinelctl user list",
+		Args:    args(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := call(cmd.Context(), a, calls.ListUsers, &sentinelv1.ListUsersRequest{})
 			if err != nil {
 				return err
 			}
 			return a.print(all, func() *render.Table {
-				t := render.NewTable("USER", "OF", "RULES")
+				t := render.NewTable("USER", "SOURCE", "RULES")
 				for _, u := range all.GetUsers() {
-					of := "the cluster"
+					of := "cluster"
 					if u.GetFromFile() {
-						of = "the node's file"
+						of = "config file"
 					}
 					t.Add(u.GetName(), of, u.GetRules())
 				}
@@ -51,20 +61,28 @@ func (a *app) userSetCmd() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "set NAME [RULE...]",
-		Short: "Make or change a user of every node",
-		Long: `Make a user of every node, or change one, by the rules of Redis's ACL: on, off, +COMMAND, +@CATEGORY, &CHANNEL, >PASSWORD and others. The rules are applied
-to the user as it is. A new one is off and may do nothing.
+		Short: "Create or update a cluster-wide user",
+		Long: `Create or update a user on every node. The rules use the Redis ACL syntax: on, off, +COMMAND,
++@CATEGORY, &CHANNEL, >PASSWORD and so on. They are applied on top of the user's existing rules. A
+new user starts disabled and without any permissions.
 
-A password on the command line is seen by others of this machine: --generate makes a good one and prints it, --new-password-file reads one. Both replace
-the user's passwords. Users of a node's file are changed in that file.`,
-		Example:     "  sentinelctl user set app on '&*' +subscribe '+sentinel|get-master-addr-by-name' --generate",
+A password on the command line is visible to other users of the host. To avoid this, use --generate
+to create and print a strong password, or --new-password-file to read one from a file. Both flags
+replace the user's existing passwords.
+
+To change a user that is defined in a node's configuration file, edit that file.`,
+		Example: `  # Create a user that can look up masters and subscribe to events
+  sentinelctl user set app on '&*' +subscribe '+sentinel|get-master-addr-by-name' --generate
+
+  # Disable the user
+  sentinelctl user set app off`,
 		Args:        args(1, -1),
 		Annotations: changes,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			rules, password := args[1:], ""
 			switch {
 			case generate && file != "":
-				return usagef("--generate and --new-password-file exclude each other")
+				return usagef("--generate and --new-password-file cannot be used together")
 			case generate:
 				password = rand.Text()
 			case file != "":
@@ -81,13 +99,13 @@ the user's passwords. Users of a node's file are changed in that file.`,
 				return err
 			}
 			if generate {
-				a.say("the password of %s, which is not shown again: %s", args[0], password)
+				a.say("generated password for %s (it will not be shown again): %s", args[0], password)
 			}
-			return a.printChange(answer, "user "+args[0]+": "+strings.Join(rulesShown(answer.GetUser()), " "), "user "+args[0]+" is so already; nothing changed")
+			return a.printChange(answer, "user "+args[0]+": "+strings.Join(rulesShown(answer.GetUser()), " "), "user "+args[0]+" already has these rules; nothing was changed")
 		},
 	}
-	cmd.Flags().BoolVar(&generate, "generate", false, "make a password and print it")
-	cmd.Flags().StringVar(&file, "new-password-file", "", "a `FILE` with the user's new password")
+	cmd.Flags().BoolVar(&generate, "generate", false, "generate a password and print it")
+	cmd.Flags().StringVar(&file, "new-password-file", "", "read the user's new password from `FILE`")
 	return cmd
 }
 
@@ -105,11 +123,12 @@ func rulesShown(u *sentinelv1.User) []string {
 func (a *app) userRemoveCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:         "remove NAME",
-		Short:       "Remove a user of every node",
+		Short:       "Remove a cluster-wide user",
+		Example:     "  sentinelctl user remove app",
 		Args:        args(1, 1),
 		Annotations: changes,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return do(cmd.Context(), a, calls.RemoveUser, &sentinelv1.RemoveUserRequest{Name: args[0]}, "user "+args[0]+" removed", "there is no user "+args[0]+"; nothing changed")
+			return do(cmd.Context(), a, calls.RemoveUser, &sentinelv1.RemoveUserRequest{Name: args[0]}, "user "+args[0]+" removed", "user "+args[0]+" does not exist; nothing was changed")
 		},
 	}
 }
@@ -139,11 +158,11 @@ func (a *app) restoreUsers(ctx context.Context, users []raftfsm.User) error {
 		if err != nil {
 			return notRestored(err)
 		}
-		a.say("user %s is restored", u.Name)
+		a.say("restored user %s", u.Name)
 	}
 	return nil
 }
 
 func notRestored(err error) error {
-	return &exitError{exitStatus(err, true, false), errors.New("the masters are restored, and not every user: " + words(err) + "; repeat the command")}
+	return &exitError{exitStatus(err, true, false), errors.New("the masters were restored, but some users were not: " + words(err) + "; repeat the command")}
 }

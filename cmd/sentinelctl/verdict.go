@@ -18,7 +18,7 @@ func (r *reading) verdict(ctx context.Context, names ...string) *sentinelv1.Verd
 		return sentinelv1.StatusWithAllProblems(ctx, callsOf(c), &sentinelv1.GetStatusRequest{Consistency: r.a.reading().consistency, Names: names})
 	})
 	if err != nil {
-		r.a.say("warning: whether there are problems is not known: %s", r.a.words(err))
+		r.a.say("warning: could not check for problems: %s", r.a.words(err))
 	}
 	return s.GetVerdict()
 }
@@ -43,6 +43,6 @@ func (a *app) printVerdict(v *sentinelv1.Verdict) error {
 // sayHeadline says on stderr that there are problems, and which command shows them.
 func (a *app) sayHeadline(v *sentinelv1.Verdict, command string) {
 	if v.GetProblems() > 0 && !a.set.json() {
-		_, _ = fmt.Fprintln(a.stderr, render.Printable(v.GetHeadline()+": "+command))
+		_, _ = fmt.Fprintln(a.stderr, render.Printable(v.GetHeadline()+"; for details, run: "+command))
 	}
 }

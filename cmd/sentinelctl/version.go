@@ -12,9 +12,11 @@ import (
 
 func (a *app) versionCmd() *cobra.Command {
 	return &cobra.Command{
-		Use:   "version",
-		Short: "Print the version of this program",
-		Args:  args(0, 0),
+		Use:     "version",
+		Short:   "Print the sentinelctl version",
+		Long:    `Print the version of sentinelctl. To see the versions that the nodes run, use "sentinelctl nodes".`,
+		Example: "  sentinelctl version",
+		Args:    args(0, 0),
 		RunE: func(*cobra.Command, []string) error {
 			v := struct {
 				Version string `json:"version"`
@@ -35,7 +37,7 @@ func (a *app) versionCmd() *cobra.Command {
 func (a *app) writeValue(v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {
-		return fmt.Errorf("encode the answer: %w", err)
+		return fmt.Errorf("encode the response: %w", err)
 	}
 	return a.writeJSON(b)
 }
