@@ -48,8 +48,8 @@ func (g group) values(name string) []string {
 // put sets the named options in a message and returns its fields.
 func (g group) put(o *sentinelv1.MasterOptions, named []string) ([]string, error) {
 	if slices.Contains(named, passOption) && !utf8.ValidString(g.options.AuthPass.Reveal()) {
-		return nil, errors.New("option auth-pass: the password is not UTF-8, and gRPC carries no other: set it by the Sentinel protocol (SENTINEL SET), " +
-			"or by the configuration file of a node that does not know the master yet")
+		return nil, errors.New("option auth-pass: the password is not valid UTF-8, which gRPC requires; set it with SENTINEL SET, " +
+			"or in the configuration file of a node that does not monitor the master yet")
 	}
 	return options.Put(o, g.options, named...), nil
 }

@@ -75,7 +75,7 @@ func (c *Change) Result(dryRun bool) string {
 	case c.Err != nil:
 		return "failed"
 	case c.Action == None:
-		return "same"
+		return "unchanged"
 	case c.Done:
 		return map[string]string{create: "created", set: "set", remove: "removed"}[c.Action]
 	}
@@ -93,7 +93,7 @@ func (c *Change) Detail() string {
 		case c.Action == create:
 			out = append(out, strings.TrimSpace(d.Option+" "+d.Wanted))
 		case d.Was == options.Hidden && d.Wanted == options.Hidden:
-			out = append(out, d.Option+" is another")
+			out = append(out, d.Option+" differs")
 		default:
 			out = append(out, fmt.Sprintf("%s %s -> %s", d.Option, orNone(d.Was), orNone(d.Wanted)))
 		}
@@ -120,7 +120,7 @@ func Apply(seeds []conf.Seed, masters map[string]*sentinelv1.Master, passwords m
 		}
 		c := g.compare(m, passwords[g.name])
 		if !has(m, g.address.String()) {
-			c.Note("the file says %s, which is no instance of this master: apply never moves an address", g.address)
+			c.Note("the address in the file, %s, is neither this master nor one of its replicas; apply never changes the address of a master", g.address)
 			c.leave()
 		}
 		out = append(out, c)

@@ -54,7 +54,7 @@ func former(m *sentinelv1.Master, now time.Time) *sentinelv1.MonitorMasterReques
 	}
 	q.Options.AuthPassSet = false
 	if p := m.GetPause(); p != nil && (p.GetUntil() == nil || now.Before(p.GetUntil().AsTime())) {
-		q.PausedReason, q.PausedUntil = cmp.Or(p.GetReason(), "it was paused before"), p.GetUntil()
+		q.PausedReason, q.PausedUntil = cmp.Or(p.GetReason(), "the master was already paused before it was added back"), p.GetUntil()
 	}
 	for _, in := range m.GetInstances() {
 		if addressOf(in.GetAddress()) != addressOf(m.GetAddress()) {

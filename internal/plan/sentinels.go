@@ -67,9 +67,9 @@ type Statement struct {
 func (d Disagreement) String() string {
 	var says []string
 	for _, s := range d.Says {
-		says = append(says, s.Sentinel+" says "+orNone(s.Value))
+		says = append(says, s.Sentinel+" reports "+orNone(s.Value))
 	}
-	return fmt.Sprintf("%s disagree on %s: %s; taken is %s", cmp.Or(d.who, "the Sentinels"), d.What, strings.Join(says, ", "), orNone(d.Taken))
+	return fmt.Sprintf("%s disagree on %s: %s; imported value: %s", cmp.Or(d.who, "the Sentinels"), d.What, strings.Join(says, ", "), orNone(d.Taken))
 }
 
 // Import compares the masters of Sentinels with those of the cluster. What Sentinels do not show comes from a file; what the file names
@@ -133,7 +133,7 @@ func merge(name string, all []Sentinel) *merged {
 	m.mergeReplicas(having)
 	m.warn(having, len(all))
 	if err := raftfsm.CheckNewName(name); err != nil { // Redis Sentinel takes any
-		m.err = fmt.Errorf("%w; watch it under another one, sentinelctl monitor NAME %s %d %d, and have its clients ask for that",
+		m.err = fmt.Errorf("%w; monitor it under a different name (sentinelctl monitor NAME %s %d %d), and configure its clients to use that name",
 			err, text.Shell(m.address.Host), m.address.Port, m.options.Quorum)
 	}
 	return m
@@ -213,7 +213,7 @@ func (m *merged) mergeReplicas(having []Sentinel) {
 		a, err := raftfsm.ParseAddr(at)
 		switch {
 		case err != nil:
-			m.notes = append(m.notes, fmt.Sprintf("the replica %s is left out: %v", at, err))
+			m.notes = append(m.notes, fmt.Sprintf("replica %s is not imported: %v", at, err))
 		case a != m.address:
 			m.replicas = append(m.replicas, a)
 		}
@@ -226,15 +226,15 @@ func (m *merged) warn(having []Sentinel, asked int) {
 		fields := s.Masters[m.name].Fields
 		flags := strings.Split(fields["flags"], ",")
 		for _, f := range []struct{ flag, words string }{
-			{"failover_in_progress", "a failover is under way"}, {"o_down", "the master is objectively down"}, {"s_down", "the master is down"},
+			{"failover_in_progress", "a failover is in progress"}, {"o_down", "the master is objectively down"}, {"s_down", "the master is down"},
 		} {
 			if slices.Contains(flags, f.flag) {
-				m.notes = append(m.notes, fmt.Sprintf("%s says: %s", s.Addr, f.words))
+				m.notes = append(m.notes, fmt.Sprintf("%s reports that %s", s.Addr, f.words))
 				break
 			}
 		}
 		if others, err := strconv.Atoi(fields["num-other-sentinels"]); err == nil && others+1 > asked {
-			m.notes = append(m.notes, fmt.Sprintf("%s knows %d Sentinels of it, and %d were asked: all must be stopped before resume",
+			m.notes = append(m.notes, fmt.Sprintf("%s knows of %d Sentinels for this master, but --from-sentinel lists only %d; stop all of them before you resume the master",
 				s.Addr, others+1, asked))
 		}
 	}
@@ -281,10 +281,10 @@ func (m *merged) change(present *sentinelv1.Master, otherPassword bool) *Change 
 	c.scripts = true
 	if len(c.Differences) > 0 && present.GetPause() == nil {
 		c.Action, c.Request, c.Left = differs, nil, true
-		c.Note("it is not paused: it was only compared")
+		c.Note("the master is not paused, so it was compared but not updated")
 	}
 	if !has(present, m.address.String()) {
-		c.Note("the Sentinels say that the master is %s, which is no instance of this master here", m.address)
+		c.Note("the Sentinels report %s as the master, but this cluster does not know that address as the master or one of its replicas", m.address)
 		c.leave()
 	}
 	return c
@@ -313,7 +313,7 @@ func (c *Change) LeaveOutScripts(why string) bool {
 
 // pauseReason says why an imported master is paused.
 func pauseReason(from []Sentinel) string {
-	const format = "imported from the Sentinels %s, which are in charge until they are stopped; then resume it"
+	const format = "imported from the Sentinels %s, which still handle failovers; stop them, then resume this master"
 	var addrs []string
 	for _, s := range from {
 		addrs = append(addrs, s.Addr)

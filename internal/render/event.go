@@ -40,35 +40,35 @@ func Happened(e *sentinelv1.Event) string {
 	case "+slave":
 		return it + " is a replica"
 	case "+selected-slave":
-		return it + " is chosen to be promoted"
+		return it + " selected for promotion"
 	case "+sdown":
 		what := "replica"
 		if it == client.HostPort(e.GetMasterAddress()) {
 			what = "master"
 		}
-		return fmt.Sprintf("%s reports the %s %s down: %s", e.GetNodeId(), what, it, Enum(e.GetCause()))
+		return fmt.Sprintf("%s reports %s %s down: %s", e.GetNodeId(), what, it, Enum(e.GetCause()))
 	case "-sdown":
-		return fmt.Sprintf("%s reaches %s again", e.GetNodeId(), it)
+		return fmt.Sprintf("%s can reach %s again", e.GetNodeId(), it)
 	case "+odown":
 		return "objectively down: " + strings.TrimPrefix(e.GetDetail(), "#")
 	case "-odown":
 		return "no longer objectively down"
 	case "+try-failover":
-		return strings.TrimSuffix(fmt.Sprintf("failover %d begins: %s", e.GetEpoch(), e.GetDetail()), ": ")
+		return strings.TrimSuffix(fmt.Sprintf("failover %d started: %s", e.GetEpoch(), e.GetDetail()), ": ")
 	case "+promoted-slave":
 		return "promoted " + it + sinceDecision(e)
 	case "+switch-master":
-		return fmt.Sprintf("switched: the master is %s", client.HostPort(e.GetTo()))
+		return fmt.Sprintf("switched: the new master is %s", client.HostPort(e.GetTo()))
 	case "+slave-reconf-done":
-		return it + " follows the new master" + sinceDecision(e)
+		return it + " replicates from the new master" + sinceDecision(e)
 	case "+convert-to-slave":
-		return it + " is made a replica" + sinceDecision(e)
+		return it + " reconfigured as a replica" + sinceDecision(e)
 	case "+reboot":
-		return it + " is another process than before"
+		return it + " restarted"
 	case "+role-change":
 		return it + ": " + e.GetDetail()
 	case "+failover-end":
-		return "every replica that is up follows; failover closed"
+		return "failover finished; all available replicas are reconfigured"
 	}
 	return strings.TrimSpace(e.GetKind() + " " + Event(e))
 }

@@ -16,24 +16,24 @@ func Failover(f *sentinelv1.Failover) *Table {
 	t.Add("kind", Kind(f))
 	t.Add("from", client.HostPort(f.GetFrom()))
 	t.Add("to", client.HostPort(f.GetTo()))
-	t.Add("why", f.GetReason())
+	t.Add("reason", f.GetReason())
 	if f.GetActor() != "" {
-		t.Add("ordered by", f.GetActor())
+		t.Add("requested by", f.GetActor())
 	}
 	if f.GetMaxWaitMs() > 0 {
-		t.Add("to be done in", Age(time.Duration(f.GetMaxWaitMs())*time.Millisecond))
+		t.Add("time limit", Age(time.Duration(f.GetMaxWaitMs())*time.Millisecond))
 	}
 	t.Add("outcome", Outcome(f.GetOutcome()))
 	if f.GetEndReason() != "" {
-		t.Add("because", f.GetEndReason())
+		t.Add("outcome reason", f.GetEndReason())
 	}
-	t.Add("begun", Time(f.GetBegunAt()))
+	t.Add("started", Time(f.GetBegunAt()))
 	t.Add("switched after", Took(f))
-	t.Add("lost", Loss(f.GetLossKind(), f.GetLossBytes()))
+	t.Add("lost writes", Loss(f.GetLossKind(), f.GetLossBytes()))
 	if f.GetKeptWrites() != "" {
-		t.Add("kept", f.GetKeptWrites())
+		t.Add("saved writes", f.GetKeptWrites())
 	}
-	t.Add("led by", f.GetLeaderNodeId())
+	t.Add("leader", f.GetLeaderNodeId())
 	t.Add("operation", f.GetOperationId())
 	for _, v := range f.GetVotes() {
 		t.Add("vote", fmt.Sprintf("%s: %s since %s, reported %s", v.GetNodeId(), Enum(v.GetCause()), Time(v.GetSince()), Time(v.GetReportedAt())))
@@ -55,10 +55,10 @@ func Kind(f *sentinelv1.Failover) string {
 	return Enum(f.GetKind())
 }
 
-// Outcome is how a failover ended, or "open".
+// Outcome is how a failover ended, or "in-progress".
 func Outcome(o sentinelv1.FailoverOutcome) string {
 	if o == sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_UNSPECIFIED {
-		return "open"
+		return "in-progress"
 	}
 	return Enum(o)
 }
@@ -91,7 +91,7 @@ func Took(f *sentinelv1.Failover) string {
 // Candidate is why a candidate was chosen or not.
 func Candidate(c *sentinelv1.Candidate) string {
 	if c.GetChosen() {
-		return "chosen, " + measured(c)
+		return "selected, " + measured(c)
 	}
 	why := c.GetDetail()
 	if why == "" {
@@ -107,7 +107,7 @@ func measured(c *sentinelv1.Candidate) string {
 		text += ", " + Bytes(c.GetBehindBytes()) + " behind"
 	}
 	if c.GetBehindMs() >= 0 {
-		text += ", silent for " + Age(time.Duration(c.GetBehindMs())*time.Millisecond)
+		text += ", last I/O " + Ago(c.GetBehindMs())
 	}
 	if c.GetAgeMs() >= 0 {
 		text += ", measured " + Ago(c.GetAgeMs())

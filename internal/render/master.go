@@ -51,7 +51,7 @@ func MasterNote(m *sentinelv1.Master, check *sentinelv1.FailoverCheck, problem *
 		notes = append(notes, strings.TrimSuffix("paused: "+p.GetReason(), ": "))
 	}
 	if m.GetDownVotes() > 0 {
-		notes = append(notes, fmt.Sprintf("%d of %d nodes see it as down", m.GetDownVotes(), m.GetVoters()))
+		notes = append(notes, fmt.Sprintf("%d of %d nodes consider it down", m.GetDownVotes(), m.GetVoters()))
 	}
 	notes = append(notes, seenNotes(m)...)
 	notes = append(notes, maintenanceNotes(m)...)
@@ -83,7 +83,7 @@ func seenNotes(m *sentinelv1.Master) []string {
 	switch {
 	case o.GetAuthRejected():
 	case o.GetDown() && m.GetDownVotes() == 0:
-		notes = append(notes, fmt.Sprintf("the asked node sees it as down (%s)", cmp.Or(o.GetLastError(), Enum(o.GetCause()))))
+		notes = append(notes, fmt.Sprintf("the queried node considers it down (%s)", cmp.Or(o.GetLastError(), Enum(o.GetCause()))))
 	case o.GetLastError() != "":
 		notes = append(notes, "last error: "+o.GetLastError())
 	}
@@ -94,17 +94,17 @@ func seenNotes(m *sentinelv1.Master) []string {
 		}
 	}
 	if len(by) == 0 && o.GetAuthRejected() {
-		by = append(by, "the asked node")
+		by = append(by, "the queried node")
 	}
 	if len(by) > 0 {
-		what := "rejects the login, or TLS fails"
+		what := "authentication or TLS handshake failed"
 		switch {
 		case o.GetTlsError() != "":
-			what = "TLS handshake fails: " + o.GetTlsError()
+			what = "TLS handshake failed: " + o.GetTlsError()
 		case o.GetAuthRejected() && m.GetOptions().GetAuthPassSet():
-			what = "rejects the password"
+			what = "authentication failed: password rejected"
 		case o.GetAuthRejected():
-			what = "wants a password and none is set"
+			what = "requires a password, but auth-pass is not set"
 		}
 		notes = append(notes, fmt.Sprintf("%s (%s)", what, strings.Join(by, ", ")))
 	}

@@ -52,11 +52,11 @@ func Advice(f *sentinelv1.Finding) (lines []string) {
 	}
 	switch {
 	case f.GetSettling() && f.GetAdvice() == "":
-		lines = append(lines, "the cluster is at work on it")
+		lines = append(lines, "the cluster is handling this automatically")
 	case f.GetSettling():
-		lines = append(lines, "the cluster is at work on it; if it lasts: "+f.GetAdvice())
+		lines = append(lines, "the cluster is handling this automatically; if it persists: "+f.GetAdvice())
 	case f.GetAdvice() != "":
-		lines = append(lines, "do: "+f.GetAdvice())
+		lines = append(lines, "fix: "+f.GetAdvice())
 	}
 	return lines
 }
@@ -67,5 +67,5 @@ func More(v *sentinelv1.Verdict, shown int) string {
 	if n <= 0 {
 		return ""
 	}
-	return fmt.Sprintf("and %d more: sentinelctl doctor", n)
+	return fmt.Sprintf("and %d more; run sentinelctl doctor to see all findings", n)
 }

@@ -12,7 +12,7 @@ import (
 
 // Confirm says what will be done and reports whether the person agrees.
 func Confirm(in io.Reader, out io.Writer, what string) (bool, error) {
-	return Ask(in, out, "This will "+what+".\nGo on?")
+	return Ask(in, out, "This will "+what+".\nContinue?")
 }
 
 // Ask reports whether the person answers yes. It reads one line and no more, for another question may follow.
