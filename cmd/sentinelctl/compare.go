@@ -18,10 +18,15 @@ func (a *app) compareCmd() *cobra.Command {
 	q := &sentinelv1.CompareInstancesRequest{}
 	cmd := &cobra.Command{
 		Use:   "compare NAME",
-		Short: "Show how the replicas of a master differ from it, and the commands that make them alike; exit 5 if they differ",
-		Long: `Compare memory, persistence, limits, time-outs, modules, versions, passwords and users of each replica with the master's. Nothing is
-changed, and no password or hash is shown. The commands are to be pasted in their order, with the password of Redis in REDISCLI_AUTH. One that
-may delete, cut off or unprotect is a comment, below a line that says so.`,
+		Short: "Show configuration drift between a master and its replicas",
+		Long: `Compare each replica with its master, and print the commands that fix any configuration drift. The
+comparison covers memory, persistence, limits, timeouts, modules, versions, passwords and users.
+Nothing is changed, and no password or password hash is shown.
+
+Run the printed commands in order, with the Redis password in REDISCLI_AUTH. If a command could
+delete data, disconnect clients or remove a protection, it is commented out, below a warning.
+
+The exit status is 5 if differences are found.`,
 		Example:           "  sentinelctl compare mymaster\n  sentinelctl compare mymaster --redis-cli 'valkey-cli --user admin --cacert ca.pem'",
 		Args:              args(1, 1),
 		ValidArgsFunction: a.completeMaster,
@@ -47,18 +52,18 @@ may delete, cut off or unprotect is a comment, below a line that says so.`,
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&q.RedisCli, "redis-cli", "redis-cli", "the `WORDS` that the commands begin with: a program, a user, certificates")
+	cmd.Flags().StringVar(&q.RedisCli, "redis-cli", "redis-cli", "`COMMAND` that the printed commands start with, including any user and TLS options")
 	return cmd
 }
 
 func writeComparison(w io.Writer, c *sentinelv1.CompareInstancesResponse) error {
 	var b strings.Builder
-	t := render.NewTable("INSTANCE", "WHAT", "HAS", "TO BE LIKE "+c.GetMaster())
+	t := render.NewTable("INSTANCE", "SETTING", "CURRENT", "EXPECTED (MASTER "+c.GetMaster()+")")
 	for _, d := range c.GetDifferences() {
 		t.Add(d.GetInstance(), d.GetName(), d.GetHas(), d.GetWants())
 	}
 	if len(c.GetDifferences()) == 0 {
-		fmt.Fprintf(&b, "no instance differs from the master %s in what is compared\n", c.GetMaster())
+		fmt.Fprintf(&b, "no configuration drift: the compared settings match the master %s\n", c.GetMaster())
 	} else if err := t.Write(&b); err != nil {
 		return err
 	}
@@ -66,7 +71,7 @@ func writeComparison(w io.Writer, c *sentinelv1.CompareInstancesResponse) error 
 		fmt.Fprintf(&b, "note: %s\n", render.Printable(note))
 	}
 	if len(c.GetSteps()) > 0 {
-		b.WriteString("\n# In this order, with the password of Redis in REDISCLI_AUTH:\n")
+		b.WriteString("\n# Run these commands in order, with the Redis password in REDISCLI_AUTH:\n")
 	}
 	for _, s := range c.GetSteps() {
 		if s.GetRisk() != "" {

@@ -19,10 +19,17 @@ func (a *app) demoCmd() *cobra.Command {
 	}
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Show a failover and a switchover with real processes on this machine",
-		Long: `Start three sentineld nodes and three Redis servers on free loopback ports, kill the master, show how the cluster
-fails over, restart the old master, switch over without losing a write, and clean up. Exit 0 only if all of that really happened.
-At a terminal the cluster is shown meanwhile, as by "sentinelctl top", and the report comes at the end, or when you press q.`,
+		Short: "Demonstrate a failover and a switchover with real processes on this machine",
+		Long: `Start three sentineld nodes and three Redis servers on free loopback ports. The demo kills the
+master, shows the failover, restarts the old master, and performs a switchover without losing
+writes. Then it cleans up. The exit status is 0 only if every step succeeded.
+
+In a terminal, the demo shows a live view of the cluster, like "sentinelctl top". The report is
+printed at the end, or when you press q.`,
+		Example: `  sentinelctl demo
+
+  # Keep the cluster running afterwards, to try other commands on it
+  sentinelctl demo --keep`,
 		Args: args(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if a.isTerminal(a.stdin) && a.isTerminal(a.stdout) {
@@ -33,7 +40,7 @@ At a terminal the cluster is shown meanwhile, as by "sentinelctl top", and the r
 			return demo.Run(cmd.Context(), o)
 		},
 	}
-	cmd.Flags().StringVar(&o.Node, "sentineld", "", "the sentineld program; default: beside this one, or in PATH")
-	cmd.Flags().BoolVar(&o.Keep, "keep", false, "leave everything running at the end, until interrupted")
+	cmd.Flags().StringVar(&o.Node, "sentineld", "", "path to the sentineld binary (default: next to sentinelctl, or in PATH)")
+	cmd.Flags().BoolVar(&o.Keep, "keep", false, "keep everything running after the demo, until interrupted")
 	return cmd
 }

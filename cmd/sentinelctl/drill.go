@@ -54,34 +54,44 @@ func (a *app) drillCmd() *cobra.Command {
 	d := &drill{app: a}
 	cmd := &cobra.Command{
 		Use:   "drill NAME",
-		Short: "Prove that a master can be replaced, and measure what clients see of it",
-		Long: `Prove that a master can be replaced, and measure what clients see of it: a switchover and back, while a Sentinel client and a client
-of each proxy write keys named sentineld:drill:*. It is refused where explain has a doubt.
+		Short: "Test a failover and measure the impact on clients",
+		Long: `Test that a master can be replaced, and measure the impact on clients. The drill performs a
+switchover and then switches back. Meanwhile, one Sentinel client and one client per proxy write to
+keys named sentineld:drill:*. The drill is refused if explain reports a problem, blocker or warning.
 
-With --crash the master's process is ended by a command, with HOST and PORT in its environment, and the cluster fails over as it would in
-earnest. Writes are held before, until every replica and the master's disk have everything, so that no acknowledged write is lost.
+With --crash, the drill runs your command to kill the master's process, and the cluster fails over
+as it would in a real outage. The command has HOST and PORT in its environment. To avoid losing
+acknowledged writes, the drill first pauses writes and waits until the replicas have caught up and
+the master has saved its data to disk.
 
-Exit status: 0 passed; 4 refused, nothing changed; 5 not passed.`,
-		Example:           `  sentinelctl drill mymaster --crash 'ssh "$HOST" systemctl kill -s KILL redis'`,
+Exit status:
+  0  the drill passed
+  4  the drill was refused; nothing was changed
+  5  the drill failed`,
+		Example: `  # Switch over and back
+  sentinelctl drill mymaster
+
+  # Kill the master and let the cluster fail over
+  sentinelctl drill mymaster --crash 'ssh "$HOST" systemctl kill -s KILL redis'`,
 		Args:              args(1, 1),
 		ValidArgsFunction: a.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("crash") && strings.TrimSpace(d.crash) == "" {
-				return usagef(`--crash: want the command that ends Redis, such as 'ssh "$HOST" systemctl kill -s KILL redis'`)
+				return usagef(`--crash: must be a command that kills Redis, such as 'ssh "$HOST" systemctl kill -s KILL redis'`)
 			}
 			if d.limit < time.Second {
-				return usagef("--max-wait %v: want 1s or more", d.limit)
+				return usagef("--max-wait %v: must be at least 1s", d.limit)
 			}
 			d.Master, d.ID, d.brief = args[0], "drill-"+newOperation()[:12], true
 			return d.run(cmd.Context())
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&d.crash, "crash", "", "end the master's process by this shell `COMMAND`, in place of the switchovers")
-	f.DurationVar(&d.limit, "max-wait", 5*time.Second, "with --crash: how long writes are held for replicas and disk, and then for the command")
-	f.BoolVar(&d.noSave, "no-save", false, "with --crash: write no dump first; loses data if Redis is started again before the failover")
-	f.StringSliceVar(&d.sentinels, "sentinel", nil, "ask `HOST:PORT,...` in place of the Sentinel ports that the nodes announce; '' for none")
-	f.StringSliceVar(&d.proxies, "proxy", nil, "write through `HOST:PORT,...` in place of the nodes' proxies; '' for none")
+	f.StringVar(&d.crash, "crash", "", "kill the master's process with this shell `COMMAND` instead of switching over")
+	f.DurationVar(&d.limit, "max-wait", 5*time.Second, "with --crash: how long to pause writes while replicas and disk catch up; the command then gets the same time")
+	f.BoolVar(&d.noSave, "no-save", false, "with --crash: do not save an RDB file first; data is lost if Redis restarts before the failover")
+	f.StringSliceVar(&d.sentinels, "sentinel", nil, "query Sentinel at `HOST:PORT,...` instead of the ports that the nodes announce; '' for none")
+	f.StringSliceVar(&d.proxies, "proxy", nil, "write through `HOST:PORT,...` instead of the nodes' proxies; '' for none")
 	d.login.register(cmd)
 	yesFlag(cmd, &d.yes)
 	return cmd
@@ -127,7 +137,7 @@ func (d *drill) successor(ctx context.Context) (string, error) {
 		doubt = cmp.Or(doubt, v.GetFindings()[0].GetText())
 	}
 	if doubt != "" {
-		return "", &exitError{exitRefused, fmt.Errorf("no drill, nothing changed: %s; see sentinelctl explain %s", doubt, text.Args(d.Master))}
+		return "", &exitError{exitRefused, fmt.Errorf("drill refused, nothing was changed: %s; see sentinelctl explain %s", doubt, text.Args(d.Master))}
 	}
 	return client.HostPort(e.GetPlannedWinner()), nil
 }
@@ -158,14 +168,14 @@ func (d *drill) switchAndBack(ctx context.Context, successor string) error {
 func (d *drill) mark(ctx context.Context, s *stage, f *sentinelv1.Failover) {
 	s.Operations = append(s.Operations, f.GetOperationId())
 	if f.GetSwitched() {
-		s.Happened = fmt.Sprintf("%s took the place of %s: %s", client.HostPort(f.GetTo()), client.HostPort(f.GetFrom()), f.GetReason())
+		s.Happened = fmt.Sprintf("%s replaced %s: %s", client.HostPort(f.GetTo()), client.HostPort(f.GetFrom()), f.GetReason())
 	}
 	err := await(ctx, func() error {
 		_, err := call(ctx, d.app, calls.MarkDrill, &sentinelv1.MarkDrillRequest{Name: d.Master, Epoch: f.GetEpoch()})
 		return err
 	})
 	if err != nil {
-		d.say("warning: the history does not say that epoch %d was a drill: %s", f.GetEpoch(), words(err))
+		d.say("warning: could not mark epoch %d as a drill in the history: %s", f.GetEpoch(), words(err))
 	}
 }
 
@@ -184,10 +194,10 @@ func (d *drill) report(ctx context.Context, failed error) error {
 	}
 	d.Passed, d.Result = failed == nil, "passed: no acknowledged write was lost"
 	if failed != nil {
-		d.Result = "not passed: " + words(failed)
+		d.Result = "failed: " + words(failed)
 	}
 	if exitStatus(failed, false, false) == exitInterrupted {
-		d.Result = "not passed: interrupted"
+		d.Result = "failed: interrupted"
 	}
 	story.Add("result", d.Result)
 	var err error
@@ -199,12 +209,12 @@ func (d *drill) report(ctx context.Context, failed error) error {
 	}
 	now, _ := call(context.WithoutCancel(ctx), d.app, calls.GetMaster, &sentinelv1.GetMasterRequest{Name: d.Master}) // without it there is no advice
 	if first := client.HostPort(d.m.GetAddress()); now != nil && client.HostPort(now.GetMaster().GetAddress()) != first {
-		d.say("once %s runs, is in sync and has a replica-priority above 0, this makes it the master again: sentinelctl switchover %s", first, text.Args(d.Master, "--to", first))
+		d.say("%s is no longer the master. When it is running, in sync and has a replica-priority above 0, switch back with: sentinelctl switchover %s", first, text.Args(d.Master, "--to", first))
 	} else if d.saved && d.runID(context.WithoutCancel(ctx)) != "" { // a dead master still needs its dump
-		d.say(`warning: %s has written a dump, and loads it at every start. If it runs with save "", delete that file: after a crash its replicas would copy the old data`, first)
+		d.say(`warning: %s saved an RDB file, which it will load at every start. If it runs with save "", delete that file. Otherwise its replicas would resync from stale data after a crash`, first)
 	}
 	if failed != nil {
-		return cmp.Or(ctx.Err(), error(&exitError{exitCheck, errors.New("the drill was not passed")}))
+		return cmp.Or(ctx.Err(), error(&exitError{exitCheck, errors.New("the drill failed")}))
 	}
 	return err
 }

@@ -80,7 +80,7 @@ func (d *drill) findRoutes(ctx context.Context) error {
 		}
 		if d.proxies == nil {
 			if proxies, err = d.appendProxies(ctx, proxies, n); err != nil {
-				return fmt.Errorf("the proxies of node %s are not known: %s; name them by --proxy", n.GetNodeId(), words(err))
+				return fmt.Errorf("cannot list the proxies of node %s: %s; specify them with --proxy", n.GetNodeId(), words(err))
 			}
 		}
 	}
@@ -116,7 +116,7 @@ func (d *drill) findRoutes(ctx context.Context) error {
 		}})
 	}
 	if len(d.routes) == 0 {
-		return usagef("no node has a Sentinel port or a proxy of %s; name an address of clients by --proxy HOST:PORT", d.Master)
+		return usagef("no node has a Sentinel port or a proxy for %s; specify the address that clients use with --proxy HOST:PORT", d.Master)
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (d *drill) measure(ctx context.Context, name string, act func(context.Conte
 	if err := cmp.Or(awaitWrites(ctx, s.Clients, d.set.timeout), d.countLost(ctx, s.Clients, false)); err != nil {
 		end()
 		_ = d.countLost(ctx, s.Clients, true) // only to delete the keys, which expire otherwise
-		return &exitError{exitRefused, fmt.Errorf("no %s: %s; a drill needs a login that may write sentineld:drill:*, and --sentinel and --proxy name other ports", name, words(err))}
+		return &exitError{exitRefused, fmt.Errorf("drill stage %s was not started: %s. Check that the Redis user may write to sentineld:drill:*. To use other ports, set --sentinel or --proxy", name, words(err))}
 	}
 	err := act(ctx, &s)
 	if exitStatus(err, false, false) == exitRefused && len(d.Stages) == 0 {
@@ -212,7 +212,7 @@ func awaitWrites(ctx context.Context, clients []*seen, limit time.Duration) erro
 			sent, err := c.sent, c.err
 			c.mu.Unlock()
 			if sent.Before(now) {
-				return notYet("the client by %s cannot write: %v", c.Via, cmp.Or(err, errors.New("no answer")))
+				return notYet("the client that connects through %s cannot write: %v", c.Via, cmp.Or(err, errors.New("no response")))
 			}
 		}
 		return nil
@@ -244,7 +244,7 @@ func (d *drill) countLost(ctx context.Context, clients []*seen, last bool) (lost
 		slices.Sort(has)
 		missing := len(slices.DeleteFunc(numbers, func(n string) bool { _, found := slices.BinarySearch(has, n); return found }))
 		if missing > 0 {
-			lost = checkf("the master %s lacks %d writes that were acknowledged to the client by %s", master.Addr, missing, c.Via)
+			lost = checkf("the master %s is missing %d writes that were acknowledged to the client that connects through %s", master.Addr, missing, c.Via)
 		}
 		if last {
 			c.Lost = &missing

@@ -23,15 +23,15 @@ import (
 func (d *drill) crashMaster(ctx context.Context) error {
 	o := d.m.GetOptions()
 	down := ms(min(cmp.Or(o.GetCrashAfterMs(), o.GetDownAfterMs()), o.GetDownAfterMs()))
-	what := fmt.Sprintf("end the process of %s, the master of %s; nobody can write for about %v, and for up to %v more if replicas, disk or the command are slow",
+	what := fmt.Sprintf("kill the process of %s, the master of %s. Clients will be unable to write for about %v, and for up to %v longer if the replicas, the disk or the command are slow",
 		client.HostPort(d.m.GetAddress()), d.Master, down, 2*d.limit)
 	others, err := d.otherMasters(ctx)
 	if err != nil {
 		return err
 	}
 	if len(others) > 0 && !usesPort.MatchString(d.crash) {
-		return &exitError{exitRefused, fmt.Errorf("no drill, nothing changed: a command without $PORT counts for the whole host, and the master of %s is there too, "+
-			"whose writes would not be held; switch that over first, or have the command end one instance by $PORT", text.Few(others, ", "))}
+		return &exitError{exitRefused, fmt.Errorf("drill refused, nothing was changed: a command without $PORT may affect the whole host. The master of %s is on the same host, "+
+			"and its writes would not be paused. Switch that master over first, or use $PORT in the command to kill only one instance", text.Few(others, ", "))}
 	}
 	if err := d.confirm(d.yes, "%s", what); err != nil {
 		return err
@@ -44,7 +44,7 @@ func (d *drill) crashMaster(ctx context.Context) error {
 		return err
 	}
 	if !proto.Equal(now.GetMaster().GetAddress(), d.m.GetAddress()) {
-		return &exitError{exitRefused, fmt.Errorf("no drill, nothing changed: the master of %s is another by now", d.Master)}
+		return &exitError{exitRefused, fmt.Errorf("drill refused, nothing was changed: the master of %s has changed since the drill started", d.Master)}
 	}
 	d.m = now.GetMaster()
 	if _, err := d.successor(ctx); err != nil {
@@ -63,11 +63,11 @@ func (d *drill) crashMaster(ctx context.Context) error {
 		// The pause ends by itself, should this program be killed.
 		lease := 2*d.limit + 2*time.Second
 		if _, err := master.Do(ctx, "CLIENT", "PAUSE", strconv.FormatInt(lease.Milliseconds(), 10), "WRITE"); err != nil {
-			return &exitError{exitRefused, fmt.Errorf("no crash, nothing changed: writes cannot be held, which takes Redis 6.2 and the right client|pause: %w", err)}
+			return &exitError{exitRefused, fmt.Errorf("drill refused, nothing was changed: cannot pause writes (requires Redis 6.2 or later and the ACL permission client|pause): %w", err)}
 		}
 		lift := func() {
 			if _, err := master.Do(context.WithoutCancel(ctx), "CLIENT", "UNPAUSE"); err != nil {
-				d.say("warning: writes may be held for up to %v: %v", lease, err)
+				d.say("warning: writes may stay paused for up to %v: %v", lease, err)
 			}
 		}
 		if err := d.awaitCopies(ctx, master); err != nil {
@@ -136,7 +136,7 @@ func (d *drill) awaitCopies(ctx context.Context, master *replay.Server) error {
 		err = await(ctx, func() error {
 			info, err := replica.Info(ctx, "replication")
 			if offset, _ := strconv.ParseInt(info["slave_repl_offset"], 10, 64); err == nil && (offset < goal || info["master_replid"] != has["master_replid"]) {
-				return notYet("replica %s did not get all writes within %v (--max-wait)", replica.Addr, d.limit)
+				return notYet("replica %s did not catch up within %v (--max-wait)", replica.Addr, d.limit)
 			}
 			return err
 		})
@@ -162,7 +162,7 @@ func (d *drill) awaitCopies(ctx context.Context, master *replay.Server) error {
 			}
 			d.saved = true
 		}
-		return notYet("the master did not save its data within %v; see its log, and --max-wait or --no-save", d.limit)
+		return notYet("the master did not save its data within %v; check its log, then increase --max-wait or use --no-save", d.limit)
 	})
 	return cmp.Or(err, ctx.Err())
 }
@@ -180,7 +180,7 @@ func (d *drill) awaitDeath(ctx context.Context, process string, ended <-chan err
 		if d.runID(ctx) != process {
 			return ctx.Err()
 		}
-		return cmp.Or(failed, notYet("the master's process still ran %v after the command was started; writes go on", d.limit))
+		return cmp.Or(failed, notYet("the master's process was still running %v after the command started; writes are no longer paused", d.limit))
 	})
 }
 
@@ -188,7 +188,7 @@ func (d *drill) awaitDeath(ctx context.Context, process string, ended <-chan err
 func (d *drill) awaitSuccessor(ctx context.Context, s *stage, crashed string) error {
 	ctx, cancel := context.WithTimeout(ctx, ms(d.m.GetOptions().GetDownAfterMs())+drillWait)
 	defer cancel()
-	s.Happened = "the master's process stopped answering"
+	s.Happened = "the master's process stopped responding"
 	return await(ctx, func() error {
 		past, err := call(ctx, d.app, calls.ListFailovers, &sentinelv1.ListFailoversRequest{Name: d.Master})
 		if err != nil {
@@ -209,8 +209,8 @@ func (d *drill) awaitSuccessor(ctx context.Context, s *stage, crashed string) er
 		answer, err := call(ctx, d.app, calls.GetMaster, &sentinelv1.GetMasterRequest{Name: d.Master})
 		m := answer.GetMaster()
 		if err == nil && e.GetCanSwitchover() && m.GetEpoch() == d.m.GetEpoch() && m.GetFailover() == nil && render.InstanceAt(m, m.GetAddress()).GetRunId() != crashed {
-			s.Happened = "Redis was started again before the failover, and stays the master"
-			return checkf("no failover was tried, for the service manager was faster; have the command keep Redis stopped")
+			s.Happened = "Redis restarted before the failover and is still the master"
+			return checkf("no failover was attempted, because the service manager restarted Redis first; use a command that keeps Redis stopped")
 		}
 		return cmp.Or(err, notYet("no replica has taken over; see sentinelctl status"))
 	})

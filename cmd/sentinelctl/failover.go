@@ -23,12 +23,20 @@ func (a *app) failoverCmd() *cobra.Command {
 	var force, yes bool
 	cmd := &cobra.Command{
 		Use:   "failover NAME",
-		Short: "Make a replica the master; what it has not received is lost",
-		Long: `Make a replica the master, at the price of what it has not received; the outcome says how much that is.
-Unless the master is objectively down this is refused without --force. It prints each step as it is made, and ends when every replica that
-is up follows.
+		Short: "Promote a replica to master; unreplicated writes are lost",
+		Long: `Promote a replica to master. Writes that have not reached the replica are lost, and the result
+reports how much was lost. If the master is healthy, use switchover instead, which loses no writes.
 
-A quarantined instance is promoted only if --to names it. Its data then replaces the data of the current master and of the replicas.`,
+Without --force, the command is refused unless the master is objectively down (ODOWN). It prints
+each step, and exits when every running replica replicates from the new master.
+
+A quarantined instance is promoted only if --to names it. Its data then replaces the data of the
+current master and of the replicas.`,
+		Example: `  # Promote the best replica of a master that is down
+  sentinelctl failover mymaster
+
+  # Promote a specific replica, even if the master is up
+  sentinelctl failover mymaster --force --to 10.0.0.2:6379`,
 		Args:              args(1, 1),
 		Annotations:       orders,
 		ValidArgsFunction: a.completeMaster,
@@ -104,7 +112,7 @@ func (a *app) failover(ctx context.Context, q *sentinelv1.FailoverMasterRequest,
 
 // printSame says that the replica that was named is the master already.
 func (a *app) printSame(answer *sentinelv1.FailoverMasterResponse, q *sentinelv1.FailoverMasterRequest) error {
-	return a.printChange(answer, "", fmt.Sprintf("%s is the master of %s already; nothing changed", client.HostPort(q.GetTo()), q.GetName()))
+	return a.printChange(answer, "", fmt.Sprintf("%s is already the master of %s; nothing was changed", client.HostPort(q.GetTo()), q.GetName()))
 }
 
 // question is what the failover will do, for the confirmation.
@@ -113,7 +121,7 @@ func question(m *sentinelv1.Master, q *sentinelv1.FailoverMasterRequest) string 
 		return fmt.Sprintf("make the quarantined instance %s the master of %s. Its data replaces the data of the current master %s and of the replicas. "+
 			"All writes that the quarantined instance does not have are permanently lost", withKeys(m, q.GetTo()), m.GetName(), withKeys(m, m.GetAddress()))
 	}
-	to := "its best replica"
+	to := "the best replica"
 	lag := ""
 	if q.GetTo() != nil {
 		to = client.HostPort(q.GetTo())
@@ -123,6 +131,6 @@ func question(m *sentinelv1.Master, q *sentinelv1.FailoverMasterRequest) string 
 			}
 		}
 	}
-	return fmt.Sprintf("make %s%s the master of %s in place of %s, which is %s; writes that it has not received are lost",
+	return fmt.Sprintf("make %s%s the master of %s, replacing %s (status: %s). Unreplicated writes will be lost",
 		to, lag, m.GetName(), client.HostPort(m.GetAddress()), render.Enum(m.GetStatus()))
 }

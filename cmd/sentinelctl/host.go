@@ -30,7 +30,14 @@ const (
 )
 
 func (a *app) hostCmd() *cobra.Command {
-	cmd := &cobra.Command{Use: "host", Short: "Work on a machine that holds instances", Args: args(0, -1), RunE: group}
+	cmd := &cobra.Command{
+		Use:   "host",
+		Short: "Drain a host for maintenance, or return it to service",
+		Example: `  sentinelctl host drain 10.0.0.1 --for 1h --reason 'kernel update'
+  sentinelctl host undrain 10.0.0.1 --wait`,
+		Args: args(0, -1),
+		RunE: group,
+	}
 	cmd.AddCommand(a.hostDrainCmd(), a.hostUndrainCmd())
 	return cmd
 }
@@ -40,12 +47,19 @@ func (a *app) hostDrainCmd() *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "drain ADDR",
-		Short: "Free a host of masters, and have its instances left alone",
-		Long: `Free a host of masters, and have its instances left alone: every master on ADDR, an IP address or a host name, is switched
-over without loss to a replica elsewhere, then each instance there goes into maintenance. The last replica of a master that could be
-promoted is left as it is, and so is what cannot be switched over; the rest is drained, and the exit status is 4.
-With --dry-run nothing is changed. A drain that was broken off is begun again.`,
-		Example:           "  sentinelctl host drain 10.0.0.1 --for 1h --reason 'kernel update'",
+		Short: "Move all masters off a host and put its instances into maintenance mode",
+		Long: `Prepare a host for maintenance. ADDR is an IP address or a host name. Every master on the host is
+switched over to a replica on another host, without losing writes. Then every instance on the host
+is put into maintenance mode.
+
+The command skips a master that cannot be switched over, and a replica that is the last one of its
+master eligible for promotion. It drains the other instances and exits with status 4.
+
+If a drain is interrupted, run the command again.`,
+		Example: `  # Show what would happen to each instance
+  sentinelctl host drain 10.0.0.1 --dry-run
+
+  sentinelctl host drain 10.0.0.1 --for 1h --reason 'kernel update'`,
 		Args:              args(1, 1),
 		Annotations:       changes,
 		ValidArgsFunction: a.completeHost,
@@ -59,7 +73,7 @@ With --dry-run nothing is changed. A drain that was broken off is begun again.`,
 		},
 	}
 	s.flags(cmd, "until undrained")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print what would become of each instance and change nothing")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the plan for each instance without changing anything")
 	return cmd
 }
 
@@ -82,7 +96,7 @@ func (a *app) drain(ctx context.Context, q *sentinelv1.DrainHostRequest) error {
 		if status.Code(err) != codes.Unavailable || ctx.Err() != nil || len(results) == 0 && absent(err) {
 			break
 		}
-		a.progress("the node that drains was lost; another one goes on")
+		a.progress("lost contact with the node that runs the drain; continuing on another node")
 	}
 	slices.SortStableFunc(results, func(x, y *sentinelv1.DrainHostResponse) int { return strings.Compare(x.GetMaster(), y.GetMaster()) })
 	if len(results) > 0 {
@@ -92,12 +106,12 @@ func (a *app) drain(ctx context.Context, q *sentinelv1.DrainHostRequest) error {
 	}
 	if err != nil {
 		if len(results) > 0 {
-			a.say("not everything on %s is drained; repeat the command", render.Printable(q.GetHost()))
+			a.say("host %s is only partly drained; run the command again", render.Printable(q.GetHost()))
 		}
 		return err
 	}
 	if n := refusals(results); n > 0 {
-		return &exitError{exitRefused, fmt.Errorf("%d of %d instances on %s: refused, and left as they are", n, len(results), q.GetHost())}
+		return &exitError{exitRefused, fmt.Errorf("%d of %d instances on %s could not be drained", n, len(results), q.GetHost())}
 	}
 	return nil
 }
@@ -148,7 +162,7 @@ func (a *app) drainOnce(ctx context.Context, q *sentinelv1.DrainHostRequest, res
 	}
 }
 
-var errSilentDrain = &exitError{exitUnknown, fmt.Errorf("the node that drains has reported nothing for %v: repeat the command", drainSilence)}
+var errSilentDrain = &exitError{exitUnknown, fmt.Errorf("the node that runs the drain has reported no progress for %v; run the command again", drainSilence)}
 
 // drainWord is what became of an instance, or would become of it.
 func drainWord(q *sentinelv1.DrainHostRequest, d *sentinelv1.DrainHostResponse) string {
@@ -174,7 +188,7 @@ func (a *app) printDrained(q *sentinelv1.DrainHostRequest, results []*sentinelv1
 		}
 		return a.writeValue(out)
 	}
-	t := render.NewTable("INSTANCE", "SET", "CHANGED", "WHAT BECOMES OF IT")
+	t := render.NewTable("INSTANCE", "MASTER", "CHANGED", "RESULT")
 	for _, d := range results {
 		t.Add(client.HostPort(d.GetInstance()), d.GetMaster(), yesNo(d.GetChanged()), drainWord(q, d))
 	}
@@ -187,20 +201,26 @@ func (a *app) hostUndrainCmd() *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
 		Use:   "undrain ADDR",
-		Short: "End the maintenance of the instances on a host",
-		Long: `End the maintenance of every instance on ADDR, also of those where it was begun one by one. With --reason only that which
-was begun with this very reason ends.`,
+		Short: "Take the instances on a host out of maintenance mode",
+		Long: `Take every instance on the host ADDR out of maintenance mode, including instances that were put into
+it with maintenance start. With --reason, only instances whose maintenance has exactly that reason
+are affected.`,
+		Example: `  # Return a host to service, and wait until its instances replicate again
+  sentinelctl host undrain 10.0.0.1 --wait
+
+  # End only the maintenance that was started with this reason
+  sentinelctl host undrain 10.0.0.1 --reason 'kernel update'`,
 		Args:              args(1, 1),
 		Annotations:       changes,
 		ValidArgsFunction: a.completeHost,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit <= 0 {
-				return usagef("--max-wait %v: want more than 0", limit)
+				return usagef("--max-wait %v: must be greater than 0", limit)
 			}
 			q := &sentinelv1.UndrainHostRequest{Host: args[0]}
 			given := ""
 			if cmd.Flags().Changed("reason") {
-				q.Reason, given = &why, " for that reason"
+				q.Reason, given = &why, " with that reason"
 			}
 			answer, err := call(cmd.Context(), a, calls.UndrainHost, q)
 			if err != nil {
@@ -210,16 +230,16 @@ was begun with this very reason ends.`,
 			for _, in := range answer.GetInstances() {
 				names = append(names, client.HostPort(in))
 			}
-			err = a.printChange(answer, args[0]+" is undrained: "+text.Few(names, ", "), "nothing on "+args[0]+" is in maintenance"+given+"; nothing changed")
+			err = a.printChange(answer, args[0]+" is undrained: "+text.Few(names, ", "), "no instance on "+args[0]+" is in maintenance mode"+given+"; nothing was changed")
 			if err != nil || !wait {
 				return err
 			}
 			return a.awaitFollowing(cmd.Context(), answer.GetInstances(), limit)
 		},
 	}
-	cmd.Flags().StringVar(&why, "reason", "", "end only what was begun with this reason")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until each of them follows its master")
-	cmd.Flags().DurationVar(&limit, "max-wait", 5*time.Minute, "how long --wait waits")
+	cmd.Flags().StringVar(&why, "reason", "", "end only maintenance that was started with this reason")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until each instance replicates from its master")
+	cmd.Flags().DurationVar(&limit, "max-wait", 5*time.Minute, "time limit for --wait")
 	return cmd
 }
 
@@ -233,7 +253,7 @@ func (a *app) awaitFollowing(ctx context.Context, instances []*sentinelv1.Addres
 		if err != nil && !leaderless(err) {
 			failed = err
 		} else if left := notFollowing(all.GetMasters(), instances); err != nil || len(left) > 0 {
-			return notYet("not following after %v: %s", limit, text.Few(left, ", "))
+			return notYet("still not replicating from the master after %v: %s", limit, text.Few(left, ", "))
 		}
 		return nil
 	})

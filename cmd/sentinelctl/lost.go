@@ -24,30 +24,43 @@ import (
 )
 
 func (a *app) lostWritesCmd() *cobra.Command {
-	cmd := &cobra.Command{Use: "lost-writes", Short: "Bring writes to the master that it never got", Args: cobra.ArbitraryArgs, RunE: group}
+	cmd := &cobra.Command{
+		Use:   "lost-writes",
+		Short: "Inspect and replay writes lost in a failover",
+		Example: `  sentinelctl lost-writes list
+  sentinelctl lost-writes show /var/lib/sentineld/lost-writes/mymaster-7-10.0.0.1-6379-451634.resp`,
+		Args: cobra.ArbitraryArgs,
+		RunE: group,
+	}
 	var dir string
 	list := &cobra.Command{
 		Use:   "list",
-		Short: "List the files of lost writes on this host that nobody has dealt with",
-		Args:  args(0, 0),
-		RunE:  func(*cobra.Command, []string) error { return onItsNode(a.listLost(dir)) },
+		Short: "List the unresolved lost-writes files on this host",
+		Example: `  sentinelctl lost-writes list
+
+  # On a node that uses another data directory
+  sentinelctl lost-writes list --dir /data/sentineld`,
+		Args: args(0, 0),
+		RunE: func(*cobra.Command, []string) error { return onItsNode(a.listLost(dir)) },
 	}
-	list.Flags().StringVar(&dir, "dir", "/var/lib/sentineld", "the node's data directory, a `DIR`")
+	list.Flags().StringVar(&dir, "dir", "/var/lib/sentineld", "data directory `DIR` of the node")
 	cmd.AddCommand(list, a.playCmd(), a.copyCmd(), &cobra.Command{
-		Use:   "show FILE",
-		Short: "Print the writes of a file; long values are cut, but not with -o json",
-		Args:  args(1, 1),
-		RunE:  func(_ *cobra.Command, args []string) error { return onItsNode(a.showLost(args[0])) },
+		Use:     "show FILE",
+		Short:   "Print the writes in a file; long values are truncated unless you use -o json",
+		Example: `  sentinelctl lost-writes show /var/lib/sentineld/lost-writes/mymaster-7-10.0.0.1-6379-451634.resp`,
+		Args:    args(1, 1),
+		RunE:    func(_ *cobra.Command, args []string) error { return onItsNode(a.showLost(args[0])) },
 	}, &cobra.Command{
-		Use:   "done FILE",
-		Short: "Mark a file as dealt with: it is renamed to FILE.done",
-		Args:  args(1, 1),
+		Use:     "done FILE",
+		Short:   "Mark a file as resolved by renaming it to FILE.done",
+		Example: `  sentinelctl lost-writes done /var/lib/sentineld/lost-writes/mymaster-7-10.0.0.1-6379-451634.resp`,
+		Args:    args(1, 1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			path, err := lostwrites.Done(args[0])
 			if err != nil {
 				return onItsNode(err)
 			}
-			return a.printLines(map[string]any{"file": path}, "dealt with, and kept as "+path)
+			return a.printLines(map[string]any{"file": path}, "marked as resolved and renamed to "+path)
 		},
 	})
 	return cmd
@@ -57,11 +70,11 @@ func (a *app) lostWritesCmd() *cobra.Command {
 func onItsNode(err error) error {
 	if absent, is := errors.AsType[*fs.PathError](err); is && errors.Is(err, fs.ErrNotExist) {
 		if _, err := os.Stat(absent.Path + ".done"); err == nil {
-			return failedf("%s was dealt with, and is kept as %[1]s.done", absent.Path)
+			return failedf("%s is already resolved and was renamed to %[1]s.done", absent.Path)
 		}
 	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
-		return failedf("%w; run this on the node that sentinelctl history --steps names, as root or as the user of sentineld", err)
+		return failedf("%w; run this command as root or as the sentineld user, on the node shown by sentinelctl history --steps", err)
 	}
 	return err
 }
@@ -107,7 +120,7 @@ func (a *app) listLost(dir string) error {
 		t.Add(render.Time(timestamppb.New(info.ModTime())), render.Bytes(info.Size()), path)
 	}
 	if len(files) == 0 {
-		return a.printLines(map[string]any{"files": files}, "no lost writes wait in "+dir)
+		return a.printLines(map[string]any{"files": files}, "no unresolved lost-writes files in "+dir)
 	}
 	return a.printTable(map[string]any{"files": files}, t)
 }
@@ -133,7 +146,7 @@ func (a *app) showLost(path string) error {
 
 func (a *app) sayDeletions(path string) {
 	if second := lostwrites.Deletions(path); second != "" {
-		a.say("keys that the old master deleted in the end are in a file of their own: sentinelctl lost-writes show %s", text.Args(second))
+		a.say("keys that the old master ended up deleting are in a separate file: sentinelctl lost-writes show %s", text.Args(second))
 	}
 }
 
@@ -145,9 +158,9 @@ func (a *app) committed(ctx context.Context, name string) (*sentinelv1.Master, e
 	case err != nil:
 		return nil, err
 	case r.local():
-		return nil, &exitError{exitUnreachable, errors.New("no leader is known; nothing changed")}
+		return nil, &exitError{exitUnreachable, errors.New("no leader is known; nothing was changed")}
 	case f != nil && f.GetSwitchedAt() == nil:
-		return nil, &exitError{exitRefused, fmt.Errorf("a failover of %s is under way: repeat the command after it; nothing changed", name)}
+		return nil, &exitError{exitRefused, fmt.Errorf("a failover of %s is in progress; nothing was changed. Run the command again when the failover has finished", name)}
 	}
 	return answer.GetMaster(), nil
 }
@@ -162,12 +175,20 @@ func (a *app) copyCmd() *cobra.Command {
 	var o copyOptions
 	cmd := &cobra.Command{
 		Use:   "copy NAME HOST:PORT",
-		Short: "Copy the keys that only a writable or quarantined replica has to its master",
-		Long: `Copy the keys that only the replica at HOST:PORT has to the master, from all databases and with their expiry. No key of the master is
-overwritten, and none comes back because the replica lags. Then the values on both are compared, and keys that differ are named.
+		Short: "Copy keys that exist only on a writable or quarantined replica to its master",
+		Long: `Copy the keys that exist only on the replica at HOST:PORT to the master. Keys are copied from all
+databases, with their TTLs. No key on the master is overwritten, and replication lag does not cause
+deleted keys to be restored. After the copy, the command lists the keys whose values differ between
+the two instances.
 
-If the replica is quarantined, the command asks first, because keys that were deleted on the master come back. After a complete copy it ends
-the quarantine. The replica then resyncs, which deletes its values of the keys that differ. Use --keep-quarantine to review those keys first.`,
+If the replica is quarantined, the command asks for confirmation, because the copy restores keys
+that were deleted on the master. After a complete copy, the quarantine ends and the replica resyncs.
+The resync deletes the replica's values of the keys that differ. To review those keys first, use
+--keep-quarantine.`,
+		Example: `  sentinelctl lost-writes copy mymaster 10.0.0.2:6379
+
+  # Copy from a quarantined replica, and keep it quarantined
+  sentinelctl lost-writes copy mymaster 10.0.0.2:6379 --keep-quarantine`,
 		Args:              args(2, 2),
 		ValidArgsFunction: a.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -191,7 +212,7 @@ func (a *app) copyKeys(ctx context.Context, o *copyOptions, name string, at *sen
 	}
 	from := client.HostPort(at)
 	if from == client.HostPort(m.GetAddress()) || !slices.ContainsFunc(m.GetInstances(), func(in *sentinelv1.Instance) bool { return client.HostPort(in.GetAddress()) == from }) {
-		return &exitError{exitRefused, fmt.Errorf("%s is no replica of %s: see sentinelctl replicas %s", from, name, text.Args(name))}
+		return &exitError{exitRefused, fmt.Errorf("%s is not a replica of %s; see sentinelctl replicas %s", from, name, text.Args(name))}
 	}
 	quarantined := render.InstanceAt(m, at).GetQuarantine() != nil
 	if quarantined {
@@ -214,11 +235,11 @@ func (a *app) copyKeys(ctx context.Context, o *copyOptions, name string, at *sen
 	err = c.Run(ctx)
 	save := o.login.cli(m, at)
 	if errors.Is(err, replay.ErrNotInSync) {
-		err = fmt.Errorf("%w; give it more time by --timeout, or have it save its data and copy that file: %s BGSAVE", err, save)
+		err = fmt.Errorf("%w. Increase --timeout, or save the replica's data and copy its RDB file: %s BGSAVE", err, save)
 	}
-	lines, document := copyReport(&c, "differs, and is left as it is on both: ")
+	lines, document := copyReport(&c, "differs; unchanged on both instances: ")
 	if len(c.Differ)+len(c.NotCompared) > 0 {
-		lines = append(lines, "the replica loses its own values at its next full copy; to save them: "+save+" --rdb replica.rdb")
+		lines = append(lines, "the replica will lose its own values at its next full resync; to save them, run: "+save+" --rdb replica.rdb")
 	}
 	return cmp.Or(redisError(err), a.printLines(document, lines...))
 }
@@ -230,7 +251,7 @@ func copyReport(c *replay.Copy, differs string) (lines []string, document map[st
 		lines = append(lines, differs+k.String())
 	}
 	if len(c.NotCompared) > 0 {
-		lines = append(lines, "not compared, because they are above 1 MiB or were being written: "+text.Few(named(c.NotCompared), ", "))
+		lines = append(lines, "not compared (larger than 1 MiB, or modified during the comparison): "+text.Few(named(c.NotCompared), ", "))
 	}
 	return lines, map[string]any{"copied": c.Copied, "differ": named(c.Differ), "not_compared": named(c.NotCompared)}
 }

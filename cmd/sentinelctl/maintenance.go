@@ -14,9 +14,13 @@ import (
 func (a *app) maintenanceCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "maintenance",
-		Short: "Have one instance left alone",
-		Long: `Have one instance left alone: it is no candidate, is not repointed and not reported, and clients that ask for replicas
-are not sent to it. It is still probed and shown. A master is switched over first.`,
+		Short: "Manage maintenance mode for an instance",
+		Long: `Manage maintenance mode. An instance in maintenance mode is not promoted, reconfigured or reported
+as down, and clients that ask for replicas are not sent to it. It is still probed and listed.
+
+Only replicas can enter maintenance mode. To work on a master, run switchover first.`,
+		Example: `  sentinelctl maintenance start 10.0.0.2:6379 --for 2h --reason 'memory upgrade'
+  sentinelctl maintenance end 10.0.0.2:6379`,
 		Args: args(0, -1),
 		RunE: group,
 	}
@@ -31,13 +35,13 @@ type aside struct {
 }
 
 func (s *aside) flags(cmd *cobra.Command, ends string) {
-	cmd.Flags().DurationVar(&s.span, "for", 0, "end by itself after this long; 0 = "+ends)
-	cmd.Flags().StringVar(&s.why, "reason", "", "why, as others see it")
+	cmd.Flags().DurationVar(&s.span, "for", 0, "end maintenance mode automatically after this duration; 0 = "+ends)
+	cmd.Flags().StringVar(&s.why, "reason", "", "reason for the maintenance, shown to other operators")
 }
 
 func (s *aside) check() error {
 	if s.span < 0 || s.span > 0 && s.span < time.Millisecond {
-		return usagef("--for %v: want at least 1ms", s.span)
+		return usagef("--for %v: must be at least 1ms", s.span)
 	}
 	return nil
 }
@@ -47,10 +51,12 @@ func (a *app) maintenanceStartCmd() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "start HOST:PORT",
-		Short: "Begin the maintenance of an instance, or give it another reason or end",
-		Long: `Begin the maintenance of an instance, or give it another reason or end. The last replica that could be promoted is
-refused, unless --force.`,
-		Example:           "  sentinelctl maintenance start 10.0.0.2:6379 --for 2h --reason 'new memory'",
+		Short: "Put an instance into maintenance mode",
+		Long: `Put an instance into maintenance mode. If it is already in maintenance mode, the command updates the
+reason and the expiry time.
+
+Without --force, the command is refused for the last replica that is eligible for promotion.`,
+		Example:           "  sentinelctl maintenance start 10.0.0.2:6379 --for 2h --reason 'memory upgrade'",
 		Args:              args(1, 1),
 		Annotations:       changes,
 		ValidArgsFunction: a.completeForget,
@@ -67,8 +73,8 @@ refused, unless --force.`,
 			})
 		},
 	}
-	s.flags(cmd, "until ended")
-	cmd.Flags().BoolVar(&force, "force", false, "begin even if no other replica could be promoted then")
+	s.flags(cmd, "no expiry")
+	cmd.Flags().BoolVar(&force, "force", false, "proceed even if no other replica is eligible for promotion")
 	return cmd
 }
 
@@ -77,18 +83,19 @@ func (a *app) startMaintenance(ctx context.Context, q *sentinelv1.StartMaintenan
 	if err != nil {
 		return err
 	}
-	until := "until ended"
+	until := "until you end it"
 	if t := render.InstanceAt(answer.GetMaster(), q.GetInstance()).GetMaintenance().GetUntil(); t != nil {
 		until = "until " + render.Time(t)
 	}
 	name := client.HostPort(q.GetInstance())
-	return a.printChange(answer, name+" is in maintenance "+until, name+" is in maintenance already; nothing changed")
+	return a.printChange(answer, name+" is in maintenance mode "+until, name+" is already in maintenance mode; nothing was changed")
 }
 
 func (a *app) maintenanceEndCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:               "end HOST:PORT",
-		Short:             "End the maintenance of an instance",
+		Short:             "Take an instance out of maintenance mode",
+		Example:           `  sentinelctl maintenance end 10.0.0.2:6379`,
 		Args:              args(1, 1),
 		Annotations:       changes,
 		ValidArgsFunction: a.completeMaintained,
@@ -102,7 +109,7 @@ func (a *app) maintenanceEndCmd() *cobra.Command {
 				return err
 			}
 			name := client.HostPort(at)
-			return a.printChange(answer, "the maintenance of "+name+" has ended", name+" is not in maintenance; nothing changed")
+			return a.printChange(answer, name+" is no longer in maintenance mode", name+" is not in maintenance mode; nothing was changed")
 		},
 	}
 }

@@ -27,9 +27,13 @@ func (a *app) operationCmd() *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
 		Use:   "operation ID",
-		Short: "Show what became of a failover or switchover, by its id",
-		Long: `Show what became of a failover or switchover, by its id. --wait prints each step as it is made and waits for the end;
-the exit status is then that of the command that ordered it. Exit 4 if there is no such operation.`,
+		Short: "Show the progress or outcome of a failover or switchover",
+		Long: `Show the progress or outcome of a failover or switchover, given its operation ID. The exit status is
+4 if the operation does not exist.
+
+With --wait, the command prints each step and waits for the operation to finish. It then exits with
+the same status as the command that started the operation.`,
+		Example:           `  sentinelctl operation 3f9c2a7e5b1d48c6a0e4f7b29d6c8135 --wait`,
 		Args:              args(1, 1),
 		ValidArgsFunction: a.completeOperation,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -39,7 +43,7 @@ the exit status is then that of the command that ordered it. Exit 4 if there is 
 			return a.awaitOperation(cmd.Context(), args[0])
 		},
 	}
-	cmd.Flags().BoolVar(&wait, "wait", false, "print its steps until it ends")
+	cmd.Flags().BoolVar(&wait, "wait", false, "print each step and wait for the operation to finish")
 	return cmd
 }
 
@@ -52,7 +56,7 @@ func (a *app) operation(ctx context.Context, id string) error {
 	}
 	if len(all.GetFailovers()) == 0 {
 		r.mark()
-		return &exitError{exitRefused, fmt.Errorf("no failover or switchover has the id %q, or its record is no longer kept", id)}
+		return &exitError{exitRefused, fmt.Errorf("no failover or switchover has the ID %q, or its record is no longer kept", id)}
 	}
 	f := all.GetFailovers()[0]
 	return r.print(&sentinelv1.WatchOperationResponse{ClusterId: all.GetClusterId(), Revision: all.GetRevision(), Failover: f},
@@ -125,7 +129,7 @@ func (a *app) follow(ctx context.Context, id string, first *sentinelv1.WatchOper
 			return nil, context.DeadlineExceeded
 		case <-late:
 			if last.GetFailover().GetSwitched() {
-				a.progress("some replicas do not follow yet")
+				a.progress("some replicas do not replicate from the new master yet")
 				return last, nil
 			}
 			return nil, errStillOpen
@@ -174,7 +178,7 @@ func (p *stepPrinter) print(ctx context.Context, f *sentinelv1.Failover) (all bo
 	case p.idle.IsZero():
 		p.idle = time.Now()
 	case time.Since(p.idle) > restsAfter:
-		p.a.progress("cannot be reached and will follow when back: %s", text.Few(away, ", "))
+		p.a.progress("unresponsive instances will be reconfigured when they return: %s", text.Few(away, ", "))
 		return true
 	}
 	return false
@@ -213,7 +217,7 @@ func (a *app) unreached(ctx context.Context, f *sentinelv1.Failover) (away []str
 	return away, len(away) == 0
 }
 
-var errStillOpen = &exitError{exitUnknown, errors.New("the failover is still open")}
+var errStillOpen = &exitError{exitUnknown, errors.New("the failover is still in progress")}
 
 // endedBy is the caller's own end, where that is why a watch has ended.
 func endedBy(ctx context.Context, err error) error {
@@ -230,7 +234,7 @@ func howItEnded(f *sentinelv1.Failover) error {
 	case f.GetSwitched():
 		return nil
 	case planned && f.GetOutcome() == sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED:
-		return &exitError{exitRefused, fmt.Errorf("rolled back, nothing changed: %s", f.GetEndReason())}
+		return &exitError{exitRefused, fmt.Errorf("rolled back, nothing was changed: %s", f.GetEndReason())}
 	case planned:
 		return failedf("the switchover of %s ended as %s: %s", f.GetMaster(), render.Outcome(f.GetOutcome()), f.GetEndReason())
 	}
@@ -241,7 +245,7 @@ func howItEnded(f *sentinelv1.Failover) error {
 func (a *app) ordered(ctx context.Context, err error, id string) error {
 	switch exitStatus(err, true, ctx.Err() != nil) {
 	case exitUnknown, exitInterrupted:
-		a.say("the operation is %s; ask for it: sentinelctl operation %s", id, text.Args(id, "--wait"))
+		a.say("the operation ID is %s; to check the outcome, run: sentinelctl operation %s", id, text.Args(id, "--wait"))
 	}
 	return err
 }

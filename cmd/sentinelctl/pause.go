@@ -16,16 +16,24 @@ func (a *app) pauseCmd() *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
 		Use:   "pause NAME | --all",
-		Short: "Observe a master and do not act on it",
-		Long: `Observe a master and do not act on it. A pause is replaced by another of its kind; one without an end is given none by --for,
-because the end of a time resumes without looking at what resume looks at.`,
-		Example:           "  sentinelctl pause mymaster --for 30m --reason 'kernel update'",
+		Short: "Pause failover and reconfiguration for a master",
+		Long: `Pause a master. The cluster continues to monitor the master, but does not fail it over or
+reconfigure its instances.
+
+If the master is already paused, the new pause replaces the old one. However, a timed pause (--for)
+cannot replace an indefinite pause, because the safety checks of resume are skipped when a timed
+pause expires.`,
+		Example: `  # Pause one master for 30 minutes
+  sentinelctl pause mymaster --for 30m --reason 'kernel update'
+
+  # Pause all masters until they are resumed
+  sentinelctl pause --all --reason 'network maintenance'`,
 		Args:              args(0, 1),
 		Annotations:       changes,
 		ValidArgsFunction: a.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if span < 0 || span > 0 && span < time.Millisecond {
-				return usagef("--for %v: want at least 1ms", span)
+				return usagef("--for %v: must be at least 1ms", span)
 			}
 			names, err := a.names(cmd.Context(), all, args, usage(cmd))
 			if err != nil {
@@ -45,9 +53,9 @@ because the end of a time resumes without looking at what resume looks at.`,
 			return nil
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "all masters")
-	cmd.Flags().DurationVar(&span, "for", 0, "resume by itself after this long; 0 = until resumed")
-	cmd.Flags().StringVar(&why, "reason", "", "why, as others see it")
+	cmd.Flags().BoolVar(&all, "all", false, "pause all masters")
+	cmd.Flags().DurationVar(&span, "for", 0, "resume automatically after this duration; 0 = stay paused until resumed")
+	cmd.Flags().StringVar(&why, "reason", "", "reason for the pause, shown to other operators")
 	return cmd
 }
 
@@ -60,13 +68,13 @@ func (a *app) pause(ctx context.Context, q *sentinelv1.PauseMasterRequest) error
 	if t := answer.GetMaster().GetPause().GetUntil(); t != nil {
 		until = "until " + render.Time(t)
 	}
-	return a.printChange(answer, q.GetName()+" is paused "+until, q.GetName()+" is paused already; nothing changed")
+	return a.printChange(answer, q.GetName()+" is paused "+until, q.GetName()+" is already paused; nothing was changed")
 }
 
 // names are the masters that a command is about: the one named, or all.
 func (a *app) names(ctx context.Context, all bool, args []string, usage string) ([]string, error) {
 	if all == (len(args) == 1) {
-		return nil, usagef("usage: %s: give a name or --all", usage)
+		return nil, usagef("usage: %s: specify either a master name or --all", usage)
 	}
 	if !all {
 		return args, nil

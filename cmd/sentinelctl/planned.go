@@ -78,7 +78,7 @@ func (a *app) awaitInSync(ctx context.Context, name string, wanted func(address 
 			// The leader has just read the replica, and says nothing of its link where the priority is 0. The asked node's reading may be 10 s old.
 			o := in.GetObservation()
 			if c.GetRejection() == "priority" && !o.GetLinkUp() || o.GetRunId() != c.GetRunId() || !caughtUp {
-				return notYet("replica %s of %s does not have everything; see sentinelctl replicas %s", at, name, text.Args(name))
+				return notYet("replica %s of %s has not caught up; see sentinelctl replicas %s", at, name, text.Args(name))
 			}
 		}
 		return err
@@ -103,7 +103,7 @@ func (a *app) switchTo(ctx context.Context, name, to, operation string) (*sentin
 		return nil, err
 	}
 	if answer.GetFailover() == nil {
-		return nil, checkf("somebody else has made %s the master of %s", to, name)
+		return nil, checkf("another operation has already made %s the master of %s", to, name)
 	}
 	for _, warning := range answer.GetWarnings() {
 		a.say("warning: %s", warning)
@@ -126,7 +126,7 @@ func (a *app) shell(ctx context.Context, command, host string, port uint32) erro
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, time.Second
 	switch err := cmd.Run(); {
 	case err != nil && ctx.Err() != nil:
-		return failedf("the command with HOST=%s PORT=%d had not ended in time (--max-wait); its shell was stopped, but what that has started may still run", host, port)
+		return failedf("the command with HOST=%s PORT=%d timed out (--max-wait). Its shell was stopped, but processes that the shell started may still be running", host, port)
 	case err != nil:
 		return failedf("the command with HOST=%s PORT=%d failed: %w", host, port, err)
 	}

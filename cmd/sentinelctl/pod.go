@@ -32,25 +32,32 @@ const (
 
 // podCmd has the steps of a Redis pod of deploy/chart. They are here, and in no script, so that the image of Redis needs no shell and no client.
 func (a *app) podCmd() *cobra.Command {
-	cmd := &cobra.Command{Use: "pod", Short: "The steps of a Redis pod of the Helm chart", Hidden: true, Args: args(0, -1), RunE: group}
+	cmd := &cobra.Command{
+		Use: "pod", Short: "Lifecycle hooks for the Redis pods of the Helm chart", Hidden: true, Args: args(0, -1), RunE: group,
+		Example: "  POD_HOST=redis-0.redis sentinelctl pod ready mymaster 6379",
+	}
 	var limit time.Duration
 	stop := &cobra.Command{
-		Use: "stop NAME PORT", Short: "Drain the pod, unless no node answers or no replica can take over", Hidden: true, Args: args(2, 2),
+		Use: "stop NAME PORT", Short: "Drain the pod, unless no node responds or no replica can take over", Hidden: true, Args: args(2, 2),
+		Example: "  POD_HOST=redis-0.redis sentinelctl pod stop mymaster 6379",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), limit)
 			defer cancel()
 			return a.podStop(ctx, args[0], podAddress(args[1]))
 		},
 	}
-	stop.Flags().DurationVar(&limit, "max-wait", 30*time.Second, "how long it may take")
+	stop.Flags().DurationVar(&limit, "max-wait", 30*time.Second, "time limit for the drain")
 	cmd.AddCommand(stop, &cobra.Command{
-		Use: "init DIR", Short: "Copy this program into a folder", Hidden: true, Args: args(1, 1),
-		RunE: func(_ *cobra.Command, args []string) error { return podInit(args[0]) },
+		Use: "init DIR", Short: "Copy the sentinelctl binary into a directory", Hidden: true, Args: args(1, 1),
+		Example: "  sentinelctl pod init /tools",
+		RunE:    func(_ *cobra.Command, args []string) error { return podInit(args[0]) },
 	}, &cobra.Command{
-		Use: "start FILE", Short: "Write $REDIS_CONF to a file, and run the image's server with it, as a replica without a master", Hidden: true, Args: args(1, 1),
-		RunE: func(_ *cobra.Command, args []string) error { return podStart(args[0]) },
+		Use: "start FILE", Short: "Write $REDIS_CONF to FILE and start the image's server as a replica without a master", Hidden: true, Args: args(1, 1),
+		Example: "  REDIS_CONF='port 6379' sentinelctl pod start /run/redis/redis.conf",
+		RunE:    func(_ *cobra.Command, args []string) error { return podStart(args[0]) },
 	}, &cobra.Command{
-		Use: "ready NAME PORT", Short: "Exit 0 where the pod is the master, in sync or quarantined; point a new pod to the master", Hidden: true, Args: args(2, 2),
+		Use: "ready NAME PORT", Short: "Exit 0 if the pod is the master, in sync or quarantined; point a new pod to the master", Hidden: true, Args: args(2, 2),
+		Example: "  POD_HOST=redis-0.redis sentinelctl pod ready mymaster 6379",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.podReady(cmd.Context(), args[0], podAddress(args[1]))
 		},
@@ -83,7 +90,7 @@ func podStart(file string) error {
 			return fmt.Errorf("%s: %w", server, syscall.Exec(server, []string{name, file}, os.Environ())) //nolint:gosec // the image's own server
 		}
 	}
-	return errors.New("the image has neither redis-server nor valkey-server in its PATH: give redis.image one of Redis or Valkey")
+	return errors.New("the image has neither redis-server nor valkey-server in its PATH; set redis.image to a Redis or Valkey image")
 }
 
 // podReady gives an order only to a pod that the cluster does not know: the nodes find it once the master lists it. All others get their orders from the leader.
@@ -120,7 +127,7 @@ func (a *app) podReady(ctx context.Context, name, addr string) error {
 			return fmt.Errorf("%s: %w", addr, err)
 		}
 	}
-	return checkf("%s is neither the master nor in sync yet; if that lasts: sentinelctl explain %s", addr, text.Args(name))
+	return checkf("%s is not the master and is not in sync yet; if this persists, run: sentinelctl explain %s", addr, text.Args(name))
 }
 
 // podMayResync keeps the probe from overwriting a volume that has significantly more keys than the master. The leader cannot quarantine a pod that

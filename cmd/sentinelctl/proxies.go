@@ -18,27 +18,35 @@ import (
 )
 
 func (a *app) proxyCmd() *cobra.Command {
-	cmd := &cobra.Command{Use: "proxy", Short: "Ports that lead any Redis client to the present master, or to its replicas", Args: cobra.ArbitraryArgs, RunE: group}
+	cmd := &cobra.Command{
+		Use:   "proxy",
+		Short: "Manage proxy ports that route Redis clients to a master or its replicas",
+		Example: `  sentinelctl proxy add mymaster 6400
+  sentinelctl proxy list`,
+		Args: cobra.ArbitraryArgs,
+		RunE: group,
+	}
 	cmd.AddCommand(a.proxyListCmd(), a.proxyAddCmd(), a.proxyRemoveCmd())
 	return cmd
 }
 
 func (a *app) proxyListCmd() *cobra.Command {
 	return &cobra.Command{
-		Use:   "list",
-		Short: "List the proxies of the asked node",
-		Args:  args(0, 0),
+		Use:     "list",
+		Short:   "List the proxies on the node that sentinelctl connects to",
+		Example: `  sentinelctl proxy list`,
+		Args:    args(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := call(cmd.Context(), a, calls.ListProxies, &sentinelv1.ListProxiesRequest{})
 			if err != nil {
 				return err
 			}
 			return a.print(all, func() *render.Table {
-				t := render.NewTable("MASTER", "PORT", "TO", "OF", "CLIENTS", "STATE")
+				t := render.NewTable("MASTER", "PORT", "TO", "SOURCE", "CLIENTS", "STATE")
 				for _, p := range all.GetProxies() {
-					of, state := "the cluster", "open"
+					of, state := "cluster", "open"
 					if p.GetFromFile() {
-						of = "the file of " + all.GetNodeId()
+						of = "config file of " + all.GetNodeId()
 					}
 					if p.GetError() != "" {
 						state = p.GetError()
@@ -54,12 +62,19 @@ func (a *app) proxyListCmd() *cobra.Command {
 func (a *app) proxyAddCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "add NAME [ADDRESS:]PORT [master | replicas [master]]",
-		Short: "Open a port on every node that leads to a master",
-		Long: `Open a port on every node that leads any Redis client to the present master of a name, as a line proxy of each node's file would. With
-replicas it leads to those, and with replicas master to the master while there is no healthy replica.
+		Short: "Open a proxy port for a master on every node",
+		Long: `Open a port on every node that routes any Redis client to the current master of NAME. This has the
+same effect as a proxy directive in each node's configuration file.
 
-It is refused where a node that answers cannot open the port.`,
-		Example:     "  sentinelctl proxy add mymaster 6400",
+With "replicas", the port routes to the replicas instead. With "replicas master", it routes to the
+replicas and falls back to the master while no replica is healthy.
+
+The command is refused if a reachable node cannot open the port.`,
+		Example: `  # Route port 6400 to the master
+  sentinelctl proxy add mymaster 6400
+
+  # Route port 6401 to the replicas, or to the master if no replica is healthy
+  sentinelctl proxy add mymaster 6401 replicas master`,
 		Args:        args(2, 4),
 		Annotations: changes,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -71,7 +86,7 @@ It is refused where a node that answers cannot open the port.`,
 			if err != nil {
 				return err
 			}
-			return a.printChange(answer, "port "+p.At()+" of every node leads to "+p.Name+" ("+p.To+")", "port "+p.At()+" leads there already; nothing changed")
+			return a.printChange(answer, "port "+p.At()+" on every node routes to "+p.Name+" ("+p.To+")", "port "+p.At()+" already has this proxy; nothing was changed")
 		},
 	}
 }
@@ -84,9 +99,11 @@ func (a *app) addProxy(ctx context.Context, p raftfsm.Proxy) (*sentinelv1.AddPro
 
 func (a *app) proxyRemoveCmd() *cobra.Command {
 	return &cobra.Command{
-		Use:         "remove [ADDRESS:]PORT",
-		Short:       "Close such a port on every node",
-		Long:        "Close the port of a proxy on every node. Connections have the nodes' proxy-grace to end. Proxies of a node's file are removed in that file.",
+		Use:   "remove [ADDRESS:]PORT",
+		Short: "Close a proxy port on every node",
+		Long: `Close a proxy port on every node. Open connections have until the node's proxy-grace period expires
+to finish. To remove a proxy that is defined in a node's configuration file, edit that file.`,
+		Example:     `  sentinelctl proxy remove 6400`,
 		Args:        args(1, 1),
 		Annotations: changes,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -94,7 +111,7 @@ func (a *app) proxyRemoveCmd() *cobra.Command {
 			if err != nil {
 				return usagef("%w; usage: %s", err, usage(cmd))
 			}
-			return do(cmd.Context(), a, calls.RemoveProxy, &sentinelv1.RemoveProxyRequest{Host: p.Host, Port: uint32(p.Port)}, "proxy at port "+p.At()+" removed", "there is no proxy at port "+p.At()+"; nothing changed")
+			return do(cmd.Context(), a, calls.RemoveProxy, &sentinelv1.RemoveProxyRequest{Host: p.Host, Port: uint32(p.Port)}, "proxy at port "+p.At()+" removed", "there is no proxy at port "+p.At()+"; nothing was changed")
 		},
 	}
 }
@@ -114,15 +131,15 @@ func (a *app) restoreProxies(ctx context.Context, backup *raftfsm.State) error {
 		answer, err := a.addProxy(ctx, p)
 		switch {
 		case status.Code(err) == codes.AlreadyExists:
-			a.say("proxy %s is not restored: %s", p, words(err))
+			a.say("proxy %s was not restored: %s", p, words(err))
 		case err != nil:
 			errs = append(errs, fmt.Errorf("proxy %s: %s", p, words(err)))
 		case answer.GetChanged():
-			a.say("proxy %s is restored", strings.Join(append([]string{p.String()}, answer.GetWarnings()...), "; "))
+			a.say("restored proxy %s", strings.Join(append([]string{p.String()}, answer.GetWarnings()...), "; "))
 		}
 	}
 	if len(errs) == 0 {
 		return nil
 	}
-	return &exitError{exitFailed, fmt.Errorf("the masters are restored, and not every proxy: %w; see sentinelctl proxy add", errors.Join(errs...))}
+	return &exitError{exitFailed, fmt.Errorf("the masters were restored, but some proxies were not: %w; see sentinelctl proxy add", errors.Join(errs...))}
 }

@@ -21,17 +21,21 @@ func (a *app) quarantineCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "quarantine",
 		Short: "Manage quarantined instances",
-		Long: `An instance is quarantined if it has significant data that the master never had. It keeps that data and gets no client traffic.
-sentinelctl status lists quarantined instances. To keep the data, use lost-writes copy or failover --force --to. To delete it, use discard.`,
-		Args: args(0, -1),
-		RunE: group,
+		Long: `An instance is quarantined if it has significant data that the master never had. It keeps that data
+and gets no client traffic. sentinelctl status lists quarantined instances.
+
+To keep the data, use lost-writes copy or failover --force --to. To delete it, use discard.`,
+		Example: `  sentinelctl quarantine discard mymaster 10.0.0.2:6379`,
+		Args:    args(0, -1),
+		RunE:    group,
 	}
 	var yes bool
 	discard := &cobra.Command{
 		Use:   "discard NAME HOST:PORT",
 		Short: "Delete the data of a quarantined instance and resync it from the master",
-		Long: `End the quarantine of the instance at HOST:PORT. It is resynced from the master, which deletes the data that only it has.
-The command is refused while the master is down.`,
+		Long: `End the quarantine of the instance at HOST:PORT. The instance resyncs from the master, which deletes
+any data that exists only on that instance. The command is refused while the master is down.`,
+		Example:           `  sentinelctl quarantine discard mymaster 10.0.0.2:6379`,
 		Args:              args(2, 2),
 		Annotations:       changes,
 		ValidArgsFunction: a.completeQuarantined,
@@ -76,7 +80,7 @@ func (a *app) discard(ctx context.Context, name string, at *sentinelv1.Address, 
 	if err != nil {
 		return err
 	}
-	return do(ctx, a, calls.DiscardQuarantine, discardRequest(m, at), quarantineEnded(at), client.HostPort(at)+" is not quarantined; nothing changed")
+	return do(ctx, a, calls.DiscardQuarantine, discardRequest(m, at), quarantineEnded(at), client.HostPort(at)+" is not quarantined; nothing was changed")
 }
 
 // discardRequest is valid only for the master that the operator was asked about.

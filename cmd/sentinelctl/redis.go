@@ -37,12 +37,12 @@ var quietRedis = sync.OnceFunc(func() { redis.SetLogger(silence{}) })
 
 func (l *redisLogin) register(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&l.user, "redis-user", "", "the ACL user of Redis")
-	f.StringVar(&l.passwordFile, "redis-password-file", "", "a `FILE` with the password of Redis; default is the value of REDISCLI_AUTH")
-	f.BoolVar(&l.tls, "redis-tls", false, "dial Redis by TLS; --redis-cacert and --redis-cert do so too")
-	f.StringVar(&l.caFile, "redis-cacert", "", "a `FILE` with the authorities that Redis is checked by")
-	f.StringVar(&l.pair.Cert, "redis-cert", "", "a `FILE` with the certificate to present to Redis")
-	f.StringVar(&l.pair.Key, "redis-key", "", "a `FILE` with its key")
+	f.StringVar(&l.user, "redis-user", "", "Redis ACL user name")
+	f.StringVar(&l.passwordFile, "redis-password-file", "", "`FILE` that contains the Redis password (default: the value of REDISCLI_AUTH)")
+	f.BoolVar(&l.tls, "redis-tls", false, "connect to Redis over TLS; implied by --redis-cacert and --redis-cert")
+	f.StringVar(&l.caFile, "redis-cacert", "", "CA bundle `FILE` used to verify Redis server certificates")
+	f.StringVar(&l.pair.Cert, "redis-cert", "", "client certificate `FILE` to present to Redis")
+	f.StringVar(&l.pair.Key, "redis-key", "", "private key `FILE` for --redis-cert")
 }
 
 func (l *redisLogin) secure(m *sentinelv1.Master) bool {
@@ -80,10 +80,10 @@ func (a *app) redisOptions(l *redisLogin, m *sentinelv1.Master, at *sentinelv1.A
 		Addr: client.HostPort(at), Username: l.user, Password: cmp.Or(l.read, l.typed, os.Getenv("REDISCLI_AUTH")), DialTimeout: a.set.timeout, ReadTimeout: a.set.timeout,
 	}
 	if l.user != "" && o.Password == "" {
-		return o, usagef("--redis-user %s: give the password too, by REDISCLI_AUTH or --redis-password-file FILE", l.user)
+		return o, usagef("--redis-user %s requires a password; set REDISCLI_AUTH or use --redis-password-file FILE", l.user)
 	}
 	if (l.pair.Cert == "") != (l.pair.Key == "") {
-		return o, usagef("--redis-cert and --redis-key belong together")
+		return o, usagef("--redis-cert and --redis-key must be used together")
 	}
 	if l.secure(m) {
 		store, err := certs.New(certs.Files{Server: l.pair, CAFile: l.caFile})
@@ -104,13 +104,13 @@ func (a *app) dialRedis(ctx context.Context, l *redisLogin, m *sentinelv1.Master
 	quietRedis()
 	s, err := replay.Dial(ctx, o, m.GetOptions().GetRenameCommand(), role)
 	if in, ok := a.stdin.(*os.File); ok && o.Password == "" && redis.HasErrorPrefix(err, "NOAUTH") {
-		if l.typed = terminal.Password(in, a.stderr, "Password of Redis: "); l.typed != "" {
+		if l.typed = terminal.Password(in, a.stderr, "Redis password: "); l.typed != "" {
 			return a.dialRedis(ctx, l, m, at, role)
 		}
 	}
 	var broken net.Error
 	if errors.As(err, &broken) || errors.Is(err, io.EOF) || errors.As(err, new(*tls.CertificateVerificationError)) {
-		return nil, failedf("%w; if Redis runs there and speaks TLS, give --redis-cacert FILE, --redis-cert FILE and --redis-key FILE", err)
+		return nil, failedf("%w; if Redis is running at that address and uses TLS, specify --redis-cacert FILE, --redis-cert FILE and --redis-key FILE", err)
 	}
 	return s, redisError(err)
 }
@@ -118,8 +118,8 @@ func (a *app) dialRedis(ctx context.Context, l *redisLogin, m *sentinelv1.Master
 // redisError says how to log in where Redis asks for that.
 func redisError(err error) error {
 	if redis.HasErrorPrefix(err, "NOAUTH") || redis.HasErrorPrefix(err, "WRONGPASS") || redis.HasErrorPrefix(err, "NOPERM") {
-		return &exitError{exitForbidden, fmt.Errorf("%w\nlog in to Redis as a user that may read and write the keys: "+
-			"set REDISCLI_AUTH or give --redis-password-file FILE, and --redis-user NAME", err)}
+		return &exitError{exitForbidden, fmt.Errorf("%w\nauthenticate as a Redis user that may read and write the keys: "+
+			"pass the user with --redis-user NAME, and the password with REDISCLI_AUTH or --redis-password-file FILE", err)}
 	}
 	return err
 }

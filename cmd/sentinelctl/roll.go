@@ -39,16 +39,27 @@ func (a *app) rollCmd() *cobra.Command {
 	r := &rolling{app: a}
 	cmd := &cobra.Command{
 		Use:   "roll NAME... | --host ADDR | --all",
-		Short: "Restart or upgrade instances one after another, without losing a write",
-		Long: `Restart or upgrade instances one after another, without losing a write. Each replica goes into maintenance, the command of --exec
-runs, and the roll goes on once the replica is another process and has everything. The master is switched over before its turn.
+		Short: "Restart or upgrade instances one at a time, without losing writes",
+		Long: `Restart or upgrade Redis instances one at a time, without losing writes. For each replica, roll
+starts maintenance mode, runs the --exec command, and waits until the replica has restarted and
+caught up. The master is switched over before it is restarted.
 
-The command is run by sh, with HOST and PORT in its environment. Unless it has $PORT it counts for the whole host: all masters there
-are switched over first, of whatever name.
+The --exec command is run by sh, with HOST and PORT in its environment. If the command does not
+contain $PORT, roll assumes that it affects the whole host. In that case every master on the host is
+switched over first, including masters that you did not name.
 
-Exit status: 0 done; 4 refused, nothing changed; 1 the command failed; 5 something was not as it should be. After a stop it prints
-the command that goes on.`,
-		Example:           `  sentinelctl roll mymaster --exec 'ssh "$HOST" systemctl restart redis'`,
+If the rolling restart stops early, roll prints the command to resume it.
+
+Exit status:
+  0  all instances were restarted
+  1  the --exec command failed
+  4  the rolling restart was refused; nothing was changed
+  5  a check failed, for example because a replica did not come back`,
+		Example: `  # Show the plan
+  sentinelctl roll mymaster --exec 'ssh "$HOST" systemctl restart redis' --dry-run
+
+  # Restart every instance, then move each master back to its original instance
+  sentinelctl roll --all --return --exec 'ssh "$HOST" systemctl restart "redis-server@$PORT"'`,
 		Args:              args(0, -1),
 		ValidArgsFunction: a.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -60,33 +71,33 @@ the command that goes on.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.command, "exec", "", "the shell `COMMAND` that restarts Redis")
-	f.StringVar(&r.host, "host", "", "only the instances on the host `ADDR`")
-	f.BoolVar(&r.all, "all", false, "all masters")
-	f.IntVar(&r.Parallel, "parallel", 1, "how many commands run at a time, never two for one master")
-	f.BoolVar(&r.Return, "return", false, "bring each master back to where it was")
-	f.StringVar(&r.since, "since", "", "processes that started at `TIME` or later are done; such as 2026-01-31T08:00:00Z")
-	f.DurationVar(&r.limit, "max-wait", 10*time.Minute, "how long a step may take; its maintenance ends by itself then")
-	f.BoolVar(&r.force, "force", false, "go on although no replica could take over meanwhile")
-	f.BoolVar(&r.dryRun, "dry-run", false, "print the plan and change nothing")
+	f.StringVar(&r.command, "exec", "", "shell `COMMAND` that restarts Redis")
+	f.StringVar(&r.host, "host", "", "restart only the instances on the host `ADDR`")
+	f.BoolVar(&r.all, "all", false, "restart the instances of all masters")
+	f.IntVar(&r.Parallel, "parallel", 1, "maximum number of commands to run at once; never more than one per master")
+	f.BoolVar(&r.Return, "return", false, "switch each master back to its original instance at the end")
+	f.StringVar(&r.since, "since", "", "skip instances that started at or after `TIME`, such as 2026-01-31T08:00:00Z")
+	f.DurationVar(&r.limit, "max-wait", 10*time.Minute, "time limit for each step; the step's maintenance mode also expires after this time")
+	f.BoolVar(&r.force, "force", false, "proceed even if no replica could take over during a step")
+	f.BoolVar(&r.dryRun, "dry-run", false, "print the plan without changing anything")
 	return cmd
 }
 
 func (r *rolling) checkFlags(cmd *cobra.Command) (err error) {
 	switch {
 	case r.all == (len(r.Names) > 0 || r.host != ""):
-		return usagef("usage: %s: give names, --host or --all", usage(cmd))
+		return usagef("usage: %s: specify master names, --host or --all", usage(cmd))
 	case strings.TrimSpace(r.command) == "" || render.Printable(r.command) != r.command:
-		return usagef(`--exec: want one line that restarts Redis, such as 'ssh "$HOST" systemctl restart redis'`)
+		return usagef(`--exec: must be a single-line command that restarts Redis, such as 'ssh "$HOST" systemctl restart redis'`)
 	case r.Parallel < 1:
-		return usagef("--parallel %d: want 1 or more", r.Parallel)
+		return usagef("--parallel %d: must be at least 1", r.Parallel)
 	case r.limit < time.Second:
-		return usagef("--max-wait %v: want 1s or more", r.limit)
+		return usagef("--max-wait %v: must be at least 1s", r.limit)
 	}
 	began := time.Now().Add(-time.Second) // Redis counts its uptime in whole seconds
 	if r.since != "" {
 		if r.Since, err = time.Parse(time.RFC3339, r.since); err != nil || r.Since.After(time.Now()) {
-			return usagef("--since %s: want a past time such as %s", r.since, began.UTC().Format(time.RFC3339))
+			return usagef("--since %s: must be a time in the past, such as %s", r.since, began.UTC().Format(time.RFC3339))
 		}
 		began = r.Since
 	}
@@ -119,14 +130,14 @@ func (r *rolling) run(ctx context.Context, goOn string) error {
 	}
 	plan, err := roll.New(masters, r.Options, time.Now())
 	if err != nil {
-		return &exitError{exitRefused, fmt.Errorf("nothing changed: %w", err)}
+		return &exitError{exitRefused, fmt.Errorf("nothing was changed: %w", err)}
 	}
 	if err := r.printPlan(plan); err != nil {
 		return err
 	}
 	for _, s := range plan.Steps {
 		if len(s.Unprotected) > 0 && !r.force {
-			return &exitError{exitRefused, fmt.Errorf("nothing changed: during step %d no replica could take over should the master of %s die; accept that by --force",
+			return &exitError{exitRefused, fmt.Errorf("nothing was changed: during step %d, no replica could take over if the master of %s failed; use --force to accept this risk",
 				s.Number, text.Few(s.Unprotected, ", "))}
 		}
 	}
@@ -134,15 +145,15 @@ func (r *rolling) run(ctx context.Context, goOn string) error {
 		return nil
 	}
 	r.brief = true
-	r.progress("should this be cut off, go on with: %s", goOn)
+	r.progress("if this command is interrupted, resume with: %s", goOn)
 	if err := r.carryOut(ctx, plan, masters); err != nil {
 		if ctx.Err() != nil {
-			r.say("go on with: %s", goOn)
+			r.say("resume with: %s", goOn)
 			return ctx.Err()
 		}
-		return &exitError{exitStatus(err, false, false), fmt.Errorf("the roll has stopped: %s\ngo on with: %s", r.words(err), goOn)}
+		return &exitError{exitStatus(err, false, false), fmt.Errorf("the rolling restart stopped: %s\nresume with: %s", r.words(err), goOn)}
 	}
-	r.progress("done: every instance was restarted, and every replica has everything")
+	r.progress("done: all instances were restarted, and all replicas have caught up")
 	return nil
 }
 
@@ -154,7 +165,7 @@ func (r *rolling) read(ctx context.Context) ([]*sentinelv1.Master, error) {
 		return nil, err
 	}
 	if state.local() {
-		return nil, &exitError{exitUnreachable, errors.New("nothing changed: a roll needs a leader, and no --local; see sentinelctl status")}
+		return nil, &exitError{exitUnreachable, errors.New("nothing was changed: a rolling restart requires a leader and cannot be used with --local; see sentinelctl status")}
 	}
 	for _, name := range r.Names {
 		if _, err := state.master(ctx, name); err != nil {
@@ -182,14 +193,14 @@ func (r *rolling) read(ctx context.Context) ([]*sentinelv1.Master, error) {
 
 func (r *rolling) printPlan(plan roll.Plan) error {
 	if len(plan.Steps)+len(plan.Done) == 0 {
-		return &exitError{exitRefused, fmt.Errorf("nothing changed: none of these masters has an instance on %s; see sentinelctl masters", cmp.Or(r.host, "any host"))}
+		return &exitError{exitRefused, fmt.Errorf("nothing was changed: none of these masters has an instance on %s; see sentinelctl masters", cmp.Or(r.host, "any host"))}
 	}
 	if r.set.json() {
 		return r.writeValue(plan)
 	}
-	t := render.NewTable("STEP", "MASTER", "WHAT IS DONE")
+	t := render.NewTable("STEP", "MASTER", "ACTION")
 	for _, in := range plan.Done {
-		t.Add("done", in.Master, in.Address+" was restarted already")
+		t.Add("done", in.Master, in.Address+" was already restarted")
 	}
 	for _, s := range plan.Steps {
 		for _, w := range s.Switchovers {
@@ -198,10 +209,10 @@ func (r *rolling) printPlan(plan roll.Plan) error {
 		for _, in := range s.Members {
 			what := "restart " + in.Address
 			if !in.Restarts {
-				what = "maintenance of " + in.Address + ", which shares the host"
+				what = "put " + in.Address + " into maintenance mode (same host)"
 			}
 			if slices.Contains(s.Unprotected, in.Master) {
-				what += "; nobody can take over meanwhile"
+				what += "; no replica can take over during this step"
 			}
 			t.Add(s.Number, in.Master, what)
 		}

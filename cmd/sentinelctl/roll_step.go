@@ -78,7 +78,7 @@ func (r *rolling) move(ctx context.Context, s roll.Step, w roll.Switchover) erro
 		return err
 	}
 	if at := client.HostPort(m.GetAddress()); at != w.From {
-		return checkf("the master of %s is %s by now, not %s", w.Master, at, w.From)
+		return checkf("the master of %s is now %s, but the plan expected %s", w.Master, at, w.From)
 	}
 	if err := roll.CheckVersions(m, w.To, s.Members); err != nil {
 		return checkf("%w", err)
@@ -111,7 +111,7 @@ func (r *rolling) restart(ctx context.Context, s roll.Step) (err error) {
 			return checkf("%w", err)
 		}
 		if now.GetMaintenance() != nil || now.GetObservation().GetRunId() == "" {
-			return checkf("%s of %s was put into maintenance or forgotten by somebody else", in.Address, in.Master)
+			return checkf("instance %s of %s was put into maintenance mode or forgotten during the rolling restart", in.Address, in.Master)
 		}
 		q := &sentinelv1.StartMaintenanceRequest{Instance: at, Reason: r.Reason, DurationMs: r.limit.Milliseconds(), Force: slices.Contains(s.Unprotected, in.Master)}
 		before[in] = now // a request without an answer may have been carried out
@@ -145,7 +145,7 @@ func (r *rolling) endMaintenance(ctx context.Context, at *sentinelv1.Address) er
 		return err
 	})
 	if err != nil {
-		r.say("warning: %s may stay in maintenance for up to %v; end that by: sentinelctl maintenance end %s", client.HostPort(at), r.limit, text.Args(client.HostPort(at)))
+		r.say("warning: %s may stay in maintenance mode for up to %v; to end it now, run: sentinelctl maintenance end %s", client.HostPort(at), r.limit, text.Args(client.HostPort(at)))
 	}
 	return err
 }
@@ -157,7 +157,7 @@ func (r *rolling) awaitFree(ctx context.Context, s roll.Step, host string) error
 		err := await(ctx, func() error {
 			e, err := call(ctx, r.app, calls.ExplainMaster, &sentinelv1.ExplainMasterRequest{Name: in.Master})
 			if slices.ContainsFunc(e.GetWritesNeed(), func(a *sentinelv1.Address) bool { return client.HostPort(a) == in.Address }) {
-				return notYet("the master of %s takes no writes without %s", in.Master, in.Address)
+				return notYet("the master of %s would reject writes without replica %s", in.Master, in.Address)
 			}
 			return err
 		})
@@ -172,7 +172,7 @@ func (r *rolling) awaitFree(ctx context.Context, s roll.Step, host string) error
 	for _, m := range all.GetMasters() {
 		for _, in := range m.GetInstances() {
 			if roll.IsOn(in, host) && in.GetMaintenance() == nil {
-				return checkf("%s of %s is on the host too, and not in the plan", client.HostPort(in.GetAddress()), m.GetName())
+				return checkf("instance %s of %s is on the same host, but is not in the plan", client.HostPort(in.GetAddress()), m.GetName())
 			}
 		}
 	}
@@ -190,16 +190,16 @@ func (r *rolling) awaitProcess(ctx context.Context, s roll.Step, name string, be
 		case err != nil:
 			return err
 		case !o.GetConnected() || o.GetAuthRejected() || o.GetRunId() == "":
-			return notYet("%s of %s has not come back; see its log, and start it", at, name)
+			return notYet("instance %s of %s has not come back; check its log and start it", at, name)
 		case o.GetRunId() == before.GetObservation().GetRunId():
-			return notYet("%s of %s is still the same process; the command has to restart it", at, name)
+			return notYet("instance %s of %s is still the same process; the --exec command must restart it", at, name)
 		case o.GetLoading():
-			return notYet("%s of %s still loads its data; allow more time by --max-wait", at, name)
+			return notYet("instance %s of %s is still loading its data; increase --max-wait", at, name)
 		case roll.Older(in, master):
-			return checkf("%s of %s came back with %s, and could load no full copy of its master, which runs %s; upgrade it",
+			return checkf("instance %s of %s came back with %s, which is too old for a full resync from its master (%s); upgrade the instance",
 				at, name, roll.Version(in), roll.Version(master))
 		}
-		r.progress("step %d: %s is back with %s", s.Number, at, roll.Version(in))
+		r.progress("step %d: %s is back, running %s", s.Number, at, roll.Version(in))
 		return nil
 	})
 }
@@ -213,7 +213,7 @@ func (r *rolling) awaitMembers(ctx context.Context, members []roll.Member) error
 		}
 		for _, now := range m.GetInstances() {
 			if client.HostPort(now.GetAddress()) == in.Address && now.GetQuarantine() != nil {
-				return checkf("%s of %s was quarantined after its restart; see sentinelctl status", in.Address, in.Master)
+				return checkf("instance %s of %s was quarantined after its restart; see sentinelctl status", in.Address, in.Master)
 			}
 		}
 	}

@@ -18,13 +18,22 @@ func (a *app) switchoverCmd() *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "switchover NAME",
-		Short: "Make a replica the master without losing a write, or change nothing",
-		Long: `Make a replica the master without losing a write: writes stop for some milliseconds, until the replica has every byte.
-What cannot be done so within --max-wait is rolled back. It ends when every replica that is up follows. --verbose prints each step
-as it is made.
+		Short: "Promote a replica to master without losing writes",
+		Long: `Promote a replica to master without losing writes. Writes are paused for a few milliseconds, until
+the replica has caught up. If the switchover cannot be completed within --max-wait, it is rolled
+back. The command exits when every running replica replicates from the new master.
 
-Exit status: 0 done, or the replica is the master already; 4 refused or rolled back, nothing changed; 3 no leader;
-6 outcome unknown, ask by sentinelctl operation; 130 interrupted, the switchover goes on.`,
+Exit status:
+  0    the switchover succeeded, or the replica is already the master
+  3    the cluster has no leader
+  4    the switchover was refused or rolled back; nothing was changed
+  6    the outcome is unknown; check it with sentinelctl operation
+  130  the command was interrupted; the switchover continues`,
+		Example: `  # Show which replica would be promoted
+  sentinelctl switchover mymaster --dry-run
+
+  # Promote a specific replica and print each step
+  sentinelctl switchover mymaster --to 10.0.0.2:6379 --verbose`,
 		Args:              args(1, 1),
 		Annotations:       orders,
 		ValidArgsFunction: a.completeMaster,
@@ -33,7 +42,7 @@ Exit status: 0 done, or the replica is the master already; 4 refused or rolled b
 				Name: args[0], RequestId: newOperation(), MaxWaitMs: wait.Milliseconds(), ValidateOnly: dry,
 			}
 			if q.GetMaxWaitMs() <= 0 {
-				return usagef("--max-wait %v: want 100ms to 1m", wait)
+				return usagef("--max-wait %v: must be between 100ms and 1m", wait)
 			}
 			if to != "" {
 				var err error
@@ -46,9 +55,9 @@ Exit status: 0 done, or the replica is the master already; 4 refused or rolled b
 		},
 	}
 	cmd.Flags().StringVar(&to, "to", "", "promote the replica at `HOST:PORT` instead of the best one")
-	cmd.Flags().DurationVar(&wait, "max-wait", 5*time.Second, "roll back what is not done within `DURATION`, 100ms to 1m")
-	cmd.Flags().BoolVar(&dry, "dry-run", false, "print what would be done and change nothing")
-	cmd.Flags().BoolVar(&verbose, "verbose", false, "print each step as it is made, and all of them at the end")
+	cmd.Flags().DurationVar(&wait, "max-wait", 5*time.Second, "roll back if the switchover takes longer than `DURATION` (100ms to 1m)")
+	cmd.Flags().BoolVar(&dry, "dry-run", false, "print the planned switchover without changing anything")
+	cmd.Flags().BoolVar(&verbose, "verbose", false, "print each step as it happens, and the full record at the end")
 	_ = cmd.RegisterFlagCompletionFunc("to", a.completeReplica)
 	return cmd
 }
@@ -63,8 +72,8 @@ func (a *app) switchover(ctx context.Context, q *sentinelv1.SwitchoverMasterRequ
 	begun := answer.GetFailover()
 	if begun == nil || q.GetValidateOnly() {
 		return a.printChange(answer,
-			fmt.Sprintf("would make %s the master of %s in place of %s", client.HostPort(begun.GetTo()), q.GetName(), client.HostPort(begun.GetFrom())),
-			fmt.Sprintf("%s is the master of %s already; nothing changed", client.HostPort(q.GetTo()), q.GetName()))
+			fmt.Sprintf("would make %s the master of %s, replacing %s", client.HostPort(begun.GetTo()), q.GetName(), client.HostPort(begun.GetFrom())),
+			fmt.Sprintf("%s is already the master of %s; nothing was changed", client.HostPort(q.GetTo()), q.GetName()))
 	}
 	for _, text := range answer.GetWarnings() {
 		a.say("warning: %s", render.Printable(text))
@@ -78,7 +87,7 @@ func (a *app) switchover(ctx context.Context, q *sentinelv1.SwitchoverMasterRequ
 	case !a.brief || a.set.json():
 		err = a.print(answer, func() *render.Table { return render.Failover(f) })
 	case f.GetSwitched():
-		_, err = fmt.Fprintf(a.stdout, "%s is the master of %s now, in place of %s, after %s; writes lost: %s\n",
+		_, err = fmt.Fprintf(a.stdout, "%s is now the master of %s, replacing %s (took %s); writes lost: %s\n",
 			client.HostPort(f.GetTo()), render.Printable(f.GetMaster()), client.HostPort(f.GetFrom()), render.Took(f), render.Loss(f.GetLossKind(), f.GetLossBytes()))
 	}
 	if err != nil {

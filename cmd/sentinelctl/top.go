@@ -13,15 +13,23 @@ import (
 func (a *app) topCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "top [NAME]",
-		Short: "Show masters, nodes and what happens, live on a terminal",
-		Long: `Show on a terminal whether anything needs a person, the masters, the nodes and what happens, as it happens; and of one master its
-instances, who would win a failover, why each other would not, and the last failovers. Keys are as in htop; F1 or ? lists them.
-It changes nothing. The environment variable NO_COLOR turns colours off.`,
+		Short: "Show a live view of masters, nodes and events",
+		Long: `Show a live view of problems, masters, nodes and events in the terminal. The view is read-only.
+
+Select a master, or pass its NAME, to see its instances and recent failovers. That page also shows
+which replica a failover would promote, and why the others would not be chosen.
+
+The keys are the same as in htop; press F1 or ? to list them. To turn off colors, set the
+environment variable NO_COLOR.`,
+		Example: `  sentinelctl top
+
+  # Open the page of one master
+  sentinelctl top mymaster`,
 		Args:              args(0, 1),
 		ValidArgsFunction: a.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !a.isTerminal(a.stdin) || !a.isTerminal(a.stdout) {
-				return usagef("top wants a terminal for its input and output; elsewhere use status, masters, explain and events")
+				return usagef("top requires a terminal for input and output; in scripts, use status, masters, explain or events")
 			}
 			c, err := a.client()
 			if err != nil {
