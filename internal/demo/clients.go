@@ -174,7 +174,7 @@ func (v *clientView) reached(ctx context.Context, d *demo, to string) (reported 
 		reported, w := v.seen()
 		for i, at := range reported {
 			if at.IsZero() {
-				return fmt.Errorf("the watch on %s reports no other master", d.nodes.Nodes[i].Name())
+				return fmt.Errorf("the watch on %s has not reported a new master", d.nodes.Nodes[i].Name())
 			}
 		}
 		if w.after.at.IsZero() {
@@ -192,7 +192,7 @@ func (v *clientView) print(ctx context.Context, d *demo, to string) error {
 	if err != nil {
 		return err
 	}
-	d.printf("\nWhat clients saw, by their own clock\n\n  %11s  %12s\n", "from kill", "+down-after")
+	d.printf("\nWhat clients saw, timed by the clients\n\n  %11s  %12s\n", "from kill", "+down-after")
 	for _, r := range observations(d, reported, w, to) {
 		from, past := r.at.Sub(v.kill), ""
 		if from >= downAfter {
@@ -221,7 +221,7 @@ func observations(d *demo, reported []time.Time, w writes, to string) []observat
 func (w writes) lost() int64 { return max(0, w.before.value+1-w.after.value) }
 
 func (w writes) String() string {
-	return fmt.Sprintf("The writer was stopped for %.1f ms; of %d acknowledged writes %d were lost.",
+	return fmt.Sprintf("Writes were interrupted for %.1f ms. Acknowledged writes: %d, lost: %d.",
 		float64(w.after.at.Sub(w.before.at))/float64(time.Millisecond), w.before.value, w.lost())
 }
 

@@ -27,7 +27,7 @@ func (d *demo) crash(ctx context.Context) error {
 	if err := seen.awaitWrites(ctx); err != nil {
 		return err
 	}
-	d.printf("\nThe master %s gets a SIGKILL.\n\n  %11s  %12s\n", old, "from kill", "+down-after")
+	d.printf("\nKilling the master %s with SIGKILL.\n\n  %11s  %12s\n", old, "from kill", "+down-after")
 	killed := time.Now()
 	if err := d.redis[0].Signal(syscall.SIGKILL); err != nil {
 		return err
@@ -131,7 +131,7 @@ func (d *demo) printCandidates(ctx context.Context, l timeline, e *sentinelv1.Ev
 	}
 	for _, c := range f.GetCandidates() {
 		if !c.GetChosen() {
-			d.printf("  %11s  %12s  not %s: %s\n", "", "", client.HostPort(c.GetAddress()), render.Printable(render.Candidate(c)))
+			d.printf("  %11s  %12s  not chosen: %s: %s\n", "", "", client.HostPort(c.GetAddress()), render.Printable(render.Candidate(c)))
 		}
 	}
 	return nil
@@ -157,7 +157,7 @@ func (d *demo) failover(ctx context.Context, epoch uint64) (*sentinelv1.Failover
 func (d *demo) record(ctx context.Context, p progress) (*sentinelv1.Failover, error) {
 	switch {
 	case len(p.reporters) < quorum || !p.odown:
-		return nil, fmt.Errorf("reports of %d nodes, quorum %t: no failover may come of that", len(p.reporters), p.odown)
+		return nil, fmt.Errorf("%d nodes reported the master down (quorum reached: %t), which is not enough for a failover", len(p.reporters), p.odown)
 	case p.selected == nil:
 		return nil, errors.New("the failover ended without a candidate")
 	case p.switched == nil:
@@ -179,7 +179,7 @@ func (d *demo) printSteps(f *sentinelv1.Failover) {
 	if f.GetKind() == sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED {
 		what = "switchover"
 	}
-	d.printf("\nThe record of %s %d, led by %s; steps from the decision\n\n  %11s  %12s\n", what, f.GetEpoch(), f.GetLeaderNodeId(), "ended", "took")
+	d.printf("\nSteps of %s %d, led by %s, timed from the decision\n\n  %11s  %12s\n", what, f.GetEpoch(), f.GetLeaderNodeId(), "ended", "took")
 	for _, s := range f.GetSteps() {
 		what := strings.TrimSpace(render.StepName(s) + " " + client.HostPort(s.GetInstance()))
 		if s.GetDetail() != "" {
@@ -188,7 +188,7 @@ func (d *demo) printSteps(f *sentinelv1.Failover) {
 		d.printf("  %11s  %12s  %s\n", fmt.Sprintf("%+.1f ms", s.GetAtMs()), fmt.Sprintf("%.1f ms", s.GetTookMs()), render.Printable(what))
 	}
 	if lost := render.Loss(f.GetLossKind(), f.GetLossBytes()); lost != "" {
-		d.printf("  %11s  %12s  writes lost, as far as the cluster can know: %s\n", "", "", lost)
+		d.printf("  %11s  %12s  writes lost, as measured by the cluster: %s\n", "", "", lost)
 	}
 }
 
@@ -196,11 +196,11 @@ func (d *demo) printSteps(f *sentinelv1.Failover) {
 func (d *demo) checkSwitched(ctx context.Context, f *sentinelv1.Failover, p progress) error {
 	to := client.HostPort(f.GetTo())
 	if to != client.HostPort(p.selected.GetInstance()) || to != client.HostPort(p.switched.GetTo()) {
-		return fmt.Errorf("the record says %s, the events %s and %s", to, client.HostPort(p.selected.GetInstance()),
+		return fmt.Errorf("the failover record names %s as the new master, but the events name %s and %s", to, client.HostPort(p.selected.GetInstance()),
 			client.HostPort(p.switched.GetTo()))
 	}
 	if to == d.redis[0].Addr() || !slices.Contains(d.addrs(), to) {
-		return fmt.Errorf("the new master %s is none of the replicas", to)
+		return fmt.Errorf("the new master %s is not one of the replicas", to)
 	}
 	return d.leads(ctx, f)
 }
@@ -211,7 +211,7 @@ func (d *demo) leads(ctx context.Context, f *sentinelv1.Failover) error {
 	if err := await(ctx, "every node reports the new master", 5*time.Second, func(ctx context.Context) error {
 		return d.everyNode(ctx, func(m *sentinelv1.Master) error {
 			if got := client.HostPort(m.GetAddress()); got != to || m.GetEpoch() != f.GetEpoch() {
-				return fmt.Errorf("it reports %s in epoch %d", got, m.GetEpoch())
+				return fmt.Errorf("the node reports %s in epoch %d", got, m.GetEpoch())
 			}
 			return nil
 		})
@@ -223,7 +223,7 @@ func (d *demo) leads(ctx context.Context, f *sentinelv1.Failover) error {
 		return err
 	}
 	if !strings.Contains(text, "role:master") {
-		return fmt.Errorf("%s does not say that it is a master", to)
+		return fmt.Errorf("%s does not report the master role", to)
 	}
 	return nil
 }
@@ -243,7 +243,7 @@ func (d *demo) comeback(ctx context.Context) error {
 	if err := old.Kill(); err != nil { // reaps it
 		return err
 	}
-	d.printf("\nThe old master %s is started again, as a master that knows of nothing.\n\n  %11s\n", old.Addr(), "from start")
+	d.printf("\nRestarting the old master %s, which is still configured as a master.\n\n  %11s\n", old.Addr(), "from start")
 	began := time.Now()
 	if err := old.Start(ctx); err != nil {
 		return err
@@ -287,7 +287,7 @@ func (d *demo) isReplica(ctx context.Context, master string) error {
 		_, port, _ := strings.Cut(master, ":")
 		for _, want := range []string{"role:slave", "master_port:" + port, "master_link_status:up"} {
 			if !strings.Contains(text, want) {
-				return fmt.Errorf("%s does not say %s yet", old, want)
+				return fmt.Errorf("%s does not report %s yet", old, want)
 			}
 		}
 		return nil

@@ -55,7 +55,7 @@ type ShowFunc func(ctx context.Context, cluster *client.Client, master string, c
 func Run(signals context.Context, o Options) (err error) {
 	signals, interrupt := context.WithCancel(signals)
 	defer interrupt()
-	ctx, cancel := context.WithTimeoutCause(signals, limit, fmt.Errorf("not finished within %v", limit))
+	ctx, cancel := context.WithTimeoutCause(signals, limit, fmt.Errorf("the demo did not finish within %v", limit))
 	defer cancel()
 	redis.SetLogger(silence{})
 	s, err := harness.New("")
@@ -69,13 +69,13 @@ func Run(signals context.Context, o Options) (err error) {
 		if err != nil && signals.Err() == nil && d.nodes != nil {
 			for _, n := range d.nodes.Nodes {
 				if text := n.Log(lastLog); text != "" {
-					o.Say("what %s wrote last:\n%s", n.Name(), text)
+					o.Say("last log output of %s:\n%s", n.Name(), text)
 				}
 			}
 		}
 		err = errors.Join(err, d.close(), s.Close())
 		if err == nil {
-			d.printf("\nAll of it happened; everything is stopped and removed.\n")
+			d.printf("\nThe demo succeeded. All processes were stopped, and their files were removed.\n")
 		}
 	}()
 	for _, step := range []func(context.Context) error{
@@ -153,7 +153,7 @@ func (d *demo) start(ctx context.Context, node string) error {
 		return err
 	}
 	d.nodes = nodes
-	d.printf("Three Redis servers and three sentineld nodes on this machine.\n\n")
+	d.printf("Starting three Redis servers and three sentineld nodes on this machine.\n\n")
 	for _, r := range d.redis {
 		if err := r.Start(ctx); err != nil {
 			return err
@@ -203,7 +203,7 @@ func await(ctx context.Context, what string, limit time.Duration, check func(con
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%s: not within %v: %s", what, limit, message(last))
+			return fmt.Errorf("waiting until %s: timed out after %v: %s", what, limit, message(last))
 		case <-time.After(askAgain):
 		}
 	}
@@ -211,10 +211,10 @@ func await(ctx context.Context, what string, limit time.Duration, check func(con
 
 // green waits until the cluster has formed, monitors the master, and waits until every node sees the master and all replicas.
 func (d *demo) green(ctx context.Context) error {
-	if err := await(ctx, "replicas in sync", 15*time.Second, d.replicasOnline); err != nil {
+	if err := await(ctx, "the replicas are in sync", 15*time.Second, d.replicasOnline); err != nil {
 		return err
 	}
-	if err := await(ctx, "cluster formed", 15*time.Second, d.formed); err != nil {
+	if err := await(ctx, "the cluster has formed", 15*time.Second, d.formed); err != nil {
 		return err
 	}
 	if _, err := sentinelv1.NewAdminServiceClient(d.all).MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
@@ -223,7 +223,7 @@ func (d *demo) green(ctx context.Context) error {
 	}); err != nil {
 		return fmt.Errorf("monitor the master: %w", err)
 	}
-	if err := await(ctx, "all green", 20*time.Second, func(ctx context.Context) error {
+	if err := await(ctx, "every node sees all instances up", 20*time.Second, func(ctx context.Context) error {
 		return d.everyNode(ctx, func(m *sentinelv1.Master) error { return allUp(m, d.redis[0].Addr(), 2) })
 	}); err != nil {
 		return err
@@ -238,11 +238,11 @@ func (d *demo) green(ctx context.Context) error {
 	for i, n := range d.nodes.Nodes {
 		role := ""
 		if n.Name() == status.GetLeaderNodeId() {
-			role = ", leads"
+			role = ", leader"
 		}
 		t.Add("  "+n.Name(), fmt.Sprintf("gRPC %s, Sentinel protocol %s%s", n.GRPCAddr(), d.nodes.Nodes[i].Addr(), role))
 	}
-	t.Add("  watched as", fmt.Sprintf("%s, quorum %d, down-after %d ms", masterName, quorum, downAfter.Milliseconds()))
+	t.Add("  monitored as", fmt.Sprintf("%s, quorum %d, down-after %d ms", masterName, quorum, downAfter.Milliseconds()))
 	if err := t.Write(d.out); err != nil {
 		return err
 	}
@@ -282,7 +282,7 @@ func (d *demo) formed(ctx context.Context) error {
 		case s.GetVoters() != 3 || s.GetLeaderNodeId() == "" || s.GetAgeMs() < 0:
 			return fmt.Errorf("%s knows %d of 3 voters and leader %q", name, s.GetVoters(), s.GetLeaderNodeId())
 		case leader != "" && leader != s.GetLeaderNodeId():
-			return fmt.Errorf("%s follows %s, another node %s", name, s.GetLeaderNodeId(), leader)
+			return fmt.Errorf("%s reports %s as the leader, but another node reports %s", name, s.GetLeaderNodeId(), leader)
 		default:
 			leader = s.GetLeaderNodeId()
 		}
@@ -308,25 +308,25 @@ func (d *demo) everyNode(ctx context.Context, check func(*sentinelv1.Master) err
 // allUp is nil if a node sees the master and its replicas, all up and in sync.
 func allUp(m *sentinelv1.Master, master string, replicas int) error {
 	if got := client.HostPort(m.GetAddress()); got != master {
-		return fmt.Errorf("it names %s as the master, not %s", got, master)
+		return fmt.Errorf("the node reports %s as the master, expected %s", got, master)
 	}
 	if s := m.GetStatus(); s != sentinelv1.MasterStatus_MASTER_STATUS_OK {
 		return fmt.Errorf("the master is %s", render.Enum(s))
 	}
 	if int(m.GetReplicaCount()) != replicas {
-		return fmt.Errorf("it knows %d of %d replicas", m.GetReplicaCount(), replicas)
+		return fmt.Errorf("the node has discovered %d of %d replicas", m.GetReplicaCount(), replicas)
 	}
 	for _, in := range m.GetInstances() {
 		o, addr := in.GetObservation(), client.HostPort(in.GetAddress())
 		switch {
 		case o == nil || !o.GetConnected() || o.GetDown() || o.GetInfoAgeMs() < 0 || o.GetLoading():
-			return fmt.Errorf("it does not reach %s yet", addr)
+			return fmt.Errorf("%s does not respond to the node yet", addr)
 		case in.GetReportedRole() != in.GetRole():
 			return fmt.Errorf("%s is not yet a %s", addr, render.Enum(in.GetRole()))
 		case in.GetRole() == sentinelv1.Role_ROLE_REPLICA && (!o.GetLinkUp() || client.HostPort(o.GetFollows()) != master):
-			return fmt.Errorf("%s does not follow %s yet", addr, master)
+			return fmt.Errorf("%s does not replicate from %s yet", addr, master)
 		case in.GetRole() == sentinelv1.Role_ROLE_REPLICA && in.GetSyncedReplId() == "":
-			return fmt.Errorf("%s is not known to have been in sync", addr)
+			return fmt.Errorf("%s has not been seen in sync yet", addr)
 		}
 	}
 	return nil
@@ -338,25 +338,25 @@ func (d *demo) tryNext(ctx context.Context, o Options) {
 	if !o.Keep {
 		d.printf("\nWhat to try next\n")
 		for _, next := range [][2]string{
-			{ctl + "demo --keep", "the same, left running until Ctrl-C"},
-			{text.Shell(o.Programs+"sentineld") + " --dev", "one node for your own Redis, nothing on disk; then, in another terminal:"},
+			{ctl + "demo --keep", "run the demo and keep the cluster running until Ctrl-C"},
+			{text.Shell(o.Programs+"sentineld") + " --dev", "run one in-memory node for your own Redis; then, in another terminal:"},
 			{ctl + "monitor mymaster 127.0.0.1 6379 1", "monitor a master"},
-			{ctl + "masters", "what is watched, and how it is"},
-			{ctl + "explain mymaster", "who would win a failover now, and why not the others"},
-			{ctl + "events -f", "what happens, as it happens"},
+			{ctl + "masters", "list the monitored masters and their status"},
+			{ctl + "explain mymaster", "show which replica would be promoted, and why"},
+			{ctl + "events -f", "stream events"},
 		} {
 			d.printf("  %-50s # %s\n", next[0], next[1])
 		}
 		return
 	}
 	node := d.nodes.Nodes[0]
-	d.printf("\nIt runs until you press Ctrl-C. Try, in another terminal:\n")
+	d.printf("\nThe cluster runs until you press Ctrl-C. Try these commands in another terminal:\n")
 	for _, line := range []string{
 		"export SENTINELCTL_ENDPOINTS=" + strings.Join(d.nodes.GRPCAddrs(), ","),
-		"# the dashboard, in a browser: http://" + node.HTTPAddr() + "/",
+		"# open the dashboard in a browser: http://" + node.HTTPAddr() + "/",
 		ctl + "masters", ctl + "replicas " + masterName, ctl + "explain " + masterName, ctl + "history " + masterName + " --steps", ctl + "events -f",
 		"redis-cli -p " + node.Addr()[strings.LastIndex(node.Addr(), ":")+1:] + " SENTINEL GET-MASTER-ADDR-BY-NAME " + masterName,
-		fmt.Sprintf("kill -9 %d   # the master now", d.masterPID(ctx)),
+		fmt.Sprintf("kill -9 %d   # kill the current master", d.masterPID(ctx)),
 	} {
 		d.printf("  %s\n", line)
 	}

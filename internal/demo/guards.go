@@ -38,7 +38,7 @@ func (d *demo) emptyRestart(ctx context.Context) error {
 	}); err != nil {
 		return fmt.Errorf("write %d keys: %w", keys, err)
 	}
-	d.printf("\nThe master %s keeps nothing on disk. It is killed and started again at once, and comes back empty.\n\n  %11s\n", old.Addr(), "from kill")
+	d.printf("\nKilling and immediately restarting the master %s. It has no persistence, so it comes back empty.\n\n  %11s\n", old.Addr(), "from kill")
 	began := time.Now()
 	if err := errors.Join(old.Kill(), old.Launch()); err != nil {
 		return err
@@ -60,7 +60,7 @@ func (d *demo) emptyRestart(ctx context.Context) error {
 	}
 	d.printf("  %11s  the master is %s, with %d keys\n  %11s  %s\n", offset(took), next, size, "", render.Printable(f.GetReason()))
 	if size < keys {
-		return fmt.Errorf("%d keys are left of %d", size, keys)
+		return fmt.Errorf("only %d of %d keys are left", size, keys)
 	}
 	return d.awaitSync(ctx, next)
 }
@@ -81,7 +81,7 @@ func (d *demo) quickCrash(ctx context.Context) error {
 	if err := d.awaitSync(ctx, old.Addr()); err != nil {
 		return err
 	}
-	d.printf("\nWith crash-after-milliseconds=%d nobody waits for down-after (%d ms) where the process is gone. %s is killed for good.\n\n  %11s\n",
+	d.printf("\nWith crash-after-milliseconds=%d, a crash is detected without waiting for down-after (%d ms). Killing %s permanently.\n\n  %11s\n",
 		crashAfter, downAfter.Milliseconds(), old.Addr(), "from kill")
 	began := time.Now()
 	if err := old.Kill(); err != nil {
@@ -106,7 +106,7 @@ func (d *demo) master(ctx context.Context) (*harness.Redis, error) {
 			return r, nil
 		}
 	}
-	return nil, fmt.Errorf("the master %s is none of the three servers", m.Addr)
+	return nil, fmt.Errorf("the master %s is not one of the three servers", m.Addr)
 }
 
 // next waits until another one is the master, and says how long that took.

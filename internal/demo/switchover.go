@@ -21,7 +21,7 @@ func (d *demo) switchover(ctx context.Context) error {
 	if err := seen.awaitWrites(ctx); err != nil {
 		return err
 	}
-	d.printf("\nNow a planned switchover, as sentinelctl switchover %s orders it, while a client writes to %s.\n", masterName, m.Addr)
+	d.printf("\nRunning a planned switchover (sentinelctl switchover %s) while a client writes to %s.\n", masterName, m.Addr)
 	ordered := time.Now()
 	f, err := d.order(ctx)
 	if err != nil {
@@ -35,7 +35,7 @@ func (d *demo) switchover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.printf("\nWhat clients saw, by their own clock\n\n  %11s\n", "from order")
+	d.printf("\nWhat clients saw, timed by the clients\n\n  %11s\n", "from start")
 	for _, r := range observations(d, reported, w, client.HostPort(f.GetTo())) {
 		d.printf("  %11s  %s\n", fineOffset(r.at.Sub(ordered)), r.what)
 	}
@@ -50,7 +50,7 @@ func (d *demo) switchover(ctx context.Context) error {
 func (d *demo) order(ctx context.Context) (*sentinelv1.Failover, error) {
 	const id = "demo-switchover"
 	if _, err := d.all.Switchover(ctx, &sentinelv1.SwitchoverMasterRequest{Name: masterName, RequestId: id}); err != nil {
-		return nil, fmt.Errorf("order the switchover: %w", err)
+		return nil, fmt.Errorf("start the switchover: %w", err)
 	}
 	var f *sentinelv1.Failover
 	for m, err := range d.all.WatchOperation(ctx, id) {

@@ -59,7 +59,7 @@ func Deletions(path string) string {
 func Done(path string) (string, error) {
 	path = Written(path)
 	if !strings.HasSuffix(path, writes) {
-		return "", errors.New(path + " is no file of lost writes: their names end in " + writes)
+		return "", errors.New(path + " is not a lost-writes file: the name must end in " + writes)
 	}
 	if err := os.Rename(path, path+done); err != nil {
 		if _, absent := os.Stat(path + done); absent != nil || !errors.Is(err, fs.ErrNotExist) {

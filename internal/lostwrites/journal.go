@@ -25,14 +25,14 @@ func OpenJournal(path string) (*Journal, error) {
 		return nil, err
 	}
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		return nil, errors.Join(fmt.Errorf("another sentinelctl plays %s: %w", path, err), f.Close())
+		return nil, errors.Join(fmt.Errorf("another sentinelctl process is replaying %s: %w", path, err), f.Close())
 	}
 	lines, err := io.ReadAll(f)
 	j := &Journal{f, map[int]bool{}}
 	for line := range strings.Lines(string(lines)) {
 		n, bad := strconv.Atoi(strings.TrimSuffix(line, "\n"))
 		if bad != nil || !strings.HasSuffix(line, "\n") {
-			err = fmt.Errorf("%s is damaged: remove its line %.20q", f.Name(), line)
+			err = fmt.Errorf("%s is corrupt: remove the line %.20q", f.Name(), line)
 		}
 		j.played[max(n, -n)] = n > 0
 	}

@@ -62,7 +62,7 @@ func Read(path string, first int) ([]Write, error) {
 			database, err = strconv.Atoi(strings.Join(args[1:], " "))
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%s is damaged, or no file of lost writes: at byte %d: %w", path, at, err)
+			return nil, fmt.Errorf("%s is corrupt or is not a lost-writes file: at byte %d: %w", path, at, err)
 		}
 		if !multi {
 			transaction = len(out) + 1
@@ -83,7 +83,7 @@ func Read(path string, first int) ([]Write, error) {
 }
 
 var (
-	errNoCommand = errors.New("a whole command is expected")
+	errNoCommand = errors.New("expected a complete command")
 	lineEnd      = []byte("\r\n")
 )
 

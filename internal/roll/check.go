@@ -23,13 +23,13 @@ func (p *planner) check(g *group) error {
 		case in.GetQuarantine() != nil && (in.Restarts || in.turn != never):
 			return CheckQuarantine(g.GetName(), in.Instance)
 		case p.setAside(in.Instance) && in.Restarts:
-			return fmt.Errorf("%s of %s is in maintenance (%s); if nobody works on it, end that: sentinelctl maintenance end %s",
+			return fmt.Errorf("instance %s of %s is in maintenance mode (%s); if that work is finished, run: sentinelctl maintenance end %s",
 				at, g.GetName(), in.GetMaintenance().GetReason(), text.Args(at))
 		case p.setAside(in.Instance):
 		case !o.GetConnected() || o.GetDown() || o.GetAuthRejected() || o.GetInfoAgeMs() < 0:
-			return fmt.Errorf("%s of %s gives no answer; start it, or if it is gone for good: sentinelctl forget %s", at, g.GetName(), text.Args(at))
+			return fmt.Errorf("instance %s of %s does not respond; start it, or if it is permanently gone, run: sentinelctl forget %s", at, g.GetName(), text.Args(at))
 		case o.GetRunId() == "":
-			return fmt.Errorf("the node that was asked does not tell which process %s is; upgrade the nodes to v0.12.0 or later", at)
+			return fmt.Errorf("the queried node does not report the run ID of %s; upgrade the nodes to v0.12.0 or later", at)
 		}
 	}
 	return nil
@@ -44,7 +44,7 @@ func CheckMaster(m *sentinelv1.Master) error {
 	case m.GetPause() != nil:
 		state = "is paused"
 	case m.GetStatus() != sentinelv1.MasterStatus_MASTER_STATUS_OK:
-		state = "does not answer every node"
+		state = "does not respond to one or more nodes"
 	default:
 		return nil
 	}
@@ -56,7 +56,7 @@ func CheckQuarantine(name string, in *sentinelv1.Instance) error {
 	if in.GetQuarantine() == nil {
 		return nil
 	}
-	return fmt.Errorf("%s of %s is quarantined, and a restart could delete its data; end the quarantine first: see sentinelctl explain %s",
+	return fmt.Errorf("instance %s of %s is quarantined, and a restart could delete its data. End the quarantine first; see sentinelctl explain %s",
 		address(in), name, text.Args(name))
 }
 
@@ -75,7 +75,7 @@ func (p *planner) mayBeMaster(in *instance) bool {
 func CheckVersions(m *sentinelv1.Master, master string, restarted []Member) error {
 	at := slices.IndexFunc(m.GetInstances(), func(in *sentinelv1.Instance) bool { return address(in) == master })
 	if at < 0 {
-		return fmt.Errorf("%s is no instance of %s any more", master, m.GetName())
+		return fmt.Errorf("%s is no longer an instance of %s", master, m.GetName())
 	}
 	return checkVersions(m.GetName(), m.GetInstances()[at], slices.DeleteFunc(slices.Clone(m.GetInstances()), func(in *sentinelv1.Instance) bool {
 		return slices.Contains(restarted, Member{m.GetName(), address(in), true})
@@ -85,7 +85,7 @@ func CheckVersions(m *sentinelv1.Master, master string, restarted []Member) erro
 func checkVersions(name string, master *sentinelv1.Instance, replicas []*sentinelv1.Instance) error {
 	for _, in := range replicas {
 		if Older(in, master) {
-			return fmt.Errorf("%s of %s runs %s and could load no full copy of %s, which runs %s; upgrade it before that one is the master",
+			return fmt.Errorf("instance %s of %s runs %s, which is too old for a full resync from %s (%s); upgrade the older instance first",
 				address(in), name, Version(in), address(master), Version(master))
 		}
 	}

@@ -214,7 +214,7 @@ func (p *planner) restart(turn int, unit []*instance) error {
 // a master must not have that before its replicas.
 func (p *planner) successor(g *group, able []*instance, turn int) (*instance, error) {
 	if len(able) == 0 {
-		return nil, fmt.Errorf("no replica of %s can be the master while the command runs for %s; see sentinelctl explain %s",
+		return nil, fmt.Errorf("no replica of %s can take over while the command runs for %s; see sentinelctl explain %s",
 			g.GetName(), g.master.Member.Address, text.Args(g.GetName()))
 	}
 	var unchanged []*sentinelv1.Instance

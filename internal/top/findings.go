@@ -19,9 +19,9 @@ func (m *Model) headline() line {
 	text := " " + render.Printable(v.GetHeadline())
 	switch {
 	case !m.lost.IsZero():
-		return line{bad, fmt.Sprintf(" No answer for %s, what is shown is old: %s", render.Age(m.now.Sub(m.lost).Truncate(time.Second)), m.lostWhy)}
+		return line{bad, fmt.Sprintf(" No response for %s, showing stale data: %s", render.Age(m.now.Sub(m.lost).Truncate(time.Second)), m.lostWhy)}
 	case v == nil:
-		return line{busy, " Asking the nodes"}
+		return line{busy, " Querying the nodes"}
 	case v.GetNeedOperator() > 0:
 		return line{bad, text}
 	case v.GetProblems() > 0:
@@ -37,7 +37,7 @@ func (m *Model) firstFindings() (out []line) {
 		lines := m.finding(f)
 		if !f.IsProblem() || len(out)+len(lines) > m.height/3 {
 			// No command is shown without its advice, which says what it may lose.
-			return append(out, line{lines[0].style, fmt.Sprintf(" F5 has %d more: %s", left, render.Printable(label(f)))})
+			return append(out, line{lines[0].style, fmt.Sprintf(" %d more (F5): %s", left, render.Printable(label(f)))})
 		}
 		out = append(out, lines...)
 		left--
@@ -47,7 +47,7 @@ func (m *Model) firstFindings() (out []line) {
 
 // allFindings is the page of problems and warnings.
 func (m *Model) allFindings() []line {
-	out, all := []line{{head, " PROBLEMS AND WARNINGS, the worst first"}}, m.verdict.GetFindings()
+	out, all := []line{{head, " PROBLEMS AND WARNINGS, most severe first"}}, m.verdict.GetFindings()
 	if len(all) == 0 {
 		return append(out, line{plain, " none"})
 	}

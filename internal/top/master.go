@@ -20,7 +20,7 @@ func (m *Model) master() []line {
 		if d.Err != "" {
 			return m.wrap(bad, 1, d.Err)
 		}
-		return []line{{busy, " " + render.Printable(m.at) + ": no such master is watched"}}
+		return []line{{busy, " " + render.Printable(m.at) + ": no master with this name is monitored"}}
 	}
 	out := []line{{head, fmt.Sprintf(" %s  %s  %s  epoch %d  quorum %d of %d", r.name, r.status, r.address, r.m.GetEpoch(),
 		r.m.GetOptions().GetQuorum(), r.m.GetVoters())}}
@@ -40,7 +40,7 @@ func (m *Model) master() []line {
 
 // instances are those of the watch, with what the asked node sees of each, and below it who holds it down.
 func (m *Model) instances(now, seen *sentinelv1.Master) []line {
-	rows, styles := [][]string{{"INSTANCE", "ROLE", "STATUS", "FOLLOWS", "LINK", "LAG", "PING"}}, []style{head}
+	rows, styles := [][]string{{"INSTANCE", "ROLE", "STATUS", "REPLICA OF", "LINK", "LAG", "PING"}}, []style{head}
 	var below [][]line
 	for _, in := range now.GetInstances() {
 		at := client.HostPort(in.GetAddress())
@@ -59,7 +59,7 @@ func (m *Model) instances(now, seen *sentinelv1.Master) []line {
 				s = busy
 			}
 			if now.GetHold() != nil && in.GetRole() == sentinelv1.Role_ROLE_REPLICA && row[2] == "ok" && o.GetFollows() == nil {
-				row[2], s = "says master", bad
+				row[2], s = "claims master", bad
 			}
 		}
 		var more []line
@@ -98,11 +98,11 @@ func (m *Model) writes(r *row, d *Detail) []line {
 			missing = append(missing, client.HostPort(a))
 		}
 	}
-	switch text := "writes need " + strings.Join(needed, " and ") + " in sync"; {
+	switch text := "writes require " + strings.Join(needed, " and ") + " to be in sync"; {
 	case len(needed) == 0:
 		return nil
 	case len(missing) > 0 && r.answers():
-		return m.wrap(bad, 1, text+". Missing: "+strings.Join(missing, ", ")+"; clients may get NOREPLICAS")
+		return m.wrap(bad, 1, text+". Not in sync: "+strings.Join(missing, ", ")+"; clients may get NOREPLICAS")
 	default:
 		return m.wrap(plain, 1, text)
 	}
@@ -110,12 +110,12 @@ func (m *Model) writes(r *row, d *Detail) []line {
 
 // explanation is who would win a failover, and why each other would not.
 func (m *Model) explanation(e *sentinelv1.ExplainMasterResponse) []line {
-	out := []line{{head, " WHO WOULD TAKE OVER"}}
+	out := []line{{head, " FAILOVER CANDIDATE"}}
 	switch {
 	case e == nil:
-		return append(out, line{busy, " Asking the leader"})
+		return append(out, line{busy, " Querying the leader"})
 	case e.GetWinner() == nil || len(e.GetFailoverBlockers()) > 0:
-		out = append(out, line{bad, " nobody now"})
+		out = append(out, line{bad, " no replica can take over now"})
 	default:
 		text := " " + client.HostPort(e.GetWinner())
 		if loss := render.Loss(e.GetPredictedLossKind(), e.GetPredictedLossBytes()); loss != "" {
@@ -131,7 +131,7 @@ func (m *Model) explanation(e *sentinelv1.ExplainMasterResponse) []line {
 	}
 	for _, c := range e.GetCandidates() {
 		if !c.GetChosen() {
-			out = append(out, m.wrap(plain, 1, "not "+client.HostPort(c.GetAddress())+": "+render.WhyNot(c))...)
+			out = append(out, m.wrap(plain, 1, "not chosen: "+client.HostPort(c.GetAddress())+": "+render.WhyNot(c))...)
 		}
 	}
 	return out
@@ -147,7 +147,7 @@ func failovers(all []*sentinelv1.Failover) []line {
 		styles = append(styles, plain)
 	}
 	if len(all) == 0 {
-		return []line{{head, " FAILOVERS"}, {plain, " none is kept"}}
+		return []line{{head, " FAILOVERS"}, {plain, " none recorded"}}
 	}
 	return table(rows, styles)
 }

@@ -112,7 +112,7 @@ func (m *Model) cluster() []line {
 	out := []line{{plain, fmt.Sprintf(" %s: %d of %d masters ok, %d down, %d failing over; leader %s; %s UTC", render.Printable(s.GetClusterName()),
 		m.ok, len(m.rows), s.GetMastersSdown()+s.GetMastersOdown(), s.GetFailoversOpen(), cmp.Or(s.GetLeaderNodeId(), "unknown"),
 		m.now.UTC().Format(time.TimeOnly))}}
-	rows, styles := [][]string{{"NODE", "ROLE", "HEARD", "LAG", "UPTIME", "SEES DOWN", "GRPC", "VERSION"}}, []style{head}
+	rows, styles := [][]string{{"NODE", "ROLE", "REACHABLE", "LAG", "UPTIME", "SEES DOWN", "GRPC", "VERSION"}}, []style{head}
 	nodes := slices.Clone(m.last.Nodes)
 	missing := func(n *sentinelv1.Node) bool { return n.Role == nil || n.Heard != nil && !n.GetHeard() }
 	slices.SortStableFunc(nodes, func(a, b *sentinelv1.Node) int { // with many nodes, the first are those that somebody looks for
@@ -165,9 +165,9 @@ func (m *Model) masters() []line {
 	heads[0] = "  " + heads[0]
 	out := table(rows, styles)
 	if len(m.shown) == 0 && m.filter != "" {
-		out = append(out, line{plain, "   No master fits the filter " + m.filter})
+		out = append(out, line{plain, "   No master matches the filter " + m.filter})
 	} else if s := m.last.Status; s != nil && s.GetMasters() == 0 {
-		out = append(out, line{plain, "   No master is watched yet: sentinelctl monitor NAME HOST PORT QUORUM"})
+		out = append(out, line{plain, "   No masters are monitored. Run: sentinelctl monitor NAME HOST PORT QUORUM"})
 	}
 	return out
 }
@@ -254,20 +254,20 @@ func (m *Model) text() []line {
 	return nil
 }
 
-const help = `Keys, as in htop:
-F1 h ?       this text
-F3 /         search a master; F3 goes to the next one, and so does n later
-F4 \         filter: masters with every word in name, status, address or note
-F5 p         all problems and warnings
-F6 >         sort by the next column; I turns the order round
-F7 e         events
+const help = `Keys (as in htop):
+F1 h ?       show this help
+F3 /         search for a master; F3 (or n, after Enter) finds the next match
+F4 \         filter by name, status, address or note; every word must match
+F5 p         show all problems and warnings
+F6 >         sort by the next column; I reverses the order
+F7 e         show events
 Up Down PgUp PgDn Home End   move
-Enter        look at the marked master
-Esc          back; in the list it clears the filter
+Enter        open the selected master
+Esc          go back; in the master list, clear the filter
 F10 q        quit
 
-MASTER*      the column that the masters are sorted by; ^ in reverse order
-REPLICAS     2, or 1/2 where a node sees one of the two as down
+MASTER*      * marks the sort column; ^ means reverse order
+REPLICAS     number of replicas; 1/2 means that 1 of 2 replicas is up
 
-The first line and the problems are those of sentinelctl status.
-Times are UTC. Nothing here changes anything: sentinelctl --help has orders.`
+The first line and the problems are the same as in sentinelctl status.
+Times are UTC. This view is read-only; to make changes, see sentinelctl --help.`

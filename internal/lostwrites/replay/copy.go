@@ -13,7 +13,7 @@ import (
 )
 
 // ErrNotInSync is for a replica that does not get what its master writes.
-var ErrNotInSync = errors.New("a key that only it has may be one that the master has deleted")
+var ErrNotInSync = errors.New("keys that exist only on the replica may have been deleted on the master")
 
 // ErrEvicted means that the master may no longer have all keys that were copied to it.
 var ErrEvicted = errors.New("the master evicted keys during the copy")
@@ -107,7 +107,7 @@ func (c *Copy) catchUp(ctx context.Context) error {
 	}
 	want, err := strconv.ParseInt(master["master_repl_offset"], 10, 64)
 	if err != nil || master["role"] != "master" {
-		return fmt.Errorf("%s is no master any more: repeat the command", c.Master.Addr)
+		return fmt.Errorf("%s is no longer a master; run the command again", c.Master.Addr)
 	}
 	if c.Detached {
 		return nil

@@ -79,7 +79,7 @@ func (p *Plan) Skip(keys []Key) (also []Key) {
 }
 
 // ErrUnknownOutcome is for writes that were sent and not answered.
-var ErrUnknownOutcome = errors.New("they count as played, and are not sent again")
+var ErrUnknownOutcome = errors.New("they are recorded as replayed and will not be sent again")
 
 // Play carries a plan out, in the order of the file and with its transactions whole. It returns how many writes the server took, and why not the others.
 func (s *Server) Play(ctx context.Context, p *Plan, j *lostwrites.Journal) (played int, refusals []string, err error) {
@@ -117,7 +117,7 @@ func (s *Server) playTogether(ctx context.Context, writes []lostwrites.Write, j 
 		return nil, errors.Join(err, j.Record(writes, false))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("writes %d to %d got no answer (%w): %w", writes[0].Number, writes[len(writes)-1].Number, err, ErrUnknownOutcome)
+		return nil, fmt.Errorf("writes %d to %d got no response (%w): %w", writes[0].Number, writes[len(writes)-1].Number, err, ErrUnknownOutcome)
 	}
 	var refused []lostwrites.Write
 	for i, w := range writes {

@@ -48,7 +48,7 @@ func Dial(ctx context.Context, o redis.Options, renamed map[string]string, role 
 	s := &Server{o.Addr, client, client.Conn(), renamed}
 	info, err := s.Info(ctx, "replication")
 	if err == nil && info["role"] != role {
-		err = fmt.Errorf("%s has the role %s, not %s: see sentinelctl status", s.Addr, info["role"], role)
+		err = fmt.Errorf("%s has the role %s, expected %s; see sentinelctl status", s.Addr, info["role"], role)
 	}
 	if err != nil {
 		s.Close()
@@ -106,7 +106,7 @@ func (s *Server) do(ctx context.Context, commands ...[]string) ([]any, error) {
 func (s *Server) refusal(commands [][]string, replies []any) error {
 	for i, reply := range replies {
 		if err, refused := reply.(error); refused {
-			return fmt.Errorf("%s refuses %s: %w", s.Addr, commands[i][0], err)
+			return fmt.Errorf("%s rejected %s: %w", s.Addr, commands[i][0], err)
 		}
 	}
 	return nil

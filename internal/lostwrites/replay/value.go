@@ -95,14 +95,14 @@ func (v value) beside(other value) string {
 			named = append(named, lostwrites.Words(m))
 		}
 	}
-	line := fmt.Sprintf("%s of %d", v.kind, len(v.members))
+	line := fmt.Sprintf("%s of size %d", v.kind, len(v.members))
 	switch {
 	case v.kind == "string":
 		line = "string " + strings.Join(named, "")
 	case len(named) == len(v.members):
 		line += ": " + text.Few(named, ", ")
 	case len(named) > 0:
-		line += " with " + text.Few(named, ", ")
+		line += ", including " + text.Few(named, ", ")
 	}
 	if v.ttl >= 0 {
 		line += fmt.Sprintf("; expires in %v", (time.Duration(v.ttl) * time.Millisecond).Round(time.Second))
@@ -130,14 +130,14 @@ func (s *Server) Preview(ctx context.Context, p *Plan, k Key) (now, then string,
 		is, err = s.value(ctx, k.Name)
 	}
 	if isRefusal(err) {
-		return "not known: " + err.Error(), then, nil
+		return "unknown: " + err.Error(), then, nil
 	}
 	if err != nil || !alone || size > maxValue {
 		return is.beside(will), then, err
 	}
 	will, err = s.try(ctx, k.Name, is.ttl, p.byKey[k])
 	if isRefusal(err) {
-		return is.beside(will), then + "; on a copy, " + err.Error(), nil
+		return is.beside(will), then + "; the preview on a temporary copy failed: " + err.Error(), nil
 	}
 	return is.beside(will), will.beside(is), err
 }
