@@ -26,7 +26,7 @@ func (s *Server) ask(c Check) error {
 	case r := <-s.asking.DoChan(c.Name, func() (any, error) { return nil, c.Ask() }):
 		return r.Err
 	case <-limit.C:
-		return fmt.Errorf("no answer within %v", checkLimit)
+		return fmt.Errorf("no response within %v", checkLimit)
 	}
 }
 
@@ -94,7 +94,7 @@ func (s *Server) proxyz(w http.ResponseWriter, r *http.Request) {
 		all = s.o.Proxies()
 	}
 	if len(all) == 0 {
-		found = append(found, finding{"proxies", errors.New("this node has none")})
+		found = append(found, finding{"proxies", errors.New("this node has no proxies")})
 	} else {
 		found = append(found, finding{"proxies", allOpen(all)})
 	}
@@ -113,7 +113,7 @@ func allOpen(all []proxy.Status) error {
 	var errs []error
 	for _, p := range all {
 		if p.Fault != "" {
-			errs = append(errs, fmt.Errorf("the proxy of %s has no port: %s", p.Name, p.Fault))
+			errs = append(errs, fmt.Errorf("the proxy for %s is not listening: %s", p.Name, p.Fault))
 		}
 	}
 	return errors.Join(errs...)
@@ -127,9 +127,9 @@ func HearsLeader(status api.NodeStatus) error {
 	case status.Waiting != "":
 		return fmt.Errorf("no cluster yet: %s", status.Waiting)
 	case status.LastContact < 0:
-		return errors.New("no leader heard since the start")
+		return errors.New("no contact with a leader since startup")
 	case status.LeaderID == "", status.LastContact > leaderSilence:
-		return fmt.Errorf("no leader heard for %v", status.LastContact.Round(100*time.Millisecond))
+		return fmt.Errorf("no contact with a leader for %v", status.LastContact.Round(100*time.Millisecond))
 	}
 	return nil
 }
@@ -140,18 +140,18 @@ const mostBehind = 64
 func takesPart(status api.NodeStatus) error {
 	switch {
 	case status.Role == "joining":
-		return errors.New("this node does not vote yet")
+		return errors.New("this node is not a voter yet")
 	case status.CommitIndex > status.AppliedIndex+mostBehind:
-		return fmt.Errorf("this node has yet to apply %d entries", status.CommitIndex-status.AppliedIndex)
+		return fmt.Errorf("this node has %d log entries left to apply", status.CommitIndex-status.AppliedIndex)
 	case status.AppliedIndex > status.CommitIndex:
-		return errors.New("this node's log does not take what the leader sends; it answers from the leader's state")
+		return errors.New("this node cannot append the leader's entries to its log; it serves requests from the leader's state")
 	}
 	return nil
 }
 
 func allTried(left int) error {
 	if left > 0 {
-		return fmt.Errorf("this node has yet to try to reach %d instances since it started", left)
+		return fmt.Errorf("this node has not probed %d instances since it started", left)
 	}
 	return nil
 }

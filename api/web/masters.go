@@ -88,7 +88,7 @@ func (s *Server) serves(q question) error {
 		return q.addr == in.Addr || q.addr == q.st.Announced(in.Addr)
 	})
 	if i < 0 {
-		return fmt.Errorf("is no instance of %s", q.m.Name)
+		return fmt.Errorf("is not an instance of %s", q.m.Name)
 	}
 	return api.Readable(s.o.Fleet, q.st, q.m, q.m.Instances[i], q.maxLag, time.Now())
 }
@@ -107,7 +107,7 @@ func (s *Server) question(r *http.Request, parameters ...string) (question, *ans
 	if v := values.Get("max-lag-bytes"); v != "" {
 		n, err := strconv.ParseUint(v, 10, 64)
 		if err != nil || n > math.MaxInt64 {
-			return refuse(bad(fmt.Errorf("max-lag-bytes: %q: want a whole number of bytes, 0 or more", v)))
+			return refuse(bad(fmt.Errorf("max-lag-bytes: %q: expected a whole number of bytes, 0 or more", v)))
 		}
 		q.maxLag = int64(n)
 	}
@@ -136,7 +136,7 @@ func query(r *http.Request, known ...string) (url.Values, error) {
 	}
 	for name, given := range values {
 		if !slices.Contains(known, name) {
-			return nil, fmt.Errorf("parameter %q is not known here", name)
+			return nil, fmt.Errorf("unknown parameter %q", name)
 		}
 		if len(given) > 1 {
 			return nil, fmt.Errorf("%s is given %d times", name, len(given))

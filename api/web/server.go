@@ -152,7 +152,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("X-Content-Type-Options", "nosniff")
 	if r.Context().Value(surplus{}) != nil {
 		h.Set("Connection", "close")
-		http.Error(w, "this node has "+strconv.Itoa(s.o.Places.Most())+" HTTP connections, which is as many as it takes", http.StatusServiceUnavailable)
+		http.Error(w, "this node has reached its limit of "+strconv.Itoa(s.o.Places.Most())+" HTTP connections", http.StatusServiceUnavailable)
 		return
 	}
 	if s.o.Protected && !loopback(r.RemoteAddr) && s.o.Access.Users().Default().Open() {
@@ -176,16 +176,16 @@ func (s *Server) permitted(h http.Handler) http.Handler {
 		switch {
 		case !in:
 			w.Header().Set("WWW-Authenticate", `Basic realm="sentineld"`)
-			http.Error(w, "a user and a password are wanted (metrics-login)", http.StatusUnauthorized)
+			http.Error(w, "authentication required (metrics-login is enabled)", http.StatusUnauthorized)
 		case !user.May("info"):
-			http.Error(w, "this user has no permissions to run the 'info' command, which metrics want", http.StatusForbidden)
+			http.Error(w, "this user has no permissions to run the 'info' command, which is required to read metrics", http.StatusForbidden)
 		default:
 			h.ServeHTTP(w, r)
 		}
 	})
 }
 
-const denied = "protected-mode is on, and nobody needs a password: only this machine is served. " +
+const denied = "protected-mode is on and the default user has no password, so only connections from this machine are accepted. " +
 	"Set 'protected-mode no' if every host that can reach this port may read the state of the cluster."
 
 func loopback(remote string) bool {
@@ -242,7 +242,7 @@ func only(h http.Handler, methods ...string) http.Handler {
 			w.Header().Set("Allow", allowed)
 		}
 		if !slices.Contains(methods, r.Method) {
-			http.Error(w, r.Method+" is not allowed here; allowed are "+allowed, http.StatusMethodNotAllowed)
+			http.Error(w, r.Method+" is not allowed here; allowed methods: "+allowed, http.StatusMethodNotAllowed)
 			return
 		}
 		h.ServeHTTP(w, r)

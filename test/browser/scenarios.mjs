@@ -61,20 +61,20 @@ async function look(name) {
 const scenarios = {
   async reading() {
     await page.goto(url)
-    await see("Nothing needs you")
+    await see("No problems found")
     await see("leader", { exact: true })
     await look("front")
 
     // By keyboard alone: search, and open what was found.
     await page.getByRole("searchbox").focus()
     await page.keyboard.type("nothing like it")
-    await see("No master matches")
+    await see("No masters match")
     for (let i = 0; i < 15; i++) await page.keyboard.press("Backspace")
     await page.keyboard.type("mym")
     await page.waitForURL(/search=mym$/)
     for (let i = 0; i < 20 && !(await page.evaluate(() => document.activeElement.matches(".name a"))); i++) await page.keyboard.press("Tab")
     await page.keyboard.press("Enter")
-    await see("Up, and would be replaced if it died now")
+    await see("Up and ready for failover")
     assert.match(page.url(), /#\/masters\/mymaster$/)
     assert.equal(await page.locator(".card").count(), 3)
     await see("Read-only.")
@@ -106,39 +106,39 @@ const scenarios = {
       const tab = await context.newPage()
       tabs.push(tab)
       await tab.goto(url)
-      await tab.getByText("Nothing needs you").first().waitFor()
+      await tab.getByText("No problems found").first().waitFor()
       await hide(tab, true)
     }
     await Promise.all(tabs.map(tab => tab.close()))
 
     // A node dies and returns.
     await page.goto(url + "/#/")
-    await see("Nothing needs you")
-    await see("Last failovers")
+    await see("No problems found")
+    await see("Recent failovers")
     const node = await lab("kill-other")
     await page.locator(".nodes li.bad", { hasText: node }).waitFor()
     await see("1 problem needs you")
     await see(`node ${node} is not heard`)
     await look("node-lost")
     await lab("start-other")
-    await see("Nothing needs you")
+    await see("No problems found")
 
     // So does the node whose page this is.
     expected = /ERR_CONNECTION_REFUSED|ERR_INCOMPLETE_CHUNKED|ERR_CONNECTION_RESET|ERR_EMPTY_RESPONSE/
     await lab("kill-own")
     await see("Not connected")
-    await see("Not known")
+    await see("Status unknown")
     await look("lost")
     await lab("start-own")
     await gone("Not connected")
-    await see("Nothing needs you")
+    await see("No problems found")
 
     // Without a majority the page goes on with what its node knows, and says so.
     expected = /^$/
     await lab("kill-others")
     await see(/^node \S+ hears no leader$/)
     await see("bring back nodes")
-    await see(/hears no leader\. What it knows of the cluster is .* old/)
+    await see(/has no contact with a leader\. Its view of the cluster is .* old/)
     await look("no-leader")
     assert.equal(await page.getByText("Not connected").count(), 0)
 
@@ -147,12 +147,12 @@ const scenarios = {
     await page.locator(".rows .row", { hasText: "orders" }).getByText("down", { exact: true }).waitFor()
     await page.getByRole("link", { name: "orders" }).last().click()
     await see("This node sees the master as down.")
-    await see("In the way of the failover")
+    await see("Failover blockers")
     await look("no-leader-master")
     await page.getByRole("link", { name: "All masters" }).click()
     await lab("start-orders")
     await lab("start-others")
-    await see("Nothing needs you")
+    await see("No problems found")
   },
 
   async orders() {
@@ -162,26 +162,26 @@ const scenarios = {
       await page.keyboard.press("Enter")
     }
     await page.goto(url + "/#/masters/mymaster")
-    await see("With a user of sentineld")
+    await see("Use your sentineld credentials")
     await look("login")
     expected = /401/
     await login("reader", "wrong")
-    await see("Not logged in: wrong password")
+    await see("Login failed: wrong password")
     assert.equal(await page.getByLabel("User").inputValue(), "reader")
     expected = /^$/
     await login("reader", "looks")
-    await see("User reader may read this, and give no orders")
+    await see("User reader has read-only access")
     assert.equal(await page.getByRole("button", { name: "Switch over" }).count(), 0)
     await page.getByRole("button", { name: "Log out reader" }).click()
-    await see("With a user of sentineld")
+    await see("Use your sentineld credentials")
     await login("ada", "orders")
 
     // What it would do is said before, the steps are shown, and it is done.
-    await see("Up, and would be replaced if it died now")
+    await see("Up and ready for failover")
     const before = await page.locator(".tree .root > .card b").innerText()
     await look("orders")
     await page.getByRole("button", { name: "Switch over" }).click()
-    await see(`becomes the master in place of ${before}`)
+    await see(`will replace ${before} as the master`)
     await look("switchover")
     await page.getByRole("dialog").getByRole("button", { name: "Switch over" }).click()
     await page.waitForFunction(before => document.querySelector(".tree .root > .card b").textContent !== before, before)
@@ -214,11 +214,11 @@ const scenarios = {
     await gone("Paused by ada@127.0.0.1")
     await page.getByRole("button", { name: "Maintenance" }).first().click()
     await page.getByRole("dialog").getByRole("button", { name: "Maintenance" }).click()
-    await see("In maintenance by ada@127.0.0.1")
+    await see("Maintenance mode enabled by ada@127.0.0.1")
     await look("maintenance")
     await page.getByRole("button", { name: "End maintenance" }).click()
     await page.getByRole("dialog").getByRole("button", { name: "End maintenance" }).click()
-    await gone("In maintenance by ada@127.0.0.1")
+    await gone("Maintenance mode enabled by ada@127.0.0.1")
   },
 
   /** What the page makes of values, without a node. */
@@ -244,7 +244,7 @@ const scenarios = {
     const nodes = ["n1", "n2", "n3"].map(n => ({ node_id: n, raft_id: n, voter: true, leader: n === "n1", self: n === "n1", role: "x", heard: true, http: a(80), uptime_ms: 9e6, last_contact_ms: 0, lag_entries: 0, drain: null }))
     const overview = (findings, leader_node_id = "n1", age_ms = 0) => {
       const problems = findings.filter(f => f.severity === "SEVERITY_PROBLEM"), n = problems.length
-      const headline = ["Nothing needs you", "1 problem needs you"][n] ?? `${n} problems need you`
+      const headline = ["No problems found", "1 problem needs you"][n] ?? `${n} problems need you`
       return tell("overview", {
         who: { user: "ada", may: ["switchover", "failover", "pause", "resume"], login: true }, nodes: { nodes }, failovers: { failovers: [] },
         worst: Object.fromEntries(problems.map(p => [p.master, p])),
@@ -257,35 +257,35 @@ const scenarios = {
     await page.goto(url)
     await masters(row("a"), row("b"), row("c"))
     await overview([])
-    await see("Nothing needs you", { exact: true })
+    await see("No problems found", { exact: true })
 
     // The findings stand in the node's order, at once. A click selects a whole command.
     const command = `sentinelctl set '$(b)'\\''${"s".repeat(100)}' quorum=2`
     await overview([
-      problem("failover_blocked", "b", "master b has quorum 5", { effect: "clients feel nothing", advice: "lower the quorum", commands: [command] }),
-      problem("master_silent", "c", "master c has not answered for 8 s", { settling: true }),
+      problem("failover_blocked", "b", "master b has quorum 5", { effect: "no client impact", advice: "lower the quorum", commands: [command] }),
+      problem("master_silent", "c", "master c has not responded for 8 s", { settling: true }),
       problem("version_mixed", "a", "master a has two versions", { severity: "SEVERITY_WARNING" }),
     ])
     await texts("h1", "2 problems need you")
-    await texts(".verdict > ul p", "master b has quorum 5 View b", "Clients feel nothing.", "Do: lower the quorum", "master c has not answered for 8 s View c", "The cluster is at work on it.")
-    await states("cannot fail over", "master silent", "ok")
+    await texts(".verdict > ul p", "master b has quorum 5 View b", "No client impact.", "Fix: lower the quorum", "master c has not responded for 8 s View c", "The cluster is resolving this automatically.")
+    await states("cannot fail over", "unresponsive", "ok")
     await page.locator(".verdict pre").click()
     assert.equal(await page.evaluate(() => getSelection().toString()), command)
     await page.getByText("1 warning").click()
     await see("has two versions")
     await look("problems")
-    const lonely = [problem("no_leader", "", "no node leads")]
+    const lonely = [problem("no_leader", "", "there is no leader")]
     await overview(lonely, "", 2000)
-    await see("no node leads")
+    await see("there is no leader")
     assert.equal(await page.getByRole("alert").count(), 0)
     await overview(lonely, "", 42_000)
-    await see("What it knows of the cluster is 42.0\u00a0s old: other nodes may have replaced masters since.")
+    await see("Its view of the cluster is 42.0\u00a0s old. Other nodes may have failed over masters since then.")
     await look("cut-off")
     await texts(".nodes .badge", "no leader", "no leader", "no leader")
     await states("no leader", "no leader", "no leader")
 
     // A master that one node alone sees as down is none of the healthy ones.
-    const silent = problem("master_down", "b", "master b at 10.0.0.1:1 is down for node n1, which has no vote on it yet; it is not replaced: no node leads")
+    const silent = problem("master_down", "b", "master b at 10.0.0.1:1 is down for node n1, which has no vote on it yet; it is not replaced: there is no leader")
     await overview([...lonely, silent], "")
     await states("down", "no leader", "no leader")
     await overview([silent])
@@ -308,7 +308,7 @@ const scenarios = {
     assert.equal(await closed(), true)
     await page.clock.fastForward(3_600_000)
     assert.equal(await closed(), true)
-    await texts("h1", "Not known: this page has no connection") // before anybody looks again
+    await texts("h1", "Status unknown: this page is not connected") // before anybody looks again
     await page.waitForFunction(() => document.title === "? prod – sentineld")
     await hide(page, false)
     assert.match(await page.evaluate(() => source.url), /cluster=c&after=1$/)
@@ -343,12 +343,12 @@ const scenarios = {
       await see("Loading…")
     }
     await open("c")
-    await overview([problem("master_silent", "c", "master c at 10.0.0.1:1 has not answered for 8 s; it counts as down after 30 s", { settling: true })])
+    await overview([problem("master_silent", "c", "master c at 10.0.0.1:1 has not responded for 8 s; it is considered down after 30 s", { settling: true })])
     await detail("c", { instances: [instance(1, { connected: false, last_reply_age_ms: 8000, last_error: "connection refused" }), instance(2, follows(1))] })
     await explain()
-    await see("The master does not answer.")
+    await see("The master is not responding.")
     await see("Last error: connection refused")
-    await see("It had everything when last read")
+    await see("It had no replication lag at the last check")
     await look("silent")
 
     await open("b")
@@ -357,9 +357,9 @@ const scenarios = {
     await detail("b", {
       status: "MASTER_STATUS_ODOWN", failover: { to: a(2), switched: false }, instances: [instance(1, { down: true, connected: false, last_reply_age_ms: 20000 }, ["n1", "n2"].map(vote)), instance(2, { follows: a(1) })],
     })
-    await explain({ failover_blockers: [{ code: "in_progress", detail: "a failover to 10.0.0.1:2 is under way (epoch 3)" }, { code: "rights", detail: "replica 10.0.0.1:2 does not let sentineld use REPLICAOF" }] })
+    await explain({ failover_blockers: [{ code: "in_progress", detail: "a failover to 10.0.0.1:2 is in progress (epoch 3)" }, { code: "rights", detail: "replica 10.0.0.1:2 does not let sentineld use REPLICAOF" }] })
     await see("The failover is stuck.")
-    await see("In the way of the failover")
+    await see("Failover blockers")
     await see("sentinelctl explain b")
     await see("Seen as down by n1 (connection refused), n2 (connection refused).")
     await look("stuck")
@@ -368,23 +368,23 @@ const scenarios = {
     await open("e")
     await overview([...lonely, { ...silent, master: "e" }], "")
     await detail("e", { status: "MASTER_STATUS_SDOWN", instances: [instance(1, { down: true, connected: false, last_reply_age_ms: 20000 }), instance(2, { ...follows(1), link_up: false })] })
-    await explain({ failover_blockers: [{ code: "no_leader", detail: "no node leads" }] })
+    await explain({ failover_blockers: [{ code: "no_leader", detail: "there is no leader" }] })
     await see("This node sees the master as down.")
-    await see("In the way of the failover")
-    assert.equal(await page.getByText(/died now/).count(), 0)
+    await see("Failover blockers")
+    assert.equal(await page.getByText(/failed now/).count(), 0)
     await look("down-for-one-master")
 
     // By the option fence writes need a replica.
     await overview([])
     await detail("e")
     await explain({ writes_need: [a(2), a(3)] })
-    await see("Up, and would be replaced if it died now.")
-    await see("Writes need 10.0.0.1:2 and 10.0.0.1:3 in sync.")
+    await see("Up and ready for failover.")
+    await see("The master accepts writes only while 10.0.0.1:2 and 10.0.0.1:3 are in sync.")
     await detail("e", { instances: [instance(1), instance(2, follows(1)), instance(3, { ...follows(1), down: true, auth_rejected: true }, [{ ...vote("n1"), cause: "CAUSE_AUTH" }])] })
-    await overview([problem("min_replicas_unmet", "e", "master e lacks 10.0.0.1:3", { effect: "clients get NOREPLICAS" })])
-    await see("Up, and has a problem.")
+    await overview([problem("min_replicas_unmet", "e", "master e is missing replica 10.0.0.1:3", { effect: "clients get NOREPLICAS" })])
+    await see("Up, but there is a problem.")
     await see("clients get NOREPLICAS.")
-    await texts(".card .badge", "up", "up", "rejects login")
+    await texts(".card .badge", "up", "up", "auth failed")
     await look("writes-refused")
 
     // Whom a replica followed before the last switch is no news.
@@ -396,7 +396,7 @@ const scenarios = {
     }
     const read = { ...follows(2), info_age_ms: 5000, lag_bytes: -1 }
     await detail("a", { instances: [instance(1, { info_age_ms: 0 }), instance(2, { ...follows(1), info_age_ms: 0 }), instance(3, read)] }, [moved])
-    await see("replica, link not read yet")
+    await see("replica, link status not known yet")
     assert.match(await page.locator(".failover").innerText(), /14\sms from the decision to the new master/) // as by sentinelctl history
     assert.equal(await page.locator(".tree .root > ul > li").count(), 2)
     await look("switched")
@@ -404,12 +404,12 @@ const scenarios = {
     // The committed master follows another one.
     await open("d")
     await overview([problem("held", "d", "master d is held", { commands: ["sentinelctl resume d --adopt 10.0.0.1:2"] })])
-    await detail("d", { hold: { ...ada, actor: "", reason: "10.0.0.1:2 says that it is a master" }, instances: [instance(1, follows(2)), instance(2), instance(3, { down: true, connected: false }, [vote("n1")])] })
+    await detail("d", { hold: { ...ada, actor: "", reason: "10.0.0.1:2 reports that it is a master" }, instances: [instance(1, follows(2)), instance(2), instance(3, { down: true, connected: false }, [vote("n1")])] })
     await see("sentinelctl resume d --adopt 10.0.0.1:2")
     assert.equal(await page.locator(".tree .root > .card b").innerText(), "10.0.0.1:2")
     assert.equal(await page.getByRole("button", { name: /over|Pause/ }).count(), 0)
-    await see("The cluster has it as the master.")
-    await see("The cluster has 10.0.0.1:1 as the master, epoch 2")
+    await see("The cluster expects this instance to be the master.")
+    await see("The master on record is 10.0.0.1:1, epoch 2")
     await look("held")
 
     // An order without an answer.
@@ -419,15 +419,15 @@ const scenarios = {
       if (route.request().postDataJSON().validateOnly) return route.fulfill({ json: { changed: true, failover: { from: a(1), to: a(2) } } })
     })
     await page.getByRole("button", { name: "Switch over" }).click()
-    await see("10.0.0.1:2 becomes the master in place of 10.0.0.1:1.")
+    await see("10.0.0.1:2 will replace 10.0.0.1:1 as the master.")
     await page.getByRole("dialog").getByRole("button", { name: "Switch over" }).click()
-    await page.getByText("Not known whether it was done: the node did not answer within 15 s.").waitFor({ timeout: 25_000 })
+    await page.getByText("The outcome is unknown: the node did not respond within 15 s.").waitFor({ timeout: 25_000 })
     await look("no-answer")
     await page.keyboard.press("Escape")
 
     // The login ends while the page is open.
     await tell("refused", { reason: "LOGIN_REJECTED", error: "wrong password" })
-    await see("The login of ada has ended")
+    await see("The session of ada has expired")
     assert.ok(await page.getByLabel("Password").evaluate(e => e === document.activeElement))
     await look("login-ended")
   },

@@ -74,8 +74,9 @@ func (d *Dashboard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	if d.access.Users().Default().Open() && !local(r.Host) {
-		http.Error(w, "nobody needs a password here, so this page is served by IP address or by a host name without a dot alone: another site could "+
-			"have its own name lead to this node, and read the page in your browser", http.StatusForbidden)
+		http.Error(w, "the default user has no password, so the dashboard is only served by IP address or by a host name without a dot. "+
+			"This prevents DNS rebinding, in which another site points its own name at this node and reads the page through your browser. "+
+			"Use the IP address, or set a password.", http.StatusForbidden)
 		return
 	}
 	d.mux.ServeHTTP(w, r)
@@ -95,7 +96,7 @@ func own(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		from, err := url.Parse(r.Header.Get("Origin"))
 		if err != nil || from.Host == "" || from.Host != r.Host {
-			refuse(w, status.Errorf(codes.PermissionDenied, "the request comes from %q and not from this page at %q: nothing was done", r.Header.Get("Origin"), r.Host))
+			refuse(w, status.Errorf(codes.PermissionDenied, "cross-origin request rejected: the origin is %q, but the dashboard is at %q; nothing was changed", r.Header.Get("Origin"), r.Host))
 			return
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, maxBody)

@@ -65,17 +65,17 @@ func (d *Dashboard) switchOver(ctx context.Context, q *sentinelv1.SwitchoverMast
 func (d *Dashboard) order(w http.ResponseWriter, r *http.Request) {
 	o, known := d.orders[r.PathValue("order")]
 	if !known {
-		refuse(w, status.Errorf(codes.NotFound, "there is no order %q", r.PathValue("order")))
+		refuse(w, status.Errorf(codes.NotFound, "unknown action %q", r.PathValue("order")))
 		return
 	}
 	ctx, s := d.caller(r)
 	if s.user == "" {
-		refuse(w, status.Error(codes.Unauthenticated, "orders are taken from those who have logged in: nothing was done"))
+		refuse(w, status.Error(codes.Unauthenticated, "you must log in to perform this action; nothing was changed"))
 		return
 	}
 	request, err := io.ReadAll(r.Body)
 	if tooLong, is := errors.AsType[*http.MaxBytesError](err); is {
-		err = status.Errorf(codes.InvalidArgument, "the request has more than %d bytes", tooLong.Limit)
+		err = status.Errorf(codes.InvalidArgument, "the request is larger than %d bytes", tooLong.Limit)
 	}
 	var answer proto.Message
 	if err == nil {

@@ -90,10 +90,10 @@ func (d *Dashboard) login(w http.ResponseWriter, r *http.Request) {
 	user, in := d.access.Login(r.Context(), "HTTP", r.RemoteAddr, given.User, given.Password)
 	switch {
 	case !in:
-		refuse(w, status.Error(codes.Unauthenticated, "wrong password, or no such user that may log in"))
+		refuse(w, status.Error(codes.Unauthenticated, "wrong password, or the user does not exist or is disabled"))
 		return
 	case user.Open():
-		refuse(w, status.Errorf(codes.Unauthenticated, "user %s needs no password, so a login proves nothing: give the user one", user.Name))
+		refuse(w, status.Errorf(codes.Unauthenticated, "user %s has no password and cannot log in to the dashboard; set a password for this user", user.Name))
 		return
 	}
 	d.sessions.end(r)

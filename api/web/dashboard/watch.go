@@ -118,7 +118,7 @@ func (d *Dashboard) watch(out http.ResponseWriter, r *http.Request) {
 	case d.watches <- struct{}{}:
 		defer func() { <-d.watches }()
 	default:
-		cancel(status.Errorf(codes.ResourceExhausted, "%d pages are open at this node, which is as many as it serves: open another node's", maxWatches))
+		cancel(status.Errorf(codes.ResourceExhausted, "this node has reached its limit of %d open dashboard pages; use the dashboard of another node", maxWatches))
 	}
 	after, err := strconv.ParseUint(cmp.Or(r.FormValue("after"), "0"), 10, 64)
 	if err != nil {
@@ -214,7 +214,7 @@ func (w *watching) masters(ctx context.Context, q *sentinelv1.WatchMastersReques
 func (w *watching) regularly(ctx context.Context, event string, changed <-chan struct{}, ask func(context.Context) ([]byte, error)) error {
 	for {
 		if s, _ := w.sessions.of(w.request); s != w.session {
-			return status.Error(codes.Unauthenticated, "the login has ended")
+			return status.Error(codes.Unauthenticated, "the session has expired")
 		}
 		began := time.Now()
 		data, err := w.share(ctx, event, ask)

@@ -1,4 +1,4 @@
-// Package sentinelv1 is the public API: what is generated from the files beside it, and its JSON.
+// Package sentinelv1 is the public API: the code generated from the .proto files in this directory, and its JSON encoding.
 package sentinelv1
 
 import (
@@ -18,10 +18,10 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// JSON is a message as sentinelctl and the HTTP port write it: the proto's snake_case names in their order, no key left out
-// (what is not set is null), numbers as numbers, times as RFC 3339 in UTC, durations as whole or broken milliseconds under a
-// name in _ms.
-// protojson differs: it writes 64-bit integers as strings and leaves unset members of a oneof out.
+// JSON encodes a message the way sentinelctl and the HTTP port do. Keys are the snake_case field names, in declaration order.
+// No key is omitted: unset fields are null. Numbers are JSON numbers, and times are RFC 3339 in UTC. Durations are
+// milliseconds, possibly fractional, under a key that ends in _ms.
+// In contrast, protojson writes 64-bit integers as strings and omits the unset members of a oneof.
 func JSON(m proto.Message) []byte {
 	return appendMessage(nil, m.ProtoReflect())
 }
@@ -132,7 +132,7 @@ func AppendJSONString(b []byte, s string) []byte {
 	var out bytes.Buffer
 	enc := json.NewEncoder(&out)
 	enc.SetEscapeHTML(false)
-	// A string has no value that cannot be encoded.
+	// Encoding a string cannot fail.
 	_ = enc.Encode(s)
 	return append(b, bytes.TrimSuffix(out.Bytes(), []byte("\n"))...)
 }

@@ -2,7 +2,7 @@ package sentinelv1
 
 import "strconv"
 
-// ProblemsOf returns the problems of a status. A node of v0.8.0 or older has their words alone.
+// ProblemsOf returns the problems in a status response. Nodes running v0.8.0 or older report only the text of each problem.
 func ProblemsOf(s *GetStatusResponse) []*Problem {
 	if len(s.GetProblemDetails()) > 0 {
 		return s.GetProblemDetails()
@@ -14,7 +14,7 @@ func ProblemsOf(s *GetStatusResponse) []*Problem {
 	return out
 }
 
-// VerdictOf returns the verdict of a status. That of a node of v0.10.0 or older is made of its problems and warnings.
+// VerdictOf returns the verdict in a status response. For nodes running v0.10.0 or older, it builds one from the problems and warnings.
 func VerdictOf(s *GetStatusResponse) *Verdict {
 	if s.GetVerdict() != nil || s == nil {
 		return s.GetVerdict()
@@ -34,6 +34,6 @@ func VerdictOf(s *GetStatusResponse) *Verdict {
 		v.Findings = append(v.Findings, &Finding{Severity: Severity_SEVERITY_WARNING, What: text, Text: text})
 		v.Warnings++
 	}
-	v.Headline = "Problems known to this node's older version: " + strconv.Itoa(int(v.GetProblems()))
+	v.Headline = "Problems reported by this node (which runs an older version): " + strconv.Itoa(int(v.GetProblems()))
 	return v
 }

@@ -7,10 +7,10 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// maxStatus bounds, in bytes, a status with all findings: that of 10,000 masters may be larger than the 4 MiB that gRPC takes.
+// maxStatus is the size limit, in bytes, for a status with all findings. With 10,000 masters, it can exceed gRPC's default of 4 MiB.
 const maxStatus = 128 << 20
 
-// StatusWithAllProblems asks for a status. Where its verdict omits problems, it asks again for all findings.
+// StatusWithAllProblems requests the status. If the verdict omits any problems, it repeats the request with all findings included.
 func StatusWithAllProblems(ctx context.Context, c ClusterServiceClient, q *GetStatusRequest) (*GetStatusResponse, error) {
 	s, err := c.GetStatus(ctx, q)
 	var listed uint32
@@ -30,7 +30,7 @@ func StatusWithAllProblems(ctx context.Context, c ClusterServiceClient, q *GetSt
 // IsProblem reports whether a finding is worse than a warning.
 func (x *Finding) IsProblem() bool { return x.GetSeverity() == Severity_SEVERITY_PROBLEM }
 
-// WorstProblems returns the first problem of each master that has one, by the master's name.
+// WorstProblems returns the first problem of each master that has one, keyed by master name.
 func (x *Verdict) WorstProblems() map[string]*Finding {
 	out := map[string]*Finding{}
 	for _, f := range x.GetFindings() {

@@ -18,7 +18,7 @@ export function Failovers({ list }: { list: Failover[] }) {
 }
 
 export function Outcome({ f }: { f: Failover }) {
-  const [kind, text] = isOpen(f) ? ["busy", "under way"] : [f.outcome === "FAILOVER_OUTCOME_COMPLETED" ? "good" : "bad", word(f.outcome, "FAILOVER_OUTCOME_")]
+  const [kind, text] = isOpen(f) ? ["busy", "in progress"] : [f.outcome === "FAILOVER_OUTCOME_COMPLETED" ? "good" : "bad", word(f.outcome, "FAILOVER_OUTCOME_")]
   return <span class={"badge " + kind}>{text}</span>
 }
 
@@ -31,15 +31,15 @@ function Story({ f }: { f: Failover }) {
     {f.end_reason && <p>Result: {f.end_reason}.</p>}
     {f.votes.length > 0 && <p>{seenDown(f.votes)}.</p>}
     <p>From {at(f.from)} to {at(f.to)}{f.switched_at && <>, <b>{took(f)}</b> from the decision to the new master</>}.{lost && <> Writes lost: <b>{lost}</b>.</>}
-      {f.kept_writes && ` Kept: ${f.kept_writes}.`}</p>
+      {f.kept_writes && ` Saved writes: ${f.kept_writes}.`}</p>
     {f.steps.length > 0 && <ol class="steps">
-      <li class="dim"><span class="what">Step</span><span class="when">ended at</span></li>
+      <li class="dim"><span class="what">Step</span><span class="when">finished at</span></li>
       {f.steps.map((s, i) => <li key={i}>
         <span class="what">{stepName(s)} {s.instance && <span class="dim">{at(s.instance)}</span>}</span>
         <span class="bar" aria-hidden="true"><i style={{ left: `${((s.at_ms - s.took_ms) / end) * 100}%`, width: `${(s.took_ms / end) * 100}%` }} /></span>
         <span class="when">{s.at_ms.toFixed(1)}&nbsp;ms</span>
         {stepDetail(s) && <small>{stepDetail(s)}</small>}
       </li>)}</ol>}
-    {f.candidates.length > 0 && <details><summary>Why this replica</summary><Candidates list={f.candidates} won="chosen" lost="not chosen" /></details>}
+    {f.candidates.length > 0 && <details><summary>Replica selection</summary><Candidates list={f.candidates} won="chosen" lost="not chosen" /></details>}
   </>
 }

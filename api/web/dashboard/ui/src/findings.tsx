@@ -26,8 +26,8 @@ function List({ of, linked }: { of: Finding[]; linked: boolean }) {
     <ul class="findings">{(all ? of : of.slice(0, few)).map(f => <li>
       <p><b>{f.text}</b>{linked && f.master && <> <a href={masterLink(f.master)}>View {f.master}</a></>}</p>
       {f.effect && <p>{f.effect[0]!.toUpperCase() + f.effect.slice(1)}.</p>}
-      {f.settling && <p>The cluster is at work on it.</p>}
-      {f.advice && <p>{f.settling ? "If it lasts" : "Do"}: {f.advice}</p>}
+      {f.settling && <p>The cluster is resolving this automatically.</p>}
+      {f.advice && <p>{f.settling ? "If it persists" : "Fix"}: {f.advice}</p>}
       {f.commands.map(c => <pre>{c}</pre>)}
     </li>)}</ul>
     {of.length > few && !all && <button onClick={() => setAll(true)}>Show {of.length - few} more</button>}

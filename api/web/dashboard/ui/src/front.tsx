@@ -18,11 +18,11 @@ function Verdict({ o }: { o: Overview }) {
   const v = o.status.verdict
   const more = v.problems + v.warnings - v.findings.length
   return <section class={"verdict " + (live.lost ? "busy" : colour(v.findings))} aria-live="polite">
-    <h1>{live.lost ? "Not known: this page has no connection" : v.headline}</h1>
-    {live.lost && <p>When the node last answered: {v.headline.toLowerCase()}.</p>}
-    {o.status.masters === 0 && <p>No master is watched yet. Add one: <code>sentinelctl monitor NAME HOST PORT QUORUM</code></p>}
+    <h1>{live.lost ? "Status unknown: this page is not connected" : v.headline}</h1>
+    {live.lost && <p>Last known status: {v.headline}.</p>}
+    {o.status.masters === 0 && <p>No masters are monitored yet. To add one, run <code>sentinelctl monitor NAME HOST PORT QUORUM</code></p>}
     <Findings of={v.findings} linked />
-    {more > 0 && <p><code>sentinelctl doctor</code> has {count(more, "more finding")}.</p>}
+    {more > 0 && <p>Run <code>sentinelctl doctor</code> to see {count(more, "more finding")}.</p>}
   </section>
 }
 
@@ -31,13 +31,13 @@ function Nodes({ nodes, led }: { nodes: ClusterNode[]; led: boolean }) {
     <h2>Nodes</h2>
     <ul class="nodes">{nodes.map(n => {
       const lost = isLost(n)
-      const [kind, state] = lost ? ["bad", n.heard === false ? "not heard" : "no answer"] : !led ? ["busy", "no leader"]
+      const [kind, state] = lost ? ["bad", n.heard === false ? "unreachable" : "no response"] : !led ? ["busy", "no leader"]
         : ["good", n.leader ? "leader" : n.voter ? "follower" : "observer"]
       const name = n.node_id || n.raft_id
       return <li key={n.raft_id} class={lost ? "bad" : ""}>
         <b>{n.http && !n.self ? <a href={`${location.protocol}//${n.http.host.includes(":") ? `[${n.http.host}]` : n.http.host}:${n.http.port}/`}>{name}</a> : name}</b>
         <span class={"badge " + kind}>{state}</span>
-        <small>{lost ? (n.last_contact_ms === null ? "" : `last heard ${span(n.last_contact_ms)} ago`)
+        <small>{lost ? (n.last_contact_ms === null ? "" : `last contact ${span(n.last_contact_ms)} ago`)
           : [n.self && "this node", n.drain && "drained", n.uptime_ms !== null && `up for ${span(n.uptime_ms)}`, n.lag_entries ? `${n.lag_entries} entries behind` : ""].filter(Boolean).join(", ")}</small>
       </li>
     })}</ul>
@@ -46,7 +46,7 @@ function Nodes({ nodes, led }: { nodes: ClusterNode[]; led: boolean }) {
 
 const shows: Record<string, [string, (m: Known) => boolean]> = {
   "": ["All", () => true],
-  attention: ["Not ok", m => m.state.kind !== "good"],
+  attention: ["Not OK", m => m.state.kind !== "good"],
   down: ["Down", m => m.status === "odown" || m.status === "sdown" || !!m.state.down],
   paused: ["Paused or held", m => m.paused !== null || m.held !== null],
 }
@@ -73,7 +73,7 @@ function select(r: Route): Known[] {
 
 function Last({ list }: { list: Failover[] }) {
   return list.length === 0 ? null : <section>
-    <h2>Last failovers</h2>
+    <h2>Recent failovers</h2>
     <ul class="last">{list.map(f => <li key={f.operation_id}>
       <Outcome f={f} /> <a href={masterLink(f.master)}>{f.master}</a> {kindOf(f)} to {at(f.to)}{f.switched_at && ` in ${took(f)}`} <span class="dim">{time(f.begun_at)}</span>
     </li>)}</ul>
@@ -120,7 +120,7 @@ function Masters({ route }: { route: Route }) {
         {rows.slice(view.from, view.to).map((m, i) => <RowOf key={m.name} m={m} at={view.from + i} height={view.height} />)}
       </div>
     </div>
-    {rows.length === 0 && <p class="dim">{live.masters.size ? "No master matches." : "No master is watched."}</p>}
+    {rows.length === 0 && <p class="dim">{live.masters.size ? "No masters match." : "No masters are monitored."}</p>}
   </section>
 }
 

@@ -69,18 +69,18 @@ export function connect(name = master) {
     s.close()
     if (["LOGIN_REQUIRED", "LOGIN_REJECTED", "NOT_PERMITTED"].includes(r.reason)) {
       clearTimeout(timer)
-      live.lost = live.overview && { since: live.lost?.since ?? heard, why: "the login had ended" }
+      live.lost = live.overview && { since: live.lost?.since ?? heard, why: "the session expired" }
       live.refused = r
     } else lose(r.error)
   })
-  s.onerror = () => lose("the connection to the node broke")
+  s.onerror = () => lose("the connection to the node was lost")
   alive()
   changed()
 }
 
 function alive() {
   clearTimeout(timer)
-  timer = setTimeout(() => lose("the node has sent nothing for some seconds"), silence)
+  timer = setTimeout(() => lose("the node has sent no data for several seconds"), silence)
 }
 
 let resting = false
@@ -89,7 +89,7 @@ let leaving = 0
 function rest() {
   resting = true
   source?.close()
-  live.lost ??= { since: heard, why: "the page rests while nobody sees it" }
+  live.lost ??= { since: heard, why: "updates stop while the tab is hidden" }
   clearTimeout(timer)
   changed()
 }
@@ -159,7 +159,7 @@ export async function send<T>(path: string, body: unknown): Promise<{ ok: T } | 
     const value: unknown = text ? JSON.parse(text) : null
     return r.ok ? { ok: value as T } : { refused: value as Refusal }
   } catch (e) {
-    return { refused: { reason: "", error: "the node did not answer" + ((e as Error).name === "TimeoutError"
-      ? ` within ${patience / 1000} s. Where several windows show it, close some: a browser has six connections to it for all of them` : "") } }
+    return { refused: { reason: "", error: "the node did not respond" + ((e as Error).name === "TimeoutError"
+      ? ` within ${patience / 1000} s. If the dashboard is open in several windows, close some of them, because a browser allows only six connections per host` : "") } }
   }
 }

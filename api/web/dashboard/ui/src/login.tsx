@@ -17,11 +17,11 @@ export function Login({ why, done, leave }: { why: Refusal | null; done: () => v
   }
   return <form class="login" onSubmit={submit}>
     <h1>Log in</h1>
-    {before && <p role="alert"><b>The login of {before} has ended.</b> A new password ends it, and so do 12 hours and a restart of the node.</p>}
-    <p>{why?.reason === "NOT_PERMITTED" ? why.error + "." : "With a user of sentineld, not of the Redis servers that it watches."}</p>
+    {before && <p role="alert"><b>The session of {before} has expired.</b> A session expires after 12 hours, when the password changes, or when the node restarts.</p>}
+    <p>{why?.reason === "NOT_PERMITTED" ? why.error + "." : "Use your sentineld credentials, not those of the monitored Redis servers."}</p>
     <label>User <input name="user" autocomplete="username" required defaultValue={before || "default"} /></label>
     <label>Password <input ref={password} name="password" type="password" autocomplete="current-password" required /></label>
-    {error && <p class="error" role="alert">Not logged in: {error}.</p>}
+    {error && <p class="error" role="alert">Login failed: {error}.</p>}
     <p><button class="primary">Log in</button> {leave && <button type="button" onClick={leave}>Cancel</button>}</p>
   </form>
 }

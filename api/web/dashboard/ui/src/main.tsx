@@ -18,7 +18,7 @@ function App() {
   return <>
     <header>
       <a class="brand" href="#/">sentineld</a>
-      {o && <span class="dim">{o.status.cluster_name && `cluster ${o.status.cluster_name}, `}as node {o.status.node_id} sees it</span>}
+      {o && <span class="dim">{o.status.cluster_name && `cluster ${o.status.cluster_name}, `}as seen by node {o.status.node_id}</span>}
       <span class="push" />
       {o?.who.user && !live.refused ? <button onClick={logout}>Log out {o.who.user}</button> : o?.who.login && !live.refused && <button onClick={login}>Log in</button>}
     </header>
@@ -38,8 +38,8 @@ function Old() {
   if (live.refused || (!live.lost && age < 3000)) return null // an election takes less
   const others = (live.overview?.nodes.nodes ?? []).filter(n => !n.self && n.http)
   return <div class="lost" role="alert">
-    {live.lost ? <><b>Not connected</b> for {span(Date.now() - live.lost.since)}: {live.lost.why}. What you see may be old; trying again.</>
-      : <><b>Node {s!.node_id} hears no leader.</b> What it knows of the cluster is {span(age)} old: other nodes may have replaced masters since.</>}
+    {live.lost ? <><b>Not connected</b> for {span(Date.now() - live.lost.since)}: {live.lost.why}. The data shown may be stale. Reconnecting…</>
+      : <><b>Node {s!.node_id} has no contact with a leader.</b> Its view of the cluster is {span(age)} old. Other nodes may have failed over masters since then.</>}
     {others.length > 0 && <> Other nodes: {others.map(n => <> <a href={`${location.protocol}//${n.http!.host.includes(":") ? `[${n.http!.host}]` : n.http!.host}:${n.http!.port}/${location.hash}`}>{n.node_id}</a></>)}</>}
   </div>
 }

@@ -25,8 +25,8 @@ function Shown({ d }: { d: Detail }) {
   return <>
     <section class={"verdict " + (live.lost || !v ? "busy" : colour(found))} aria-live="polite">
       <h1>{m.name}</h1>
-      <p><b>{live.lost && "When the node last answered: "}{stateLine(m, x, found.find(f => f.master && isProblem(f)))}.</b> {m.hold ? `The cluster has ${at(m.address)} as the master` : `The master is ${at(m.address)}`}{m.epoch > 0 && `, epoch ${m.epoch}`}, with {count(replicas.length, "replica")}{down > 0 && `, ${down} down`}.</p>
-      {x && x.writes_need.length > 0 && <p>Writes need {x.writes_need.map(at).join(" and ")} in sync.</p>}
+      <p><b>{live.lost && "Last known status: "}{stateLine(m, x, found.find(f => f.master && isProblem(f)))}.</b> {m.hold ? `The master on record is ${at(m.address)}` : `The master is ${at(m.address)}`}{m.epoch > 0 && `, epoch ${m.epoch}`}, with {count(replicas.length, "replica")}{down > 0 && `, ${down} down`}.</p>
+      {x && x.writes_need.length > 0 && <p>The master accepts writes only while {x.writes_need.map(at).join(" and ")} {x.writes_need.length === 1 ? "is" : "are"} in sync.</p>}
       {m.pause && <p>Paused {by(m.pause)}.</p>}
       {m.hold && <p>Held {by(m.hold)}.</p>}
       <Findings of={found} />
@@ -57,19 +57,19 @@ const isStuck = (m: Master) => live.overview?.status.verdict.findings.some(f => 
 
 /** The state of the master in a line. What is wrong with it, and how badly, the findings say. */
 function stateLine(m: Master, x: Explanation | null, worst: Finding | undefined): string {
-  if (m.hold) return "Held: the cluster does nothing until a person decides"
-  if (m.failover && !m.failover.switched) return isStuck(m) ? "The failover is stuck" : `Moving to ${at(m.failover.to)}`
+  if (m.hold) return "Held: the cluster takes no action until an operator decides"
+  if (m.failover && !m.failover.switched) return isStuck(m) ? "The failover is stuck" : `Switching to ${at(m.failover.to)}`
   switch (word(m.status, "MASTER_STATUS_")) {
     case "odown": return "The master is down"
     case "sdown": return m.down_votes > 0
-      ? `${m.down_votes} of the ${m.options["quorum"]} nodes that it takes say that the master is down` : "This node sees the master as down"
-    case "auth-rejected": return "The master rejects the login of the nodes"
-    case "unknown": return "The master was never reached"
+      ? `The master is reported down by ${count(m.down_votes, "node")}; the quorum is ${m.options["quorum"]}` : "This node sees the master as down"
+    case "auth-rejected": return "Authentication to the master failed"
+    case "unknown": return "The master has never been reached"
   }
-  if (worst) return ["master_silent", "master_down"].includes(worst.code) ? "The master does not answer" : "Up, and has a problem"
+  if (worst) return ["master_silent", "master_down"].includes(worst.code) ? "The master is not responding" : "Up, but there is a problem"
   if (!x) return "Up"
-  if (x.failover_blockers.length === 0) return "Up, and would be replaced if it died now"
-  return m.instances.length > 1 ? "Up, and could not be failed over now" : "Up, and has no replica to fail over to"
+  if (x.failover_blockers.length === 0) return "Up and ready for failover"
+  return m.instances.length > 1 ? "Up, but a failover is not possible now" : "Up, but there is no replica to fail over to"
 }
 
 const isSilent = (o: Observation) => !o.connected || o.last_reply_age_ms > 5000
@@ -109,17 +109,17 @@ function Card({ i, m }: { i: Instance; m: Master }) {
   const o = i.observation
   const top = saysMaster(i, m)
   const [kind, state] = i.maintenance ? ["busy", "maintenance"] : i.quarantine && !o?.down ? ["busy", "quarantined"]
-    : !o ? ["busy", "not read yet"] : o.auth_rejected ? ["bad", "rejects login"]
-    : i.votes.length > 0 || o.down ? ["bad", "down"] : !o.connected ? ["bad", "not connected"] : isSilent(o) ? ["busy", "silent"] : o.loading ? ["busy", "loading"]
+    : !o ? ["busy", "not probed yet"] : o.auth_rejected ? ["bad", "auth failed"]
+    : i.votes.length > 0 || o.down ? ["bad", "down"] : !o.connected ? ["bad", "not connected"] : isSilent(o) ? ["busy", "unresponsive"] : o.loading ? ["busy", "loading"]
       : top || o.link_up || o.info_age_ms < 0 ? ["good", "up"] : ["bad", "link down"]
   return <div class={"card " + kind}>
     <p><b>{at(i.address)}</b> <span class={"badge " + kind}>{state}</span></p>
-    <p>{top ? "master" : "replica"}{o && (o.down || isSilent(o) ? o.last_reply_age_ms >= 0 && `, last answered ${span(o.last_reply_age_ms)} ago`
+    <p>{top ? "master" : "replica"}{o && (o.down || isSilent(o) ? o.last_reply_age_ms >= 0 && `, last response ${span(o.last_reply_age_ms)} ago`
       : <>{!top && !i.quarantine && link(o, at(m.address))}{o.version && <span class="dim">, version {o.version}</span>}</>)}</p>
-    {top !== isMaster(i, m) && <p>The cluster has it as {top ? "a replica" : "the master"}.</p>}
+    {top !== isMaster(i, m) && <p>The cluster expects this instance to be {top ? "a replica" : "the master"}.</p>}
     {i.votes.length > 0 && <p>{seenDown(i.votes)}.</p>}
     {o?.tls_error ? <p>TLS: {o.tls_error}</p> : o?.last_error && <p>Last error: {o.last_error}</p>}
-    {i.maintenance && <p>In maintenance {by(i.maintenance)}.</p>}
+    {i.maintenance && <p>Maintenance mode enabled {by(i.maintenance)}.</p>}
     {i.quarantine && <p>Quarantined with {count(i.quarantine.keys, "key")}; the master had {i.quarantine.master_keys}.
       {o?.unsaved_data && " It has data that exists only in memory."}</p>}
     {!isMaster(i, m) && <ReplicaOrders i={i} />}
@@ -127,7 +127,7 @@ function Card({ i, m }: { i: Instance; m: Master }) {
 }
 
 function link(o: Observation, master: string): string {
-  if (o.info_age_ms < 0) return ", link not read yet"
+  if (o.info_age_ms < 0) return ", link status not known yet"
   const follows = at(o.follows)
   return (follows === master ? "" : ` of ${follows}`)
     + (o.link_up ? `, ${o.lag_bytes < 0 ? "lag unknown" : o.lag_bytes === 0 ? "no lag" : bytes(o.lag_bytes) + " behind"}`
@@ -142,15 +142,15 @@ function Explained({ m, x }: { m: Master; x: Explanation }) {
   const besides = x.switchover_blockers.filter(b => !down && !blockers.some(f => f.code === b.code))
   const lost = loss(x.predicted_loss_kind, x.predicted_loss_bytes)
   return <section>
-    <h2>{down ? "In the way of the failover" : "If the master died now"}</h2>
+    <h2>{down ? "Failover blockers" : "If the master failed now"}</h2>
     {blockers.length > 0 ? <>
-      {!down && <p><b>Nobody would take over until this is mended:</b></p>}
+      {!down && <p><b>No replica can take over until the following is fixed:</b></p>}
       <ul>{blockers.map(b => <li key={b.code}>{b.detail}</li>)}</ul>
-    </> : <p><b>{at(x.winner)}</b> would take over. {lost !== "unknown" ? lost && `Writes lost: ${lost}.`
-      : x.candidates.some(c => c.chosen && c.behind_bytes === 0) ? "It had everything when last read; writes since then could be lost."
-        : "How much of the last writes it would lack is not known."}</p>}
-    {besides.length > 0 && <><p>In the way of a switchover{blockers.length > 0 && ", besides"}:</p><ul>{besides.map(b => <li key={b.code}>{b.detail}</li>)}</ul></>}
-    {blockers.length === 0 && <Candidates list={x.candidates} won="would win" lost="would not" />}
+    </> : <p><b>{at(x.winner)}</b> would take over. {lost !== "unknown" ? lost && `Predicted data loss: ${lost}.`
+      : x.candidates.some(c => c.chosen && c.behind_bytes === 0) ? "It had no replication lag at the last check. Later writes could be lost."
+        : "The amount of unreplicated writes is unknown."}</p>}
+    {besides.length > 0 && <><p>A switchover is {blockers.length > 0 && "also "}blocked by the following:</p><ul>{besides.map(b => <li key={b.code}>{b.detail}</li>)}</ul></>}
+    {blockers.length === 0 && <Candidates list={x.candidates} won="would be chosen" lost="not chosen" />}
   </section>
 }
 

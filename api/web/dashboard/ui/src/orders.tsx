@@ -23,25 +23,25 @@ interface Answer { changed: boolean; failover?: Failover | null; warnings?: stri
 export function MasterOrders({ m }: { m: Master }) {
   const who = live.overview?.who
   if (!who) return null
-  if (!who.user) return who.login ? null : <p class="dim">Read-only. To switch over, fail over or pause from here, the cluster needs a user with a password.</p>
-  if (who.may.length === 0) return <p class="dim">User {who.user} may read this, and give no orders.</p>
+  if (!who.user) return who.login ? null : <p class="dim">Read-only. To switch over, fail over or pause from this page, create a user with a password and log in.</p>
+  if (who.may.length === 0) return <p class="dim">User {who.user} has read-only access.</p>
   const request = { name: m.name }
   const to = m.instances.map(i => i.address).filter(a => at(a) !== at(m.address))
-  const moves = (a: Answer) => a.failover ? `${at(a.failover.to)} becomes the master in place of ${at(a.failover.from)}.` : "Nothing: it is the master already."
+  const moves = (a: Answer) => a.failover ? `${at(a.failover.to)} will replace ${at(a.failover.from)} as the master.` : "Nothing will change: this instance is already the master."
   return <Buttons orders={[
     {
       name: "switchover", title: "Switch over", request, to,
-      says: a => moves(a) + (a.failover ? " Writes wait for some milliseconds; none is lost. If it takes longer than 5 s, all of it is rolled back." : ""),
+      says: a => moves(a) + (a.failover ? " Writes are paused for a few milliseconds, and none are lost. If the switchover takes longer than 5 s, it is rolled back." : ""),
     },
     {
       name: "failover", title: "Fail over", request, to, 
-      force: { refusal: "MASTER_HEALTHY", text: "Force: fail over although the master is up, and lose the writes that the replica lacks" },
+      force: { refusal: "MASTER_HEALTHY", text: "Force: fail over even though the master is up. Unreplicated writes will be lost." },
       says: a => moves(a) + (m.instances.some(i => i.quarantine && a.failover && at(i.address) === at(a.failover.to))
-        ? " It is quarantined: its data replaces the data of the current master and of the replicas. All writes that it does not have are permanently lost."
-        : " Writes that the replica has not received are lost."),
+        ? " The new master is quarantined: its data will replace the data on the current master and the replicas. All writes that it is missing will be permanently lost."
+        : " Unreplicated writes will be lost."),
     },
-    m.pause ? { name: "resume", title: "Resume", request, says: () => "The cluster fails this master over again when it is down." }
-      : { name: "pause", title: "Pause", request, lasts: true, says: () => "The cluster goes on watching this master, and does nothing when it dies, until it is resumed or the time is over." },
+    m.pause ? { name: "resume", title: "Resume", request, says: () => "Automatic failover will be enabled again for this master." }
+      : { name: "pause", title: "Pause", request, lasts: true, says: () => "The cluster will keep monitoring this master, but will not fail it over until you resume it or the pause expires." },
   ]} />
 }
 
@@ -49,10 +49,10 @@ export function MasterOrders({ m }: { m: Master }) {
 export function ReplicaOrders({ i }: { i: Instance }) {
   const request = { instance: i.address }
   return <Buttons orders={[i.maintenance
-    ? { name: "end-maintenance", title: "End maintenance", request, says: () => `The cluster looks after ${at(i.address)} again, and may promote it.` }
+    ? { name: "end-maintenance", title: "End maintenance", request, says: () => `The cluster will manage ${at(i.address)} again and may promote it.` }
     : {
-      name: "start-maintenance", title: "Maintenance", request, lasts: true, force: { refusal: "LAST_REPLICA", text: "Force: go on although no other replica could be promoted" },
-      says: () => `The cluster leaves ${at(i.address)} alone: it is not promoted, not repointed and not reported.`,
+      name: "start-maintenance", title: "Maintenance", request, lasts: true, force: { refusal: "LAST_REPLICA", text: "Force: continue even though no other replica could be promoted" },
+      says: () => `In maintenance mode, ${at(i.address)} will not be promoted, reconfigured or reported.`,
     }]} />
 }
 
@@ -66,7 +66,7 @@ function Buttons({ orders }: { orders: Order[] }) {
   </>
 }
 
-const durations: [string, number][] = [["until somebody ends it", 0], ["1 hour", 1], ["8 hours", 8], ["1 day", 24], ["7 days", 168]]
+const durations: [string, number][] = [["no time limit", 0], ["1 hour", 1], ["8 hours", 8], ["1 day", 24], ["7 days", 168]]
 
 /** Says what an order would do, by having the node rehearse it, and then gives it. */
 function Dialog({ order, leave }: { order: Order; leave: () => void }) {
@@ -103,13 +103,13 @@ function Dialog({ order, leave }: { order: Order; leave: () => void }) {
   return <dialog ref={dialog} onClose={leave} aria-labelledby="order">
     <form onSubmit={give}>
       <h2 id="order">{order.title}</h2>
-      {order.to && <label>To <select value={to} onChange={e => setTo(e.currentTarget.value)}>
+      {order.to && <label>New master <select value={to} onChange={e => setTo(e.currentTarget.value)}>
         <option value="">the best of {count(order.to.length, "replica")}</option>
         {order.to.map(a => <option key={at(a)}>{at(a)}</option>)}
       </select></label>}
       {order.lasts && <>
-        <label>Reason, for those who see it <input value={reason} onInput={e => setReason(e.currentTarget.value)} maxLength={200} /></label>
-        <label>For <select value={duration} onChange={e => setDuration(e.currentTarget.value)}>
+        <label>Reason (shown to other operators) <input value={reason} onInput={e => setReason(e.currentTarget.value)} maxLength={200} /></label>
+        <label>Duration <select value={duration} onChange={e => setDuration(e.currentTarget.value)}>
           {durations.map(([name, hours]) => <option key={name} value={hours * 3_600_000}>{name}</option>)}
         </select></label>
       </>}
@@ -118,9 +118,9 @@ function Dialog({ order, leave }: { order: Order; leave: () => void }) {
       <div aria-live="polite">
         {plan && <p>{order.says(plan)}</p>}
         {plan?.warnings?.map(w => <p key={w}>{w}</p>)}
-        {refused && (refused.given ? <p class="error">{refused.reason ? `Refused: ${refused.error}.`
-          : `Not known whether it was done: ${refused.error}. Look at the state before you repeat it.`}</p> : <p>Not possible now: {refused.error}.</p>)}
-        {!plan && !refused && <p class="dim">Asking the cluster what this would do…</p>}
+        {refused && (refused.given ? <p class="error">{refused.reason ? `Rejected: ${refused.error}.`
+          : `The outcome is unknown: ${refused.error}. Check the current state before you retry.`}</p> : <p>Not possible now: {refused.error}.</p>)}
+        {!plan && !refused && <p class="dim">Checking what this action would do…</p>}
       </div>
       <p><button class="primary" disabled={!plan || sent}>{order.title}</button> <button type="button" onClick={() => dialog.current!.close()}>Cancel</button></p>
     </form>

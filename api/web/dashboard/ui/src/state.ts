@@ -4,16 +4,16 @@ import type { Problem, Row } from "./types"
 export interface State { rank: number; text: string; kind: string; down?: boolean }
 
 /** Codes in the words of the list; any other stands for itself. */
-const names: Record<string, string> = { master_down: "down", failover_blocked: "cannot fail over", instance_silent: "replica down" }
+const names: Record<string, string> = { master_down: "down", master_silent: "unresponsive", failover_blocked: "cannot fail over", instance_silent: "replica down" }
 
 /** The state of a master in a few words, or else its worst problem. */
 export function stateOf(m: Row, p: Problem | undefined): State {
   if (m.held !== null) return { rank: 0, text: "held", kind: "bad" }
-  if (m.moving !== null) return p?.code === "failover_stuck" ? { rank: 1, text: "failover stuck", kind: "bad" } : { rank: 2, text: "moving", kind: "busy" }
+  if (m.moving !== null) return p?.code === "failover_stuck" ? { rank: 1, text: "failover stuck", kind: "bad" } : { rank: 2, text: "switching", kind: "busy" }
   switch (m.status) {
     case "odown": return { rank: 1, text: "down", kind: "bad" }
-    case "sdown": return { rank: 3, text: `${m.votes} of ${m.quorum} say down`, kind: p && !p.settling ? "bad" : "busy" }
-    case "auth_rejected": return { rank: 4, text: "rejects login", kind: "bad" }
+    case "sdown": return { rank: 3, text: `${m.votes} of ${m.quorum} down votes`, kind: p && !p.settling ? "bad" : "busy" }
+    case "auth_rejected": return { rank: 4, text: "auth failed", kind: "bad" }
     case "unknown": return { rank: 5, text: "never reached", kind: "bad" }
   }
   if (p) {

@@ -17,7 +17,7 @@ export const bytes = (n: number | null) =>
 export const word = (value: string, prefix: string) => value.replace(prefix, "").toLowerCase().replaceAll("_", "-")
 
 const causes: Record<string, string> = {
-  CAUSE_REFUSED: "connection refused", CAUSE_RESET: "connection reset", CAUSE_AUTH: "login rejected", CAUSE_ERROR: "error reply",
+  CAUSE_REFUSED: "connection refused", CAUSE_RESET: "connection reset", CAUSE_AUTH: "authentication failed", CAUSE_ERROR: "error reply",
 }
 
 /** Which nodes see an instance as down, and why. */
@@ -50,7 +50,7 @@ const steps: Record<string, string> = { fence: "connect to", pause: "pause write
 export const stepName = (s: Step) => steps[s.name] ?? s.name
 
 /** What the leader noted at a step. */
-export const stepDetail = (s: Step) => s.detail || (s.name === "fence" ? "and cut off any earlier leader, so that nobody else commands it" : "")
+export const stepDetail = (s: Step) => s.detail || (s.name === "fence" ? "also disconnects any previous leader, so that only the current leader can reconfigure the instance" : "")
 
 export const isOpen = (f: Failover) => f.outcome === "FAILOVER_OUTCOME_UNSPECIFIED"
 
