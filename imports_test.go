@@ -21,6 +21,7 @@ var allowed = map[string][]string{
 	"proto/peer/v1":       {"proto/raftlog/v1"},
 	"internal/atomicfile": {},
 	"internal/text":       {},
+	"internal/frozen":     {},
 	"internal/lostwrites": {},
 	"internal/watchdog":   {},
 	"internal/socket":     {},
@@ -88,7 +89,7 @@ var allowed = map[string][]string{
 
 // pure packages decide and do nothing else: nothing that has effects may be imported there.
 var (
-	pure        = []string{"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/history", "failover/candidates", "failover/topology", "failover/fence", "doctor", "internal/acl", "internal/conf", "internal/options", "internal/plan", "internal/roll", "internal/text"}
+	pure        = []string{"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/history", "failover/candidates", "failover/topology", "failover/fence", "doctor", "internal/acl", "internal/conf", "internal/options", "internal/plan", "internal/roll", "internal/text", "internal/frozen"}
 	withEffects = []string{
 		"context", "crypto/rand", "io/ioutil", "math/rand", "math/rand/v2", "net/http", "os", "os/exec", "runtime", "sync",
 		"sync/atomic", "syscall", "github.com/hashicorp/raft",
@@ -127,7 +128,7 @@ func TestImports(t *testing.T) {
 			ours, own := strings.CutPrefix(name, module)
 			switch {
 			case own && test && (strings.HasPrefix(ours, "test/") || ours == pkg):
-			case own && ours == "internal/text": // which imports nothing of ours, and is pure
+			case own && (ours == "internal/text" || ours == "internal/frozen"): // both import nothing of ours, and are pure
 			case own && !slices.Contains(may, ours) && !test:
 				t.Errorf("%s imports %s; %s may import %v of ours", p, ours, pkg, may)
 			case !own && !test && slices.Contains(pure, pkg) && slices.Contains(withEffects, name):

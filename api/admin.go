@@ -74,7 +74,7 @@ func (s *Server) MonitorMaster(ctx context.Context, req *sentinelv1.MonitorMaste
 func monitorOf(req *sentinelv1.MonitorMasterRequest) (*raftlogv1.Monitor, raftfsm.Options, error) {
 	none, name := raftfsm.Options{}, req.GetName()
 	if len(name) > maxEcho {
-		return nil, none, invalid("master name %s: has %d bytes; at most %d are allowed", echo(name), len(name), maxEcho)
+		return nil, none, invalid("master name %s is %d bytes long; the limit is %d", echo(name), len(name), maxEcho)
 	}
 	if err := raftfsm.CheckNewName(name); err != nil {
 		return nil, none, invalid("%v", err)
@@ -98,7 +98,7 @@ func monitorOf(req *sentinelv1.MonitorMasterRequest) (*raftlogv1.Monitor, raftfs
 	}
 	if until := req.GetPausedUntil(); until != nil {
 		if m.GetPausedReason() == "" || until.AsTime().UnixMilli() <= 0 || time.Until(until.AsTime()) > maxPause {
-			return nil, none, invalid("paused_until: wants a paused_reason and a time within ten years")
+			return nil, none, invalid("paused_until: requires a paused_reason and a time within the next ten years")
 		}
 		m.PausedUntilMs = until.AsTime().UnixMilli()
 	}
@@ -131,7 +131,7 @@ func otherOptions(m *raftfsm.Master, a raftfsm.Addr, values []*raftlogv1.OptionV
 		return nil
 	}
 	return fail(codes.AlreadyExists, sentinelv1.ErrorReason_ERROR_REASON_DUPLICATE_MASTER,
-		"master %s exists with other options (%s); change them with set", m.Name, differences(m.Options, wanted))
+		"master %s already exists with different options (%s); use set to change them", m.Name, differences(m.Options, wanted))
 }
 
 // differences names the options that differ, with both values unless they are secret.
@@ -249,7 +249,7 @@ func (s *Server) awaitLimits(ctx context.Context, name string) (warnings []strin
 		case <-changed:
 		case <-ctx.Done():
 			for _, l := range m.OwnLimits {
-				warnings = append(warnings, fmt.Sprintf("%s keeps min-replicas-to-write as the fence has set it, and may refuse writes: set it to %d there", l.Addr, l.ToWrite))
+				warnings = append(warnings, fmt.Sprintf("%s still has the min-replicas-to-write value set by fencing and may reject writes; set it to %d on that instance", l.Addr, l.ToWrite))
 			}
 			return warnings
 		}
@@ -336,7 +336,7 @@ func (s *Server) PauseMaster(ctx context.Context, req *sentinelv1.PauseMasterReq
 		return nil, err
 	}
 	if req.GetDurationMs() < 0 || req.GetDurationMs() > maxPause.Milliseconds() {
-		return nil, invalid("duration_ms: %d is not allowed; want 1 to ten years, or 0 for until resumed", req.GetDurationMs())
+		return nil, invalid("duration_ms: %d is not allowed; expected 1 ms to ten years, or 0 to pause until resumed", req.GetDurationMs())
 	}
 	base, err := s.fresh(ctx)
 	if err != nil {
@@ -355,8 +355,8 @@ func (s *Server) PauseMaster(ctx context.Context, req *sentinelv1.PauseMasterReq
 	if m, ok := base.Master(p.GetName()); ok && m.Pause != nil && m.Pause.UntilMs == 0 && p.GetUntilMs() != 0 {
 		// Nothing is checked when a pause runs out: the reason for this one may still hold then.
 		return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_PAUSED,
-			"master %s is paused until it is resumed (%s), and a time would resume it by itself, unchecked: nothing was changed; "+
-				"resume it first, or pause it without a time", m.Name, text.Shorten(m.Pause.Reason, maxReason))
+			"master %s is paused indefinitely (%s), and a timed pause would resume it automatically without safety checks; nothing was changed. "+
+				"Resume it first, or pause it without a duration", m.Name, text.Shorten(m.Pause.Reason, maxReason))
 	}
 	out, err := s.carryOut(ctx, base, change{
 		command: &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: p}},
@@ -384,7 +384,7 @@ func (s *Server) ResumeMaster(ctx context.Context, req *sentinelv1.ResumeMasterR
 			return nil, err
 		}
 		if req.GetEnforce() {
-			return nil, invalid("adopt and enforce exclude each other")
+			return nil, invalid("adopt and enforce are mutually exclusive")
 		}
 		r.Adopt = addr.Proto()
 	}
@@ -416,6 +416,6 @@ func (s *Server) ResumeMaster(ctx context.Context, req *sentinelv1.ResumeMasterR
 	s.record(ctx, "resume", r.GetName(), out, req.GetValidateOnly())
 	return &sentinelv1.ResumeMasterResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.masterAfter(out, r.GetName()),
-		Warnings: visit.warnings,
+		Warnings: visit.warnings, MasterUnresponsive: visit.masterUnresponsive,
 	}, nil
 }

@@ -194,6 +194,7 @@ func (v view) failover(master string, f *raftfsm.Failover) *sentinelv1.Failover 
 		Replaces: f.Replaces, OdownAt: stamp(f.ODownAtMs), BegunAt: stamp(f.BegunAtMs), SwitchedAt: stamp(f.SwitchedAtMs),
 		EndedAt: stamp(f.EndedAtMs), BegunRevision: f.BegunIndex, SwitchedRevision: f.SwitchedIndex, EndedRevision: f.EndedIndex,
 		Actor: v.st.NodeName(f.Actor), MaxWaitMs: f.MaxWaitMs, KeptWrites: f.Kept, Drill: f.Drill,
+		KeptFiles: f.KeptFiles.Paths, KeptDatabaseUnknown: f.KeptFiles.DatabaseUnknown,
 	}
 	for _, vote := range f.Votes {
 		out.Votes = append(out.Votes, &sentinelv1.FailoverVote{

@@ -96,7 +96,7 @@ func notices(st *raftfsm.State, self string, e raftfsm.Event) []Notice {
 			out = append(out, Notice{Channel: raftfsm.EventSDownEnd, Payload: subject(e), Master: e.Master})
 		}
 	case raftfsm.EventRoleChange:
-		if asWanted := strings.HasSuffix(e.Detail, " "+raftfsm.RoleWord(e.Role)); asWanted {
+		if e.ReportsOwnRole() {
 			add(e.Kind, Payload(e))
 		} else {
 			add("-role-change", Payload(e))

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -18,7 +19,7 @@ import (
 
 // SentinelsReason is why a new master is paused: Sentinels and this cluster would both fail it over.
 func SentinelsReason(list []ActiveSentinel) string {
-	return text.Shorten("Sentinels are still active on it: "+SentinelWords(list)+"; stop them, then resume", maxReason)
+	return text.Shorten("Redis Sentinels are still monitoring this master: "+SentinelWords(list)+"; stop them, then resume", maxReason)
 }
 
 // pauseNew pauses a new master that Sentinels watch. A pause that the caller asked for stays, but without an end, because nothing is
@@ -26,16 +27,16 @@ func SentinelsReason(list []ActiveSentinel) string {
 func (s *Server) pauseNew(ctx context.Context, st *raftfsm.State, v *visit, m *raftlogv1.Monitor, o raftfsm.Options) {
 	if len(v.sentinels) > 0 && m.GetPausedReason() == "" {
 		m.PausedReason = SentinelsReason(Introduce(ctx, s.inspector, raftfsm.AddrOf(m.GetAddress()), o, v.sentinels))
-		v.warn("%s comes up paused: %s", m.GetName(), m.GetPausedReason())
+		v.warn("%s was added in the paused state: %s", m.GetName(), m.GetPausedReason())
 	}
 	switch {
 	case m.GetPausedUntilMs() == 0:
 	case len(v.sentinels) > 0:
 		m.PausedUntilMs = 0
-		v.warn("%s is paused until it is resumed, not for a time: Sentinels are active on it", m.GetName())
+		v.warn("%s is paused indefinitely, not for the requested duration, because Redis Sentinels are still monitoring it", m.GetName())
 	case st.FeatureLevel() < 2:
 		m.PausedUntilMs = 0
-		v.warn("%s is paused until it is resumed, not for a time: not every node knows how to create it so", m.GetName())
+		v.warn("%s is paused indefinitely, not for the requested duration, because some nodes do not support adding a master with a timed pause", m.GetName())
 	}
 }
 
@@ -63,7 +64,7 @@ func SentinelWords(list []ActiveSentinel) string {
 	for _, s := range distinct(list) {
 		switch {
 		case s.Host == "":
-			out = append(out, "at an address that is not known")
+			out = append(out, "one at an unknown address")
 		case s.Port != 0:
 			out = append(out, raftfsm.Addr{Host: s.Host, Port: s.Port}.String())
 		case s.ID == "":
@@ -135,7 +136,8 @@ func (s *Server) visitResume(ctx context.Context, v *visit, m *raftfsm.Master) e
 		switch {
 		case f.err != nil:
 			silent++
-			v.warn("%s does not answer: %v", a, f.err)
+			v.masterUnresponsive = v.masterUnresponsive || a == m.Address
+			v.warn("%s", frozen.UnresponsiveWarning(a.String(), f.err))
 			continue
 		case f.seen.AuthRejected != "":
 			no = append(no, fmt.Sprintf("%s (%s)", a, f.seen.AuthRejected))
@@ -153,17 +155,17 @@ func (s *Server) visitResume(ctx context.Context, v *visit, m *raftfsm.Master) e
 	if len(met.sentinels) > 0 {
 		active := Introduce(ctx, s.inspector, met.at, m.Options, met.sentinels)
 		v.objections = append(v.objections, overridable(v.force, ForceHint,
-			stillActive(m.Name, active, "stop them first, or there are two that decide")))
+			stillActive(m.Name, active, "stop them first, or both they and sentineld could start a failover")))
 	}
 	if answered == 0 && len(no) == 0 {
 		v.objections = append(v.objections, overridable(v.force, ForceHint,
 			fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE,
-				"no instance of %s says whether Sentinels are still active on it (%s); let one be asked first",
+				"could not check on any instance of %s whether Redis Sentinels are still monitoring it (%s); make sure that at least one instance can be queried",
 				m.Name, text.Few(v.warnings, "; "))))
 	}
 	if len(no) > 0 {
 		e := rejected(no)
-		e.Text += "; set it first: sentinelctl set " + text.Args(m.Name) + " auth-pass=-"
+		e.Text += "; set the password first: sentinelctl set " + text.Args(m.Name) + " auth-pass=-"
 		o := overridable(v.incomplete, incompleteHint, e)
 		if len(no) == len(m.Instances)-silent {
 			o = objection{Error: e} // nothing could be done on any of them
@@ -173,8 +175,7 @@ func (s *Server) visitResume(ctx context.Context, v *visit, m *raftfsm.Master) e
 	if len(lacking) > 0 {
 		v.objections = append(v.objections, overridable(v.incomplete, incompleteHint,
 			fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING,
-				"commands that a failover needs are not known under their names at %s; say what they are called there: "+
-					"sentinelctl set %s rename-command='COMMAND NEWNAME'", text.Few(lacking, ", "), text.Args(m.Name))))
+				"commands required for failover are missing or renamed on %s; configure their new names: sentinelctl set %s rename-command='COMMAND NEWNAME'", text.Few(lacking, ", "), text.Args(m.Name))))
 	}
 	return v.refusal()
 }
@@ -203,7 +204,7 @@ func (s *Server) mayOrder(ctx context.Context, m *raftfsm.Master) *Error {
 	if len(met.sentinels) == 0 {
 		return nil
 	}
-	return stillActive(m.Name, Introduce(ctx, s.inspector, met.at, m.Options, met.sentinels), "stop them first, or there are two that decide")
+	return stillActive(m.Name, Introduce(ctx, s.inspector, met.at, m.Options, met.sentinels), "stop them first, or both they and sentineld could start a failover")
 }
 
 // mayAdopt refuses to adopt an instance that is no master: clients would be sent to it and could not write.
@@ -216,17 +217,17 @@ func (s *Server) mayAdopt(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr
 	why := ""
 	switch seen, err := s.inspector.Inspect(ctx, a, m.Options); {
 	case err != nil:
-		why = fmt.Sprintf("does not answer: %v", err)
+		why = fmt.Sprintf("does not respond: %v", err)
 	case seen.AuthRejected != "":
-		why = fmt.Sprintf("rejects the login (%s)", seen.AuthRejected)
+		why = fmt.Sprintf("rejects the credentials (%s)", seen.AuthRejected)
 	case seen.Info == nil || seen.Info.Role == raftfsm.RoleMaster:
 		return nil
 	default:
 		why = fmt.Sprintf("is a replica of %s:%d", seen.Info.MasterHost, seen.Info.MasterPort)
 	}
 	return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER,
-		"%s %s; only an instance that is a master can be adopted: nothing was changed; adopt the master, and switch over to another instance then, "+
-			"or make this one a master first: REPLICAOF NO ONE on it", a, why)
+		"%s %s; only a master can be adopted, so nothing was changed. Adopt the current master and then switch over, or first make this instance a master by running "+
+			"REPLICAOF NO ONE on it", a, why)
 }
 
 // meeting is which Sentinels were found, and on which instance first.
@@ -244,7 +245,7 @@ func (m *meeting) add(at raftfsm.Addr, list []ActiveSentinel) {
 
 func stillActive(name string, active []ActiveSentinel, then string) *Error {
 	e := fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE,
-		"Sentinels are still active on %s: %s; %s", name, SentinelWords(active), then)
+		"Redis Sentinels are still monitoring %s: %s; %s", name, SentinelWords(active), then)
 	e.Meta = map[string]string{"sentinels": sentinelAddresses(active)}
 	return e
 }

@@ -240,7 +240,7 @@ func TestResumeOfADownMaster(t *testing.T) {
 		t.Fatal(err)
 	}
 	resp, err := r.admin.ResumeMaster(t.Context(), &sentinelv1.ResumeMasterRequest{Name: "m"})
-	if err != nil || !resp.GetChanged() || !strings.Contains(strings.Join(resp.GetWarnings(), ""), "10.0.0.1:6379 does not answer") {
+	if err != nil || !resp.GetChanged() || !resp.GetMasterUnresponsive() || !strings.Contains(strings.Join(resp.GetWarnings(), ""), "10.0.0.1:6379 does not answer") {
 		t.Errorf("got %v, %v; want no error, changed true, %q in it", resp, err, "10.0.0.1:6379 does not answer")
 	}
 }

@@ -8,6 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc/status"
+
+	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -16,6 +19,8 @@ type visit struct {
 	// force and incomplete are what the operator insists on. For a resume, each overrides different objections.
 	force, incomplete bool
 	warnings          []string
+	// masterUnresponsive is set if the master did not respond to the checks of a resume.
+	masterUnresponsive bool
 	// unverified: the master is still to be found, from the visited instance on.
 	unverified bool
 	// sentinels are the Redis Sentinels that watch the visited instance.
@@ -25,8 +30,32 @@ type visit struct {
 	overridden []string
 }
 
-// ForceHint ends the text of a refusal that force overrides. A protocol without force leaves it out.
-const ForceHint = " (force overrides)"
+// ForceHint ends the text of a refusal that force overrides.
+const ForceHint = frozen.ForceHint
+
+// withoutHintKey is the metadata key of the message of a refusal without its [ForceHint].
+const withoutHintKey = "message_without_hint"
+
+// MessageWithoutHint returns the message of an error for a protocol that has no force option.
+func MessageWithoutHint(err error) string {
+	if message := MetaOf(err, withoutHintKey); message != "" {
+		return message
+	}
+	return strings.TrimSuffix(status.Convert(err).Message(), frozen.ForceHint) // the error may come from an older leader
+}
+
+// refuse completes the text of an objection that is not overridden.
+func (e *Error) refuse(hint string) *Error {
+	e.Text += ": nothing was changed"
+	if hint == ForceHint {
+		if e.Meta == nil {
+			e.Meta = map[string]string{}
+		}
+		e.Meta[withoutHintKey] = e.Text
+	}
+	e.Text += hint
+	return e
+}
 
 // incompleteHint ends the text of an objection that only a resume with incomplete overrides.
 const incompleteHint = " (incomplete overrides)"
@@ -34,8 +63,7 @@ const incompleteHint = " (incomplete overrides)"
 // object refuses, or warns where the operator insists.
 func (v *visit) object(e *Error) error {
 	if !v.force {
-		e.Text += ": nothing was changed" + ForceHint
-		return e
+		return e.refuse(ForceHint)
 	}
 	v.warn("%s", e.Text)
 	return nil
@@ -82,8 +110,8 @@ func (v *visit) refusal() error {
 		texts = append(texts, o.Text)
 	}
 	e := refused[0].Error
-	e.Text = strings.Join(texts, "; ") + ": nothing was changed" + all
-	return e
+	e.Text = strings.Join(texts, "; ")
+	return e.refuse(all)
 }
 
 // unknown warns of what a visit could not find out.

@@ -12,6 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/history"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -86,11 +87,15 @@ func open(v observed.View, due time.Time, reason, lostRunID string) steps.Step {
 		return steps.Rest{Reason: "failovers followed each other; failover-cooldown holds the next one back until " +
 			v.Now.Add(wait).UTC().Format(observed.Clock), For: wait}
 	}
-	if candidates.RelationOf(v, sel) == history.Empty {
-		reason += history.NoneHadKeys
-	}
 	b := NewBegin(v, sel, raftfsm.KindAutomatic, reason)
 	b.LostRunID = lostRunID
+	switch {
+	case candidates.RelationOf(v, sel) != history.Empty:
+	case v.State.FeatureLevel() >= raftfsm.TypedReasonsLevel:
+		b.NoData, b.Reason = true, reason+"; no instance is known to have any data"
+	default:
+		b.Reason = frozen.NoDataReason(reason)
+	}
 	return b
 }
 

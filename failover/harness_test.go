@@ -225,7 +225,7 @@ func (s *scene) beginning(b steps.Begin) *raftlogv1.Command {
 	c := &raftlogv1.BeginFailover{
 		Master: "m", Generation: b.Generation, OperationId: fmt.Sprint(s.st.Index()), Kind: b.Kind, From: b.From.Proto(),
 		Candidate: b.To.Proto(), Replaces: b.Replaces, MaxWaitMs: b.MaxWait.Milliseconds(), LostRunId: b.LostRunID, Reason: b.Reason, OldOffset: b.OldOffset, OldOffsetAgeMs: b.OldOffsetAgeMs, OldReplId: b.OldReplID,
-		DroppedMs: b.Dropped.Proto(),
+		DroppedMs: b.Dropped.Proto(), NoData: b.NoData, FirstReason: b.FirstReason,
 	}
 	for _, x := range b.Candidates {
 		c.Candidates = append(c.Candidates, x.Proto())
@@ -234,9 +234,11 @@ func (s *scene) beginning(b steps.Begin) *raftlogv1.Command {
 }
 
 // hold commits that the group is held.
-func (s *scene) hold(reason string) {
+func (s *scene) hold(step steps.Hold) {
 	s.t.Helper()
-	s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{Name: "m", Generation: s.master().Generation, Reason: reason}}})
+	s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{
+		Name: "m", Generation: s.master().Generation, Reason: step.Reason, EmptyMaster: step.EmptyMaster,
+	}}})
 }
 
 // end commits the end of the failover that Next wants.

@@ -86,7 +86,7 @@ func (c *cluster) perform(step steps.Step) {
 		}}})
 	case steps.Hold:
 		c.say("held until an operator decides: %s", step.Reason)
-		c.hold(step.Reason)
+		c.hold(step)
 	case steps.Reappoint:
 		r, ok := c.reach(m.Address)
 		if !ok {
@@ -419,7 +419,7 @@ func (c *cluster) hasQuarantinedCopy(r *redis) bool {
 // choose notes which master an operator wants for a group that is held.
 func (c *cluster) choose(master raftfsm.Addr) {
 	if m := c.master(); m.Hold != nil {
-		c.emptyChosen = master == m.Address && strings.Contains(m.Hold.Reason, "which has none")
+		c.emptyChosen = master == m.Address && m.HeldForEmptyMaster()
 	}
 }
 

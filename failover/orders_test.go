@@ -64,7 +64,7 @@ func (c *cluster) until(d time.Duration) int64 {
 
 // tell applies what an operator orders, or says why that is refused.
 func (c *cluster) tell(command *raftlogv1.Command) (accepted bool) {
-	command.Header = &raftlogv1.Header{Level: raftfsm.Level, Proposer: "a", ProposedAtMs: c.now.UnixMilli(), Actor: "ada"}
+	command.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(command), Proposer: "a", ProposedAtMs: c.now.UnixMilli(), Actor: "ada"}
 	var res raftfsm.Result
 	if c.st, res = raftfsm.Apply(c.st, c.st.Index()+1, command); res.Code != raftfsm.OK {
 		c.say("refused: %s", res.Detail)

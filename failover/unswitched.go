@@ -3,13 +3,13 @@ package failover
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/history"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -163,14 +163,13 @@ func MayGiveWay(v observed.View, f *raftfsm.Failover) bool {
 	return f.Kind == raftfsm.KindAutomatic && f.LostRunID == "" && v.Answers(f.From) && !v.Silent(f.From)
 }
 
-// replacing stands in the reason of a failover between why its chain began and what it replaces.
-const replacing = "; replaces epoch "
-
 // replace returns the failover that takes over from the open one, which keeps what was seen of the old master before it was opened.
 func replace(v observed.View, sel candidates.Selection, why string) steps.Begin {
 	f := v.Master.Failover
-	first, _, _ := strings.Cut(f.Reason, replacing)
-	b := NewBegin(v, sel, f.Kind, fmt.Sprintf("%s%s%d: %s", first, replacing, f.Epoch, why))
+	b := NewBegin(v, sel, f.Kind, frozen.ReplacementReason(f.OriginalReason(), f.Epoch, why))
+	if v.State.FeatureLevel() >= raftfsm.TypedReasonsLevel {
+		b.FirstReason, b.NoData = f.OriginalReason(), f.FoundNoData()
+	}
 	b.Replaces, b.LostRunID = f.Epoch, f.LostRunID
 	if b.LostRunID == "" && !v.Master.IsODown() {
 		b.LostRunID = history.LostData(v).RunID // it has come back without its data meanwhile

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
@@ -176,7 +177,11 @@ func (d *draft) update(m *Master, before Instance, f *raftlogv1.InstanceFacts) {
 		d.emitOn(m, EventReboot, before.Addr, Event{})
 	}
 	if before.Role != RoleUnknown && before.Role != after.Role {
-		d.emitOn(m, EventRoleChange, before.Addr, Event{Detail: "new reported role is " + RoleWord(after.Role)})
+		e := Event{Detail: frozen.RoleChange(RoleWord(after.Role))}
+		if d.s.level >= TypedReasonsLevel {
+			e.ReportedRole = after.Role
+		}
+		d.emitOn(m, EventRoleChange, before.Addr, e)
 	}
 }
 
@@ -383,7 +388,7 @@ func (d *draft) correct(c *raftlogv1.Correct) verdict {
 		d.put(d.edit(m.Name), in)
 	}
 	if c.GetEpoch() != 0 {
-		d.amend(d.edit(m.Name), c.GetEpoch(), a, loss, clip(c.GetKept()))
+		d.amend(d.edit(m.Name), c.GetEpoch(), a, loss, clip(c.GetKept()), keptFilesOf(c.GetKeptFiles()))
 	}
 	if f := m.Failover; f == nil || f.Epoch != c.GetEpoch() || c.GetKept() == "" { // else it is a step of that failover, which is told already
 		d.emitOn(m, kind, a, Event{Detail: clip(c.GetDetail()), Epoch: c.GetEpoch()})
@@ -393,7 +398,7 @@ func (d *draft) correct(c *raftlogv1.Correct) verdict {
 
 // amend replaces what a past failover is said to have lost by what its old master has said, where that says more, and adds where the lost writes are
 // kept. A record that is no longer kept cannot be corrected.
-func (d *draft) amend(m *Master, epoch uint64, from Addr, loss Loss, kept string) {
+func (d *draft) amend(m *Master, epoch uint64, from Addr, loss Loss, kept string, files KeptFiles) {
 	amended := func(f *Failover) *Failover {
 		if f == nil || f.Epoch != epoch || f.From != from || !f.Switched {
 			return f
@@ -405,7 +410,9 @@ func (d *draft) amend(m *Master, epoch uint64, from Addr, loss Loss, kept string
 		if f.EndedIndex != 0 && f.corrects(loss) {
 			g.Loss = loss
 		}
-		g.Kept = cmp.Or(kept, f.Kept)
+		if kept != "" {
+			g.Kept, g.KeptFiles = kept, files
+		}
 		return &g
 	}
 	m.History = slices.Clone(m.History)

@@ -34,6 +34,7 @@ func (d *draft) beginFailover(c *raftlogv1.BeginFailover) verdict {
 		Leader: d.head.GetProposer(), Replaces: c.GetReplaces(), OldOffset: c.GetOldOffset(), OldOffsetAgeMs: c.GetOldOffsetAgeMs(),
 		OldReplID: c.GetOldReplId(), ODownAtMs: m.ODownAtMs, BegunIndex: d.index, BegunAtMs: d.head.GetProposedAtMs(),
 		MaxWaitMs: c.GetMaxWaitMs(), LostRunID: c.GetLostRunId(), Dropped: droppedOf(c.DroppedMs),
+		NoData: c.GetNoData(), FirstReason: clip(c.GetFirstReason()),
 	}
 	if d.s.level >= 3 {
 		e.Failover.Actor = clip(d.head.GetActor())

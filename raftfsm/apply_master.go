@@ -365,7 +365,7 @@ func (d *draft) hold(c *raftlogv1.Hold) verdict {
 		return done()
 	}
 	e := d.edit(m.Name)
-	e.Hold = &Pause{Actor: d.head.GetActor(), Reason: clip(c.GetReason()), SinceMs: d.head.GetProposedAtMs()}
+	e.Hold = &Pause{Actor: d.head.GetActor(), Reason: clip(c.GetReason()), SinceMs: d.head.GetProposedAtMs(), EmptyMaster: c.GetEmptyMaster()}
 	e.Enforce = false
 	d.emitOn(e, EventHold, e.Address, Event{Detail: e.Hold.Reason})
 	return done()

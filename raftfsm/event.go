@@ -93,6 +93,8 @@ type Event struct {
 	InstanceIP, MasterIP, FromIP, ToIP string
 
 	Cause Cause
+	// ReportedRole is the new role in a role change, from [TypedReasonsLevel] on. See [Event.ReportsOwnRole].
+	ReportedRole Role
 	// Detail ends Sentinel's payload, such as "#quorum 2/2", or says why.
 	Detail string
 	// OffsetMs is, in a failover, milliseconds since its decision.

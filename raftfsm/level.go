@@ -51,7 +51,14 @@ func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
 		return 4, "restoring a backup"
 	case *raftlogv1.Command_Maintain:
 		return 3, "maintenance of an instance"
+	case *raftlogv1.Command_Hold:
+		if op.Hold.GetEmptyMaster() {
+			return TypedReasonsLevel, "the cause of a hold"
+		}
 	case *raftlogv1.Command_BeginFailover:
+		if op.BeginFailover.GetNoData() || op.BeginFailover.GetFirstReason() != "" {
+			return TypedReasonsLevel, "the cause of a failover"
+		}
 		if op.BeginFailover.DroppedMs != nil {
 			return QuarantineLevel, "the record of the writes that a failover drops"
 		}
@@ -90,6 +97,8 @@ func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
 		}
 	case *raftlogv1.Command_Correct:
 		switch {
+		case op.Correct.GetKeptFiles() != nil:
+			return TypedReasonsLevel, "the list of files with lost writes"
 		case op.Correct.GetKept() != "":
 			return 7, "the record of writes that were kept"
 		case op.Correct.GetTaken():

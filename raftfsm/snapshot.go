@@ -354,14 +354,16 @@ func pauseRecord(p *Pause) *raftlogv1.PauseRecord {
 	if p == nil {
 		return nil
 	}
-	return &raftlogv1.PauseRecord{Actor: p.Actor, Reason: p.Reason, SinceMs: p.SinceMs, UntilMs: p.UntilMs}
+	return &raftlogv1.PauseRecord{Actor: p.Actor, Reason: p.Reason, SinceMs: p.SinceMs, UntilMs: p.UntilMs, EmptyMaster: p.EmptyMaster}
 }
 
 func pauseOf(r *raftlogv1.PauseRecord) *Pause {
 	if r == nil {
 		return nil
 	}
-	return &Pause{Actor: r.GetActor(), Reason: r.GetReason(), SinceMs: r.GetSinceMs(), UntilMs: r.GetUntilMs()}
+	return &Pause{
+		Actor: r.GetActor(), Reason: r.GetReason(), SinceMs: r.GetSinceMs(), UntilMs: r.GetUntilMs(), EmptyMaster: r.GetEmptyMaster(),
+	}
 }
 
 func failoverRecord(f *Failover) *raftlogv1.FailoverRecord {
@@ -373,7 +375,7 @@ func failoverRecord(f *Failover) *raftlogv1.FailoverRecord {
 		EndedIndex: f.EndedIndex, EndedAtMs: f.EndedAtMs, Replaces: f.Replaces, OldOffset: f.OldOffset,
 		OldOffsetAgeMs: f.OldOffsetAgeMs, OldReplId: f.OldReplID, OdownAtMs: f.ODownAtMs, Leader: f.Leader,
 		PromotedOffset: f.PromotedOffset, MaxWaitMs: f.MaxWaitMs, Actor: f.Actor, LostRunId: f.LostRunID, Kept: f.Kept, Drill: f.Drill,
-		DroppedMs:  f.Dropped.Proto(),
+		DroppedMs: f.Dropped.Proto(), NoData: f.NoData, FirstReason: f.FirstReason, KeptFiles: f.KeptFiles.Proto(),
 		Candidates: each(f.Candidates, Candidate.Proto), Steps: each(f.Steps, Step.Proto),
 	}
 }
@@ -389,6 +391,7 @@ func failoverOf(r *raftlogv1.FailoverRecord) *Failover {
 		BegunAtMs: r.GetBegunAtMs(), SwitchedIndex: r.GetSwitchedIndex(), SwitchedAtMs: r.GetSwitchedAtMs(),
 		EndedIndex: r.GetEndedIndex(), EndedAtMs: r.GetEndedAtMs(), MaxWaitMs: r.GetMaxWaitMs(), Actor: r.GetActor(), LostRunID: r.GetLostRunId(),
 		Kept: r.GetKept(), Drill: r.GetDrill(), Dropped: droppedOf(r.DroppedMs),
+		NoData: r.GetNoData(), FirstReason: r.GetFirstReason(), KeptFiles: keptFilesOf(r.GetKeptFiles()),
 	}
 }
 
@@ -410,7 +413,7 @@ func eventRecord(e Event) *raftlogv1.EventRecord {
 	return &raftlogv1.EventRecord{
 		Index: e.Index, Ordinal: e.Ordinal, Kind: e.Kind, AtMs: e.AtMs, Master: e.Master, Role: e.Role, Instance: e.Instance.Proto(),
 		MasterAddress: e.MasterAddr.Proto(), Node: e.Node, Detail: e.Detail, Epoch: e.Epoch, From: e.From.Proto(), To: e.To.Proto(),
-		Cause: e.Cause, Actor: e.Actor, By: e.By, AtOffsetMs: e.OffsetMs,
+		Cause: e.Cause, Actor: e.Actor, By: e.By, AtOffsetMs: e.OffsetMs, ReportedRole: e.ReportedRole,
 		InstanceIp: e.InstanceIP, MasterIp: e.MasterIP, FromIp: e.FromIP, ToIp: e.ToIP,
 	}
 }
@@ -420,7 +423,7 @@ func eventOf(r *raftlogv1.EventRecord) Event {
 		Cursor: Cursor{Index: r.GetIndex(), Ordinal: r.GetOrdinal()}, Kind: r.GetKind(), AtMs: r.GetAtMs(), Master: r.GetMaster(),
 		Role: r.GetRole(), Instance: AddrOf(r.GetInstance()), MasterAddr: AddrOf(r.GetMasterAddress()), Node: r.GetNode(),
 		Detail: r.GetDetail(), Epoch: r.GetEpoch(), From: AddrOf(r.GetFrom()), To: AddrOf(r.GetTo()), Cause: r.GetCause(),
-		Actor: r.GetActor(), By: r.GetBy(), OffsetMs: r.GetAtOffsetMs(),
+		Actor: r.GetActor(), By: r.GetBy(), OffsetMs: r.GetAtOffsetMs(), ReportedRole: r.GetReportedRole(),
 		InstanceIP: r.GetInstanceIp(), MasterIP: r.GetMasterIp(), FromIP: r.GetFromIp(), ToIP: r.GetToIp(),
 	}
 }

@@ -185,6 +185,8 @@ type Pause struct {
 	SinceMs int64
 	// UntilMs is 0 for "until resumed".
 	UntilMs int64
+	// EmptyMaster is set only in a hold. Read it with [Master.HeldForEmptyMaster].
+	EmptyMaster bool
 }
 
 // Conflict is an address that this group's master lists and the group Other owns. Other may be this group.
@@ -227,6 +229,12 @@ type Failover struct {
 	Actor string
 	// Kept says where the writes are that only the old master had; "" where none were kept.
 	Kept string
+	// KeptFiles lists the files that Kept describes. It is empty before [TypedReasonsLevel].
+	KeptFiles KeptFiles
+	// NoData and FirstReason are set from [TypedReasonsLevel] on. Read them with [Failover.FoundNoData] and
+	// [Failover.OriginalReason].
+	NoData      bool
+	FirstReason string
 	// Drill: a drill brought it about.
 	Drill bool
 	// Dropped is the period of writes that the candidate was missing.

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	"github.com/raftsentinel/raftsentinel/api"
@@ -23,8 +22,7 @@ import (
 
 // refusal turns an error of the API into one of this protocol.
 func refusal(err error) reply {
-	// The protocol has no force.
-	text := strings.TrimSuffix(status.Convert(err).Message(), api.ForceHint)
+	text := api.MessageWithoutHint(err)
 	switch api.ReasonOf(err) {
 	case sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND:
 		return errNoMaster

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites/replay"
 	"github.com/raftsentinel/raftsentinel/internal/terminal"
@@ -118,6 +119,16 @@ func (p *player) dial(ctx context.Context) (*replay.Server, error) {
 	return p.dialRedis(ctx, &p.redis, m, m.GetAddress(), "master")
 }
 
+// namesKeptFile reports whether the lost writes of a failover are in a file with the given base name, and whether the database of
+// the first writes is unknown.
+func namesKeptFile(f *sentinelv1.Failover, file string) (named, databaseUnknown bool) {
+	if len(f.GetKeptFiles()) == 0 { // an older version recorded the failover
+		return frozen.KeptWritesName(f.GetKeptWrites(), file), frozen.HasDatabaseUnknown(f.GetKeptWrites())
+	}
+	named = slices.ContainsFunc(f.GetKeptFiles(), func(path string) bool { return filepath.Base(path) == file })
+	return named, f.GetKeptDatabaseUnknown()
+}
+
 // owner finds the master of the file: the one whose history names it, or else whose name and instance are in the file's name.
 func (p *player) owner(ctx context.Context) (string, error) {
 	file := filepath.Base(lostwrites.Written(p.path))
@@ -126,8 +137,8 @@ func (p *player) owner(ctx context.Context) (string, error) {
 		return "", err
 	}
 	for _, f := range history.GetFailovers() {
-		if kept := f.GetKeptWrites(); strings.Contains(kept+";", "/"+file+";") {
-			if strings.Contains(kept, "the database of the first") && p.database < 0 {
+		if named, databaseUnknown := namesKeptFile(f, file); named {
+			if databaseUnknown && p.database < 0 {
 				p.say("warning: the database of the first writes is not known; where they are shown in the wrong one, give --database N")
 			}
 			return f.GetMaster(), nil

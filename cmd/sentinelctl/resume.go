@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/internal/render"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -123,7 +124,8 @@ const decisionWait = 2 * time.Second
 func (a *app) resumed(ctx context.Context, name string, answer *sentinelv1.ResumeMasterResponse, wait time.Duration) string {
 	was := answer.GetMaster()
 	at := client.HostPort(was.GetAddress())
-	silent := slices.ContainsFunc(answer.GetWarnings(), func(w string) bool { return strings.HasPrefix(w, at+" does not answer") })
+	silent := answer.GetMasterUnresponsive() ||
+		slices.ContainsFunc(answer.GetWarnings(), func(w string) bool { return frozen.IsUnresponsiveWarning(w, at) })
 	if !answer.GetChanged() || a.set.json() || was.GetOdownAt() == nil && !silent {
 		return fmt.Sprintf("%s is resumed, master %s", name, at)
 	}

@@ -22,11 +22,11 @@ import (
 var (
 	errOptions = errors.New("executor: Cluster, Fleet, Dial, LookupHost and Log must be set")
 	// errChanged: the group changed between a decision and its execution; it is decided anew.
-	errChanged = errors.New("the master has changed meanwhile")
+	errChanged = errors.New("the group changed in the meantime")
 	// errNotLockedOut says that an earlier leader may still hold a connection to the candidate.
-	errNotLockedOut = errors.New("the candidate is not fenced yet, the failover is not closed before")
+	errNotLockedOut = errors.New("the failover stays open until previous leaders are locked out of the candidate")
 	// errOtherProcess: another process has the instance's address by now, or it was restarted and the group does not know it yet.
-	errOtherProcess = errors.New("it is known by another run id")
+	errOtherProcess = errors.New("the instance has a different run ID on record")
 )
 
 // Cluster is the replicated log as the executor needs it.
@@ -276,7 +276,7 @@ func (e *Executor) taken(o operation) (at time.Time, ok bool) {
 // view returns what a decision looks at when nothing is remembered.
 func (e *Executor) view(s *raftfsm.State, m *raftfsm.Master) observed.View {
 	v := observed.View{
-		State: s, Master: m, Observe: frozen(e.o.Fleet.Observe), Now: time.Now(), Self: e.o.Cluster.Self(), Renewed: e.o.Cluster.Renewed(),
+		State: s, Master: m, Observe: consistent(e.o.Fleet.Observe), Now: time.Now(), Self: e.o.Cluster.Self(), Renewed: e.o.Cluster.Renewed(),
 		Heard: e.heard(s), NotProbing: e.o.Cluster.NotProbing(m.Name), Leader: e.o.Cluster.Leader(), Braked: e.o.Fleet.Braked(),
 	}
 	if f := m.Failover; f != nil && f.Switched {
@@ -291,9 +291,9 @@ func (e *Executor) view(s *raftfsm.State, m *raftfsm.Master) observed.View {
 // observer gives what is seen of an instance.
 type observer = func(raftfsm.Addr) (detector.Observation, bool)
 
-// frozen returns what an observer gives, the same for as long as one decision asks: a reading that came between two of its questions
+// consistent returns what an observer gives, the same for as long as one decision asks: a reading that came between two of its questions
 // would make it one about two different moments. It is for one goroutine.
-func frozen(observe observer) observer {
+func consistent(observe observer) observer {
 	type seen struct {
 		of raftfsm.Addr
 		o  detector.Observation
@@ -331,7 +331,7 @@ func (e *Executor) explained(s *raftfsm.State, m *raftfsm.Master) observed.View 
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if l, ok := e.looks[m.Name]; ok {
-		v.Memory, v.Since, v.Observe = l.memory, l.since, frozen(l.observe)
+		v.Memory, v.Since, v.Observe = l.memory, l.since, consistent(l.observe)
 	}
 	return v
 }

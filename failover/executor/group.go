@@ -102,12 +102,12 @@ func (d *duties) decide(s *group) steps.Step {
 		}
 	case steps.Promote:
 		if until := v.Memory.Follow.Avoid[step.Failover.To]; now.Before(until) {
-			d.rest(s, m, "the candidate failed and no other is better", until.Sub(now))
+			d.rest(s, m, "promoting the candidate failed, and there is no better replica", until.Sub(now))
 			return nil
 		}
 	case steps.Transfer:
 		if !d.e.mayTransfer(now) {
-			d.rest(s, m, step.Reason+"; leadership moved lately", detector.ProbePeriod(m.Options.DownAfter))
+			d.rest(s, m, step.Reason+"; leadership was already transferred recently", detector.ProbePeriod(m.Options.DownAfter))
 			return nil
 		}
 	}
@@ -216,7 +216,7 @@ func (d *duties) viewOf(s *group, st *raftfsm.State, m *raftfsm.Master) observed
 	v := d.e.view(st, m)
 	v.Memory, v.Since = s.memory, d.since
 	v.Heard = slices.DeleteFunc(slices.Clone(v.Heard), func(id string) bool { return d.e.declined(id, v.Now) })
-	v.Observe = frozen(d.observer(s))
+	v.Observe = consistent(d.observer(s))
 	return v
 }
 
@@ -259,7 +259,7 @@ func (s *group) lockout(a raftfsm.Addr) (tried bool, refused error) {
 // lockoutDetail returns what a failover's history says where an earlier leader's connection may have been left; "" where none was.
 func (s *group) lockoutDetail(a raftfsm.Addr) string {
 	if _, refused := s.lockout(a); refused != nil {
-		return "not fenced: " + refused.Error()
+		return "previous leaders could not be locked out: " + refused.Error()
 	}
 	return ""
 }

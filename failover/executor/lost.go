@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -14,6 +15,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -40,6 +42,7 @@ type keepTask struct {
 	limited bool // the instance's min-replicas-to-write was changed
 	done    chan struct{}
 	text    string
+	files   raftfsm.KeptFiles
 	// complete is set if all of the writes are in files.
 	complete bool
 }
@@ -72,6 +75,7 @@ func (d *duties) keepWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 			l.err = fmt.Errorf("its writes could not be stopped: %w", unstopped)
 		}
 		k.complete = l.err == nil && l.Commands+l.Deletions > 0
+		k.files = l.files()
 		if k.text = l.describe(d.e.o.Cluster.State().NodeName(d.e.o.Cluster.Self())); k.text != "" {
 			d.e.o.Log.Warn("writes of a master that is demoted", "master", m.Name, "instance", a.String(), "kept", k.text)
 		}
@@ -93,6 +97,19 @@ func (k *keepTask) wait() string {
 		return k.text
 	case <-time.After(diskLimit):
 		return "not yet: the disk of this node does not answer; its log says what became of them"
+	}
+}
+
+// savedFiles lists the files that the task wrote. It returns none if the task has not finished.
+func (k *keepTask) savedFiles() raftfsm.KeptFiles {
+	if k == nil {
+		return raftfsm.KeptFiles{}
+	}
+	select {
+	case <-k.done:
+		return k.files
+	default:
+		return raftfsm.KeptFiles{}
 	}
 }
 
@@ -189,29 +206,33 @@ func fileName(name string) string {
 	return strings.ToValidUTF8(name[max(0, len(name)-maxFileName):], "") + ".resp" // without half a character
 }
 
+func (l lostWrites) files() raftfsm.KeptFiles {
+	paths := slices.DeleteFunc([]string{plain(l.file), plain(l.deletionsFile)}, func(path string) bool { return path == "" })
+	return raftfsm.KeptFiles{Paths: paths, DatabaseUnknown: l.Unselected > 0}
+}
+
 // describe returns what history says of them; "" where none are lost.
 func (l lostWrites) describe(node string) string {
-	var files []string
+	var clauses []string
 	if l.file != "" {
-		files = append(files, fmt.Sprintf("%d commands, %d bytes, on %s in %s", l.Commands, l.Bytes, node, l.file))
+		clauses = append(clauses, fmt.Sprintf("%d commands, %d bytes, on %s in %s", l.Commands, l.Bytes, node, l.file))
 	}
 	if l.deletionsFile != "" {
-		files = append(files, fmt.Sprintf("%d commands to keys that were deleted in the end, on %s in %s", l.Deletions, node, l.deletionsFile))
+		clauses = append(clauses, fmt.Sprintf("%d commands to keys that were deleted in the end, on %s in %s", l.Deletions, node, l.deletionsFile))
 	}
 	switch {
-	case len(files) == 0 && l.err == nil:
+	case len(clauses) == 0 && l.err == nil:
 		return ""
-	case len(files) == 0:
+	case len(clauses) == 0:
 		return "none: " + l.err.Error()
 	}
-	text := strings.Join(files, "; ")
 	if l.Unselected > 0 {
-		text += fmt.Sprintf("; the database of the first %d is not known", l.Unselected)
+		clauses = append(clauses, frozen.DatabaseUnknown(l.Unselected))
 	}
 	if l.err != nil {
-		text += "; not the rest: " + l.err.Error()
+		clauses = append(clauses, "not the rest: "+l.err.Error())
 	}
-	return text
+	return frozen.KeptWrites(clauses)
 }
 
 // withKept adds that to what is said of a demotion.

@@ -77,31 +77,31 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 	case steps.Hold:
 		d.e.o.Log.Error("master held", "master", m.Name, "reason", step.Reason)
 		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{
-			Name: m.Name, Generation: m.Generation, Reason: plain(step.Reason),
+			Name: m.Name, Generation: m.Generation, Reason: plain(step.Reason), EmptyMaster: step.EmptyMaster,
 		}}})
 		return err
 	case steps.EndPause:
-		d.e.o.Log.Info("pause has run out", "master", m.Name)
+		d.e.o.Log.Info("pause expired", "master", m.Name)
 		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: m.Name, UntilMs: step.UntilMs}}})
 		return err
 	case steps.BeginMaintenance:
-		d.e.o.Log.Warn("instance is left alone", "master", m.Name, "instance", step.Instance.String(), "reason", step.Reason)
+		d.e.o.Log.Warn("putting the instance into maintenance mode", "master", m.Name, "instance", step.Instance.String(), "reason", step.Reason)
 		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
 			Instance: step.Instance.Proto(), Reason: plain(step.Reason), ExpectedRevision: step.Revision,
 		}}})
 		return err
 	case steps.EndMaintenance:
-		d.e.o.Log.Info("maintenance is over", "master", m.Name, "instance", step.Instance.String())
+		d.e.o.Log.Info("maintenance mode ended", "master", m.Name, "instance", step.Instance.String())
 		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
 			Instance: step.Instance.Proto(), End: true, UntilMs: step.UntilMs, ExpectedRevision: step.Revision,
 		}}})
 		return err
 	case steps.Await:
-		d.e.o.Log.Warn("master is waited for", "master", m.Name, "reason", step.Reason)
+		d.e.o.Log.Warn("failover wait updated", "master", m.Name, "reason", step.Reason)
 		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Await{Await: step.Await.Proto(m)}})
 		return err
 	case steps.Confirm:
-		d.e.o.Log.Info("instances are as committed", "master", m.Name)
+		d.e.o.Log.Info("instances match the cluster state", "master", m.Name)
 		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Settle{Settle: &raftlogv1.Settle{
 			Name: m.Name, Generation: m.Generation,
 		}}})
@@ -125,12 +125,12 @@ func (d *duties) takeOn(s *group, m *raftfsm.Master) {
 
 // transfer gives leadership away. A voter that does not take it over is not offered it again for a minute.
 func (d *duties) transfer(ctx context.Context, st *raftfsm.State, m *raftfsm.Master, step steps.Transfer) error {
-	d.e.o.Log.Warn("giving leadership away", "master", m.Name, "to", st.NodeName(step.To), "reason", step.Reason)
+	d.e.o.Log.Warn("transferring leadership", "master", m.Name, "to", st.NodeName(step.To), "reason", step.Reason)
 	ctx, cancel := context.WithTimeout(ctx, proposeDeadline)
 	defer cancel()
 	if err := d.e.o.Cluster.TransferLeadership(ctx, step.To); err != nil {
 		d.e.stayed(step.To)
-		return fmt.Errorf("%s did not take leadership over: %w", st.NodeName(step.To), err)
+		return fmt.Errorf("%s did not take over leadership: %w", st.NodeName(step.To), err)
 	}
 	return nil
 }
@@ -180,7 +180,7 @@ func beginCommand(master, operation, actor string, b steps.Begin) *raftlogv1.Com
 	c := &raftlogv1.BeginFailover{
 		Master: master, Generation: b.Generation, OperationId: operation, Kind: b.Kind, From: b.From.Proto(), Candidate: b.To.Proto(),
 		Replaces: b.Replaces, MaxWaitMs: b.MaxWait.Milliseconds(), Reason: plain(b.Reason), OldOffset: b.OldOffset, OldOffsetAgeMs: b.OldOffsetAgeMs, OldReplId: plain(b.OldReplID),
-		LostRunId: b.LostRunID, DroppedMs: b.Dropped.Proto(),
+		LostRunId: b.LostRunID, DroppedMs: b.Dropped.Proto(), NoData: b.NoData, FirstReason: plain(b.FirstReason),
 	}
 	for _, x := range b.Candidates {
 		x.Detail, x.RunID = plain(x.Detail), plain(x.RunID)

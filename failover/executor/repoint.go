@@ -28,7 +28,8 @@ type outcome struct {
 	taken       bool // it had been in sync here, and was with a master outside the group
 	detail      string
 	kept        string // what became of the writes that the demotion cost it, in words; "" for none
-	limited     bool   // its min-replicas-to-write was changed, and is to be put back
+	keptFiles   raftfsm.KeptFiles
+	limited     bool // its min-replicas-to-write was changed, and is to be put back
 	err         error
 }
 
@@ -52,7 +53,7 @@ func (d *duties) repoint(ctx context.Context, s *group, m *raftfsm.Master, actio
 		}
 		if o.err != nil && ctx.Err() == nil {
 			s.miss(a)
-			d.e.o.Log.Warn("instance not repointed", "master", m.Name, "instance", a.String(), "error", o.err)
+			d.e.o.Log.Warn("cannot reconfigure the instance as a replica", "master", m.Name, "instance", a.String(), "error", o.err)
 		}
 		if o.repointed {
 			if err := d.recordRepoint(ctx, s, a, o); err != nil {
@@ -142,6 +143,7 @@ func (d *duties) followOn(ctx context.Context, s *group, m *raftfsm.Master, act 
 	had, rewriteErr, err := c.Follow(ctx, to, demote || o.quarantined)
 	d.e.point(after)
 	o.kept = task.wait()
+	o.keptFiles = task.savedFiles()
 	if err != nil {
 		return outcome{limited: o.limited, err: err}
 	}
@@ -155,7 +157,7 @@ func (d *duties) followOn(ctx context.Context, s *group, m *raftfsm.Master, act 
 	d.e.o.Log.Info("repointed", "master", m.Name, "instance", act.Addr.String(), "to", to.String(), "reason", o.detail,
 		"took_ms", ms(o.ended.Sub(o.began)))
 	if info, err = c.Info(ctx); err != nil {
-		o.err = fmt.Errorf("after it was told to follow: %w", err)
+		o.err = fmt.Errorf("INFO after REPLICAOF: %w", err)
 		return o
 	}
 	s.saw(act.Addr, info)
@@ -197,11 +199,11 @@ func (d *duties) stillMaster(ctx context.Context, s *group, m *raftfsm.Master, a
 	}
 	c, info, err := d.control(ctx, s, m, m.Address)
 	if err != nil {
-		return nil, fmt.Errorf("master %s must be seen first: %w", m.Address, err)
+		return nil, fmt.Errorf("cannot check master %s first: %w", m.Address, err)
 	}
 	s.keep(m.Address, c)
 	if info.Role != raftfsm.RoleMaster {
-		return nil, fmt.Errorf("%s says that it is no master: %w", m.Address, errChanged)
+		return nil, fmt.Errorf("%s reports that it is not a master: %w", m.Address, errChanged)
 	}
 	return info, nil
 }
@@ -216,7 +218,7 @@ func (d *duties) demoted(ctx context.Context, s *group, m *raftfsm.Master, a raf
 	}
 	promoted, _ := m.Instance(f.To)
 	loss := history.Loss(f, promoted, o.was)
-	detail := fmt.Sprintf("%s; lost %s%s; offset %d of history %s", o.detail, lost(loss), withKept(o.kept), o.was.Offset, o.was.ReplID)
+	detail := fmt.Sprintf("%s; lost %s%s; offset %d of replication history %s", o.detail, lost(loss), withKept(o.kept), o.was.Offset, o.was.ReplID)
 	d.e.o.Log.Warn("old master demoted", "master", s.name, "epoch", f.Epoch, "instance", a.String(), "offset", o.was.Offset,
 		"loss", loss.Kind.String(), "lost_bytes", loss.Bytes)
 	if m.Failover != nil && m.Failover.Epoch == f.Epoch {
@@ -227,6 +229,9 @@ func (d *duties) demoted(ctx context.Context, s *group, m *raftfsm.Master, a raf
 		}
 	}
 	c := &raftlogv1.Correct{Kind: raftfsm.CorrectionDemoted, Detail: plain(detail), Kept: plain(o.kept)}
+	if d.e.o.Cluster.State().FeatureLevel() >= raftfsm.TypedReasonsLevel {
+		c.KeptFiles = o.keptFiles.Proto()
+	}
 	if d.e.o.Cluster.State().FeatureLevel() >= amendLevel {
 		c.Epoch, c.Loss = f.Epoch, &raftlogv1.Loss{Kind: loss.Kind, Bytes: loss.Bytes}
 	}
@@ -287,10 +292,10 @@ func (d *duties) record(ctx context.Context, s *group, m *raftfsm.Master, follow
 			began = time.Now()
 		}
 		t := &stepLog{group: s, f: f}
-		if err := d.recordSteps(ctx, s, f, t.step(raftfsm.StepRepoint, a, began, "follows")); err != nil {
+		if err := d.recordSteps(ctx, s, f, t.step(raftfsm.StepRepoint, a, began, "replicates from the new master")); err != nil {
 			return err
 		}
-		d.e.o.Log.Info("replica follows", "master", s.name, "epoch", f.Epoch, "instance", a.String())
+		d.e.o.Log.Info("replica is in sync with the new master", "master", s.name, "epoch", f.Epoch, "instance", a.String())
 	}
 	return nil
 }

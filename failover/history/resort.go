@@ -2,7 +2,6 @@ package history
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
@@ -59,16 +58,13 @@ func NoneHasData(v observed.View) bool {
 	return true
 }
 
-// NoneHadKeys stands in the reason of a failover whose candidate has no data because nobody had any.
-const NoneHadKeys = "; no member has any data that is known of"
-
 // NeverHad are masters beside the committed one that are back with keys, though it took over because nobody had any. They would lose them.
 func NeverHad(v observed.View, master *detector.Info) []raftfsm.Addr {
 	for _, f := range v.Failovers() {
 		if !f.Switched {
 			continue
 		}
-		if !strings.Contains(f.Reason, NoneHadKeys) {
+		if !f.FoundNoData() {
 			return nil
 		}
 		return slices.DeleteFunc(Masters(v), func(a raftfsm.Addr) bool {

@@ -60,6 +60,10 @@ type Begin struct {
 	LostRunID string
 	// Dropped is the period of writes that the candidate is missing.
 	Dropped raftfsm.Dropped
+	// NoData is set if the candidate is empty, and was selected because no instance is known to have data.
+	NoData bool
+	// FirstReason is the reason of the first failover in the chain, if this one replaces another.
+	FirstReason string
 }
 
 func (Begin) step() {}
@@ -194,7 +198,11 @@ type Adopt struct {
 func (Adopt) step() {}
 
 // Hold holds a group whose instances contradict the state in a way that only an operator can settle.
-type Hold struct{ Reason string }
+type Hold struct {
+	Reason string
+	// EmptyMaster is set if the master is empty and another instance has data.
+	EmptyMaster bool
+}
 
 func (Hold) step() {}
 

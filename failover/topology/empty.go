@@ -3,11 +3,11 @@ package topology
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -29,17 +29,23 @@ func needsHold(v observed.View, in raftfsm.Instance, i, master *detector.Info) b
 	return !QuarantineEnabled(v) && in.Waiver != raftfsm.WaiverDiscarded && wouldEmpty(v, i, master) && !emptyChosen(v, master)
 }
 
-// hasNone ends the reason of a hold for an empty master. The state keeps a hold as text, so that [RememberEmpty] knows it by this.
-const hasNone = ", which has none"
-
 func holdForEmpty(v observed.View, a raftfsm.Addr, i *detector.Info) steps.Step {
-	return Hold(v, []raftfsm.Addr{a}, fmt.Sprintf("%s has %d keys, and would have to copy master %s%s", a, i.Keys, v.Master.Address, hasNone))
+	if v.State.FeatureLevel() < raftfsm.TypedReasonsLevel {
+		return Hold(v, []raftfsm.Addr{a}, frozen.EmptyMasterReason(a.String(), i.Keys, v.Master.Address.String()))
+	}
+	step := Hold(v, []raftfsm.Addr{a}, fmt.Sprintf("%s has %d keys, and would lose them in a full resync from the empty master %s",
+		a, i.Keys, v.Master.Address))
+	if hold, ok := step.(steps.Hold); ok {
+		hold.EmptyMaster = true
+		return hold
+	}
+	return step
 }
 
 // RememberEmpty returns [observed.Roles.HeldEmpty] after one more look at the group.
 func RememberEmpty(v observed.View) string {
 	switch m := v.Master; {
-	case m.Hold != nil && strings.HasSuffix(m.Hold.Reason, hasNone):
+	case m.HeldForEmptyMaster():
 		return v.Fact().RunID
 	case m.Hold == nil && m.Enforce:
 		return v.Memory.Roles.HeldEmpty

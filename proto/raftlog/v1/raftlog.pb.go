@@ -2307,10 +2307,12 @@ func (x *Resume) GetOverridden() string {
 
 // Hold stops all action on a set whose instances contradict the committed state.
 type Hold struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Name       string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Reason     string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Level 12. The group is held because its master is empty and another instance has data.
+	EmptyMaster   bool `protobuf:"varint,4,opt,name=empty_master,json=emptyMaster,proto3" json:"empty_master,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2364,6 +2366,13 @@ func (x *Hold) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *Hold) GetEmptyMaster() bool {
+	if x != nil {
+		return x.EmptyMaster
+	}
+	return false
 }
 
 // Settle says that the instances of a set were seen to be as committed: what enforce allowed, or a restore demanded, is over.
@@ -3427,7 +3436,11 @@ type BeginFailover struct {
 	// Level 6. The run id of a master that was restarted and came back without its data: it answers, and is replaced all the same.
 	LostRunId string `protobuf:"bytes,14,opt,name=lost_run_id,json=lostRunId,proto3" json:"lost_run_id,omitempty"`
 	// Level 12. Milliseconds of writes that the candidate is missing: 0 if it was in sync, absent if that is unknown.
-	DroppedMs     *int64 `protobuf:"varint,15,opt,name=dropped_ms,json=droppedMs,proto3,oneof" json:"dropped_ms,omitempty"`
+	DroppedMs *int64 `protobuf:"varint,15,opt,name=dropped_ms,json=droppedMs,proto3,oneof" json:"dropped_ms,omitempty"`
+	// Level 12. The candidate is empty, and was selected because no instance was known to have data.
+	NoData bool `protobuf:"varint,16,opt,name=no_data,json=noData,proto3" json:"no_data,omitempty"`
+	// Level 12. If this failover replaces another: the reason of the first failover in the chain.
+	FirstReason   string `protobuf:"bytes,17,opt,name=first_reason,json=firstReason,proto3" json:"first_reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3565,6 +3578,20 @@ func (x *BeginFailover) GetDroppedMs() int64 {
 		return *x.DroppedMs
 	}
 	return 0
+}
+
+func (x *BeginFailover) GetNoData() bool {
+	if x != nil {
+		return x.NoData
+	}
+	return false
+}
+
+func (x *BeginFailover) GetFirstReason() string {
+	if x != nil {
+		return x.FirstReason
+	}
+	return ""
 }
 
 // SwitchMaster makes the promoted candidate the committed master.
@@ -3998,7 +4025,9 @@ type Correct struct {
 	// Level 5. The instance was in sync here and was found in sync with a master outside the set.
 	Taken bool `protobuf:"varint,8,opt,name=taken,proto3" json:"taken,omitempty"`
 	// Level 7. Where the writes are kept that the old master of a past failover alone had, in words: the node, the file, and how much it is.
-	Kept          string `protobuf:"bytes,9,opt,name=kept,proto3" json:"kept,omitempty"`
+	Kept string `protobuf:"bytes,9,opt,name=kept,proto3" json:"kept,omitempty"`
+	// Level 12. The files that kept describes.
+	KeptFiles     *KeptFiles `protobuf:"bytes,10,opt,name=kept_files,json=keptFiles,proto3" json:"kept_files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4096,6 +4125,67 @@ func (x *Correct) GetKept() string {
 	return ""
 }
 
+func (x *Correct) GetKeptFiles() *KeptFiles {
+	if x != nil {
+		return x.KeptFiles
+	}
+	return nil
+}
+
+// KeptFiles lists the files with the lost writes of a failover.
+type KeptFiles struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Paths []string               `protobuf:"bytes,1,rep,name=paths,proto3" json:"paths,omitempty"`
+	// The database of the first writes is unknown.
+	DatabaseUnknown bool `protobuf:"varint,2,opt,name=database_unknown,json=databaseUnknown,proto3" json:"database_unknown,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *KeptFiles) Reset() {
+	*x = KeptFiles{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeptFiles) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeptFiles) ProtoMessage() {}
+
+func (x *KeptFiles) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeptFiles.ProtoReflect.Descriptor instead.
+func (*KeptFiles) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *KeptFiles) GetPaths() []string {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+func (x *KeptFiles) GetDatabaseUnknown() bool {
+	if x != nil {
+		return x.DatabaseUnknown
+	}
+	return false
+}
+
 // Fence says on which replicas the committed master's writes depend (option fence), and what it did to the settings of instances. Level 7.
 type Fence struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -4115,7 +4205,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4127,7 +4217,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4140,7 +4230,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{40}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Fence) GetMaster() string {
@@ -4198,7 +4288,7 @@ type WriteLimits struct {
 
 func (x *WriteLimits) Reset() {
 	*x = WriteLimits{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4210,7 +4300,7 @@ func (x *WriteLimits) String() string {
 func (*WriteLimits) ProtoMessage() {}
 
 func (x *WriteLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4223,7 +4313,7 @@ func (x *WriteLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteLimits.ProtoReflect.Descriptor instead.
 func (*WriteLimits) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{41}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *WriteLimits) GetInstance() *Address {
@@ -4265,7 +4355,7 @@ type Await struct {
 
 func (x *Await) Reset() {
 	*x = Await{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4277,7 +4367,7 @@ func (x *Await) String() string {
 func (*Await) ProtoMessage() {}
 
 func (x *Await) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4290,7 +4380,7 @@ func (x *Await) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Await.ProtoReflect.Descriptor instead.
 func (*Await) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{42}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Await) GetMaster() string {
@@ -4362,7 +4452,7 @@ type Branch struct {
 
 func (x *Branch) Reset() {
 	*x = Branch{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4374,7 +4464,7 @@ func (x *Branch) String() string {
 func (*Branch) ProtoMessage() {}
 
 func (x *Branch) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4387,7 +4477,7 @@ func (x *Branch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Branch.ProtoReflect.Descriptor instead.
 func (*Branch) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Branch) GetReplId() string {
@@ -4484,7 +4574,7 @@ type QuarantineRecord struct {
 
 func (x *QuarantineRecord) Reset() {
 	*x = QuarantineRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4496,7 +4586,7 @@ func (x *QuarantineRecord) String() string {
 func (*QuarantineRecord) ProtoMessage() {}
 
 func (x *QuarantineRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4509,7 +4599,7 @@ func (x *QuarantineRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuarantineRecord.ProtoReflect.Descriptor instead.
 func (*QuarantineRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *QuarantineRecord) GetCause() QuarantineCause {
@@ -4560,7 +4650,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4572,7 +4662,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4585,7 +4675,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Quarantine) GetMaster() string {
@@ -4630,7 +4720,7 @@ type EndQuarantine struct {
 
 func (x *EndQuarantine) Reset() {
 	*x = EndQuarantine{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4642,7 +4732,7 @@ func (x *EndQuarantine) String() string {
 func (*EndQuarantine) ProtoMessage() {}
 
 func (x *EndQuarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4655,7 +4745,7 @@ func (x *EndQuarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndQuarantine.ProtoReflect.Descriptor instead.
 func (*EndQuarantine) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *EndQuarantine) GetMaster() string {
@@ -4699,7 +4789,7 @@ type Guess struct {
 
 func (x *Guess) Reset() {
 	*x = Guess{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4711,7 +4801,7 @@ func (x *Guess) String() string {
 func (*Guess) ProtoMessage() {}
 
 func (x *Guess) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4724,7 +4814,7 @@ func (x *Guess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guess.ProtoReflect.Descriptor instead.
 func (*Guess) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Guess) GetMaster() string {
@@ -4766,7 +4856,7 @@ type Delivered struct {
 
 func (x *Delivered) Reset() {
 	*x = Delivered{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4778,7 +4868,7 @@ func (x *Delivered) String() string {
 func (*Delivered) ProtoMessage() {}
 
 func (x *Delivered) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4791,7 +4881,7 @@ func (x *Delivered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivered.ProtoReflect.Descriptor instead.
 func (*Delivered) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Delivered) GetIndex() uint64 {
@@ -4845,7 +4935,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4857,7 +4947,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4870,7 +4960,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -5009,7 +5099,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5021,7 +5111,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5034,7 +5124,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Backup) GetTakenAtMs() int64 {
@@ -5084,7 +5174,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5096,7 +5186,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5109,7 +5199,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RaftServer) GetId() string {
@@ -5150,7 +5240,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5162,7 +5252,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5175,7 +5265,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -5277,7 +5367,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5289,7 +5379,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5302,7 +5392,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -5334,7 +5424,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5346,7 +5436,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5359,7 +5449,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *NodeRecord) GetRegistration() *RegisterNode {
@@ -5401,7 +5491,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5413,7 +5503,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5426,7 +5516,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *TombstoneRecord) GetName() string {
@@ -5470,14 +5560,16 @@ type EventRecord struct {
 	FromIp     string `protobuf:"bytes,19,opt,name=from_ip,json=fromIp,proto3" json:"from_ip,omitempty"`
 	ToIp       string `protobuf:"bytes,20,opt,name=to_ip,json=toIp,proto3" json:"to_ip,omitempty"`
 	// Level 5. Who gave the order, as user@address; empty for the cluster itself.
-	By            string `protobuf:"bytes,21,opt,name=by,proto3" json:"by,omitempty"`
+	By string `protobuf:"bytes,21,opt,name=by,proto3" json:"by,omitempty"`
+	// Level 12. The role that the instance reports, in a role change.
+	ReportedRole  InstanceRole `protobuf:"varint,22,opt,name=reported_role,json=reportedRole,proto3,enum=raftlog.v1.InstanceRole" json:"reported_role,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EventRecord) Reset() {
 	*x = EventRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5489,7 +5581,7 @@ func (x *EventRecord) String() string {
 func (*EventRecord) ProtoMessage() {}
 
 func (x *EventRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5502,7 +5594,7 @@ func (x *EventRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventRecord.ProtoReflect.Descriptor instead.
 func (*EventRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *EventRecord) GetIndex() uint64 {
@@ -5652,6 +5744,13 @@ func (x *EventRecord) GetBy() string {
 	return ""
 }
 
+func (x *EventRecord) GetReportedRole() InstanceRole {
+	if x != nil {
+		return x.ReportedRole
+	}
+	return InstanceRole_INSTANCE_ROLE_UNSPECIFIED
+}
+
 // VoteRecord is a verdict as the state holds it.
 type VoteRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5667,7 +5766,7 @@ type VoteRecord struct {
 
 func (x *VoteRecord) Reset() {
 	*x = VoteRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5679,7 +5778,7 @@ func (x *VoteRecord) String() string {
 func (*VoteRecord) ProtoMessage() {}
 
 func (x *VoteRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5692,7 +5791,7 @@ func (x *VoteRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRecord.ProtoReflect.Descriptor instead.
 func (*VoteRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *VoteRecord) GetNode() string {
@@ -5764,7 +5863,7 @@ type InstanceRecord struct {
 
 func (x *InstanceRecord) Reset() {
 	*x = InstanceRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5776,7 +5875,7 @@ func (x *InstanceRecord) String() string {
 func (*InstanceRecord) ProtoMessage() {}
 
 func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5789,7 +5888,7 @@ func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceRecord.ProtoReflect.Descriptor instead.
 func (*InstanceRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *InstanceRecord) GetFacts() *InstanceFacts {
@@ -5904,13 +6003,16 @@ type FailoverRecord struct {
 	Kept           string                 `protobuf:"bytes,30,opt,name=kept,proto3" json:"kept,omitempty"`
 	Drill          bool                   `protobuf:"varint,31,opt,name=drill,proto3" json:"drill,omitempty"`
 	DroppedMs      *int64                 `protobuf:"varint,32,opt,name=dropped_ms,json=droppedMs,proto3,oneof" json:"dropped_ms,omitempty"`
+	NoData         bool                   `protobuf:"varint,33,opt,name=no_data,json=noData,proto3" json:"no_data,omitempty"`
+	FirstReason    string                 `protobuf:"bytes,34,opt,name=first_reason,json=firstReason,proto3" json:"first_reason,omitempty"`
+	KeptFiles      *KeptFiles             `protobuf:"bytes,35,opt,name=kept_files,json=keptFiles,proto3" json:"kept_files,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *FailoverRecord) Reset() {
 	*x = FailoverRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5922,7 +6024,7 @@ func (x *FailoverRecord) String() string {
 func (*FailoverRecord) ProtoMessage() {}
 
 func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5935,7 +6037,7 @@ func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverRecord.ProtoReflect.Descriptor instead.
 func (*FailoverRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *FailoverRecord) GetOperationId() string {
@@ -6162,6 +6264,27 @@ func (x *FailoverRecord) GetDroppedMs() int64 {
 	return 0
 }
 
+func (x *FailoverRecord) GetNoData() bool {
+	if x != nil {
+		return x.NoData
+	}
+	return false
+}
+
+func (x *FailoverRecord) GetFirstReason() string {
+	if x != nil {
+		return x.FirstReason
+	}
+	return ""
+}
+
+func (x *FailoverRecord) GetKeptFiles() *KeptFiles {
+	if x != nil {
+		return x.KeptFiles
+	}
+	return nil
+}
+
 // PauseRecord is a pause or a hold.
 type PauseRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6169,13 +6292,14 @@ type PauseRecord struct {
 	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	SinceMs       int64                  `protobuf:"varint,3,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
 	UntilMs       int64                  `protobuf:"varint,4,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"`
+	EmptyMaster   bool                   `protobuf:"varint,5,opt,name=empty_master,json=emptyMaster,proto3" json:"empty_master,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PauseRecord) Reset() {
 	*x = PauseRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6187,7 +6311,7 @@ func (x *PauseRecord) String() string {
 func (*PauseRecord) ProtoMessage() {}
 
 func (x *PauseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6200,7 +6324,7 @@ func (x *PauseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRecord.ProtoReflect.Descriptor instead.
 func (*PauseRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *PauseRecord) GetActor() string {
@@ -6231,6 +6355,13 @@ func (x *PauseRecord) GetUntilMs() int64 {
 	return 0
 }
 
+func (x *PauseRecord) GetEmptyMaster() bool {
+	if x != nil {
+		return x.EmptyMaster
+	}
+	return false
+}
+
 // ConflictRecord is an address that another set owns and this set's master lists too.
 type ConflictRecord struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -6244,7 +6375,7 @@ type ConflictRecord struct {
 
 func (x *ConflictRecord) Reset() {
 	*x = ConflictRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6256,7 +6387,7 @@ func (x *ConflictRecord) String() string {
 func (*ConflictRecord) ProtoMessage() {}
 
 func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6269,7 +6400,7 @@ func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConflictRecord.ProtoReflect.Descriptor instead.
 func (*ConflictRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ConflictRecord) GetAddress() *Address {
@@ -6336,7 +6467,7 @@ type MasterRecord struct {
 
 func (x *MasterRecord) Reset() {
 	*x = MasterRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6348,7 +6479,7 @@ func (x *MasterRecord) String() string {
 func (*MasterRecord) ProtoMessage() {}
 
 func (x *MasterRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6361,7 +6492,7 @@ func (x *MasterRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterRecord.ProtoReflect.Descriptor instead.
 func (*MasterRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *MasterRecord) GetName() string {
@@ -6677,13 +6808,14 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\buntil_ms\x18\x04 \x01(\x03R\auntilMs\x12\x1e\n" +
 	"\n" +
 	"overridden\x18\x05 \x01(\tR\n" +
-	"overridden\"R\n" +
+	"overridden\"u\n" +
 	"\x04Hold\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x8c\x01\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12!\n" +
+	"\fempty_master\x18\x04 \x01(\bR\vemptyMaster\"\x8c\x01\n" +
 	"\x06Settle\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -6772,7 +6904,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\binstance\x18\x02 \x01(\v2\x13.raftlog.v1.AddressR\binstance\x12\x13\n" +
 	"\x05at_ms\x18\x03 \x01(\x01R\x04atMs\x12\x17\n" +
 	"\atook_ms\x18\x04 \x01(\x01R\x06tookMs\x12\x16\n" +
-	"\x06detail\x18\x05 \x01(\tR\x06detail\"\xbc\x04\n" +
+	"\x06detail\x18\x05 \x01(\tR\x06detail\"\xf8\x04\n" +
 	"\rBeginFailover\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
 	"\n" +
@@ -6795,7 +6927,9 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\vmax_wait_ms\x18\r \x01(\x03R\tmaxWaitMs\x12\x1e\n" +
 	"\vlost_run_id\x18\x0e \x01(\tR\tlostRunId\x12\"\n" +
 	"\n" +
-	"dropped_ms\x18\x0f \x01(\x03H\x00R\tdroppedMs\x88\x01\x01B\r\n" +
+	"dropped_ms\x18\x0f \x01(\x03H\x00R\tdroppedMs\x88\x01\x01\x12\x17\n" +
+	"\ano_data\x18\x10 \x01(\bR\x06noData\x12!\n" +
+	"\ffirst_reason\x18\x11 \x01(\tR\vfirstReasonB\r\n" +
 	"\v_dropped_ms\"\xad\x02\n" +
 	"\fSwitchMaster\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x14\n" +
@@ -6829,7 +6963,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12-\n" +
 	"\aaddress\x18\x03 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xa0\x02\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xd6\x02\n" +
 	"\aCorrect\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
 	"\n" +
@@ -6841,7 +6975,13 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\x12$\n" +
 	"\x04loss\x18\a \x01(\v2\x10.raftlog.v1.LossR\x04loss\x12\x14\n" +
 	"\x05taken\x18\b \x01(\bR\x05taken\x12\x12\n" +
-	"\x04kept\x18\t \x01(\tR\x04kept\"\xdf\x01\n" +
+	"\x04kept\x18\t \x01(\tR\x04kept\x124\n" +
+	"\n" +
+	"kept_files\x18\n" +
+	" \x01(\v2\x15.raftlog.v1.KeptFilesR\tkeptFiles\"L\n" +
+	"\tKeptFiles\x12\x14\n" +
+	"\x05paths\x18\x01 \x03(\tR\x05paths\x12)\n" +
+	"\x10database_unknown\x18\x02 \x01(\bR\x0fdatabaseUnknown\"\xdf\x01\n" +
 	"\x05Fence\x12\x16\n" +
 	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1e\n" +
 	"\n" +
@@ -6962,7 +7102,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05drain\x18\x04 \x01(\v2\x17.raftlog.v1.PauseRecordR\x05drain\";\n" +
 	"\x0fTombstoneRecord\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\x86\x05\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xc5\x05\n" +
 	"\vEventRecord\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
 	"\aordinal\x18\x02 \x01(\rR\aordinal\x12\x12\n" +
@@ -6987,7 +7127,8 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\tmaster_ip\x18\x12 \x01(\tR\bmasterIp\x12\x17\n" +
 	"\afrom_ip\x18\x13 \x01(\tR\x06fromIp\x12\x13\n" +
 	"\x05to_ip\x18\x14 \x01(\tR\x04toIp\x12\x0e\n" +
-	"\x02by\x18\x15 \x01(\tR\x02by\"\xd1\x01\n" +
+	"\x02by\x18\x15 \x01(\tR\x02by\x12=\n" +
+	"\rreported_role\x18\x16 \x01(\x0e2\x18.raftlog.v1.InstanceRoleR\freportedRole\"\xd1\x01\n" +
 	"\n" +
 	"VoteRecord\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12/\n" +
@@ -7011,7 +7152,7 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"quarantine\x18\n" +
 	" \x01(\v2\x1c.raftlog.v1.QuarantineRecordR\n" +
 	"quarantine\x12*\n" +
-	"\x06waiver\x18\v \x01(\x0e2\x12.raftlog.v1.WaiverR\x06waiver\"\xeb\b\n" +
+	"\x06waiver\x18\v \x01(\x0e2\x12.raftlog.v1.WaiverR\x06waiver\"\xdd\t\n" +
 	"\x0eFailoverRecord\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12,\n" +
@@ -7052,13 +7193,18 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x04kept\x18\x1e \x01(\tR\x04kept\x12\x14\n" +
 	"\x05drill\x18\x1f \x01(\bR\x05drill\x12\"\n" +
 	"\n" +
-	"dropped_ms\x18  \x01(\x03H\x00R\tdroppedMs\x88\x01\x01B\r\n" +
-	"\v_dropped_ms\"q\n" +
+	"dropped_ms\x18  \x01(\x03H\x00R\tdroppedMs\x88\x01\x01\x12\x17\n" +
+	"\ano_data\x18! \x01(\bR\x06noData\x12!\n" +
+	"\ffirst_reason\x18\" \x01(\tR\vfirstReason\x124\n" +
+	"\n" +
+	"kept_files\x18# \x01(\v2\x15.raftlog.v1.KeptFilesR\tkeptFilesB\r\n" +
+	"\v_dropped_ms\"\x94\x01\n" +
 	"\vPauseRecord\x12\x14\n" +
 	"\x05actor\x18\x01 \x01(\tR\x05actor\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x19\n" +
 	"\bsince_ms\x18\x03 \x01(\x03R\asinceMs\x12\x19\n" +
-	"\buntil_ms\x18\x04 \x01(\x03R\auntilMs\"z\n" +
+	"\buntil_ms\x18\x04 \x01(\x03R\auntilMs\x12!\n" +
+	"\fempty_master\x18\x05 \x01(\bR\vemptyMaster\"z\n" +
 	"\x0eConflictRecord\x12-\n" +
 	"\aaddress\x18\x01 \x01(\v2\x13.raftlog.v1.AddressR\aaddress\x12\x14\n" +
 	"\x05other\x18\x02 \x01(\tR\x05other\x12#\n" +
@@ -7163,7 +7309,7 @@ func file_proto_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(Cause)(0),               // 0: raftlog.v1.Cause
 	(InstanceRole)(0),        // 1: raftlog.v1.InstanceRole
@@ -7214,29 +7360,30 @@ var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*EndFailover)(nil),      // 46: raftlog.v1.EndFailover
 	(*Adopt)(nil),            // 47: raftlog.v1.Adopt
 	(*Correct)(nil),          // 48: raftlog.v1.Correct
-	(*Fence)(nil),            // 49: raftlog.v1.Fence
-	(*WriteLimits)(nil),      // 50: raftlog.v1.WriteLimits
-	(*Await)(nil),            // 51: raftlog.v1.Await
-	(*Branch)(nil),           // 52: raftlog.v1.Branch
-	(*QuarantineRecord)(nil), // 53: raftlog.v1.QuarantineRecord
-	(*Quarantine)(nil),       // 54: raftlog.v1.Quarantine
-	(*EndQuarantine)(nil),    // 55: raftlog.v1.EndQuarantine
-	(*Guess)(nil),            // 56: raftlog.v1.Guess
-	(*Delivered)(nil),        // 57: raftlog.v1.Delivered
-	(*SnapshotHeader)(nil),   // 58: raftlog.v1.SnapshotHeader
-	(*Backup)(nil),           // 59: raftlog.v1.Backup
-	(*RaftServer)(nil),       // 60: raftlog.v1.RaftServer
-	(*SnapshotRecord)(nil),   // 61: raftlog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),  // 62: raftlog.v1.SnapshotTrailer
-	(*NodeRecord)(nil),       // 63: raftlog.v1.NodeRecord
-	(*TombstoneRecord)(nil),  // 64: raftlog.v1.TombstoneRecord
-	(*EventRecord)(nil),      // 65: raftlog.v1.EventRecord
-	(*VoteRecord)(nil),       // 66: raftlog.v1.VoteRecord
-	(*InstanceRecord)(nil),   // 67: raftlog.v1.InstanceRecord
-	(*FailoverRecord)(nil),   // 68: raftlog.v1.FailoverRecord
-	(*PauseRecord)(nil),      // 69: raftlog.v1.PauseRecord
-	(*ConflictRecord)(nil),   // 70: raftlog.v1.ConflictRecord
-	(*MasterRecord)(nil),     // 71: raftlog.v1.MasterRecord
+	(*KeptFiles)(nil),        // 49: raftlog.v1.KeptFiles
+	(*Fence)(nil),            // 50: raftlog.v1.Fence
+	(*WriteLimits)(nil),      // 51: raftlog.v1.WriteLimits
+	(*Await)(nil),            // 52: raftlog.v1.Await
+	(*Branch)(nil),           // 53: raftlog.v1.Branch
+	(*QuarantineRecord)(nil), // 54: raftlog.v1.QuarantineRecord
+	(*Quarantine)(nil),       // 55: raftlog.v1.Quarantine
+	(*EndQuarantine)(nil),    // 56: raftlog.v1.EndQuarantine
+	(*Guess)(nil),            // 57: raftlog.v1.Guess
+	(*Delivered)(nil),        // 58: raftlog.v1.Delivered
+	(*SnapshotHeader)(nil),   // 59: raftlog.v1.SnapshotHeader
+	(*Backup)(nil),           // 60: raftlog.v1.Backup
+	(*RaftServer)(nil),       // 61: raftlog.v1.RaftServer
+	(*SnapshotRecord)(nil),   // 62: raftlog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),  // 63: raftlog.v1.SnapshotTrailer
+	(*NodeRecord)(nil),       // 64: raftlog.v1.NodeRecord
+	(*TombstoneRecord)(nil),  // 65: raftlog.v1.TombstoneRecord
+	(*EventRecord)(nil),      // 66: raftlog.v1.EventRecord
+	(*VoteRecord)(nil),       // 67: raftlog.v1.VoteRecord
+	(*InstanceRecord)(nil),   // 68: raftlog.v1.InstanceRecord
+	(*FailoverRecord)(nil),   // 69: raftlog.v1.FailoverRecord
+	(*PauseRecord)(nil),      // 70: raftlog.v1.PauseRecord
+	(*ConflictRecord)(nil),   // 71: raftlog.v1.ConflictRecord
+	(*MasterRecord)(nil),     // 72: raftlog.v1.MasterRecord
 }
 var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	10,  // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
@@ -7269,13 +7416,13 @@ var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	46,  // 27: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
 	47,  // 28: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
 	48,  // 29: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
-	49,  // 30: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
-	51,  // 31: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
+	50,  // 30: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
+	52,  // 31: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
 	44,  // 32: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
-	57,  // 33: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
-	54,  // 34: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
-	55,  // 35: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
-	56,  // 36: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
+	58,  // 33: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
+	55,  // 34: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
+	56,  // 35: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
+	57,  // 36: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
 	11,  // 37: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
 	11,  // 38: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
 	11,  // 39: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
@@ -7298,7 +7445,7 @@ var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	1,   // 56: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
 	35,  // 57: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
 	11,  // 58: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
-	52,  // 59: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
+	53,  // 59: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
 	11,  // 60: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
 	37,  // 61: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
 	11,  // 62: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
@@ -7311,7 +7458,7 @@ var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	11,  // 69: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
 	40,  // 70: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
 	35,  // 71: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
-	52,  // 72: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
+	53,  // 72: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
 	40,  // 73: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
 	4,   // 74: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
 	3,   // 75: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
@@ -7320,73 +7467,76 @@ var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	11,  // 78: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
 	5,   // 79: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
 	45,  // 80: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
-	11,  // 81: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
-	50,  // 82: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
-	11,  // 83: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
-	11,  // 84: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
-	11,  // 85: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
-	11,  // 86: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
-	6,   // 87: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
-	11,  // 88: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
-	53,  // 89: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
-	11,  // 90: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
-	7,   // 91: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
-	11,  // 92: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
-	60,  // 93: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
-	65,  // 94: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
-	12,  // 95: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
-	57,  // 96: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
-	59,  // 97: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
-	30,  // 98: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
-	31,  // 99: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
-	63,  // 100: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
-	71,  // 101: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
-	64,  // 102: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
-	65,  // 103: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
-	62,  // 104: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
-	15,  // 105: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
-	69,  // 106: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
-	1,   // 107: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
-	11,  // 108: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
-	11,  // 109: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
-	11,  // 110: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
-	11,  // 111: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
-	0,   // 112: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
-	11,  // 113: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
-	0,   // 114: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
-	35,  // 115: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
-	69,  // 116: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
-	1,   // 117: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
-	53,  // 118: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
-	8,   // 119: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
-	2,   // 120: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
-	11,  // 121: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
-	11,  // 122: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
-	66,  // 123: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
-	39,  // 124: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
-	40,  // 125: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
-	3,   // 126: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
-	45,  // 127: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
-	11,  // 128: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
-	11,  // 129: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
-	12,  // 130: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
-	11,  // 131: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
-	67,  // 132: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
-	66,  // 133: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
-	68,  // 134: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
-	68,  // 135: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
-	69,  // 136: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
-	69,  // 137: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
-	70,  // 138: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
-	49,  // 139: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
-	50,  // 140: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
-	51,  // 141: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
-	52,  // 142: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
-	143, // [143:143] is the sub-list for method output_type
-	143, // [143:143] is the sub-list for method input_type
-	143, // [143:143] is the sub-list for extension type_name
-	143, // [143:143] is the sub-list for extension extendee
-	0,   // [0:143] is the sub-list for field type_name
+	49,  // 81: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
+	11,  // 82: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
+	51,  // 83: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
+	11,  // 84: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
+	11,  // 85: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
+	11,  // 86: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
+	11,  // 87: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
+	6,   // 88: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
+	11,  // 89: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
+	54,  // 90: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
+	11,  // 91: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
+	7,   // 92: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
+	11,  // 93: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
+	61,  // 94: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
+	66,  // 95: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
+	12,  // 96: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
+	58,  // 97: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
+	60,  // 98: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
+	30,  // 99: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
+	31,  // 100: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
+	64,  // 101: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
+	72,  // 102: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
+	65,  // 103: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
+	66,  // 104: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
+	63,  // 105: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
+	15,  // 106: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
+	70,  // 107: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
+	1,   // 108: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
+	11,  // 109: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
+	11,  // 110: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
+	11,  // 111: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
+	11,  // 112: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
+	0,   // 113: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
+	1,   // 114: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
+	11,  // 115: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
+	0,   // 116: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
+	35,  // 117: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
+	70,  // 118: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
+	1,   // 119: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
+	54,  // 120: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
+	8,   // 121: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
+	2,   // 122: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
+	11,  // 123: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
+	11,  // 124: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
+	67,  // 125: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
+	39,  // 126: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
+	40,  // 127: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
+	3,   // 128: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
+	45,  // 129: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
+	49,  // 130: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
+	11,  // 131: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
+	11,  // 132: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
+	12,  // 133: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
+	11,  // 134: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
+	68,  // 135: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
+	67,  // 136: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
+	69,  // 137: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
+	69,  // 138: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
+	70,  // 139: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
+	70,  // 140: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
+	71,  // 141: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
+	50,  // 142: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
+	51,  // 143: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
+	52,  // 144: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
+	53,  // 145: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
+	146, // [146:146] is the sub-list for method output_type
+	146, // [146:146] is the sub-list for method input_type
+	146, // [146:146] is the sub-list for extension type_name
+	146, // [146:146] is the sub-list for extension extendee
+	0,   // [0:146] is the sub-list for field type_name
 }
 
 func init() { file_proto_raftlog_v1_raftlog_proto_init() }
@@ -7434,22 +7584,22 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 	}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[30].OneofWrappers = []any{}
 	file_proto_raftlog_v1_raftlog_proto_msgTypes[32].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[43].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[52].OneofWrappers = []any{
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[44].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[53].OneofWrappers = []any{
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Tombstone)(nil),
 		(*SnapshotRecord_Event)(nil),
 		(*SnapshotRecord_Trailer)(nil),
 	}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[59].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[60].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_raftlog_v1_raftlog_proto_rawDesc), len(file_proto_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   63,
+			NumMessages:   64,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

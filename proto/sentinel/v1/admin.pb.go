@@ -2263,9 +2263,11 @@ type ResumeMasterResponse struct {
 	Changed   bool                   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
 	Master    *Master                `protobuf:"bytes,4,opt,name=master,proto3" json:"master,omitempty"`
 	// What was not refused and deserves attention.
-	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// The master did not respond to the checks that precede a resume.
+	MasterUnresponsive bool `protobuf:"varint,6,opt,name=master_unresponsive,json=masterUnresponsive,proto3" json:"master_unresponsive,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ResumeMasterResponse) Reset() {
@@ -2331,6 +2333,13 @@ func (x *ResumeMasterResponse) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *ResumeMasterResponse) GetMasterUnresponsive() bool {
+	if x != nil {
+		return x.MasterUnresponsive
+	}
+	return false
 }
 
 // CheckQuorumRequest names a master.
@@ -4676,14 +4685,15 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\x05force\x18\x06 \x01(\bR\x05force\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\a \x01(\bR\n" +
-	"incomplete\"\xb4\x01\n" +
+	"incomplete\"\xe5\x01\n" +
 	"\x14ResumeMasterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
 	"\achanged\x18\x03 \x01(\bR\achanged\x12+\n" +
 	"\x06master\x18\x04 \x01(\v2\x13.sentinel.v1.MasterR\x06master\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"d\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12/\n" +
+	"\x13master_unresponsive\x18\x06 \x01(\bR\x12masterUnresponsive\"d\n" +
 	"\x12CheckQuorumRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12:\n" +
 	"\vconsistency\x18\x02 \x01(\x0e2\x18.sentinel.v1.ConsistencyR\vconsistency\"\xe5\x02\n" +

@@ -241,9 +241,13 @@ type Failover struct {
 	// Where the writes are kept that only the old master had (option keep-lost-writes), in words; empty for none.
 	KeptWrites string `protobuf:"bytes,27,opt,name=kept_writes,json=keptWrites,proto3" json:"kept_writes,omitempty"`
 	// A drill brought it about: see MarkDrill.
-	Drill         bool `protobuf:"varint,28,opt,name=drill,proto3" json:"drill,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Drill bool `protobuf:"varint,28,opt,name=drill,proto3" json:"drill,omitempty"`
+	// Paths of the files that kept_writes describes. Empty for a failover that was recorded before feature level 12.
+	KeptFiles []string `protobuf:"bytes,29,rep,name=kept_files,json=keptFiles,proto3" json:"kept_files,omitempty"`
+	// The database of the first writes in kept_files is unknown.
+	KeptDatabaseUnknown bool `protobuf:"varint,30,opt,name=kept_database_unknown,json=keptDatabaseUnknown,proto3" json:"kept_database_unknown,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Failover) Reset() {
@@ -468,6 +472,20 @@ func (x *Failover) GetKeptWrites() string {
 func (x *Failover) GetDrill() bool {
 	if x != nil {
 		return x.Drill
+	}
+	return false
+}
+
+func (x *Failover) GetKeptFiles() []string {
+	if x != nil {
+		return x.KeptFiles
+	}
+	return nil
+}
+
+func (x *Failover) GetKeptDatabaseUnknown() bool {
+	if x != nil {
+		return x.KeptDatabaseUnknown
 	}
 	return false
 }
@@ -745,7 +763,7 @@ var File_proto_sentinel_v1_failover_proto protoreflect.FileDescriptor
 
 const file_proto_sentinel_v1_failover_proto_rawDesc = "" +
 	"\n" +
-	" proto/sentinel/v1/failover.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\"\xea\b\n" +
+	" proto/sentinel/v1/failover.proto\x12\vsentinel.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eproto/sentinel/v1/common.proto\"\xbd\t\n" +
 	"\bFailover\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x14\n" +
@@ -781,7 +799,10 @@ const file_proto_sentinel_v1_failover_proto_rawDesc = "" +
 	"\vmax_wait_ms\x18\x1a \x01(\x03R\tmaxWaitMs\x12\x1f\n" +
 	"\vkept_writes\x18\x1b \x01(\tR\n" +
 	"keptWrites\x12\x14\n" +
-	"\x05drill\x18\x1c \x01(\bR\x05drillB\r\n" +
+	"\x05drill\x18\x1c \x01(\bR\x05drill\x12\x1d\n" +
+	"\n" +
+	"kept_files\x18\x1d \x03(\tR\tkeptFiles\x122\n" +
+	"\x15kept_database_unknown\x18\x1e \x01(\bR\x13keptDatabaseUnknownB\r\n" +
 	"\v_loss_bytes\"\xc0\x01\n" +
 	"\fFailoverVote\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12(\n" +

@@ -1,0 +1,79 @@
+// Package frozen contains the sentences that released versions of sentineld and sentinelctl parse. Never reword them.
+//
+// Current code decides by typed fields. It writes a frozen sentence only where an older version may read it, and recognises one
+// only as a fallback for state and responses that an older version wrote.
+package frozen
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Sentences in the replicated state. They must be written until the cluster reaches raftfsm.TypedReasonsLevel.
+const (
+	noData      = "; no member has any data that is known of"
+	replaces    = "; replaces epoch "
+	emptyMaster = ", which has none"
+)
+
+// NoDataReason extends the reason of a failover whose candidate is empty because no instance was known to have data.
+func NoDataReason(reason string) string { return reason + noData }
+
+// IsNoDataReason recognises the result of [NoDataReason], also as part of a [ReplacementReason].
+func IsNoDataReason(reason string) bool { return strings.Contains(reason, noData) }
+
+// ReplacementReason is the reason of a failover that replaces the one with the given epoch. first is the reason of the first
+// failover in the chain.
+func ReplacementReason(first string, epoch uint64, why string) string {
+	return fmt.Sprintf("%s%s%d: %s", first, replaces, epoch, why)
+}
+
+// FirstReason returns the first argument of [ReplacementReason]. It returns any other reason unchanged.
+func FirstReason(reason string) string {
+	first, _, _ := strings.Cut(reason, replaces)
+	return first
+}
+
+// EmptyMasterReason is the reason of a hold that keeps an instance with data from resyncing from an empty master.
+func EmptyMasterReason(instance string, keys int64, master string) string {
+	return fmt.Sprintf("%s has %d keys, and would have to copy master %s%s", instance, keys, master, emptyMaster)
+}
+
+// IsEmptyMasterReason recognises the result of [EmptyMasterReason].
+func IsEmptyMasterReason(reason string) bool { return strings.HasSuffix(reason, emptyMaster) }
+
+// RoleChange is the detail of a role change event. It is written at every level, because it is also Redis Sentinel's payload.
+func RoleChange(role string) string { return "new reported role is " + role }
+
+// Sentences in API responses. They are always written, because the version of the caller is unknown.
+const (
+	// ForceHint ends the message of a refusal that the force option overrides.
+	ForceHint = " (force overrides)"
+
+	unresponsive    = " does not answer"
+	databaseUnknown = "the database of the first"
+)
+
+// UnresponsiveWarning is the warning of ResumeMaster about an instance that did not respond.
+func UnresponsiveWarning(instance string, cause error) string {
+	return fmt.Sprintf("%s%s: %v", instance, unresponsive, cause)
+}
+
+// IsUnresponsiveWarning recognises the result of [UnresponsiveWarning] for the instance.
+func IsUnresponsiveWarning(warning, instance string) bool {
+	return strings.HasPrefix(warning, instance+unresponsive)
+}
+
+// KeptWrites joins the clauses of a failover's kept_writes. A clause that names a file must end with the file's path.
+func KeptWrites(clauses []string) string { return strings.Join(clauses, "; ") }
+
+// KeptWritesName reports whether kept_writes names a file with the given base name.
+func KeptWritesName(kept, file string) bool { return strings.Contains(kept+";", "/"+file+";") }
+
+// DatabaseUnknown is the clause of kept_writes about the first commands of a file, if their database is unknown.
+func DatabaseUnknown(commands int64) string {
+	return fmt.Sprintf("%s %d commands is unknown", databaseUnknown, commands)
+}
+
+// HasDatabaseUnknown reports whether kept_writes contains the clause of [DatabaseUnknown].
+func HasDatabaseUnknown(kept string) bool { return strings.Contains(kept, databaseUnknown) }

@@ -1,0 +1,47 @@
+package frozen_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/raftsentinel/raftsentinel/internal/frozen"
+)
+
+// TestReleasesCanParseWhatIsWritten repeats the checks of v0.13.0 literally. If it fails, restore the sentence.
+func TestReleasesCanParseWhatIsWritten(t *testing.T) {
+	kept := frozen.KeptWrites([]string{"3 commands in /data/m-1.resp", frozen.DatabaseUnknown(2)})
+	for _, c := range []struct {
+		written string
+		check   func(s, part string) bool
+		part    string
+	}{
+		{frozen.NoDataReason("down"), strings.Contains, "; no member has any data that is known of"},
+		{frozen.ReplacementReason("down", 1, "failed"), strings.HasPrefix, "down; replaces epoch "},
+		{frozen.EmptyMasterReason("a:1", 5, "b:1"), strings.HasSuffix, ", which has none"},
+		{frozen.RoleChange("slave"), strings.HasSuffix, " slave"},
+		{frozen.ForceHint, strings.HasSuffix, " (force overrides)"},
+		{frozen.UnresponsiveWarning("a:1", errors.New("timeout")), strings.HasPrefix, "a:1 does not answer"},
+		{kept, strings.Contains, "/m-1.resp;"},
+		{kept, strings.Contains, "the database of the first"},
+	} {
+		if !c.check(c.written, c.part) {
+			t.Errorf("v0.13.0 does not find %q in %q", c.part, c.written)
+		}
+	}
+}
+
+// TestResponsesOfAReleaseAreRecognised uses the wording of v0.13.0. The tests of raftfsm cover the state.
+func TestResponsesOfAReleaseAreRecognised(t *testing.T) {
+	const warning = "10.0.0.1:6379 does not answer: connection refused"
+	if !frozen.IsUnresponsiveWarning(warning, "10.0.0.1:6379") || frozen.IsUnresponsiveWarning(warning, "10.0.0.1:637") {
+		t.Errorf("%q must match its own instance and no other", warning)
+	}
+	const kept = "3 commands, 90 bytes, on n1 in /data/m-1.resp"
+	if !frozen.KeptWritesName(kept, "m-1.resp") || frozen.KeptWritesName(kept, "1.resp") {
+		t.Errorf("%q must match its own file and no other", kept)
+	}
+	if frozen.HasDatabaseUnknown(kept) || !frozen.HasDatabaseUnknown(kept+"; the database of the first 2 is not known") {
+		t.Error("an unknown database is not recognised")
+	}
+}
