@@ -85,22 +85,22 @@ func (n *Node) removeDead(ctx context.Context, l *leadership, log *sparselog.Log
 		}
 		err := n.removeSilent(ctx, s, dead)
 		if err == nil {
-			n.log.Warn("a node that was silent for too long is removed", "node", dead.NodeID, "raft_id", dead.RaftID, "silent_for", silent)
+			n.log.Warn("removed a node that was unreachable for too long", "node", dead.NodeID, "raft_id", dead.RaftID, "silent_for", silent)
 			return true
 		}
-		log.Warn(dead.RaftID, "a node is silent and is not removed", "node", dead.NodeID, "silent_for", silent, "reason", err)
+		log.Warn(dead.RaftID, "an unreachable node cannot be removed", "node", dead.NodeID, "silent_for", silent, "reason", err)
 		possible = false
 	}
 	return possible
 }
 
-var errAnswers = errors.New("it answers at its gRPC address: only its Raft cannot be reached")
+var errAnswers = errors.New("it responds at its gRPC address; only its Raft port is unreachable")
 
 // removeSilent removes a member, unless it runs or a master could never reach its quorum without it.
 func (n *Node) removeSilent(ctx context.Context, s *raftfsm.State, dead *raftfsm.Node) error {
 	may := func(s *raftfsm.State) error {
 		if masters := s.Stranded(dead.RaftID); len(masters) > 0 {
-			return errors.New("the quorum of masters could never be reached without it: " + strings.Join(masters, ", "))
+			return errors.New("without it, these masters could never reach their quorum: " + strings.Join(masters, ", "))
 		}
 		return nil
 	}
@@ -111,7 +111,7 @@ func (n *Node) removeSilent(ctx context.Context, s *raftfsm.State, dead *raftfsm
 		return errAnswers
 	}
 	if err := n.refuses(ctx, dead); err != nil {
-		return fmt.Errorf("a node runs at its gRPC address %s: %w", dead.GRPC, err)
+		return fmt.Errorf("a node is running at its gRPC address %s: %w", dead.GRPC, err)
 	}
 	return n.RemoveNode(ctx, dead.RaftID, may)
 }

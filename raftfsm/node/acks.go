@@ -80,7 +80,7 @@ func (b *ackBook) ask() uint64 { return b.questions.Add(1) }
 func (b *ackBook) majority(ctx context.Context, self raft.ServerID, term, question uint64, config func() raft.Configuration) error {
 	yes, voters, err := b.most(ctx, self, config, func(a ack) bool { return a.term == term && a.question >= question })
 	if err != nil {
-		return fmt.Errorf("%d of %d voters confirm term %d: %w", yes, voters, term, err)
+		return fmt.Errorf("only %d of %d voters confirmed term %d: %w", yes, voters, term, err)
 	}
 	return nil
 }

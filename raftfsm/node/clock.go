@@ -59,10 +59,10 @@ func (n *Node) readClocks(ctx context.Context) {
 			before, was := skewed[id]
 			switch {
 			case tooLarge && !was:
-				n.log.Warn("the clock of a member is wrong", "node", v.NodeID, "raft_id", id,
+				n.log.Warn("a node's clock differs too much from the leader's", "node", v.NodeID, "raft_id", id,
 					"its_time", there.UTC(), "leader_time", here.UTC(), "ahead", ahead.Round(time.Second))
 			case !tooLarge && was:
-				n.log.Info("the clock of a member is right again", "node", v.NodeID, "raft_id", id, "was_ahead", before.Round(time.Second))
+				n.log.Info("a node's clock is back in sync with the leader's", "node", v.NodeID, "raft_id", id, "was_ahead", before.Round(time.Second))
 			}
 			delete(skewed, id)
 			if tooLarge {
@@ -79,7 +79,7 @@ func (n *Node) readClock(ctx context.Context, v *raftfsm.Node) (there, here time
 	begun := n.hooks.now()
 	d, err := n.describe(ctx, v.GRPC.String())
 	if err == nil && d.GetRaftId() != v.RaftID {
-		err = fmt.Errorf("%s runs at %s", sparselog.Quote(d.GetRaftId()), v.GRPC)
+		err = fmt.Errorf("a different node, %s, is running at %s", sparselog.Quote(d.GetRaftId()), v.GRPC)
 	}
 	if err != nil {
 		return time.Time{}, time.Time{}, err

@@ -29,7 +29,7 @@ func (n *Node) leaderAddr() (raftfsm.Addr, error) {
 	}
 	r := n.raft.Load()
 	if r == nil {
-		return raftfsm.Addr{}, fmt.Errorf("%w: this node belongs to no cluster yet", ErrNoLeader)
+		return raftfsm.Addr{}, fmt.Errorf("%w: this node has not joined a cluster yet", ErrNoLeader)
 	}
 	_, id := r.LeaderWithID()
 	if id == "" {

@@ -29,9 +29,9 @@ func (n *Node) whileDiskFull(done <-chan struct{}, write func() error) error {
 			return err
 		}
 		if !logged {
-			n.log.Error("the disk is full; this node continues when there is space", "dir", n.o.Dir, "error", err)
+			n.log.Error("the disk is full; this node resumes when space is freed", "dir", n.o.Dir, "error", err)
 		}
-		why := fmt.Sprintf("the disk of dir %s is full: make room, and this node goes on by itself", n.o.Dir)
+		why := fmt.Sprintf("the disk of data directory %s is full: free disk space, and this node resumes automatically", n.o.Dir)
 		n.diskFull.Store(&why)
 		select {
 		case <-time.After(diskFullRetry):
@@ -65,7 +65,7 @@ func (n *Node) bootstrap(st *stores, founded bool, begin func() error) error {
 		err = begin()
 	}
 	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
-		return fmt.Errorf("found cluster: %w", err)
+		return fmt.Errorf("bootstrap cluster: %w", err)
 	}
 	return n.id.MarkState()
 }

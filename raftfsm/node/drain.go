@@ -65,7 +65,7 @@ func (n *Node) leaveLeadership(ctx context.Context) {
 		if n.leads.get() != nil && n.State().Drained(string(n.self)) {
 			err := n.transferIfDrained(ctx)
 			if err != nil && ctx.Err() == nil {
-				log.Log(slog.LevelInfo, "", "drained node leads on", "error", err)
+				log.Log(slog.LevelInfo, "", "drained node is still the leader", "error", err)
 			}
 			// Every commit closes changed, too: only the pause decides when to try again.
 			changed, heard, wait = nil, nil, time.After(pause)

@@ -28,7 +28,7 @@ func (n *Node) watchForeignNodes(ctx context.Context) error {
 		found := n.findForeignNodes(ctx)
 		for _, who := range found {
 			if !slices.Contains(known, who) {
-				n.log.Warn("cluster-peers names a node of another cluster: give each cluster peers of its own, or empty the dir of that node to have it join",
+				n.log.Warn("cluster-peers lists a node of another cluster: remove it from cluster-peers, or empty its data directory so that it joins this cluster",
 					"peer", who, "cluster_id", n.id.Get().ClusterID)
 			}
 		}

@@ -44,15 +44,15 @@ func (n *Node) voter(r *raft.Raft, raftID string) (raft.Server, error) {
 	target, member := n.fsm.members.Load().find(raft.ServerID(raftID))
 	switch {
 	case !member || target.Suffrage != raft.Voter:
-		return target, fmt.Errorf("%w: %s is no voter of this cluster", ErrNoSuccessor, name)
+		return target, fmt.Errorf("%w: %s is not a voter of this cluster", ErrNoSuccessor, name)
 	case target.ID == n.self:
-		return target, fmt.Errorf("%w: %s leads already", ErrNoSuccessor, name)
+		return target, fmt.Errorf("%w: %s is already the leader", ErrNoSuccessor, name)
 	case s.Drained(raftID):
-		return target, fmt.Errorf("%w: node %s is drained: undrain it first, or name another", ErrNoSuccessor, name)
+		return target, fmt.Errorf("%w: node %s is drained: undrain it first, or choose another node", ErrNoSuccessor, name)
 	case !n.isHeard(target.ID, r):
-		return target, fmt.Errorf("%w: node %s is not heard: start it or repair its link first, or name another", ErrNoSuccessor, name)
+		return target, fmt.Errorf("%w: node %s is unreachable: start it or fix its network connection first, or choose another node", ErrNoSuccessor, name)
 	case !n.keepsUp(target.ID, r):
-		return target, fmt.Errorf("%w: node %s has not caught up with the leader's log: try again when it has, or name another", ErrNoSuccessor, name)
+		return target, fmt.Errorf("%w: node %s has not caught up with the leader's log: try again when it has, or choose another node", ErrNoSuccessor, name)
 	}
 	return target, nil
 }
@@ -77,7 +77,7 @@ func (n *Node) successor(r *raft.Raft) (raft.Server, error) {
 		}
 	}
 	if best.ID == "" {
-		return best, fmt.Errorf("%w: no other voter is both heard and undrained", ErrNoSuccessor)
+		return best, fmt.Errorf("%w: no other voter is both reachable and undrained", ErrNoSuccessor)
 	}
 	return best, nil
 }
@@ -136,7 +136,7 @@ func (n *Node) transferTo(ctx context.Context, r *raft.Raft, target raft.Server)
 		select {
 		case <-noted:
 		case <-ctx.Done():
-			return fmt.Errorf("it did not take the latest entries in time")
+			return fmt.Errorf("it did not replicate the latest log entries in time")
 		}
 	}
 	trans := *n.trans.Load()

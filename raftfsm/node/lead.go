@@ -77,7 +77,7 @@ func (n *Node) serveTerm(ctx context.Context, l *leadership, duties func(context
 	if err == nil || l.ctx.Err() != nil || ctx.Err() != nil {
 		return false
 	}
-	n.log.Warn("a leader's duties failed; they run again", "term", l.term, "error", err)
+	n.log.Warn("leader tasks failed; restarting them", "term", l.term, "error", err)
 	select {
 	case <-time.After(dutyPause):
 	case <-l.ctx.Done():
@@ -135,7 +135,7 @@ func (n *Node) establish(ctx context.Context, r *raft.Raft) error {
 			return err
 		}
 		if _, err := n.commit(ctx, r, data); err != nil {
-			return fmt.Errorf("found cluster: %w", err)
+			return fmt.Errorf("bootstrap cluster: %w", err)
 		}
 	}
 	res, err := n.mark(ctx, r, r.CurrentTerm())
@@ -185,7 +185,7 @@ func (n *Node) mark(ctx context.Context, r *raft.Raft, term uint64) (raftfsm.Res
 	}
 	res, err := n.commit(ctx, r, data)
 	if err != nil {
-		return res, fmt.Errorf("mark: %w", err)
+		return res, fmt.Errorf("commit the first entry of the term: %w", err)
 	}
 	return res, nil
 }
@@ -206,14 +206,14 @@ func (n *Node) ready(ctx context.Context) (*leadership, error) {
 		case <-n.stopping:
 			return nil, ErrNotLeader
 		case <-ctx.Done():
-			return nil, fmt.Errorf("this leader has not committed its mark: %w", ErrNotLeader)
+			return nil, fmt.Errorf("this leader has not committed the first entry of its term yet: %w", ErrNotLeader)
 		}
 	}
 }
 
 // askQuorum confirms with a majority, by requests that are sent from now on, that no node leads a later term.
 func (n *Node) askQuorum(r *raft.Raft, l *leadership) error {
-	ctx, cancel := context.WithTimeoutCause(l.ctx, confirmLimit, errors.New("no majority answered in time"))
+	ctx, cancel := context.WithTimeoutCause(l.ctx, confirmLimit, errors.New("a majority of voters did not respond in time"))
 	defer cancel()
 	question := n.acks.ask()
 	// The call makes Raft send heartbeats at once. Its answer is not used.
@@ -235,7 +235,7 @@ func (n *Node) confirm(ctx context.Context, l *leadership) (uint64, error) {
 		return 0, err
 	}
 	if n.leads.get() != l {
-		return 0, fmt.Errorf("term %d is over: %w", l.term, ErrNotLeader)
+		return 0, fmt.Errorf("term %d has ended: %w", l.term, ErrNotLeader)
 	}
 	return committed, nil
 }
@@ -253,7 +253,7 @@ func (n *Node) future(f func()) {
 func (n *Node) Verify(ctx context.Context, term uint64) error {
 	l := n.leads.get()
 	if l == nil || l.term != term {
-		return fmt.Errorf("term %d is over: %w", term, ErrNotLeader)
+		return fmt.Errorf("term %d has ended: %w", term, ErrNotLeader)
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmLimit)
 	defer cancel()

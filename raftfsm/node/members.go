@@ -16,7 +16,7 @@ import (
 const changeLimit = 2 * time.Second
 
 // errMembersChanged means that another change came first, and that the decision has to be made again.
-var errMembersChanged = errors.New("the members have changed meanwhile")
+var errMembersChanged = errors.New("the cluster membership changed in the meantime")
 
 // members are Raft's configuration, with the index of its entry: hashicorp/raft's own GetConfiguration returns index 0.
 type members struct {
@@ -123,12 +123,12 @@ func (n *Node) takeEntries(ctx context.Context, r *raft.Raft, l *leadership, vot
 		return err
 	}
 	if err != nil { // the entry may be committed or not: the change was not made
-		return fmt.Errorf("%w: no majority takes entries: %v", ErrQuorum, err) //nolint:errorlint // the outcome of the change is known
+		return fmt.Errorf("%w: log entries are not reaching a majority of voters: %v", ErrQuorum, err) //nolint:errorlint // the outcome of the change is known
 	}
 	config := func() raft.Configuration { return raft.Configuration{Servers: voters} }
 	took, all, err := n.acks.most(ctx, n.self, config, func(a ack) bool { return a.term == l.term && a.match >= mark.Index })
 	if err != nil {
-		return fmt.Errorf("%w: of the %d voters that there would be %d take entries", ErrQuorum, all, took)
+		return fmt.Errorf("%w: it would have %d voters, and only %d of them are replicating the log", ErrQuorum, all, took)
 	}
 	return nil
 }

@@ -75,7 +75,7 @@ func (n *Node) await(ctx context.Context, call func() error) error {
 	case err := <-got:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("%w: no answer in time: %w", ErrUnknownOutcome, context.Cause(ctx))
+		return fmt.Errorf("%w: no response in time: %w", ErrUnknownOutcome, context.Cause(ctx))
 	}
 }
 
@@ -162,7 +162,7 @@ func (n *Node) promote(ctx context.Context, l *leadership, present *members, s r
 		n.log.Debug("node not promoted", "raft_id", s.ID, "error", err)
 		return false
 	}
-	n.log.Info("node has caught up and votes from now on", "raft_id", s.ID)
+	n.log.Info("node has caught up and is now a voter", "raft_id", s.ID)
 	return true
 }
 
@@ -174,7 +174,7 @@ func (n *Node) observes(ctx context.Context, id raft.ServerID) (bool, error) {
 	}
 	d, err := n.describe(ctx, node.GRPC.String())
 	if err == nil && d.GetRaftId() != node.RaftID {
-		err = fmt.Errorf("%s runs at %s", d.GetRaftId(), node.GRPC)
+		err = fmt.Errorf("a different node, %s, is running at %s", d.GetRaftId(), node.GRPC)
 	}
 	return d.GetObserver(), err
 }
@@ -195,7 +195,7 @@ func (n *Node) removeLost(ctx context.Context, s raft.Server) bool {
 		n.log.Debug("lost node not removed", "raft_id", s.ID, "error", err)
 		return false
 	}
-	n.log.Warn("a node that was admitted was never heard and is removed", "raft_id", s.ID, "address", s.Address)
+	n.log.Warn("removed a node that was admitted but never became reachable", "raft_id", s.ID, "address", s.Address)
 	return true
 }
 
@@ -207,12 +207,12 @@ func (n *Node) join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1.JoinR
 	l, err := n.ready(ctx)
 	if err != nil {
 		a, _ := n.leaderAddr()
-		return &peerv1.JoinResponse{NotLeader: true, Reason: "this node does not lead", LeaderGrpc: a.Proto()}, nil
+		return &peerv1.JoinResponse{NotLeader: true, Reason: "this node is not the leader", LeaderGrpc: a.Proto()}, nil
 	}
 	s, r, present := n.State(), n.raft.Load(), n.fsm.members.Load()
 	cluster := s.Cluster().ID
 	if id := req.GetClusterId(); id != "" && id != cluster && !s.WasCluster(id) {
-		return refuseJoin("this is cluster %s, not %s: to join it, empty the node's dir", cluster, id), nil
+		return refuseJoin("this is cluster %s, not %s: to join it, empty the node's data directory", cluster, id), nil
 	}
 	id := raft.ServerID(req.GetNode().GetRaftId())
 	latest := r.GetConfiguration().Configuration().Servers // a removal that is not committed yet included
@@ -227,7 +227,7 @@ func (n *Node) join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1.JoinR
 			return nil, err
 		}
 		if cluster == req.GetClusterId() && isMember(n.State(), id) {
-			return refuseJoin("%s is being removed, and that is not committed yet", id), nil
+			return refuseJoin("%s is being removed, and the removal is not committed yet", id), nil
 		}
 		return &peerv1.JoinResponse{ClusterId: cluster, Removed: true, Reason: ErrRemoved.Error()}, nil
 	}
@@ -246,7 +246,7 @@ func refuseJoin(format string, args ...any) *peerv1.JoinResponse {
 func (n *Node) readmit(ctx context.Context, l *leadership, present *members, v raft.Server, req *peerv1.JoinRequest) (*peerv1.JoinResponse, error) {
 	cluster := n.State().Cluster().ID
 	if req.GetClusterId() == "" && v.Suffrage == raft.Voter {
-		return refuseJoin("%s votes in this cluster but has lost its data: remove it from the cluster and empty its dir", v.ID), nil
+		return refuseJoin("%s is a voter of this cluster but has lost its data: remove it from the cluster and empty its data directory", v.ID), nil
 	}
 	addr := raft.ServerAddress(raftfsm.AddrOf(req.GetNode().GetRaft()).String())
 	if addr == v.Address {
@@ -263,7 +263,7 @@ func (n *Node) readmit(ctx context.Context, l *leadership, present *members, v r
 func (n *Node) admit(ctx context.Context, l *leadership, present *members, node *raftlogv1.RegisterNode) (*peerv1.JoinResponse, error) {
 	s := n.State()
 	if node.GetMaxLevel() < s.FeatureLevel() {
-		return refuseJoin("the cluster is at feature level %d and node %s supports %d: upgrade it first",
+		return refuseJoin("the cluster is at feature level %d but node %s only supports level %d: upgrade the node first",
 			s.FeatureLevel(), node.GetNodeId(), node.GetMaxLevel()), nil
 	}
 	for _, v := range present.servers {
@@ -277,27 +277,27 @@ func (n *Node) admit(ctx context.Context, l *leadership, present *members, node 
 		}
 		switch {
 		case registered && n.answers(ctx, old):
-			return refuseJoin("a node named %s runs at %s: give this one another node-id; if this one is to replace it, stop that one, and "+
-				"this one is admitted once it has been silent for %v", name, old.GRPC, replaceAfter), nil
+			return refuseJoin("a node named %s is already running at %s: give the new node a different node-id; to replace the old node instead, stop it, and "+
+				"the new node joins once the old one has been unreachable for %v", name, old.GRPC, replaceAfter), nil
 		case l.absences.of(v.ID) < replaceAfter:
-			return refuseJoin("the member %s (%s) was heard lately: this node takes its place once it has been silent for %v; "+
-				"if both are to run, give this one another node-id", name, v.ID, replaceAfter), nil
+			return refuseJoin("the member %s (%s) was reachable recently: the new node replaces it once it has been unreachable for %v; "+
+				"to run both, give the new node a different node-id", name, v.ID, replaceAfter), nil
 		}
 		if registered {
 			if err := n.refuses(ctx, old); err != nil {
-				return refuseJoin("a node runs at %s, where the member %s (%s) is, and does not let the leader in (%v): stop it first", old.GRPC, name, v.ID, err), nil
+				return refuseJoin("a node is running at %s, the address of member %s (%s), and rejects the leader's connection (%v): stop it first", old.GRPC, name, v.ID, err), nil
 			}
 		}
 		if err := n.RemoveNode(ctx, string(v.ID), nil); err != nil {
-			return refuseJoin("the former %s (%s) could not be removed: %v", name, v.ID, err), nil
+			return refuseJoin("the old member %s (%s) could not be removed: %v", name, v.ID, err), nil
 		}
-		n.log.Info("old member replaced by a joining node is removed", "node", name, "raft_id", v.ID)
+		n.log.Info("removed the old member that a joining node replaces", "node", name, "raft_id", v.ID)
 		return n.admit(ctx, l, n.fsm.members.Load(), node)
 	}
 	id, addr := raft.ServerID(node.GetRaftId()), raft.ServerAddress(raftfsm.AddrOf(node.GetRaft()).String())
 	if at := slices.IndexFunc(present.servers, func(v raft.Server) bool { return v.Address == addr }); at >= 0 {
 		holder := string(present.servers[at].ID)
-		return refuseJoin("the address %s belongs to the member %s (%s): if %[2]s is gone for good, run: sentinelctl node remove %[4]s",
+		return refuseJoin("the address %s belongs to the member %s (%s): if %[2]s is permanently gone, run: sentinelctl node remove %[4]s",
 			addr, s.NodeName(holder), holder, text.Args(s.NodeName(holder))), nil
 	}
 	joining := memberChange{member: raft.Server{ID: id, Address: addr, Suffrage: raft.Nonvoter}}
@@ -355,7 +355,7 @@ func (n *Node) register(ctx context.Context) {
 	for warned := false; ; {
 		changed, announced := n.Changed(), n.announced.next()
 		if n.o.Observer && !warned && n.State().IsVoter(string(n.self)) {
-			n.log.Warn("node-role is observer, and this node votes: it goes on voting until it is removed and joins anew")
+			n.log.Warn("node-role is observer, but this node is a voter: it stays a voter until it is removed and joins again")
 			warned = true
 		}
 		wait := (<-chan time.Time)(nil)
@@ -487,7 +487,7 @@ func (n *Node) askPeer(ctx context.Context, log *sparselog.Logger, address strin
 		return n.askPeer(ctx, log, raftfsm.AddrOf(resp.GetLeaderGrpc()).String(), asked)
 	}
 	if !resp.GetNotLeader() {
-		log.Warn(resp.GetReason(), "the leader does not take this node back", "reason", resp.GetReason(), "asked", address)
+		log.Warn(resp.GetReason(), "the leader refuses to readmit this node", "reason", resp.GetReason(), "asked", address)
 	}
 	return false
 }

@@ -104,7 +104,7 @@ func (n *Node) noteMove(ctx context.Context, req *peerv1.JoinRequest) error {
 	}
 	if members[i].Address != to {
 		if at := n.otherCopy(ctx, s, node); !at.IsZero() {
-			return fmt.Errorf("%s runs at %s too: its dir was copied; stop one of the two and empty its dir", id, at)
+			return fmt.Errorf("%s is also running at %s: its data directory was copied; stop one of the two nodes and empty its data directory", id, at)
 		}
 	}
 	n.moves.note(id, members[i].Address, to)

@@ -32,7 +32,7 @@ var (
 	// ErrUnknownOutcome means that the command may or may not be committed: look at the state.
 	ErrUnknownOutcome = errors.New("unknown outcome")
 	// ErrLoading means that the state is still older than what this node has answered before, or than what the leader had a second ago.
-	ErrLoading = errors.New("this node's state is behind that of its cluster")
+	ErrLoading = errors.New("this node has not caught up with the cluster")
 	// ErrRemoved means that this node was removed from its cluster.
 	ErrRemoved = identity.ErrRemoved
 	// ErrLeadershipLost is the cause with which the context of a leadership ends.
@@ -40,17 +40,17 @@ var (
 	// ErrQuorum means that the change would leave the cluster without a majority of voters that take entries.
 	ErrQuorum = errors.New("the cluster would lose its quorum")
 	// ErrChanging means that another change of the members did not end in time.
-	ErrChanging = errors.New("another change of the members is under way")
+	ErrChanging = errors.New("another membership change is in progress")
 	// ErrDiskFull means that this node takes no change of the configuration, and that nothing was appended.
 	ErrDiskFull = errors.New("the disk is full")
 	// ErrInUse means that another process has the data directory.
 	ErrInUse = identity.ErrInUse
 	// ErrNoSuccessor means that the named voter, or any, cannot take leadership over, and that nothing was tried.
-	ErrNoSuccessor = errors.New("leadership cannot be handed over")
+	ErrNoSuccessor = errors.New("leadership cannot be transferred")
 	// ErrNotTaken means that the voter did not take leadership over, and that this node leads on.
 	ErrNotTaken = errors.New("leadership was not taken over")
 	// errStopped ends Run, because the state would diverge from that of the other nodes.
-	errStopped = errors.New("this node stops before it diverges from the others; start the version that wrote the entry")
+	errStopped = errors.New("this node is stopping so that its state does not diverge from the other nodes; run the version that wrote the entry")
 	// errStopping is the cause with which everything ends after the context of Run.
 	errStopping = errors.New("the node is stopping")
 )
@@ -193,7 +193,7 @@ func newNode(o Options, h hooks) (*Node, error) {
 		var err error
 		id, err = identity.Open(o.Dir, o.NodeID, o.ClusterName)
 		if errors.Is(err, ErrInUse) {
-			err = fmt.Errorf("%w; give each node a dir of its own", err)
+			err = fmt.Errorf("%w; give each node its own data directory", err)
 		}
 		if err != nil {
 			return nil, err
@@ -270,7 +270,7 @@ func (o *Options) complete(h hooks) error {
 	}
 	switch {
 	case o.Observer && len(o.Peers) == 0:
-		errs = append(errs, errors.New("an observer needs other nodes: give it cluster-peers"))
+		errs = append(errs, errors.New("an observer needs other nodes: set cluster-peers"))
 	case o.Observer:
 		o.BootstrapExpect = 0
 	case o.Dir == "" && h.stores == nil:
@@ -352,7 +352,7 @@ func isMember(s *raftfsm.State, id raft.ServerID) bool {
 // becomeRemoved ends this node's membership, for good.
 func (n *Node) becomeRemoved() {
 	n.removeOnce.Do(func() {
-		n.log.Warn("removed from the cluster; to join again, empty its dir", "raft_id", n.self)
+		n.log.Warn("removed from the cluster; to join again, empty this node's data directory", "raft_id", n.self)
 		close(n.removed)
 	})
 }

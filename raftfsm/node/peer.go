@@ -26,7 +26,7 @@ func (p peerService) caller(ctx context.Context, claimed string) error {
 	id, ok := p.n.hooks.caller(ctx)
 	switch {
 	case !ok:
-		return status.Error(codes.PermissionDenied, "this call is for the nodes of the cluster")
+		return status.Error(codes.PermissionDenied, "only nodes of the cluster may make this call")
 	case claimed != "" && string(id) != claimed:
 		return status.Errorf(codes.PermissionDenied, "node %s claims to be %s", id, claimed)
 	}

@@ -62,7 +62,7 @@ func (n *Node) ProposeIn(ctx context.Context, term uint64, c *raftlogv1.Command)
 		return refusedAt(n.State(), err)
 	}
 	if l := n.leads.get(); l == nil || l.term != term {
-		return raftfsm.Result{}, fmt.Errorf("term %d is over: %w", term, ErrNotLeader)
+		return raftfsm.Result{}, fmt.Errorf("term %d has ended: %w", term, ErrNotLeader)
 	}
 	return n.proposeHere(ctx, c, data)
 }
@@ -186,7 +186,7 @@ func (n *Node) commit(ctx context.Context, r *raft.Raft, data []byte) (raftfsm.R
 		case error:
 			return raftfsm.Result{}, fmt.Errorf("%w: %w", ErrUnknownOutcome, v)
 		}
-		return raftfsm.Result{}, fmt.Errorf("%w: raft answered %T", ErrUnknownOutcome, a.response)
+		return raftfsm.Result{}, fmt.Errorf("%w: raft returned %T", ErrUnknownOutcome, a.response)
 	case <-ctx.Done():
 		return raftfsm.Result{}, fmt.Errorf("%w: not committed in time: %w", ErrUnknownOutcome, context.Cause(ctx))
 	}
@@ -289,9 +289,9 @@ func toStatus(err error) error {
 func fromStatus(err error) error {
 	switch status.Code(err) {
 	case codes.FailedPrecondition:
-		return fmt.Errorf("%w: the node that was asked: %s", ErrNotLeader, status.Convert(err).Message())
+		return fmt.Errorf("%w: the contacted node replied: %s", ErrNotLeader, status.Convert(err).Message())
 	case codes.PermissionDenied, codes.Unauthenticated, codes.InvalidArgument, codes.Unimplemented:
-		return fmt.Errorf("the leader refuses this node: %w", err)
+		return fmt.Errorf("the leader rejects this node: %w", err)
 	default:
 		return fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 	}

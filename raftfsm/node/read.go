@@ -65,7 +65,7 @@ func (n *Node) Read(ctx context.Context) (*raftfsm.State, error) {
 			return err
 		}
 		if err := n.waitApplied(ctx, index); err != nil {
-			return fmt.Errorf("%w: index %d is not applied here: %w", ErrNoLeader, index, err)
+			return fmt.Errorf("%w: index %d is not applied on this node yet: %w", ErrNoLeader, index, err)
 		}
 		s = n.State()
 		return nil
@@ -114,7 +114,7 @@ func (n *Node) readIndexHere(ctx context.Context) (uint64, error) {
 		return 0, err
 	}
 	if err := n.waitApplied(ctx, committed); err != nil {
-		return 0, fmt.Errorf("%w: index %d is not applied by the leader: %w", ErrNotLeader, committed, err)
+		return 0, fmt.Errorf("%w: index %d is not applied on the leader yet: %w", ErrNotLeader, committed, err)
 	}
 	return committed, nil
 }

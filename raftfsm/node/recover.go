@@ -74,7 +74,7 @@ func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 		return nil, err
 	}
 	if r.state.Cluster().ID == "" || len(r.state.Servers()) == 0 {
-		return nil, fmt.Errorf("%w in %s: node %s has learned nothing of its cluster", ErrNothingToRecover, o.Dir, r.id.Get().RaftID)
+		return nil, fmt.Errorf("%w in %s: node %s never received its cluster's state", ErrNothingToRecover, o.Dir, r.id.Get().RaftID)
 	}
 	return r, nil
 }

@@ -25,7 +25,7 @@ const (
 	expireEvery = 250 * time.Millisecond
 )
 
-var errNotConfirmed = errors.New("what this node has observed itself does not confirm its reports")
+var errNotConfirmed = errors.New("this node's current observations do not confirm its reports")
 
 // Renewal is the last time at which a node confirmed its reports.
 type Renewal struct {
@@ -150,7 +150,7 @@ func (n *Node) tellLeader(
 					pause, err = tell(call, n.State(), leader)
 				}
 				if err != nil {
-					n.log.Debug("the leader was not told", "error", err)
+					n.log.Debug("cannot renew reports with the leader", "error", err)
 				}
 				stop()
 				cancel()

@@ -27,7 +27,7 @@ func (n *Node) keepRoom(ctx context.Context) {
 	look := func() {
 		size, err := reserve(filepath.Join(n.o.Dir, "raft.db"), had, logRoom)
 		if err != nil {
-			log.Warn("", "no disk space is kept for the log", "dir", n.o.Dir, "error", err)
+			log.Warn("", "cannot reserve disk space for the Raft log", "dir", n.o.Dir, "error", err)
 		}
 		had = size
 		n.lowOnDisk.Store(lacksSpace(n.o.Dir, logRoom))
@@ -43,7 +43,7 @@ func (n *Node) checkRoom(c *raftlogv1.Command) error {
 	case *raftlogv1.Command_Monitor, *raftlogv1.Command_Remove, *raftlogv1.Command_Set, *raftlogv1.Command_Reset_, *raftlogv1.Command_Configure,
 		*raftlogv1.Command_SetUser, *raftlogv1.Command_SetProxy, *raftlogv1.Command_Restore:
 		if n.lowOnDisk.Load() {
-			return fmt.Errorf("node %s: %w, and the log keeps its room for failovers; free %d MiB in dir %s, or ask another node", n.o.NodeID, ErrDiskFull, logRoom>>20, n.o.Dir)
+			return fmt.Errorf("node %s: %w, and the space left in the Raft log is reserved for failovers; free %d MiB in data directory %s, or use another node", n.o.NodeID, ErrDiskFull, logRoom>>20, n.o.Dir)
 		}
 	}
 	return nil

@@ -85,7 +85,7 @@ func (n *Node) runLink(ctx context.Context) (stop func()) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if err := n.link.Run(ctx); err != nil && ctx.Err() == nil {
-			n.log.Error("no more connections from other nodes", "error", err)
+			n.log.Error("stopped accepting connections from other nodes", "error", err)
 		}
 	})
 	return func() {
@@ -106,7 +106,7 @@ func (n *Node) loadState(ctx context.Context, st *stores) (founded bool, err err
 	}
 	has, err := raft.HasExistingState(st.logs, st.stable, st.snaps)
 	if err != nil {
-		return false, fmt.Errorf("look for raft state: %w", err)
+		return false, fmt.Errorf("check for raft state: %w", err)
 	}
 	n.minIndex.Store(minIndex) // before the state: goroutines that it wakes call mayAnswer
 	n.fsm.setState(state)
@@ -118,7 +118,7 @@ func (n *Node) loadState(ctx context.Context, st *stores) (founded bool, err err
 	case has || n.hooks.voters != nil:
 		return false, nil
 	case rec.HasState:
-		return false, fmt.Errorf("dir %s: the log of node %s is gone: remove it from the cluster, empty the dir and let it join again", n.o.Dir, rec.RaftID)
+		return false, fmt.Errorf("data directory %s: the Raft log of node %s is missing: remove the node from the cluster, empty the directory and let it join again", n.o.Dir, rec.RaftID)
 	case rec.ClusterID != "":
 		return false, nil
 	}
@@ -226,7 +226,7 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 		}
 	case <-n.fsm.Failed():
 		err = n.fsm.Err()
-		n.log.Error("this node cannot go on", "error", err)
+		n.log.Error("this node cannot continue", "error", err)
 	}
 	n.leads.close(errStopping)
 	if ctx.Err() != nil && r.State() == raft.Leader && len(n.State().Servers()) > 1 {
@@ -269,7 +269,7 @@ func (n *Node) shutdown(ctx context.Context, r *raft.Raft) {
 	ended, cancelEnded := context.WithTimeout(context.WithoutCancel(ctx), endLimit)
 	defer cancelEnded()
 	if err := within(endLimit, end.Error); err != nil {
-		n.log.Warn("raft did not end", "error", err)
+		n.log.Warn("raft did not shut down", "error", err)
 	}
 	// A heartbeat of a new term writes that term in a goroutine of the transport, which Raft does not wait for.
 	_ = n.disk.calls.wait(ended)
@@ -277,7 +277,7 @@ func (n *Node) shutdown(ctx context.Context, r *raft.Raft) {
 
 func (n *Node) closeStores(st *stores) error {
 	if n.disk.stalled() {
-		return errors.New("the log store hangs and is not closed")
+		return errors.New("the log store is stalled and was not closed")
 	}
 	return within(endLimit, st.Close)
 }
@@ -290,7 +290,7 @@ func within(limit time.Duration, do func() error) error {
 	case err := <-done:
 		return err
 	case <-time.After(limit):
-		return errors.New("the disk does not answer")
+		return errors.New("the disk does not respond")
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // errStalled refuses what a leader sends while its own log store hangs.
-var errStalled = errors.New("log store hangs: this node sends no entries and no heartbeats until its write returns, so that another can lead")
+var errStalled = errors.New("log store is stalled: this node sends no entries or heartbeats until the write completes, so that another node can become the leader")
 
 // raftTransport is what each layer around the transport provides.
 type raftTransport interface {

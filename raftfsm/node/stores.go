@@ -68,7 +68,7 @@ func openStoresIn(dir string, log *slog.Logger) (*stores, error) {
 	})
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout):
-		return nil, fmt.Errorf("%s is locked by another process: is another sentineld running with this dir?", path)
+		return nil, fmt.Errorf("%s is locked by another process: is another sentineld running with this data directory?", path)
 	case err != nil:
 		return nil, fmt.Errorf("open log %s: %w", path, err)
 	}

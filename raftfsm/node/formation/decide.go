@@ -89,7 +89,7 @@ func decide(self nodeInfo, peers []nodeInfo, unknown int) decision {
 	for _, p := range peers {
 		switch {
 		case p.clusterName != self.clusterName:
-			return blocked("cluster-name is %q here and %q on %s: a node of another cluster does not belong in cluster-peers", self.clusterName, p.clusterName, p)
+			return blocked("cluster-name is %q here and %q on %s: cluster-peers must list only nodes of this cluster", self.clusterName, p.clusterName, p)
 		case p.clusterID != "" || p.removed:
 			members = append(members, p)
 		default:
@@ -100,7 +100,7 @@ func decide(self nodeInfo, peers []nodeInfo, unknown int) decision {
 		return decideJoin(members)
 	}
 	if self.expect == 0 {
-		return waiting("this node only joins (bootstrap-expect is 0, or it is an observer), and none of %d nodes that answer has a cluster to join", len(peers))
+		return waiting("this node can only join an existing cluster (bootstrap-expect is 0, or it is an observer), and none of the %d reachable nodes belongs to one", len(peers))
 	}
 	if d := checkFounders(self, free, unknown); d.fault {
 		return d
@@ -125,12 +125,12 @@ func decideJoin(members []nodeInfo) decision {
 			continue
 		}
 		if len(via) > 0 && via[0].clusterID != m.clusterID {
-			return blocked("%s and %s belong to two clusters, %s and %s: cluster-peers must name nodes of one", via[0], m, via[0].clusterID, m.clusterID)
+			return blocked("%s and %s belong to different clusters, %s and %s: cluster-peers must list nodes of a single cluster", via[0], m, via[0].clusterID, m.clusterID)
 		}
 		via = append(via, m)
 	}
 	if len(via) == 0 {
-		return blocked("%s was removed from its cluster, and no other member answers: name one in cluster-peers, or empty the dir of the removed node", members[0])
+		return blocked("%s was removed from its cluster, and no other member is reachable: add a member to cluster-peers, or empty the data directory of the removed node", members[0])
 	}
 	// Those that know a leader come first.
 	slices.SortStableFunc(via, func(a, b nodeInfo) int {
@@ -150,15 +150,15 @@ func checkFounders(self nodeInfo, free []nodeInfo, unknown int) decision {
 	byName := map[string]nodeInfo{self.nodeID: self}
 	for _, p := range free {
 		if p.expect != 0 && p.expect != self.expect {
-			return blocked("bootstrap-expect is %d here and %d on %s: give every node the same", self.expect, p.expect, p)
+			return blocked("bootstrap-expect is %d here and %d on %s: set the same value on every node", self.expect, p.expect, p)
 		}
 		if q, taken := byName[p.nodeID]; taken {
-			return blocked("%s and %s have the same node-id: give each node its own", q, p)
+			return blocked("%s and %s have the same node-id: give each node a unique node-id", q, p)
 		}
 		byName[p.nodeID] = p
 	}
 	if all := 1 + len(free) + unknown; 2*self.expect <= all {
-		return blocked("bootstrap-expect %d is not more than half of the %d nodes of cluster-peers, this one counted: set it to %d or more on every node", self.expect, all, all/2+1)
+		return blocked("bootstrap-expect %d is not more than half of the %d nodes in cluster-peers, including this node: set it to %d or more on every node", self.expect, all, all/2+1)
 	}
 	return decision{}
 }
@@ -166,7 +166,7 @@ func checkFounders(self nodeInfo, free []nodeInfo, unknown int) decision {
 // decideFounding decides which node founds, where none has a cluster and the configuration is right.
 func decideFounding(self nodeInfo, free []nodeInfo) decision {
 	if self.promisedTo != "" && self.promisedTo != self.raftID {
-		return waiting("this node has promised to follow the founder %s and waits for it; only if that node is gone for good and has founded nothing: stop all nodes without state, empty their dirs, and start them again", self.promisedTo)
+		return waiting("this node has agreed to join the cluster that %s is bootstrapping, and is waiting for that node. Only if that node is permanently gone and never created the cluster, stop all nodes that have no cluster, empty their data directories, and start them again", self.promisedTo)
 	}
 	var candidates, available []nodeInfo // available: bound to no other founder
 	clockSkewed := decision{}            // set where a clock excludes a candidate
@@ -184,7 +184,7 @@ func decideFounding(self nodeInfo, free []nodeInfo) decision {
 			available = append(available, p)
 		}
 		if self.promisedTo == "" && p.promisedTo == p.raftID {
-			return waiting("%s is about to found the cluster", p)
+			return waiting("%s is about to bootstrap the cluster", p)
 		}
 	}
 	slices.SortStableFunc(available, func(a, b nodeInfo) int { return cmp.Compare(a.nodeID, b.nodeID) })
@@ -192,11 +192,11 @@ func decideFounding(self nodeInfo, free []nodeInfo) decision {
 	case len(candidates) < self.expect && clockSkewed.fault:
 		return clockSkewed
 	case len(candidates) < self.expect:
-		return waiting("%d of the %d nodes that bootstrap-expect asks for are seen: %s", len(candidates), self.expect, names(candidates))
+		return waiting("only %d of the %d nodes that bootstrap-expect requires are reachable: %s", len(candidates), self.expect, names(candidates))
 	case len(available) < self.expect:
-		return waiting("%d nodes are needed and only %s follow no other founder; only if the founder of the others is gone for good and has founded nothing: stop all nodes without state, empty their dirs, and start them again", self.expect, names(available))
+		return waiting("%d nodes are needed, but all except %s have agreed to join a cluster that another node is bootstrapping. Only if that node is permanently gone and never created the cluster, stop all nodes that have no cluster, empty their data directories, and start them again", self.expect, names(available))
 	case self.promisedTo == "" && available[0].raftID != self.raftID:
-		return waiting("%s has the lowest node-id and is to found the cluster", available[0])
+		return waiting("%s has the lowest node-id and will bootstrap the cluster", available[0])
 	}
 	return decision{action: actionFound, ask: available}
 }

@@ -123,7 +123,7 @@ func (f *Formation) Run(ctx context.Context) (clusterID string, founded bool, er
 			return clusterID, founded, err
 		}
 		if err != nil {
-			f.report(blocked("this node cannot write to its dir: %v", err))
+			f.report(blocked("this node cannot write to its data directory: %v", err))
 		}
 		why := strings.Join(append([]string{f.reason.reason}, f.silent...), "; ")
 		f.waiting.Store(&why)
@@ -259,7 +259,7 @@ func (f *Formation) describe(ctx context.Context, address string) (nodeInfo, err
 			ClusterName: f.o.ClusterName, NodeId: f.o.NodeID, RaftId: string(f.id.Get().RaftID),
 		})
 		if err == nil && (r.GetRaftId() == "" || r.GetNodeId() == "") {
-			err = errors.New("it names neither itself nor its raft id")
+			err = errors.New("its response has no node-id or no Raft ID")
 		}
 		d = nodeInfo{
 			address: address, raftID: raft.ServerID(r.GetRaftId()), nodeID: r.GetNodeId(), clusterName: r.GetClusterName(),
@@ -317,7 +317,7 @@ func (f *Formation) found(ctx context.Context, ask []nodeInfo) (clusterID string
 	}
 	f.awaitTil = f.o.Now().Add(arrivalLimit)
 	f.awaited.Store(&promised)
-	f.o.Log.Info("cluster founded", "cluster_id", clusterID, "promised", names(promised))
+	f.o.Log.Info("cluster bootstrapped", "cluster_id", clusterID, "promised", names(promised))
 	return clusterID, nil
 }
 
@@ -357,11 +357,11 @@ func (f *Formation) requestPromise(ctx context.Context, d nodeInfo) bool {
 	})
 	switch {
 	case err != nil:
-		f.reportPeer("promise", d.address, fmt.Errorf("promise: %w", err))
+		f.reportPeer("promise", d.address, fmt.Errorf("bootstrap request: %w", err))
 	case raft.ServerID(r.GetRaftId()) != d.raftID:
-		f.report(waiting("%s is another node by now: %s", d, sparselog.Quote(r.GetRaftId())))
+		f.report(waiting("%s has been replaced by a different node: %s", d, sparselog.Quote(r.GetRaftId())))
 	case !r.GetGiven():
-		why := waiting("%s did not promise to follow this node: %s", d, sparselog.Quote(r.GetReason()))
+		why := waiting("%s refused this node's bootstrap request: %s", d, sparselog.Quote(r.GetReason()))
 		why.key = d.String() + sparselog.Key(r.GetReason())
 		f.report(why)
 	default:
@@ -387,7 +387,7 @@ func (f *Formation) Promise(req *peerv1.PromiseRequest) (*peerv1.PromiseResponse
 	_, tooLarge := ClockSkew(clock, now)
 	switch {
 	case founder == "":
-		resp.Reason = "the founder does not name itself"
+		resp.Reason = "the bootstrap request has no Raft ID"
 	case req.GetClusterName() != f.o.ClusterName:
 		resp.Reason = fmt.Sprintf("cluster-name is %q here and %q there", f.o.ClusterName, req.GetClusterName())
 	case rec.Removed:
@@ -395,7 +395,7 @@ func (f *Formation) Promise(req *peerv1.PromiseRequest) (*peerv1.PromiseResponse
 	case rec.ClusterID != "" || rec.HasState:
 		resp.Reason = fmt.Sprintf("this node belongs to cluster %s", rec.ClusterID)
 	case f.o.Expect == 0:
-		resp.Reason = "bootstrap-expect is 0 here: this node only joins"
+		resp.Reason = "bootstrap-expect is 0 here: this node can only join an existing cluster"
 	case int(req.GetBootstrapExpect()) != f.o.Expect:
 		resp.Reason = fmt.Sprintf("bootstrap-expect is %d here and %d there", f.o.Expect, req.GetBootstrapExpect())
 	case req.GetFounderNodeId() == f.o.NodeID && founder != rec.RaftID:
@@ -408,15 +408,15 @@ func (f *Formation) Promise(req *peerv1.PromiseRequest) (*peerv1.PromiseResponse
 			return nil, err
 		}
 		if resp.Given = to == founder; !resp.Given {
-			resp.Reason = fmt.Sprintf("this node follows the founder %s", to)
+			resp.Reason = fmt.Sprintf("this node has agreed to join the cluster that %s is bootstrapping", to)
 			break
 		}
 		if rec.PromisedTo == "" {
-			f.o.Log.Info("promised to follow a founder", "founder", req.GetFounderNodeId(), "raft_id", founder)
+			f.o.Log.Info("accepted a bootstrap request", "founder", req.GetFounderNodeId(), "raft_id", founder)
 		}
 	}
 	if !resp.GetGiven() {
-		f.refusals.Warn(string(founder)+sparselog.Key(resp.GetReason()), "no promise given to a founder",
+		f.refusals.Warn(string(founder)+sparselog.Key(resp.GetReason()), "refused a bootstrap request",
 			"founder", req.GetFounderNodeId(), "raft_id", founder, "reason", resp.GetReason())
 	}
 	return resp, nil
@@ -457,9 +457,9 @@ func (f *Formation) join(ctx context.Context, via []nodeInfo) (clusterID string,
 		case resp.GetLeaderGrpc() != nil:
 			todo = slices.Insert(todo, i+1, raftfsm.AddrOf(resp.GetLeaderGrpc()).String())
 		case resp.GetNotLeader():
-			f.report(waiting("%s knows no leader who could admit this node", address))
+			f.report(waiting("%s does not know a leader that could admit this node", address))
 		default:
-			d := blocked("the cluster does not admit this node: %s", resp.GetReason())
+			d := blocked("the cluster refuses to admit this node: %s", resp.GetReason())
 			d.key = "admission: " + sparselog.Key(resp.GetReason())
 			f.report(d)
 		}
@@ -500,7 +500,7 @@ func (f *Formation) reportPeer(question, address string, err error) {
 	// The last clause is the cause; the rest may name ports that differ each time.
 	text := err.Error()
 	if f.isDue(prefix + text[strings.LastIndex(text, ": ")+1:]) {
-		f.o.Log.Info("peer does not answer", "peer", address, "error", err)
+		f.o.Log.Info("peer is unreachable", "peer", address, "error", err)
 	}
 }
 

@@ -18,13 +18,13 @@ func silence(address string, err error) string {
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded), status.Code(err) == codes.DeadlineExceeded, strings.Contains(text, "i/o timeout"):
-		why = "no answer: is the host up, and does every firewall let its grpc-port through?"
+		why = "no response: is the host up, and does every firewall allow its grpc-port?"
 	case strings.Contains(text, "no route to host"): // firewalld rejects so
-		why = "no route to host: is the host up, and does every firewall let its grpc-port through?"
+		why = "no route to host: is the host up, and does every firewall allow its grpc-port?"
 	case strings.Contains(text, "connection refused"):
-		why = "connection refused: does sentineld run there, with this grpc-port?"
+		why = "connection refused: is sentineld running there with this grpc-port?"
 	case strings.Contains(text, "not a node's"), strings.Contains(text, "server preface"):
-		why = "does not speak gRPC: cluster-peers wants each node's grpc-port, 26479 by default"
+		why = "not a gRPC port: cluster-peers must list each node's grpc-port, 26479 by default"
 	}
 	return address + ": " + why
 }

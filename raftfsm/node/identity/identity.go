@@ -32,7 +32,7 @@ const (
 
 var (
 	// ErrInUse means that another process has the data directory.
-	ErrInUse = errors.New("another sentineld uses it")
+	ErrInUse = errors.New("another sentineld is using it")
 	// ErrRemoved means that this node was removed from its cluster.
 	ErrRemoved = errors.New("this node was removed from its cluster")
 )
@@ -154,7 +154,7 @@ func (i *Identity) load(nodeID, clusterName string) error {
 	bound := rec.ClusterID != "" || rec.PromisedTo != "" || rec.Removed
 	if name := NodeID(rec.RaftID); name != nodeID {
 		if bound {
-			return fmt.Errorf("data directory %s belongs to the node %s (Raft id %s), the configuration says node-id %s; "+
+			return fmt.Errorf("data directory %s belongs to the node %s (Raft ID %s), but the configuration has node-id %s; "+
 				"correct the name, or run: sentinelctl node remove %[5]s, empty %[1]s and let %[4]s join as a new node", i.dir, name, rec.RaftID, nodeID, text.Args(name))
 		}
 		return i.store(newRecord(nodeID, clusterName))
@@ -164,7 +164,7 @@ func (i *Identity) load(nodeID, clusterName string) error {
 		return nil
 	}
 	if bound {
-		return fmt.Errorf("data directory %s belongs to the cluster named %q, the configuration says cluster-name %q; correct the name, or empty %[1]s and let the node join as a new one",
+		return fmt.Errorf("data directory %s belongs to the cluster named %q, but the configuration has cluster-name %q; correct the name, or empty %[1]s and let the node join as a new one",
 			i.dir, rec.ClusterName, clusterName)
 	}
 	rec.ClusterName = clusterName
@@ -178,7 +178,7 @@ func parseRecord(text []byte) (Record, error) {
 		return Record{}, err
 	}
 	if env.Version != version {
-		return Record{}, fmt.Errorf("version %d, this sentineld knows %d", env.Version, version)
+		return Record{}, fmt.Errorf("format version %d, but this sentineld supports version %d", env.Version, version)
 	}
 	if sum := crc32.ChecksumIEEE(env.Record); sum != env.CRC32 {
 		return Record{}, fmt.Errorf("checksum is %08x, want %08x", sum, env.CRC32)
@@ -188,7 +188,7 @@ func parseRecord(text []byte) (Record, error) {
 		return Record{}, err
 	}
 	if rec.RaftID == "" {
-		return Record{}, errors.New("it names no raft id")
+		return Record{}, errors.New("it has no Raft ID")
 	}
 	return rec, nil
 }
@@ -200,7 +200,7 @@ func unmarshalStrict(text []byte, into any) error {
 		return err
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("something follows its end")
+		return errors.New("it has trailing data")
 	}
 	return nil
 }
@@ -273,7 +273,7 @@ func (i *Identity) Promise(founder raft.ServerID) (raft.ServerID, error) {
 func (i *Identity) Found(clusterID string) error {
 	return i.change(func(r *Record) error {
 		if r.ClusterID != "" || r.Removed || r.PromisedTo != r.RaftID {
-			return fmt.Errorf("found a cluster: this node belongs to cluster %q and follows %q", r.ClusterID, r.PromisedTo)
+			return fmt.Errorf("bootstrap a cluster: this node belongs to cluster %q and has accepted the bootstrap request of %q", r.ClusterID, r.PromisedTo)
 		}
 		r.ClusterID, r.Founding = clusterID, true
 		return nil

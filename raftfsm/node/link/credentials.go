@@ -113,7 +113,7 @@ func (c *Credentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.Auth
 	}
 	hello, err := c.auth.Load().accept(whole, purposeGRPC, func(helloMsg) error { return nil })
 	if err != nil {
-		c.log.Warn(refusalKey(conn, err), "connection of another node refused",
+		c.log.Warn(refusalKey(conn, err), "connection from another node refused",
 			"remote", conn.RemoteAddr().String(), "from", sparselog.Quote(string(hello.From)), "error", err)
 		return nil, nil, err
 	}

@@ -105,7 +105,7 @@ func (a Auth) dial(conn net.Conn, h helloMsg) error {
 	challenge, err := readFrame(conn, &c)
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, net.ErrClosed):
-		return fmt.Errorf("it did not answer the handshake: %w", err)
+		return fmt.Errorf("it did not respond to the handshake: %w", err)
 	case err != nil:
 		return fmt.Errorf("its answer is not a node's, is this its %s port? %w", h.Purpose, err)
 	}
@@ -135,7 +135,7 @@ func (a Auth) accept(conn net.Conn, purpose string, admit func(helloMsg) error) 
 		return helloMsg{}, err
 	}
 	if string(magic) != preamble {
-		return helloMsg{}, refusal{fmt.Sprintf("not a node: it began with %q", magic)}
+		return helloMsg{}, refusal{fmt.Sprintf("not a sentineld node: the connection started with %q", magic)}
 	}
 	var h helloMsg
 	hello, err := readFrame(conn, &h)
@@ -174,15 +174,15 @@ func (a Auth) check(h helloMsg, purpose string, remote net.Addr) error {
 	case h.ClusterName != a.ClusterName:
 		return refusal{fmt.Sprintf("cluster-name is %s on %s and %s on %s", a.ClusterName, a.RaftID, plain(h.ClusterName), plain(string(h.From)))}
 	case h.From == "":
-		return refusal{"it names no raft id"}
+		return refusal{"the handshake has no Raft ID"}
 	case len(h.Nonce) < nonceSize:
-		return refusal{"its nonce is too short"}
+		return refusal{"the handshake nonce is too short"}
 	case !h.Secured && a.Secret.IsZero() && !isLocal(remote):
-		return refusal{"without a cluster-secret-file only nodes of the same machine are let in"}
+		return refusal{"without a cluster-secret-file, only nodes on the same machine may connect"}
 	case h.Secured == a.Secret.IsZero():
 		return refusal{"one of the two nodes has no cluster-secret-file: give every node the same one"}
 	case h.From == a.RaftID && purpose == purposeRaft:
-		return refusal{"this node itself, under another address"}
+		return refusal{"this node connected to itself through another address"}
 	}
 	return nil
 }

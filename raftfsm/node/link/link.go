@@ -181,7 +181,7 @@ func (l *Link) checkTarget(conn *trackedConn, h helloMsg) error {
 	case h.To != l.auth.Load().RaftID:
 		return refusal{fmt.Sprintf("this is node %s, not %s", l.auth.Load().RaftID, sparselog.Quote(string(h.To)))}
 	case held >= inboundPerNode:
-		return refusal{fmt.Sprintf("%d connections of node %s are unanswered here: the log store may hang", held, h.From)}
+		return refusal{fmt.Sprintf("%d connections from node %s are still waiting for a response: the log store may be stalled", held, h.From)}
 	}
 	conn.from = h.From
 	return nil
