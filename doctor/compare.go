@@ -51,19 +51,19 @@ func Compare(g Group, cli string) Comparison {
 			continue
 		}
 		if !in.met() {
-			c.differs(in, "answer", "none: "+cmp.Or(in.Silent, in.Rejected, map[bool]string{true: "it is a Sentinel"}[in.Sentinel], "no time was left"), "")
+			c.differs(in, "answer", "none: "+cmp.Or(in.Silent, in.Rejected, map[bool]string{true: "it is a Sentinel"}[in.Sentinel], "the time limit was reached"), "")
 			continue
 		}
 		met = append(met, in)
 		if in.SettingsUnknown != "" {
-			c.note("most settings of %s are not compared, for which the nodes' user needs +config|get: %s", in.Addr, in.SettingsUnknown)
+			c.note("most settings of %s are not compared, because sentineld's user needs +config|get: %s", in.Addr, in.SettingsUnknown)
 		}
 		if in.Setup.Users == nil {
-			c.note("the users of %s are not compared, for which the nodes' user needs +acl|list: %s", in.Addr, cmp.Or(in.Setup.UsersUnknown, "INFO is refused"))
+			c.note("the ACL users of %s are not compared, because sentineld's user needs +acl|list: %s", in.Addr, cmp.Or(in.Setup.UsersUnknown, "INFO is denied"))
 		}
 	}
 	if !c.master.met() {
-		c.note("nothing is compared without the master %s", g.Master.Address)
+		c.note("nothing is compared, because the master %s could not be read", g.Master.Address)
 		return c.Comparison
 	}
 	c.replicationLogins(met) // before any password
@@ -126,7 +126,7 @@ func (c *comparer) keep(in Instance) {
 	case in.Setup.File:
 		c.run(in, "", "CONFIG", "REWRITE")
 	default:
-		c.note("%s has no configuration file: its next start undoes the commands, unless its command line is changed too", in.Addr)
+		c.note("%s has no configuration file: the changes are lost when it restarts, unless you also change its command line", in.Addr)
 	}
 }
 
@@ -157,31 +157,31 @@ var alike = []struct {
 }{
 	{"maxmemory", never, ""}, // see memoryRisk
 	{"maxmemory-policy", never, ""},
-	{"replica-ignore-maxmemory", becomes("no"), "it evicts keys that the master has"},
+	{"replica-ignore-maxmemory", becomes("no"), "the replica may evict keys that the master still has"},
 	{"appendfsync", func(has, wants string) bool { return has == "always" || wants == "no" }, "a power failure loses more writes"},
-	{"appendonly", becomes("no"), "it stops writing its append-only file"},
-	{"save", becomes(""), "it stops saving dumps"},
-	{"stop-writes-on-bgsave-error", becomes("no"), "as the master it takes writes that it cannot save"},
-	{"maxclients", lower, "it refuses clients beyond the limit"},
+	{"appendonly", becomes("no"), "the instance stops writing its AOF"},
+	{"save", becomes(""), "the instance stops saving RDB files"},
+	{"stop-writes-on-bgsave-error", becomes("no"), "as a master, the instance accepts writes even if it cannot save them"},
+	{"maxclients", lower, "the instance rejects clients above the new limit"},
 	{"maxmemory-clients", lower, cutsOff},
 	{"client-output-buffer-limit", lower, cutsOff},
 	{"client-query-buffer-limit", lower, cutsOff},
-	{"proto-max-bulk-len", lower, "it refuses longer values"},
-	{"repl-backlog-size", lower, "a short break of a link ends in a full copy sooner"},
+	{"proto-max-bulk-len", lower, "the instance rejects values above the new limit"},
+	{"repl-backlog-size", lower, "shorter replication outages cause a full resync"},
 	{"repl-backlog-ttl", never, ""},
-	{"repl-timeout", lower, "it gives up a slow link or full copy sooner"},
-	{"timeout", lower, "it disconnects idle clients"},
+	{"repl-timeout", lower, "a slow replication link or full resync times out sooner"},
+	{"timeout", lower, "the instance disconnects idle clients"},
 	{"tcp-keepalive", never, ""},
 	{"lua-time-limit", never, ""},
-	{"notify-keyspace-events", func(has, _ string) bool { return has != "" }, "its subscribers may miss events"},
-	{"replica-read-only", always, "yes refuses the writes of its clients; no lets them write what a full copy deletes"},
-	{"protected-mode", always, "without a password, yes refuses other hosts and no lets everybody in"},
+	{"notify-keyspace-events", func(has, _ string) bool { return has != "" }, "subscribers may miss keyspace events"},
+	{"replica-read-only", always, "with yes, client writes are rejected; with no, they are accepted but lost at the next full resync"},
+	{"protected-mode", always, "if no password is set, yes rejects remote clients, and no allows access from any host"},
 	{"databases", nil, ""},
 	{"tls-replication", nil, ""},
 	{"tls-auth-clients", nil, ""},
 }
 
-const cutsOff = "it disconnects clients beyond the limit"
+const cutsOff = "the instance disconnects clients that exceed the new limit"
 
 // Compared are the settings that [Compare] wants in an instance's Setup.
 func Compared() []string {
@@ -228,7 +228,7 @@ func (c *comparer) settings(in Instance) {
 		c.differs(in, s.name, has, wants)
 		switch {
 		case s.when == nil:
-			c.note("%s of %s is to be changed in its file, for its next start", s.name, in.Addr)
+			c.note("change %s in the configuration file of %s; it takes effect after a restart", s.name, in.Addr)
 		case s.when(has, wants):
 			c.run(in, s.risk, "CONFIG", "SET", s.name, wants)
 		default:
@@ -247,13 +247,13 @@ func memoryRisk(in Instance, name, wants string, limit int64) string {
 	reached := func(limit int64) bool { return limit != 0 && limit-limit/10 < used }
 	switch to := bytesOf(wants); {
 	case name == "maxmemory" && reached(to) && (limit == 0 || to < limit):
-		return "it uses " + size(used) + ": it evicts keys or refuses writes, at the latest as the master"
+		return "the instance already uses " + size(used) + ", so it will evict keys or reject writes, now or when it is promoted"
 	case name == "maxmemory" && to == 0:
-		return "it has no limit of memory any more"
+		return "the instance no longer has a memory limit"
 	case name == "maxmemory" && host != 0 && to > host && limit != 0:
-		return "its host has only " + size(host)
+		return "the host has only " + size(host) + " of memory"
 	case name == "maxmemory-policy" && wants != "noeviction" && reached(limit):
-		return "it is at its maxmemory: it evicts keys, at the latest as the master"
+		return "the instance has reached maxmemory, so it will evict keys, now or when it is promoted"
 	}
 	return ""
 }

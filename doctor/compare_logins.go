@@ -24,7 +24,7 @@ func passwordRule(pass raftfsm.Secret) string {
 func secretWords(has, wants bool) (string, string) {
 	word := map[bool]string{true: "a password", false: "no password"}
 	if has && wants {
-		return "another password", "its password"
+		return "a different password", "the expected password"
 	}
 	return word[has], word[wants]
 }
@@ -67,7 +67,7 @@ func (c *comparer) replicationLogins(all []Instance) {
 			c.differs(in, "masteruser", in.Masteruser, user)
 		}
 		if !c.takes(Instance{Masteruser: user, Masterauth: pass}) {
-			c.note("masterauth of %s has no command: no instance has a password that the master is known to take", in.Addr)
+			c.note("no command is suggested for masterauth of %s, because no instance has a password that the master is known to accept", in.Addr)
 			continue
 		}
 		if in.Masterauth != pass {
@@ -111,7 +111,7 @@ func rulesOf(user raftfsm.Secret, all bool) (passwords, rules string) {
 
 var plainName = regexp.MustCompile(`^[\w.:@-]+$`)
 
-const locksOut = "its clients then need the password and have the rights that they have at the master"
+const locksOut = "clients of this user then need the same password, and get the same ACL permissions, as on the master"
 
 // logins compares requirepass and the users.
 func (c *comparer) logins(in Instance) {
@@ -127,7 +127,7 @@ func (c *comparer) logins(in Instance) {
 	if required {
 		has, wants := secretWords(!in.Requirepass.IsZero(), !pass.IsZero())
 		c.differs(in, "requirepass", has, wants)
-		risk := map[bool]string{true: "it lets everybody in", false: "its clients then need the password of the master, and so do the next commands"}[pass.IsZero()]
+		risk := map[bool]string{true: "anyone can then connect without a password", false: "clients, and the remaining commands, then need the master's password"}[pass.IsZero()]
 		c.users = append(c.users, in.Addr)
 		c.copyPassword(c.master, "requirepass", in, "requirepass", risk)
 	}
@@ -135,7 +135,7 @@ func (c *comparer) logins(in Instance) {
 		return
 	}
 	if !same {
-		c.note("the users of %s are compared by passwords and keys alone: its version writes channels and commands differently", in.Addr)
+		c.note("only the passwords and key patterns of the ACL users of %s are compared, because its version formats channel and command rules differently", in.Addr)
 	}
 	names := maps.Clone(own)
 	maps.Copy(names, masters)
@@ -156,18 +156,18 @@ func (c *comparer) logins(in Instance) {
 		}
 		switch {
 		case wantsPass == "nopass":
-			risk = "it lets everybody in as " + name + ", as the master does"
+			risk = "anyone can then connect as " + name + " without a password, as on the master"
 		case !same:
-			risk = locksOut + "; its version may refuse the rules, or read them as other rights"
+			risk = locksOut + "; this Redis version may reject the rules or interpret them differently"
 		case has == "":
 			risk = ""
 		}
 		c.users = append(c.users, in.Addr)
 		switch {
 		case wants == "":
-			c.run(in, "it disconnects the clients of "+name+", and forgets its password", "ACL", "DELUSER", name)
+			c.run(in, "this deletes user "+name+" and its password, and disconnects its clients", "ACL", "DELUSER", name)
 		case !plainName.MatchString(name) || strings.ContainsAny(masters[name].Reveal(), `"'`):
-			c.note("user %s of %s has no command: redis-cli would not read its name or rules as they are", name, in.Addr)
+			c.note("no command is suggested for user %s of %s, because redis-cli would misread its name or rules", name, in.Addr)
 		default:
 			c.pipe(c.at(c.master, "--raw", c.called("ACL"), "LIST"), in, risk, "user "+name+" ", c.called("ACL")+" SETUSER "+name+" reset ")
 		}

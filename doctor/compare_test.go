@@ -82,17 +82,17 @@ func TestCompare(t *testing.T) {
 			[]string{"r CONFIG SET timeout 0", "!r CONFIG SET maxclients 10", "!r CONFIG SET client-output-buffer-limit 'normal 0 0 0 slave 9 5 60'", keep},
 			"",
 		},
-		{"not at run time", values("databases", "32", "16"), "databases", nil, "databases of r:1 is to be changed in its file"},
+		{"not at run time", values("databases", "32", "16"), "databases", nil, "change databases in the configuration file of r:1"},
 		{"no file", func(m, r *Instance) { values("timeout", "0", "5")(m, r); r.Setup.File = false }, "timeout", []string{"r CONFIG SET timeout 0"}, "r:1 has no configuration file"},
 		{"a silent replica", func(_, r *Instance) { r.Silent = "refused" }, "answer", nil, ""},
-		{"a silent master", func(m, r *Instance) { m.Silent, r.Version = "refused", "7.0.0" }, "answer", nil, "nothing is compared without the master"},
+		{"a silent master", func(m, r *Instance) { m.Silent, r.Version = "refused", "7.0.0" }, "answer", nil, "nothing is compared, because the master"},
 		{"no rights", func(m, r *Instance) {
 			*r = Instance{Addr: r.Addr, Version: r.Version, SettingsUnknown: "NOPERM", Settings: map[string]string{"appendonly": "no"}, Setup: detector.Setup{File: true}}
 			m.Setup.Settings["appendonly"] = "yes"
 		}, "appendonly", []string{"r CONFIG SET appendonly yes", keep}, "+config|get"},
 		{"versions and modules", func(m, r *Instance) {
 			r.Valkey, m.Setup.Modules, r.Setup.Users["default"] = "8.0.2", []string{"search 1"}, userWith("sesame", "~* alldbs +@all")
-		}, "version modules", nil, "by passwords and keys alone"},
+		}, "version modules", nil, "only the passwords and key patterns"},
 		{
 			"the master has no masterauth", func(m, _ *Instance) { m.Masterauth = raftfsm.Secret{} }, "masterauth",
 			[]string{`r --csv CONFIG GET masterauth | sed -n 's/^"masterauth",/CONFIG SET masterauth /p' | m`, "m CONFIG REWRITE"},
@@ -103,7 +103,7 @@ func TestCompare(t *testing.T) {
 		}, "masterauth requirepass", []string{masterauth, "!" + strings.Replace(masterauth, "SET masterauth", "SET requirepass", 1), keep}, ""},
 		{"no password is known to work", func(m, r *Instance) {
 			m.Setup.Users["default"], r.Setup.Users["default"], r.Masterauth = userWith("newer", ""), userWith("newer", ""), raftfsm.Secret{}
-		}, "masterauth", nil, "masterauth of r:1 has no command"},
+		}, "masterauth", nil, "no command is suggested for masterauth of r:1"},
 		{"rules in another order", func(m, r *Instance) {
 			m.Setup.Users["app"], r.Setup.Users["app"] = userWith("secret", "+get +set"), userWith("secret", "sanitize-payload +set +get")
 		}, "", nil, ""},
@@ -124,7 +124,7 @@ func TestCompare(t *testing.T) {
 			m.Setup.Users["app"], r.Setup.Users["app"] = userWith("secret", "+get"), userWith("former", "+get")
 		}, "user app", []string{"!" + copyApp, keep}, ""},
 		{"a user too many", func(_, r *Instance) { r.Setup.Users["app"] = userWith("secret", "+get") }, "user app", []string{"!r ACL DELUSER app", keep}, ""},
-		{"a name that sed would read", func(m, _ *Instance) { m.Setup.Users["a/*"] = userWith("secret", "+get") }, "user a/*", nil, "has no command"},
+		{"a name that sed would read", func(m, _ *Instance) { m.Setup.Users["a/*"] = userWith("secret", "+get") }, "user a/*", nil, "no command is suggested"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			g := twins()

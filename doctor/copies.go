@@ -61,25 +61,25 @@ func judgeCopies(say *reporter, s Group, now time.Time) {
 	if n < int64(len(s.Instances)) || len(s.unlinked()) == 0 {
 		return
 	}
-	what := fmt.Sprintf("has begun %d full copies since %s, and they never finish: %s", n, c.Since.UTC().Format("2006-01-02 15:04:05 UTC"), text.Few(s.unlinked(), ", "))
+	what := fmt.Sprintf("has started %d full resyncs since %s, but replication is still down on %s", n, c.Since.UTC().Format("2006-01-02 15:04:05 UTC"), text.Few(s.unlinked(), ", "))
 	_, readable := master.Settings["client-output-buffer-limit"]
 	limit, ends := replicaBuffer(master), s.endsOfCopies()
 	cut, counted := master.Figures[cutOff]
 	written, took := (master.Offset-c.Offset)/n, now.Sub(c.Since)/time.Duration(n) // in each copy
 	switch {
 	case !readable:
-		say.of(master.Addr, "copies_repeat", "%s; sentineld may not read its limits", what).advise(
-			"the master's log says what ends each copy; or allow CONFIG GET to the user of sentineld there, and sentinelctl status then names the limit and its command",
+		say.of(master.Addr, "copies_repeat", "%s; sentineld is not allowed to read the master's limits", what).advise(
+			"check the master's log to see why each full resync fails. If you grant CONFIG GET to sentineld's user, sentinelctl status shows which limit to raise, and how",
 			say.allowing("config get").fill(master.Addr, "{redis-cli} ACL SETUSER {value}"), say.fill(master.Addr, "sentinelctl doctor {master}"))
 	case limit > 0 && (cut > c.Cut || !counted && written >= limit/2):
-		f := say.of(master.Addr, "copies_repeat", "%s; its client-output-buffer-limit of %s for replicas cuts them off", what, size(limit))
+		f := say.of(master.Addr, "copies_repeat", "%s; the master disconnects replicas at its client-output-buffer-limit of %s", what, size(limit))
 		free := master.Figures["total_system_memory"] - master.Figures["used_memory_rss"]
 		want := min(max(4*limit, 4*written, 256<<20), free/2) // the fork needs memory, too
 		if want <= limit {
-			f.Advice = "its host has no memory for a higher limit: give it more, or write less until the copy has finished"
+			f.Advice = "the master's host has too little memory for a higher limit. Add memory, or reduce the write load until the full resync has finished"
 			return
 		}
-		f.advise(fmt.Sprintf("raise the limit to %s, in its file too; Redis leaves %s of its host's memory, of which other programs or a container's limit may take a part",
+		f.advise(fmt.Sprintf("raise the limit to %s, also in the configuration file. The host has %s that Redis does not use, but other programs or a container limit may reduce that",
 			size(want), size(free)), say.with(fmt.Sprintf("replica %d 0 0", want)).fill(master.Addr, "{redis-cli} CONFIG SET client-output-buffer-limit {value}"))
 	case len(ends) > 0 && took >= replTimeout(ends[0])/2:
 		timeout := replTimeout(ends[0])
@@ -90,8 +90,8 @@ func judgeCopies(say *reporter, s Group, now time.Time) {
 				commands = append(commands, say.with(strconv.Itoa(int(want.Seconds()))).fill(in.Addr, "{redis-cli} CONFIG SET repl-timeout {value}"))
 			}
 		}
-		say.of(master.Addr, "copies_repeat", "%s; each takes %v, and the repl-timeout of %s is %v", what, took.Round(time.Second), ends[0].Addr, timeout).
-			advise("raise the time-out, in the files too; a link that is silent is then given up later", commands...)
+		say.of(master.Addr, "copies_repeat", "%s; each attempt takes %v, and the repl-timeout of %s is %v", what, took.Round(time.Second), ends[0].Addr, timeout).
+			advise("raise repl-timeout, also in the configuration files. Redis then takes longer to detect a dead replication link", commands...)
 	default:
 		say.of(master.Addr, "copies_repeat", "%s", what)
 	}

@@ -80,8 +80,8 @@ func TestFindings(t *testing.T) {
 		spoil   func(f *Facts)
 	}{
 		{"voters_one", "cluster", "one voter", func(f *Facts) { f.Voters, f.Nodes, f.Groups = 1, nil, nil }},
-		{"voters_even", "cluster", "4 voters", func(f *Facts) { f.Voters = 4 }},
-		{"member_missing", "cluster", "names 4 nodes, and 3 are members", func(f *Facts) {
+		{"voters_even", "cluster", "even number of voters (4)", func(f *Facts) { f.Voters = 4 }},
+		{"member_missing", "cluster", "lists 4 nodes, but the member count is 3", func(f *Facts) {
 			for i := range f.Nodes {
 				f.Nodes[i].Config.Peers = []string{"a:1", "b:1", "c:1", "d:1"}
 			}
@@ -94,47 +94,47 @@ func TestFindings(t *testing.T) {
 			f.Nodes[1].Config.Peers = []string{"c:1", "b:1", "a:1"} // the order is none
 			f.Nodes[2].Config.Peers = nil
 		}},
-		{"level_too_low", "node b", "level 3, and the cluster is at 4", func(f *Facts) { f.Nodes[1].MaxLevel = 3 }},
+		{"level_too_low", "node b", "up to 3, but the cluster is at level 4", func(f *Facts) { f.Nodes[1].MaxLevel = 3 }},
 
-		{"node_silent", "node b", "no route; no node reaches any", func(f *Facts) {
+		{"node_silent", "node b", "no route; no node can reach any", func(f *Facts) {
 			f.Nodes[1] = Node{ID: "b", RaftID: "b-1", Version: "0.4.0", Silent: "no route"}
 			f.Nodes[0].Ports[0].Closed, f.Nodes[2].Ports[1].Closed = "no route", "no route"
 		}},
-		{"node_silent", "node b", "does not answer node a: no answer", func(f *Facts) {
+		{"node_silent", "node b", "does not respond to node a: no answer", func(f *Facts) {
 			f.Nodes[1] = Node{ID: "b", RaftID: "b-1", Version: "0.4.0", Silent: "no answer"}
 		}},
 		{"node_not_examined", "node b", "has no doctor", func(f *Facts) {
 			f.Nodes[1] = Node{ID: "b", Version: "0.4.0", Unable: "its version has no doctor"}
 		}},
-		{"node_unregistered", "node b-1", "not introduced itself", func(f *Facts) { f.Nodes[1] = Node{ID: "b-1", Unregistered: true} }},
-		{"node_other_leader", "node b", "leader c", func(f *Facts) { f.Nodes[1].Leader = "c" }},
+		{"node_unregistered", "node b-1", "not registered", func(f *Facts) { f.Nodes[1] = Node{ID: "b-1", Unregistered: true} }},
+		{"node_other_leader", "node b", "reports c as the leader", func(f *Facts) { f.Nodes[1].Leader = "c" }},
 		{"node_drained", "node b", "is drained by eve: disks", func(f *Facts) { f.Nodes[1].Drain = &hour }},
 		{"config_fault", "node b", "x.conf:3", func(f *Facts) { f.Nodes[1].Config.Faults = []string{"x.conf:3: unknown"} }},
 		{"config_warning", "node b", "x.conf:4", func(f *Facts) { f.Nodes[1].Config.Warnings = []string{"x.conf:4: given again"} }},
 		{"reload_pending", "node b", "loglevel, port", func(f *Facts) { f.Nodes[1].Config.ReloadPending = []string{"loglevel", "port"} }},
 		{"restart_pending", "node b", "dir", func(f *Facts) { f.Nodes[1].Config.RestartPending = []string{"dir"} }},
-		{"proxy_closed", "node b", "the proxy of m at port 6379: in use", func(f *Facts) {
+		{"proxy_closed", "node b", "the proxy for m on port 6379: in use", func(f *Facts) {
 			f.Nodes[1].Config.Proxies = []Proxy{{Master: "m", Port: "6379", Closed: "in use"}}
 		}},
-		{"proxy_unknown", "node b", "a proxy at port 6379 for n", func(f *Facts) {
+		{"proxy_unknown", "node b", "a proxy on port 6379 for n", func(f *Facts) {
 			f.Nodes[1].Config.Proxies = []Proxy{{Master: "n", Port: "6379", Unknown: true}}
 		}},
 		{"clock_differs", "node b", "2s ahead of", func(f *Facts) { f.Nodes[1].Clock = Clock{2 * time.Second, 3 * time.Millisecond} }},
 		{"clock_wrong", "node b", "1h0m0s behind", func(f *Facts) { f.Nodes[1].Clock = Clock{-time.Hour, 3 * time.Millisecond} }},
 		{"port_unreachable", "node c", "raft port of node b at b:26579: refused", func(f *Facts) { f.Nodes[2].Ports[1].Closed = "refused" }},
 		{"name_unresolved", "node c", "redis-7 of master m", func(f *Facts) { f.Nodes[2].Unresolved = []Name{{"redis-7", "m", "no such host"}} }},
-		{"name_unresolved", "node c", "peer-7 of cluster-peers", func(f *Facts) { f.Nodes[2].Unresolved = []Name{{"peer-7", "", "no such host"}} }},
-		{"misses_instance", "node c", "r2:6379 of master m is not reached from here and is from a, b: timeout", func(f *Facts) {
+		{"name_unresolved", "node c", "peer-7 in cluster-peers", func(f *Facts) { f.Nodes[2].Unresolved = []Name{{"peer-7", "", "no such host"}} }},
+		{"misses_instance", "node c", "r2:6379 of master m is reachable from a, b, but not from this node: timeout", func(f *Facts) {
 			f.Nodes[2].Unreached = []Unreached{{Master: "m", Addr: at("r2"), Reason: "timeout"}}
 		}},
-		{"misses_instance", "node c", "r0:6379 of master m and 6 others are not reached", func(f *Facts) {
+		{"misses_instance", "node c", "r0:6379 of master m and 6 other instances are reachable from other nodes", func(f *Facts) {
 			for i := range 7 {
 				f.Nodes[2].Unreached = append(f.Nodes[2].Unreached, Unreached{Master: "m", Addr: at(fmt.Sprint("r", i)), Reason: "timeout"})
 			}
 		}},
-		{"dir_none", "node b", "no dir", func(f *Facts) { f.Nodes[1].Disk = Disk{} }},
+		{"dir_none", "node b", "no data directory", func(f *Facts) { f.Nodes[1].Disk = Disk{} }},
 		{"dir_unknown", "node b", "gone", func(f *Facts) { f.Nodes[1].Disk = Disk{Dir: "/d", Unknown: "gone"} }},
-		{"dir_memory", "node b", "in memory", func(f *Facts) { f.Nodes[1].Disk.Memory = true }},
+		{"dir_memory", "node b", "in-memory", func(f *Facts) { f.Nodes[1].Disk.Memory = true }},
 		{"disk_low", "node b", "100.0 MiB free", func(f *Facts) { f.Nodes[1].Disk.Free = 100 << 20 }},
 		{"disk_full", "node b", "1.0 MiB free", func(f *Facts) { f.Nodes[1].Disk.Free = 1 << 20 }},
 		{"inodes_low", "node b", "999 inodes", func(f *Facts) { f.Nodes[1].Disk.FreeInodes = 999 }},
@@ -143,7 +143,7 @@ func TestFindings(t *testing.T) {
 		{"fsync_too_slow", "node b", "1s", func(f *Facts) { f.Nodes[1].Disk.FsyncP50 = time.Second }},
 
 		{"quorum_all", "master m", "all voters", func(f *Facts) { f.Groups[0].Master.Options.Quorum = 3 }},
-		{"masterauth_wrong", "master m", "r2:6379 has another masterauth than the requirepass of master r1:6379", func(f *Facts) {
+		{"masterauth_wrong", "master m", "r2:6379 has a masterauth that differs from the requirepass of master r1:6379", func(f *Facts) {
 			for i := range f.Groups[0].Instances {
 				in := &f.Groups[0].Instances[i]
 				in.Requirepass, in.Masterauth, in.LinkDown = raftfsm.NewSecret("a"), raftfsm.NewSecret("a"), i == 1
@@ -151,24 +151,24 @@ func TestFindings(t *testing.T) {
 			f.Groups[0].Instances[1].Masterauth = raftfsm.NewSecret("b")
 			f.Groups[0].Instances[2].Masterauth = raftfsm.NewSecret("c") // and has a link: the master's user has two passwords
 		}},
-		{"replica_foreign", "master m", "r2:6379 is listed by the master and is a master itself", func(f *Facts) { f.Groups[0].Instances[1].Role = raftfsm.RoleMaster }},
-		{"replica_foreign", "master m", "r3:6379 is left alone: the master lists it", func(f *Facts) {
+		{"replica_foreign", "master m", "r2:6379 is listed as a replica, but is a master", func(f *Facts) { f.Groups[0].Instances[1].Role = raftfsm.RoleMaster }},
+		{"replica_foreign", "master m", "r3:6379 is ignored by the cluster: the master lists it", func(f *Facts) {
 			f.Groups[0].Master.Instances[2].Maintenance = &raftfsm.Pause{Reason: "the master lists it"}
 		}},
-		{"replica_taken", "master m", "r3:6379 is left alone: another cluster", func(f *Facts) {
+		{"replica_taken", "master m", "r3:6379 is ignored by the cluster: another cluster", func(f *Facts) {
 			f.Groups[0].Master.Instances[2].Member = true
 			f.Groups[0].Master.Instances[2].Maintenance = &raftfsm.Pause{Reason: "another cluster repoints it too"}
 		}},
-		{"instance_silent", "master m", "r3:6379 does not answer node a: refused; it is reached from b, c", func(f *Facts) {
+		{"instance_silent", "master m", "r3:6379 does not respond to node a: refused; it is reachable from b, c", func(f *Facts) {
 			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Silent: "refused"}
 		}},
-		{"instance_silent", "master m", "r3:6379 does not answer node a: refused", func(f *Facts) {
+		{"instance_silent", "master m", "r3:6379 does not respond to node a: refused", func(f *Facts) {
 			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Silent: "refused"}
 			for i := range f.Nodes {
 				f.Nodes[i].Unreached = []Unreached{{Master: "m", Addr: at("r3"), Reason: "refused"}}
 			}
 		}},
-		{"master_silent", "master m", "r1:6379 does not answer node a: refused; it is reached from b, c", func(f *Facts) {
+		{"master_silent", "master m", "r1:6379 does not respond to node a: refused; it is reachable from b, c", func(f *Facts) {
 			f.Groups[0].Instances[0] = Instance{Addr: at("r1"), Silent: "refused"}
 		}},
 		{"instance_silent_maintained", "master m", "r3:6379", func(f *Facts) {
@@ -185,43 +185,43 @@ func TestFindings(t *testing.T) {
 			f.Nodes[2].Unreached = []Unreached{{Master: "m", Addr: at("r3"), Rejected: true}}
 		}},
 		{"not_redis", "master m", "r3:6379 is a Sentinel", func(f *Facts) { f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Sentinel: true} }},
-		{"command_denied", "master m", "r2:6379 does not let sentineld use CONFIG REWRITE", func(f *Facts) {
+		{"command_denied", "master m", "r2:6379 does not allow sentineld to run CONFIG REWRITE", func(f *Facts) {
 			f.Groups[0].Instances[1].Denied = []string{"config rewrite"}
 		}},
-		{"command_missing", "master m", "r2:6379 does not know REPLICAOF", func(f *Facts) { f.Groups[0].Instances[1].Missing = []string{"replicaof"} }},
-		{"fence_denied", "master m", "r2:6379 does not let sentineld use CONFIG SET", func(f *Facts) {
+		{"command_missing", "master m", "r2:6379 does not recognize the command REPLICAOF", func(f *Facts) { f.Groups[0].Instances[1].Missing = []string{"replicaof"} }},
+		{"fence_denied", "master m", "r2:6379 does not allow sentineld to run CONFIG SET", func(f *Facts) {
 			f.Groups[0].Master.Options.Fence = true
 			f.Groups[0].Instances[1].Options = []string{"config set"}
 		}},
-		{"switchover_limited", "master m", "r2:6379 does not let sentineld use CLIENT LIST, CLIENT PAUSE", func(f *Facts) {
+		{"switchover_limited", "master m", "r2:6379 does not allow sentineld to run CLIENT LIST, CLIENT PAUSE", func(f *Facts) {
 			f.Groups[0].Instances[1].Switchover = []string{"client list", "client pause"}
 		}},
 		{"rights_unknown", "master m", "LOADING", func(f *Facts) { f.Groups[0].Instances[1].RightsUnknown = "LOADING" }},
-		{"node_certificate_ends", "cluster", "of node b ends on 2026-12-08 12:00 UTC", func(f *Facts) {
+		{"node_certificate_ends", "cluster", "of node b expires on 2026-12-08 12:00 UTC", func(f *Facts) {
 			f.Nodes[1].Config.CertificateEnds = now.Add(10 * 24 * time.Hour)
 		}},
-		{"certificate_expires", "master m", "ends on 2026-12-08 12:00 UTC, in 10 days", func(f *Facts) {
+		{"certificate_expires", "master m", "expires on 2026-12-08 12:00 UTC, in 10 days", func(f *Facts) {
 			f.Groups[0].Instances[1].CertificateEnds = now.Add(10 * 24 * time.Hour)
 		}},
-		{"certificate_expired", "master m", "ended on 2026-11-28 11:00 UTC", func(f *Facts) {
+		{"certificate_expired", "master m", "expired on 2026-11-28 11:00 UTC", func(f *Facts) {
 			f.Groups[0].Instances[1].CertificateEnds = now.Add(-time.Hour)
 		}},
 		{"certificate_expired", "master m", "x509", func(f *Facts) {
 			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Silent: "x509: expired", Expired: true}
 		}},
 
-		{"settings_unknown", "master m", "r2:6379 does not show", func(f *Facts) {
+		{"settings_unknown", "master m", "r2:6379 does not let sentineld read", func(f *Facts) {
 			f.Groups[0].Instances[1].Settings, f.Groups[0].Instances[1].SettingsUnknown = map[string]string{}, "NOPERM"
 		}},
-		{"maxmemory_smaller", "master m", "r2:6379 has maxmemory 953.7 MiB and the master 0 (no limit)", func(f *Facts) {
+		{"maxmemory_smaller", "master m", "r2:6379 has maxmemory 953.7 MiB, but the master has 0 (no limit)", func(f *Facts) {
 			f.Groups[0].Instances[0].Settings["maxmemory"], f.Groups[0].Instances[2].Settings["maxmemory"] = "0", "0"
 		}},
 		{"maxmemory_smaller", "master m", "r3:6379 has maxmemory 1000 bytes", func(f *Facts) { f.Groups[0].Instances[2].Settings["maxmemory"] = "1000" }},
 		{"maxmemory_differs", "master m", "r3:6379 has maxmemory 0 (no limit)", func(f *Facts) { f.Groups[0].Instances[2].Settings["maxmemory"] = "0" }},
-		{"eviction_worse", "master m", "allkeys-lru and the master noeviction", func(f *Facts) {
+		{"eviction_worse", "master m", "allkeys-lru, but the master has noeviction", func(f *Facts) {
 			f.Groups[0].Instances[2].Settings["maxmemory-policy"] = "allkeys-lru"
 		}},
-		{"eviction_differs", "master m", "r2:6379 has maxmemory-policy allkeys-lru and the master allkeys-lfu", func(f *Facts) {
+		{"eviction_differs", "master m", "r2:6379 has maxmemory-policy allkeys-lru, but the master has allkeys-lfu", func(f *Facts) {
 			for i, v := range []string{"allkeys-lfu", "allkeys-lru", "allkeys-lfu"} {
 				f.Groups[0].Instances[i].Settings["maxmemory-policy"] = v
 			}
@@ -232,13 +232,13 @@ func TestFindings(t *testing.T) {
 		{"persistence_differs", "master m", `r3:6379 has appendonly no and save "3600 1"`, func(f *Facts) {
 			f.Groups[0].Instances[2].Settings["appendonly"] = "no"
 		}},
-		{"restart_unsafe", "master m", "r1:6379 keeps nothing on disk, and has repl-diskless-sync no and repl-diskless-sync-delay 5", func(f *Facts) {
+		{"restart_unsafe", "master m", "r1:6379 has no persistence, and uses repl-diskless-sync no and repl-diskless-sync-delay 5", func(f *Facts) {
 			for _, in := range f.Groups[0].Instances {
 				in.Settings["appendonly"], in.Settings["save"] = "no", ""
 				in.Settings["repl-diskless-sync"], in.Settings["repl-diskless-sync-delay"] = "no", "5"
 			}
 		}},
-		{"restart_unsafe", "master m", "repl-diskless-sync-delay 5, which 2 replicas cut short by repl-diskless-sync-max-replicas", func(f *Facts) {
+		{"restart_unsafe", "master m", "repl-diskless-sync-delay 5, but repl-diskless-sync-max-replicas 2 ends that delay early", func(f *Facts) {
 			for _, in := range f.Groups[0].Instances {
 				in.Settings["appendonly"], in.Settings["save"] = "no", ""
 				in.Settings["repl-diskless-sync"], in.Settings["repl-diskless-sync-delay"] = "yes", "5"
@@ -246,17 +246,17 @@ func TestFindings(t *testing.T) {
 			}
 		}},
 		{"saving_fails", "master m", "r2:6379 cannot save its data", func(f *Facts) { f.Groups[0].Instances[1].RightsUnknown = "MISCONF Redis is configured to save" }},
-		{"version_older", "master m", "r3:6379 is Redis 6.2.14 and the master 7.2.4", func(f *Facts) { f.Groups[0].Instances[2].Version = "6.2.14" }},
-		{"version_mixed", "master m", "r3:6379 is Redis 8.0.0-rc1", func(f *Facts) { f.Groups[0].Instances[2].Version = "8.0.0-rc1" }},
-		{"version_mixed", "master m", "r3:6379 is Redis 7.2.3", func(f *Facts) { f.Groups[0].Instances[2].Version = "7.2.3" }},
+		{"version_older", "master m", "r3:6379 runs Redis 6.2.14, but the master runs 7.2.4", func(f *Facts) { f.Groups[0].Instances[2].Version = "6.2.14" }},
+		{"version_mixed", "master m", "r3:6379 runs Redis 8.0.0-rc1", func(f *Facts) { f.Groups[0].Instances[2].Version = "8.0.0-rc1" }},
+		{"version_mixed", "master m", "r3:6379 runs Redis 7.2.3", func(f *Facts) { f.Groups[0].Instances[2].Version = "7.2.3" }},
 		{"replica_writable", "master m", "r3:6379 has replica-read-only no", func(f *Facts) {
 			f.Groups[0].Instances[0].Settings["replica-read-only"] = "no" // of a master it says nothing
 			f.Groups[0].Instances[2].Settings["replica-read-only"] = "no"
 		}},
-		{"min_replicas_unmet", "master m", "r1:6379 has min-replicas-to-write 3, and there are 2", func(f *Facts) {
+		{"min_replicas_unmet", "master m", "r1:6379 has min-replicas-to-write 3, but the group has only 2 other instances", func(f *Facts) {
 			f.Groups[0].Instances[0].Settings["min-replicas-to-write"] = "3"
 		}},
-		{"min_replicas_unmet", "master m", "r1:6379 has min-replicas-to-write 2, and a link to 1 replica", func(f *Facts) {
+		{"min_replicas_unmet", "master m", "r1:6379 has min-replicas-to-write 2, but only 1 connected replica", func(f *Facts) {
 			f.Groups[0].Instances[0].Settings["min-replicas-to-write"] = "2"
 			f.Groups[0].Instances[2].LinkDown = true
 		}},
@@ -264,10 +264,10 @@ func TestFindings(t *testing.T) {
 			f.Groups[0].Instances[1].Settings["min-replicas-to-write"] = "1"
 			f.Groups[0].Instances[2].Settings["min-replicas-to-write"] = "2"
 		}},
-		{"sentinels_active", "master m", "on it: 10.0.0.8:26379", func(f *Facts) {
+		{"sentinels_active", "master m", "this group: 10.0.0.8:26379", func(f *Facts) {
 			f.Groups[0].Master.Instances[1].Member, f.Groups[0].Instances[1].Sentinels = true, []Sentinel{{Words: "10.0.0.8:26379"}}
 		}},
-		{"replica_written", "master m", "clients write to it: a (SET), b (SET), c (SET) and 1 more", func(f *Facts) {
+		{"replica_written", "master m", "clients are writing to it: a (SET), b (SET), c (SET) and 1 more", func(f *Facts) {
 			in := &f.Groups[0].Instances[1]
 			in.Settings["replica-read-only"] = "no"
 			for _, client := range []string{"a", "b", "c", "d"} {
@@ -280,34 +280,34 @@ func TestFindings(t *testing.T) {
 		{"replica_writable", "master m", "replica-read-only no", func(f *Facts) { // the master has deleted them just now
 			f.Groups[0].Instances[1].Settings["replica-read-only"], f.Groups[0].Instances[1].Keys, f.Groups[0].Instances[0].Offset = "no", 2, 50
 		}},
-		{"master_smaller", "master m", "maxmemory 1000 bytes with noeviction, and evicted 0 keys; the former master r2:6379", func(f *Facts) {
+		{"master_smaller", "master m", "maxmemory 1000 bytes (policy noeviction) and evicted 0 keys; the former master r2:6379", func(f *Facts) {
 			g := &f.Groups[0]
 			g.Master.History = []*raftfsm.Failover{{Switched: true, From: at("r2")}}
 			g.Instances[0].Settings["maxmemory"], g.Instances[0].OutOfMemory = "1000", true
 		}},
-		{"maxmemory_differs", "master m", "and the master 1000 bytes", func(f *Facts) { // it has evicted keys, and was given room since
+		{"maxmemory_differs", "master m", "but the master has 1000 bytes", func(f *Facts) { // it has evicted keys, and was given room since
 			g := &f.Groups[0]
 			g.Master.History = []*raftfsm.Failover{{Switched: true, From: at("r2")}}
 			g.Instances[0].Settings["maxmemory"], g.Instances[0].Figures = "1000", map[string]int64{"used_memory": 10, "evicted_keys": 7}
 		}},
-		{"master_full", "master m", "r1:6379 has reached its maxmemory", func(f *Facts) { f.Groups[0].Instances[0].OutOfMemory = true }},
+		{"master_full", "master m", "r1:6379 has reached maxmemory", func(f *Facts) { f.Groups[0].Instances[0].OutOfMemory = true }},
 		{"replica_written", "master m", "1 key more", func(f *Facts) { f.Groups[0].Instances[1].Keys = 1 }}, // it was made read-only too early
-		{"failovers_repeat", "master m", `3 within 40s; Redis took connections and answered nothing; the slowest in SLOWLOG: EVAL "k" of c took 9s, KEYS of d took 3s`, func(f *Facts) {
+		{"failovers_repeat", "master m", `3 automatic failovers within 40s. Redis accepted connections but did not respond. Slowest commands in SLOWLOG: EVAL "k" from client c took 9s, KEYS from client d took 3s`, func(f *Facts) {
 			f.Groups[0].Master.History = flapped()
 			f.Groups[0].Instances[1].Slow = []Call{{"KEYS", "", "d", 3 * time.Second}, {"EVAL", `"k"`, "c", 9 * time.Second}}
 		}},
-		{"copies_repeat", "master m", "4 full copies since 2026-11-28 11:56:00 UTC, and they never finish: r2:6379; each takes 1m0s, and the repl-timeout of r1:6379 is 1m0s", func(f *Facts) {
+		{"copies_repeat", "master m", "4 full resyncs since 2026-11-28 11:56:00 UTC, but replication is still down on r2:6379; each attempt takes 1m0s, and the repl-timeout of r1:6379 is 1m0s", func(f *Facts) {
 			g := &f.Groups[0]
 			g.Copies, g.Instances[1].LinkDown = Copies{Since: now.Add(-4 * time.Minute), First: 2, Last: 6}, true
 			g.Instances[0].Settings["repl-timeout"], g.Instances[0].Settings["client-output-buffer-limit"] = "60", "normal 0 0 0 slave 2000 1000 60"
 		}},
-		{"copies_repeat", "master m", "each takes 15s, and the repl-timeout of r2:6379 is 10s", func(f *Facts) {
+		{"copies_repeat", "master m", "each attempt takes 15s, and the repl-timeout of r2:6379 is 10s", func(f *Facts) {
 			g := &f.Groups[0]
 			g.Copies, g.Instances[1].LinkDown = Copies{Since: now.Add(-time.Minute), First: 2, Last: 6}, true
 			g.Instances[0].Settings["repl-timeout"], g.Instances[1].Settings["repl-timeout"] = "60", "10"
 			g.Instances[0].Settings["client-output-buffer-limit"] = "normal 0 0 0 slave 2000 1000 60"
 		}},
-		{"copies_repeat", "master m", "sentineld may not read its limits", func(f *Facts) {
+		{"copies_repeat", "master m", "sentineld is not allowed to read the master's limits", func(f *Facts) {
 			g := &f.Groups[0]
 			g.Copies, g.Instances[1].LinkDown = Copies{Since: now.Add(-time.Minute), First: 2, Last: 6}, true
 		}},

@@ -25,21 +25,21 @@ func judgeDown(say *reporter, w Watched, blockers []failover.Blocker) bool {
 		case seen.AuthRejected:
 			judgeRejection(say, w, m.Address, w.Node)
 		case known.Role == raftfsm.RoleUnknown && (seen.Info == nil || seen.Info.Role == raftfsm.RoleUnknown):
-			say.line(m.Address, "master_unseen", "master_unseen", "master %s at %s was never reached%s", m.Name, m.Address, because(seen))
+			say.line(m.Address, "master_unseen", "master_unseen", "master %s at %s has never been reached%s", m.Name, m.Address, because(seen))
 		}
 		return false
 	}
 	count := fmt.Sprintf("%s, quorum %d", text.Count(votes, "vote"), m.Options.Quorum)
-	unhealthy, how := "master_sdown", "is seen as down: "+count
+	unhealthy, how := "master_sdown", "is subjectively down (SDOWN): "+count
 	if m.IsODown() {
 		unhealthy, how = "master_down", "is down: "+count
 	} else if votes == 0 {
-		how = fmt.Sprintf("is down for node %s, which has no vote on it yet", w.Node)
+		how = fmt.Sprintf("appears down to node %s, which has not voted yet", w.Node)
 	}
 	f := say.line(m.Address, "master_down", unhealthy, "master %s at %s %s", m.Name, m.Address, how)
 	f.What += because(seen)
 	if len(blockers) > 0 {
-		why := "; it is not replaced: " + blockers[0].Detail
+		why := "; failover is blocked: " + blockers[0].Detail
 		f.What, f.Text = f.What+why, f.Text+why
 	}
 	f.Settling = m.IsODown() && !m.Resting() && (len(blockers) == 0 || passes(blockers[0])) && since(m.ODownAtMs, w.Now) < failoverTakes
@@ -54,7 +54,7 @@ func judgeSilence(say *reporter, w Watched, o detector.Observation) {
 		silence = w.Now.Sub(o.LastReply)
 	}
 	if !o.Down && !o.AuthRejected && silence > detector.SilentFor {
-		say.line(m.Address, "master_silent", "master_silent", "master %s at %s has given no acceptable answer for %v%s; it counts as down after %v",
+		say.line(m.Address, "master_silent", "master_silent", "master %s at %s has sent no valid reply for %v%s; it is considered down after %v",
 			m.Name, m.Address, silence.Truncate(time.Second), because(o), m.Options.DownAfter).Settling = !m.Resting()
 	}
 }
@@ -77,27 +77,27 @@ func adviseOnDown(f *Finding, say *reporter, w Watched, blockers []failover.Bloc
 	aboutRestart := false // the advice says whether to start the master again
 	switch {
 	case has(failover.BlockQuorumImpossible), has(failover.BlockVotersUnheard) && w.Ready.Quorum.MajorityOK:
-		f.advise("lower the quorum to a majority of the voters, so that their votes are enough for a failover",
+		f.advise("lower the quorum to a majority of the voters, so that the remaining nodes can start a failover",
 			say.with(majority(w.State.Voters())).fill(m.Address, "sentinelctl set {master} quorum={value}"))
 	case has(failover.BlockNoLeader, failover.BlockVotersUnheard):
-		f.advise("bring back a majority of the nodes", Catalogue["no_leader"].Commands...)
+		f.advise("restart or reconnect nodes until a majority is reachable", Catalogue["no_leader"].Commands...)
 	case !m.IsODown():
-		f.Effect = "clients on the side of those nodes cannot write"
+		f.Effect = "clients on the same side of the network as those nodes cannot write"
 	case has(failover.BlockNoReplica):
 		aboutRestart = true
-		f.advise("start Redis on "+m.Address.String()+": there is no replica", say.fill(m.Address, "{redis-cli} PING"))
+		f.advise("start Redis on "+m.Address.String()+", because there is no replica to promote", say.fill(m.Address, "{redis-cli} PING"))
 	case has(failover.BlockNoGoodReplica, failover.BlockHistory, failover.BlockSyncing):
 		aboutRestart = true
 		adviseWithoutSuccessor(f, say, w)
 	case has(failover.BlockPaused) && len(blockers) == 1:
-		f.advise("resume it: it fails over to "+w.Successor().String()+" now", resume)
+		f.advise("resume automatic failover. The master then fails over to "+w.Successor().String()+" immediately", resume)
 		return
 	}
 	if cause := w.Seen(m.Address).Cause; aboutRestart && (cause == raftfsm.CauseTimeout || cause == raftfsm.CauseError) {
-		f.Advice = "its process may still run, with all data: then do not end it, but mend what blocks it or the way to it. If it is gone, " + f.Advice
+		f.Advice = "the Redis process may still be running with all its data. If so, do not kill it: unblock it or fix the network. If the process is gone, " + f.Advice
 	}
 	if has(failover.BlockPaused) {
-		f.advise(f.Advice+"; no failover comes before it is resumed", append(slices.Clone(f.Commands), resume)...)
+		f.advise(f.Advice+". Automatic failover is paused, so you must also resume it", append(slices.Clone(f.Commands), resume)...)
 	}
 }
 
@@ -106,27 +106,28 @@ const givePriority = "{redis-cli} CONFIG SET replica-priority 100"
 // adviseWithoutSuccessor says whether to start a dead master again that no replica can replace: its replicas will copy what it has on its disk.
 func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 	at := w.Master.Address
-	instead, commands := "mend a replica, which then takes over", f.Commands
+	instead, commands := "fix a replica so that it can be promoted", f.Commands
 	if a := w.withoutPriority(); !a.IsZero() {
-		instead, commands = "give "+a.String()+" a priority, and it takes over", []string{say.fill(a, givePriority)}
+		instead, commands = "set replica-priority above 0 on "+a.String()+" so that it can be promoted", []string{say.fill(a, givePriority)}
 	} else if allReplicasQuarantined(w.Master) {
 		instead = "promote a quarantined instance with sentinelctl failover --force --to"
 	}
 	switch o := w.Seen(at); {
 	case o.Info == nil:
-		f.advise(fmt.Sprintf("this node does not know what %s has on its disk: start Redis there only if it has an append-only file or a new dump, for its replicas copy what it loads; else %s",
+		f.advise(fmt.Sprintf("start Redis on %s only if it has an AOF or a recent RDB file, because the replicas resync from the data that it loads. "+
+			"This node does not know which files exist there. If there is no such file, %s",
 			at, instead), commands...)
 	case o.Info.AOF && !o.Info.AOFComplete:
-		f.advise(fmt.Sprintf("do not start Redis on %s: its append-only file was being rewritten or could not be written, and its replicas would copy what it may lack; %s",
+		f.advise(fmt.Sprintf("do not start Redis on %s. Its AOF was being rewritten or could not be written, so the replicas could resync from incomplete data. Instead, %s",
 			at, instead), commands...)
 	case o.Info.AOF, o.Info.Dump && !o.SavesNothing && o.Info.Written == 0:
-		f.Advice = fmt.Sprintf("start Redis on %s first: its disk has the newest data; then mend what is wrong with each replica", at)
+		f.Advice = fmt.Sprintf("start Redis on %s first, because its disk has the most recent data. Then fix each replica", at)
 	case o.Info.Dump && !o.SavesNothing: // without a right to CONFIG GET, the dump may be that of a full copy, and an orderly stop may save nothing
-		f.advise(fmt.Sprintf(`start Redis on %s first only if it has saved as it ended (its log says "Saving the final RDB snapshot", then "DB saved on disk"): `+
-			"that dump has the newest data. Else the dump lacks %s or more, which its replicas would lose too: then %s",
+		f.advise(fmt.Sprintf(`start Redis on %s only if it saved its data on shutdown (its log shows "Saving the final RDB snapshot", then "DB saved on disk"). `+
+			"If it did not, the RDB file is missing at least %s, which the replicas would also lose. In that case, %s",
 			at, text.Count(o.Info.Written, "change"), instead), commands...)
 	default:
-		f.advise(fmt.Sprintf("do not start Redis on %s: no file of it is known to have its data, and its replicas would copy the loss; %s", at, instead), commands...)
+		f.advise(fmt.Sprintf("do not start Redis on %s. It has no known AOF or RDB file with its data, so the replicas would resync from it and lose their data. Instead, %s", at, instead), commands...)
 	}
 }
 

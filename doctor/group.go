@@ -22,11 +22,11 @@ func judgeGroup(r *report, f Facts, s Group) {
 	check("quorum", fmt.Sprintf("quorum %d of %d voters", m.Options.Quorum, f.Voters), func(say *reporter) {
 		say.unmade = m.Options.Quorum > f.Voters
 		if m.Options.Quorum == f.Voters && f.Voters > 1 {
-			say.with(majority(max(3, f.Voters))).that("quorum_all", "the quorum is %d, which is all voters", m.Options.Quorum)
+			say.with(majority(max(3, f.Voters))).that("quorum_all", "the quorum is %d, which requires all voters", m.Options.Quorum)
 		}
 	})
-	check("watched", "the master is up, and failures are acted upon", func(say *reporter) { judgeState(say, f, s) })
-	check("reached", fmt.Sprintf("all %d instances answer and take the login", len(s.Instances)), func(say *reporter) {
+	check("watched", "the master is up, and automatic failover is active", func(say *reporter) { judgeState(say, f, s) })
+	check("reached", fmt.Sprintf("all %d instances respond and accept the credentials", len(s.Instances)), func(say *reporter) {
 		for _, in := range s.Instances {
 			judgeReach(say, f, m, in)
 		}
@@ -46,7 +46,7 @@ func judgeGroup(r *report, f Facts, s Group) {
 			judgeRights(say, s, in)
 		}
 	})
-	check("replicas", "it has a replica that may become the master", func(say *reporter) { judgeReplicas(say, s) })
+	check("replicas", "at least one replica is eligible for promotion", func(say *reporter) { judgeReplicas(say, s) })
 	check("failover", "a failover would succeed now", func(say *reporter) {
 		say.unmade = f.Leader == "" || f.unanswered || allReplicasQuarantined(m)
 		say.unless("held", "paused", "master_down", "quorum_unreachable", "quorum_unheard", "failover_blocked", "failover_stuck", "no_replica", "no_promotable",
@@ -54,11 +54,11 @@ func judgeGroup(r *report, f Facts, s Group) {
 		judgeLogins(say, s)
 		judgeCopies(say, s, f.Now)
 	})
-	check("settings", fmt.Sprintf("by the settings of %d of %d instances, none is a bad master", readable, len(s.Instances)), func(say *reporter) {
+	check("settings", fmt.Sprintf("the settings are suitable for a master (%d of %d instances checked)", readable, len(s.Instances)), func(say *reporter) {
 		say.unmade = readable == 0
 		judgeSettings(say, s)
 	})
-	check("tls", "no certificate of its instances ends soon", func(say *reporter) {
+	check("tls", "no instance certificate expires soon", func(say *reporter) {
 		say.unmade = true
 		for _, in := range s.Instances {
 			say.unmade = say.unmade && in.CertificateEnds.IsZero()
@@ -102,9 +102,9 @@ func judgeSentinels(say *reporter, s Group) {
 			commands = append(commands, shell(append(redisCLI(nil, one.Addr), "SENTINEL", "REMOVE", one.Master)...))
 		}
 	}
-	f := say.that("sentinels_active", "Redis Sentinels are active on it: %s", who)
+	f := say.that("sentinels_active", "Redis Sentinel is also monitoring this group: %s", who)
 	if len(commands) > 0 {
-		f.advise("have each of them forget this master; they go on to watch their others", commands...)
+		f.advise("remove this master from each Redis Sentinel. They keep monitoring their other masters", commands...)
 	}
 }
 
@@ -130,11 +130,11 @@ func judgeMember(say *reporter, m *raftfsm.Master, in Instance) {
 	left := known.Maintenance != nil && known.Maintenance.Actor == ""
 	switch {
 	case !m.Belongs(in.Addr) && left:
-		say.of(in.Addr, "replica_foreign", "is left alone: %s", known.Maintenance.Reason)
+		say.of(in.Addr, "replica_foreign", "is ignored by the cluster: %s", known.Maintenance.Reason)
 	case !m.Belongs(in.Addr) && in.Role == raftfsm.RoleMaster:
-		say.of(in.Addr, "replica_foreign", "is listed by the master and is a master itself; no data of %s was ever read there", m.Name)
+		say.of(in.Addr, "replica_foreign", "is listed as a replica, but is a master and has never been seen with data of %s", m.Name)
 	case left:
-		say.of(in.Addr, "replica_taken", "is left alone: %s", known.Maintenance.Reason)
+		say.of(in.Addr, "replica_taken", "is ignored by the cluster: %s", known.Maintenance.Reason)
 	}
 }
 
@@ -146,26 +146,26 @@ func judgeReach(say *reporter, f Facts, m *raftfsm.Master, in Instance) {
 	known, _ := m.Instance(in.Addr)
 	switch {
 	case in.Unvisited:
-		say.of(in.Addr, "instance_unvisited", "was not looked at")
+		say.of(in.Addr, "instance_unvisited", "was not checked")
 	case in.Expired: // it has a finding of its own
 	case in.Silent != "" && known.Maintenance != nil:
-		say.of(in.Addr, "instance_silent_maintained", "does not answer: %s", in.Silent)
+		say.of(in.Addr, "instance_silent_maintained", "does not respond: %s", in.Silent)
 	case in.Silent != "":
 		why := in.Silent
 		if others := slices.DeleteFunc(f.reachedBy(in.Addr), func(n string) bool { return n == f.Asked }); len(others) > 0 {
-			why += "; it is reached from " + strings.Join(others, ", ")
+			why += "; it is reachable from " + strings.Join(others, ", ")
 		}
 		code := "instance_silent"
 		if in.Addr == m.Address {
 			code = "master_silent"
 		}
-		say.of(in.Addr, code, "does not answer node %s: %s", f.Asked, why)
+		say.of(in.Addr, code, "does not respond to node %s: %s", f.Asked, why)
 	case strings.Contains(in.Rejected, "TLS handshake: "):
-		say.of(in.Addr, "tls_refused", "cannot be spoken to by TLS: %s", in.Rejected)
+		say.of(in.Addr, "tls_refused", "cannot be reached over TLS: %s", in.Rejected)
 	case in.Rejected != "":
-		say.of(in.Addr, "login_rejected", "rejects the login: %s", in.Rejected)
+		say.of(in.Addr, "login_rejected", "rejects the credentials: %s", in.Rejected)
 	case in.Sentinel:
-		say.of(in.Addr, "not_redis", "is a Sentinel")
+		say.of(in.Addr, "not_redis", "is a Sentinel, not a Redis server")
 	}
 }
 
@@ -188,28 +188,28 @@ func judgeRights(say *reporter, s Group, in Instance) {
 		return
 	}
 	for _, c := range in.Denied {
-		say.allowing(c).of(in.Addr, "command_denied", "does not let sentineld use %s", strings.ToUpper(c))
+		say.allowing(c).of(in.Addr, "command_denied", "does not allow sentineld to run %s", strings.ToUpper(c))
 	}
 	for _, c := range in.Missing {
-		say.of(in.Addr, "command_missing", "does not know %s under its name", strings.ToUpper(c))
+		say.of(in.Addr, "command_missing", "does not recognize the command %s", strings.ToUpper(c))
 	}
 	if len(in.Switchover) > 0 {
-		say.allowing(in.Switchover...).of(in.Addr, "switchover_limited", "does not let sentineld use %s", strings.ToUpper(strings.Join(in.Switchover, ", ")))
+		say.allowing(in.Switchover...).of(in.Addr, "switchover_limited", "does not allow sentineld to run %s", strings.ToUpper(strings.Join(in.Switchover, ", ")))
 	}
 	if len(in.Options) > 0 && s.Master.Options.Fence {
-		say.allowing(in.Options...).of(in.Addr, "fence_denied", "does not let sentineld use %s", strings.ToUpper(strings.Join(in.Options, ", ")))
+		say.allowing(in.Options...).of(in.Addr, "fence_denied", "does not allow sentineld to run %s", strings.ToUpper(strings.Join(in.Options, ", ")))
 	}
 	switch why, _, _ := strings.Cut(in.RightsUnknown, "\n"); { // Redis says the same to each command
 	case strings.Contains(why, "MISCONF"):
 		judgeSaving(say, in.Addr)
 	case why != "":
-		say.of(in.Addr, "rights_unknown", "does not show whether sentineld may use what it needs: %s", why)
+		say.of(in.Addr, "rights_unknown", "could not be checked for ACL permissions: %s", why)
 	}
 }
 
 // judgeSaving reports an instance that answers MISCONF.
 func judgeSaving(say *reporter, a raftfsm.Addr) {
-	if f := say.of(a, "saving_fails", "cannot save its data and refuses writes (MISCONF)"); a != say.master.Address {
+	if f := say.of(a, "saving_fails", "cannot save its data and rejects writes (MISCONF)"); a != say.master.Address {
 		f.Effect = afterFailover
 	}
 }
@@ -226,12 +226,12 @@ func judgeCertificate(say *reporter, f Facts, in Instance) {
 	left := in.CertificateEnds.Sub(f.Now)
 	switch {
 	case in.Expired:
-		say.of(in.Addr, "certificate_expired", "is refused for its certificate: %s", in.Silent)
+		say.of(in.Addr, "certificate_expired", "has a certificate that is not valid now: %s", in.Silent)
 	case in.CertificateEnds.IsZero():
 	case left <= 0:
-		say.of(in.Addr, "certificate_expired", "has a certificate that ended on %s", date(in.CertificateEnds))
+		say.of(in.Addr, "certificate_expired", "has a certificate that expired on %s", date(in.CertificateEnds))
 	case left < certificateWarn:
-		say.of(in.Addr, "certificate_expires", "has a certificate that ends on %s, in %d days", date(in.CertificateEnds), int(left.Hours()/24))
+		say.of(in.Addr, "certificate_expires", "has a certificate that expires on %s, in %d days", date(in.CertificateEnds), int(left.Hours()/24))
 	}
 }
 
@@ -243,7 +243,7 @@ func judgeLogins(say *reporter, s Group) {
 	wanted := s.master().Requirepass
 	for _, in := range s.Instances {
 		if s.linkBroken(in) && in.Masteruser == "" && !wanted.IsZero() && !in.Masterauth.IsZero() && in.Masterauth != wanted {
-			say.of(in.Addr, "masterauth_wrong", "has another masterauth than the requirepass of master %s, and no link to it", s.Master.Address)
+			say.of(in.Addr, "masterauth_wrong", "has a masterauth that differs from the requirepass of master %s, and its replication link is down", s.Master.Address)
 		}
 	}
 }

@@ -78,37 +78,37 @@ func (f *Facts) begin() *report {
 
 func judgeCluster(r *report, f Facts) {
 	var of Subject
-	r.check(of, "leader", "node "+f.Leader+" leads", func(say *reporter) { say.unmade = f.Leader == "" })
-	r.check(of, "voters", fmt.Sprintf("%s: %d may fail", text.Count(f.Voters, "voter"), (f.Voters-1)/2), func(say *reporter) {
+	r.check(of, "leader", "node "+f.Leader+" is the leader", func(say *reporter) { say.unmade = f.Leader == "" })
+	r.check(of, "voters", fmt.Sprintf("the cluster has %s and tolerates %s", text.Count(f.Voters, "voter"), text.Count((f.Voters-1)/2, "node failure")), func(say *reporter) {
 		say.unmade = f.Voters == 0
 		switch {
 		case f.Voters == 1:
-			say.that("voters_one", "there is one voter")
+			say.that("voters_one", "the cluster has only one voter")
 		case f.Voters > 0 && f.Voters%2 == 0:
-			say.that("voters_even", "there are %d voters", f.Voters)
+			say.that("voters_even", "the cluster has an even number of voters (%d)", f.Voters)
 		}
 	})
-	r.check(of, "members", fmt.Sprintf("%d nodes are members, no fewer than cluster-peers names", len(f.Nodes)), func(say *reporter) {
+	r.check(of, "members", fmt.Sprintf("the cluster has %d members, at least as many as cluster-peers lists", len(f.Nodes)), func(say *reporter) {
 		peers := f.node(f.Asked).Config.Peers
 		say.unmade = len(peers) == 0 || f.Leader == ""
 		if !say.unmade && len(peers) > len(f.Nodes) {
-			say.that("member_missing", "cluster-peers names %d nodes, and %d are members", len(peers), len(f.Nodes))
+			say.that("member_missing", "cluster-peers lists %d nodes, but the member count is %d", len(peers), len(f.Nodes))
 		}
 	})
-	r.check(of, "versions", "all nodes have the same version", func(say *reporter) {
+	r.check(of, "versions", "all nodes run the same version", func(say *reporter) {
 		if by := group(f.Nodes, func(n Node) string { return n.Version }); len(by) > 1 {
 			say.that("versions_differ", "nodes run different versions: %s", words(by))
 		}
 	})
-	r.check(of, "configurations", "what must be the same on all nodes is", func(say *reporter) { judgeSame(say, f.Nodes) })
-	r.check(of, "certificates", "no certificate of a node ends soon", func(say *reporter) {
+	r.check(of, "configurations", "the settings that must match are the same on all nodes", func(say *reporter) { judgeSame(say, f.Nodes) })
+	r.check(of, "certificates", "no node certificate expires soon", func(say *reporter) {
 		for _, n := range f.Nodes {
 			switch end := n.Config.CertificateEnds; {
 			case end.IsZero():
 			case !end.After(f.Now):
 				say.unmade = true // the node says so itself
 			case end.Sub(f.Now) < certificateWarn:
-				say.that("node_certificate_ends", "the certificate of node %s ends on %s", n.ID, date(end))
+				say.that("node_certificate_ends", "the certificate of node %s expires on %s", n.ID, date(end))
 			}
 		}
 	})
@@ -137,7 +137,7 @@ func judgeSame(say *reporter, nodes []Node) {
 			return "none"
 		})
 		if len(by) > 1 {
-			say.that(c.code, "%s differs: %s", c.directive, words(by))
+			say.that(c.code, "%s differs between nodes: %s", c.directive, words(by))
 		}
 	}
 }

@@ -130,15 +130,15 @@ func (l *List) Headline(healthy bool) string {
 	}
 	switch {
 	case c.Problems == 0 && l.Partial:
-		return "No problem is known to this node; sentinelctl doctor examines the rest"
+		return "No problems known to this node; run sentinelctl doctor for a full check"
 	case c.Problems == 0 && (!healthy || slices.ContainsFunc(l.Findings, func(f Finding) bool { return f.Settling })):
-		return "Nothing needs you yet"
+		return "No problems found so far"
 	case c.Problems == 0:
-		return "Nothing needs you"
+		return "No problems found"
 	case c.NeedOperator == 0:
-		return problems + ", which the cluster is at work on"
+		return problems + ", which the cluster is resolving automatically"
 	case c.NeedOperator == c.Problems:
-		return fmt.Sprintf("%s %s you", problems, need)
+		return fmt.Sprintf("%s %s attention", problems, need)
 	}
-	return fmt.Sprintf("%s, %d %s you", problems, c.NeedOperator, need)
+	return fmt.Sprintf("%s, %d %s attention", problems, c.NeedOperator, need)
 }

@@ -49,7 +49,7 @@ func JudgeMaster(w Watched) []Finding {
 	}
 	judgeOpen(say, w, blockers)
 	if voters := w.State.Voters(); m.Options.Quorum > voters {
-		say.with(majority(voters)).line(raftfsm.Addr{}, "quorum_unreachable", "quorum_impossible", "master %s has quorum %d and the cluster %s", m.Name, m.Options.Quorum, text.Count(voters, "voter"))
+		say.with(majority(voters)).line(raftfsm.Addr{}, "quorum_unreachable", "quorum_impossible", "master %s has quorum %d, but the cluster has only %s", m.Name, m.Options.Quorum, text.Count(voters, "voter"))
 	}
 	for _, vote := range m.Votes {
 		if vote.Cause == raftfsm.CauseAuth {
@@ -62,13 +62,13 @@ func JudgeMaster(w Watched) []Finding {
 		case !down:
 			judgeBlocker(say, w, b)
 		case b.Code == failover.BlockNoGoodReplica, b.Code == failover.BlockHistory:
-			say.that("no_promotable", "%s", b.Detail).Advice = "first do what is said of the master that is down, then look at each replica"
+			say.that("no_promotable", "%s", b.Detail).Advice = "follow the advice of the master_down finding first, then check each replica"
 		case b.Code == failover.BlockNoReplica:
 			judgeBlocker(say, w, b)
 		}
 	}
 	for _, c := range m.Disputed() {
-		say.line(c.Addr, "address_conflict", "address_conflict", "%s is listed by the master of %s and belongs to master %s", c.Addr, m.Name, c.Other)
+		say.line(c.Addr, "address_conflict", "address_conflict", "%s is listed as a replica of %s, but belongs to master %s", c.Addr, m.Name, c.Other)
 	}
 	if w.Ready != nil {
 		if p := m.Pause; p != nil {
@@ -111,7 +111,7 @@ func passes(b failover.Blocker) bool {
 
 // judgeBlocker reports what would keep a master that is up from being replaced.
 func judgeBlocker(say *reporter, w Watched, b failover.Blocker) {
-	m, code, format := w.Master, "failover_blocked", "master %s could not be failed over now: %s"
+	m, code, format := w.Master, "failover_blocked", "master %s is not ready for a failover: %s"
 	switch b.Code {
 	case failover.BlockHeld, failover.BlockInProgress, failover.BlockQuorumImpossible, failover.BlockNoLeader, failover.BlockBrake:
 		return // each has a finding of its own
@@ -133,26 +133,26 @@ func judgeBlocker(say *reporter, w Watched, b failover.Blocker) {
 	case failover.BlockSyncing:
 		code = "replica_syncing"
 	case failover.BlockReplication:
-		code, format = "replication_down", "master %s is not replicated: %s"
+		code, format = "replication_down", "master %s has no up-to-date replica: %s"
 	}
 	f := say.with(majority(w.State.Voters())).line(raftfsm.Addr{}, code, "failover_blocked", format, m.Name, b.Detail)
 	f.Settling = passes(b)
 	if a := w.withoutPriority(); code == "no_promotable" && !a.IsZero() {
-		f.advise("give a replica a priority, in its file too", say.fill(a, givePriority))
+		f.advise("set replica-priority above 0 on a replica, also in its configuration file", say.fill(a, givePriority))
 	}
 }
 
 // judgeHold reports a held master. The orders that end a hold exclude each other and lose writes, so they stand in the advice, and the commands save first.
 func judgeHold(say *reporter, m *raftfsm.Master) {
 	f := say.line(raftfsm.Addr{}, "held", "held", "master %s is held: %s", m.Name, m.Hold.Reason)
-	f.Advice += fmt.Sprintf("; for %s: sentinelctl resume %s", m.Address, text.Args(m.Name, "--enforce"))
+	f.Advice += fmt.Sprintf(". To keep %s as the master, run: sentinelctl resume %s", m.Address, text.Args(m.Name, "--enforce"))
 	for _, in := range m.Instances {
 		if in.Role != raftfsm.RoleMaster {
 			continue
 		}
 		f.Commands = append(f.Commands, say.with(fmt.Sprintf("%s-%d.rdb", in.Addr.Host, in.Addr.Port)).fill(in.Addr, "{redis-cli} --rdb {value}"))
 		if in.Addr != m.Address {
-			f.Advice += fmt.Sprintf("; for %s: sentinelctl resume %s", in.Addr, text.Args(m.Name, "--adopt", in.Addr.String()))
+			f.Advice += fmt.Sprintf("; to keep %s instead, run: sentinelctl resume %s", in.Addr, text.Args(m.Name, "--adopt", in.Addr.String()))
 		}
 	}
 }
@@ -168,7 +168,7 @@ func judgeOpen(say *reporter, w Watched, blockers []failover.Blocker) {
 	}
 	for _, b := range blockers {
 		if b.Code == failover.BlockInProgress {
-			say.line(raftfsm.Addr{}, "failover_stuck", "failover_stuck", "master %s is still not replaced: %s", m.Name, b.Detail)
+			say.line(raftfsm.Addr{}, "failover_stuck", "failover_stuck", "master %s has still not been replaced: %s", m.Name, b.Detail)
 		}
 	}
 	what, code := "failover", "failover_open"
@@ -178,7 +178,7 @@ func judgeOpen(say *reporter, w Watched, blockers []failover.Blocker) {
 	if w.late() {
 		code = "failover_stuck"
 	}
-	say.line(raftfsm.Addr{}, code, "failover_open", "the %s %d of master %s has not ended", what, f.Epoch, m.Name).Settling = !w.late()
+	say.line(raftfsm.Addr{}, code, "failover_open", "%s %d of master %s is still in progress", what, f.Epoch, m.Name).Settling = !w.late()
 }
 
 // late reports whether the open failover takes longer than it should: to its switch, or until the replicas follow.
@@ -206,10 +206,10 @@ func judgeProbed(say *reporter, w Watched) {
 		case o.Down && raftfsm.Counts(o.Cause):
 			f := say.line(in.Addr, "instance_silent", "", "master %s: replica %s is down: %s", m.Name, in.Addr, o.Why())
 			if o.Cause == raftfsm.CauseError {
-				f.Advice = "it runs, and answers with an error: mend what that says"
+				f.Advice = "the replica is running, but replies with an error. Fix the cause of that error"
 			}
 		case len(o.Denied) > 0:
-			say.allowing(o.Denied...).of(in.Addr, "command_denied", "does not let sentineld use %s", strings.ToUpper(text.Few(o.Denied, ", ")))
+			say.allowing(o.Denied...).of(in.Addr, "command_denied", "does not allow sentineld to run %s", strings.ToUpper(text.Few(o.Denied, ", ")))
 		}
 	}
 	for _, b := range w.Ready.Warnings {
@@ -233,9 +233,9 @@ func judgeRejection(say *reporter, w Watched, a raftfsm.Addr, node string) {
 	case seen.Handshake != "":
 		code, why = "tls_refused", fmt.Sprintf("fails the TLS handshake with node %s: %s", node, seen.Handshake)
 	case !seen.AuthRejected:
-		why = fmt.Sprintf("rejects the login of node %s, or its TLS handshake; see sentinelctl doctor", node)
+		why = fmt.Sprintf("rejects the credentials or the TLS handshake of node %s; run sentinelctl doctor for details", node)
 	case w.Master.Options.AuthPass.IsZero():
-		why = fmt.Sprintf("wants a password from node %s, and none is set", node)
+		why = fmt.Sprintf("requires a password from node %s, but none is configured", node)
 	}
 	say.line(a, code, "login_rejected", "%s of master %s %s", a, w.Master.Name, why)
 }

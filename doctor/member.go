@@ -75,7 +75,7 @@ func JudgeMember(st *raftfsm.State, status NodeStatus) []Finding {
 	case status.LeaderID == "":
 		r.node(self, "node_no_leader", "node_no_leader", "node %s knows of no leader", self)
 	case status.LastContact < 0 || status.LastContact > StaleContact:
-		r.node(self, "node_no_leader", "leader_unheard", "node %s has heard nothing of the leader %s lately", self, st.NodeName(status.LeaderID))
+		r.node(self, "node_no_leader", "leader_unheard", "node %s has had no recent contact with the leader %s", self, st.NodeName(status.LeaderID))
 	}
 	if status.Role == "leader" {
 		judgeFollowers(&r, st, status)
@@ -85,23 +85,23 @@ func JudgeMember(st *raftfsm.State, status NodeStatus) []Finding {
 
 func judgeFollowers(r *report, st *raftfsm.State, status NodeStatus) {
 	for _, name := range status.Awaited {
-		r.node(name, "node_awaited", "node_awaited", "node %s promised to follow and has not joined yet", name)
+		r.node(name, "node_awaited", "node_awaited", "node %s agreed to join the new cluster, but has not joined yet", name)
 	}
 	for _, who := range status.ForeignNodes {
-		r.node(who, "foreign_node", "foreign_node", "cluster-peers names a node of another cluster: %s", who)
+		r.node(who, "foreign_node", "foreign_node", "cluster-peers lists a node of another cluster: %s", who)
 	}
 	for _, v := range st.Servers() {
 		name := st.NodeName(v.ID)
 		switch {
 		case status.Heard != nil && !slices.Contains(status.Heard, v.ID):
-			r.node(name, "node_unheard", "node_unheard", "node %s is not heard", name)
+			r.node(name, "node_unheard", "node_unheard", "node %s is unreachable", name)
 		case slices.Contains(status.Joining, v.ID):
-			r.node(name, "node_joining", "node_joining", "node %s does not vote yet", name)
+			r.node(name, "node_joining", "node_joining", "node %s is not a voter yet", name)
 		case slices.Contains(status.Lagging, v.ID):
 			r.node(name, "node_lagging", "node_lagging", "node %s has not caught up with the leader's log", name)
 		}
 		if ahead, skewed := status.SkewedClocks[v.ID]; skewed {
-			r.node(name, "clock_wrong", "clock_differs", "the clocks of node %s and of the leader %s are %v apart", name, status.NodeID, ahead.Abs().Round(time.Second))
+			r.node(name, "clock_wrong", "clock_differs", "the clocks of node %s and the leader %s differ by %v", name, status.NodeID, ahead.Abs().Round(time.Second))
 		}
 	}
 }
@@ -118,10 +118,10 @@ func OfOlderNode(unhealthy, node, words string) []Finding {
 func JudgeProbes(node string, unjudged, all int, withheld string) []Finding {
 	var r report
 	if unjudged > 0 {
-		r.node(node, "node_not_probing", "masters_unjudged", "node %s has no answer yet from %d of %d masters, and would not notice if one of them died", node, unjudged, all)
+		r.node(node, "node_not_probing", "masters_unjudged", "node %s has no response yet from %d of %d masters, and would not detect their failure", node, unjudged, all)
 	}
 	if withheld != "" {
-		r.node(node, "verdicts_withheld", "verdicts_withheld", "node %s withholds its verdicts: %s", node, withheld)
+		r.node(node, "verdicts_withheld", "verdicts_withheld", "node %s is withholding its down votes: %s", node, withheld)
 	}
 	return r.findings
 }
@@ -140,17 +140,17 @@ func JudgeFiles(node string, f Files, now time.Time) []Finding {
 	say := &reporter{report: &report{}, subject: Subject{Node: node}}
 	judgeDisk(say, f.Disk)
 	if end := f.CertificateEnds; !end.IsZero() && !end.After(now) {
-		say.that("node_certificate_expired", "its certificate ended at %s", date(end))
+		say.that("node_certificate_expired", "its certificate expired on %s", date(end))
 	}
 	for _, path := range f.LostWrites {
-		say.with(path).that("lost_writes", "writes that a failover has lost are kept in %s", path)
+		say.with(path).that("lost_writes", "writes lost in a failover are saved in %s", path)
 	}
 	return say.report.findings
 }
 
 // NotExamined is the finding that the leader has yet to visit the instances of so many masters.
 func NotExamined(masters int) Finding {
-	f := new(report).cluster("not_examined", "the leader has yet to examine the instances of %s", text.Count(masters, "master"))
+	f := new(report).cluster("not_examined", "the leader has not yet checked the instances of %s", text.Count(masters, "master"))
 	f.Settling = true
 	return *f
 }
@@ -172,7 +172,7 @@ type Answers struct {
 func JudgeLeader(status NodeStatus) []Finding {
 	var r report
 	if status.LeaderID == "" && status.Role != "removed" && status.Waiting == "" {
-		r.cluster("no_leader", "node %s hears no leader", status.NodeID)
+		r.cluster("no_leader", "node %s cannot reach a leader", status.NodeID)
 	}
 	return r.findings
 }
@@ -183,21 +183,21 @@ func JudgeAnswers(a Answers) []Finding {
 	st := a.State
 	if !a.Leader && a.Asker.LeaderID != "" {
 		leader := st.NodeName(a.Asker.LeaderID)
-		r.node(leader, "leader_unanswered", "leader_unanswered", "the leader %s does not report to node %s which nodes it hears", leader, a.Asker.NodeID)
+		r.node(leader, "leader_unanswered", "leader_unanswered", "the leader %s did not respond to a status request from node %s", leader, a.Asker.NodeID)
 	}
 	for _, v := range st.Servers() {
 		n, registered := st.Node(v.ID)
 		why, silent := a.Silent[v.ID]
 		switch {
 		case !registered:
-			r.node(v.ID, "node_unregistered", "node_unregistered", "node %s has not introduced itself yet; if it runs, does every firewall let its raft-port, %s, through?", v.ID, v.Address)
+			r.node(v.ID, "node_unregistered", "node_unregistered", "node %s has not registered yet; if it is running, check that no firewall blocks its raft-port, %s", v.ID, v.Address)
 		case silent && slices.Contains(a.Heard, v.ID):
-			r.node(n.NodeID, "node_silent", "node_silent", "node %s does not answer at %s", n.NodeID, n.GRPC)
+			r.node(n.NodeID, "node_silent", "node_silent", "node %s does not respond at %s", n.NodeID, n.GRPC)
 		case silent:
-			r.node(n.NodeID, "node_silent", "", "node %s is not heard, and does not answer at %s: %s", n.NodeID, n.GRPC, why)
+			r.node(n.NodeID, "node_silent", "", "node %s is unreachable at %s: %s", n.NodeID, n.GRPC, why)
 		}
 		if end, expired := expiry(why); expired {
-			r.node(n.NodeID, "node_certificate_expired", "", "node %s: its certificate ended at %s", n.NodeID, date(end))
+			r.node(n.NodeID, "node_certificate_expired", "", "node %s: its certificate expired on %s", n.NodeID, date(end))
 		}
 	}
 	judgeMajority(&r, a)
@@ -230,12 +230,12 @@ func judgeMajority(r *report, a Answers) {
 	if voters := a.State.Voters(); len(full) == 0 || voters-len(full)-len(away) > voters/2 {
 		return
 	}
-	what := fmt.Sprintf("no majority can write: the disk of %s is full", text.Few(full, ", "))
+	what := fmt.Sprintf("no majority can write to the Raft log: the disk is full on %s", text.Few(full, ", "))
 	if len(away) == 0 {
 		r.cluster("no_majority", "%s", what)
 		return
 	}
-	r.cluster("no_majority", "%s, %s does not run or is not reached", what, text.Few(away, ", ")).advise(
-		fmt.Sprintf("start %s, on its host, and make room on %s; the cluster then goes on with all of its state", text.Few(away, ", "), text.Few(full, ", ")),
+	r.cluster("no_majority", "%s; down or unreachable: %s", what, text.Few(away, ", ")).advise(
+		fmt.Sprintf("start sentineld on %s, and free disk space on %s. The cluster then resumes with its state intact", text.Few(away, ", "), text.Few(full, ", ")),
 		Catalogue["node_silent"].Commands...)
 }

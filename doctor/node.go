@@ -11,29 +11,29 @@ import (
 
 func judgeNode(r *report, f Facts, n Node) {
 	of := Subject{Node: n.ID}
-	r.check(of, "answers", "answers the asked node", func(say *reporter) {
+	r.check(of, "answers", "responds to the queried node", func(say *reporter) {
 		switch {
 		case n.Unregistered:
-			say.that("node_unregistered", "is a member and has not introduced itself")
+			say.that("node_unregistered", "is a member, but has not registered yet")
 		case n.Silent != "" && f.dead(n):
-			say.that("node_silent", "does not answer node %s: %s; no node reaches any of its ports", f.Asked, n.Silent)
+			say.that("node_silent", "does not respond to node %s: %s; no node can reach any of its ports", f.Asked, n.Silent)
 		case n.Silent != "":
-			say.that("node_silent", "does not answer node %s: %s", f.Asked, n.Silent)
+			say.that("node_silent", "does not respond to node %s: %s", f.Asked, n.Silent)
 		case n.Unable != "":
-			say.that("node_not_examined", "could not look at itself: %s", n.Unable)
+			say.that("node_not_examined", "could not run its health checks: %s", n.Unable)
 		}
 	})
 	if n.Unregistered || n.Silent != "" || n.Unable != "" {
 		return
 	}
-	r.check(of, "membership", "takes part in the cluster as "+n.Role, func(say *reporter) { judgeMembership(say, f, n) })
+	r.check(of, "membership", "is a cluster member with the role "+n.Role, func(say *reporter) { judgeMembership(say, f, n) })
 	r.check(of, "config", configPassed(n.Config), func(say *reporter) { judgeConfig(say, n.Config) })
-	r.check(of, "clock", "its clock agrees with the asked node's", func(say *reporter) {
+	r.check(of, "clock", "its clock agrees with the clock of the queried node", func(say *reporter) {
 		say.unmade = n.ID == f.Asked
 		judgeClock(say, n.Clock, f.Asked)
 	})
 	r.check(of, "disk", diskPassed(n.Disk), func(say *reporter) { judgeDisk(say, n.Disk) })
-	r.check(of, "ports", "reaches every port of the other nodes", func(say *reporter) {
+	r.check(of, "ports", "can reach every port of the other nodes", func(say *reporter) {
 		say.unmade = true
 		for _, p := range n.Ports {
 			switch {
@@ -41,13 +41,13 @@ func judgeNode(r *report, f Facts, n Node) {
 			case p.Closed == "":
 				say.unmade = false
 			default:
-				say.that("port_unreachable", "does not reach the %s port of node %s at %s: %s", p.Kind, p.Of, p.Addr, p.Closed)
+				say.that("port_unreachable", "cannot reach the %s port of node %s at %s: %s", p.Kind, p.Of, p.Addr, p.Closed)
 			}
 		}
 	})
-	r.check(of, "names", "all host names that it must know resolve", func(say *reporter) {
+	r.check(of, "names", "can resolve all required host names", func(say *reporter) {
 		for _, u := range n.Unresolved {
-			whose := "of cluster-peers"
+			whose := "in cluster-peers"
 			if u.Master != "" {
 				whose = "of master " + u.Master
 			}
@@ -57,8 +57,8 @@ func judgeNode(r *report, f Facts, n Node) {
 	if !n.Probes {
 		return
 	}
-	r.check(of, "probes", "would notice the death of any master", func(say *reporter) { say.unless("node_not_probing") })
-	r.check(of, "instances", "reaches every instance that any node reaches", func(say *reporter) { judgeView(say, f, n) })
+	r.check(of, "probes", "would detect the failure of any master", func(say *reporter) { say.unless("node_not_probing") })
+	r.check(of, "instances", "can reach every instance that other nodes can reach", func(say *reporter) { judgeView(say, f, n) })
 }
 
 // fewMissed are reported one by one.
@@ -74,12 +74,12 @@ func judgeView(say *reporter, f Facts, n Node) {
 	}
 	if len(missed) > fewMissed {
 		u := missed[0]
-		say.of(u.Addr, "misses_instance", "of master %s and %d others are not reached from here and are from other nodes: %s", u.Master,
+		say.of(u.Addr, "misses_instance", "of master %s and %d other instances are reachable from other nodes, but not from this node: %s", u.Master,
 			len(missed)-1, u.Reason)
 		return
 	}
 	for _, u := range missed {
-		say.of(u.Addr, "misses_instance", "of master %s is not reached from here and is from %s: %s", u.Master,
+		say.of(u.Addr, "misses_instance", "of master %s is reachable from %s, but not from this node: %s", u.Master,
 			strings.Join(f.reachedBy(u.Addr), ", "), u.Reason)
 	}
 }
@@ -87,21 +87,21 @@ func judgeView(say *reporter, f Facts, n Node) {
 func judgeMembership(say *reporter, f Facts, n Node) {
 	say.unless("node_removed", "node_no_cluster", "node_no_leader", "node_loading", "node_unheard", "node_lagging", "verdicts_withheld")
 	if n.Leader != f.Leader && n.Leader != "" && f.Leader != "" {
-		say.that("node_other_leader", "hears the leader %s; node %s hears %s", n.Leader, f.Asked, f.Leader)
+		say.that("node_other_leader", "reports %s as the leader, but node %s reports %s", n.Leader, f.Asked, f.Leader)
 	}
 	if n.Drain != nil {
 		say.that("node_drained", "is drained by %s: %s", cmp.Or(n.Drain.Actor, "the cluster"), cmp.Or(n.Drain.Reason, noReason))
 	}
 	if n.MaxLevel < f.Level {
-		say.that("level_too_low", "knows feature level %d, and the cluster is at %d", n.MaxLevel, f.Level)
+		say.that("level_too_low", "supports feature levels up to %d, but the cluster is at level %d", n.MaxLevel, f.Level)
 	}
 }
 
 func configPassed(c Config) string {
 	if c.File == "" {
-		return "its configuration is good; it has no file"
+		return "its configuration is valid (no configuration file)"
 	}
-	return "its configuration is good and holds: " + c.File
+	return "its configuration is valid and in effect: " + c.File
 }
 
 func judgeConfig(say *reporter, c Config) {
@@ -114,17 +114,17 @@ func judgeConfig(say *reporter, c Config) {
 	}
 	for _, p := range c.Proxies {
 		if p.Closed != "" {
-			say.that("proxy_closed", "does not serve the proxy of %s at port %s: %s", p.Master, p.Port, p.Closed)
+			say.that("proxy_closed", "cannot serve the proxy for %s on port %s: %s", p.Master, p.Port, p.Closed)
 		}
 		if p.Unknown {
-			say.that("proxy_unknown", "has a proxy at port %s for %s, and no master is called so", p.Port, p.Master)
+			say.that("proxy_unknown", "has a proxy on port %s for %s, but no master has that name", p.Port, p.Master)
 		}
 	}
 	if len(c.ReloadPending) > 0 {
-		say.that("reload_pending", "what its file says now does not hold yet: %s", strings.Join(c.ReloadPending, ", "))
+		say.that("reload_pending", "configuration changes are waiting for a reload: %s", strings.Join(c.ReloadPending, ", "))
 	}
 	if len(c.RestartPending) > 0 {
-		say.that("restart_pending", "what its file says now holds after a restart only: %s", strings.Join(c.RestartPending, ", "))
+		say.that("restart_pending", "configuration changes are waiting for a restart: %s", strings.Join(c.RestartPending, ", "))
 	}
 }
 
@@ -144,26 +144,26 @@ func judgeClock(say *reporter, c Clock, asked string) {
 	if c.Ahead < 0 {
 		side = "behind"
 	}
-	say.that(code, "its clock is %v %s that of node %s, give or take %v", max(c.Ahead, -c.Ahead).Round(time.Millisecond), side, asked,
+	say.that(code, "its clock is %v %s the clock of node %s (margin of error %v)", max(c.Ahead, -c.Ahead).Round(time.Millisecond), side, asked,
 		c.Within.Round(time.Millisecond))
 }
 
 func diskPassed(d Disk) string {
 	text := fmt.Sprintf("%s has %s free of %s", d.Dir, size(d.Free), size(d.Size))
 	if d.FsyncP50 == 0 {
-		return text + "; nothing was written yet by which fsync could be judged"
+		return text + "; fsync has not been measured yet"
 	}
 	return fmt.Sprintf("%s, fsync takes %v", text, d.FsyncP50.Round(10*time.Microsecond))
 }
 
 func judgeDisk(say *reporter, d Disk) {
 	if d.Dir == "" {
-		say.that("dir_none", "has no dir")
+		say.that("dir_none", "has no data directory (dir)")
 		return
 	}
 	say = say.with(d.Dir)
 	if d.Unknown != "" {
-		say.that("dir_unknown", "the file system of %s could not be looked at: %s", d.Dir, d.Unknown)
+		say.that("dir_unknown", "the file system of %s could not be checked: %s", d.Dir, d.Unknown)
 	} else {
 		judgeRoom(say, d)
 	}
@@ -177,7 +177,7 @@ func judgeDisk(say *reporter, d Disk) {
 
 func judgeRoom(say *reporter, d Disk) {
 	if d.Memory {
-		say.that("dir_memory", "%s lies in a file system in memory", d.Dir)
+		say.that("dir_memory", "%s is on an in-memory file system", d.Dir)
 	}
 	switch {
 	case d.Free < diskBad:

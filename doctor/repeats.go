@@ -49,11 +49,11 @@ func judgeRepeats(say *reporter, m *raftfsm.Master, slow []Call, now time.Time) 
 	if all == nil {
 		return
 	}
-	what := fmt.Sprintf("failovers repeat: %d within %v", len(all), (time.Duration(all[0].SwitchedAtMs-all[len(all)-1].SwitchedAtMs) * time.Millisecond).Round(time.Second))
+	what := fmt.Sprintf("%d automatic failovers within %v", len(all), (time.Duration(all[0].SwitchedAtMs-all[len(all)-1].SwitchedAtMs) * time.Millisecond).Round(time.Second))
 	slow = slices.DeleteFunc(slow, func(c Call) bool { return c.Took < m.Options.DownAfter/2 })
 	if len(slow) == 0 {
 		if votes := all[0].Votes; len(votes) > 0 {
-			what += "; the cause of the last: " + raftfsm.CauseWord(votes[0].Cause)
+			what += "; cause of the last one: " + raftfsm.CauseWord(votes[0].Cause)
 		}
 		say.that("failovers_repeat", "%s", what)
 		return
@@ -61,10 +61,10 @@ func judgeRepeats(say *reporter, m *raftfsm.Master, slow []Call, now time.Time) 
 	slices.SortStableFunc(slow, func(a, b Call) int { return cmp.Compare(b.Took, a.Took) })
 	var calls []string
 	for _, c := range slow {
-		calls = append(calls, fmt.Sprintf("%s of %s took %v", strings.TrimSpace(c.Command+" "+c.Key), c.Client, c.Took.Round(time.Millisecond)))
+		calls = append(calls, fmt.Sprintf("%s from client %s took %v", strings.TrimSpace(c.Command+" "+c.Key), c.Client, c.Took.Round(time.Millisecond)))
 	}
 	patience := (2*slow[0].Took + time.Second).Truncate(time.Second)
-	say.that("failovers_repeat", "%s; Redis took connections and answered nothing; the slowest in SLOWLOG: %s", what, text.Few(calls, ", ")).advise(
-		"stop that client, or make its command shorter. Until then let the master be silent for longer; a master that is dead is then replaced later, too",
+	say.that("failovers_repeat", "%s. Redis accepted connections but did not respond. Slowest commands in SLOWLOG: %s", what, text.Few(calls, ", ")).advise(
+		"stop that client, or make its command faster. Until then, raise down-after-milliseconds, which also delays the failover after a real failure",
 		say.with(strconv.FormatInt(patience.Milliseconds(), 10)).fill(m.Address, "sentinelctl set {master} down-after-milliseconds={value}"))
 }

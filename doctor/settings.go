@@ -18,10 +18,10 @@ func judgeSettings(say *reporter, s Group) {
 			continue
 		}
 		if in.SettingsUnknown != "" {
-			say.allowing("config get").of(in.Addr, "settings_unknown", "does not show some of its settings: %s", in.SettingsUnknown)
+			say.allowing("config get").of(in.Addr, "settings_unknown", "does not let sentineld read some of its settings: %s", in.SettingsUnknown)
 		}
 		if v, known := in.Settings["masterauth"]; known && v == "" && passwords {
-			say.of(in.Addr, "masterauth_missing", "has no masterauth, and another instance has a requirepass")
+			say.of(in.Addr, "masterauth_missing", "has no masterauth, but the group uses requirepass")
 		}
 		judgeMinReplicas(say, s, in)
 		if in.Addr == s.Master.Address {
@@ -51,9 +51,9 @@ func judgeRestart(say *reporter, s Group, master Instance) {
 		return
 	}
 	if cut {
-		delay += ", which " + waiting + " replicas cut short by repl-diskless-sync-max-replicas"
+		delay += ", but repl-diskless-sync-max-replicas " + waiting + " ends that delay early"
 	}
-	say.of(master.Addr, "restart_unsafe", "keeps nothing on disk, and has repl-diskless-sync %s and repl-diskless-sync-delay %s", diskless, delay)
+	say.of(master.Addr, "restart_unsafe", "has no persistence, and uses repl-diskless-sync %s and repl-diskless-sync-delay %s", diskless, delay)
 }
 
 // judgeWritable looks whether clients write to a replica that lets them. Their keys are at risk also once it is read-only.
@@ -68,9 +68,9 @@ func judgeWritable(say *reporter, master, in Instance) {
 	surplus := master.met() && in.Role == raftfsm.RoleReplica && !in.LinkDown && more*leastBytes > max(in.Offset-master.Offset, master.Offset-in.Offset)
 	switch writable := in.Settings["replica-read-only"] == "no"; {
 	case len(who) > 0:
-		say.of(in.Addr, "replica_written", "is a replica with replica-read-only no, and clients write to it: %s", text.Few(who, ", "))
+		say.of(in.Addr, "replica_written", "is a replica with replica-read-only no, and clients are writing to it: %s", text.Few(who, ", "))
 	case surplus && (writable || in.Offset >= master.Offset):
-		say.of(in.Addr, "replica_written", "is a replica, and has %s more than the master; no client that writes is connected now",
+		say.of(in.Addr, "replica_written", "is a replica, but has %s more than the master; no writing client is connected now",
 			text.Count(more, "key"))
 	case writable:
 		say.of(in.Addr, "replica_writable", "has replica-read-only no")
@@ -89,7 +89,7 @@ func (in Instance) full() bool {
 func judgeFull(say *reporter, master Instance) {
 	if limit := bytesOf(master.Settings["maxmemory"]); master.full() {
 		more := max(limit, master.Figures["used_memory"]) / 4 * 5
-		say.with(strconv.FormatInt(more>>20+1, 10)+"mb").of(master.Addr, "master_full", "has reached its maxmemory %s with %s", memory(limit), master.Settings["maxmemory-policy"])
+		say.with(strconv.FormatInt(more>>20+1, 10)+"mb").of(master.Addr, "master_full", "has reached maxmemory %s (policy %s)", memory(limit), master.Settings["maxmemory-policy"])
 	}
 }
 
@@ -113,7 +113,7 @@ func judgeSmaller(say *reporter, s Group, master Instance) {
 	if len(commands) == 0 {
 		return
 	}
-	f := say.of(master.Addr, "master_smaller", "has reached its maxmemory %s with %s, and evicted %s; the former master %s has %s with %s",
+	f := say.of(master.Addr, "master_smaller", "has reached maxmemory %s (policy %s) and evicted %s; the former master %s has maxmemory %s (policy %s)",
 		memory(limit), policy, text.Count(evicted, "key"), former.Addr, memory(bytesOf(had)), hadPolicy)
 	f.Commands = commands
 	if master.full() {
@@ -137,9 +137,9 @@ func judgePair(say *reporter, master, in Instance) {
 	if a, b := release(master.Version), release(in.Version); a != nil && b != nil {
 		switch order := slices.Compare(b[:2], a[:2]); {
 		case order < 0:
-			say.of(in.Addr, "version_older", "is Redis %s and the master %s", in.Version, master.Version)
+			say.of(in.Addr, "version_older", "runs Redis %s, but the master runs %s", in.Version, master.Version)
 		case order > 0 || slices.Compare(b, a) != 0:
-			say.of(in.Addr, "version_mixed", "is Redis %s and the master %s", in.Version, master.Version)
+			say.of(in.Addr, "version_mixed", "runs Redis %s, but the master runs %s", in.Version, master.Version)
 		}
 	}
 	had, has, known := both(master, in, "maxmemory")
@@ -148,14 +148,14 @@ func judgePair(say *reporter, master, in Instance) {
 		if limit != 0 && (most == 0 || limit < most) {
 			code = "maxmemory_smaller"
 		}
-		say.with(had).of(in.Addr, code, "has maxmemory %s and the master %s", memory(limit), memory(most))
+		say.with(had).of(in.Addr, code, "has maxmemory %s, but the master has %s", memory(limit), memory(most))
 	}
 	if had, has, known = both(master, in, "maxmemory-policy"); known && had != has {
 		code := "eviction_differs"
 		if had == "noeviction" {
 			code = "eviction_worse"
 		}
-		say.of(in.Addr, code, "has maxmemory-policy %s and the master %s", has, had)
+		say.of(in.Addr, code, "has maxmemory-policy %s, but the master has %s", has, had)
 	}
 	judgePersistence(say, master, in)
 }
@@ -174,7 +174,7 @@ func judgePersistence(say *reporter, master, in Instance) {
 	if hadLog == "yes" {
 		setting = []string{"appendonly", "yes"}
 	}
-	say.with(setting...).of(in.Addr, code, "has appendonly %s and save %q, the master appendonly %s and save %q", hasLog, hasSave, hadLog, hadSave)
+	say.with(setting...).of(in.Addr, code, "has appendonly %s and save %q, but the master has appendonly %s and save %q", hasLog, hasSave, hadLog, hadSave)
 }
 
 // judgeMinReplicas: as the master it would have all others as replicas, and one less without the old master.
@@ -192,14 +192,14 @@ func judgeMinReplicas(say *reporter, s Group, in Instance) {
 	switch {
 	case err != nil || least == 0:
 	case least > others:
-		f := say.of(in.Addr, "min_replicas_unmet", "has min-replicas-to-write %d, and there are %d other instances", least, others)
+		f := say.of(in.Addr, "min_replicas_unmet", "has min-replicas-to-write %d, but the group has only %s", least, text.Count(others, "other instance"))
 		if in.Addr != s.Master.Address {
 			f.Effect = afterFailover
 		}
 	case in.Addr == s.Master.Address && least > linked:
-		say.of(in.Addr, "min_replicas_unmet", "has min-replicas-to-write %d, and a link to %s", least, text.Count(linked, "replica"))
+		say.of(in.Addr, "min_replicas_unmet", "has min-replicas-to-write %d, but only %s", least, text.Count(linked, "connected replica"))
 	case least > others-1:
-		say.of(in.Addr, "min_replicas_after_failover", "has min-replicas-to-write %d, and after a failover the new master has %s left",
+		say.of(in.Addr, "min_replicas_after_failover", "has min-replicas-to-write %d, but after a failover the new master would have only %s",
 			least, text.Count(others-1, "replica"))
 	}
 }

@@ -24,8 +24,8 @@ const (
 )
 
 var (
-	errBundleSilent = fmt.Errorf("no answer within %v", examineLimit)
-	errBundleLate   = fmt.Errorf("not all of it came within %v", bundleLimit)
+	errBundleSilent = fmt.Errorf("no response within %v", examineLimit)
+	errBundleLate   = fmt.Errorf("the transfer did not finish within %v", bundleLimit)
 )
 
 // bundleStream carries the files of a bug report to the caller.

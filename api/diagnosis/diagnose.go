@@ -130,11 +130,11 @@ func (s *Service) nodeFacts(ctx context.Context, st *raftfsm.State, id string, n
 	seen, err := sentinelv1.NewDiagnoseServiceClient(conn).ExamineNode(ctx, &sentinelv1.ExamineNodeRequest{Names: names})
 	switch {
 	case status.Code(err) == codes.Unimplemented:
-		out.Unable = "its version, " + known.Version + ", has no doctor"
+		out.Unable = "its version, " + known.Version + ", does not support them"
 	case err != nil:
 		out.Silent = api.Silence(err, examineLimit)
 	case seen.GetRaftId() != id:
-		out.Silent = fmt.Sprintf("node %s runs at its address", seen.GetNodeId())
+		out.Silent = fmt.Sprintf("a different node, %s, is running at its address", seen.GetNodeId())
 	default:
 		return nodeOf(st, seen, clockOf(sent, time.Now(), seen.GetAskedAt().AsTime(), seen.GetAnsweredAt().AsTime()))
 	}

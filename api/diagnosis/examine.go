@@ -162,9 +162,9 @@ func (s *Service) unreached(masters []*raftfsm.Master) (out []*sentinelv1.Instan
 			case o.Down && o.Cause != raftfsm.CauseReboot && (o.Cause != raftfsm.CauseError || o.LastReplyClass == detector.ReplyProtected): // with any other cause it does answer
 				reason = o.Why()
 			case o.LastAnyReply.IsZero():
-				reason = "it has never answered"
+				reason = "it has never responded"
 			case o.Silence(time.Now()) > detector.SilentFor:
-				reason = "it has not answered for " + o.Silence(time.Now()).Truncate(time.Second).String()
+				reason = "it has not responded for " + o.Silence(time.Now()).Truncate(time.Second).String()
 			}
 			if reason == "" {
 				continue

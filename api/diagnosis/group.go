@@ -82,7 +82,7 @@ func (s *Service) complete(g *doctor.Group, last examination) map[raftfsm.Addr]l
 
 // recordSentinels has an event say that Sentinels are active on a group, and reports whether that is done.
 func (s *Service) recordSentinels(ctx context.Context, st *raftfsm.State, m *raftfsm.Master, who string) bool {
-	s.log.Error("a master that this cluster acts on is watched by Sentinels too", "master", m.Name, "sentinels", who)
+	s.log.Error("a master managed by this cluster is also monitored by Redis Sentinel", "master", m.Name, "sentinels", who)
 	if st.FeatureLevel() < sentinelsLevel {
 		return true
 	}
