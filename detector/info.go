@@ -14,7 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-var errInfo = errors.New("not a reply to INFO")
+var errInfo = errors.New("invalid INFO reply")
 
 // Bounds on what an instance may make us keep.
 const (
@@ -110,7 +110,7 @@ func ParseInfo(text []byte) (*Info, error) {
 			i.MasterLinkDown = 0
 		}
 	case raftfsm.RoleUnknown:
-		return nil, fmt.Errorf("%w: it names no role (master or slave); is this a Redis data instance?", errInfo)
+		return nil, fmt.Errorf("%w: it has no role (master or slave); is this a Redis data instance?", errInfo)
 	}
 	return i, nil
 }

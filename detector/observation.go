@@ -109,7 +109,7 @@ func (o Observation) Rejects() string {
 	if o.Handshake != "" {
 		return "fails the TLS handshake: " + o.Handshake
 	}
-	return "rejects our password or rights"
+	return "rejects sentineld (wrong credentials or missing ACL permissions)"
 }
 
 // ReplyClass is what a reply to a probe means.

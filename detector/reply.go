@@ -41,11 +41,11 @@ func (c ReplyClass) Acceptable() bool {
 func (c ReplyClass) Fault() string {
 	switch c {
 	case ReplyBusy:
-		return "busy: a script or a function blocks it"
+		return "busy: a script or function is blocking it"
 	case ReplyMisconf:
-		return "MISCONF: it cannot save its data and takes no writes; look at its log and its disk"
+		return "MISCONF: it cannot save its data and rejects writes; check its log and its disk"
 	case ReplyProtected:
-		return "protected mode: it serves its own host only; give it a password, or set protected-mode no there"
+		return "protected mode: it accepts only local connections; set a password on it, or set protected-mode no"
 	default:
 		return ""
 	}

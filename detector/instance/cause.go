@@ -38,7 +38,7 @@ func Words(err error) string {
 		return "TLS handshake: " + handshake
 	}
 	if failed, ok := errors.AsType[*net.DNSError](err); ok { // the text before the last clause names ports that differ each time
-		return "its name does not resolve: " + strings.TrimSpace(failed.Err[strings.LastIndexByte(failed.Err, ':')+1:])
+		return "its host name does not resolve: " + strings.TrimSpace(failed.Err[strings.LastIndexByte(failed.Err, ':')+1:])
 	}
 	if failed, ok := errors.AsType[syscall.Errno](err); ok {
 		return failed.Error()
@@ -47,7 +47,7 @@ func Words(err error) string {
 	case raftfsm.CauseTimeout:
 		return "timeout"
 	case raftfsm.CauseReset:
-		return "it closes the connection"
+		return "connection closed by the instance"
 	default:
 	}
 	words := err.Error()

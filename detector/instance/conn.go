@@ -13,12 +13,12 @@ import (
 )
 
 var (
-	errBroken   = errors.New("the connection failed before; dial again")
+	errBroken   = errors.New("the connection has already failed")
 	errNotLate  = errors.New("no reply is outstanding")
-	errUnasked  = errors.New("a reply to nothing that was asked")
+	errUnasked  = errors.New("unsolicited reply")
 	errProtocol = errors.New("not the Redis protocol")
-	errListens  = errors.New("it listens to a channel")
-	errTooLong  = errors.New("a reply longer than allowed")
+	errListens  = errors.New("the connection is subscribed to a channel")
+	errTooLong  = errors.New("reply too long")
 	errPassword = errors.New("password rejected")
 	// errDeadline is built once, because every idle period between two probes returns it.
 	errDeadline = fmt.Errorf("%w: %w", os.ErrDeadlineExceeded, context.DeadlineExceeded)

@@ -21,7 +21,7 @@ func (e HandshakeError) Error() string { return "TLS handshake: " + e.err.Error(
 // Unwrap gives what crypto/tls says.
 func (e HandshakeError) Unwrap() error { return e.err }
 
-var errPlain = errors.New("the port speaks no TLS")
+var errPlain = errors.New("the port does not use TLS")
 
 // handshake is TLS's. Redis without TLS takes the greeting for the beginning of a line and answers nothing, as an instance that hangs:
 // half of ctx's time is kept to ask such a port by a PING without TLS.
@@ -77,7 +77,7 @@ func isAlert(err error) bool {
 // Handshake is why no TLS connection comes about with an instance that lives; "" for any other error. The words are the same at each attempt.
 func Handshake(err error) string {
 	if bad, is := errors.AsType[x509.CertificateInvalidError](err); is && bad.Reason == x509.Expired && bad.Cert != nil {
-		return fmt.Sprintf("its certificate is valid from %s to %s", bad.Cert.NotBefore.Format(time.DateTime), bad.Cert.NotAfter.Format(time.DateTime))
+		return fmt.Sprintf("its certificate is only valid from %s to %s", bad.Cert.NotBefore.Format(time.DateTime), bad.Cert.NotAfter.Format(time.DateTime))
 	}
 	if failed, is := errors.AsType[HandshakeError](err); is {
 		return failed.err.Error()

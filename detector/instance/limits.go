@@ -25,7 +25,7 @@ func (c *Conn) WriteLimits(ctx context.Context) (raftfsm.WriteLimits, error) {
 	for i, name := range []string{toWrite, maxLag} {
 		text, known := values[name]
 		if !known {
-			return raftfsm.WriteLimits{}, fmt.Errorf("instance %s knows no %s: Redis 5.0 or later is needed", c.addr, toWrite)
+			return raftfsm.WriteLimits{}, fmt.Errorf("instance %s does not support %s: Redis 5.0 or later is required", c.addr, toWrite)
 		}
 		n, err := strconv.ParseUint(text, 10, 32)
 		if err != nil {

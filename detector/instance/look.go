@@ -56,7 +56,7 @@ func (c *Conn) wrong(command string, reply any) error {
 	if refused, ok := reply.(ReplyError); ok {
 		return refused
 	}
-	return c.fault([]string{command}, fmt.Errorf("%w: a %T in reply", errProtocol, reply))
+	return c.fault([]string{command}, fmt.Errorf("%w: unexpected reply of type %T", errProtocol, reply))
 }
 
 // subscribers reads the reply to PUBSUB NUMSUB for one channel.

@@ -148,7 +148,7 @@ func (r *reader) push() ([]any, error) {
 	}
 	list, ok := v.([]any)
 	if !ok || len(list) == 0 {
-		return nil, fmt.Errorf("%w: a %T to a subscriber", errProtocol, v)
+		return nil, fmt.Errorf("%w: unexpected Pub/Sub message of type %T", errProtocol, v)
 	}
 	return list, nil
 }
@@ -170,7 +170,7 @@ func (r *reader) value(depth int) (any, error) {
 	case ':':
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
-			return nil, fmt.Errorf("%w: an integer of %.20q", errProtocol, text)
+			return nil, fmt.Errorf("%w: invalid integer %.20q", errProtocol, text)
 		}
 		return n, nil
 	case '$':
@@ -178,7 +178,7 @@ func (r *reader) value(depth int) (any, error) {
 	case '*':
 		return r.array(text, depth)
 	}
-	return nil, fmt.Errorf("%w: it began with %.20q", errProtocol, line)
+	return nil, fmt.Errorf("%w: the reply starts with %.20q", errProtocol, line)
 }
 
 func (r *reader) bulk(length string) (any, error) {
@@ -202,7 +202,7 @@ func (r *reader) text(length string) ([]byte, error) {
 	}
 	s, end := r.buf[r.at:r.at+n], r.buf[r.at+n:r.at+n+2]
 	if string(end) != "\r\n" {
-		return nil, fmt.Errorf("%w: a bulk string without its end", errProtocol)
+		return nil, fmt.Errorf("%w: unterminated bulk string", errProtocol)
 	}
 	r.at += n + 2
 	return s, nil
@@ -228,10 +228,10 @@ func (r *reader) array(length string, depth int) (any, error) {
 func (r *reader) length(text string) (int, error) {
 	n, err := strconv.Atoi(text)
 	if err != nil || n < -1 {
-		return 0, fmt.Errorf("%w: a length of %.20q", errProtocol, text)
+		return 0, fmt.Errorf("%w: invalid length %.20q", errProtocol, text)
 	}
 	if n > r.limit {
-		return 0, fmt.Errorf("%w: %d bytes or elements, at most %d", errTooLong, n, r.limit)
+		return 0, fmt.Errorf("%w: %d bytes or elements; the limit is %d", errTooLong, n, r.limit)
 	}
 	return n, nil
 }
@@ -262,7 +262,7 @@ func (r *reader) line() ([]byte, error) {
 // fill reads more, at least one byte.
 func (r *reader) fill() error {
 	if len(r.buf) >= r.limit {
-		return fmt.Errorf("%w: at most %d bytes", errTooLong, r.limit)
+		return fmt.Errorf("%w: the limit is %d bytes", errTooLong, r.limit)
 	}
 	if len(r.buf) == cap(r.buf) {
 		r.buf = append(larger(cap(r.buf)), r.buf...)

@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	errDiscarded = errors.New("commands were queued in it and given up; dial again")
-	errNoMulti   = errors.New("without MULTI the other commands could not be tried")
+	errDiscarded = errors.New("the connection cannot be reused after a discarded transaction")
+	errNoMulti   = errors.New("the other commands cannot be checked without MULTI")
 )
 
 // use is a command that we send to instances, with arguments that would change no role and close nothing even if it were carried out.

@@ -13,10 +13,10 @@ import (
 )
 
 var (
-	errBacklog  = errors.New("its replication backlog does not hold all of them any more")
-	errRenamed  = errors.New("it has begun another replication history")
-	errFullSync = errors.New("it does not continue the replication stream; the connection is closed before it copies its data")
-	errTooMuch  = errors.New("there are more than are read")
+	errBacklog  = errors.New("the replication backlog no longer has all of the writes")
+	errRenamed  = errors.New("the instance has started a new replication history")
+	errFullSync = errors.New("the instance refused a partial resync, so the connection was closed to avoid a full resync")
+	errTooMuch  = errors.New("the writes exceed the read limit")
 )
 
 // maxStream bounds, in bytes, what is read of a replication stream.
@@ -68,7 +68,7 @@ func (c *Conn) ReadWrites(ctx context.Context, p Place, out, deletions io.Writer
 	case info.Offset < p.Offset:
 		return Writes{}, nil
 	case !holds(info, p.Offset):
-		return Writes{}, c.fault([]string{"psync"}, fmt.Errorf("%w: they begin at offset %d, and it begins at %d with %d bytes; a larger repl-backlog-size holds more",
+		return Writes{}, c.fault([]string{"psync"}, fmt.Errorf("%w: the writes start at offset %d, but the backlog starts at %d and has %d bytes; increase repl-backlog-size to keep more",
 			errBacklog, p.Offset, info.BacklogFrom, info.BacklogSize))
 	}
 	begin := p.Offset
@@ -92,7 +92,7 @@ func (c *Conn) ReadWrites(ctx context.Context, p Place, out, deletions io.Writer
 	switch {
 	case err != nil: // it cut the stream off
 	case size > maxStream && (copyErr == nil || errors.Is(copyErr, io.ErrUnexpectedEOF)):
-		err = fmt.Errorf("%w: %d bytes of %d", errTooMuch, maxStream, size)
+		err = fmt.Errorf("%w: read %d of %d bytes", errTooMuch, maxStream, size)
 	case copyErr == nil && int64(len(data)) < size:
 		err = io.ErrUnexpectedEOF
 	default:
@@ -127,7 +127,7 @@ func (c *Conn) psync(replID string, offset int64) (io.Reader, error) {
 		return nil, ReplyError{Text: text}
 	}
 	if line != "+CONTINUE" && !strings.HasPrefix(line, "+CONTINUE ") {
-		return nil, fmt.Errorf("%w: it says %.60q", errFullSync, line)
+		return nil, fmt.Errorf("%w: it replied %.60q", errFullSync, line)
 	}
 	return in, nil
 }

@@ -143,7 +143,7 @@ func (c *Conn) execRefusal(reply any) error {
 	if refusal, ok := reply.(ReplyError); ok {
 		return refusal
 	}
-	return c.fault([]string{"exec"}, fmt.Errorf("%w: a %T in reply", errProtocol, reply))
+	return c.fault([]string{"exec"}, fmt.Errorf("%w: unexpected reply of type %T", errProtocol, reply))
 }
 
 func (s step) refused(e ReplyError) error {

@@ -113,7 +113,7 @@ func (c *Conn) parseInfo(replies []any) (*detector.Info, error) {
 			c.sections = false // it may be several sections that are refused
 			return nil, r
 		default:
-			return nil, c.fault(infoCommands[0], fmt.Errorf("%w: a %T in reply", errProtocol, r))
+			return nil, c.fault(infoCommands[0], fmt.Errorf("%w: unexpected reply of type %T", errProtocol, r))
 		}
 	}
 	info, err := detector.ParseInfo(text)
@@ -158,7 +158,7 @@ func (c *Conn) promoted(replies []any) (*detector.Info, error) {
 		return nil, c.fault([]string{"info"}, errors.New(refused.Text))
 	}
 	if err == nil && info.Role != raftfsm.RoleMaster {
-		err = fmt.Errorf("instance %s: accepted REPLICAOF NO ONE and is a replica of %s:%d again; something else reconfigures it",
+		err = fmt.Errorf("instance %s: accepted REPLICAOF NO ONE but is a replica of %s:%d again; something else is reconfiguring it",
 			c.addr, info.MasterHost, info.MasterPort)
 	}
 	return info, err

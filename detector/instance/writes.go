@@ -181,7 +181,7 @@ func (s *stream) next() error {
 		}
 		text := rest[:size]
 		if string(rest[size:size+2]) != "\r\n" {
-			return fmt.Errorf("%w: a bulk string without its end", errProtocol)
+			return fmt.Errorf("%w: unterminated bulk string", errProtocol)
 		}
 		if rest = rest[size+2:]; i == 0 {
 			s.name = strings.ToUpper(string(text))
@@ -214,7 +214,7 @@ func number(in []byte, kind byte) (n int, rest []byte, err error) {
 	}
 	long, err := strconv.ParseUint(string(line[1:]), 10, 31)
 	if err != nil {
-		return 0, nil, fmt.Errorf("%w: a length of %.20q", errProtocol, line[1:])
+		return 0, nil, fmt.Errorf("%w: invalid length %.20q", errProtocol, line[1:])
 	}
 	return int(long), in[len(line)+2:], nil
 }

@@ -28,10 +28,10 @@ func (r *reporter) brake(s *raftfsm.State) bool {
 		return false
 	}
 	if r.f.braked.Load() == nil {
-		reason := fmt.Sprintf("%d of %d masters do not answer this node, nor does anything else: it doubts itself and reports none of them "+
-			"until something answers; the setting failover-brake is the share, 0 = off", c.Silent, c.Masters)
+		reason := fmt.Sprintf("%d of %d masters and all other instances are unresponsive, so this node may be partitioned; it reports none of them as down "+
+			"until an instance responds (the failover-brake setting is the threshold in percent; 0 disables it)", c.Silent, c.Masters)
 		r.f.braked.Store(&reason)
-		r.f.o.Log.Warn("verdicts withheld: this node reaches nothing", "masters", c.Masters, "silent", c.Silent,
+		r.f.o.Log.Warn("down votes suspended: this node cannot reach any instance", "masters", c.Masters, "silent", c.Silent,
 			"failover_brake_percent", s.Settings().BrakePercent)
 	}
 	return true
@@ -52,7 +52,7 @@ func (r *reporter) census(s *raftfsm.State, now time.Time) detector.Census {
 func (r *reporter) release() {
 	r.doubts.Release()
 	if r.f.braked.Swap(nil) != nil {
-		r.f.o.Log.Info("verdicts are withheld no more")
+		r.f.o.Log.Info("down votes resumed")
 	}
 }
 

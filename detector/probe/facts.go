@@ -184,7 +184,7 @@ func (t *factReporter) propose(ctx context.Context, facts *raftlogv1.StateFacts)
 		err = res.Err()
 	}
 	if err != nil {
-		t.f.o.Log.Debug("facts not committed; they are looked at again", "master", facts.GetMaster(), "error", err)
+		t.f.o.Log.Debug("instance state not committed; retrying", "master", facts.GetMaster(), "error", err)
 	}
 	if err != nil || !res.Changed {
 		t.mu.Lock()

@@ -34,7 +34,7 @@ func (f *Fleet) Lend(ctx context.Context, a raftfsm.Addr) (c *instance.Conn, giv
 	case c = <-l.conn:
 		return c, sync.OnceFunc(func() { close(l.back) }), nil
 	case <-ctx.Done():
-		return nil, nil, fmt.Errorf("instance %s: its probe waits for a reply: %w", a, ctx.Err())
+		return nil, nil, fmt.Errorf("instance %s: its probe is waiting for a reply: %w", a, ctx.Err())
 	}
 }
 

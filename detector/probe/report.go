@@ -100,11 +100,11 @@ func (r *reporter) propose(ctx context.Context, report *raftlogv1.Report) bool {
 	res, err := r.f.o.Cluster.Propose(ctx, c)
 	switch {
 	case err != nil:
-		r.f.o.Log.Debug("report not committed; it is tried again", "down", len(report.GetDown()), "up", len(report.GetUp()),
+		r.f.o.Log.Debug("report not committed; retrying", "down", len(report.GetDown()), "up", len(report.GetUp()),
 			"error", err)
 		return false
 	case res.Code != raftfsm.OK:
-		r.f.o.Log.Debug("report refused; it is judged again", "error", res.Err())
+		r.f.o.Log.Debug("report rejected; re-evaluating", "error", res.Err())
 		return false
 	}
 	return true

@@ -102,7 +102,7 @@ func (w *watch) setRights(r *rights) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(r.denied) > 0 && (w.rights == nil || len(w.rights.denied) == 0) {
-		w.f.o.Log.Warn("the user of sentineld may not do what a failover needs", "master", w.plan.group.Name, "instance", w.addr.String(), "denied", r.denied)
+		w.f.o.Log.Warn("sentineld's user is missing ACL permissions that a failover needs", "master", w.plan.group.Name, "instance", w.addr.String(), "denied", r.denied)
 	}
 	w.rights = r
 	w.publish()

@@ -43,5 +43,5 @@ func (f *Fleet) Withheld() string {
 	if s.unseen == 0 {
 		return ""
 	}
-	return fmt.Sprintf("it cannot look at %d of %d instances, for a reason of its own: %s", s.unseen, s.all, s.why)
+	return fmt.Sprintf("it cannot probe %d of %d instances because of a local error: %s", s.unseen, s.all, s.why)
 }

@@ -354,7 +354,7 @@ func (w *watch) publish() {
 
 func (w *watch) logVerdict(o detector.Observation) {
 	if !o.Down {
-		w.f.o.Log.Info("instance is not subjectively down any more", "master", w.plan.group.Name, "instance", w.addr.String())
+		w.f.o.Log.Info("instance is no longer subjectively down", "master", w.plan.group.Name, "instance", w.addr.String())
 		return
 	}
 	w.f.o.Log.Info("instance is subjectively down", "master", w.plan.group.Name, "instance", w.addr.String(),
