@@ -43,30 +43,43 @@ func (a *app) playCmd() *cobra.Command {
 	p := &player{app: a}
 	cmd := &cobra.Command{
 		Use:   "play FILE [KEY...]",
-		Short: "Play the writes of a file to the present master, all or those of some keys",
-		Long: `Show each key as it is on the present master and as it would be, ask, and play its writes. A key that is missing there may be new, or may have
-been deleted since: those keys are asked about apart. Without a terminal --yes and --missing give the answers.
+		Short: "Replay the lost writes in a file on the current master",
+		Long: `Replay the writes in FILE on the current master. To replay only some keys, list them after FILE. The
+command first shows each key's current value and its value after the replay, and then asks for
+confirmation.
 
-No write is played twice, so the command may be repeated with other keys. Commands without a key, such as FLUSHALL, are never played.
-Once all writes are played, the file is renamed to FILE.done.`,
+A key that is missing on the master may be new, or may have been deleted since the failover. The
+command therefore asks about missing keys separately. Without a terminal, answer both questions with
+--yes and --missing.
+
+No write is replayed twice, so you can safely run the command again with other keys. Commands
+without a key, such as FLUSHALL, are never replayed. When all writes have been replayed, the file is
+renamed to FILE.done.`,
+		Example: `  cd /var/lib/sentineld/lost-writes
+
+  # Preview the changes
+  sentinelctl lost-writes play mymaster-7-10.0.0.1-6379-451634.resp --dry-run
+
+  # Replay one key without prompting, even if it is missing on the master
+  sentinelctl lost-writes play mymaster-7-10.0.0.1-6379-451634.resp cart:42 --yes --missing play`,
 		Args: args(1, -1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !slices.Contains([]string{"ask", "play", "skip"}, p.missing) {
-				return usagef("--missing %q: want ask, play or skip", p.missing)
+				return usagef("--missing %q: must be ask, play or skip", p.missing)
 			}
 			if p.limit < 0 || p.database < -1 {
-				return usagef("--limit and --database: want 0 or more")
+				return usagef("--limit and --database must be 0 or greater")
 			}
 			p.path, p.out.Keys = args[0], []map[string]string{}
 			return p.run(cmd.Context(), args[1:])
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&p.missing, "missing", "ask", "keys that the master lacks: `ask`, play or skip")
-	f.StringVar(&p.name, "master", "", "the master's `NAME`, where it does not follow from the file's")
-	f.IntVar(&p.limit, "limit", 100, "show so many keys that the master has, and so many that it lacks; 0 = all")
-	f.IntVar(&p.database, "database", -1, "the database of the first writes, where history says that it is not known; -1 = as the file says")
-	f.BoolVar(&p.dryRun, "dry-run", false, "show the keys and play nothing")
+	f.StringVar(&p.missing, "missing", "ask", "`ACTION` for keys that are missing on the master: ask, play (replay them) or skip")
+	f.StringVar(&p.name, "master", "", "master `NAME`, if it cannot be determined from the file name")
+	f.IntVar(&p.limit, "limit", 100, "preview at most this many existing keys and this many missing keys; 0 = all")
+	f.IntVar(&p.database, "database", -1, "database of the first writes, if history reports it as unknown; -1 = use the database in the file")
+	f.BoolVar(&p.dryRun, "dry-run", false, "preview the keys without replaying anything")
 	yesFlag(cmd, &p.yes)
 	p.redis.register(cmd)
 	return cmd
@@ -103,7 +116,7 @@ func (p *player) run(ctx context.Context, keys []string) error {
 		return redisError(err)
 	}
 	if p.dryRun {
-		return p.printLines(p.out, "dry run: nothing was played")
+		return p.printLines(p.out, "dry run: nothing was replayed")
 	}
 	if err := p.agree(missing); err != nil {
 		return err
@@ -139,7 +152,7 @@ func (p *player) owner(ctx context.Context) (string, error) {
 	for _, f := range history.GetFailovers() {
 		if named, databaseUnknown := namesKeptFile(f, file); named {
 			if databaseUnknown && p.database < 0 {
-				p.say("warning: the database of the first writes is not known; where they are shown in the wrong one, give --database N")
+				p.say("warning: the database of the first writes is unknown; if the preview shows them in the wrong database, specify --database N")
 			}
 			return f.GetMaster(), nil
 		}
@@ -158,14 +171,14 @@ func (p *player) owner(ctx context.Context) (string, error) {
 			}
 		}
 	}
-	return "", usagef("the cluster does not know which master %s belongs to: give --master NAME", file)
+	return "", usagef("cannot determine which master %s belongs to; specify --master NAME", file)
 }
 
 // choose leaves in the plan the keys that are named, as they are or as they are printed; all where none is.
 func (p *player) choose(names []string) error {
 	if len(names) == 0 {
 		if len(p.plan.Keyless) > 0 {
-			p.say("never played, because Redis names no key of them: %s", text.Few(named(p.plan.Keyless), "; "))
+			p.say("skipping commands for which Redis reports no key: %s", text.Few(named(p.plan.Keyless), "; "))
 		}
 		return nil
 	}
@@ -182,10 +195,10 @@ func (p *player) choose(names []string) error {
 		return chosen
 	})
 	if unknown := slices.DeleteFunc(names, func(name string) bool { return found[name] }); len(unknown) > 0 {
-		return usagef("the file has no write to %s that is not played yet; nothing changed", text.Few(unknown, ", "))
+		return usagef("the file has no writes left to replay for %s; nothing was changed", text.Few(unknown, ", "))
 	}
 	if also := p.plan.Skip(others); len(also) > 0 {
-		return usagef("a command has %s together with other keys: name those too; nothing changed; see sentinelctl lost-writes show %s", text.Few(named(also), ", "), text.Args(p.path))
+		return usagef("%s can be replayed only together with other keys that the same command uses; nothing was changed. List those keys too; see sentinelctl lost-writes show %s", text.Few(named(also), ", "), text.Args(p.path))
 	}
 	return nil
 }
@@ -210,7 +223,7 @@ func (p *player) preview(ctx context.Context) ([]replay.Key, error) {
 			}
 		}
 		if shown < len(keys) {
-			p.say("and %d more: --limit 0 shows all", len(keys)-shown)
+			p.say("and %d more; use --limit 0 to show all keys", len(keys)-shown)
 		}
 	}
 	return missing, nil
@@ -220,24 +233,24 @@ func (p *player) preview(ctx context.Context) ([]replay.Key, error) {
 func (p *player) agree(missing []replay.Key) (err error) {
 	wanted := p.missing == "play"
 	if len(missing) > 0 && p.missing == "ask" {
-		what := fmt.Sprintf("master %s lacks %s: %s; such a key is new, or was deleted since", p.name, text.Count(len(missing), "key"), text.Few(named(missing), ", "))
+		what := fmt.Sprintf("master %s is missing %s: %s. A missing key is either new or was deleted since the failover", p.name, text.Count(len(missing), "key"), text.Few(named(missing), ", "))
 		if p.yes || !p.isTerminal(p.stdin) {
-			return usagef("%s; nothing changed: give --yes with --missing play or --missing skip", what)
+			return usagef("%s; nothing was changed. Specify --yes together with --missing play or --missing skip", what)
 		}
 		p.say("%s", what)
-		if wanted, err = terminal.Ask(p.stdin, p.stderr, "Play the missing keys too?"); err != nil {
+		if wanted, err = terminal.Ask(p.stdin, p.stderr, "Replay the missing keys too?"); err != nil {
 			return err
 		}
 	}
 	if !wanted {
 		if also := p.plan.Skip(missing); len(also) > 0 {
-			p.say("skipped too, because a command has them together with a missing key: %s", text.Few(named(also), ", "))
+			p.say("also skipping keys that share a command with a missing key: %s", text.Few(named(also), ", "))
 		}
 	}
 	if len(p.plan.Keys) == 0 {
 		return nil
 	}
-	return p.confirm(p.yes, "write %s on %s, the master of %s, over what is there now", text.Count(len(p.plan.Keys), "key"), p.server.Addr, p.name)
+	return p.confirm(p.yes, "write %s on %s, the master of %s, overwriting any current values", text.Count(len(p.plan.Keys), "key"), p.server.Addr, p.name)
 }
 
 func (p *player) play(ctx context.Context) error {
@@ -247,25 +260,25 @@ func (p *player) play(ctx context.Context) error {
 	}
 	defer server.Close()
 	if server.Addr != p.server.Addr {
-		return &exitError{exitRefused, fmt.Errorf("the master of %s is %s by now: repeat the command; nothing changed", p.name, server.Addr)}
+		return &exitError{exitRefused, fmt.Errorf("the master of %s is now %s; nothing was changed. Run the command again", p.name, server.Addr)}
 	}
 	played, refusals, err := server.Play(ctx, p.plan, p.journal)
 	p.out.Played, p.out.Left = played, p.out.Left-played
-	line := fmt.Sprintf("played %s to %s", text.Count(played, "write"), server.Addr)
+	line := fmt.Sprintf("replayed %s on %s", text.Count(played, "write"), server.Addr)
 	switch {
 	case errors.Is(err, replay.ErrUnknownOutcome):
 		err = &exitError{exitUnknown, err}
 	case err != nil:
 	case p.out.Left > 0:
-		line += fmt.Sprintf("; %d left. If the rest is not wanted: sentinelctl lost-writes done %s", p.out.Left, text.Args(p.path))
+		line += fmt.Sprintf("; %d left. If you do not need the remaining writes, run: sentinelctl lost-writes done %s", p.out.Left, text.Args(p.path))
 	case strings.HasSuffix(p.path, ".resp"):
 		if p.path, err = lostwrites.Done(p.path); err == nil {
-			line += "; the file is dealt with, and kept as " + p.path
+			line += "; the file is resolved and was renamed to " + p.path
 			defer p.sayDeletions(p.path)
 		}
 	}
 	if len(refusals) > 0 {
-		err = errors.Join(err, fmt.Errorf("%s refused %s", server.Addr, text.Few(refusals, "; ")))
+		err = errors.Join(err, fmt.Errorf("%s rejected %s", server.Addr, text.Few(refusals, "; ")))
 	}
 	return cmp.Or(redisError(err), p.printLines(p.out, line))
 }

@@ -21,15 +21,27 @@ func (a *app) resumeCmd() *cobra.Command {
 	var all, enforce, force, incomplete, yes bool
 	cmd := &cobra.Command{
 		Use:   "resume NAME | --all",
-		Short: "End a pause, or settle a held master",
-		Long: `End a pause, or settle a master that is held because its instances contradict what is committed:
---adopt takes the instance named as the master, which it must be already, and makes the others follow it; --enforce makes all
-instances follow the committed one. Either way what only the others hold is lost.
+		Short: "Resume a paused or held master",
+		Long: `Resume a master that is paused or held. A master is held when its instances contradict the state
+that the cluster has committed. To resolve a hold, choose which instance is the master:
 
-Refused while Redis Sentinels are still active on the master, or none of its instances answers so that this is not known: --force
-overrides that and nothing else. Refused too while instances reject the login, or do not know the commands of a failover under
-the names that rename-command gives: --incomplete overrides that, unless every instance that answers rejects the login. What was
-overridden is printed, and stands in the event of the resume.`,
+  --adopt HOST:PORT  accept that instance, which must already have the master role
+  --enforce          keep the master that the cluster has committed
+
+In both cases, all other instances become replicas, and data that exists only on them is lost.
+
+The command is refused if Redis Sentinel is still active on the master, or if that cannot be checked
+because no instance responds. --force overrides only this check.
+
+The command is also refused if instances fail authentication, or do not recognize the failover
+commands under the names set by rename-command. --incomplete overrides this check, unless every
+responding instance fails authentication.
+
+Any overridden check is printed, and is recorded in the resume event.`,
+		Example: `  sentinelctl resume mymaster
+
+  # Resolve a hold by accepting a replica that was promoted manually
+  sentinelctl resume mymaster --adopt 10.0.0.2:6379`,
 		Args:              args(0, 1),
 		Annotations:       changes,
 		ValidArgsFunction: a.completeMaster,
@@ -37,7 +49,7 @@ overridden is printed, and stands in the event of the resume.`,
 			q := &sentinelv1.ResumeMasterRequest{Enforce: enforce, Force: force, Incomplete: incomplete}
 			if adopt != "" {
 				if enforce || all {
-					return usagef("--adopt names the address of one master; --enforce and --all exclude it")
+					return usagef("--adopt applies to a single master and cannot be combined with --enforce or --all")
 				}
 				var err error
 				if q.Adopt, err = parseAddress(adopt); err != nil {
@@ -49,7 +61,7 @@ overridden is printed, and stands in the event of the resume.`,
 				return err
 			}
 			if enforce && len(names) > 0 {
-				err := a.confirm(yes, "make every instance of %s follow its committed master; what only they hold is lost", strings.Join(names, ", "))
+				err := a.confirm(yes, "make every instance of %s replicate from the committed master. Data that exists only on the other instances will be lost", strings.Join(names, ", "))
 				if err != nil {
 					return err
 				}
@@ -57,11 +69,11 @@ overridden is printed, and stands in the event of the resume.`,
 			return a.resumeEach(cmd.Context(), q, names)
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "all masters that are paused or held")
-	cmd.Flags().StringVar(&adopt, "adopt", "", "of a held master: take the instance at `HOST:PORT` as the master")
-	cmd.Flags().BoolVar(&enforce, "enforce", false, "of a held master: make its instances follow the committed one")
-	cmd.Flags().BoolVar(&force, "force", false, "resume even if Sentinels are, or may be, active on it")
-	cmd.Flags().BoolVar(&incomplete, "incomplete", false, "resume even if some instances reject the login or lack commands")
+	cmd.Flags().BoolVar(&all, "all", false, "resume all masters that are paused or held")
+	cmd.Flags().StringVar(&adopt, "adopt", "", "for a held master: accept the instance at `HOST:PORT` as the master")
+	cmd.Flags().BoolVar(&enforce, "enforce", false, "for a held master: make all instances replicate from the committed master")
+	cmd.Flags().BoolVar(&force, "force", false, "resume even if Redis Sentinel is, or may be, active on the master")
+	cmd.Flags().BoolVar(&incomplete, "incomplete", false, "resume even if some instances fail authentication or are missing required commands")
 	yesFlag(cmd, &yes)
 	return cmd
 }
@@ -83,7 +95,7 @@ func (a *app) resting(ctx context.Context, all bool, args []string, usage string
 	}
 	slices.Sort(names)
 	if len(names) == 0 {
-		a.say("no master is paused or held; nothing changed")
+		a.say("no master is paused or held; nothing was changed")
 	}
 	return names, nil
 }
@@ -103,7 +115,7 @@ func (a *app) resumeEach(ctx context.Context, q *sentinelv1.ResumeMasterRequest,
 			failed, last = append(failed, name), err
 			continue
 		}
-		err = a.printChange(answer, a.resumed(ctx, name, answer, decisionWait/time.Duration(len(names))), name+" is not paused; nothing changed")
+		err = a.printChange(answer, a.resumed(ctx, name, answer, decisionWait/time.Duration(len(names))), name+" is not paused; nothing was changed")
 		if err != nil {
 			return err
 		}
@@ -112,9 +124,9 @@ func (a *app) resumeEach(ctx context.Context, q *sentinelv1.ResumeMasterRequest,
 	case len(failed) == 0:
 		return nil
 	case len(failed) == len(names):
-		return &exitError{exitStatus(last, true, false), fmt.Errorf("none was resumed")}
+		return &exitError{exitStatus(last, true, false), fmt.Errorf("no master was resumed")}
 	}
-	return failedf("not resumed: %s; the others are", strings.Join(failed, ", "))
+	return failedf("could not resume %s; all other masters were resumed", strings.Join(failed, ", "))
 }
 
 // decisionWait is how long resume waits in all to learn where masters go: the leader measures anew before it chooses.
@@ -127,11 +139,11 @@ func (a *app) resumed(ctx context.Context, name string, answer *sentinelv1.Resum
 	silent := answer.GetMasterUnresponsive() ||
 		slices.ContainsFunc(answer.GetWarnings(), func(w string) bool { return frozen.IsUnresponsiveWarning(w, at) })
 	if !answer.GetChanged() || a.set.json() || was.GetOdownAt() == nil && !silent {
-		return fmt.Sprintf("%s is resumed, master %s", name, at)
+		return fmt.Sprintf("%s was resumed; its master is %s", name, at)
 	}
-	lead, see := name+" is resumed; its master is down, and it ", "; see sentinelctl explain "+text.Args(name)
+	lead, see := name+" was resumed; its master is down, and ", "; see sentinelctl explain "+text.Args(name)
 	if was.GetOdownAt() == nil {
-		lead = name + " is resumed; its master does not answer, and it "
+		lead = name + " was resumed; its master does not respond, and "
 	}
 	r := a.linearizable()
 	for end := time.Now().Add(wait); ; time.Sleep(50 * time.Millisecond) {
@@ -139,18 +151,18 @@ func (a *app) resumed(ctx context.Context, name string, answer *sentinelv1.Resum
 		now, err := r.master(ctx, name) // after that, so that a failover which has begun is not taken for an obstacle
 		switch m := now.GetMaster(); {
 		case err != nil || explainErr != nil:
-			return lead + "is not known whether it fails over" + see
+			return lead + "it is unknown whether a failover will start" + see
 		case m.GetEpoch() > was.GetEpoch():
-			return lead + "fails over to " + client.HostPort(m.GetAddress()) + " now"
+			return lead + "it is failing over to " + client.HostPort(m.GetAddress()) + " now"
 		case m.GetFailover() != nil && m.GetFailover().GetSwitchedAt() == nil:
-			return lead + "fails over to " + client.HostPort(m.GetFailover().GetTo()) + " now"
+			return lead + "it is failing over to " + client.HostPort(m.GetFailover().GetTo()) + " now"
 		case time.Now().Before(end):
 		case m.GetOdownAt() == nil && e.GetWinner() != nil:
-			return lead + fmt.Sprintf("fails over once %s agree on that; %d do", text.Count(m.GetOptions().GetQuorum(), "node"), m.GetDownVotes()) + see
+			return lead + fmt.Sprintf("a failover will start when it is reported down by %s (%d so far)", text.Count(m.GetOptions().GetQuorum(), "node"), m.GetDownVotes()) + see
 		case !e.GetCanFailover():
-			return lead + "cannot fail over now: " + strings.Join(e.GetObstacles(), "; ") + see
+			return lead + "it cannot fail over now: " + strings.Join(e.GetObstacles(), "; ") + see
 		default:
-			return lead + "fails over to " + client.HostPort(e.GetWinner()) + " now"
+			return lead + "it is failing over to " + client.HostPort(e.GetWinner()) + " now"
 		}
 	}
 }
