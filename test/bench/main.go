@@ -185,6 +185,7 @@ func (r *report) measure(ctx context.Context, row row, programs binaries, o opti
 			return fmt.Errorf("%s with redis-sentinel: %w", row.name, err)
 		}
 	}
+	checkTarget(progress, row.name, res.reach(), res.reached())
 	r.results = append(r.results, res)
 	return nil
 }

@@ -53,7 +53,7 @@ func protocol(ctx context.Context, binary, only string, rounds int, progress io.
 		}
 	}
 	var b strings.Builder
-	b.WriteString("| look-ups: `SENTINEL GET-MASTER-ADDR-BY-NAME`, 50 connections | sentineld /s | redis-sentinel /s | ratio of medians | reach |\n|---|---|---|---|---|\n")
+	b.WriteString("| look-ups: `SENTINEL GET-MASTER-ADDR-BY-NAME`, 50 connections | sentineld /s | redis-sentinel /s | ratio of medians |\n|---|---|---|---|\n")
 	for _, load := range []lookups{
 		{pipeline: 1, requests: 200_000},
 		{pipeline: 16, requests: 2_000_000},
@@ -99,6 +99,11 @@ func (l *lookups) measure(ctx context.Context, rounds int, mine, others string, 
 		fmt.Fprintf(progress, "look-ups %-11s %2d/%d %10.0f/s %10.0f/s\n", l.how(), i+1, rounds, a, b)
 		l.ours, l.theirs = append(l.ours, a), append(l.theirs, b)
 	}
+	target := lookupReach
+	if l.pipeline == 1 && l.tls == nil {
+		target = plainReach
+	}
+	checkTarget(progress, "lookups "+l.how(), fmt.Sprintf("ratio ≥ %g", target), l.ratio() >= target)
 	return nil
 }
 
@@ -129,13 +134,12 @@ func (l *lookups) how() string {
 	return fmt.Sprintf("-P %d", l.pipeline)
 }
 
+// ratio is sentineld's median rate divided by redis-sentinel's.
+func (l *lookups) ratio() float64 { return median(l.ours) / median(l.theirs) }
+
 func (l *lookups) String() string {
-	ratio, reach := median(l.ours)/median(l.theirs), lookupReach
-	if l.pipeline == 1 && l.tls == nil {
-		reach = plainReach
-	}
-	return fmt.Sprintf("| `redis-benchmark -c 50 -n %d %s` | %s | %s | **%.2f** | ≥ %g: %s |\n", l.requests, l.how(),
-		thousands(l.ours), thousands(l.theirs), ratio, reach, verdict(ratio >= reach))
+	return fmt.Sprintf("| `redis-benchmark -c 50 -n %d %s` | %s | %s | **%.2f** |\n", l.requests, l.how(),
+		thousands(l.ours), thousands(l.theirs), l.ratio())
 }
 
 // idleSubscribers subscribes on one node, reads its memory, and looks up beside them.
@@ -170,10 +174,11 @@ func idleSubscribers(ctx context.Context, mine *lab.Sentineld, rounds int, progr
 		return "", err
 	}
 	fmt.Fprintf(progress, "%d subscribers: %d MiB before, %d MiB with them\n", subscribers, before, after)
-	return fmt.Sprintf("\n| %d idle subscribers on one node | | reach |\n|---|---|---|\n"+
-		"| resident memory of the node, before and with them | %d MiB, **%d MiB** | < %d MiB: %s |\n"+
-		"| look-ups beside them, `-P 1`, against without them | **%.2f** | unaffected |\n", subscribers, before, after, subscribersReach,
-		verdict(after < subscribersReach), median(beside.ours)/median(alone.ours)), nil
+	checkTarget(progress, "idle subscribers", fmt.Sprintf("< %d MiB", subscribersReach), after < subscribersReach)
+	return fmt.Sprintf("\n| %d idle subscribers on one node | |\n|---|---|\n"+
+		"| resident memory of the node, before and with them | %d MiB, **%d MiB** |\n"+
+		"| look-ups beside them, `-P 1`, against without them | **%.2f** |\n", subscribers, before, after,
+		median(beside.ours)/median(alone.ours)), nil
 }
 
 func (l *lookups) once(ctx context.Context, node string) error {
@@ -206,11 +211,4 @@ func median(values []float64) float64 {
 
 func thousands(values []float64) string {
 	return fmt.Sprintf("%.0fk / **%.0fk** / %.0fk", slices.Min(values)/1000, median(values)/1000, slices.Max(values)/1000)
-}
-
-func verdict(reached bool) string {
-	if reached {
-		return "reached"
-	}
-	return "missed"
 }

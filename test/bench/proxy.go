@@ -280,9 +280,10 @@ func (w *ways) wrongMaster(ctx context.Context, rounds int, progress io.Writer) 
 		fmt.Fprintf(progress, "wrong master %2d/%d  HAProxy %v, proxy %v\n", i+1, rounds, took[w.haproxy][i], took[w.proxy][i])
 	}
 	_, _, most := quantiles(took[w.proxy])
-	return fmt.Sprintf("\n| after a failover | reach | HAProxy | proxy | |\n|---|---|---|---|---|\n"+
-		"| writes go to the old master once there is a new one, milliseconds | max ≤ %d | %s | %s | %s |\n",
-		wrongReach.Milliseconds(), spread(took[w.haproxy]), spread(took[w.proxy]), verdict(most <= wrongReach)), nil
+	checkTarget(progress, "wrong master", fmt.Sprintf("max ≤ %d", wrongReach.Milliseconds()), most <= wrongReach)
+	return fmt.Sprintf("\n| after a failover | HAProxy | proxy |\n|---|---|---|\n"+
+		"| writes go to the old master once there is a new one, milliseconds | %s | %s |\n",
+		spread(took[w.haproxy]), spread(took[w.proxy])), nil
 }
 
 // failover forces one and says when the new master was one.

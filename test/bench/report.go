@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"runtime"
 	"slices"
@@ -32,10 +33,10 @@ func (r *report) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d rounds each, milliseconds, min / median / max; %s", r.rounds, machine(r.fsync))
 	if len(r.results) > 0 {
-		b.WriteString("| from | to | reach | sentineld | | redis-sentinel |\n|---|---|---|---|---|---|\n")
+		b.WriteString("| from | to | sentineld | redis-sentinel |\n|---|---|---|---|\n")
 	}
 	for _, res := range r.results {
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", res.what, res.until, res.reach(), spread(res.ours), verdict(res.reached()), spread(res.theirs))
+		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", res.what, res.until, spread(res.ours), spread(res.theirs))
 	}
 	gap := "\n"
 	if len(r.results) == 0 {
@@ -54,6 +55,13 @@ func (r *report) String() string {
 func machine(fsync time.Duration) string {
 	return fmt.Sprintf("fsync p50 of the machine: %.2f ms; %s/%s, %d processors; %s.\n\n",
 		float64(fsync.Microseconds())/1000, runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), time.Now().UTC().Format(time.DateOnly))
+}
+
+// checkTarget reports a missed target on the progress output. The tables contain only measurements.
+func checkTarget(progress io.Writer, name, target string, met bool) {
+	if !met {
+		fmt.Fprintf(progress, "missed target: %s: %s\n", name, target)
+	}
 }
 
 func (r result) reach() string {

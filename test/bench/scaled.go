@@ -31,6 +31,9 @@ func scaled(ctx context.Context, o options, dir string, stdout, stderr io.Writer
 	if err != nil {
 		return err
 	}
+	for _, target := range t.Missed() {
+		fmt.Fprintln(stderr, "missed target:", target)
+	}
 	text := fmt.Sprintf("Median of %d runs, and each of them; %s", o.rounds, machine(sync)) + t.String()
 	fmt.Fprint(stdout, text)
 	if o.write == "" {

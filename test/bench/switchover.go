@@ -57,7 +57,7 @@ func switchovers(ctx context.Context, binary string, rounds int, progress io.Wri
 	if err := r.rounds(ctx, l, cluster, rounds, progress); err != nil {
 		return "", withLogs(s, err)
 	}
-	return r.String(), nil
+	return r.table(progress), nil
 }
 
 func (r *switched) rounds(ctx context.Context, l *lab.Site, cluster *client.Client, rounds int, progress io.Writer) error {
@@ -189,12 +189,13 @@ func ends(steps []*sentinelv1.Step) string {
 	return b.String()
 }
 
-// String is the table in Markdown.
-func (r *switched) String() string {
+// table returns the results in Markdown, and reports missed targets on progress.
+func (r *switched) table(progress io.Writer) string {
 	ms := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 	var b strings.Builder
-	b.WriteString("| what | reach | sentineld | |\n|---|---|---|---|\n")
-	fmt.Fprintf(&b, "| acknowledged writes lost | 0 | **%d** of %d | %s |\n", r.lost, len(r.all), verdict(r.lost == 0))
+	b.WriteString("| what | sentineld |\n|---|---|\n")
+	fmt.Fprintf(&b, "| acknowledged writes lost | **%d** of %d |\n", r.lost, len(r.all))
+	checkTarget(progress, "lost writes", "0", r.lost == 0)
 	for _, row := range []struct {
 		what string
 		row
@@ -208,14 +209,12 @@ func (r *switched) String() string {
 	} {
 		res := result{row: row.row, ours: row.took}
 		least, median, most := quantiles(row.took)
-		announced := ""
-		if res.reach() != "" {
-			announced = verdict(res.reached())
-		}
-		fmt.Fprintf(&b, "| %s | %s | %s / **%s** / %s | %s |\n", row.what, res.reach(), tenths(least), tenths(median), tenths(most), announced)
+		checkTarget(progress, row.what, res.reach(), res.reached())
+		fmt.Fprintf(&b, "| %s | %s / **%s** / %s |\n", row.what, tenths(least), tenths(median), tenths(most))
 	}
-	fmt.Fprintf(&b, "| full resyncs caused | 0 | **%d** | %s |\n", r.fullSyncs, verdict(r.fullSyncs == 0))
-	fmt.Fprintf(&b, "| writes that failed for the applications, after go-redis's repetitions | | %d | |\n", r.refused)
+	fmt.Fprintf(&b, "| full resyncs caused | **%d** |\n", r.fullSyncs)
+	checkTarget(progress, "full resyncs", "0", r.fullSyncs == 0)
+	fmt.Fprintf(&b, "| writes that failed for the applications, after go-redis's repetitions | %d |\n", r.refused)
 	return b.String()
 }
 

@@ -93,22 +93,13 @@ func (t *Table) add(s sample, theirs bool) {
 // String is the table in Markdown: the median of the runs, and all of them behind it.
 func (t *Table) String() string {
 	var b strings.Builder
-	b.WriteString("| what | reach | sentineld: median (each run) | | redis-sentinel | ratio |\n|---|---|---|---|---|---|\n")
+	b.WriteString("| what | unit | sentineld | redis-sentinel | ratio |\n|---|---|---|---|---|\n")
 	for _, f := range figures {
 		ours := t.ours[f.id]
 		if len(ours) == 0 {
 			continue
 		}
-		m, verdict := median(ours), ""
-		if v := t.theirs[f.id]; f.asTheirs && len(v) > 0 {
-			f.reach = median(v)
-		}
-		if f.reach != 0 {
-			verdict = "**missed**"
-			if f.reached(m) {
-				verdict = "reached"
-			}
-		}
+		m := median(ours)
 		theirs, ratio := "", ""
 		if v := t.theirs[f.id]; len(v) > 0 {
 			theirs = runs(v)
@@ -116,12 +107,28 @@ func (t *Table) String() string {
 				ratio = fmt.Sprintf("%.2f", median(v)/m)
 			}
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s %s | %s | %s | %s |\n", f.what, f.bound(), runs(ours), f.unit, verdict, theirs, ratio)
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", f.what, f.unit, runs(ours), theirs, ratio)
 	}
 	return b.String()
 }
 
+// Missed returns the ID and the target of each figure whose median misses its target.
+func (t *Table) Missed() (missed []string) {
+	for _, f := range figures {
+		if v := t.theirs[f.id]; f.asTheirs && len(v) > 0 {
+			f.reach = median(v)
+		}
+		if ours := t.ours[f.id]; len(ours) > 0 && f.reach != 0 && !f.reached(median(ours)) {
+			missed = append(missed, f.id+": "+f.bound())
+		}
+	}
+	return missed
+}
+
 func runs(v []float64) string {
+	if len(v) == 1 {
+		return "**" + number(v[0]) + "**"
+	}
 	var each []string
 	for _, x := range v {
 		each = append(each, number(x))

@@ -1,6 +1,7 @@
 package scale
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -14,10 +15,10 @@ func TestTable(t *testing.T) {
 	tab.add(sample{"rest-memory": 65}, false)
 	text := tab.String()
 	for _, want := range []string{
-		"the last of them | ≤ 400 ms | **50** (70, 40, 50) ms | reached | **1000** (1400, 800, 1000) | 20.00 |",
-		"false verdicts | none | **0** (0, 0, 0)  | reached |",
-		"≤ redis-sentinel | **50** (70, 40, 50) % of a core | **missed** | **49** (49, 49, 49) | 0.98 |",
-		"≤ 64 MiB | **65** (65) MiB | **missed** |",
+		"| ms | **50** (70, 40, 50) | **1000** (1400, 800, 1000) | 20.00 |",
+		"|  | **0** (0, 0, 0) |  |  |",
+		"| % of a core | **50** (70, 40, 50) | **49** (49, 49, 49) | 0.98 |",
+		"| MiB | **65** |  |  |",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in\n%s", want, text)
@@ -25,6 +26,9 @@ func TestTable(t *testing.T) {
 	}
 	if strings.Contains(text, "900 of 9,000") {
 		t.Error("a line for what was not measured")
+	}
+	if got, want := tab.Missed(), []string{"rest-cpu: ≤ redis-sentinel", "rest-memory: ≤ 64 MiB"}; !slices.Equal(got, want) {
+		t.Errorf("got missed targets %q; want %q", got, want)
 	}
 }
 
