@@ -20,95 +20,95 @@ var roles = []string{"candidate", "follower", "joining", "leader", "none", "obse
 var families = slices.Concat(nodeFamilies, findingFamilies, proxyFamilies)
 
 var nodeFamilies = []*family{
-	ofNode("sentineld_build_info", "Always 1; the version that runs.",
+	ofNode("sentineld_build_info", "Always 1. The labels show the running version.",
 		func(s *scrape, add adder) { add(1, "go_version", runtime.Version(), "version", s.o.Version) }),
-	ofNode("sentineld_node_info", "Always 1; who this node is.",
+	ofNode("sentineld_node_info", "Always 1. The labels identify this node.",
 		func(s *scrape, add adder) {
 			add(1, "cluster_id", s.status.ClusterID, "node", s.status.NodeID, "raft_id", s.status.RaftID)
 		}),
-	ofNode("sentineld_loading", "1 while the node has not caught up since it started; it then shows no master.",
+	ofNode("sentineld_loading", "1 until the node has caught up after startup. A loading node exports no master metrics.",
 		func(s *scrape, add adder) { add(truth(s.status.Loading)) }),
-	ofState("sentineld_feature_level", "The level of features that every member knows.",
+	ofState("sentineld_feature_level", "The feature level that all members support.",
 		func(s *scrape) float64 { return float64(s.st.FeatureLevel()) }),
 
-	ofNode("sentineld_raft_role", "1 for the role that this node has in Raft, 0 for the others.",
+	ofNode("sentineld_raft_role", "1 for the current Raft role of this node, 0 for the other roles.",
 		func(s *scrape, add adder) {
 			for _, r := range roles {
 				add(truth(r == s.status.Role), "role", r)
 			}
 		}),
-	ofNode("sentineld_raft_has_leader", "1 while this node leads or hears a leader.",
+	ofNode("sentineld_raft_has_leader", "1 if this node is the leader or is in contact with a leader.",
 		func(s *scrape, add adder) { add(truth(HearsLeader(s.status) == nil)) }),
-	ofNode("sentineld_raft_term", "Raft's term; it grows with each election.",
+	ofNode("sentineld_raft_term", "The current Raft term. It increases with each election.",
 		func(s *scrape, add adder) { add(float64(s.status.Term)) }),
-	ofNode("sentineld_raft_commit_index", "The index up to which the log is committed, as this node knows.",
+	ofNode("sentineld_raft_commit_index", "The highest committed log index known to this node.",
 		func(s *scrape, add adder) { add(float64(s.status.CommitIndex)) }),
-	ofNode("sentineld_raft_applied_index", "The index up to which this node's state has applied the log.",
+	ofNode("sentineld_raft_applied_index", "The highest log index that this node has applied to its state.",
 		func(s *scrape, add adder) { add(float64(s.status.AppliedIndex)) }),
-	ofNode("sentineld_raft_last_contact_seconds", "Time since a leader was heard; 0 on the leader, absent for never.",
+	ofNode("sentineld_raft_last_contact_seconds", "Time since the last contact with a leader. 0 on the leader; absent if there has been no contact.",
 		func(s *scrape, add adder) {
 			if s.status.LastContact >= 0 {
 				add(s.status.LastContact.Seconds())
 			}
 		}),
-	ofNode("sentineld_raft_log_write_p50_seconds", "Median time of the latest durable writes of the log; absent before any.",
+	ofNode("sentineld_raft_log_write_p50_seconds", "Median duration of recent durable writes to the Raft log. Absent before the first write.",
 		func(s *scrape, add adder) {
 			if s.status.FsyncP50 > 0 {
 				add(s.status.FsyncP50.Seconds())
 			}
 		}),
-	ofState("sentineld_raft_members", "Members of the cluster.",
+	ofState("sentineld_raft_members", "Number of cluster members.",
 		func(s *scrape) float64 { return float64(len(s.st.Servers())) }),
-	ofState("sentineld_raft_voters", "Members that vote.",
+	ofState("sentineld_raft_voters", "Number of voting members.",
 		func(s *scrape) float64 { return float64(s.st.Voters()) }),
-	ofState("sentineld_raft_members_drained", "Members that are drained: they vote and do not lead.",
+	ofState("sentineld_raft_members_drained", "Number of drained members. A drained member votes but does not act as leader.",
 		func(s *scrape) float64 { return float64(len(s.st.DrainedNodes())) }),
-	ofNode("sentineld_raft_members_heard", "On the leader: members heard lately, itself included.",
+	ofNode("sentineld_raft_members_heard", "Number of members that the leader has had recent contact with, including itself. Only the leader exports it.",
 		func(s *scrape, add adder) {
 			if s.status.Heard != nil {
 				add(float64(len(s.status.Heard)))
 			}
 		}),
 
-	ofState("sentineld_masters", "Masters under watch.",
+	ofState("sentineld_masters", "Number of monitored masters.",
 		func(s *scrape) float64 { return float64(len(s.masters)) }),
-	ofNode("sentineld_instances", "Redis instances of all masters, by the role that they are to have.",
+	ofNode("sentineld_instances", "Number of Redis instances across all masters, by expected role.",
 		func(s *scrape, add adder) {
 			if s.st != nil {
 				add(float64(s.instances.masters), "role", "master")
 				add(float64(s.instances.replicas), "role", "replica")
 			}
 		}),
-	ofState("sentineld_instances_probed", "Redis instances that this node probes.",
+	ofState("sentineld_instances_probed", "Number of Redis instances that this node probes.",
 		func(s *scrape) float64 { return float64(s.instances.probed) }),
-	ofState("sentineld_instances_connected", "Redis instances that this node is connected to and does not see as down.",
+	ofState("sentineld_instances_connected", "Number of Redis instances that this node is connected to and does not consider down.",
 		func(s *scrape) float64 { return float64(s.instances.connected) }),
-	ofState("sentineld_instances_unseen", "Redis instances that this node cannot look at for a reason of its own, such as a want of descriptors.",
+	ofState("sentineld_instances_unseen", "Number of Redis instances that this node cannot probe because of a local problem, such as a lack of file descriptors.",
 		func(s *scrape) float64 { return float64(s.instances.unseen) }),
 
-	places("sentineld_connections_limit", "Connections of clients that a port of this node takes now; LimitNOFILE bounds them.",
+	places("sentineld_connections_limit", "Current limit on client connections for each port of this node. It is capped by LimitNOFILE.",
 		func(p *access.Places) float64 { return float64(p.Most()) }),
-	places("sentineld_connections_refused_total", "Connections that were turned away because the port had as many as it takes.",
+	places("sentineld_connections_refused_total", "Connections refused because the port had reached its connection limit.",
 		func(p *access.Places) float64 { return float64(p.Refused()) }),
-	served("sentineld_resp_connections", "Connections to the Sentinel port.",
+	served("sentineld_resp_connections", "Open connections to the Sentinel port.",
 		func(c Clients) float64 { return float64(c.Connections) }),
-	served("sentineld_resp_subscribers", "Connections to the Sentinel port that subscribe to events.",
+	served("sentineld_resp_subscribers", "Connections to the Sentinel port that are subscribed to events.",
 		func(c Clients) float64 { return float64(c.Subscribers) }),
-	served("sentineld_resp_connections_accepted_total", "Connections to the Sentinel port since it was opened, rejected ones included.",
+	served("sentineld_resp_connections_accepted_total", "Connections to the Sentinel port since it was opened, including rejected connections.",
 		func(c Clients) float64 { return float64(c.Accepted) }),
-	served("sentineld_resp_connections_rejected_total", "Connections to the Sentinel port that were turned away.",
+	served("sentineld_resp_connections_rejected_total", "Connections to the Sentinel port that were rejected.",
 		func(c Clients) float64 { return float64(c.Rejected) }),
-	served("sentineld_resp_commands_total", "Commands on the Sentinel port.",
+	served("sentineld_resp_commands_total", "Commands received on the Sentinel port.",
 		func(c Clients) float64 { return float64(c.Commands) }),
-	served("sentineld_resp_errors_total", "Commands on the Sentinel port that were answered by an error.",
+	served("sentineld_resp_errors_total", "Commands on the Sentinel port that returned an error.",
 		func(c Clients) float64 { return float64(c.Errors) }),
-	served("sentineld_resp_messages_total", "Messages sent to subscribers of the Sentinel port, each subscriber's counted.",
+	served("sentineld_resp_messages_total", "Messages sent to subscribers on the Sentinel port, counted once per subscriber.",
 		func(c Clients) float64 { return float64(c.Messages) }),
 
-	ofNode("sentineld_logins_refused_total", "Logins on any port of this node that were refused.",
+	ofNode("sentineld_logins_refused_total", "Failed authentication attempts on all ports of this node.",
 		func(s *scrape, add adder) { add(float64(s.o.Access.Failed())) }),
 
-	ofNode("sentineld_certificate_end_timestamp_seconds", "When the first of this node's certificates ends, in Unix time; absent without TLS.",
+	ofNode("sentineld_certificate_end_timestamp_seconds", "Earliest expiry time of this node's certificates, in Unix time. Absent without TLS.",
 		func(s *scrape, add adder) {
 			if s.o.CertificateEnds == nil {
 				return
@@ -118,72 +118,72 @@ var nodeFamilies = []*family{
 			}
 		}),
 
-	scripts("sentineld_scripts_running", "Scripts that run on this node.",
+	scripts("sentineld_scripts_running", "Number of scripts running on this node.",
 		func(c Scripts) float64 { return float64(c.Running) }),
-	scripts("sentineld_scripts_waiting", "Scripts that wait on this node.",
+	scripts("sentineld_scripts_waiting", "Number of scripts queued on this node.",
 		func(c Scripts) float64 { return float64(c.Waiting) }),
-	scripts("sentineld_script_runs_total", "Runs of scripts that this node began, repeats included.",
+	scripts("sentineld_script_runs_total", "Script runs started by this node, including retries.",
 		func(c Scripts) float64 { return float64(c.Runs) }),
-	scripts("sentineld_script_failures_total", "Runs of scripts that ended by a failure or a signal, or could not begin.",
+	scripts("sentineld_script_failures_total", "Script runs that failed, were killed by a signal, or could not start.",
 		func(c Scripts) float64 { return float64(c.Failures) }),
 
-	ofMasters("sentineld_master_info", "Always 1; the committed master's address, the one that clients get, and its epoch.",
+	ofMasters("sentineld_master_info", "Always 1. The labels show the committed master's address, the address announced to clients, and the epoch.",
 		func(r *masterView, add adder) {
 			add(1, "address", r.m.Address.String(), "announced", r.announced.String(), "epoch", strconv.FormatUint(r.m.Epoch, 10))
 		}),
-	ofMaster("sentineld_master_up", "1 where the master was reached and neither the cluster nor this node sees it as down.",
+	ofMaster("sentineld_master_up", "1 if the master has been reached and neither the cluster nor this node considers it down.",
 		func(r *masterView) float64 { return truth(r.up()) }),
-	ofMaster("sentineld_master_sdown", "1 where this node sees the master as down.",
+	ofMaster("sentineld_master_sdown", "1 if this node considers the master down (SDOWN).",
 		func(r *masterView) float64 { return truth(r.sdown()) }),
-	ofMaster("sentineld_master_odown", "1 where the cluster sees the master as down.",
+	ofMaster("sentineld_master_odown", "1 if the cluster considers the master down (ODOWN).",
 		func(r *masterView) float64 { return truth(r.m.IsODown()) }),
-	ofMaster("sentineld_master_down_votes", "Voters that see the master as down.",
+	ofMaster("sentineld_master_down_votes", "Number of voters that consider the master down.",
 		func(r *masterView) float64 { return float64(r.downVotes) }),
-	ofMaster("sentineld_master_quorum", "Votes that it takes to see the master as down.",
+	ofMaster("sentineld_master_quorum", "Number of votes required to consider the master down.",
 		func(r *masterView) float64 { return float64(r.m.Options.Quorum) }),
-	ofMaster("sentineld_master_auth_rejected", "1 where the master lives and rejects the password of at least one node.",
+	ofMaster("sentineld_master_auth_rejected", "1 if the master is running but rejects the credentials of at least one node.",
 		func(r *masterView) float64 { return truth(r.rejected()) }),
-	ofMaster("sentineld_master_ping_seconds", "Round trip to the master by this node: of the last probe or, at rest, as the kernel smooths it.",
+	ofMaster("sentineld_master_ping_seconds", "Round-trip time from this node to the master, from the last probe or, when idle, the kernel's smoothed estimate.",
 		func(r *masterView) float64 {
 			if r.seen.PingTime <= 0 {
 				return math.NaN()
 			}
 			return r.seen.PingTime.Seconds()
 		}),
-	ofMaster("sentineld_master_replicas", "Replicas that are known.",
+	ofMaster("sentineld_master_replicas", "Number of known replicas.",
 		func(r *masterView) float64 { return float64(r.replicas) }),
-	ofMaster("sentineld_master_replicas_connected", "Replicas that this node is connected to and does not see as down.",
+	ofMaster("sentineld_master_replicas_connected", "Number of replicas that this node is connected to and does not consider down.",
 		func(r *masterView) float64 { return float64(r.connected) }),
-	ofMaster("sentineld_master_replicas_in_sync", "Replicas with the master's history whose link to it is up, as this node sees it.",
+	ofMaster("sentineld_master_replicas_in_sync", "Number of replicas that share the master's replication history and whose replication link is up, as seen by this node.",
 		func(r *masterView) float64 { return float64(r.inSync) }),
-	ofMaster("sentineld_master_replica_lag_max_bytes", "Bytes of the master's stream that the connected replica farthest behind lacks, by the last INFO of both; absent where not known.",
+	ofMaster("sentineld_master_replica_lag_max_bytes", "Largest replication lag among the connected replicas, in bytes, based on the last INFO of the master and the replica. Absent if unknown.",
 		func(r *masterView) float64 { return r.lag }),
-	ofMaster("sentineld_master_maintenance_instances", "Instances in maintenance, the master included.",
+	ofMaster("sentineld_master_maintenance_instances", "Number of instances in maintenance mode, including the master.",
 		func(r *masterView) float64 { return float64(r.maintenance) }),
-	ofMaster("sentineld_master_address_conflicts", "Addresses that the master lists as replicas and that belong to another master.",
+	ofMaster("sentineld_master_address_conflicts", "Number of addresses that the master lists as replicas but that belong to another master.",
 		func(r *masterView) float64 { return float64(len(r.m.Disputed())) }),
-	ofMaster("sentineld_master_paused", "1 where automatic action is paused.",
+	ofMaster("sentineld_master_paused", "1 if automatic actions are paused for the master.",
 		func(r *masterView) float64 { return truth(r.m.Pause != nil) }),
-	ofMaster("sentineld_master_held", "1 where the instances contradict the committed state and wait for an operator.",
+	ofMaster("sentineld_master_held", "1 if the master is held: its instances contradict the committed state, and an operator must decide how to proceed.",
 		func(r *masterView) float64 { return truth(r.m.Hold != nil) }),
-	ofMaster("sentineld_master_failover_in_progress", "1 while a failover or switchover of the master is open.",
+	ofMaster("sentineld_master_failover_in_progress", "1 while a failover or switchover of the master is in progress.",
 		func(r *masterView) float64 { return truth(r.m.Failover != nil) }),
-	ofMaster("sentineld_master_failover_ready", "1 where a failover could happen now, as this node sees it.",
+	ofMaster("sentineld_master_failover_ready", "1 if a failover is possible now, as seen by this node.",
 		func(r *masterView) float64 { return ready(r, failoverBlockers) }),
-	ofMasters("sentineld_master_failover_blocked", "1 for each reason that stands in the way of a failover now, as this node sees it.",
+	ofMasters("sentineld_master_failover_blocked", "1 for each reason that currently blocks a failover, as seen by this node.",
 		func(r *masterView, add adder) { blocked(r, failoverBlockers, add) }),
-	ofMaster("sentineld_master_switchover_ready", "1 where a switchover could begin now, as this node sees it.",
+	ofMaster("sentineld_master_switchover_ready", "1 if a switchover could start now, as seen by this node.",
 		func(r *masterView) float64 { return ready(r, switchoverBlockers) }),
-	ofMasters("sentineld_master_switchover_blocked", "1 for each reason that stands in the way of a switchover now, as this node sees it.",
+	ofMasters("sentineld_master_switchover_blocked", "1 for each reason that currently blocks a switchover, as seen by this node.",
 		func(r *masterView, add adder) { blocked(r, switchoverBlockers, add) }),
-	ofMaster("sentineld_master_predicted_loss_bytes", "How far the replica that would win a failover now is behind, as this node sees it; absent where not known.",
+	ofMaster("sentineld_master_predicted_loss_bytes", "Replication lag of the replica that a failover would promote now, as seen by this node. Absent if unknown.",
 		func(r *masterView) float64 {
 			if r.outlook == nil || r.outlook.LossBytes < 0 {
 				return math.NaN()
 			}
 			return float64(r.outlook.LossBytes)
 		}),
-	ofMasters("sentineld_master_failovers_total", "Failovers and switchovers that ended since this process began, as this node saw them.",
+	ofMasters("sentineld_master_failovers_total", "Failovers and switchovers that have finished since this process started, as seen by this node.",
 		func(r *masterView, add adder) {
 			for i, kind := range kindNames {
 				for j, outcome := range outcomeNames {
@@ -191,15 +191,15 @@ var nodeFamilies = []*family{
 				}
 			}
 		}),
-	ofLast("sentineld_master_last_failover_timestamp_seconds", "When the last failover switched the master, Unix time; absent before the first.",
+	ofLast("sentineld_master_last_failover_timestamp_seconds", "When the last failover switched the master, in Unix time. Absent before the first failover.",
 		func(r *masterView) float64 { return float64(r.last.SwitchedAtMs) / 1000 }),
-	ofLast("sentineld_master_last_failover_duration_seconds", "The last failover that switched the master: from its decision to the switch.",
+	ofLast("sentineld_master_last_failover_duration_seconds", "Time from the decision to the switch, for the last failover that switched the master.",
 		func(r *masterView) float64 {
 			return max(0, (time.Duration(r.last.SwitchedAtMs-r.last.BegunAtMs) * time.Millisecond).Seconds())
 		}),
-	ofLast("sentineld_master_last_failover_loss_known", "1 where the loss of the last failover is known to the byte, 0 where it is a lower bound or not known.",
+	ofLast("sentineld_master_last_failover_loss_known", "1 if the data loss of the last failover is known exactly, 0 if it is a lower bound or unknown.",
 		func(r *masterView) float64 { return truth(r.lossKnown()) }),
-	ofLast("sentineld_master_last_failover_loss_bytes", "What the last failover lost of the old master's stream, at least; absent where not known.",
+	ofLast("sentineld_master_last_failover_loss_bytes", "Minimum number of bytes of the old master's replication stream that the last failover lost. Absent if unknown.",
 		(*masterView).loss),
 }
 

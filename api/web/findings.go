@@ -14,8 +14,8 @@ import (
 const verdictLimit = 3 * time.Second
 
 var findingFamilies = []*family{
-	ofNode("sentineld_finding", "Findings of a code about a master or a node, as sentinelctl status lists them; absent for none.", eachFinding),
-	ofNode("sentineld_findings", "All findings of a severity.", func(s *scrape, add adder) {
+	ofNode("sentineld_finding", "Number of findings by code, master and node, as listed by sentinelctl status. Absent if there are none.", eachFinding),
+	ofNode("sentineld_findings", "Total number of findings by severity.", func(s *scrape, add adder) {
 		if s.verdict != nil {
 			add(float64(s.verdict.GetProblems()), "severity", "problem")
 			add(float64(s.verdict.GetWarnings()), "severity", "warning")
