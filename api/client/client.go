@@ -21,29 +21,30 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// DefaultPort is the gRPC port of a node.
+// DefaultPort is the default gRPC port of a node.
 const DefaultPort = 26479
 
 const (
-	// connectWithin bounds how long a node that does not answer holds up the step to the next one.
+	// connectWithin is how long to wait for an unresponsive node before trying the next one.
 	connectWithin = time.Second
-	// slowAfter is when a connection takes so long that the other nodes are called too, and how often they are looked at.
+	// slowAfter is how long a connection may take before the other nodes are dialed too. It is also the interval at
+	// which those connections are checked.
 	slowAfter = 100 * time.Millisecond
 )
 
-// Client speaks to a cluster through whichever of its nodes works. It is a [grpc.ClientConnInterface], so that every
-// service of sentinel.v1 can be called through it, and safe for use by many goroutines.
+// Client talks to a cluster through any working node. It implements [grpc.ClientConnInterface], so it can be used with
+// every sentinel.v1 service. It is safe for concurrent use.
 type Client struct {
 	endpoints []string
 	conns     []*grpc.ClientConn
 
 	mu sync.Mutex
-	// prefer is the place in endpoints of the node that worked last.
+	// prefer is the index in endpoints of the node that last worked.
 	prefer int
 }
 
-// Dial prepares connections to the nodes at endpoints: HOST:PORT, or HOST for [DefaultPort]. It sends nothing; the first
-// call does. Further options are passed to every connection.
+// Dial creates a client for the nodes at endpoints. Each endpoint is HOST:PORT, or HOST to use [DefaultPort]. Dial does
+// not connect; the first call does. The options apply to every connection.
 func Dial(endpoints []string, opts ...grpc.DialOption) (*Client, error) {
 	if len(endpoints) == 0 {
 		return nil, errNoEndpoints
@@ -72,7 +73,7 @@ func Dial(endpoints []string, opts ...grpc.DialOption) (*Client, error) {
 	return c, nil
 }
 
-// Endpoint completes an endpoint with [DefaultPort] and checks it.
+// Endpoint validates an endpoint and adds [DefaultPort] if it has no port.
 func Endpoint(s string) (string, error) {
 	host, port := s, strconv.Itoa(DefaultPort)
 	if strings.Count(s, ":") == 1 || strings.HasPrefix(s, "[") && !strings.HasSuffix(s, "]") {
@@ -84,12 +85,12 @@ func Endpoint(s string) (string, error) {
 	host = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
 	n, err := strconv.ParseUint(port, 10, 16)
 	if host == "" || err != nil || n == 0 || strings.ContainsAny(host, " \t\r\n/") {
-		return "", fmt.Errorf("endpoint %q: want HOST:PORT with a port from 1 to 65535", s)
+		return "", fmt.Errorf("endpoint %q: expected HOST:PORT with a port from 1 to 65535", s)
 	}
 	return net.JoinHostPort(host, port), nil
 }
 
-// Close ends all connections; calls under way fail.
+// Close closes all connections. Calls in progress fail.
 func (c *Client) Close() error {
 	var errs []error
 	for _, conn := range c.conns {
@@ -98,24 +99,24 @@ func (c *Client) Close() error {
 	return errors.Join(errs...)
 }
 
-// Endpoints are the nodes this client knows, in the order given.
+// Endpoints returns the client's endpoints in the order given to [Dial].
 func (c *Client) Endpoints() []string { return slices.Clone(c.endpoints) }
 
-// Invoke makes a unary call on the first node that works. It moves on when a node cannot be reached or says that it
-// cannot answer; every change of sentinel.v1 may be repeated, so that this is safe in the middle of a call too.
+// Invoke makes a unary call on the first working node. It tries the next node if a node is unreachable or reports that
+// it is unavailable. All sentinel.v1 changes are idempotent, so it is safe to retry an interrupted call.
 func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	return c.try(ctx, func(ctx context.Context, i int) error {
 		return c.conns[i].Invoke(ctx, method, args, reply, opts...)
 	})
 }
 
-// NewStream opens a stream on the first node that works. What happens to the stream later is its user's: see
-// [Client.Watch] for one that goes on by itself.
+// NewStream opens a stream on the first working node. The caller must handle later failures of the stream. See
+// [Client.Watch] for a stream that reconnects automatically.
 func (c *Client) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	return (&opener{Client: c}).NewStream(ctx, desc, method, opts...)
 }
 
-// try makes a call on one node after another; call gets the node's place in endpoints.
+// try runs call on one node after another, passing the node's index in endpoints.
 func (c *Client) try(ctx context.Context, call func(ctx context.Context, i int) error) error {
 	var failed NoNodeError
 	var said error
@@ -130,11 +131,11 @@ func (c *Client) try(ctx context.Context, call func(ctx context.Context, i int) 
 		switch status.Code(err) {
 		case codes.Unavailable:
 		case codes.Unimplemented:
-			// During an upgrade some nodes are older than this call, and others know it.
+			// During an upgrade, older nodes may not implement a call that newer nodes do.
 			said = cmp.Or(said, err)
 			continue
 		case codes.DeadlineExceeded:
-			// A frozen node is silent for ever; the next call begins elsewhere.
+			// A frozen node never responds, so start the next call at another node.
 			c.leave(i)
 			return err
 		default:
@@ -147,7 +148,7 @@ func (c *Client) try(ctx context.Context, call func(ctx context.Context, i int) 
 		failed.Sent = failed.Sent || reached
 		reason := status.Convert(err).Message()
 		if brokeOff(reason) && wantsTLS(ctx, c.endpoints[i]) {
-			reason = "this node wants TLS, and a certificate of its clients unless tls-auth-clients says otherwise"
+			reason = "this node requires TLS and, depending on tls-auth-clients, a client certificate"
 		}
 		failed.Attempts = append(failed.Attempts, Attempt{Endpoint: c.endpoints[i], Reason: reason})
 		if ctx.Err() != nil {
@@ -155,16 +156,16 @@ func (c *Client) try(ctx context.Context, call func(ctx context.Context, i int) 
 		}
 	}
 	for _, i := range left {
-		failed.Attempts = append(failed.Attempts, Attempt{Endpoint: c.endpoints[i], Reason: "not tried in the time allowed"})
+		failed.Attempts = append(failed.Attempts, Attempt{Endpoint: c.endpoints[i], Reason: "not tried before the timeout"})
 	}
 	if said != nil {
-		// A node answered and said why it cannot: that says more than the silence of the others.
+		// An error reported by a node is more informative than the connection failures of the others.
 		return said
 	}
 	return &failed
 }
 
-// next takes the node that is tried next out of those that are left: after the first, one whose connection stands.
+// next removes the next node to try from left. After the first attempt, it prefers a node that is already connected.
 func (c *Client) next(left []int) (int, []int) {
 	at := 0
 	if len(left) < len(c.conns) {
@@ -174,7 +175,7 @@ func (c *Client) next(left []int) (int, []int) {
 	return i, slices.Delete(left, at, at+1)
 }
 
-// leave makes another node than i the preferred one.
+// leave makes the node after i the preferred one.
 func (c *Client) leave(i int) { c.startAt((i + 1) % len(c.conns)) }
 
 func (c *Client) startAt(i int) {
@@ -183,7 +184,7 @@ func (c *Client) startAt(i int) {
 	c.prefer = i
 }
 
-// preferred is the place of the node that worked last.
+// preferred returns the index of the node that last worked.
 func (c *Client) preferred() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -199,9 +200,9 @@ func (c *Client) order() []int {
 	return order
 }
 
-// connect waits until the connection stands or is known to fail. While that takes long the other nodes are called too, and
-// as soon as one of them answers this one is given up. reached: the connection stands; a failed one gives its
-// reason by the call that follows.
+// connect waits until the connection is ready or has failed. If that is slow, it also dials the other nodes and gives
+// up on this node as soon as one of them is ready. reached reports whether the connection is ready. If the connection
+// failed, the call that follows returns the reason.
 func (c *Client) connect(ctx context.Context, conn *grpc.ClientConn) (reached bool, err error) {
 	end := time.Now().Add(connectWithin)
 	for {
@@ -222,23 +223,23 @@ func (c *Client) connect(ctx context.Context, conn *grpc.ClientConn) (reached bo
 		case errors.Is(ctx.Err(), context.Canceled):
 			return false, status.FromContextError(ctx.Err()).Err()
 		case ctx.Err() != nil:
-			return false, status.Error(codes.Unavailable, "no answer in the time allowed")
+			return false, status.Error(codes.Unavailable, "no response before the timeout")
 		case !time.Now().Before(end):
-			return false, status.Errorf(codes.Unavailable, "no answer within %v", connectWithin)
+			return false, status.Errorf(codes.Unavailable, "no response within %v", connectWithin)
 		case c.anotherStands():
-			return false, status.Error(codes.Unavailable, "no answer yet while another node answers")
+			return false, status.Error(codes.Unavailable, "no response yet; skipped because another node responded")
 		}
 	}
 }
 
-// await waits for another state than s, for slowAfter at most.
+// await waits up to slowAfter for the connection to leave state s.
 func await(ctx context.Context, conn *grpc.ClientConn, s connectivity.State) bool {
 	ctx, cancel := context.WithTimeout(ctx, slowAfter)
 	defer cancel()
 	return conn.WaitForStateChange(ctx, s)
 }
 
-// anotherStands reports whether any connection stands, and sees to it that all are being made.
+// anotherStands starts connecting to all nodes and reports whether any connection is ready.
 func (c *Client) anotherStands() bool {
 	stands := false
 	for _, conn := range c.conns {
@@ -248,16 +249,16 @@ func (c *Client) anotherStands() bool {
 	return stands
 }
 
-// Attempt is a node that was tried in vain.
+// Attempt is a failed attempt to call a node.
 type Attempt struct {
 	Endpoint string
 	Reason   string
 }
 
-// NoNodeError says that none of the nodes could be reached.
+// NoNodeError is returned when none of the nodes could be reached.
 type NoNodeError struct {
 	Attempts []Attempt
-	// Sent: at least one node may have got the request before its connection broke.
+	// Sent is true if a node may have received the request before its connection failed.
 	Sent bool
 }
 
@@ -269,10 +270,10 @@ func (e *NoNodeError) Error() string {
 	return "no node reachable: " + strings.Join(parts, "; ")
 }
 
-// GRPCStatus makes it an UNAVAILABLE like any other.
+// GRPCStatus returns the error as a gRPC status with code UNAVAILABLE.
 func (e *NoNodeError) GRPCStatus() *status.Status { return status.New(codes.Unavailable, e.Error()) }
 
-// plainReason drops grpc's own wrapping from a dial error.
+// plainReason removes gRPC's wrapping from a dial error.
 func plainReason(s string) string {
 	for _, wrapping := range []string{"Error while dialing: ", "authentication handshake failed: "} {
 		if _, after, ok := strings.Cut(s, wrapping); ok {
@@ -280,30 +281,32 @@ func plainReason(s string) string {
 		}
 	}
 	if _, why, refused := strings.Cut(s, "remote error: tls: "); refused {
-		return "refuses this side's TLS: " + strings.Trim(why, `"`)
+		return "rejected the TLS handshake: " + strings.Trim(why, `"`)
 	}
 	if brokeOff(s) || strings.Contains(s, "missing selected ALPN") {
-		return "does not speak gRPC: is it the port of the Sentinel protocol, of Raft or of a Redis? give a node's grpc-port; " +
-			"or it has as many connections as it takes"
+		return "does not speak gRPC: use a node's grpc-port, not a Sentinel, Raft or Redis port " +
+			"(if the port is correct, the node may have reached its connection limit)"
 	}
 	return strings.Trim(s, `"`)
 }
 
-// brokeOff reports whether whatever listens there closed the connection, or answered in another protocol.
+// brokeOff reports whether the server closed the connection or responded in another protocol.
 func brokeOff(reason string) bool {
 	reason = strings.Trim(reason, `"`)
 	return strings.Contains(reason, "error reading server preface") && !strings.Contains(reason, "remote error: tls: ") || strings.HasSuffix(reason, "write: broken pipe") ||
 		strings.HasSuffix(reason, "write: connection reset by peer")
 }
 
-// wantsTLS reports whether a node that would not speak plainly, or without a certificate, speaks TLS.
+// wantsTLS reports whether a node speaks TLS. It is called after a connection without TLS or without a client
+// certificate has failed.
 func wantsTLS(ctx context.Context, endpoint string) bool {
 	ctx, cancel := context.WithTimeout(ctx, connectWithin)
 	defer cancel()
 	speaks := false
 	d := tls.Dialer{Config: &tls.Config{
 		InsecureSkipVerify: true, //nolint:gosec // nothing is sent
-		// The node's certificate tells: with TLS 1.2 the handshake fails after it, for want of ours.
+		// Receiving the node's certificate is enough. With TLS 1.2, the handshake then fails because we send no client
+		// certificate.
 		VerifyConnection: func(tls.ConnectionState) error {
 			speaks = true
 			return nil
@@ -315,4 +318,4 @@ func wantsTLS(ctx context.Context, endpoint string) bool {
 	return speaks
 }
 
-var errNoEndpoints = errors.New("no endpoints given: name at least one node as HOST:PORT")
+var errNoEndpoints = errors.New("no endpoints given: specify at least one node as HOST:PORT")

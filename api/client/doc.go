@@ -1,4 +1,5 @@
-// Package client is the Go SDK of sentineld: it finds a node that works, moves on to the next when one fails, and knows
-// where the masters are, without a leader too: such answers are marked. Any node takes any call, so there is no leader to
-// look for. The package goredis makes a go-redis client of it.
+// Package client is the Go SDK for sentineld. It connects to any working node, moves to the next node on failure, and
+// looks up the addresses of masters. Lookups also work without a leader, and their results are then marked as stale.
+// Every node accepts every call, so callers do not need to find the leader. Package goredis builds a go-redis client on
+// top of this package.
 package client

@@ -17,26 +17,27 @@ import (
 )
 
 const (
-	// A node sends its progress every 10 s; one that says nothing for longer than this is frozen or cut off. A watch that
-	// begins is answered at once, by a node that is well.
+	// A node sends a progress message every 10 s, so a longer silence means that it is frozen or partitioned. A healthy
+	// node responds to a new watch immediately.
 	silentFor    = 12 * time.Second
 	answerWithin = 5 * time.Second
-	// Pauses between attempts to open a watch again.
+	// Backoff between attempts to reopen a watch.
 	firstPause = 50 * time.Millisecond
 	lastPause  = time.Second
-	// Pauses between searches for a node that hears a leader, shortened at random: every watcher begins at the same moment.
+	// Backoff between searches for a node that is in contact with a leader. Jitter is applied because all watchers
+	// start searching at the same moment.
 	firstSearch = 2 * time.Second
 	lastSearch  = 30 * time.Second
 )
 
 var (
-	// errSilent ends a stream on which nothing comes any more.
-	errSilent = errors.New("the node fell silent")
-	// errDeaf ends a stream of a node that hears no leader where another one does.
-	errDeaf = errors.New("the node hears no leader")
+	// errSilent cancels a stream that has stopped delivering messages.
+	errSilent = errors.New("the node stopped responding")
+	// errDeaf cancels the stream of a node that has no contact with a leader when another node does.
+	errDeaf = errors.New("the node has no contact with a leader")
 )
 
-// opener opens a stream on the first node that works, and remembers which that is.
+// opener opens a stream on the first working node and records which node that is.
 type opener struct {
 	*Client
 	at int
@@ -53,16 +54,16 @@ func (o *opener) NewStream(ctx context.Context, desc *grpc.StreamDesc, method st
 	return stream, err
 }
 
-// feed is a kind of stream that goes on at another node.
+// feed describes a type of stream that can be resumed on another node.
 type feed[T any] struct {
 	open func(context.Context, grpc.ClientConnInterface) (grpc.ServerStreamingClient[T], error)
-	// note learns from each message where to go on.
+	// note records the position to resume from after each message.
 	note     func(*T)
 	progress func(*T) *sentinelv1.WatchProgress
 }
 
-// follow opens a stream again and again, on one node after another. Whenever there is none it gives nil, between two
-// attempts too.
+// follow keeps reopening a stream, on one node after another. It yields nil whenever no stream is open, including
+// between attempts.
 func follow[T any](ctx context.Context, c *Client, f feed[T]) iter.Seq2[*T, error] {
 	return func(yield func(*T, error) bool) {
 		pause := firstPause
@@ -82,7 +83,7 @@ func follow[T any](ctx context.Context, c *Client, f feed[T]) iter.Seq2[*T, erro
 			if got {
 				pause = firstPause
 			}
-			// Another call may have found a node that works meanwhile.
+			// Another call may have found a working node in the meantime.
 			if c.preferred() == o.at {
 				c.leave(o.at)
 			}
@@ -98,7 +99,7 @@ func follow[T any](ctx context.Context, c *Client, f feed[T]) iter.Seq2[*T, erro
 	}
 }
 
-// connected leaves out the messages that no node can be followed.
+// connected filters out the nil messages that mean that no stream is open.
 func connected[T any](seq iter.Seq2[*T, error]) iter.Seq2[*T, error] {
 	return func(yield func(*T, error) bool) {
 		for m, err := range seq {
@@ -109,7 +110,8 @@ func connected[T any](seq iter.Seq2[*T, error]) iter.Seq2[*T, error] {
 	}
 }
 
-// drain passes on the messages of one stream until it ends; got: there was at least one; goOn: the user wants more.
+// drain forwards the messages of one stream until the stream ends. got reports whether there was at least one message,
+// and goOn whether the caller wants more.
 func (f feed[T]) drain(ctx context.Context, o *opener, pass func(*T) bool) (got, goOn bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	s := searcher{opener: o, leave: func() { cancel(errDeaf) }}
@@ -133,7 +135,7 @@ func (f feed[T]) drain(ctx context.Context, o *opener, pass func(*T) bool) (got,
 			return got, false, nil
 		}
 	}
-	// A stream that the node ends, or that is given up, is no answer: another node goes on.
+	// If the node closed the stream or we abandoned it, resume on another node instead of returning an error.
 	cause := context.Cause(ctx)
 	given := errors.Is(err, io.EOF) || errors.Is(cause, errSilent) || errors.Is(cause, errDeaf)
 	if status.Code(err) != codes.Unavailable && given {
@@ -142,17 +144,17 @@ func (f feed[T]) drain(ctx context.Context, o *opener, pass func(*T) bool) (got,
 	return got, true, err
 }
 
-// searcher looks for another node while the stream's own hears no leader.
+// searcher looks for another node while the stream's node has no contact with a leader.
 type searcher struct {
 	*opener
-	// leave ends the stream.
+	// leave cancels the stream.
 	leave   func()
 	running sync.WaitGroup
-	// stay ends the search; nil where there is none.
+	// stay cancels the search. It is nil if no search is running.
 	stay context.CancelFunc
 }
 
-// observe starts or ends the search by the age of the state that is followed.
+// observe starts or stops the search, depending on the age of the watched state.
 func (s *searcher) observe(ctx context.Context, age time.Duration) {
 	switch deaf := isStale(age); {
 	case deaf && s.stay == nil:
@@ -168,8 +170,8 @@ func (s *searcher) observe(ctx context.Context, age time.Duration) {
 	}
 }
 
-// search waits until another node than the stream's answers what needs a leader, and is preferred for that. It is false
-// when ctx ends first: where no node hears a leader, one is as good as another.
+// search waits until a different node serves a request that requires a leader, and so becomes the preferred node. It
+// returns false if ctx is done first. If no node is in contact with a leader, there is no reason to switch.
 func (s *searcher) search(ctx context.Context) bool {
 	for pause := firstSearch; ; pause = min(2*pause, lastSearch) {
 		select {
@@ -183,7 +185,7 @@ func (s *searcher) search(ctx context.Context) bool {
 	}
 }
 
-// confirmed asks the nodes for something that needs a leader; the one that answers is preferred from then on.
+// confirmed sends a request that requires a leader. The node that serves it becomes the preferred node.
 func (s *searcher) confirmed(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, confirmWithin)
 	defer cancel()

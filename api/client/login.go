@@ -8,14 +8,14 @@ import (
 	"google.golang.org/grpc"
 )
 
-// WithLogin has every call made as a user of the cluster; "" is the default user. The password travels as it is: over a network that others can read, use it with
-// transport credentials.
+// WithLogin authenticates every call as a user of the cluster. An empty user means the default user. The password is
+// sent in plain text, so use transport credentials, such as [WithTLS], on an untrusted network.
 func WithLogin(user, password string) grpc.DialOption {
 	user = cmp.Or(user, "default")
 	return grpc.WithPerRPCCredentials(login("Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))))
 }
 
-// login is the value of the header that carries it.
+// login is the value of the authorization header.
 type login string
 
 // GetRequestMetadata implements [credentials.PerRPCCredentials].
@@ -26,5 +26,5 @@ func (l login) GetRequestMetadata(context.Context, ...string) (map[string]string
 // RequireTransportSecurity implements [credentials.PerRPCCredentials].
 func (login) RequireTransportSecurity() bool { return false }
 
-// String keeps the password out of what is printed.
+// String keeps the password out of printed output.
 func (login) String() string { return "login" }

@@ -9,8 +9,9 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// Switchover orders a switchover at the first node that works and gives the first answer: that it is begun, or what it is
-// already. The request should have an id, so that it moves nothing twice and [Client.WatchOperation] can report the rest.
+// Switchover requests a switchover on the first working node and returns the first response, which reports that the
+// switchover has started or gives its current state. Set a request ID, so that a retry cannot start a second switchover
+// and [Client.WatchOperation] can report the remaining progress.
 func (c *Client) Switchover(ctx context.Context, q *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error) {
 	var first *sentinelv1.SwitchoverMasterResponse
 	err := c.try(ctx, func(ctx context.Context, i int) error {
@@ -26,8 +27,8 @@ func (c *Client) Switchover(ctx context.Context, q *sentinelv1.SwitchoverMasterR
 	return first, err
 }
 
-// WatchOperation follows a failover or switchover from wherever it is to its end, which is the last message. It moves from
-// node to node by itself, and may send the same state twice.
+// WatchOperation streams the progress of a failover or switchover, starting from its current state. The last message
+// has the outcome. The stream moves to another node automatically if needed, and may deliver the same state twice.
 func (c *Client) WatchOperation(ctx context.Context, id string) iter.Seq2[*sentinelv1.WatchOperationResponse, error] {
 	all := connected(follow(ctx, c, feed[sentinelv1.WatchOperationResponse]{
 		open: func(ctx context.Context, cc grpc.ClientConnInterface) (grpc.ServerStreamingClient[sentinelv1.WatchOperationResponse], error) {

@@ -19,32 +19,35 @@ import (
 )
 
 const (
-	// confirmWithin bounds how long a leader's answer is waited for, and then each node's own.
+	// confirmWithin is the timeout for a read confirmed by the leader, and then for each node's local read.
 	confirmWithin = time.Second
-	// soon bounds a leader's answer by way of a second node, where the first one did not answer.
+	// soon is the timeout for retrying a confirmed read through a second node after the first node did not respond.
 	soon = 250 * time.Millisecond
-	// staleAfter is how long a watch goes without a leader before its values count as stale; nodes report it at the same bound.
+	// staleAfter is how long a watch may be without a leader before its values are stale. Nodes use the same threshold.
 	staleAfter = 2 * time.Second
 )
 
-// Master is the present master of a group of replicas.
+// Master is the current master of a group.
 type Master struct {
 	Name string
 	// Addr is HOST:PORT, as the cluster announces it to clients.
 	Addr string
-	// Cluster is the id of the cluster that says so. Epoch and Revision count within it.
+	// Cluster is the ID of the cluster that reported this value. Epoch and Revision are comparable only within one
+	// cluster.
 	Cluster string
-	// Epoch of the failover that made Addr the master; of two answers the higher one is newer.
+	// Epoch is the epoch of the failover that made Addr the master. A higher epoch is newer.
 	Epoch uint64
-	// Revision of the last change to the master or its replicas.
+	// Revision is the revision of the last change to the master or its replicas.
 	Revision uint64
-	// Leaving: a failover to another instance is under way, and Addr will not be the master for long.
+	// Leaving is true if a failover to another instance is in progress, so Addr is about to be replaced.
 	Leaving bool
-	// TLS is the master's option of that name: yes, no, or "" for what the nodes do by default.
+	// TLS is the master's tls option: "yes", "no", or "" for the nodes' default.
 	TLS string
-	// Stale: no leader vouches for it. It is the latest that one node knows, and there may have been a failover since.
+	// Stale is true if no leader has confirmed this value. It is the latest value known to one node, and a failover may
+	// have happened since.
 	Stale bool
-	// Age of what that node knows, if Stale: the time since a leader is known to have been heard; negative for never.
+	// Age is the time since the last known contact with a leader, if Stale is true. It is negative if there has been no
+	// contact.
 	Age time.Duration
 }
 
@@ -56,7 +59,7 @@ func masterOf(m *sentinelv1.Master, cluster string) Master {
 	}
 }
 
-// HostPort is an address as HOST:PORT, IPv6 in brackets; "" for none.
+// HostPort formats an address as HOST:PORT, with IPv6 addresses in brackets. It returns "" for nil.
 func HostPort(a *sentinelv1.Address) string {
 	if a == nil {
 		return ""
@@ -64,16 +67,18 @@ func HostPort(a *sentinelv1.Address) string {
 	return net.JoinHostPort(a.GetHost(), strconv.FormatUint(uint64(a.GetPort()), 10))
 }
 
-// Master asks where a master is, every failover that was committed before the call included. Where no leader can be
-// had, within a second and half of the time that ctx leaves, it is what one node knows, and marked Stale. Who must not have
-// that asks GetMaster of sentinel.v1 through the client:
+// Master looks up a master. The result reflects every failover that was committed before the call.
+//
+// If no leader responds within one second, or within half of the time left in ctx if that is shorter, Master returns
+// one node's local view and marks it Stale. If you cannot accept a stale result, call GetMaster through the client
+// instead:
 //
 //	sentinelv1.NewSentinelServiceClient(c).GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name})
 func (c *Client) Master(ctx context.Context, name string) (Master, error) {
 	q := &sentinelv1.GetMasterRequest{Name: name}
 	m, err := c.master(ctx, q, confirmWithin)
 	if status.Code(err) == codes.DeadlineExceeded && len(c.conns) > 1 {
-		// The node may be frozen while others hear the leader: those answer soon.
+		// This node may be frozen while the others are in contact with the leader. If so, they respond quickly.
 		next := c.preferred()
 		again, other := c.master(ctx, q, soon)
 		if !unanswered(other) {
@@ -86,7 +91,7 @@ func (c *Client) Master(ctx context.Context, name string) (Master, error) {
 		return m, err
 	}
 	q.Consistency = sentinelv1.Consistency_CONSISTENCY_LOCAL
-	// A frozen node lets its time pass, and the next attempt begins at another one.
+	// If a frozen node times out, the next attempt starts at another node.
 	for range c.conns {
 		m, local := c.master(ctx, q, confirmWithin)
 		m.Stale = local == nil
@@ -97,7 +102,7 @@ func (c *Client) Master(ctx context.Context, name string) (Master, error) {
 	return Master{}, err
 }
 
-// master asks the first node that can be reached, and waits within for its answer, for a part of the time that ctx leaves.
+// master queries the first reachable node. It waits for the given timeout, but at most half of the time left in ctx.
 func (c *Client) master(ctx context.Context, q *sentinelv1.GetMasterRequest, within time.Duration) (Master, error) {
 	var r sentinelv1.GetMasterResponse
 	err := c.try(ctx, func(ctx context.Context, i int) error {
@@ -116,7 +121,7 @@ func (c *Client) master(ctx context.Context, q *sentinelv1.GetMasterRequest, wit
 	return m, nil
 }
 
-// unanswered reports whether an error says nothing about what was asked.
+// unanswered reports whether err means that the request got no definite response.
 func unanswered(err error) bool {
 	code := status.Code(err)
 	return code == codes.Unavailable || code == codes.DeadlineExceeded
@@ -126,25 +131,30 @@ func ageOf(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond
 
 func isStale(age time.Duration) bool { return age < 0 || age > staleAfter }
 
-// Update is one step of a watch.
+// Update is one message of a watch.
 type Update struct {
-	// Master is the latest value; of a removed one only the name is set. Without a name, and if not Synced, the update says
-	// only that Stale has changed.
+	// Master is the latest value. For a removed master, only the name is set. If the name is empty and Synced is false,
+	// the update only reports that Stale has changed.
 	Master  Master
 	Removed bool
-	// Synced: every master as it was when the watch began has been sent.
+	// Synced is true once the initial state of every master has been sent.
 	Synced bool
-	// Stale: for 2 s no leader was heard by the node that is followed, or no node can be followed. The values before are the
-	// latest known, and the watch goes on. As in Master, every update has it.
+	// Stale is true if, for 2 s, the watched node has had no contact with a leader or no node could be watched. The
+	// values already delivered are the latest known, and the watch continues. Stale and Age are set on every update and
+	// have the same meaning as in Master.
 	Stale bool
 	Age   time.Duration
 }
 
-// Watch follows the addresses of the named masters, of all without names. First comes every master that exists,
-// then Synced, then each change as the latest value; no master is ever reported older than before. The watch needs no leader: it
-// is of what one node knows, and reports when that becomes stale and when it is current again. It moves by itself to another
-// node when its own is gone, or hears no leader and another one does. It ends with ctx, or with an error that another node
-// would give too.
+// Watch streams the addresses of the named masters, or of all masters if no names are given. It first delivers every
+// existing master, then an update with Synced set, and then the latest value after each change. It never delivers a
+// value that is older than a previous one.
+//
+// The watch does not need a leader. It reports one node's view, and signals when that view becomes stale and when it is
+// current again. It moves to another node automatically if its node fails, or if its node has no contact with a leader
+// and another node does.
+//
+// The watch ends when ctx is done, or on an error that any other node would also return.
 func (c *Client) Watch(ctx context.Context, names ...string) iter.Seq2[Update, error] {
 	return func(yield func(Update, error) bool) {
 		w := &watcher{seen: map[string]uint64{}, lost: time.Now()}
@@ -160,19 +170,20 @@ func (c *Client) Watch(ctx context.Context, names ...string) iter.Seq2[Update, e
 	}
 }
 
-// watcher is what a watch knows.
+// watcher is the state of a watch.
 type watcher struct {
 	// seen is the last revision of each master, within cluster.
 	seen    map[string]uint64
 	cluster string
 	stale   bool
-	// heard is when a leader is known to have been heard; zero for never.
+	// heard is the time of the last known contact with a leader, or zero if there has been none.
 	heard time.Time
-	// lost is since when no node is followed; zero while one is.
+	// lost is when the stream was lost, or zero while a stream is open.
 	lost time.Time
 }
 
-// update is what the user gets of a message, if anything; nil is a message that there is no node.
+// update converts a message into an Update and reports whether to deliver it. A nil message means that no stream is
+// open.
 func (w *watcher) update(r *sentinelv1.WatchMastersResponse, now time.Time) (u Update, due bool) {
 	was := w.stale
 	w.judge(r, now)
@@ -187,7 +198,7 @@ func (w *watcher) update(r *sentinelv1.WatchMastersResponse, now time.Time) (u U
 	return u, due || w.stale != was
 }
 
-// judge finds out whether the watch is stale. A node without a leader says so before all else.
+// judge determines whether the watch is stale. A node without a leader reports that in its first message.
 func (w *watcher) judge(r *sentinelv1.WatchMastersResponse, now time.Time) {
 	p := r.GetProgress()
 	switch {
@@ -228,7 +239,7 @@ func (w *watcher) news(r *sentinelv1.WatchMastersResponse) (u Update, due bool) 
 	return Update{}, false
 }
 
-// WatchMasters is [Client.Watch] with all that the cluster sends, as it comes.
+// WatchMasters is like [Client.Watch], but delivers every message from the cluster unmodified.
 func (c *Client) WatchMasters(ctx context.Context, names ...string) iter.Seq2[*sentinelv1.WatchMastersResponse, error] {
 	return connected(follow(ctx, c, mastersFeed(names)))
 }
@@ -241,7 +252,7 @@ func mastersFeed(names []string) feed[sentinelv1.WatchMastersResponse] {
 		},
 		progress: (*sentinelv1.WatchMastersResponse).GetProgress,
 		note: func(r *sentinelv1.WatchMastersResponse) {
-			// Between the first message and synced the state is incomplete: only from synced on can a watch be continued elsewhere.
+			// The state is incomplete until the synced message. Only then can the watch be resumed on another node.
 			if r.GetSynced() != nil || q.GetAfterClusterId() != "" {
 				q.AfterClusterId, q.AfterRevision = r.GetClusterId(), r.GetRevision()
 			}
@@ -252,8 +263,9 @@ func mastersFeed(names []string) feed[sentinelv1.WatchMastersResponse] {
 	}
 }
 
-// WatchEvents follows the events after a cursor, gap-free as far back as the cluster keeps them: nil for new events only,
-// index 0 for all that are kept. An empty master is all. It moves from node to node by itself, as [Client.Watch] does.
+// WatchEvents streams the events after a cursor, without gaps as far back as the cluster retains them. Pass a nil
+// cursor for new events only, or index 0 for all retained events. An empty master selects all masters. Like
+// [Client.Watch], it moves to another node automatically.
 func (c *Client) WatchEvents(ctx context.Context, after *sentinelv1.EventCursor, master string) iter.Seq2[*sentinelv1.WatchEventsResponse, error] {
 	q := &sentinelv1.WatchEventsRequest{After: after, Master: master}
 	return connected(follow(ctx, c, feed[sentinelv1.WatchEventsResponse]{
@@ -266,7 +278,8 @@ func (c *Client) WatchEvents(ctx context.Context, after *sentinelv1.EventCursor,
 				last := events[len(events)-1].GetCursor()
 				q.After = &sentinelv1.EventCursor{ClusterId: r.GetClusterId(), Index: last.GetIndex(), Ordinal: last.GetOrdinal()}
 			} else if q.GetAfter() == nil && r.GetClusterId() != "" {
-				// A watch of new events that saw none yet: what happens while it moves must not be missed.
+				// No event has arrived yet. Record the position, so that no event is missed while moving to another
+				// node.
 				q.After = &sentinelv1.EventCursor{ClusterId: r.GetClusterId(), Index: r.GetRevision(), Ordinal: math.MaxInt32}
 			}
 		},

@@ -15,32 +15,35 @@ import (
 // dialTimeout is go-redis's own default.
 const dialTimeout = 5 * time.Second
 
-// The defaults of a client that knows where to go as soon as a switch is committed: go-redis waits 8 ms and more before it
-// repeats a command, three times. What a switched-over master refuses is repeated sooner here, and so more often.
+// By default, go-redis retries a command three times and waits at least 8 ms before each retry. This client learns the
+// new master as soon as a switch is committed, so it retries sooner, and therefore needs more retries.
 const (
 	minRetryBackoff = time.Millisecond
 	maxRetries      = 10
 )
 
-// Client is a [redis.Client] that follows one master. All that go-redis offers works on it, and on Client.Client where a
-// *redis.Client is asked for.
+// Client is a [redis.Client] that tracks one master. It supports all go-redis features. Use the embedded Client field
+// if you need a *redis.Client.
 type Client struct {
 	*redis.Client
 	follower *follower
 }
 
-// New makes a client of the named master, and follows it until [Client.Close]. It waits for nothing: the
-// first command waits until the cluster has reported its address. A nil opt is the zero value.
+// New returns a client for the named master and tracks that master until [Client.Close] is called. New does not block.
+// The first command waits until the cluster has reported the master's address. A nil opt is treated as the zero value.
 //
-// All of opt holds, but for what says where to: Network and Addr are not used, Dialer is given the master's address, and
-// maintenance notifications, by which a server sends its clients elsewhere, are off.
+// All options in opt apply, except those that select the server. Network and Addr are ignored, and Dialer is called
+// with the master's address. Maintenance notifications, which a server uses to redirect its clients, are disabled.
 //
-// A command that needs a connection waits up to DialTimeout for a master that takes it, through an outage and a failover
-// too, and go-redis repeats that within MaxRetries: let DialTimeout be greater than the master's down-after-milliseconds, and
-// bound single commands by their contexts. DialerRetries is 1 unless it is set, because the dialer itself tries again;
-// MinRetryBackoff is 1 ms and MaxRetries 10 unless they are set, so that a switchover costs no longer wait than it takes.
+// A command that needs a connection waits up to DialTimeout for a master to accept it, even during an outage or a
+// failover. go-redis retries this up to MaxRetries times. Set DialTimeout higher than the master's
+// down-after-milliseconds, and use contexts to limit individual commands.
 //
-// The client keeps its master while the cluster has no leader, cannot be reached, or watches the master no more.
+// DialerRetries defaults to 1, because the dialer does its own retrying. MinRetryBackoff defaults to 1 ms and
+// MaxRetries to 10, so that commands wait no longer than a switchover takes.
+//
+// The client keeps using the last known master if the cluster has no leader, is unreachable, or no longer monitors the
+// master.
 func New(cluster *client.Client, master string, opt *redis.Options) *Client {
 	var o redis.Options
 	if opt != nil {
@@ -67,14 +70,14 @@ func New(cluster *client.Client, master string, opt *redis.Options) *Client {
 	return c
 }
 
-// Close closes the connections and ends the watch. The [client.Client] stays open: it is the caller's.
+// Close closes the connections and stops the watch. It does not close the [client.Client], which belongs to the caller.
 func (c *Client) Close() error {
 	err := c.Client.Close()
 	c.follower.stop()
 	return err
 }
 
-// dialer is how opt says to dial, and go-redis would.
+// dialer returns the dial function that go-redis would use for opt.
 func dialer(opt *redis.Options) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	if opt.Dialer != nil {
 		return opt.Dialer

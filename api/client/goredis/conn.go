@@ -14,11 +14,11 @@ import (
 type conn struct {
 	net.Conn
 	follower *follower
-	// answered: at least one byte came from the server.
+	// answered is true once the server has sent at least one byte.
 	answered atomic.Bool
-	// used: more than go-redis's handshake was sent.
+	// used is true once anything other than the go-redis handshake has been sent.
 	used atomic.Bool
-	// dropped is why, once the follower has dropped it.
+	// dropped is the reason why the follower dropped the connection, or nil if it has not.
 	dropped atomic.Pointer[error]
 }
 
@@ -38,14 +38,15 @@ func (c *conn) Write(b []byte) (int, error) {
 	return n, c.explain(err)
 }
 
-// go-redis sets a deadline before it reads or writes, and takes its error for theirs.
+// go-redis sets a deadline before each read or write, and treats a failure to set it as a failure of that read or
+// write.
 
 func (c *conn) SetDeadline(t time.Time) error { return c.explain(c.Conn.SetDeadline(t)) }
 
 func (c *conn) SetReadDeadline(t time.Time) error { return c.explain(c.Conn.SetReadDeadline(t)) }
 
-// SetWriteDeadline leaves the error of a dropped connection to the write. Only that tells the handshake from the application's first command, which
-// has to be repeated.
+// SetWriteDeadline lets the next write report a dropped connection. Only the write can distinguish the handshake from
+// the application's first command, which must be retried.
 func (c *conn) SetWriteDeadline(t time.Time) error {
 	if err := c.Conn.SetWriteDeadline(t); err != nil && c.dropped.Load() == nil {
 		return c.explain(err)
@@ -53,8 +54,8 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// explain says what has really happened to a dropped connection. A broken one is trouble; a timeout may be a subscriber's
-// patience.
+// explain adds the cause to the error of a dropped connection. Other errors make the follower check the master, except
+// timeouts, which are normal for a subscriber.
 func (c *conn) explain(err error) error {
 	if err == nil {
 		return nil
@@ -70,7 +71,7 @@ func (c *conn) explain(err error) error {
 	return err
 }
 
-// Close closes it. One that is given up before the server has said a word is trouble.
+// Close closes the connection. If the server never responded on it, the follower checks the master.
 func (c *conn) Close() error {
 	c.follower.forget(c)
 	if !c.answered.Load() && c.dropped.Load() == nil {
@@ -79,8 +80,8 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// drop makes whatever waits on the connection fail at once. Under TLS, Close would first say farewell to a master that may
-// be gone, and wait for that.
+// drop makes all pending operations on the connection fail immediately. It bypasses TLS, because a TLS Close could
+// block while sending close_notify to a master that is down.
 func (c *conn) drop(why error) {
 	c.dropped.Store(&why)
 	raw := c.Conn
@@ -90,7 +91,8 @@ func (c *conn) drop(why error) {
 	_ = raw.Close()
 }
 
-// SyscallConn lets go-redis find out that an idle connection was dropped, before it is used. It looks at nothing else.
+// SyscallConn lets go-redis detect that an idle connection was dropped before using it. This is the only check that
+// go-redis makes.
 func (c *conn) SyscallConn() (syscall.RawConn, error) {
 	if plain, ok := c.Conn.(syscall.Conn); ok {
 		return plain.SyscallConn()
@@ -98,7 +100,7 @@ func (c *conn) SyscallConn() (syscall.RawConn, error) {
 	return opaque{c}, nil
 }
 
-// opaque stands for a socket under TLS, where bytes that wait are no replies.
+// opaque stands in for a socket that carries TLS, on which pending bytes are not necessarily replies.
 type opaque struct{ c *conn }
 
 func (o opaque) err() error {

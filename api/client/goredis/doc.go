@@ -1,8 +1,7 @@
-// Package goredis makes a go-redis client that follows a master by the watch stream of a sentineld cluster: new connections
-// go to the present master, and those to the former one are dropped at the switch.
+// Package goredis provides a go-redis client that tracks a master through the watch stream of a sentineld cluster. New
+// connections go to the current master, and connections to the old master are closed when the master is switched.
 //
-// What an application sees of a failover: commands that are under way on the old master fail or are repeated by go-redis
-// within MaxRetries, as after any broken connection, so that a command may have been executed twice. Commands that need a
-// connection wait for the new master. The whole outage after a crash is the master's down-after-milliseconds and some
-// milliseconds more.
+// During a failover, commands in progress on the old master fail or are retried by go-redis up to MaxRetries times, as
+// after any broken connection. A command may therefore be executed twice. Commands that need a new connection wait for
+// the new master. The total outage after a crash is the master's down-after-milliseconds plus a few milliseconds.
 package goredis

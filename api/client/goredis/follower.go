@@ -16,16 +16,17 @@ import (
 )
 
 const (
-	// redialEvery is the pause between two attempts to reach the master that the cluster reports.
+	// redialEvery is the delay between attempts to connect to the master that the cluster reports.
 	redialEvery = 100 * time.Millisecond
-	// askAfter is how long the master may give trouble before the cluster is asked for it: the node that is watched may have
-	// died with it. A dial that takes as long is trouble.
+	// askAfter is how long to wait after a connection problem before querying the cluster for the master. The query is
+	// needed because the watched node may have failed together with the master. A dial that takes this long also counts
+	// as a problem.
 	askAfter = time.Second
-	// watchAgain is the pause after a watch has ended by an error.
+	// watchAgain is the delay before restarting a watch that failed.
 	watchAgain = time.Second
 )
 
-// follower knows where the master is, and every connection to it.
+// follower tracks the master's address and all connections to it.
 type follower struct {
 	cluster *client.Client
 	name    string
@@ -35,16 +36,17 @@ type follower struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	work   sync.WaitGroup
-	// trouble asks for a look at the cluster; one request may wait.
+	// trouble requests a query of the cluster. It buffers one request.
 	trouble chan struct{}
 
 	mu sync.Mutex
-	// master is the latest that was reported; here ends when its address changes. why is the reason where there is none.
+	// master is the latest reported master. here is canceled when its address changes. why is the reason if no master
+	// is known.
 	master client.Master
 	here   context.Context
 	leave  context.CancelFunc
 	why    error
-	// conns are all connections to master.Addr that are open.
+	// conns contains all open connections to master.Addr.
 	conns map[*conn]bool
 }
 
@@ -68,7 +70,7 @@ func (f *follower) stop() {
 	f.work.Wait()
 }
 
-// watch learns of every switch from the stream.
+// watch receives every master switch from the stream.
 func (f *follower) watch() {
 	for {
 		for u, err := range f.cluster.Watch(f.ctx, f.name) {
@@ -78,7 +80,7 @@ func (f *follower) watch() {
 			case u.Master.Addr != "":
 				f.take(u.Master)
 			case u.Synced:
-				f.unknown(errors.New("the cluster watches no master of this name"))
+				f.unknown(errors.New("the cluster does not monitor a master with this name"))
 			}
 		}
 		select {
@@ -89,7 +91,7 @@ func (f *follower) watch() {
 	}
 }
 
-// ask asks for the master where it gives trouble and no switch was reported: the answer comes from whichever node works.
+// ask queries any working node for the master if there is a connection problem and no switch has been reported.
 func (f *follower) ask() {
 	for {
 		select {
@@ -112,7 +114,7 @@ func (f *follower) ask() {
 	}
 }
 
-// doubt notes that the master gives trouble.
+// doubt records a problem with a connection to the master.
 func (f *follower) doubt() {
 	select {
 	case f.trouble <- struct{}{}:
@@ -120,7 +122,7 @@ func (f *follower) doubt() {
 	}
 }
 
-// take goes to the reported master, unless it is older than what is known, and drops the connections to the former.
+// take switches to the reported master, unless the report is outdated, and drops the connections to the old master.
 func (f *follower) take(m client.Master) {
 	f.mu.Lock()
 	if m.Cluster == f.master.Cluster && m.Revision <= f.master.Revision {
@@ -137,28 +139,29 @@ func (f *follower) take(m client.Master) {
 	}
 	f.mu.Unlock()
 	for c := range dropped {
-		c.drop(fmt.Errorf("the master of %s is %s now, no longer %s", f.name, m.Addr, former))
+		c.drop(fmt.Errorf("the master of %s changed from %s to %s", f.name, former, m.Addr))
 	}
 }
 
 func (f *follower) unknown(why error) {
 	if status.Code(why) == codes.Unauthenticated {
-		why = fmt.Errorf("%w: the login at the nodes is client.WithLogin, an option of client.Dial", why)
+		why = fmt.Errorf("%w: to authenticate to the nodes, pass client.WithLogin to client.Dial", why)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.why = why
 }
 
-// present is the master's address, "" where it is not known, and what ends when it changes.
+// present returns the master's address, or "" if it is unknown, and a context that is canceled when the address
+// changes.
 func (f *follower) present() (addr string, here context.Context) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.master.Addr, f.here
 }
 
-// dial is go-redis's dialer. It gives a connection to what is the master when it returns, and tries for as long as it may:
-// a dial that fails at once counts against go-redis's pool, which then tries once a second.
+// dial is the dialer for go-redis. It returns a connection to the instance that is the master at that moment. It
+// retries until the timeout, because go-redis counts failed dials and then limits its pool to one attempt per second.
 func (f *follower) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
@@ -174,7 +177,7 @@ func (f *follower) dial(ctx context.Context, network, _ string) (net.Conn, error
 				return c, nil
 			}
 			if err != nil && (failed == nil || ctx.Err() == nil) {
-				// An attempt that the time ended says less than one before it.
+				// An attempt cut short by the timeout is less informative than an earlier failure.
 				failed = err
 			}
 			again = time.After(redialEvery)
@@ -188,7 +191,7 @@ func (f *follower) dial(ctx context.Context, network, _ string) (net.Conn, error
 	return nil, f.undialled(failed)
 }
 
-// dialAt gives a connection only if addr is still the master; a nil one without an error where it is not.
+// dialAt returns a connection only if addr is still the master. Otherwise it returns nil without an error.
 func (f *follower) dialAt(ctx, here context.Context, network, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -212,7 +215,7 @@ func (f *follower) dialAt(ctx, here context.Context, network, addr string) (net.
 	return c, nil
 }
 
-// undialled is why there is no connection.
+// undialled returns the reason why no connection could be made.
 func (f *follower) undialled(failed error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -224,10 +227,11 @@ func (f *follower) undialled(failed error) error {
 	case f.master.Addr == "":
 		return fmt.Errorf("the master of %s is not known: %w", f.name, f.why)
 	}
-	return fmt.Errorf("the master of %s at %s could not be reached in the time allowed", f.name, f.master.Addr)
+	return fmt.Errorf("the master of %s at %s could not be reached before the timeout", f.name, f.master.Addr)
 }
 
-// late adds the cause to the error of a command whose context has ended before any master was known: go-redis gives the context's error alone.
+// late adds the cause to the error of a command that timed out before any master was known. go-redis returns only the
+// context's error.
 func (f *follower) late(err error) error {
 	if !errors.Is(err, context.DeadlineExceeded) {
 		return err
@@ -240,7 +244,7 @@ func (f *follower) late(err error) error {
 	return fmt.Errorf("%w: the master of %s is not known: %w", err, f.name, f.why)
 }
 
-// forget removes a connection that is closed.
+// forget removes a closed connection.
 func (f *follower) forget(c *conn) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

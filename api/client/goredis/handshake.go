@@ -10,16 +10,16 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// unusedError is what broke a connection in go-redis's handshake. go-redis repeats a command of the handshake on the very
-// connection that is broken, after the same waits as any other command, and only then makes another connection: up to a
-// second of outage where connections are made while the master moves. This error shows none of the marks by which go-redis
-// takes an error for one that may pass, so that the handshake ends with it at once.
+// unusedError wraps an error that broke a connection during the go-redis handshake. go-redis retries a handshake
+// command on the same broken connection, with the usual backoff, before it opens a new one. This can add up to a second
+// of outage for connections that are opened during a switch. unusedError hides the properties that make go-redis treat
+// an error as retryable, so the handshake fails immediately.
 type unusedError struct{ err error }
 
 func (e *unusedError) Error() string { return e.err.Error() }
 
-// used shows the application's command what has really happened to the handshake, so that it is repeated as it should be.
-// It is the client's first hook, and go-redis calls it for the handshake's commands too.
+// used unwraps a handshake error for the application's command, so that the command is retried normally. It is the
+// client's first hook, and go-redis also calls it for handshake commands.
 type used struct{ follower *follower }
 
 func (used) DialHook(next redis.DialHook) redis.DialHook { return next }
@@ -39,10 +39,10 @@ func unwrap(err error) error {
 	return err
 }
 
-// handshake are the commands by which go-redis makes a connection ready.
+// handshake lists the commands that go-redis uses to initialize a connection.
 var handshake = []string{"hello", "auth", "select", "readonly", "client"}
 
-// ofHandshake reports whether a request in the Redis protocol begins with a command of the handshake: *N CRLF $N CRLF name.
+// ofHandshake reports whether a RESP request starts with a handshake command: *N CRLF $N CRLF name.
 func ofHandshake(b []byte) bool {
 	parts := bytes.SplitN(b, []byte("\r\n"), 4)
 	return len(parts) == 4 && slices.Contains(handshake, strings.ToLower(string(parts[2])))
