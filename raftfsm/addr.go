@@ -23,7 +23,7 @@ type Addr struct {
 func ParseAddr(s string) (Addr, error) {
 	host, port, err := net.SplitHostPort(s)
 	if err != nil {
-		return Addr{}, fmt.Errorf("address %q: want HOST:PORT", s)
+		return Addr{}, fmt.Errorf("address %q: expected HOST:PORT", s)
 	}
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil {
@@ -50,7 +50,7 @@ func checkHost(host string) error {
 	}
 	if strings.Contains(host, ":") {
 		if _, err := netip.ParseAddr(host); err != nil {
-			return fmt.Errorf("host %q: is neither a host name nor an IPv6 address", host)
+			return fmt.Errorf("host %q is neither a host name nor an IPv6 address", host)
 		}
 	}
 	return nil
@@ -65,7 +65,7 @@ func checkHostLetters(host string) error {
 		switch {
 		case r >= 'a' && r <= 'z', r >= 'A' && r <= 'Z', r >= '0' && r <= '9', strings.ContainsRune("-._:%", r):
 		default:
-			return fmt.Errorf("host %q: the character %q does not belong in a host name or address", host, r)
+			return fmt.Errorf("host %q: the character %q is not allowed in a host name or address", host, r)
 		}
 	}
 	return nil
@@ -77,7 +77,7 @@ func checkHostLetters(host string) error {
 func CheckHost(host string) error {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		if ip.Unmap().IsUnspecified() {
-			return fmt.Errorf("%s is the unspecified address, every node's own machine; give the address at which the nodes reach it", host)
+			return fmt.Errorf("%s is the unspecified address, which each node treats as its own machine; use an address that all nodes can reach", host)
 		}
 		return nil
 	}

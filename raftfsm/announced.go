@@ -105,10 +105,10 @@ func (d *draft) resolveHosts(c *raftlogv1.ResolveHosts) verdict {
 	}
 	for _, h := range c.GetHosts() {
 		if a := AddrOf(h.GetAddress()); !a.IsName() {
-			return refuse(InvalidArgument, "master %s: %q is no host name", m.Name, a.Host)
+			return refuse(InvalidArgument, "master %s: %q is not a host name", m.Name, a.Host)
 		}
 		if !IsIP(h.GetIp()) {
-			return refuse(InvalidArgument, "master %s: host %q: %q is no IP address", m.Name, h.GetAddress().GetHost(), h.GetIp())
+			return refuse(InvalidArgument, "master %s: host %q: %q is not an IP address", m.Name, h.GetAddress().GetHost(), h.GetIp())
 		}
 	}
 	e := d.edit(m.Name)

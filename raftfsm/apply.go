@@ -71,7 +71,7 @@ func newDraft(old *State, index uint64, head *raftlogv1.Header) *draft {
 
 func (d *draft) apply(c *raftlogv1.Command) verdict {
 	if term := d.head.GetTerm(); term != 0 && term < d.s.term {
-		return refuse(StaleTerm, "decided in term %d; term %d has begun since", term, d.s.term)
+		return refuse(StaleTerm, "the command is from term %d, but term %d has started since", term, d.s.term)
 	}
 	if err := d.s.CheckLevel(c); err != nil {
 		return refuse(LevelTooHigh, "%v", err)
@@ -151,7 +151,7 @@ func (d *draft) apply(c *raftlogv1.Command) verdict {
 	case *raftlogv1.Command_Delivered:
 		return d.deliver(op.Delivered)
 	}
-	panic(fmt.Sprintf("raftfsm: entry %d holds a command that this build (level %d) does not know", d.index, Level))
+	panic(fmt.Sprintf("raftfsm: entry %d contains a command that this build (level %d) does not support", d.index, Level))
 }
 
 // edit gives a copy of a master to change. The command must not be refused any more once it has changed one.

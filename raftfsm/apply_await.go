@@ -33,7 +33,7 @@ func (d *draft) await(c *raftlogv1.Await) verdict {
 		return done()
 	}
 	if _, member := m.Instance(next.Replica); !member || next.Replica == m.Address {
-		return refuse(BadCandidate, "%s is no replica of %s", next.Replica, m.Name)
+		return refuse(BadCandidate, "%s is not a replica of %s", next.Replica, m.Name)
 	}
 	e := d.edit(m.Name)
 	e.Await = next

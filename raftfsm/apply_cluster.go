@@ -13,7 +13,7 @@ func (d *draft) foundCluster(c *raftlogv1.FoundCluster) verdict {
 	case c.GetClusterId():
 		return done()
 	default:
-		return refuse(AlreadyFounded, "cluster %s exists; it cannot be founded again as %s", d.s.cluster.ID, c.GetClusterId())
+		return refuse(AlreadyFounded, "cluster %s already exists; it cannot be bootstrapped again as %s", d.s.cluster.ID, c.GetClusterId())
 	}
 	d.s.cluster = Cluster{ID: c.GetClusterId(), Name: c.GetClusterName(), PublicID: c.GetClusterId()}
 	d.s.level = 1
@@ -28,12 +28,12 @@ func (d *draft) registerNode(c *raftlogv1.RegisterNode) verdict {
 		return refuse(UnknownNode, "node %s (%s) is not a member of the cluster", c.GetNodeId(), id)
 	}
 	if c.GetMaxLevel() < d.s.level {
-		return refuse(LevelTooHigh, "node %s supports feature level %d; the cluster is at %d: upgrade the node",
+		return refuse(LevelTooHigh, "node %s only supports feature level %d, but the cluster is at level %d: upgrade the node",
 			c.GetNodeId(), c.GetMaxLevel(), d.s.level)
 	}
 	for n := range d.s.Nodes() {
 		if n.NodeID == c.GetNodeId() && n.RaftID != id {
-			return refuse(Duplicate, "a node named %s is a member already (%s)", n.NodeID, n.RaftID)
+			return refuse(Duplicate, "a node named %s is already a member (%s)", n.NodeID, n.RaftID)
 		}
 	}
 	next := Node{
@@ -82,7 +82,7 @@ func (d *draft) drainNode(c *raftlogv1.DrainNode) verdict {
 		p.SinceMs = n.Drain.SinceMs
 	}
 	if !slices.ContainsFunc(d.s.servers, func(v Server) bool { return v.Voter && v.ID != n.RaftID && !d.s.Drained(v.ID) }) {
-		return refuse(TooMany, "no voter beside node %s may lead: undrain another one, or add one, first", n.NodeID)
+		return refuse(TooMany, "node %s is the only voter that can be the leader: undrain or add another voter first", n.NodeID)
 	}
 	next.Drain = &p
 	d.s.nodes = insert(d.s.nodes, n.RaftID, &next)
@@ -113,7 +113,7 @@ func (d *draft) setFeatureLevel(c *raftlogv1.SetFeatureLevel) verdict {
 func (d *draft) deliver(c *raftlogv1.Delivered) verdict {
 	to := Cursor{Index: c.GetIndex(), Ordinal: c.GetOrdinal()}
 	if to.Index >= d.index {
-		return refuse(InvalidArgument, "no event of entry %d is delivered yet: this is entry %d", to.Index, d.index)
+		return refuse(InvalidArgument, "the events of entry %d cannot have been delivered yet: the log is at entry %d", to.Index, d.index)
 	}
 	if to.Compare(d.s.delivered) > 0 {
 		d.s.delivered = to

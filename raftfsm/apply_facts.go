@@ -378,9 +378,9 @@ func (d *draft) correct(c *raftlogv1.Correct) verdict {
 	case !known:
 		return refuse(InvalidArgument, "master %s: unknown kind of correction %d", m.Name, c.GetKind())
 	case c.GetEpoch() != 0 && !loss.known() && c.GetKept() == "":
-		return refuse(InvalidArgument, "master %s: a loss of kind %d with %d bytes is no correction", m.Name, loss.Kind, loss.Bytes)
+		return refuse(InvalidArgument, "master %s: a loss of kind %d with %d bytes is not a valid correction", m.Name, loss.Kind, loss.Bytes)
 	case (a == m.Address) != (c.GetKind() == CorrectionSentinels) || !member && c.GetEpoch() == 0: // an old master may be known by another address by now
-		return refuse(NotFound, "%s is no replica of master %s", a, m.Name)
+		return refuse(NotFound, "%s is not a replica of master %s", a, m.Name)
 	}
 	d.changed = true
 	if in, member := m.Instance(a); member && c.GetTaken() {

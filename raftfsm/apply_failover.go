@@ -60,7 +60,7 @@ func (d *draft) mayBegin(m *Master, c *raftlogv1.BeginFailover) verdict {
 	case c.GetReplaces() != 0 && (open == nil || open.Epoch != c.GetReplaces() || open.Switched):
 		return refuse(StaleEpoch, "no failover of %s with epoch %d can be replaced", m.Name, c.GetReplaces())
 	case c.GetReplaces() == 0 && open != nil && !open.Switched:
-		return refuse(InProgress, "a failover of %s is under way (epoch %d)", m.Name, open.Epoch)
+		return refuse(InProgress, "a failover of %s is in progress (epoch %d)", m.Name, open.Epoch)
 	case m.Hold != nil && !(automatic && m.IsODown() && d.s.level >= 5):
 		return refuse(Paused, "master %s is held: %s", m.Name, m.Hold.Reason)
 	case automatic && m.Pause != nil:
@@ -69,19 +69,19 @@ func (d *draft) mayBegin(m *Master, c *raftlogv1.BeginFailover) verdict {
 		return refuse(NotDown, "master %s is not objectively down: %d of %d votes",
 			m.Name, d.s.DownVotes(m, m.Address), m.Options.Quorum)
 	case !member || to == m.Address:
-		return refuse(BadCandidate, "%s is no replica of %s", to, m.Name)
+		return refuse(BadCandidate, "%s is not a replica of %s", to, m.Name)
 	case m.InMaintenance(to):
 		return refuse(BadCandidate, "%s is in maintenance", to)
 	case m.Quarantined(to) && c.GetKind() != KindForced:
 		return refuse(BadCandidate, "%s is quarantined", to)
 	case automatic && !lost && m.Fence != nil && !m.Fence.Counts(to):
-		return refuse(BadCandidate, "master %s may take writes without %s", m.Name, to)
+		return refuse(BadCandidate, "master %s may accept writes without replica %s (option fence)", m.Name, to)
 	case c.GetKind() == KindPlanned && m.IsODown():
-		return refuse(MasterDown, "master %s is objectively down: nobody can switch over from it without loss", m.Name)
+		return refuse(MasterDown, "master %s is objectively down, so a switchover without data loss is not possible", m.Name)
 	case automatic && c.GetReplaces() == 0 && !lost && d.s.level >= 3 && d.cooling(m) > 0:
-		return refuse(Cooldown, "master %s was failed over again and again; the next automatic failover may begin in %d ms", m.Name, d.cooling(m))
+		return refuse(Cooldown, "master %s has failed over repeatedly; the next automatic failover can start in %d ms", m.Name, d.cooling(m))
 	case d.s.DownVotes(m, to) >= m.Options.Quorum:
-		return refuse(BadCandidate, "%s is itself seen as down by %d nodes", to, d.s.DownVotes(m, to))
+		return refuse(BadCandidate, "%s is considered down by %d nodes", to, d.s.DownVotes(m, to))
 	}
 	return done()
 }
@@ -126,10 +126,10 @@ func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) verdict {
 	}
 	from, to := AddrOf(c.GetFrom()), AddrOf(c.GetTo())
 	if _, member := m.Instance(to); !member {
-		return refuse(BadCandidate, "%s is not an instance of master %s any more", to, m.Name)
+		return refuse(BadCandidate, "%s is no longer an instance of master %s", to, m.Name)
 	}
 	if f := m.Failover; f.Switched || from != f.From || from != m.Address || to != f.To {
-		return refuse(StaleEpoch, "the failover of %s with epoch %d does not lead from %s to %s", m.Name, f.Epoch, from, to)
+		return refuse(StaleEpoch, "the failover of %s with epoch %d is not waiting to switch from %s to %s", m.Name, f.Epoch, from, to)
 	}
 	e := d.edit(m.Name)
 	f := *e.Failover
@@ -168,7 +168,7 @@ func (d *draft) recordStep(c *raftlogv1.RecordStep) verdict {
 		return v
 	}
 	if len(m.Failover.Steps) >= MaxSteps {
-		return refuse(TooMany, "the failover of %s with epoch %d has %d steps; no more are kept", m.Name, c.GetEpoch(), MaxSteps)
+		return refuse(TooMany, "the failover of %s with epoch %d has %d steps; no more are recorded", m.Name, c.GetEpoch(), MaxSteps)
 	}
 	e := d.edit(m.Name)
 	f := *e.Failover
@@ -196,7 +196,7 @@ func (d *draft) markDrill(c *raftlogv1.MarkDrill) verdict {
 	all := append(slices.Clone(m.History), m.Failover)
 	at := slices.IndexFunc(all, func(f *Failover) bool { return f != nil && f.Epoch == c.GetEpoch() })
 	if at < 0 {
-		return refuse(StaleEpoch, "no failover of %s with epoch %d is kept", m.Name, c.GetEpoch())
+		return refuse(StaleEpoch, "no failover of %s with epoch %d is in the history", m.Name, c.GetEpoch())
 	}
 	if !all[at].Drill {
 		marked := *all[at]
@@ -240,7 +240,7 @@ func (d *draft) endFailover(c *raftlogv1.EndFailover) verdict {
 	}
 	aborted := c.GetOutcome() == raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED
 	if aborted == m.Failover.Switched {
-		return refuse(StaleEpoch, "the failover of %s with epoch %d cannot end so: switched is %t", m.Name, m.Failover.Epoch, m.Failover.Switched)
+		return refuse(StaleEpoch, "the failover of %s with epoch %d cannot end with this outcome: switched is %t", m.Name, m.Failover.Epoch, m.Failover.Switched)
 	}
 	e := d.edit(m.Name)
 	d.close(e, c.GetOutcome(), clip(c.GetReason()), Loss{Kind: c.GetLoss().GetKind(), Bytes: c.GetLoss().GetBytes()})

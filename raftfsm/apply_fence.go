@@ -16,7 +16,7 @@ type Fence struct {
 
 // refuseFenced refuses to remove a master whose instances still have the settings of the fence.
 func (m *Master) refuseFenced() verdict {
-	return refuse(Fenced, "master %s is fenced: without this cluster it would refuse writes as soon as a replica is lost; turn its option fence off first", m.Name)
+	return refuse(Fenced, "master %s is fenced: once it is no longer monitored, it would reject writes as soon as it lost a replica; set its fence option to off first", m.Name)
 }
 
 // Counts reports whether the master's writes depend on a replica.
@@ -59,7 +59,7 @@ func (d *draft) fence(c *raftlogv1.Fence) verdict {
 		return v
 	}
 	if down, voters := d.s.DownVotes(m, m.Address), d.s.Voters(); 2*(voters-down) <= voters && c.GetOn() && m.Fence.Loses(replicas) {
-		return refuse(MasterDown, "%d of %d nodes hold master %s down: its writes go on to depend on the same replicas", down, voters, m.Name)
+		return refuse(MasterDown, "%d of %d nodes consider master %s down, so no replica can be removed from its fence", down, voters, m.Name)
 	}
 	var fence *Fence
 	if c.GetOn() {
@@ -77,12 +77,12 @@ func (d *draft) fence(c *raftlogv1.Fence) verdict {
 // fencedReplicas returns the replicas that a command names, in address order. It refuses others, and any during a failover.
 func (m *Master) fencedReplicas(c *raftlogv1.Fence) ([]Addr, verdict) {
 	if m.Failover != nil && !m.Failover.Switched {
-		return nil, refuse(InProgress, "a failover of %s is under way (epoch %d)", m.Name, m.Failover.Epoch)
+		return nil, refuse(InProgress, "a failover of %s is in progress (epoch %d)", m.Name, m.Failover.Epoch)
 	}
 	replicas := each(c.GetReplicas(), AddrOf)
 	for _, a := range replicas {
 		if _, member := m.Instance(a); !member || a == m.Address {
-			return nil, refuse(BadCandidate, "%s is no replica of %s", a, m.Name)
+			return nil, refuse(BadCandidate, "%s is not a replica of %s", a, m.Name)
 		}
 	}
 	slices.SortFunc(replicas, Addr.Compare)

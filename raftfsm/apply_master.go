@@ -15,7 +15,7 @@ import (
 // one Go release to the next: every node must come to the same.
 func CheckName(name string) error {
 	if name == "" || len(name) > 128 || !utf8.ValidString(name) {
-		return fmt.Errorf("master name %q: want 1 to 128 bytes of text", name)
+		return fmt.Errorf("master name %q: must be 1 to 128 bytes of UTF-8 text", name)
 	}
 	for _, r := range name {
 		if r <= ' ' || r >= 0x7f && r <= 0xa0 || r >= 0x2000 && r <= 0x200f && r != joiner || r == 0x2028 || r == 0x2029 || r == 0x3000 || r == 0xfeff {
@@ -38,7 +38,7 @@ func (d *draft) monitor(c *raftlogv1.Monitor) verdict {
 		return monitorAgain(m, addr, c)
 	}
 	if _, removed := d.s.Tombstone(name); removed && c.GetSeed() {
-		return refuse(Removed, "master %s was removed; a configuration file does not bring it back, an explicit monitor does", name)
+		return refuse(Removed, "master %s was removed; a configuration file cannot add it again, so use the monitor command", name)
 	}
 	if owner, taken := d.s.Owner(addr); taken {
 		return isTaken(addr, owner, name)
@@ -84,18 +84,18 @@ func (d *draft) monitor(c *raftlogv1.Monitor) verdict {
 func isTaken(a Addr, owner *Master, name string) verdict {
 	remedy := ""
 	if a != owner.Address {
-		remedy = fmt.Sprintf("; if another Redis lives there by now, forget the replica %s first", a)
+		remedy = fmt.Sprintf("; if a different Redis server runs there now, forget the replica %s first", a)
 	}
-	return refuse(AddressTaken, "address %s belongs to master %s; master %s cannot have it too%s", a, owner.Name, name, remedy)
+	return refuse(AddressTaken, "address %s belongs to master %s; master %s cannot also use it%s", a, owner.Name, name, remedy)
 }
 
 // checkForeign refuses what another control plane cannot have known of a master. Above its epoch there must be room to go on.
 func checkForeign(c *raftlogv1.Monitor) verdict {
 	if c.GetEpoch() > math.MaxInt64 {
-		return refuse(InvalidArgument, "master %s: epoch %d; at most %d is allowed", c.GetName(), c.GetEpoch(), math.MaxInt64)
+		return refuse(InvalidArgument, "master %s: epoch %d exceeds the maximum of %d", c.GetName(), c.GetEpoch(), math.MaxInt64)
 	}
 	if n := len(c.GetReplicas()); n >= maxInstances {
-		return refuse(TooMany, "master %s: %d replicas; a master has at most %d", c.GetName(), n, maxInstances-1)
+		return refuse(TooMany, "master %s: %d replicas exceed the limit of %d", c.GetName(), n, maxInstances-1)
 	}
 	for _, p := range c.GetReplicas() {
 		if _, err := validAddr(p); err != nil {
@@ -111,14 +111,14 @@ func monitorAgain(m *Master, addr Addr, c *raftlogv1.Monitor) verdict {
 		return done()
 	}
 	if _, member := m.Instance(addr); !member {
-		return refuse(DuplicateName, "master %s exists at %s; %s is neither it nor one of its replicas", m.Name, m.Address, addr)
+		return refuse(DuplicateName, "master %s is already monitored at %s; %s is neither that master nor one of its replicas", m.Name, m.Address, addr)
 	}
 	opts, err := m.Options.With(c.GetOptions())
 	if err != nil {
 		return refuse(InvalidArgument, "master %s: %v", m.Name, err)
 	}
 	if !opts.Equal(m.Options) {
-		return refuse(DuplicateName, "master %s exists with other options; change them with set", m.Name)
+		return refuse(DuplicateName, "master %s is already monitored with different options; use the set command to change them", m.Name)
 	}
 	return done()
 }
@@ -257,7 +257,7 @@ func (d *draft) forget(c *raftlogv1.Forget) verdict {
 		return refuse(BadCandidate, "%s is the master of %s; only a replica can be forgotten", a, m.Name)
 	}
 	if m.Failover != nil && !m.Failover.Switched && m.Failover.To == a {
-		return refuse(InProgress, "%s is the candidate of the failover of %s that is under way (epoch %d)", a, m.Name, m.Failover.Epoch)
+		return refuse(InProgress, "%s is being promoted in a failover of %s (epoch %d)", a, m.Name, m.Failover.Epoch)
 	}
 	if _, ok := m.Instance(a); !ok {
 		return done()
@@ -310,17 +310,17 @@ func (d *draft) resume(c *raftlogv1.Resume) verdict {
 	moves := !to.IsZero() && to != m.Address
 	switch until := c.GetUntilMs(); {
 	case until != 0 && (m.Pause == nil || m.Pause.UntilMs != until):
-		return refuse(StaleRevision, "the pause of master %s does not end at %d any more", m.Name, until)
+		return refuse(StaleRevision, "the pause of master %s no longer ends at %d", m.Name, until)
 	case m.Hold != nil && to.IsZero() && !c.GetEnforce():
 		return refuse(Unsettled, "master %s is held: %s; resume it with --adopt HOST:PORT or --enforce", m.Name, m.Hold.Reason)
 	case !to.IsZero() && !member:
 		return refuse(NotFound, "%s is not an instance of master %s", to, m.Name)
 	case moves && d.s.level >= 5 && !m.Belongs(to):
-		return refuse(BadCandidate, "%s is listed by the master of %s, and none of the master's data was ever read there; only an instance with its data can be its master", to, m.Name)
+		return refuse(BadCandidate, "%s is listed as a replica of %s but has never been seen with the master's data; only an instance with that data can become the master", to, m.Name)
 	case moves && m.Quarantined(to) && m.Record(to).Role != RoleMaster:
 		return refuse(BadCandidate, "%s is quarantined, so it is read-only and cannot be adopted; promote it with a forced failover of %s", to, m.Name)
 	case moves && m.Failover != nil && !m.Failover.Switched:
-		return refuse(InProgress, "a failover of %s is under way (epoch %d)", m.Name, m.Failover.Epoch)
+		return refuse(InProgress, "a failover of %s is in progress (epoch %d)", m.Name, m.Failover.Epoch)
 	case m.Pause == nil && m.Hold == nil && !moves:
 		return done()
 	}
@@ -381,7 +381,7 @@ func (d *draft) adopt(c *raftlogv1.Adopt) verdict {
 	case m.Resting():
 		return refuse(Paused, "master %s is paused", m.Name)
 	case m.Failover != nil && !m.Failover.Switched:
-		return refuse(InProgress, "a failover of %s is under way (epoch %d)", m.Name, m.Failover.Epoch)
+		return refuse(InProgress, "a failover of %s is in progress (epoch %d)", m.Name, m.Failover.Epoch)
 	case !member:
 		return refuse(NotFound, "%s is not an instance of master %s", to, m.Name)
 	case to == m.Address:
@@ -389,7 +389,7 @@ func (d *draft) adopt(c *raftlogv1.Adopt) verdict {
 	case m.Quarantined(to):
 		return refuse(BadCandidate, "%s is quarantined", to)
 	case d.s.level >= 2 && d.s.DownVotes(m, to) >= m.Options.Quorum:
-		return refuse(BadCandidate, "%s is itself seen as down by %d nodes", to, d.s.DownVotes(m, to))
+		return refuse(BadCandidate, "%s is considered down by %d nodes", to, d.s.DownVotes(m, to))
 	}
 	d.moveTo(d.edit(m.Name), to, clip(c.GetReason()))
 	return done()

@@ -108,7 +108,7 @@ func (d *draft) expireReports(c *raftlogv1.ExpireReports) verdict {
 		return refuse(UnknownNode, "node %s is not registered", c.GetNode())
 	}
 	if n.ReportBase != c.GetBase() {
-		return refuse(StaleBase, "node %s has reported since", n.NodeID)
+		return refuse(StaleBase, "node %s has sent a newer report", n.NodeID)
 	}
 	d.rebase(n)
 	for m := range d.s.MastersWithVotes() {

@@ -16,7 +16,7 @@ func (d *draft) verify(m *Master, c *raftlogv1.Settle) verdict {
 		return isTaken(to, owner, m.Name)
 	}
 	if m.Failover != nil && !m.Failover.Switched {
-		return refuse(InProgress, "a failover of %s is under way (epoch %d)", m.Name, m.Failover.Epoch)
+		return refuse(InProgress, "a failover of %s is in progress (epoch %d)", m.Name, m.Failover.Epoch)
 	}
 	e := d.edit(m.Name)
 	e.Unverified = false

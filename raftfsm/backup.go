@@ -28,7 +28,7 @@ const (
 )
 
 // ErrNoBackup: what was read is not a backup at all.
-var ErrNoBackup = errors.New("not a backup of sentineld")
+var ErrNoBackup = errors.New("not a sentineld backup")
 
 // Backup is a whole state with an account of how it was taken. It holds passwords in clear.
 type Backup struct {
@@ -71,10 +71,10 @@ func ReadBackup(r io.Reader) (*Backup, error) {
 		return nil, fmt.Errorf("read backup: %w", err)
 	}
 	if how == nil {
-		return nil, fmt.Errorf("read backup: %w: it does not say how it was taken", ErrDamaged)
+		return nil, fmt.Errorf("read backup: %w: the backup metadata is missing", ErrDamaged)
 	}
 	if _, err := in.ReadByte(); !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("read backup: %w: something follows its end", ErrDamaged)
+		return nil, fmt.Errorf("read backup: %w: it has trailing data", ErrDamaged)
 	}
 	return &Backup{
 		State: s, TakenAtMs: how.GetTakenAtMs(), Node: how.GetNodeId(), Version: how.GetVersion(), Local: how.GetLocal(), AgeMs: how.GetAgeMs(),
@@ -138,7 +138,7 @@ func unpackMasters(data []byte) ([]*raftlogv1.MasterRecord, error) {
 		err := protodelim.UnmarshalOptions{MaxSize: maxRecord}.UnmarshalFrom(in, r)
 		switch {
 		case limited.N == 0:
-			return nil, fmt.Errorf("its part about masters takes more than %d bytes", maxMasters)
+			return nil, fmt.Errorf("its masters section is larger than %d bytes", maxMasters)
 		case errors.Is(err, io.EOF):
 			return out, nil
 		case err != nil:

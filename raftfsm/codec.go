@@ -19,7 +19,7 @@ func Encode(c *raftlogv1.Command) ([]byte, error) {
 		return nil, err
 	}
 	if need, feature := featureOf(c); c.GetHeader().GetLevel() < need {
-		return nil, fmt.Errorf("encode command: its header says level %d, and %d is needed for %s", c.GetHeader().GetLevel(), need, feature)
+		return nil, fmt.Errorf("encode command: its header has level %d, but level %d is needed for %s", c.GetHeader().GetLevel(), need, feature)
 	}
 	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(c)
 	if err != nil {
@@ -32,7 +32,7 @@ func Encode(c *raftlogv1.Command) ([]byte, error) {
 func Decode(data []byte) (*raftlogv1.Command, error) {
 	c := &raftlogv1.Command{}
 	if err := proto.Unmarshal(data, c); err != nil {
-		return nil, fmt.Errorf("entry of %d bytes is no command: %w", len(data), err)
+		return nil, fmt.Errorf("entry of %d bytes is not a command: %w", len(data), err)
 	}
 	if err := understood(c); err != nil {
 		return nil, err
@@ -45,12 +45,12 @@ func understood(c *raftlogv1.Command) error {
 	case c.GetHeader() == nil:
 		return errors.New("command without a header")
 	case c.GetHeader().GetLevel() > Level:
-		return fmt.Errorf("%w: %d, this build knows %d: upgrade this node", ErrTooNew, c.GetHeader().GetLevel(), Level)
+		return fmt.Errorf("%w: level %d, but this build only supports level %d: upgrade this node", ErrTooNew, c.GetHeader().GetLevel(), Level)
 	case c.GetSetFeatureLevel().GetLevel() > Level:
-		return fmt.Errorf("%w: it raises the feature level to %d, this build knows %d: upgrade this node",
+		return fmt.Errorf("%w: it raises the feature level to %d, but this build only supports level %d: upgrade this node",
 			ErrTooNew, c.GetSetFeatureLevel().GetLevel(), Level)
 	case c.GetOp() == nil:
-		return fmt.Errorf("%w: its verb is unknown to this build (level %d): upgrade this node", ErrTooNew, Level)
+		return fmt.Errorf("%w: its command is unknown to this build (level %d): upgrade this node", ErrTooNew, Level)
 	}
 	return nil
 }

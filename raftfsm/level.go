@@ -26,31 +26,31 @@ func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
 	case *raftlogv1.Command_Monitor:
 		switch level, feature = levelOfOptions(op.Monitor.GetOptions()); {
 		case strings.ContainsRune(op.Monitor.GetName(), joiner):
-			return 10, "a name with an emoji of several parts"
+			return 10, "a name that contains a multi-part emoji"
 		case op.Monitor.GetUnverified():
-			return 9, "a master whose instance was not looked at"
+			return 9, "monitoring a master that has not been verified yet"
 		case level > 1:
 			return level, feature
 		case op.Monitor.GetEpoch() != 0 || len(op.Monitor.GetReplicas()) > 0:
 			return 2, "monitoring with an epoch or with replicas"
 		case op.Monitor.GetPausedUntilMs() != 0:
-			return 2, "monitoring with a pause that ends"
+			return 2, "monitoring with a timed pause"
 		}
 	case *raftlogv1.Command_Set:
 		switch level, feature = levelOfOptions(op.Set.GetOptions()); {
 		case level <= 5 && op.Set.GetKeepFormerLogin():
-			return 5, "a login that is not accepted yet"
+			return 5, "setting credentials that Redis does not accept yet"
 		case level > 1:
 			return level, feature
 		}
 	case *raftlogv1.Command_SetUser:
-		return 5, "users of the whole cluster"
+		return 5, "cluster-wide users"
 	case *raftlogv1.Command_SetProxy:
-		return 8, "proxies of the whole cluster"
+		return 8, "cluster-wide proxies"
 	case *raftlogv1.Command_Restore:
 		return 4, "restoring a backup"
 	case *raftlogv1.Command_Maintain:
-		return 3, "maintenance of an instance"
+		return 3, "maintenance mode"
 	case *raftlogv1.Command_Hold:
 		if op.Hold.GetEmptyMaster() {
 			return TypedReasonsLevel, "the cause of a hold"
@@ -60,17 +60,17 @@ func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
 			return TypedReasonsLevel, "the cause of a failover"
 		}
 		if op.BeginFailover.DroppedMs != nil {
-			return QuarantineLevel, "the record of the writes that a failover drops"
+			return QuarantineLevel, "recording the writes that a failover drops"
 		}
 		if op.BeginFailover.GetLostRunId() != "" {
 			return 6, "the failover of a master that lost its data"
 		}
 		if op.BeginFailover.GetKind() == KindPlanned || op.BeginFailover.GetMaxWaitMs() != 0 || measured(op.BeginFailover) {
-			return 3, "switchovers, and how far candidates are behind"
+			return 3, "switchovers and recording the replication lag of candidates"
 		}
 	case *raftlogv1.Command_Resume:
 		if op.Resume.GetOverridden() != "" {
-			return 2, "a record of what a resume overrides"
+			return 2, "recording the checks that a resume overrides"
 		}
 	case *raftlogv1.Command_Configure:
 		switch {
@@ -79,49 +79,49 @@ func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
 		case sets(op.Configure.GetSettings(), settingNames[failoverBrake]):
 			return 3, "the setting " + settingNames[failoverBrake]
 		}
-		return 2, "settings of the cluster"
+		return 2, "cluster settings"
 	case *raftlogv1.Command_ResolveHosts:
 		return 2, "resolved host names"
 	case *raftlogv1.Command_SwitchMaster:
 		if op.SwitchMaster.GetBranch() != nil {
-			return QuarantineLevel, "the lineage of a master"
+			return QuarantineLevel, "recording the replication history of a master"
 		}
 	case *raftlogv1.Command_Quarantine, *raftlogv1.Command_EndQuarantine, *raftlogv1.Command_Guess:
 		return QuarantineLevel, "quarantine"
 	case *raftlogv1.Command_StateFacts:
 		if op.StateFacts.GetBranch() != nil {
-			return QuarantineLevel, "the lineage of a master"
+			return QuarantineLevel, "recording the replication history of a master"
 		}
 		if slices.ContainsFunc(op.StateFacts.GetInstances(), func(f *raftlogv1.InstanceFacts) bool { return f.GetKeptReplId() != "" }) {
-			return 5, "what an append-only file keeps"
+			return 5, "tracking data that is loaded from an AOF"
 		}
 	case *raftlogv1.Command_Correct:
 		switch {
 		case op.Correct.GetKeptFiles() != nil:
 			return TypedReasonsLevel, "the list of files with lost writes"
 		case op.Correct.GetKept() != "":
-			return 7, "the record of writes that were kept"
+			return 7, "recording saved lost writes"
 		case op.Correct.GetTaken():
-			return 5, "replicas that another cluster takes"
+			return 5, "tracking replicas that another cluster reconfigures"
 		case op.Correct.GetKind() == CorrectionSentinels:
-			return 5, "Sentinels that came back"
+			return 5, "recording that Redis Sentinels are active again"
 		}
 		if op.Correct.GetEpoch() != 0 {
 			return 3, "corrections of a past failover's loss"
 		}
-		return 2, "corrections on the record"
+		return 2, "recording corrections to instances"
 	case *raftlogv1.Command_Settle:
 		if op.Settle.GetFound() != nil || op.Settle.GetPausedReason() != "" {
 			return 9, "a master that was found at another address"
 		}
 	case *raftlogv1.Command_Fence:
-		return 7, "a fence"
+		return 7, "fencing"
 	case *raftlogv1.Command_Await:
-		return 9, "waiting for a master whose replica lacks writes"
+		return 9, "delaying a failover to a lagging replica"
 	case *raftlogv1.Command_MarkDrill:
-		return 11, "the mark of a drill"
+		return 11, "marking a failover as a drill"
 	case *raftlogv1.Command_Delivered:
-		return 2, "the cursor of webhooks"
+		return 2, "tracking webhook delivery"
 	}
 	return 1, "the command"
 }
@@ -161,7 +161,7 @@ func (s *State) CheckLevel(c *raftlogv1.Command) error {
 		return nil
 	}
 	return Refusal{Code: LevelTooHigh, Detail: fmt.Sprintf(
-		"feature level %d is needed for %s, and the cluster is at %d: %s", need, feature, s.level, s.ToReach(need))}
+		"feature level %d is needed for %s, but the cluster is at level %d: %s", need, feature, s.level, s.ToReach(need))}
 }
 
 // ToReach says what brings the cluster to a feature level, naming the nodes that do not know it.
@@ -176,7 +176,7 @@ func (s *State) ToReach(level uint32) string {
 	case len(old) > 0:
 		return "upgrade " + strings.Join(old, ", ") + " first"
 	case s.SupportedLevel() >= level:
-		return "every node knows it, try again in a second"
+		return "every node supports it, so try again in a second"
 	}
 	return "upgrade every node first"
 }

@@ -22,7 +22,7 @@ func (d *draft) maintain(c *raftlogv1.Maintain) verdict {
 		return refuse(BadCandidate, "%s is the master of %s: switch it over first", a, m.Name)
 	}
 	if f := m.Failover; f != nil && !f.Switched && f.To == a {
-		return refuse(InProgress, "%s is the candidate of the failover of %s that is under way (epoch %d)", a, m.Name, f.Epoch)
+		return refuse(InProgress, "%s is being promoted in a failover of %s (epoch %d)", a, m.Name, f.Epoch)
 	}
 	p := Pause{Actor: d.head.GetActor(), Reason: clip(c.GetReason()), SinceMs: d.head.GetProposedAtMs(), UntilMs: c.GetUntilMs()}
 	if was != nil {
@@ -44,7 +44,7 @@ func (d *draft) maintain(c *raftlogv1.Maintain) verdict {
 func (d *draft) endMaintenance(m *Master, in Instance, until int64) verdict {
 	switch was := in.Maintenance; {
 	case until != 0 && (was == nil || was.UntilMs != until):
-		return refuse(StaleRevision, "the maintenance of %s does not end at %d any more", in.Addr, until)
+		return refuse(StaleRevision, "the maintenance of %s no longer ends at %d", in.Addr, until)
 	case was == nil:
 		return done()
 	}

@@ -109,23 +109,23 @@ var optionTable = []Option{
 	},
 	{
 		Name: "down-after-milliseconds", Field: "down_after_ms", Default: "30000", least: 1, Detection: true, At: func(o *Options) any { return &o.DownAfter },
-		Help: "How long an instance may give no acceptable reply before a node finds it down.",
+		Help: "How long an instance can go without a valid reply to PING before a node considers it down (SDOWN), in milliseconds.",
 	},
 	{
 		Name: "failover-timeout", Field: "failover_timeout_ms", Default: "180000", least: 1, At: func(o *Options) any { return &o.FailoverTimeout },
-		Help: "Milliseconds that one attempt of a failover may take.",
+		Help: "Time limit for one failover attempt, in milliseconds.",
 	},
 	{
 		Name: "parallel-syncs", Field: "parallel_syncs", Default: "1", least: 1, At: func(o *Options) any { return &o.ParallelSyncs },
-		Help: "How many replicas are pointed to a new master at a time.",
+		Help: "How many replicas are reconfigured to replicate from a new master at the same time.",
 	},
 	{
 		Name: "auth-user", Field: "auth_user", want: wantUser, At: func(o *Options) any { return &o.AuthUser },
-		Help: "The ACL user that nodes log in as at the master and its replicas.", Example: "sentineld",
+		Help: "The ACL user that sentineld uses to authenticate with the master and its replicas.", Example: "sentineld",
 	},
 	{
 		Name: "auth-pass", Field: "auth_pass", Secret: true, want: wantPass, At: func(o *Options) any { return &o.AuthPass },
-		Help: "The password for the master and its replicas. A file that holds one is nobody else's to read.", Example: "a-password",
+		Help: "The password that sentineld uses to authenticate with the master and its replicas. If it is in a configuration file, make sure that other users cannot read the file.", Example: "a-password",
 	},
 	{
 		Name: "former-auth-user", Note: true, want: wantUser, At: func(o *Options) any { return &o.FormerAuthUser },
@@ -135,47 +135,47 @@ var optionTable = []Option{
 	},
 	{
 		Name: "notification-script", Field: "notification_script", want: wantPath, At: func(o *Options) any { return &o.NotificationScript },
-		Help: "Runs on every node for each event of Sentinel's warning level.", Example: "/etc/sentineld/scripts/notify.sh",
+		Help: "A script that every node runs for each event that Redis Sentinel classifies as a warning.", Example: "/etc/sentineld/scripts/notify.sh",
 	},
 	{
 		Name: "client-reconfig-script", Field: "client_reconfig_script", want: wantPath, At: func(o *Options) any { return &o.ClientReconfigScript },
-		Help: "Runs on every node when the master has changed.", Example: "/etc/sentineld/scripts/reconfig.sh",
+		Help: "A script that every node runs when the master changes.", Example: "/etc/sentineld/scripts/reconfig.sh",
 	},
 	{
 		Name: "master-reboot-down-after-period", Field: "master_reboot_down_after_ms", Default: "0", off: true, Detection: true,
 		At:   func(o *Options) any { return &o.MasterRebootDownAfter },
-		Help: "Milliseconds that a master which was restarted and is loading its data may take before it counts as down, across further restarts. 0 sets no limit of its own.",
+		Help: "How long a restarted master can spend loading its data before it is considered down, in milliseconds. Further restarts do not reset the timer. 0 disables this limit.",
 	},
 	{
-		Name: "rename-command", Field: "rename_command", Repeated: true, want: "COMMAND NEWNAME; the same word twice undoes it",
+		Name: "rename-command", Field: "rename_command", Repeated: true, want: "COMMAND NEWNAME; COMMAND COMMAND removes the renaming",
 		At:   func(o *Options) any { return &o.RenameCommand },
-		Help: "What the instances call a command; a line for each command.", Example: "CONFIG a-secret-name",
+		Help: "The name that sentineld uses for a command that is renamed on the Redis instances. Use one line per command.", Example: "CONFIG a-secret-name",
 	},
 	{
 		// Redis Sentinel waits twice failover-timeout.
 		Name: "failover-cooldown", Field: "failover_cooldown_ms", Default: "10000", Level: 3, off: true, At: func(o *Options) any { return &o.FailoverCooldown },
-		Help: "Milliseconds between automatic failovers of this master once two have followed each other. 0 turns it off.",
+		Help: "Minimum time between automatic failovers of this master, in milliseconds. It applies once two failovers have happened in quick succession. 0 disables it.",
 	},
 	{
 		Name: CrashAfterOption, Field: "crash_after_ms", Default: "0", Level: CrashAfterLevel, least: 100, off: true, Detection: true,
 		At: func(o *Options) any { return &o.CrashAfter },
-		Help: "Milliseconds, 100 at least, that the master's port may refuse connections until it counts as down, whatever down-after-milliseconds says, " +
-			"as long as its replicas say that they have lost it, too. If there is an in-sync replica, loading time counts too, so a slow restart is a failover. " +
-			"Without one, a master with persistence still gets down-after-milliseconds to return. 0 turns it off. " +
-			"A master that is imported, or added with a down-after-milliseconds above 30000, has 0 unless it is given.",
+		Help: "How long the master's port can refuse connections before the master is considered down, in milliseconds (minimum 100). This applies regardless of down-after-milliseconds, " +
+			"but only if the replicas also report that they have lost the master. If there is an in-sync replica, loading time also counts, so a slow restart causes a failover. " +
+			"If there is no in-sync replica, a master with persistence still has down-after-milliseconds to come back. 0 disables it. " +
+			"The default is 0 for a master that is imported, or that is added with down-after-milliseconds above 30000.",
 	},
 	{
 		Name: "max-failover-loss-milliseconds", Field: "max_failover_loss_ms", Default: "0", Level: 9, off: true, At: func(o *Options) any { return &o.MaxFailoverLoss },
-		Help: "How much a replica may lack to be promoted without an order, in milliseconds before the master's last answer. " +
-			"Beyond it the master stays down until it is back, or somebody decides. 0 turns it off.",
+		Help: "Maximum replication lag of a replica that is promoted automatically, in milliseconds, measured from its first missing write to the master's last response. " +
+			"If the best replica lags by more, the group has no master until the master comes back or an operator forces a failover. 0 disables the limit.",
 	},
 	{
 		Name: "fence", Field: "fence", Default: "off", Level: 7, words: onOff, At: func(o *Options) any { return &o.Fence },
-		Help: "on has a master that is cut off from its replicas stop to acknowledge writes, which a failover would lose.",
+		Help: "If on, a master that is partitioned from its replicas rejects writes, because a failover would lose them.",
 	},
 	{
 		Name: "keep-lost-writes", Field: "keep_lost_writes", Default: "off", Level: 7, words: onOff, At: func(o *Options) any { return &o.KeepLostWrites },
-		Help: "on keeps the writes that only the old master of a failover has in a file, before its data is replaced.",
+		Help: "If on, the unreplicated writes of the old master are saved to a file after a failover, before a resync replaces its data.",
 	},
 	{
 		Name: "restart-guard", Field: "restart_guard", Default: "yes", Level: 6, words: yesNo, At: func(o *Options) any { return &o.RestartGuard },
@@ -188,7 +188,7 @@ var optionTable = []Option{
 	},
 	{
 		Name: "tls", Field: "tls", words: []string{"", "no", "yes"}, want: "yes, no, or empty for the node's tls-replication", At: func(o *Options) any { return &o.TLS },
-		Help: "Dial the instances by TLS: yes or no.", Example: "no",
+		Help: "Whether to connect to the instances over TLS: yes or no. If unset, the node's tls-replication applies.", Example: "no",
 	},
 }
 
@@ -316,11 +316,11 @@ func (o Options) With(values []*raftlogv1.OptionValue) (Options, error) {
 	for _, v := range values {
 		opt, ok := LookupOption(v.GetName())
 		if !ok {
-			return Options{}, fmt.Errorf("unknown option %q; known are %s", v.GetName(), optionNames())
+			return Options{}, fmt.Errorf("unknown option %q; valid options are %s", v.GetName(), optionNames())
 		}
 		value := TextOf(v)
 		if len(value) > maxValue {
-			return Options{}, fmt.Errorf("option %s: %d bytes; at most %d are allowed", opt.Name, len(value), maxValue)
+			return Options{}, fmt.Errorf("option %s: the value has %d bytes; the limit is %d", opt.Name, len(value), maxValue)
 		}
 		if i := strings.IndexFunc(value, isControl); i >= 0 {
 			return Options{}, fmt.Errorf("option %s: control characters are not allowed", opt.Name)
@@ -334,9 +334,9 @@ func (o Options) With(values []*raftlogv1.OptionValue) (Options, error) {
 				shown = secretMask
 			}
 			if !errors.Is(err, errOption) {
-				return Options{}, fmt.Errorf("option %s: %w; want %s", opt.Name, err, opt.Want())
+				return Options{}, fmt.Errorf("option %s: %w; expected %s", opt.Name, err, opt.Want())
 			}
-			return Options{}, fmt.Errorf("option %s: %s is not allowed; want %s", opt.Name, shown, opt.Want())
+			return Options{}, fmt.Errorf("option %s: %s is not allowed; expected %s", opt.Name, shown, opt.Want())
 		}
 	}
 	return o, nil
@@ -417,7 +417,7 @@ func optionNames() string {
 func setRename(o *Options, v string) error {
 	words := strings.Fields(v)
 	if len(words) != 2 {
-		return fmt.Errorf("%q has %d words, and neither the command's name nor its new name may be empty or hold a space", v, len(words))
+		return fmt.Errorf("%q has %d words instead of 2; command names must not be empty or contain spaces", v, len(words))
 	}
 	name := strings.ToLower(words[0])
 	if strings.EqualFold(words[0], words[1]) {

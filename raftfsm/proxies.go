@@ -55,21 +55,21 @@ func (d *draft) setProxy(c *raftlogv1.SetProxy) verdict {
 		return d.closeProxy(p)
 	}
 	if p.Port < 1 || p.Port > 65535 || !slices.Contains([]string{ProxyMaster, ProxyReplicas, ProxyReplicasOrMaster}, p.To) {
-		return refuse(InvalidArgument, "a proxy needs a port, 1 to 65535, and leads to master, replicas, or replicas master")
+		return refuse(InvalidArgument, "a proxy needs a port (1 to 65535) and a target: master, replicas, or replicas master")
 	}
 	if _, known := d.s.Master(p.Name); !known {
-		return refuse(NotFound, "no master is called %s", p.Name)
+		return refuse(NotFound, "no master named %s", p.Name)
 	}
 	for _, other := range d.s.proxies {
 		if other == p {
 			return done()
 		}
 		if other.Overlaps(p) {
-			return refuse(AddressTaken, "port %s leads to %s (%s) already: remove that proxy first, or choose another port", other.At(), other.Name, other.To)
+			return refuse(AddressTaken, "port %s already routes to %s (%s): remove that proxy first, or choose another port", other.At(), other.Name, other.To)
 		}
 	}
 	if len(d.s.proxies) >= maxProxies {
-		return refuse(TooMany, "there are %d proxies, and no more are allowed: remove one first", maxProxies)
+		return refuse(TooMany, "the limit of %d proxies has been reached: remove one first", maxProxies)
 	}
 	i, _ := slices.BinarySearchFunc(d.s.proxies, p, byPort)
 	d.s.proxies, d.changed = slices.Insert(slices.Clone(d.s.proxies), i, p), true

@@ -104,9 +104,9 @@ func (d *draft) quarantine(c *raftlogv1.Quarantine) verdict {
 	case !member || a == m.Address:
 		return refuse(NotFound, "%s is not a replica of master %s", a, m.Name)
 	case m.Failover != nil && !m.Failover.Switched:
-		return refuse(InProgress, "a failover of %s is under way (epoch %d)", m.Name, m.Failover.Epoch)
+		return refuse(InProgress, "a failover of %s is in progress (epoch %d)", m.Name, m.Failover.Epoch)
 	case !m.Options.Quarantine:
-		return refuse(InvalidArgument, "master %s has the option quarantine no", m.Name)
+		return refuse(InvalidArgument, "master %s has the quarantine option set to no", m.Name)
 	case in.Quarantine != nil:
 		return done()
 	}
@@ -146,7 +146,7 @@ func (d *draft) endQuarantine(c *raftlogv1.EndQuarantine) verdict {
 	case !member || a == m.Address:
 		return refuse(NotFound, "%s is not a replica of master %s", a, m.Name)
 	case m.Failover != nil && !m.Failover.Switched && m.Failover.To == a:
-		return refuse(InProgress, "%s is the candidate of the failover of %s that is under way (epoch %d)", a, m.Name, m.Failover.Epoch)
+		return refuse(InProgress, "%s is being promoted in a failover of %s (epoch %d)", a, m.Name, m.Failover.Epoch)
 	case in.Quarantine != nil:
 		d.release(d.edit(m.Name), in, end.waiver, end.detail)
 	case c.GetReason() == EndWritesSaved:

@@ -78,21 +78,21 @@ func leap(known ...uint64) uint64 { return slices.Max(known) + epochLeap }
 func (d *draft) mayRestore(c *raftlogv1.Restore) verdict {
 	switch n := d.s.MasterCount(); {
 	case c.GetEra() == "" || len(c.GetEra()) > 64 || c.GetEra() == d.s.cluster.ID:
-		return refuse(InvalidArgument, "cluster id %q: want an id of 1 to 64 bytes that the cluster has not had", c.GetEra())
+		return refuse(InvalidArgument, "cluster id %q: must be 1 to 64 bytes and differ from the current cluster id", c.GetEra())
 	case c.GetClusterName() != d.s.cluster.Name:
-		return refuse(ForeignCluster, "the backup is of a cluster named %q, this one is named %q", c.GetClusterName(), d.s.cluster.Name)
+		return refuse(ForeignCluster, "the backup is from a cluster named %q, but this cluster is named %q", c.GetClusterName(), d.s.cluster.Name)
 	case c.GetLevel() > d.s.level:
-		return refuse(LevelTooHigh, "the backup is of feature level %d, and the cluster is at %d: %s",
+		return refuse(LevelTooHigh, "the backup needs feature level %d, but the cluster is at level %d: %s",
 			c.GetLevel(), d.s.level, d.s.ToReach(c.GetLevel()))
 	case c.GetEpoch() > maxEpoch:
 		return refuse(InvalidArgument, "the backup's epoch is %d; at most %d is allowed", c.GetEpoch(), uint64(maxEpoch))
 	case n > 0 && !c.GetReplace():
-		return refuse(NotEmpty, "the cluster has %s: a backup is restored into one without any, unless it is told to replace them (restore --replace)", text.Count(n, "master"))
+		return refuse(NotEmpty, "the cluster already has %s: restore into an empty cluster, or use restore --replace to replace the existing masters", text.Count(n, "master"))
 	}
 	for m := range d.s.Masters() {
 		// Between the demotion and the switch of a switchover the group has no master, and only its failover knows whom to make one.
 		if f := m.Failover; f != nil && f.Kind == KindPlanned && !f.Switched {
-			return refuse(InProgress, "a switchover of master %s is under way: wait until it has ended", m.Name)
+			return refuse(InProgress, "a switchover of master %s is in progress: wait for it to finish", m.Name)
 		}
 	}
 	return done()
@@ -110,7 +110,7 @@ func (d *draft) mastersOf(c *raftlogv1.Restore) ([]*Master, verdict) {
 		m, err := d.masterFrom(r, c)
 		switch {
 		case err == nil && i > 0 && m.Name <= masters[i-1].Name:
-			err = fmt.Errorf("master %s does not stand in its place", m.Name)
+			err = fmt.Errorf("master %s is duplicated or out of order", m.Name)
 		case err == nil:
 			err = claim(owners, m)
 		}
@@ -126,7 +126,7 @@ func (d *draft) mastersOf(c *raftlogv1.Restore) ([]*Master, verdict) {
 func claim(owners map[Addr]string, m *Master) error {
 	for _, in := range m.Instances {
 		if other, taken := owners[in.Addr]; taken {
-			return fmt.Errorf("address %s is of master %s and of master %s", in.Addr, other, m.Name)
+			return fmt.Errorf("address %s belongs to both master %s and master %s", in.Addr, other, m.Name)
 		}
 		owners[in.Addr] = m.Name
 	}
@@ -200,7 +200,7 @@ func validRecord(r *raftlogv1.MasterRecord) error {
 	case opts.Quorum < 1:
 		return fmt.Errorf("master %s: the quorum must be 1 or greater", r.GetName())
 	case len(r.GetInstances()) > maxInstances:
-		return fmt.Errorf("master %s: %d instances; a master has at most %d with its replicas", r.GetName(), len(r.GetInstances()), maxInstances)
+		return fmt.Errorf("master %s: %d instances exceed the limit of %d per group", r.GetName(), len(r.GetInstances()), maxInstances)
 	}
 	member := false
 	var last Addr
@@ -210,9 +210,9 @@ func validRecord(r *raftlogv1.MasterRecord) error {
 		case err != nil:
 			return fmt.Errorf("master %s: %w", r.GetName(), err)
 		case i > 0 && last.Compare(a) >= 0:
-			return fmt.Errorf("master %s: instance %s does not stand in its place", r.GetName(), a)
+			return fmt.Errorf("master %s: instance %s is duplicated or out of order", r.GetName(), a)
 		case in.GetIp() != "" && (!a.IsName() || !IsIP(in.GetIp())):
-			return fmt.Errorf("master %s: instance %s has the IP address %q", r.GetName(), a, in.GetIp())
+			return fmt.Errorf("master %s: instance %s has an invalid resolved IP address %q", r.GetName(), a, in.GetIp())
 		}
 		if a == AddrOf(r.GetAddress()) {
 			member = in.GetMaintenance() == nil && in.GetQuarantine() == nil
@@ -220,7 +220,7 @@ func validRecord(r *raftlogv1.MasterRecord) error {
 		last = a
 	}
 	if !member {
-		return fmt.Errorf("master %s: its master %s is no instance of it that is in service", r.GetName(), AddrOf(r.GetAddress()))
+		return fmt.Errorf("master %s: its address %s is not one of its active instances", r.GetName(), AddrOf(r.GetAddress()))
 	}
 	return nil
 }

@@ -132,7 +132,7 @@ func readSnapshot(r io.Reader) (*State, *raftlogv1.Backup, error) {
 		return nil, nil, fmt.Errorf("%w: header: %v", ErrDamaged, err) //nolint:errorlint // the cause is text; the kind is ErrDamaged
 	}
 	if head.GetFormat() != snapshotFormat || head.GetLevel() > Level {
-		return nil, nil, fmt.Errorf("%w: snapshot format %d level %d; this build knows format %d level %d: upgrade this node",
+		return nil, nil, fmt.Errorf("%w: snapshot format %d level %d; this build supports format %d level %d: upgrade this node",
 			ErrTooNew, head.GetFormat(), head.GetLevel(), snapshotFormat, Level)
 	}
 	var err error
@@ -158,7 +158,7 @@ func readSnapshot(r io.Reader) (*State, *raftlogv1.Backup, error) {
 		}
 		if t := rec.GetTrailer(); t != nil {
 			if t.GetRecords() != records || t.GetCrc32C() != sum {
-				return nil, nil, fmt.Errorf("%w: %d records, checksum %08x; its trailer says %d, %08x",
+				return nil, nil, fmt.Errorf("%w: %d records, checksum %08x; its trailer has %d, %08x",
 					ErrDamaged, records, sum, t.GetRecords(), t.GetCrc32C())
 			}
 			l.finish()
@@ -216,7 +216,7 @@ func (l *loading) load(rec *raftlogv1.SnapshotRecord) error {
 	case *raftlogv1.SnapshotRecord_Event:
 		l.events = append(l.events, eventOf(rec.Event))
 	default:
-		return fmt.Errorf("%w: it holds a record that this build (level %d) does not know", ErrTooNew, Level)
+		return fmt.Errorf("%w: it contains a record that this build (level %d) does not support", ErrTooNew, Level)
 	}
 	return nil
 }

@@ -28,11 +28,11 @@ func (d *draft) setUser(c *raftlogv1.SetUser) verdict {
 	i, known := userAt(d.s.users, u.Name)
 	switch {
 	case u.Name == "" || len(u.Line) > maxUserLine:
-		return refuse(InvalidArgument, "a user needs a name, and at most %d bytes of rules", maxUserLine)
+		return refuse(InvalidArgument, "a user needs a name, and its rules must not exceed %d bytes", maxUserLine)
 	case !known && u.Line == "", known && d.s.users[i] == u:
 		return done()
 	case !known && len(d.s.users) >= maxUsers:
-		return refuse(InvalidArgument, "there are %d users, and no more are allowed: remove one first", maxUsers)
+		return refuse(InvalidArgument, "the limit of %d users has been reached: remove one first", maxUsers)
 	}
 	users, what := slices.Clone(d.s.users), "user "+u.Name
 	switch {
