@@ -17,8 +17,9 @@ import (
 func (a *app) compareCmd() *cobra.Command {
 	q := &sentinelv1.CompareInstancesRequest{}
 	cmd := &cobra.Command{
-		Use:   "compare NAME",
-		Short: "Show configuration drift between a master and its replicas",
+		Use:     "diff NAME",
+		Aliases: []string{"compare"},
+		Short:   "Show configuration drift between a master and its replicas",
 		Long: `Compare each replica with its master, and print the commands that fix any configuration drift. The
 comparison covers memory, persistence, limits, timeouts, modules, versions, passwords and users.
 Nothing is changed, and no password or password hash is shown.
@@ -27,7 +28,7 @@ Run the printed commands in order, with the Redis password in REDISCLI_AUTH. If 
 delete data, disconnect clients or remove a protection, it is commented out, below a warning.
 
 The exit status is 5 if differences are found.`,
-		Example:           "  sentinelctl compare mymaster\n  sentinelctl compare mymaster --redis-cli 'valkey-cli --user admin --cacert ca.pem'",
+		Example:           "  sentinelctl diff mymaster\n  sentinelctl diff mymaster --redis-cli 'valkey-cli --user admin --cacert ca.pem'",
 		Args:              args(1, 1),
 		ValidArgsFunction: a.completeMaster,
 		RunE: func(cmd *cobra.Command, args []string) error {

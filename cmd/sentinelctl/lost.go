@@ -28,7 +28,7 @@ func (a *app) lostWritesCmd() *cobra.Command {
 		Use:   "lost-writes",
 		Short: "Inspect and replay writes lost in a failover",
 		Example: `  sentinelctl lost-writes list
-  sentinelctl lost-writes show /var/lib/sentineld/lost-writes/mymaster-7-10.0.0.1-6379-451634.resp`,
+  sentinelctl lost-writes replay /var/lib/sentineld/lost-writes/mymaster-7-10.0.0.1-6379-451634.resp`,
 		Args: cobra.ArbitraryArgs,
 		RunE: group,
 	}

@@ -20,7 +20,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// player is one run of lost-writes play.
+// player is one run of lost-writes replay.
 type player struct {
 	*app
 	path, name, missing string
@@ -42,8 +42,9 @@ type player struct {
 func (a *app) playCmd() *cobra.Command {
 	p := &player{app: a}
 	cmd := &cobra.Command{
-		Use:   "play FILE [KEY...]",
-		Short: "Replay the lost writes in a file on the current master",
+		Use:     "replay FILE [KEY...]",
+		Aliases: []string{"play"},
+		Short:   "Replay the lost writes in a file on the current master",
 		Long: `Replay the writes in FILE on the current master. To replay only some keys, list them after FILE. The
 command first shows each key's current value and its value after the replay, and then asks for
 confirmation.
@@ -58,10 +59,10 @@ renamed to FILE.done.`,
 		Example: `  cd /var/lib/sentineld/lost-writes
 
   # Preview the changes
-  sentinelctl lost-writes play mymaster-7-10.0.0.1-6379-451634.resp --dry-run
+  sentinelctl lost-writes replay mymaster-7-10.0.0.1-6379-451634.resp --dry-run
 
   # Replay one key without prompting, even if it is missing on the master
-  sentinelctl lost-writes play mymaster-7-10.0.0.1-6379-451634.resp cart:42 --yes --missing play`,
+  sentinelctl lost-writes replay mymaster-7-10.0.0.1-6379-451634.resp cart:42 --yes --missing play`,
 		Args: args(1, -1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !slices.Contains([]string{"ask", "play", "skip"}, p.missing) {
