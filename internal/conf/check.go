@@ -43,7 +43,7 @@ func (p *parser) checkName() {
 		return
 	}
 	if err := setName(&p.config.NodeID, p.config.NodeID); err != nil {
-		p.fault(Place{}, "the host name %q cannot be the node's name; add a line: node-id NAME, with %s", p.config.NodeID, wantName)
+		p.fault(Place{}, "the host name %q is not a valid node name; add the line: node-id NAME, where NAME is %s", p.config.NodeID, wantName)
 	}
 }
 
@@ -68,7 +68,7 @@ func (p *parser) checkPorts() {
 			if place.File == "" {
 				place = p.at(other)
 			}
-			p.fault(place, "%s %d is %s too; each needs a port of its own", port.name, port.n, other)
+			p.fault(place, "%s %d is already used as %s; choose a different port", port.name, port.n, other)
 		}
 		taken[port.n] = port.name
 	}
@@ -76,7 +76,7 @@ func (p *parser) checkPorts() {
 
 func (p *parser) checkDir() {
 	if slices.Contains(refusedDirs, p.config.Dir) {
-		p.fault(p.at("dir"), "dir %s is not a place where the state is safe or alone; write for example: dir /var/lib/sentineld",
+		p.fault(p.at("dir"), "dir %s is a temporary or shared directory and is not safe for the node's state; use a dedicated one, for example: dir /var/lib/sentineld",
 			p.config.Dir)
 	}
 }
@@ -86,32 +86,32 @@ func (p *parser) checkCluster() {
 	expect, given := p.set["bootstrap-expect"]
 	switch {
 	case c.NodeRole == RoleObserver && len(c.Peers) == 0:
-		p.fault(p.at("node-role"), "an observer needs nodes to follow; add the line: cluster-peers HOST HOST HOST")
+		p.fault(p.at("node-role"), "an observer needs a cluster to join; add the line: cluster-peers HOST HOST HOST")
 	case c.Dev && len(c.Peers) > 0:
-		p.fault(p.at("cluster-peers"), "cluster-peers with --dev: that is one node alone; remove one of the two")
+		p.fault(p.at("cluster-peers"), "cluster-peers cannot be combined with --dev, which runs a single node; remove one of them")
 	case len(c.Peers) > 0 && !given:
 		p.fault(p.at("cluster-peers"), "cluster-peers needs bootstrap-expect; add the line: bootstrap-expect %d, or 0 for a node that only joins a running cluster", len(c.Peers))
 	case len(c.Peers) > 0 && c.BootstrapExpect != 0 && 2*c.BootstrapExpect <= len(c.Peers):
-		p.fault(expect.place, "bootstrap-expect %d is not more than half of the %d cluster-peers: two clusters could form; want %d to %d, or 0 to join only",
+		p.fault(expect.place, "bootstrap-expect %d is not more than half of the %d cluster-peers, so two separate clusters could form; use %d to %d, or 0 to only join an existing cluster",
 			c.BootstrapExpect, len(c.Peers), len(c.Peers)/2+1, len(c.Peers))
 	case len(c.Peers) == 0 && given && c.BootstrapExpect != 1:
-		p.fault(expect.place, "bootstrap-expect %d without cluster-peers: nobody could be found; add the line: cluster-peers HOST HOST HOST",
+		p.fault(expect.place, "bootstrap-expect %d requires cluster-peers to find the other nodes; add the line: cluster-peers HOST HOST HOST",
 			c.BootstrapExpect)
 	}
 	if p.clustered != nil && len(c.Peers) == 0 {
-		p.fault(p.clustered.place, "this line means to be one of several nodes, and there is no cluster-peers; "+
-			"add the lines: cluster-peers HOST HOST HOST and bootstrap-expect 3, or give a quorum of 1")
+		p.fault(p.clustered.place, "this line requires a cluster of several nodes, but cluster-peers is not set; "+
+			"add the lines: cluster-peers HOST HOST HOST and bootstrap-expect 3, or use a quorum of 1")
 	}
 	if len(c.Peers) == 0 {
 		return
 	}
 	if c.BootstrapExpect > len(c.Peers) && !slices.ContainsFunc(c.Peers, hasName) {
-		p.warn(expect.place, "bootstrap-expect %d is more than the %d cluster-peers, which are the same line on every node: no cluster can form",
+		p.warn(expect.place, "bootstrap-expect %d is more than the %d cluster-peers, so no cluster can form; cluster-peers must list all nodes, including this one",
 			c.BootstrapExpect, len(c.Peers))
 	}
 	for _, s := range c.Seeds {
 		if s.Options.Quorum > max(len(c.Peers), c.BootstrapExpect) { // one name may stand for all nodes
-			p.warn(s.Place, "sentinel monitor %s: quorum %d is more than the %d cluster-peers; no failover can happen",
+			p.warn(s.Place, "sentinel monitor %s: quorum %d is more than the %d cluster-peers, so automatic failover is impossible",
 				s.Name, s.Options.Quorum, len(c.Peers))
 		}
 	}
@@ -128,25 +128,24 @@ func (p *parser) checkReach() {
 	c := &p.config
 	remote := p.remotePeer()
 	if remote != "" && !c.BindsBeyondLoopback() {
-		p.fault(p.at("cluster-peers"), "cluster-peers names %s on another machine, and only loopback is bound; add the line: bind * -::*", remote)
+		p.fault(p.at("cluster-peers"), "cluster-peers includes %s on another machine, but this node listens only on loopback; add the line: bind * -::*", remote)
 	}
 	if len(c.Peers) > 0 && (remote != "" || c.BindsBeyondLoopback()) && c.ClusterSecretFile == "" {
-		p.fault(p.at("cluster-peers"), "nodes that talk beyond loopback need a common secret; "+
-			"add the line: cluster-secret-file PATH, with the same file on every node")
+		p.fault(p.at("cluster-peers"), "nodes that communicate over non-loopback addresses need a shared secret; add the line: cluster-secret-file PATH, with the same file on every node")
 	}
 	if c.BindsBeyondLoopback() && c.ProtectedMode && c.Users.Default().Open() {
-		p.warn(p.at("bind"), "clients on other hosts are refused, because protected-mode is yes and nobody needs a password; add the line: "+
-			"requirepass PASSWORD, or users")
+		p.warn(p.at("bind"), "clients on other hosts are refused because protected-mode is yes and the default user has no password; "+
+			"configure users, or add the line: requirepass PASSWORD")
 	}
 	if remote == "" {
 		return
 	}
 	if c.AnnounceIP != "" && (raftfsm.Addr{Host: c.AnnounceIP, Port: 1}).IsLoopback() {
-		p.fault(p.at("announce-ip"), "announce-ip %s cannot be reached by %s; give an address that it can reach", c.AnnounceIP, remote)
+		p.fault(p.at("announce-ip"), "announce-ip %s is not reachable from %s; use an address that the other nodes can reach", c.AnnounceIP, remote)
 	}
 	for _, s := range c.Seeds {
 		if s.Address.IsLoopback() {
-			p.fault(s.Place, "sentinel monitor %s: %s is another instance on each node; give an address that every node can reach",
+			p.fault(s.Place, "sentinel monitor %s: %s is a loopback address, so each node would monitor a different instance; use an address that every node can reach",
 				s.Name, s.Address)
 		}
 	}
@@ -154,10 +153,10 @@ func (p *parser) checkReach() {
 
 func (p *parser) checkWebhooks() {
 	if c := &p.config; len(c.Webhooks) > 0 && c.WebhookSecretFile == "" {
-		p.fault(p.at("webhook"), "webhook needs a secret that its messages are signed with; add the line: webhook-secret-file PATH")
+		p.fault(p.at("webhook"), "webhook requires a secret to sign its requests; add the line: webhook-secret-file PATH")
 	}
 	if c := &p.config; len(c.WebhookTemplates) > 0 && len(c.WebhookTemplates) != len(c.Webhooks) {
-		p.fault(p.at("webhook-template"), "webhook-template names %d files, and webhook %d URLs; give one for each URL in the same order, \"\" for none",
+		p.fault(p.at("webhook-template"), "webhook-template lists %d files, but webhook lists %d URLs; list one file per URL in the same order, with \"\" for no template",
 			len(c.WebhookTemplates), len(c.Webhooks))
 	}
 }
@@ -189,7 +188,7 @@ func InDir(dir, script string) error {
 	if dir == "" || strings.HasPrefix(path.Clean(script), strings.TrimSuffix(dir, "/")+"/") {
 		return nil
 	}
-	return fmt.Errorf("%s does not lie in %s, the directory of scripts-dir", script, dir)
+	return fmt.Errorf("%s is not inside scripts-dir %s", script, dir)
 }
 
 // remotePeer is the first peer on another machine, "" for none.

@@ -251,12 +251,12 @@ func (p *parser) directives() {
 		d, known := lookup(l.words[0])
 		switch {
 		case l.words[0] == "include":
-			p.fault(l.place, "include stands in a file only")
+			p.fault(l.place, "include is allowed only in a configuration file")
 		case !known:
 			p.unknown(l)
 		case p.mastersOnly && !slices.Contains(settings, d.name):
 		case d.flagOnly && l.place.level != levelFlag:
-			p.fault(l.place, "%s is a flag only", d.name)
+			p.fault(l.place, "%s is allowed only as a command-line flag", d.name)
 		case d.name == "user":
 			p.user(l)
 		case d.name == "proxy":
@@ -298,13 +298,13 @@ func (p *parser) apply(d directive, l line) {
 		return
 	}
 	if again && before.place.level == l.place.level {
-		p.warn(l.place, "%s is given again; this one counts and %s does not", d.name, before.place)
+		p.warn(l.place, "%s is set more than once; this value overrides the one at %s", d.name, before.place)
 	}
 	p.set[d.name] = l
 	values := l.words[1:]
 	p.bad[d.name] = true
 	if len(values) < d.least || d.most > 0 && len(values) > d.most {
-		p.fault(l.place, "%s: read %d words; want %s%s", d.name, len(values), d.words, commentHint(values))
+		p.fault(l.place, "%s: wrong number of arguments (%d); expected %s%s", d.name, len(values), d.words, commentHint(values))
 		return
 	}
 	if err := d.set(&p.config, values); err != nil {
@@ -314,7 +314,7 @@ func (p *parser) apply(d directive, l line) {
 		}
 		why := ": " + err.Error()
 		if errors.Is(err, errValue) {
-			why = "; want " + d.words + commentHint(values)
+			why = "; expected " + d.words + commentHint(values)
 		}
 		p.fault(l.place, "%s: %s is not allowed%s", d.name, shown, why)
 		return
@@ -339,7 +339,7 @@ func (p *parser) user(l line) {
 func (p *parser) access(in Input) {
 	if place := p.at("aclfile"); p.config.ACLFile != "" {
 		if _, both := p.set["user"]; both {
-			p.fault(place, "aclfile and user lines exclude each other, as in Redis: move the users of %s into the file, or remove this line", p.at("user"))
+			p.fault(place, "aclfile cannot be combined with user lines, as in Redis; move the users defined at %s into the ACL file, or remove this line", p.at("user"))
 			return
 		}
 		p.config.ACLFile = absolute(in.WorkDir, p.config.Path(p.config.ACLFile))
@@ -363,7 +363,7 @@ func (p *parser) readUsers(in Input, name string) (acl.Users, error) {
 		return acl.Users{}, err
 	}
 	if len(files) != 1 {
-		return acl.Users{}, errors.New("is the name of no file, or of several")
+		return acl.Users{}, errors.New("the path must match exactly one file")
 	}
 	text, err := Text(files[0].Text)
 	if err != nil {
@@ -375,7 +375,7 @@ func (p *parser) readUsers(in Input, name string) (acl.Users, error) {
 // commentHint helps who wrote a comment behind a value.
 func commentHint(values []string) string {
 	if slices.ContainsFunc(values, func(v string) bool { return strings.HasPrefix(v, "#") }) {
-		return "; a comment needs a line of its own"
+		return "; comments must be on their own line"
 	}
 	return ""
 }
@@ -394,7 +394,7 @@ func (p *parser) defaults(in Input) {
 		}
 		*port.to = base + port.above
 		if *port.to > 65535 {
-			p.fault(p.set["port"].place, "port %d: %s would be %d, above 65535; give %s too", base, port.name, *port.to, port.name)
+			p.fault(p.set["port"].place, "port %d: %s would default to %d, which is above 65535; set %s explicitly", base, port.name, *port.to, port.name)
 		}
 	}
 	if c.AnnouncePort == 0 {
@@ -443,7 +443,7 @@ func (p *parser) stateElsewhere(in Input) {
 	if given.place.File == "" || given.place.level != levelFile || other == "." || !slices.Contains(refusedDirs, absolute(in.WorkDir, p.config.Dir)) {
 		return
 	}
-	p.warn(given.place, "dir %s is no place where the state is safe; it is kept in %s, which STATE_DIRECTORY names", p.config.Dir, other)
+	p.warn(given.place, "dir %s is not safe for the node's state; using %s from STATE_DIRECTORY instead", p.config.Dir, other)
 	p.config.Dir = other
 }
 

@@ -42,20 +42,20 @@ const wantName = "1 to 64 letters, digits, dots, dashes and underscores"
 var table = slices.Concat([]directive{
 	oneName("cluster-name", func(c *Config) *string { return &c.ClusterName }),
 	oneName("node-id", func(c *Config) *string { return &c.NodeID }),
-	{name: "bind", least: 1, words: "addresses; * for all, -ADDR for one that may be missing", set: setBind, show: func(c *Config) []string { return binds(c.Bind) }},
-	one("announce-ip", "a host name or an address that is no wildcard", func(c *Config) *string { return &c.AnnounceIP }, setAnnounceIP),
+	{name: "bind", least: 1, words: "one or more addresses (* for all, -ADDR for an optional address)", set: setBind, show: func(c *Config) []string { return binds(c.Bind) }},
+	one("announce-ip", "a host name or a non-wildcard address", func(c *Config) *string { return &c.AnnounceIP }, setAnnounceIP),
 	port("announce-port", wantPort0, 0, func(c *Config) *int { return &c.AnnouncePort }),
-	port("port", wantPort0+" for off", 0, func(c *Config) *int { return &c.Port }),
+	port("port", wantPort0+" to disable it", 0, func(c *Config) *int { return &c.Port }),
 	port("grpc-port", wantPort1, 1, func(c *Config) *int { return &c.GRPCPort }),
 	port("raft-port", wantPort1, 1, func(c *Config) *int { return &c.RaftPort }),
-	port("http-port", wantPort0+" for off", 0, func(c *Config) *int { return &c.HTTPPort }),
+	port("http-port", wantPort0+" to disable it", 0, func(c *Config) *int { return &c.HTTPPort }),
 	one("dir", wantDir, func(c *Config) *string { return &c.Dir }, setText),
 	{name: "cluster-peers", least: 1, words: "HOST[:GRPCPORT] ...", set: setPeers, at: func(c *Config) any { return &c.Peers }},
 	one("bootstrap-expect", "a whole number, 0 to 99", func(c *Config) *int { return &c.BootstrapExpect }, upTo(99)),
 	choice("node-role", func(c *Config) *string { return &c.NodeRole }, RoleVoter, RoleObserver),
 	choice("loglevel", func(c *Config) *string { return &c.LogLevel }, "debug", "verbose", "notice", "warning", "nothing"),
 	{
-		name: "logfile", least: 1, most: 1, words: "a path, or an empty word for stderr", show: func(c *Config) []string { return []string{c.LogFile} },
+		name: "logfile", least: 1, most: 1, words: "a path, or an empty string for stderr", show: func(c *Config) []string { return []string{c.LogFile} },
 		set: func(c *Config, v []string) error { c.LogFile = v[0]; return nil },
 	},
 	logFormat(),
@@ -67,7 +67,7 @@ var table = slices.Concat([]directive{
 	{name: "webhook", least: 1, words: "http:// or https:// URLs", secret: true, set: setWebhooks, show: func(c *Config) []string { return servers(c.Webhooks) }},
 	one("webhook-secret-file", wantFile, func(c *Config) *string { return &c.WebhookSecretFile }, setText),
 	{
-		name: "webhook-template", least: 1, words: "a path for each URL of webhook, in the same order; an empty word for none",
+		name: "webhook-template", least: 1, words: "one path per webhook URL, in the same order (an empty string for no template)",
 		set: func(c *Config, v []string) error { c.WebhookTemplates = slices.Clone(v); return nil }, at: func(c *Config) any { return &c.WebhookTemplates },
 	},
 	setting("resolve-hostnames"),
@@ -75,10 +75,10 @@ var table = slices.Concat([]directive{
 	setting("failover-brake"),
 	setting("remove-dead-nodes-after"),
 	yesOrNo("metrics-login", func(c *Config) *bool { return &c.MetricsLogin }),
-	{name: "requirepass", least: 1, most: 1, words: "a password, or an empty word for none", secret: true, set: setRequirePass},
-	{name: "user", least: 1, words: "NAME and the rules of an ACL", secret: true, set: func(*Config, []string) error { return nil }},
+	{name: "requirepass", least: 1, most: 1, words: "a password, or an empty string for no password", secret: true, set: setRequirePass},
+	{name: "user", least: 1, words: "NAME followed by ACL rules", secret: true, set: func(*Config, []string) error { return nil }},
 	one("aclfile", wantFile, func(c *Config) *string { return &c.ACLFile }, setText),
-	{name: "dev", most: 1, words: "no value, yes or no", flagOnly: true, set: setDev, at: func(c *Config) any { return &c.Dev }},
+	{name: "dev", most: 1, words: "yes, no, or no value", flagOnly: true, set: setDev, at: func(c *Config) any { return &c.Dev }},
 	{name: "state-key-file", least: 1, secret: true, set: func(*Config, []string) error { return errStateKey }},
 }, tlsDirectives(), proxyDirectives(), withoutMeaning())
 
@@ -180,7 +180,7 @@ func lookup(name string) (directive, bool) {
 func (p *parser) unknown(l line) {
 	name := l.words[0]
 	if before, _, ok := strings.Cut(name, "="); ok && l.place.level == levelFlag {
-		p.fault(l.place, "unknown directive %q; the value is a word of its own: --%s VALUE", name, before)
+		p.fault(l.place, "unknown directive %q; pass the value as a separate argument: --%s VALUE", name, before)
 		return
 	}
 	names := []string{"include", "sentinel"}
@@ -207,10 +207,10 @@ func (p *parser) suggest(kind, word string, known []string) string {
 		return fmt.Sprintf("; did you mean %s?", best)
 	}
 	if p.listed[kind] {
-		return "; see above for what is known"
+		return "; see the list of valid directives above"
 	}
 	p.listed[kind] = true
-	return "; known are " + strings.Join(known, ", ")
+	return "; valid directives are " + strings.Join(known, ", ")
 }
 
 // distance is Levenshtein's, bytewise; words too long to be typing errors are simply far.
@@ -303,9 +303,9 @@ func setWebhooks(c *Config, values []string) error {
 		case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
 			return errValue
 		case u.User != nil:
-			return errors.New("a URL with a user name in it is refused: the messages are signed with the secret of webhook-secret-file")
+			return errors.New("URLs must not contain credentials; requests are signed with the secret in webhook-secret-file instead")
 		case slices.Contains(values[:i], v):
-			return errors.New("a URL is there twice")
+			return errors.New("a URL is listed twice")
 		}
 	}
 	c.Webhooks = slices.Clone(values)
@@ -384,7 +384,7 @@ func setPeers(c *Config, values []string) error {
 			return err
 		}
 		if slices.Contains(peers[:i], v) {
-			return fmt.Errorf("%s is there twice", v)
+			return fmt.Errorf("%s is listed twice", v)
 		}
 		peers[i] = v
 		if full == v {

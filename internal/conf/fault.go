@@ -111,9 +111,9 @@ func (f *findings) warn(p Place, format string, args ...any) {
 // finish warns once of each kind of line without a meaning, and puts all in the order in which lines were read.
 func (f *findings) finish() {
 	for _, p := range f.passed {
-		text := p.names[0] + " has no meaning here and is ignored: "
+		text := p.names[0] + " does not apply to sentineld and is ignored: "
 		if len(p.names) > 1 {
-			text = strings.Join(p.names, ", ") + " have no meaning here and are ignored: "
+			text = strings.Join(p.names, ", ") + " do not apply to sentineld and are ignored: "
 		}
 		f.warnings = append(f.warnings, Warning{p.first, text + p.why, true})
 	}

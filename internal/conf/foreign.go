@@ -6,30 +6,30 @@ import (
 	"strings"
 )
 
-var errStateKey = errors.New("remove the line: this version does not encrypt its state; keep dir on an encrypted disk")
+var errStateKey = errors.New("this version does not encrypt its state; remove the line and keep dir on an encrypted disk")
 
 // foreign are the directives that redis-sentinel and valkey-sentinel take, because a Redis server does, and that change
 // nothing here: all of Redis 8.8 and Valkey 9.1. The reasons are those of the warning.
 var foreign = map[string]string{
-	"run it in the foreground, under a service manager": `
+	"run sentineld in the foreground, under a service manager": `
 		daemonize pidfile supervised shutdown-on-sigint shutdown-on-sigterm shutdown-timeout`,
-	"it logs to stderr or to logfile": `
+	"logs go to stderr or to logfile": `
 		syslog-enabled syslog-ident syslog-facility always-show-logo crash-log-enabled crash-memcheck-enabled acllog-max-len
 		hide-user-data-from-log log-timestamp-format`,
-	"connections are bounded by the daemon itself": `
+	"sentineld manages its own connection limits": `
 		maxclients timeout tcp-keepalive tcp-backlog maxmemory-clients client-query-buffer-limit proto-max-bulk-len
 		client-output-buffer-limit max-new-connections-per-cycle max-new-tls-connections-per-cycle tracking-table-max-keys`,
-	"it serves TCP only": `
+	"only TCP is supported": `
 		unixsocket unixsocketperm unixsocketgroup bind-source-addr socket-mark-id mptcp
 		rdma-bind rdma-port rdma-rx-size rdma-completion-vector`,
-	"Go's own TLS sees to it": `
+	"Go's TLS library handles this automatically": `
 		tls-ciphersuites tls-prefer-server-ciphers tls-dh-params-file tls-session-caching
 		tls-session-cache-size tls-session-cache-timeout tls-auto-reload-interval`,
-	"its own commands keep their names; what the instances call theirs is sentinel rename-command NAME": `
+	"sentineld's own commands cannot be renamed; if commands are renamed on the Redis instances, use sentinel rename-command NAME": `
 		rename-command`,
-	"the configuration file is never written; the state is in dir": `
+	"sentineld never rewrites its configuration file; the state is stored in dir": `
 		state-config-file`,
-	"it is no Redis server": `
+	"sentineld is not a Redis server": `
 		acl-pubsub-default enable-debug-command enable-protected-configs enable-module-command enable-debug-assert loadmodule ignore-warnings
 		debug-context use-exit-on-panic watchdog-period key-load-delay rdb-key-save-delay loading-process-events-interval-bytes
 		set-proc-title proc-title-template locale-collate oom-score-adj oom-score-adj-values disable-thp jemalloc-bg-thread
@@ -87,14 +87,14 @@ func withoutMeaning() []directive {
 
 // ownLines are lines that redis-sentinel writes for itself, and settings of it that have no meaning here, with the reason.
 var ownLines = map[string]string{
-	"myid":              "the id is made from node-id",
-	"current-epoch":     "epochs are in the replicated state",
-	"config-epoch":      "epochs are in the replicated state",
-	"leader-epoch":      "epochs are in the replicated state",
-	"known-replica":     "it wants NAME HOST PORT, of a monitored master, at most 200 of each",
-	"known-slave":       "it wants NAME HOST PORT, of a monitored master, at most 200 of each",
-	"known-sentinel":    "nodes are found by cluster-peers",
-	"sentinel-user":     "nodes know each other by cluster-secret-file",
-	"sentinel-pass":     "nodes know each other by cluster-secret-file",
-	"state-config-file": "the configuration file is never written; the state is in dir",
+	"myid":              "the ID is derived from node-id",
+	"current-epoch":     "epochs are stored in the replicated state",
+	"config-epoch":      "epochs are stored in the replicated state",
+	"leader-epoch":      "epochs are stored in the replicated state",
+	"known-replica":     "expected NAME HOST PORT for a monitored master, with at most 200 replicas per master",
+	"known-slave":       "expected NAME HOST PORT for a monitored master, with at most 200 replicas per master",
+	"known-sentinel":    "nodes are discovered through cluster-peers",
+	"sentinel-user":     "nodes authenticate each other with cluster-secret-file",
+	"sentinel-pass":     "nodes authenticate each other with cluster-secret-file",
+	"state-config-file": "sentineld never rewrites its configuration file; the state is stored in dir",
 }

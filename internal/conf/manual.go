@@ -55,109 +55,122 @@ func optionsOfMasters() (out []Entry) {
 }
 
 var manual = []Chapter{
-	{"The cluster", "Three nodes on three hosts have the same lines here; five outlive two losses.", []Entry{
-		example("cluster-peers", "10.0.0.1 10.0.0.2 10.0.0.3", "Where nodes are looked for, as HOST[:GRPCPORT]; the port is grpc-port "+
-			"unless given. The same line on every node, itself included. A name with several addresses is several peers, resolved anew at "+
-			"each try. Without this line the node is a cluster of its own."),
-		example("bootstrap-expect", "3", "A new cluster is formed once so many nodes without state have found each other: more than half "+
-			"of the peers, at most 99, the same number on every node. Needed with cluster-peers; 0 never forms a cluster and only joins one."),
-		initial("cluster-name", "sentineld", "Nodes and backups of another name are refused. 1 to 64 letters, digits, dots, dashes and "+
-			"underscores."),
-		example("cluster-secret-file", "/etc/sentineld/secret", "The file of the secret that nodes know each other by, the same on every "+
-			"node. Needed as soon as nodes talk beyond loopback. It must be readable for the daemon's user, and for nobody else."),
-		example("node-id", "redis-1", "The name that operators see; the host's name up to its first dot unless given. Every node has one "+
-			"of its own. A node that lost its disk joins under the same name again."),
-		initial("node-role", "voter", "voter, or observer: that one serves reads and neither probes nor votes."),
-		initial("raft-timing", "default", "default; lan for a quiet network: a lost leader is replaced faster; wan for nodes far apart, or thousands of masters on machines that have "+
-			"other work: a leader that is slow for half a second goes on, one that is lost is replaced a second later than by default. The same on every node."),
+	{"The cluster", "Use the same settings on every node. A cluster of three nodes on three hosts tolerates the loss of one node, and a cluster of five tolerates the loss of two.", []Entry{
+		example("cluster-peers", "10.0.0.1 10.0.0.2 10.0.0.3", "Addresses of the cluster's nodes, as HOST[:GRPCPORT]. The port defaults to grpc-port. "+
+			"Use the same list on every node, and include the node itself. A host name that resolves to several addresses counts as several peers, and is "+
+			"resolved again on every attempt. Without this directive, the node forms a single-node cluster."),
+		example("bootstrap-expect", "3", "Number of nodes without existing state that must find each other before they form a new cluster. "+
+			"It must be more than half of the peers, at most 99, and the same on every node. Required with cluster-peers. "+
+			"If set to 0, the node never forms a cluster and only joins an existing one."),
+		initial("cluster-name", "sentineld", "Name of the cluster: 1 to 64 letters, digits, dots, dashes and underscores. Nodes and backups with a different cluster name are rejected."),
+		example("cluster-secret-file", "/etc/sentineld/secret", "File with the shared secret that nodes use to authenticate each other. "+
+			"The secret must be the same on every node. Required if nodes communicate over any address other than loopback. "+
+			"Make the file readable only by the user that runs sentineld."),
+		example("node-id", "redis-1", "Name of this node, as shown to operators. It must be unique in the cluster, and defaults to the host name up to the first dot. "+
+			"A node that has lost its disk rejoins under the same name."),
+		initial("node-role", "voter", "Role of this node: voter or observer. An observer serves reads, but does not probe instances or vote."),
+		initial("raft-timing", "default", "Raft timing profile: default, lan or wan. Use the same value on every node. "+
+			"On a stable network, lan replaces a failed leader faster. Use wan if the nodes are far apart, or if they monitor thousands of masters on busy "+
+			"machines. With wan, a leader that stalls for half a second stays the leader, but replacing a failed leader takes one second longer than with default."),
 	}},
-	{"Network", "All ports are bound on the addresses of bind.", []Entry{
-		initial("bind", "127.0.0.1 -::1", "Addresses to listen on. * is every IPv4 address and ::* every IPv6 address; with - in front it "+
-			"is no fault if an address is missing. Nodes on several hosts need more than loopback, such as * -::* for everything."),
-		initial("protected-mode", "yes", "yes serves loopback alone, whatever is bound, as long as the default user needs no password, except to "+
-			"nodes that know the secret."),
-		example("requirepass", "a-long-secret", "The password of the default user, whom everybody is who names no other: for clients (AUTH), "+
-			"sentinelctl (--password-file) and gRPC alike."),
-		example("user", "ada on >a-long-secret +@all", "A user and what is allowed, by the rules of Redis's ACL; one line for each. A user without "+
-			"+@all needs each command, such as +sentinel|get-master-addr-by-name, and &* for subscriptions. The same users hold on every port."),
-		example("aclfile", "/etc/sentineld/users.acl", "A file with user lines, in place of such lines here. ACL LOAD reads it anew, as a reload does."),
-		initial("metrics-login", "no", "yes wants a user who may run INFO for /metrics, by HTTP's basic authentication. Health and the checks of load "+
-			"balancers never want one."),
-		initial("port", "26379", "The Sentinel protocol, for Redis clients and redis-cli; 0 turns it off. The defaults of the other ports "+
-			"lie 100, 200 and 300 above it."),
-		initial("grpc-port", "26479", "gRPC, for sentinelctl, applications and other nodes."),
-		initial("raft-port", "26579", "The replicated log, between nodes."),
-		initial("http-port", "26679", "The dashboard, metrics, health and the checks of load balancers; 0 turns it off."),
-		example("announce-ip", "10.0.0.1", "The address or name that nodes and clients get; unless given, the local address from "+
-			"which peers are reached. Never a wildcard."),
-		example("announce-port", "26379", "The port of the Sentinel protocol that clients get; port unless given."),
+	{"Network", "All ports listen on the addresses set by bind.", []Entry{
+		initial("bind", "127.0.0.1 -::1", "Addresses to listen on. * means all IPv4 addresses, and ::* means all IPv6 addresses. "+
+			"An address prefixed with - is skipped if it is not available. If the nodes run on different hosts, loopback is not enough: for example, use * "+
+			"-::* to listen on all addresses."),
+		initial("protected-mode", "yes", "If set to yes and the default user has no password, the node accepts only loopback clients, regardless of bind. "+
+			"Other nodes that have the cluster secret can still connect."),
+		example("requirepass", "a-long-secret", "Password of the default user, which applies to any client that does not specify a user name. "+
+			"The same password is used by Redis clients (AUTH), sentinelctl (--password-file) and gRPC clients."),
+		example("user", "ada on >a-long-secret +@all", "Defines a user and its permissions in Redis ACL syntax. Use one line per user. "+
+			"A user without +@all needs a permission for each command, such as +sentinel|get-master-addr-by-name, and &* to subscribe to channels. "+
+			"The same users apply on every port."),
+		example("aclfile", "/etc/sentineld/users.acl", "Path of an ACL file with user lines. It cannot be combined with user lines in this file. "+
+			"ACL LOAD and a configuration reload both read the ACL file again."),
+		initial("metrics-login", "no", "If set to yes, /metrics requires HTTP basic authentication as a user with permission to run INFO. "+
+			"Health checks and load balancer checks never require authentication."),
+		initial("port", "26379", "Port for the Sentinel protocol, used by Redis clients and redis-cli. 0 disables it. "+
+			"By default, grpc-port, raft-port and http-port are this port plus 100, 200 and 300."),
+		initial("grpc-port", "26479", "Port for the gRPC API, used by sentinelctl, applications and other nodes."),
+		initial("raft-port", "26579", "Port for Raft replication between nodes."),
+		initial("http-port", "26679", "Port for the dashboard, metrics, health checks and load balancer checks. 0 disables it."),
+		example("announce-ip", "10.0.0.1", "IP address or host name that this node announces to other nodes and to clients. It cannot be a wildcard address. "+
+			"Defaults to the local address that the node uses to reach its peers."),
+		example("announce-port", "26379", "Sentinel protocol port that this node announces to clients. Defaults to the value of port."),
 	}},
-	{"TLS", "These are Redis's directives. sentinelctl tls init makes an authority and a certificate for each node. Certificates are read anew when their files " +
-		"change, and no connection is dropped for it.", []Entry{
-		initial("tls-port", "0", "The Sentinel protocol by TLS, beside port or in its place (port 0). 0 turns it off."),
-		example("tls-cert-file", "/etc/sentineld/tls/node.crt", "The node's certificate in PEM, with those between it and the authority."),
-		example("tls-key-file", "/etc/sentineld/tls/node.key", "Its key in PEM."),
-		example("tls-key-file-pass", "a-password", "The password of the key, if it is encrypted."),
-		example("tls-client-cert-file", "/etc/sentineld/tls/client.crt", "What the node presents to Redis and to other nodes, if that is another certificate."),
-		example("tls-client-key-file", "/etc/sentineld/tls/client.key", "Its key."),
-		example("tls-client-key-file-pass", "a-password", "The password of that key."),
-		example("tls-ca-cert-file", "/etc/sentineld/tls/ca.crt", "The authorities that others are checked by; unless given, with tls-ca-cert-dir, those of the system."),
-		example("tls-ca-cert-dir", "/etc/ssl/certs", "A directory of such files."),
-		initial("tls-auth-clients", "yes", "yes wants a certificate of every client, other nodes among them, no wants none, and optional checks one that is presented."),
-		initial("tls-auth-clients-user", "off", "cn logs a client of the Sentinel protocol in as the user of its certificate's common name, uri as that of one of its URIs. Where no user who "+
-			"may log in has that name, it is the default user, as without a certificate."),
-		example("tls-protocols", "\"TLSv1.2 TLSv1.3\"", "The versions that are spoken; unless given, both."),
-		example("tls-ciphers", "ECDHE-RSA-AES128-GCM-SHA256", "The ciphers of TLS 1.2 by OpenSSL's names, with : between them. Of an expression such as HIGH:!aNULL nothing "+
-			"is taken: Go's own choice holds."),
-		initial("tls-verify-hostnames", "no", "yes wants the certificates of Redis and of nodes to be for the host that is dialled. Without configured authorities that holds in any case."),
-		initial("tls-replication", "no", "yes dials the instances by TLS, unless the option tls of a master says otherwise."),
-		initial("tls-cluster", "no", "What gRPC and the replicated log speak: no, optional (both, TLS first) or yes. A running cluster goes to yes by way of optional, node by node."),
-		initial("http-tls", "no", "yes serves http-port by TLS."),
+	{"TLS", "TLS is configured with the same directives as in Redis. To create a CA and a certificate for each node, run sentinelctl tls init. " +
+		"When the certificate files change, the node reloads them without dropping any connections.", []Entry{
+		initial("tls-port", "0", "Port for the Sentinel protocol over TLS. 0 disables it. It is served in addition to the plaintext port; set port 0 to serve only TLS."),
+		example("tls-cert-file", "/etc/sentineld/tls/node.crt", "The node's certificate in PEM format, including any intermediate certificates."),
+		example("tls-key-file", "/etc/sentineld/tls/node.key", "Private key for tls-cert-file, in PEM format."),
+		example("tls-key-file-pass", "a-password", "Password for tls-key-file, if the key is encrypted."),
+		example("tls-client-cert-file", "/etc/sentineld/tls/client.crt", "Client certificate that the node presents to Redis and to other nodes. Defaults to tls-cert-file."),
+		example("tls-client-key-file", "/etc/sentineld/tls/client.key", "Private key for tls-client-cert-file."),
+		example("tls-client-key-file-pass", "a-password", "Password for tls-client-key-file, if the key is encrypted."),
+		example("tls-ca-cert-file", "/etc/sentineld/tls/ca.crt", "CA bundle used to verify the certificates of clients, Redis instances and other nodes. "+
+			"If neither this directive nor tls-ca-cert-dir is set, the system's CAs are used."),
+		example("tls-ca-cert-dir", "/etc/ssl/certs", "Directory of CA certificate files, used in the same way as tls-ca-cert-file."),
+		initial("tls-auth-clients", "yes", "Whether clients, including other nodes, must present a certificate. With yes, a certificate is required. "+
+			"With no, it is not requested. With optional, it is verified if the client presents one."),
+		initial("tls-auth-clients-user", "off", "Authenticates Sentinel protocol clients by their certificates: off, cn or uri. "+
+			"With cn, the user name is the certificate's common name. With uri, it is one of the certificate's URIs. "+
+			"If no enabled user has that name, the client is treated as the default user, like a client without a certificate."),
+		example("tls-protocols", "\"TLSv1.2 TLSv1.3\"", "TLS versions to allow. By default, both TLS 1.2 and TLS 1.3 are allowed."),
+		example("tls-ciphers", "ECDHE-RSA-AES128-GCM-SHA256", "Colon-separated list of TLS 1.2 ciphers, using OpenSSL names. "+
+			"OpenSSL expressions such as HIGH:!aNULL are ignored, and Go's default ciphers are used instead."),
+		initial("tls-verify-hostnames", "no", "If set to yes, the certificate of a Redis instance or another node must match the host that this node connects to. "+
+			"If no CA is configured, host names are always verified."),
+		initial("tls-replication", "no", "If set to yes, the node connects to Redis instances over TLS. The tls option of a master overrides this setting."),
+		initial("tls-cluster", "no", "Whether gRPC and Raft connections use TLS: no, optional or yes. With optional, the node supports both TLS and plaintext, and "+
+			"tries TLS first. To enable TLS in a running cluster, set optional on one node at a time, then set yes in the same way."),
+		initial("http-tls", "no", "If set to yes, http-port serves HTTPS."),
 	}},
 	{"State and logs", "", []Entry{
-		{Name: "dir", Value: "/var/lib/sentineld", On: true, Text: "Log, snapshots and identity of this node, on a disk that survives " +
-			"a restart. Unless given, the StateDirectory of systemd, which is /var/lib/sentineld in the unit of the package, else the " +
-			"working directory."},
-		initial("loglevel", "notice", "debug, verbose, notice, warning or nothing."),
-		initial("logfile", `""`, "A path, opened anew at a reload; an empty word is stderr, which systemd keeps in its journal."),
-		initial("log-format", "text", "text or json. Valkey's legacy and logfmt stand for text."),
+		{Name: "dir", Value: "/var/lib/sentineld", On: true, Text: "Data directory for this node's Raft log, snapshots and identity. " +
+			"It must be on persistent storage. Defaults to systemd's StateDirectory, which is /var/lib/sentineld in the packaged unit, or otherwise to the working directory."},
+		initial("loglevel", "notice", "Log level: debug, verbose, notice, warning or nothing."),
+		initial("logfile", `""`, "Path of the log file, which is reopened on every reload. If empty, the node logs to stderr, which systemd sends to the journal."),
+		initial("log-format", "text", "Log format: text or json. The Valkey formats legacy and logfmt are treated as text."),
 	}},
 	{"Scripts and webhooks", "", []Entry{
-		example("scripts-dir", "/etc/sentineld/scripts", "Scripts of masters must lie in this directory, and whatever lies there may run. "+
-			"Unless given, those that this file names may run."),
-		initial("deny-scripts-reconfig", "yes", "yes refuses to change the paths of scripts at run time."),
-		example("webhook", "https://example.org/sentineld", "URLs, http or https, that every event of the cluster is posted to by the node "+
-			"that leads. The same on every node."),
-		example("webhook-secret-file", "/etc/sentineld/webhook.secret", "The file of the secret that webhooks are signed with. Needed with "+
-			"webhook."),
-		example("webhook-template", "/etc/sentineld/slack.tmpl", "Files of Go templates that make what is sent, one for each URL of webhook in the same order, "+
-			"or \"\" for the event itself."),
+		example("scripts-dir", "/etc/sentineld/scripts", "Directory for notification and client reconfiguration scripts. "+
+			"If set, scripts must be in this directory, and any script in it is allowed to run. "+
+			"If not set, only the scripts named in this configuration file are allowed to run."),
+		initial("deny-scripts-reconfig", "yes", "If set to yes, script paths cannot be changed at runtime."),
+		example("webhook", "https://example.org/sentineld", "One or more HTTP or HTTPS URLs. The leader posts every cluster event to each URL. Use the same list on every node."),
+		example("webhook-secret-file", "/etc/sentineld/webhook.secret", "File with the secret used to sign webhook requests. Required with webhook."),
+		example("webhook-template", "/etc/sentineld/slack.tmpl", "Go template files that format the webhook request body. "+
+			"List one file for each webhook URL, in the same order. Use \"\" to send the event without a template."),
 	}},
-	{"Proxy", "A port that leads every client to the present master, for programs that take one address and know nothing of Sentinels. These lines are of " +
-		"this node and change at a reload; so do those of sentineld proxy, which runs without a node.", []Entry{
-		example("proxy", "mymaster 6400", "NAME [ADDRESS:]PORT, on the addresses of bind unless one is given; a line for each port. With replicas behind it "+
-			"clients get the healthy replica with the fewest connections, and with replicas master the master while there is none."),
-		initial("proxy-wait", "5", "Seconds that a client is held while there is no master, or no replica, until its connection is closed."),
-		initial("proxy-grace", "2", "Seconds that connections go on when the node stops, or their line is taken away."),
-		initial("proxy-max-lag", "0", "Bytes that a replica may be behind its master to get clients, by readings up to 20 s old. 0 takes any number."),
-		example("proxy-allow", "10.0.0.0/8 127.0.0.1", "The networks whose clients are served; unless given, all. Users and passwords are those of Redis."),
-		initial("tls-proxy", "no", "yes has the proxies speak TLS to their clients, by the node's certificate. With no everything is passed on as it is, TLS of the clients with Redis too."),
+	{"Proxy", "A proxy port forwards every client to the current master. Use it for applications that take a single address and do not support Sentinel. " +
+		"These directives apply only to this node, and a reload puts changes into effect. They also configure sentineld proxy, the standalone proxy that runs without a node.", []Entry{
+		example("proxy", "mymaster 6400", "Opens a proxy port for a master: NAME [ADDRESS:]PORT. Use one line per port. "+
+			"If ADDRESS is omitted, the proxy listens on the bind addresses. Append replicas to route each client to the healthy replica with the fewest "+
+			"connections. Append replicas master to do the same, but fall back to the master if there is no healthy replica."),
+		initial("proxy-wait", "5", "Number of seconds that a client waits when no master (or no replica) is available. After that, the proxy closes the connection."),
+		initial("proxy-grace", "2", "Number of seconds that existing connections stay open when the node stops or their proxy line is removed."),
+		initial("proxy-max-lag", "0", "Maximum replication lag, in bytes, for a replica to receive clients. The lag measurement can be up to 20 seconds old. 0 means no limit."),
+		example("proxy-allow", "10.0.0.0/8 127.0.0.1", "Networks that are allowed to connect to the proxy ports. By default, all networks are allowed. "+
+			"Clients authenticate with the users and passwords of Redis itself."),
+		initial("tls-proxy", "no", "If set to yes, the proxy ports terminate TLS with the node's certificate. "+
+			"If set to no, traffic is forwarded unchanged, including TLS between the client and Redis."),
 	}},
-	{"Masters", "A master is put under watch once in the cluster's life: by its line here when the cluster is founded, or by " +
-		"sentinelctl monitor. Its instance may start later or be a replica: no instance gets an order until the master is found, and status says what is waited for. Replicas that lines known-replica name, as Redis Sentinel writes them, help to find it. From then on the cluster's own state counts, which sentinelctl set and SENTINEL SET change; " +
-		"sentinelctl apply brings it to what a file says. " +
-		"These lines are those of sentinel.conf.", append([]Entry{
-		example("sentinel monitor", "mymaster 10.0.0.11 6379 2", "NAME HOST PORT QUORUM: so many nodes that vote must find the master "+
-			"down before a failover begins."),
+	{"Masters", "These directives use the same syntax as sentinel.conf. Each master is added to the cluster only once, either from this file when the cluster is " +
+		"created or with sentinelctl monitor. After that, the cluster's replicated state takes precedence over the file. " +
+		"To change a master, use sentinelctl set or SENTINEL SET, or edit the file and run sentinelctl apply. " +
+		"The configured instance may start later, or may be a replica. No instance is reconfigured until the master is found, and sentinelctl status shows " +
+		"what the cluster is waiting for. If the file has known-replica lines written by Redis Sentinel, those replicas help to find the master.", append([]Entry{
+		example("sentinel monitor", "mymaster 10.0.0.11 6379 2", "Monitors a master: NAME HOST PORT QUORUM. A failover starts only if at least QUORUM voting nodes "+
+			"consider the master down."),
 	}, optionsOfMasters()...)},
-	{"Settings of the whole cluster", "They have their first value from this file and are changed by sentinelctl apply or SENTINEL " +
-		"CONFIG SET afterwards; what the file says is then not read again.", []Entry{
-		initial("resolve-hostnames", "no", "yes lets masters be named by host names where the Sentinel protocol is spoken."),
-		initial("announce-hostnames", "no", "yes gives clients host names as they are in the configuration, no the addresses that those have."),
-		initial("failover-brake", "50", "A node for which so many percent of all masters, and ten at least, are silent at once, and which "+
-			"reaches no other instance either, takes itself for the one that is cut off and withholds its verdicts. 0 turns it off."),
-		initial("remove-dead-nodes-after", "0", "Seconds, 60 or more, after which a node that is not heard of is removed, while a "+
-			"majority of the nodes that would be left is heard and no master's quorum becomes unreachable. 0 never does."),
+	{"Settings of the whole cluster", "This file provides only the initial values of these settings, and later edits to the file are not picked up. " +
+		"To change a setting in a running cluster, use sentinelctl apply or SENTINEL CONFIG SET.", []Entry{
+		initial("resolve-hostnames", "no", "If set to yes, Sentinel protocol commands accept host names as master addresses."),
+		initial("announce-hostnames", "no", "If set to yes, clients receive host names as they were configured. If set to no, clients receive the resolved IP addresses."),
+		initial("failover-brake", "50", "Prevents mass failovers caused by a node's own network failure. The brake engages when more than this percentage of all "+
+			"masters (and at least ten) are unresponsive at the same time, and the node cannot reach any other instance either. "+
+			"The node then assumes that it is partitioned, and does not report more instances as down. 0 disables the brake."),
+		initial("remove-dead-nodes-after", "0", "Number of seconds (60 or more) after which an unreachable node is removed automatically. "+
+			"The node is removed only if a majority of the remaining nodes is reachable and every master's quorum can still be met. 0 disables automatic removal."),
 	}},
 }
 
@@ -178,12 +191,12 @@ func Sample() string {
 		}
 		b.WriteString(line + "\n")
 	}
-	comment("sentineld's configuration, explained further by man sentineld.conf. sentineld --check-config FILE finds every fault.")
+	comment("Configuration file for sentineld. See man sentineld.conf for details. To check the file for errors, run sentineld --check-config FILE.")
 	b.WriteString("#\n")
-	comment("A # with a space behind it begins an explanation; one without stands before a directive: take it away to give the " +
-		"directive a value. What stands there is the default, or an example where it says so.")
+	comment("Lines that start with # and a space are explanations. Lines that start with # and no space are disabled directives: remove the # to enable one. " +
+		"The value shown is the default, unless it is marked as an example.")
 	b.WriteString("#\n")
-	comment("A comment needs a line of its own. Words with spaces stand in quotes. include PATTERN reads other files.")
+	comment("Comments must be on their own line. Put values that contain spaces in quotes. Use include PATTERN to read other files.")
 	for _, c := range manual {
 		b.WriteString("\n\n# ==== " + c.Title + "\n")
 		if c.Intro != "" {

@@ -23,7 +23,7 @@ type Proxying struct {
 	Allow []netip.Prefix
 }
 
-const wantProxy = "NAME [ADDRESS:]PORT, and master, replicas, or replicas master for the master where there is no replica"
+const wantProxy = "NAME [ADDRESS:]PORT [master | replicas | replicas master]; replicas master falls back to the master if there is no replica"
 
 func proxyDirectives() []directive {
 	const wantSeconds = "a whole number of seconds, 0 to 3600"
@@ -31,7 +31,7 @@ func proxyDirectives() []directive {
 		{name: "proxy", least: 2, words: wantProxy, set: func(*Config, []string) error { return nil }},
 		one("proxy-wait", wantSeconds, func(c *Config) *int { return &c.Proxy.Wait }, upTo(3600)),
 		one("proxy-grace", wantSeconds, func(c *Config) *int { return &c.Proxy.Grace }, upTo(3600)),
-		one("proxy-max-lag", "a whole number of bytes, or 0 for any", func(c *Config) *int64 { return &c.Proxy.MaxLag }, func(to *int64, v string) error {
+		one("proxy-max-lag", "a whole number of bytes, or 0 for no limit", func(c *Config) *int64 { return &c.Proxy.MaxLag }, func(to *int64, v string) error {
 			n, err := strconv.ParseInt(v, 10, 64)
 			if err != nil || n < 0 {
 				return errValue
@@ -57,7 +57,7 @@ func setProxyAllow(c *Config, values []string) error {
 			return errValue
 		}
 		if network != network.Masked() {
-			return errors.New("is an address in a network, not the network; write " + network.Masked().String() + ", or the address alone")
+			return errors.New("the address has host bits set; use " + network.Masked().String() + ", or the address without a prefix length")
 		}
 		c.Proxy.Allow = append(c.Proxy.Allow, network)
 	}
@@ -73,14 +73,14 @@ func (p *parser) proxy(l line) {
 	if err != nil {
 		why := ": " + err.Error()
 		if errors.Is(err, errValue) {
-			why = "; want " + wantProxy + commentHint(l.words)
+			why = "; expected " + wantProxy + commentHint(l.words)
 		}
 		p.fault(l.place, "proxy: %s is not allowed%s", strings.Join(quoteAll(l.words[1:]), " "), why)
 		return
 	}
 	for _, other := range p.config.Proxy.Services {
 		if other.Overlaps(v) {
-			p.fault(l.place, "proxy %s %d: the port is that of proxy %s too; each needs a port of its own", v.Name, v.Port, other.Name)
+			p.fault(l.place, "proxy %s %d: the port is already used by proxy %s; choose a different port", v.Name, v.Port, other.Name)
 			return
 		}
 	}
@@ -91,7 +91,7 @@ func (p *parser) proxy(l line) {
 func ParseProxyLine(words []string) (raftfsm.Proxy, error) {
 	p, err := proxyOf(words)
 	if errors.Is(err, errValue) {
-		err = errors.New("want " + wantProxy)
+		err = errors.New("expected " + wantProxy)
 	}
 	return p, err
 }
@@ -115,13 +115,13 @@ func proxyOf(words []string) (raftfsm.Proxy, error) {
 func ProxyAt(at string) (p raftfsm.Proxy, err error) {
 	if !strings.Contains(at, ":") {
 		if setPort(&p.Port, at, 1) != nil {
-			err = fmt.Errorf("port %s: want 1 to 65535", at)
+			err = fmt.Errorf("port %s: expected 1 to 65535", at)
 		}
 		return p, err
 	}
 	addr, err := raftfsm.ParseAddr(at)
 	if ip, _ := netip.ParseAddr(addr.Host); err == nil && ip.Unmap().IsUnspecified() && ip.IsValid() || strings.HasPrefix(at, "*:") {
-		return p, errors.New("give the port alone, to listen at the addresses of bind")
+		return p, errors.New("wildcard addresses are not supported; specify only the port to listen on the bind addresses")
 	}
 	if err == nil {
 		err = checkHost(addr.Host)
@@ -136,7 +136,7 @@ func (p *parser) checkProxies() {
 	for _, v := range c.Proxy.Services {
 		for _, own := range c.ownPorts() {
 			if own.n == v.Port && v.Host == "" {
-				p.fault(p.at("proxy"), "proxy %s %d: the port is %s; each needs a port of its own", v.Name, v.Port, own.name)
+				p.fault(p.at("proxy"), "proxy %s %d: the port is already used as %s; choose a different port", v.Name, v.Port, own.name)
 			}
 		}
 	}
@@ -146,10 +146,10 @@ func (p *parser) checkProxies() {
 func (p *parser) checkProxyAlone(in Input) {
 	c := &p.config
 	if len(c.Peers) == 0 {
-		p.fault(Place{}, "no node is named that knows the masters; add: --endpoints HOST HOST HOST")
+		p.fault(Place{}, "no sentineld nodes are configured; add: --endpoints HOST HOST HOST")
 	}
 	if len(c.Proxy.Services) == 0 && len(p.faults) == 0 {
-		p.fault(Place{}, "there is nothing to serve; add: --proxy NAME PORT")
+		p.fault(Place{}, "no proxy port is configured; add: --proxy NAME PORT")
 	}
 	c.Port, c.GRPCPort, c.RaftPort = 0, 0, 0
 	p.checkProxies()

@@ -26,7 +26,7 @@ func (p *parser) seeds(known ...string) {
 			continue
 		}
 		if len(l.words) < 2 {
-			p.fault(l.place, "sentinel wants more words; for example: sentinel monitor mymaster 127.0.0.1 6379 2")
+			p.fault(l.place, "sentinel requires arguments, for example: sentinel monitor mymaster 127.0.0.1 6379 2")
 			continue
 		}
 		if strings.EqualFold(l.words[1], "monitor") {
@@ -51,23 +51,23 @@ func (p *parser) seeds(known ...string) {
 
 func (p *parser) monitor(drafts map[string]*seedDraft, l line) {
 	if len(l.words) != 6 {
-		p.fault(l.place, "sentinel monitor: read %d words; want NAME HOST PORT QUORUM%s", len(l.words)-2, commentHint(l.words))
+		p.fault(l.place, "sentinel monitor: wrong number of arguments (%d); expected NAME HOST PORT QUORUM%s", len(l.words)-2, commentHint(l.words))
 		return
 	}
 	name := l.words[2]
 	if err := raftfsm.CheckNewName(name); err != nil {
-		p.fault(l.place, "sentinel monitor: %v; give it another name, and have its clients ask for that", err)
+		p.fault(l.place, "sentinel monitor: %v; choose a different name and update the clients to use it", err)
 		return
 	}
 	if before, again := drafts[name]; again {
-		p.fault(l.place, "sentinel monitor: master %s is monitored already at %s; each name once", name, before.Place)
+		p.fault(l.place, "sentinel monitor: master %s is already defined at %s; names must be unique", name, before.Place)
 		return
 	}
 	d := &seedDraft{Seed: Seed{Name: name, Place: l.place}, set: map[string]Place{"quorum": l.place}}
 	drafts[name] = d
 	port, err := strconv.ParseUint(l.words[4], 10, 16)
 	if err != nil || port == 0 {
-		p.fault(l.place, "sentinel monitor %s: port %q is not allowed; want %s", name, l.words[4], wantPort1)
+		p.fault(l.place, "sentinel monitor %s: port %q is not allowed; expected %s", name, l.words[4], wantPort1)
 		return
 	}
 	if d.Address, err = raftfsm.NewAddr(l.words[3], int(port)); err == nil {
@@ -141,18 +141,18 @@ func (p *parser) option(drafts map[string]*seedDraft, l line) {
 		return
 	}
 	if len(l.words) < 4 || len(l.words) > 4 && !opt.Repeated {
-		p.fault(l.place, "sentinel %s: read %d words; want NAME VALUE, the value being %s%s", name, len(l.words)-2, opt.Want(),
+		p.fault(l.place, "sentinel %s: wrong number of arguments (%d); expected NAME VALUE, where VALUE is %s%s", name, len(l.words)-2, opt.Want(),
 			commentHint(l.words))
 		return
 	}
 	d, ok := drafts[l.words[2]]
 	if !ok && opt.Secret {
-		p.fault(l.place, "sentinel %s: the first word behind it is no master that is monitored, and is not shown because it may be the secret; "+
-			"want NAME VALUE, and a line sentinel monitor NAME HOST PORT QUORUM", name)
+		p.fault(l.place, "sentinel %s: the first argument is not a monitored master (it is not shown because it may be the secret); "+
+			"expected NAME VALUE, with a matching line sentinel monitor NAME HOST PORT QUORUM", name)
 		return
 	}
 	if !ok {
-		p.fault(l.place, "sentinel %s: no master %q is monitored; add: sentinel monitor NAME HOST PORT QUORUM", name, l.words[2])
+		p.fault(l.place, "sentinel %s: master %q is not monitored; add the line: sentinel monitor NAME HOST PORT QUORUM", name, l.words[2])
 		return
 	}
 	p.setOption(d, opt, l)
@@ -191,7 +191,7 @@ func (p *parser) setOption(d *seedDraft, opt raftfsm.Option, l line) {
 		return
 	}
 	if again && before.level == l.place.level {
-		p.warn(l.place, "sentinel %s %s is given again; this one counts and %s does not", opt.Name, d.Name, before)
+		p.warn(l.place, "sentinel %s %s is set more than once; this value overrides the one at %s", opt.Name, d.Name, before)
 	}
 	d.set[key] = l.place
 	opts, err := d.Options.Set(opt.Name, strings.Join(l.words[3:], " "))
@@ -219,7 +219,7 @@ func (p *parser) sharedAddresses() {
 	owner := map[raftfsm.Addr]Seed{}
 	for _, s := range seeds {
 		if before, taken := owner[s.Address]; taken && !s.Address.IsZero() {
-			p.fault(s.Place, "sentinel monitor %s: %s is master %s already, at %s", s.Name, s.Address, before.Name, before.Place)
+			p.fault(s.Place, "sentinel monitor %s: %s is already monitored as master %s, at %s", s.Name, s.Address, before.Name, before.Place)
 		}
 		owner[s.Address] = s
 	}

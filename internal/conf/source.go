@@ -76,9 +76,9 @@ func (r *reader) readFile(from Place, name string, trail []string) {
 		r.files++
 		switch {
 		case slices.Contains(trail, f.Path):
-			r.fault(from, "include %q: the file includes itself by way of %s", f.Path, strings.Join(trail, ", "))
+			r.fault(from, "include %q: the file includes itself through %s", f.Path, strings.Join(trail, ", "))
 		case len(trail) == includeDepth || r.files > includeFiles:
-			r.fault(from, "include %q: files may be included %d deep, and %d in all", f.Path, includeDepth, includeFiles)
+			r.fault(from, "include %q: includes are limited to %d levels and %d files in total", f.Path, includeDepth, includeFiles)
 		default:
 			r.readText(f, append(slices.Clone(trail), f.Path))
 		}
@@ -100,7 +100,7 @@ func (r *reader) readText(f File, trail []string) {
 		case words[0] != "include":
 			r.lines = append(r.lines, line{r.place(f.Path, n, levelFile), words})
 		case len(words) != 2:
-			r.fault(r.place(f.Path, n, levelFile), "include wants one path or pattern, read %d words", len(words)-1)
+			r.fault(r.place(f.Path, n, levelFile), "include expects one path or pattern, but got %d arguments", len(words)-1)
 		default:
 			r.readFile(r.place(f.Path, n, levelFile), words[1], trail)
 		}
@@ -153,7 +153,7 @@ func (r *reader) readFlags(args []string) {
 	for i := 0; i < len(args); {
 		p := r.place(args[i], 0, levelFlag)
 		if !isFlag(args[i]) {
-			r.fault(p, "is neither a --directive nor a value of one; a configuration file comes first")
+			r.fault(p, "this argument is neither a --directive nor a directive's value; a configuration file must be the first argument")
 			i++
 			continue
 		}

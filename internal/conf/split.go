@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-var errQuotes = errors.New("unbalanced quotes: a closing quote must be there and must end its word")
+var errQuotes = errors.New("unbalanced quotes: a closing quote is missing, or is not followed by a space")
 
 // Split breaks a line into words as redis.conf does: words end at white space; within "..." a backslash begins \n, \r, \t,
 // \b, \a, \xHH or stands before a plain character; within '...' only \' is special; a closing quote ends its word. A NUL

@@ -10,7 +10,7 @@ import (
 
 var (
 	errUTF16 = errors.New("is UTF-16 text; save it as UTF-8")
-	errNUL   = errors.New("holds NUL bytes: it is UTF-16 text, or damaged; save it as UTF-8")
+	errNUL   = errors.New("contains NUL bytes, so it is either UTF-16 or corrupt; save it as UTF-8")
 )
 
 // Text is what a file says that people have saved: without the mark that some programs put before UTF-8, and with each line's
@@ -33,13 +33,13 @@ func plain(word string) error {
 	for i, r := range word {
 		switch {
 		case r == '\u00a0', r == utf8.RuneError && word[i] == '\xa0':
-			return errors.New("holds a non-breaking space (U+00A0); type a plain one, or put the word in quotes if it belongs there")
+			return errors.New("contains a non-breaking space (U+00A0); replace it with a regular space, or quote the value if the character is intended")
 		case r > unicode.MaxASCII && unicode.IsSpace(r), unicode.Is(unicode.Cf, r):
-			return fmt.Errorf("holds an invisible character (%U); remove it, or put the word in quotes if it belongs there", r)
+			return fmt.Errorf("contains an invisible character (%U); remove it, or quote the value if the character is intended", r)
 		case i == 0 && r == utf8.RuneError && strings.IndexByte("\x82\x84\x91\x92\x93\x94", word[0]) >= 0:
-			return errors.New("begins with a quote of Windows' code pages, which is not read as one; type a plain one, \" or ', also around a word that it belongs to")
+			return errors.New("has a value that starts with a typographic quote from a Windows code page; replace it with \" or ', or quote the value if the character is intended")
 		case i == 0 && strings.ContainsRune("“”„‘’‚«»", r):
-			return fmt.Errorf("holds the quote %c, which is not read as one; type a plain one: \" or '", r)
+			return fmt.Errorf("contains the typographic quote %c; replace it with a plain quote: \" or '", r)
 		}
 	}
 	return nil

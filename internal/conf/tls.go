@@ -57,7 +57,7 @@ func tlsDirectives() []directive {
 		return d
 	}
 	return []directive{
-		port("tls-port", wantPort0+" for off", 0, func(c *Config) *int { return &c.TLS.Port }),
+		port("tls-port", wantPort0+" to disable it", 0, func(c *Config) *int { return &c.TLS.Port }),
 		file("tls-cert-file", func(c *Config) *string { return &c.TLS.Cert }),
 		file("tls-key-file", func(c *Config) *string { return &c.TLS.Key }),
 		password("tls-key-file-pass", func(c *Config) *string { return &c.TLS.KeyPass }),
@@ -69,7 +69,7 @@ func tlsDirectives() []directive {
 		choice("tls-auth-clients", func(c *Config) *string { return &c.TLS.Clients }, AuthYes, AuthNo, AuthOptional),
 		choice("tls-auth-clients-user", func(c *Config) *string { return &c.TLS.ClientUser }, UserOff, UserCN, UserURI),
 		list("tls-protocols", `"TLSv1.2 TLSv1.3", or one of them`, " ", func(c *Config) *[]string { return &c.TLS.Versions }, setProtocols),
-		list("tls-ciphers", "names of OpenSSL's, with : between them", ":", func(c *Config) *[]string { return &c.TLS.Ciphers }, setCiphers),
+		list("tls-ciphers", "a colon-separated list of OpenSSL cipher names", ":", func(c *Config) *[]string { return &c.TLS.Ciphers }, setCiphers),
 		yesOrNo("tls-verify-hostnames", func(c *Config) *bool { return &c.TLS.Names }),
 		yesOrNo("tls-replication", func(c *Config) *bool { return &c.TLS.Replication }),
 		yesOrNo("http-tls", func(c *Config) *bool { return &c.TLS.HTTP }),
@@ -91,7 +91,7 @@ func setProtocols(to *[]string, v string) error {
 		}
 	}
 	if len(*to) == 0 {
-		return errors.New("TLS 1.0 and 1.1 are not safe and not spoken here; write for example: tls-protocols \"TLSv1.2 TLSv1.3\"")
+		return errors.New("TLS 1.0 and 1.1 are insecure and not supported; use, for example: tls-protocols \"TLSv1.2 TLSv1.3\"")
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func setCiphers(to *[]string, v string) error {
 		}
 	}
 	if len(*to) == 0 {
-		return errors.New("none of these ciphers is spoken here; leave the line out, or name one such as ECDHE-RSA-AES128-GCM-SHA256")
+		return errors.New("none of these ciphers is supported; remove the line, or use a cipher such as ECDHE-RSA-AES128-GCM-SHA256")
 	}
 	return nil
 }
@@ -152,17 +152,17 @@ func (p *parser) checkTLS(in Input) {
 	serving := map[string]bool{"tls-port": t.Port != 0, "http-tls": t.HTTP, "tls-proxy": t.Proxy, "tls-cluster": t.Cluster != ClusterNo}
 	for _, name := range []string{"tls-port", "http-tls", "tls-proxy", "tls-cluster"} {
 		if serving[name] && t.Cert == "" && t.Key == "" {
-			p.fault(p.at(name), "%s needs a certificate; add the lines: tls-cert-file PATH and tls-key-file PATH (sentinelctl tls init makes them)", name)
+			p.fault(p.at(name), "%s needs a certificate; add the lines: tls-cert-file PATH and tls-key-file PATH (sentinelctl tls init creates these files)", name)
 			return
 		}
 	}
 	if t.Serves() && t.Clients != AuthNo && t.CAFile == "" && t.CADir == "" {
-		p.fault(p.at("tls-cert-file"), "clients present certificates (tls-auth-clients %s), and no authority is configured to check them by; "+
+		p.fault(p.at("tls-cert-file"), "client certificates cannot be verified (tls-auth-clients %s) because no CA is configured; "+
 			"add the line: tls-ca-cert-file PATH, or tls-auth-clients no", t.Clients)
 		return
 	}
 	if _, given := p.set["tls-ciphers"]; given && len(t.Ciphers) == 0 {
-		p.warn(p.at("tls-ciphers"), "tls-ciphers is an expression of OpenSSL's; Go's own choice of ciphers holds, which is safe")
+		p.warn(p.at("tls-ciphers"), "tls-ciphers is ignored because it is an OpenSSL expression; Go's secure default ciphers are used instead")
 	}
 	if t.Used() && len(p.faults) == 0 && in.Certificates != nil {
 		if err := in.Certificates(p.config.TLS); err != nil {
