@@ -27,7 +27,7 @@ func askHealth(ctx context.Context, args []string, stdout, stderr io.Writer) int
 		return exitUsage
 	}
 	if config.HTTPPort == 0 {
-		fmt.Fprintln(stderr, "sentineld: health: http-port is 0, so nothing answers here; give the node one")
+		fmt.Fprintln(stderr, "sentineld: health: the HTTP port is disabled (http-port 0); set http-port to use this check")
 		return exitUsage
 	}
 	ctx, cancel := context.WithTimeout(ctx, healthDeadline)

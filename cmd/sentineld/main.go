@@ -69,7 +69,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	if check {
 		args = args[1:]
 		if len(args) == 0 {
-			fmt.Fprintln(stderr, "sentineld: --check-config wants a file")
+			fmt.Fprintln(stderr, "sentineld: --check-config requires a file")
 			return exitUsage
 		}
 	}
@@ -82,7 +82,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 			fmt.Fprintln(stderr, "sentineld:", err)
 			return exitUsage
 		}
-		fmt.Fprintln(stdout, "configuration is good")
+		fmt.Fprintln(stdout, "configuration is valid")
 		return exitDone
 	}
 	return serve(ctx, daemon.Options{
@@ -104,13 +104,13 @@ func configure(args []string, stderr io.Writer) (*conf.Config, bool) {
 		fmt.Fprintln(stderr, err)
 		if file := args[max(0, len(args)-1):]; configFile(args) == "" && configFile(file) != "" {
 			if _, err := os.Stat(file[0]); err == nil {
-				fmt.Fprintf(stderr, "the configuration file comes first: put %s before %s\n", file[0], args[0])
+				fmt.Fprintf(stderr, "the configuration file must be the first argument: put %s before %s\n", file[0], args[0])
 			}
 		}
 		return nil, false
 	}
 	if here, _ := os.Getwd(); config.Dir == here && config.Place("dir") == (conf.Place{}) {
-		fmt.Fprintf(stderr, "warning: no dir is set: the state is kept in the current folder, %s\n", here)
+		fmt.Fprintf(stderr, "warning: dir is not set, so the state is stored in the current directory, %s\n", here)
 	}
 	return config, true
 }
@@ -159,7 +159,7 @@ func serve(ctx context.Context, o daemon.Options) int {
 	}
 	var err error
 	if o.Supervisor, err = supervisor(); err != nil {
-		fmt.Fprintln(o.Stderr, "sentineld: the service manager's watchdog:", err)
+		fmt.Fprintln(o.Stderr, "sentineld: service manager watchdog:", err)
 		return exitFailed
 	}
 	d, err := daemon.New(o)
@@ -190,7 +190,7 @@ func nextSteps(program string, c *conf.Config) string {
 	if c.TLS.HTTP {
 		scheme = "https"
 	}
-	text := "One node with nothing on disk. Next, in another terminal: " + ctl + " monitor mymaster 127.0.0.1 6379 1\n"
+	text := "Running a single node with in-memory state. Next, run this in another terminal: " + ctl + " monitor mymaster 127.0.0.1 6379 1\n"
 	if c.HTTPPort != 0 {
 		text += fmt.Sprintf("Dashboard: %s://127.0.0.1:%d/\n", scheme, c.HTTPPort)
 	}
@@ -205,20 +205,20 @@ const usage = `usage: sentineld [CONFIG-FILE] [--directive value ...]
        sentineld health [livez | readyz] [CONFIG-FILE] [--directive value ...]
        sentineld recover --force-new-cluster [CONFIG-FILE] [--directive value ...] [--yes]
 
-One node of a sentineld cluster. Every directive of the configuration file is also a flag (--grpc-port 26479) and an
-environment variable (SENTINELD_CONF_GRPC_PORT); flag beats environment beats file.
+Run one node of a sentineld cluster. Every configuration directive can also be set as a flag (--grpc-port 26479) or as an
+environment variable (SENTINELD_CONF_GRPC_PORT). Flags override environment variables, which override the file.
 
-At a SIGHUP it opens its log file anew and reads the configuration again: the Sentinel port, announce-ip and announce-port,
-loglevel and logfile, users, certificates, cluster-secret-file, scripts-dir, webhooks and proxies change at once; for the rest it logs
-that a restart is needed.
+On SIGHUP, the node reopens its log file and reloads its configuration. These changes take effect immediately: the Sentinel
+port, announce-ip, announce-port, loglevel, logfile, users, certificates, cluster-secret-file, scripts-dir, webhooks and
+proxies. For other changes, the node logs that a restart is required.
 
-  --dev                 one node, nothing on disk, ready in under a second
-  --check-config FILE   print every fault by file and line; open no port
-  proxy                 a proxy to the present master, without a node; see sentineld proxy --help
-  health                ask the node of this host by HTTP how it is, for a container's health check; exit 1 if it is not well
-  recover               for a cluster that has lost the majority of its nodes for good; see sentineld recover --help
+  --dev                 run a single node with in-memory state; starts in under a second
+  --check-config FILE   report every configuration error with its file and line, without opening any ports
+  proxy                 run a standalone proxy to the current master; see sentineld proxy --help
+  health                check the local node over HTTP and exit with 1 if it is unhealthy; for container health checks
+  recover               recover a cluster that has permanently lost a majority of its nodes; see sentineld recover --help
 
-A cluster on one machine:
+Example of a three-node cluster on one machine:
   sentineld --port 26379 --dir n1 --node-id n1 --cluster-peers 127.0.0.1:26479 127.0.0.1:26489 127.0.0.1:26499 --bootstrap-expect 3
   sentineld --port 26389 --dir n2 --node-id n2 --cluster-peers 127.0.0.1:26479 127.0.0.1:26489 127.0.0.1:26499 --bootstrap-expect 3
   sentineld --port 26399 --dir n3 --node-id n3 --cluster-peers 127.0.0.1:26479 127.0.0.1:26489 127.0.0.1:26499 --bootstrap-expect 3

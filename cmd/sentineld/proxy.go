@@ -84,11 +84,18 @@ func take(args []string, flag string) (rest, words []string) {
 const proxyUsage = `usage: sentineld proxy [FILE] --endpoints HOST[:GRPCPORT] ... --proxy NAME [ADDRESS:]PORT [master | replicas | replicas master] ...
                        [--login USER] [--password-file FILE] [--directive value ...]
 
-A proxy without a node: programs that know one address reach the present master of NAME through it, or its replicas. It asks the
-nodes who that is, and keeps nothing on disk. It runs beside an application, as a container in its pod say.
+Run a standalone proxy, without a node. Applications connect to one fixed address, and the proxy forwards them to the current
+master of NAME or to its replicas. The proxy gets these addresses from the sentineld nodes and stores nothing on disk. Run it
+next to the application, for example as a sidecar container.
 
-FILE has lines as a node's configuration: proxy, cluster-peers for --endpoints, bind, http-port for metrics and health (off unless
-it is given), proxy-wait and others of proxies, tls-cluster yes where the nodes speak TLS. Others are passed over. At a SIGHUP the lines of proxies are read again.
+FILE uses the same syntax as a node's configuration file. The proxy uses these directives and ignores the others:
 
+  proxy, proxy-wait, ...   the proxy ports and their settings; reloaded on SIGHUP
+  cluster-peers            the nodes to connect to; the same as --endpoints
+  bind                     the addresses to listen on
+  http-port                the port for metrics and health checks; disabled by default
+  tls-cluster              set to yes if the nodes use TLS; the tls-* certificate directives also apply
+
+Example:
   sentineld proxy --endpoints 10.0.0.1 10.0.0.2 10.0.0.3 --proxy mymaster 6379 --proxy mymaster 6380 replicas
 `

@@ -48,8 +48,8 @@ func recoverCluster(ctx context.Context, args []string, stdin io.Reader, stdout,
 }
 
 var (
-	errUnasked  = errors.New("there is no terminal to ask on: confirm by --yes")
-	errDeclined = errors.New("not confirmed; nothing changed")
+	errUnasked  = errors.New("cannot ask for confirmation without a terminal; pass --yes to confirm")
+	errDeclined = errors.New("not confirmed; nothing was changed")
 )
 
 func carryOut(r *daemon.Recovery, yes bool, stdin io.Reader, stdout, stderr io.Writer) error {
@@ -58,11 +58,11 @@ func carryOut(r *daemon.Recovery, yes bool, stdin io.Reader, stdout, stderr io.W
 		if _, err := r.Run(); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(stdout, "node %s is the only member of cluster %s already; nothing changed\n", r.RaftID(), before.Cluster().PublicID)
+		_, err := fmt.Fprintf(stdout, "node %s is already the only member of cluster %s; nothing was changed\n", r.RaftID(), before.Cluster().PublicID)
 		return err
 	}
-	what := fmt.Sprintf("make node %s the only member of a new cluster, which goes on from what this node knows of cluster %s (%s): %s at revision %d. "+
-		"What the nodes %s knew beyond that is lost, and none of them may ever start again with the data that it has",
+	what := fmt.Sprintf("make node %s the only member of a new cluster, starting from this node's copy of the state of cluster %s (%s): %s at revision %d. "+
+		"Any later changes known only to nodes %s will be lost. Never start those nodes again with their existing data",
 		r.RaftID(), before.Cluster().Name, before.Cluster().PublicID, text.Count(before.MasterCount(), "master"), before.Index(), strings.Join(r.Lost(), ", "))
 	switch {
 	case yes:
@@ -79,23 +79,23 @@ func carryOut(r *daemon.Recovery, yes bool, stdin io.Reader, stdout, stderr io.W
 		}
 	}
 	if _, err := r.Run(); err != nil {
-		return fmt.Errorf("%w; run it again", err)
+		return fmt.Errorf("%w; run the command again", err)
 	}
 	after := r.State()
-	_, err := fmt.Fprintf(stdout, "cluster %s goes on as cluster %s: %s at revision %d, highest epoch %d\n"+
-		"start this node now, then the others with emptied dirs\n",
+	_, err := fmt.Fprintf(stdout, "cluster %s was recovered as cluster %s: %s at revision %d, highest epoch %d\nstart this node now, then empty the data directories "+
+		"of the other nodes and start them\n",
 		before.Cluster().PublicID, after.Cluster().PublicID, text.Count(after.MasterCount(), "master"), after.Index(), after.Epoch())
 	return err
 }
 
 const recoverUsage = `usage: sentineld recover --force-new-cluster [CONFIG-FILE] [--directive value ...] [--yes]
 
-For a cluster that has lost the majority of its nodes for good, and for nothing else. While a majority can come back, start
-its nodes instead; to replace fewer, start blank nodes under the same names.
+Recover a cluster that has permanently lost a majority of its nodes. Do not use this command for anything else. If a majority
+of the nodes can be restarted, restart them instead. To replace a minority of the nodes, start empty nodes with the same names.
 
-Run on one surviving node, while it is stopped and with its own configuration, this makes that node the only member of a new
-cluster, which goes on from what it knows: masters, options, epochs, past failovers. What only the lost nodes knew is lost.
-Afterwards start this node; empty the dirs of all others, then start them, and they join.
+Stop one surviving node and run this command there, with that node's configuration. The node becomes the only member of a new
+cluster and keeps its copy of the state: masters, options, epochs and failover history. Changes known only to the lost nodes
+are lost. Then start this node. Empty the data directories of all other nodes and start them; they join the new cluster.
 
-A lost node that is started with its old data finds out, and stays out, where it meets the new cluster before it meets its old
-majority. Two or more of them that meet first would be the old cluster: their dirs must be emptied.`
+Never start a lost node with its old data. If such a node contacts the new cluster first, it detects the recovery and stays
+out. But if two or more of them reach each other first, they can bring the old cluster back alongside the new one.`

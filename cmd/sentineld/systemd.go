@@ -25,7 +25,7 @@ func supervisor() (daemon.Supervisor, error) {
 func notify(assignments string) error {
 	sent, err := systemd.SdNotify(false, assignments)
 	if err == nil && !sent {
-		err = errors.New("NOTIFY_SOCKET is not set any more")
+		err = errors.New("NOTIFY_SOCKET is no longer set")
 	}
 	return err
 }

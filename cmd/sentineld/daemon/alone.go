@@ -88,7 +88,7 @@ func ServeProxy(ctx context.Context, o AloneOptions) error {
 		})
 		serving.Go(func() { cancel(s.Run(ctx, l)) })
 	}
-	a.log.Info("starting a proxy", "version", version.String(), "endpoints", cluster.Endpoints())
+	a.log.Info("starting standalone proxy", "version", version.String(), "endpoints", cluster.Endpoints())
 	serving.Go(func() { a.masters.run(ctx) })
 	serving.Go(func() { a.reloads(ctx) })
 	err = a.proxy.Run(ctx)
@@ -125,11 +125,11 @@ func (a *alone) reloads(ctx context.Context) {
 			err = a.certs.Use(certFiles(next.TLS))
 		}
 		if err != nil {
-			a.log.Error("configuration not reloaded, nothing changed", "error", err)
+			a.log.Error("configuration reload failed; nothing was changed", "error", err)
 			continue
 		}
 		a.masters.use(next)
 		a.proxy.Set(proxySettings(next, a.certs))
-		a.log.Info("configuration reloaded; the lines of proxies and certificates hold, for others a restart is needed")
+		a.log.Info("configuration reloaded; proxy directives and certificates were applied, other changes require a restart")
 	}
 }

@@ -56,8 +56,7 @@ func announcedHost(ctx context.Context, c *conf.Config, own func(context.Context
 			return ip, nil
 		}
 	}
-	return "", errors.New("cannot tell which address other machines reach this node at: no peer can be looked up, or there is no route; " +
-		"say it with announce-ip")
+	return "", errors.New("cannot determine the address to announce to other machines: no peer could be resolved, or there is no route to one; set announce-ip")
 }
 
 // listensAt reports whether the ports are bound on an address of this machine. A machine may have others, from which its packets leave.

@@ -229,7 +229,7 @@ func makeDir(path string) error {
 	case err == nil, errors.Is(err, os.ErrExist):
 		return nil
 	case errors.Is(err, os.ErrNotExist):
-		return fmt.Errorf("%w; make the directories above it first", err)
+		return fmt.Errorf("%w; create the parent directories first", err)
 	}
 	return err
 }
@@ -381,7 +381,7 @@ func (d *Daemon) Status() api.NodeStatus { return member{d.node}.Status() }
 // node has handed leadership over, so that a client gets an answer and not a broken connection.
 func (d *Daemon) Run(ctx context.Context) error {
 	d.log.Info("starting", "version", version.String(), "node", d.config.NodeID, "raft_id", d.node.RaftID(), "grpc", d.grpcListener.Addr(), "dir", d.config.Dir)
-	d.log.Info("descriptors are shared by the node's work and its clients", "limit", d.fds.limit, "for_clients", d.fds.limit*3/4)
+	d.log.Info("file descriptor limit is shared between the node and its clients", "limit", d.fds.limit, "for_clients", d.fds.limit*3/4)
 	d.seeds.fresh = d.node.Status().ClusterID == ""
 
 	hup := make(chan os.Signal, 1)
@@ -489,7 +489,7 @@ func readSecret(path string) (raftfsm.Secret, error) {
 		return raftfsm.Secret{}, err
 	}
 	if info.Mode().Perm()&0o007 != 0 {
-		return raftfsm.Secret{}, fmt.Errorf("%s: everybody may read it (mode %04o); chmod 600 it", path, info.Mode().Perm())
+		return raftfsm.Secret{}, fmt.Errorf("%s: the file is accessible to all users (mode %04o); run chmod 600 on it", path, info.Mode().Perm())
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {

@@ -10,5 +10,5 @@ import (
 
 // diskOf is the file system that holds a directory.
 func diskOf(dir string) doctor.Disk {
-	return doctor.Disk{Dir: dir, Unknown: "it is not known how to ask on " + runtime.GOOS}
+	return doctor.Disk{Dir: dir, Unknown: "disk usage checks are not supported on " + runtime.GOOS}
 }

@@ -52,15 +52,15 @@ func locate(ctx context.Context, i api.Inspector, at raftfsm.Addr, o raftfsm.Opt
 		cancel()
 		switch {
 		case err != nil:
-			return at, seen, way + "does not answer: " + err.Error()
+			return at, seen, way + "does not respond: " + err.Error()
 		case seen.Handshake != "":
 			return at, seen, way + "fails the TLS handshake: " + seen.Handshake
 		case seen.AuthRejected != "" && o.AuthPass.IsZero():
-			return at, seen, way + "wants a password, and none is set: " + seen.AuthRejected
+			return at, seen, way + "requires a password, but none is configured: " + seen.AuthRejected
 		case seen.AuthRejected != "":
 			return at, seen, way + "rejects the password: " + seen.AuthRejected
 		case seen.Sentinel:
-			return at, seen, way + "is a Sentinel, not a Redis server: the address must be that of the master that it watches"
+			return at, seen, way + "is a Sentinel, not a Redis server; use the address of the master that it monitors"
 		case seen.Info.Role != raftfsm.RoleReplica:
 			return at, seen, ""
 		}
@@ -71,5 +71,5 @@ func locate(ctx context.Context, i api.Inspector, at raftfsm.Addr, o raftfsm.Opt
 		way += fmt.Sprintf("is a replica of %s, which ", next)
 		at = next
 	}
-	return at, seen, way + "is not asked any more: there is no master at the end of this chain"
+	return at, seen, way + "was not checked: the replication chain is too long or has no master"
 }

@@ -75,11 +75,11 @@ func (f *followed) ready() error {
 		return f.refused
 	}
 	if !f.synced {
-		return errors.New("no node has said yet who the masters are: look at the endpoints and at the nodes")
+		return errors.New("no node has reported the master addresses yet; check the endpoints and that the nodes are running")
 	}
 	for _, s := range f.config.Proxy.Services {
 		if f.groups[s.Name].Master.Addr == "" {
-			return fmt.Errorf("no master is called %s", s.Name)
+			return fmt.Errorf("no master named %s", s.Name)
 		}
 	}
 	return nil
@@ -95,7 +95,7 @@ func (f *followed) say(err error) {
 	}
 	if now := time.Now(); err.Error() != f.said && (f.saidAt.IsZero() || now.Sub(f.saidAt) >= sayAgain) {
 		f.said, f.saidAt = err.Error(), now
-		f.log.Error("clients of a proxy wait in vain", "error", err)
+		f.log.Error("proxy cannot route clients", "error", err)
 	}
 }
 
@@ -129,11 +129,11 @@ func (f *followed) run(ctx context.Context) {
 		replicas.Go(func() { f.watchReplicas(watch, c) })
 		err := f.watchMasters(watch, c)
 		if status.Code(err) == grpccodes.Unauthenticated {
-			err = fmt.Errorf("%s: --password-file FILE, and --login USER", status.Convert(err).Message())
+			err = fmt.Errorf("%s; use --password-file FILE and --login USER", status.Convert(err).Message())
 		}
 		if watch.Err() == nil {
 			f.mu.Lock()
-			f.refused = fmt.Errorf("the nodes do not say who the masters are: %w", err)
+			f.refused = fmt.Errorf("cannot get the master addresses from the nodes: %w", err)
 			f.mu.Unlock()
 			f.say(f.ready())
 			select {

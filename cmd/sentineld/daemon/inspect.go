@@ -65,7 +65,7 @@ func (i inspector) refusals(ctx context.Context, target instance.Target, o raftf
 		ask(func(conn *instance.Conn) {
 			r, _ := conn.Rights(ctx)
 			for _, command := range r.Options {
-				out = append(out, api.Refusal{Option: "fence", Right: "+" + strings.ReplaceAll(command, " ", "|"), Text: "no right to " + strings.ToUpper(command)})
+				out = append(out, api.Refusal{Option: "fence", Right: "+" + strings.ReplaceAll(command, " ", "|"), Text: "no permission to run " + strings.ToUpper(command)})
 			}
 		})
 	}

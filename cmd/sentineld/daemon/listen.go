@@ -38,7 +38,7 @@ func listen(
 		}
 	}
 	if len(all) == 0 {
-		return nil, placed(c, "bind", fmt.Errorf("none of the addresses is of this machine, or can be listened on at %s %d", directive, port))
+		return nil, placed(c, "bind", fmt.Errorf("none of the addresses is available on this machine for %s %d", directive, port))
 	}
 	if len(all) == 1 {
 		return all[0], nil
@@ -67,10 +67,10 @@ func bindError(c *conf.Config, directive, host string, port int, err error) erro
 		if p := c.Place(directive); p.File != "" {
 			at = p.String() + ": "
 		}
-		return fmt.Errorf("%s%s %d is in use at %s by another process (ss -ltnp shows which): stop that, or give this node another %s: %w",
+		return fmt.Errorf("%s%s %d is in use at %s by another process (find it with ss -ltnp); stop that process, or choose a different %s: %w",
 			at, directive, port, host, directive, err)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return placed(c, "bind", fmt.Errorf("%s is no address of this machine; to pass over it where it is missing, write -%[1]s: %w", host, err))
+		return placed(c, "bind", fmt.Errorf("%s is not an address of this machine; to make the address optional, write -%[1]s: %w", host, err))
 	}
 	if dns := (*net.DNSError)(nil); errors.As(err, &dns) {
 		return placed(c, "bind", err)
@@ -100,7 +100,7 @@ func (p *patient) Accept() (net.Conn, error) {
 		}
 		if now := time.Now(); p.said.IsZero() || now.Sub(p.said) >= sayAgain {
 			p.said = now
-			p.log.Warn("connections cannot be accepted; they wait", "port", p.port, "error", err)
+			p.log.Warn("cannot accept connections; new connections are queued", "port", p.port, "error", err)
 		}
 		time.Sleep(acceptAgain)
 	}

@@ -89,6 +89,6 @@ func (c *crashes) passed(p executor.Point) {
 	if !due {
 		return
 	}
-	c.log.Error("failure simulation: the process ends", "point", string(p))
+	c.log.Error("failure simulation: exiting", "point", string(p))
 	c.exit(exitSimulated)
 }

@@ -42,7 +42,7 @@ func (l lostWrites) keep(name string, write func(io.Writer) error) (path string,
 		return "", err
 	}
 	if disk := diskOf(l.dir); disk.Unknown == "" && disk.Free < lostReserve {
-		return "", fmt.Errorf("%s has %d MiB free, and %d are left to the cluster's log: make room there", l.dir, disk.Free>>20, lostReserve>>20)
+		return "", fmt.Errorf("%s has only %d MiB free, and %d MiB are reserved for the Raft log; free up disk space", l.dir, disk.Free>>20, lostReserve>>20)
 	}
 	path = filepath.Join(l.dir, name)
 	tmp := path + ".tmp"

@@ -63,7 +63,7 @@ func (d delivery) deliver(ctx context.Context, c raftfsm.Cursor) error {
 		err = res.Err()
 	}
 	if err != nil {
-		return fmt.Errorf("place of the webhooks: %w", err)
+		return fmt.Errorf("webhook delivery position: %w", err)
 	}
 	return nil
 }

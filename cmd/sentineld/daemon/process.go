@@ -128,7 +128,7 @@ func (h process) writeConfig(w io.Writer) error {
 	if h.d.options.ConfigFile != "" {
 		from = "# " + h.d.options.ConfigFile
 	}
-	_, err := fmt.Fprintf(w, "%s; what holds, flags, environment and defaults included\n%s\n", from,
+	_, err := fmt.Fprintf(w, "%s; effective configuration, including flags, environment variables and defaults\n%s\n", from,
 		strings.Join(h.d.live.Load().Show(), "\n"))
 	return err
 }

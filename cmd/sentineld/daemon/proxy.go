@@ -86,7 +86,7 @@ func (p proxies) Try(ctx context.Context, wanted raftfsm.Proxy) error {
 	for _, here := range p.d.proxy.Status() {
 		switch {
 		case here.Service != s && wanted.Overlaps(raftfsm.Proxy(here.Service)) && p.OfFile(raftfsm.Proxy(here.Service)):
-			return fmt.Errorf("port %s has a proxy of this node's file, which leads to %s (%s)", here.At(), here.Name, here.To)
+			return fmt.Errorf("port %s is used by a proxy in this node's configuration file, which routes to %s (%s)", here.At(), here.Name, here.To)
 		case here.Service != s:
 		case here.Fault != "":
 			return errors.New(here.Fault)

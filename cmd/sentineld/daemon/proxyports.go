@@ -19,7 +19,7 @@ import (
 func (d *Daemon) openProxy(ctx context.Context, s proxy.Service) (net.Listener, error) {
 	st, err := d.known(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("this node does not know yet whose port %s is: %w", s.At(), err)
+		return nil, fmt.Errorf("this node cannot check yet whether port %s is reserved: %w", s.At(), err)
 	}
 	if err := d.portConflict(st, s); err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func (d *Daemon) openProxy(ctx context.Context, s proxy.Service) (net.Listener, 
 func (d *Daemon) portConflict(st *raftfsm.State, s proxy.Service) error {
 	for _, other := range st.Proxies() {
 		if p := raftfsm.Proxy(s); p != other && p.Overlaps(other) {
-			return fmt.Errorf("port %s is that of a proxy of the cluster, which leads to %s (%s)", s.At(), other.Name, other.To)
+			return fmt.Errorf("port %s is used by a cluster-wide proxy, which routes to %s (%s)", s.At(), other.Name, other.To)
 		}
 	}
 	own, _ := net.InterfaceAddrs()
@@ -40,7 +40,7 @@ func (d *Daemon) portConflict(st *raftfsm.State, s proxy.Service) error {
 		if int(at.Port) != s.Port || !mayBeHere(ip, own) {
 			return nil
 		}
-		return fmt.Errorf("port %s is that of the Redis %s of %s: give the proxy another one", s.At(), at, master)
+		return fmt.Errorf("port %s belongs to Redis instance %s of %s; choose a different port for the proxy", s.At(), at, master)
 	}
 	for m := range st.Masters() {
 		for _, in := range m.Instances {
@@ -115,9 +115,9 @@ func (p proxyPorts) open(ctx context.Context, s proxy.Service) (net.Listener, er
 	dns, unresolved := errors.AsType[*net.DNSError](err)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return nil, fmt.Errorf("port %s is in use (ss -ltnp shows by whom): free it, or give the proxy another port", s.At())
+		return nil, fmt.Errorf("port %s is in use (find the process with ss -ltnp); free it, or choose a different port for the proxy", s.At())
 	case errors.Is(err, syscall.EADDRNOTAVAIL) && s.Host != "":
-		return nil, fmt.Errorf("%s is no address of this machine: give the port alone, to listen at the addresses of bind", s.Host)
+		return nil, fmt.Errorf("%s is not an address of this machine; specify only the port to listen on the bind addresses", s.Host)
 	case unresolved && s.Host != "":
 		return nil, fmt.Errorf("port %s cannot be opened: %w", s.At(), dns)
 	}

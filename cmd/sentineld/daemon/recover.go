@@ -23,9 +23,9 @@ func RecoveryRefused(err error) bool {
 func OpenRecovery(ctx context.Context, c *conf.Config) (*Recovery, error) {
 	switch {
 	case c.Dir == "":
-		return nil, fmt.Errorf("%w: a node without a dir has nothing to recover", ErrConfig)
+		return nil, fmt.Errorf("%w: a node without a data directory has nothing to recover", ErrConfig)
 	case c.NodeRole == conf.RoleObserver:
-		return nil, fault(c, "node-role", errors.New("an observer leads no cluster: recover on a voter, or make this one a voter first"))
+		return nil, fault(c, "node-role", errors.New("an observer cannot lead a cluster; run the recovery on a voter, or make this node a voter first"))
 	}
 	host, err := announcedHost(ctx, c, ownAddress)
 	if err != nil {

@@ -40,7 +40,7 @@ func (d *Daemon) reload(ctx context.Context) (done bool) {
 	}
 	if faults, ok := errors.AsType[conf.Faults](err); ok {
 		for _, f := range faults {
-			d.log.Error("configuration refused", "fault", f.Error())
+			d.log.Error("invalid configuration", "fault", f.Error())
 		}
 		return false
 	}
@@ -48,7 +48,7 @@ func (d *Daemon) reload(ctx context.Context) (done bool) {
 		err = d.adopt(ctx, next, reading)
 	}
 	if err != nil {
-		d.log.Error("configuration not reloaded, nothing changed", "error", err)
+		d.log.Error("configuration reload failed; nothing was changed", "error", err)
 	}
 	return err == nil
 }
@@ -86,7 +86,7 @@ func (d *Daemon) rotate() {
 	}
 	f, err := openLogFile(path)
 	if err != nil {
-		d.log.Error("log file not opened anew", "error", err)
+		d.log.Error("failed to reopen the log file", "error", err)
 		return
 	}
 	d.output.use(f)
@@ -111,7 +111,7 @@ func (d *Daemon) adopt(ctx context.Context, next *conf.Config, reading uint64) (
 	port, moves := front{}, after.Port != before.Port || after.TLS.Port != before.TLS.Port
 	for directive, n := range map[string]int{"port": after.Port, "tls-port": after.TLS.Port} {
 		if moves && n != 0 && (n == before.Port || n == before.TLS.Port) {
-			return placed(next, directive, fmt.Errorf("this node serves port %d already, and closes it at a restart only: restart it, or take another port", n))
+			return placed(next, directive, fmt.Errorf("this node already listens on port %d and releases it only on restart; restart the node, or choose a different port", n))
 		}
 	}
 	if moves && (after.Port != 0 || after.TLS.Port != 0) {
@@ -158,7 +158,7 @@ func (d *Daemon) adopt(ctx context.Context, next *conf.Config, reading uint64) (
 	d.host = host
 	d.changing.Unlock()
 	if d.node.Rekey(secret) {
-		d.log.Info("the cluster secret is another; connections between nodes are opened by it from now on, those that stand go on")
+		d.log.Info("cluster secret changed; new connections between nodes use it, and existing connections stay open")
 	}
 	d.logRest(before, next)
 	return nil
@@ -203,17 +203,16 @@ func (d *Daemon) openPort(ctx context.Context, c *conf.Config, bind []conf.Bind)
 // logRest logs the directives that a reload does not put into effect.
 func (d *Daemon) logRest(before, next *conf.Config) {
 	if next.AnnounceIP != before.AnnounceIP {
-		d.log.Warn("announce-ip applies to the sentinel protocol from now on, to raft and grpc after a restart")
+		d.log.Warn("announce-ip now applies to the sentinel protocol; raft and grpc require a restart")
 	}
 	if waits := needRestart(before, next); len(waits) > 0 {
-		d.log.Warn("these directives take effect after a restart only", "directives", strings.Join(waits, ", "))
+		d.log.Warn("changes to these directives require a restart", "directives", strings.Join(waits, ", "))
 	}
 	same := slices.EqualFunc(before.Seeds, next.Seeds, func(a, b conf.Seed) bool {
 		return a.Name == b.Name && a.Address == b.Address && a.Options.Equal(b.Options)
 	})
 	if !same || !maps.Equal(before.Settings, next.Settings) {
-		d.log.Warn("masters and cluster settings of the file are proposed once, at a start; " +
-			"to apply them to a running cluster use sentinelctl apply")
+		d.log.Warn("a reload does not apply masters or cluster settings from the file; use sentinelctl apply")
 	}
 	d.log.Info("configuration reloaded", "port", next.Port)
 }

@@ -15,9 +15,9 @@ func Runnable(path string) error {
 	case err != nil:
 		return err
 	case !info.Mode().IsRegular():
-		return fmt.Errorf("%s is no file", path)
+		return fmt.Errorf("%s is not a regular file", path)
 	case info.Mode().Perm()&0o111 == 0:
-		return fmt.Errorf("%s may not be executed (mode %04o); chmod +x it", path, info.Mode().Perm())
+		return fmt.Errorf("%s is not executable (mode %04o); run chmod +x on it", path, info.Mode().Perm())
 	}
 	return nil
 }

@@ -55,8 +55,8 @@ func secured(l net.Listener, config *tls.Config, plain bool) net.Listener {
 
 // What a client without TLS is told at a port that wants it.
 const (
-	respWantsTLS = "-ERR this node wants TLS at this port\r\n"
-	httpWantsTLS = "HTTP/1.0 400 Bad Request\r\n\r\nthis node wants TLS at this port: use https://\n"
+	respWantsTLS = "-ERR this port requires TLS\r\n"
+	httpWantsTLS = "HTTP/1.0 400 Bad Request\r\n\r\nthis port requires TLS: use https://\n"
 )
 
 // onlyTLS serves a listener with TLS, and sends the refusal to clients without it.
@@ -159,7 +159,7 @@ const renewEvery = 10 * time.Second
 // renews reads certificates anew when their files have changed.
 func (d *Daemon) renews(ctx context.Context) error {
 	if end := d.certs.Ends(); !end.IsZero() && time.Now().After(end) {
-		d.log.Error("certificate has ended; neither clients nor other nodes can connect by TLS until the files are replaced", "end", end)
+		d.log.Error("certificate has expired; clients and other nodes cannot connect over TLS until the files are replaced", "end", end)
 	}
 	tick := time.NewTicker(renewEvery)
 	defer tick.Stop()
@@ -173,9 +173,9 @@ func (d *Daemon) renews(ctx context.Context) error {
 		changed, err := d.certs.Refresh()
 		switch {
 		case err != nil && err.Error() != said:
-			d.log.Error("certificates not read anew; those of before are used", "error", err)
+			d.log.Error("failed to reload certificates; still using the previous ones", "error", err)
 		case err == nil && changed:
-			d.log.Info("certificates read anew", "end", d.certs.Ends())
+			d.log.Info("certificates reloaded", "end", d.certs.Ends())
 		}
 		said = ""
 		if err != nil {

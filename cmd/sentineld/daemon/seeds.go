@@ -29,7 +29,7 @@ const (
 )
 
 // errFaster: another node has proposed the master, which is now compared with the file.
-var errFaster = errors.New("another node was faster")
+var errFaster = errors.New("another node added the master first")
 
 // seeder proposes the masters of the configuration file, the seeds, each once in a cluster's life: for a master that the replicated state
 // knows, or that was removed, the state wins over the file.
@@ -88,7 +88,7 @@ func (s *seeder) configure(ctx context.Context, settings map[string]string) (don
 	if len(c.GetSettings()) == 0 {
 		for _, name := range slices.Sorted(maps.Keys(settings)) {
 			if value, _ := state.Setting(name); value != settings[name] {
-				s.log.Warn("the file's setting differs from the cluster's, which holds", "setting", name, "file", settings[name], "cluster", value)
+				s.log.Warn("setting in the configuration file differs from the cluster's; using the cluster's value", "setting", name, "file", settings[name], "cluster", value)
 			}
 		}
 		return true
@@ -120,7 +120,7 @@ func (s *seeder) overruled(seeds []conf.Seed) {
 		}
 	}
 	if masters > 0 {
-		s.log.Warn("the file gives masters other options than the cluster's, which hold", append([]any{"masters", masters}, first...)...)
+		s.log.Warn("master options in the configuration file differ from the cluster's; using the cluster's values", append([]any{"masters", masters}, first...)...)
 	}
 }
 
@@ -150,14 +150,14 @@ func (s *seeder) tend(ctx context.Context, seed conf.Seed, turn chan struct{}) {
 		case waits == "":
 			s.wait(seed.Name, "")
 			if len(said) > 0 {
-				s.log.Info("master of the configuration file is watched now", "master", seed.Name, "place", seed.Place)
+				s.log.Info("master from the configuration file is now monitored", "master", seed.Name, "place", seed.Place)
 			}
 			return
 		default:
-			s.wait(seed.Name, fmt.Sprintf("%s: master %s of the configuration file is not watched yet: %s", seed.Place, seed.Name, waits))
+			s.wait(seed.Name, fmt.Sprintf("%s: master %s from the configuration file is not monitored yet: %s", seed.Place, seed.Name, waits))
 			if !said[waits] {
 				said[waits] = true
-				s.log.Warn("master of the configuration file is not watched yet", "master", seed.Name, "place", seed.Place, "reason", waits)
+				s.log.Warn("master from the configuration file is not monitored yet", "master", seed.Name, "place", seed.Place, "reason", waits)
 			}
 		}
 		if !rest(ctx, pause) {
@@ -203,7 +203,7 @@ func (s *seeder) attempt(ctx context.Context, seed conf.Seed) (waits string, err
 		return "", s.compare(ctx, m, seed)
 	}
 	if at, removed := state.Tombstone(seed.Name); removed {
-		s.log.Info("seed was removed by hand and stays so", "master", seed.Name, "place", seed.Place, "removed_at", at)
+		s.log.Info("ignoring a master in the configuration file because it was removed manually", "master", seed.Name, "place", seed.Place, "removed_at", at)
 		return "", nil
 	}
 	monitor := &raftlogv1.Monitor{Name: seed.Name, Seed: true, Unverified: true, Options: seed.Options.Values(), Address: seed.Address.Proto()}
@@ -245,7 +245,7 @@ func (s *seeder) compare(ctx context.Context, m *raftfsm.Master, seed conf.Seed)
 	}
 	at, _, unknown := locate(ctx, s.inspector, seed.Address, seed.Options)
 	if unknown != "" {
-		s.log.Warn("the file gives a master another address than the cluster's, which holds", "master", seed.Name, "place", seed.Place,
+		s.log.Warn("master address in the configuration file differs from the cluster's; using the cluster's address", "master", seed.Name, "place", seed.Place,
 			"file", seed.Address, "cluster", m.Address, "reason", unknown)
 		return nil
 	}
@@ -257,8 +257,8 @@ func (s *seeder) compare(ctx context.Context, m *raftfsm.Master, seed conf.Seed)
 			return nil
 		}
 	}
-	reason := fmt.Sprintf("nodes' configuration files disagree: %s says %s, the cluster has %s", seed.Place, seed.Address, m.Address)
-	s.log.Warn("seed differs from the cluster's; the master is paused", "master", seed.Name, "reason", reason)
+	reason := fmt.Sprintf("nodes' configuration files disagree: %s specifies %s, but the cluster has %s", seed.Place, seed.Address, m.Address)
+	s.log.Warn("master address in the configuration file conflicts with the cluster's; pausing the master", "master", seed.Name, "reason", reason)
 	_, err := s.node.Propose(ctx, &raftlogv1.Command{
 		Header: &raftlogv1.Header{Actor: seedActor},
 		Op:     &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: seed.Name, Reason: reason}},

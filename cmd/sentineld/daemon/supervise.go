@@ -54,7 +54,7 @@ type supervised struct {
 func (s *supervised) send(assignments ...string) {
 	status := s.line
 	if s.refused {
-		status = "the last reload was refused, see the log; " + status
+		status = "the last reload failed (see the log); " + status
 	}
 	if status = oneLine(status); status != s.status {
 		s.status = status
@@ -65,7 +65,7 @@ func (s *supervised) send(assignments ...string) {
 	}
 	err := s.Notify(strings.Join(assignments, "\n"))
 	if err != nil && !s.failed {
-		s.log.Warn("the service manager does not get this node's status", "error", err)
+		s.log.Warn("failed to send status to the service manager", "error", err)
 	}
 	if s.failed = err != nil; s.failed {
 		s.status = "" // it is sent again
@@ -193,33 +193,33 @@ func (d *Daemon) statusLine(ctx context.Context) string {
 	s := d.Status()
 	switch {
 	case s.Role == "removed":
-		return "removed from the cluster; to join again, empty its dir"
+		return "removed from the cluster; to rejoin, empty the data directory"
 	case s.Waiting != "":
-		return "waits for a cluster: " + s.Waiting
+		return "waiting for a cluster: " + s.Waiting
 	}
 	select {
 	case <-d.node.Loaded():
 	default:
-		return "reads its own log"
+		return "loading the Raft log"
 	}
 	answer, err := sentinelv1.NewClusterServiceClient(d.api.Direct()).GetStatus(ctx,
 		&sentinelv1.GetStatusRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	if err != nil {
 		return err.Error()
 	}
-	line, size := "leads", text.Count(answer.GetMembers(), "node")+", "+text.Count(answer.GetMasters(), "master")
+	line, size := "leader", text.Count(answer.GetMembers(), "node")+", "+text.Count(answer.GetMasters(), "master")
 	switch {
 	case s.Role == api.RoleLeader:
 	case web.HearsLeader(s) == nil:
-		line = "follows " + answer.GetLeaderNodeId()
+		line = "follower of " + answer.GetLeaderNodeId()
 	case s.Loading:
-		return "waits for a leader, to be no older than before the restart"
+		return "waiting for a leader, to catch up with the state from before the restart"
 	default:
-		return "waits for a leader, and answers from its last state; " + size
+		return "waiting for a leader, serving the last known state; " + size
 	}
 	line += "; " + size
 	if problems := answer.GetProblems(); len(problems) > 0 {
-		line += fmt.Sprintf("; problems: %d, the first: %s", len(problems), problems[0])
+		line += fmt.Sprintf("; problems: %d, first: %s", len(problems), problems[0])
 	}
 	return line
 }
@@ -251,9 +251,9 @@ func (d *Daemon) lives(ctx context.Context) error {
 
 func (d *Daemon) logLife(err error) {
 	if err == nil {
-		d.log.Info("every part answers again")
+		d.log.Info("all components are responding again")
 		return
 	}
-	d.log.Error("a part does not answer; the service manager ends this process unless it comes back", "error", err,
+	d.log.Error("a component is unresponsive; the service manager will kill this process unless it recovers", "error", err,
 		"watchdog_ms", d.supervised.Watchdog.Milliseconds())
 }

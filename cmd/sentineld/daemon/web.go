@@ -24,14 +24,14 @@ func (d *Daemon) webOptions(self member) web.Options {
 		Access: d.access, Protected: d.config.ProtectedMode, MetricsLogin: d.config.MetricsLogin,
 		Places: d.places.http, AllPlaces: []*access.Places{d.places.grpc, d.places.http, d.places.sentinel}, CertificateEnds: d.certs.Ends, Version: version.String(), Log: d.log,
 		Live: []web.Check{
-			goesOn("apply", "log entries are not applied", d.node.ApplyStuck),
-			goesOn("raft", "raft's main loop does not turn", d.node.RaftStuck),
-			goesOn("failover", "the leader does not look after its masters", d.executor.Stuck),
+			goesOn("apply", "Raft log entries are not being applied", d.node.ApplyStuck),
+			goesOn("raft", "the Raft main loop is stuck", d.node.RaftStuck),
+			goesOn("failover", "the leader's failover loop is stuck", d.executor.Stuck),
 		},
 	}
 	if d.config.NodeRole != conf.RoleObserver {
 		o.Fleet, o.Untried, o.Outlook = d.fleet, d.fleet.Untried, outlook(d.executor)
-		o.Live = append(o.Live, goesOn("probes", "instances are not probed, or not reported", d.fleet.Stuck))
+		o.Live = append(o.Live, goesOn("probes", "probing or reporting of instances is stuck", d.fleet.Stuck))
 	}
 	return o
 }
