@@ -47,7 +47,7 @@ func (s *Server) CreateBackup(req *sentinelv1.CreateBackupRequest, stream grpc.S
 	if err != nil {
 		return s.readError(err)
 	}
-	s.log.Info("backup taken", "actor", s.actor(stream.Context()), "index", st.Index(), "masters", st.MasterCount())
+	s.log.Info("backup created", "actor", s.actor(stream.Context()), "index", st.Index(), "masters", st.MasterCount())
 	return nil
 }
 
@@ -101,13 +101,13 @@ func receiveBackup(stream grpc.ClientStreamingServer[sentinelv1.RestoreBackupReq
 		part, err := stream.Recv()
 		switch {
 		case errors.Is(err, io.EOF) && wish == nil:
-			return nil, invalid("data: there is none")
+			return nil, invalid("data: no backup data was received")
 		case errors.Is(err, io.EOF):
 			return wish, nil
 		case err != nil:
 			return nil, err
 		case len(part.GetData()) > maxPiece:
-			return nil, invalid("data: a piece has %d bytes; at most %d are allowed", len(part.GetData()), maxPiece)
+			return nil, invalid("data: a chunk is %d bytes long; the limit is %d", len(part.GetData()), maxPiece)
 		case wish == nil:
 			wish = part
 		default:
@@ -168,7 +168,7 @@ func (s *Server) restoreHere(ctx context.Context, wish *sentinelv1.RestoreBackup
 	}
 	if size := proto.Size(restore); size > raftfsm.MaxRestoreBytes {
 		return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
-			"the backup takes %d bytes in the log; at most %d are allowed", size, raftfsm.MaxRestoreBytes)
+			"the backup needs %d bytes in the Raft log; the limit is %d", size, raftfsm.MaxRestoreBytes)
 	}
 	out, err := s.carryOut(ctx, base, change{
 		command:  &raftlogv1.Command{Op: &raftlogv1.Command_Restore{Restore: restore}},
@@ -207,7 +207,7 @@ func (s *Server) awaitOwnLimits(ctx context.Context, now, backup *raftfsm.State)
 		}
 		if left := s.awaitLimits(ctx, m.Name); len(left) > 0 {
 			return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
-				"%s; after the restore nobody would change that any more: restore once it answers, or remove master %s first", text.Few(left, "; "), m.Name)
+				"%s; sentineld cannot reset this value after the restore. Retry when the instance responds, or remove master %s first", text.Few(left, "; "), m.Name)
 		}
 	}
 	return nil

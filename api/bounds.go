@@ -63,7 +63,7 @@ type callerCredentials struct {
 	s *Server
 }
 
-var errFull = errors.New("the port has as many connections as it takes")
+var errFull = errors.New("the port has reached its connection limit")
 
 // ServerHandshake implements [transport.TransportCredentials].
 func (d *callerCredentials) ServerHandshake(raw net.Conn) (net.Conn, transport.AuthInfo, error) {
@@ -148,7 +148,7 @@ func refuseSurplus(p *peer.Peer) error {
 		return nil
 	}
 	return fail(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_TOO_MANY,
-		"this node has %d connections, which is as many as it takes: nothing was changed; ask another node", over.most)
+		"this node has reached its limit of %d connections; nothing was changed. Try another node", over.most)
 }
 
 // Connections counts those of callers, as of a second ago at most.
@@ -206,7 +206,7 @@ func (s *streams) enter(from string) (leave func(), err error) {
 	defer s.mu.Unlock()
 	if s.of[from] >= maxStreams {
 		return nil, fail(codes.ResourceExhausted, sentinelv1.ErrorReason_ERROR_REASON_TOO_MANY,
-			"this connection has %d watches and other streams, which is as many as it may: open another one", maxStreams)
+			"this connection has reached its limit of %d watches and other streams; open another connection", maxStreams)
 	}
 	s.of[from]++
 	return func() {

@@ -89,7 +89,7 @@ func expect(st *raftfsm.State, name string, expected uint64) error {
 		return noMaster(name)
 	case m.Revision != expected:
 		return fail(codes.Aborted, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH,
-			"master %s is at revision %d, not %d: read it again", name, m.Revision, expected)
+			"master %s is at revision %d, not %d; read it again and retry", name, m.Revision, expected)
 	}
 	return nil
 }
@@ -106,14 +106,14 @@ func (s *Server) masterAfter(o outcome, name string) *sentinelv1.Master {
 // record logs a change and who made it.
 func (s *Server) record(ctx context.Context, what, master string, o outcome, validate bool) {
 	if o.changed && !validate {
-		s.log.Info("change made", "change", what, "master", master, "actor", s.actor(ctx), "index", o.index)
+		s.log.Info("change applied", "change", what, "master", master, "actor", s.actor(ctx), "index", o.index)
 	}
 }
 
 // checkWords refuses text that could break a line of a log or of a protocol, or turn one round.
 func checkWords(what, words string, limit int) error {
 	if len(words) > limit {
-		return invalid("%s: has %d bytes; at most %d are allowed", what, len(words), limit)
+		return invalid("%s: the value is %d bytes long; the limit is %d", what, len(words), limit)
 	}
 	if i := strings.IndexFunc(words, func(r rune) bool { return unicode.IsControl(r) || text.SetsDirection(r) }); i >= 0 {
 		return invalid("%s: control characters are not allowed (byte %d)", what, i)

@@ -128,12 +128,12 @@ func (s *Server) RemoveNode(ctx context.Context, req *sentinelv1.RemoveNodeReque
 func mayRemove(st *raftfsm.State, id string, force bool) error {
 	if st.IsVoter(id) && st.Voters() == 1 {
 		return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
-			"node %s is the only voter: a cluster cannot remove its last one", st.NodeName(id))
+			"node %s is the only voter and cannot be removed", st.NodeName(id))
 	}
 	if masters := st.Stranded(id); len(masters) > 0 && !force {
 		return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
-			"%s would be left without node %s, and these masters need more to be failed over: %s: nothing was changed; "+
-				"lower their quorum or add a voter first, or force", text.Count(st.Voters()-1, "voter"), st.NodeName(id), text.Few(masters, ", "))
+			"%s would remain after removing node %s, which is below the failover quorum of these masters: %s; nothing was changed. "+
+				"Lower their quorum or add a voter first, or force the removal", text.Count(st.Voters()-1, "voter"), st.NodeName(id), text.Few(masters, ", "))
 	}
 	return nil
 }
@@ -156,12 +156,12 @@ func (s *Server) TransferLeadership(ctx context.Context, req *sentinelv1.Transfe
 			return nil, noNode(req.GetNode())
 		case !v.Voter:
 			return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
-				"node %s does not vote; only a voter can lead", st.NodeName(v.ID))
+				"node %s is not a voter, so it cannot become the leader", st.NodeName(v.ID))
 		case v.ID == status.RaftID:
 			return out, nil
 		case st.Drained(v.ID):
 			return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
-				"node %s is drained: undrain it first", st.NodeName(v.ID))
+				"node %s is drained; undrain it first", st.NodeName(v.ID))
 		}
 		to = v.ID
 	}

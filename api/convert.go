@@ -37,7 +37,7 @@ func parseAddress(what string, a *sentinelv1.Address) (raftfsm.Addr, error) {
 		return raftfsm.Addr{}, invalid("%s: port %d: must be 1 to 65535", what, a.GetPort())
 	}
 	if n := len(a.GetHost()); n > 253 {
-		return raftfsm.Addr{}, invalid("%s: host %s: has %d characters; at most 253 are allowed", what, echo(a.GetHost()), n)
+		return raftfsm.Addr{}, invalid("%s: host %s is %d characters long; the limit is 253", what, echo(a.GetHost()), n)
 	}
 	addr, err := raftfsm.NewAddr(a.GetHost(), int(a.GetPort()))
 	if err != nil {

@@ -56,6 +56,6 @@ func crashWarning(m *raftfsm.Master, wanted raftfsm.Options, values []*raftlogv1
 	if m.Options.Patient() || !wanted.Patient() || wanted.CrashAfter == 0 || wanted.CrashAfter >= wanted.DownAfter || slices.ContainsFunc(values, isCrashAfter) {
 		return nil
 	}
-	return []string{fmt.Sprintf("a crash of %s still counts after %d ms; to wait for down-after-milliseconds then too: sentinelctl set %s",
+	return []string{fmt.Sprintf("if %s crashes, it is still considered down after only %d ms; to apply down-after-milliseconds to crashes too, run: sentinelctl set %s",
 		m.Name, wanted.CrashAfter.Milliseconds(), text.Args(m.Name, raftfsm.CrashAfterOption+"=0"))}
 }

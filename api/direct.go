@@ -65,7 +65,7 @@ func (d direct) NewStream(ctx context.Context, _ *grpc.StreamDesc, method string
 			}
 		}
 	}
-	return nil, status.Errorf(codes.Unimplemented, "unknown method %s, or one that takes a stream", method)
+	return nil, status.Errorf(codes.Unimplemented, "method %s is unknown or uses client streaming", method)
 }
 
 // directStream is the caller's end of a stream.

@@ -188,7 +188,7 @@ func (d *drain) switchOver(ctx context.Context, m *raftfsm.Master, able []raftfs
 		return nil, nil, err
 	}
 	if !result.GetSwitchover().GetSwitched() {
-		result.Refusal = "the switchover of " + m.Name + " ended without a switch: " + result.GetSwitchover().GetEndReason()
+		result.Refusal = "the switchover of " + m.Name + " ended without changing the master: " + result.GetSwitchover().GetEndReason()
 	}
 	return result, able, nil
 }
@@ -218,7 +218,7 @@ func (d *drain) order(ctx context.Context, m *raftfsm.Master, able []raftfsm.Add
 	}
 	if best == nil {
 		best = fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA,
-			"no replica of %s outside of the host can be promoted (see sentinelctl explain %s)", m.Name, text.Args(m.Name))
+			"no replica of %s on another host is eligible for promotion (see sentinelctl explain %s)", m.Name, text.Args(m.Name))
 	}
 	return nil, raftfsm.Addr{}, best
 }
@@ -251,7 +251,7 @@ func (d *drain) await(ctx context.Context, name string, first *sentinelv1.Switch
 			return nil, d.readError(ctx.Err())
 		case <-d.closing:
 			return nil, fail(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NODE_STOPPING,
-				"this node is stopping; drain the host by another one: what was begun goes on")
+				"this node is shutting down; repeat the drain through another node (operations that have already started will continue)")
 		}
 	}
 }

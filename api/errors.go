@@ -130,7 +130,9 @@ func refused(r raftfsm.Refusal) error {
 }
 
 // readError is the error of a read that failed: whatever happened, nothing was changed.
-func (s *Server) readError(err error) error { return s.failure(err, ", or read with LOCAL") }
+func (s *Server) readError(err error) error {
+	return s.failure(err, ", or read with LOCAL consistency")
+}
 
 // failure is the error of a call that changed nothing; hint ends the advice of one that found no majority.
 func (s *Server) failure(err error, hint string) error {
@@ -140,10 +142,10 @@ func (s *Server) failure(err error, hint string) error {
 	switch s.classify(err) {
 	case FailureNoLeader:
 		return fail(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER,
-			"no leader that a majority follows was found: nothing was changed; try again%s", hint)
+			"no leader with a majority was found; nothing was changed. Try again%s", hint)
 	case FailureLoading:
 		return fail(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_LOADING,
-			"this node has not caught up with its cluster; ask another one")
+			"this node has not caught up with its cluster; try another node")
 	case FailureRemoved:
 		return wasRemoved()
 	case FailureRefused:
@@ -153,9 +155,9 @@ func (s *Server) failure(err error, hint string) error {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return fail(codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_TIMEOUT,
-			"no majority answered in time: nothing was changed; try again%s", hint)
+			"a majority of the nodes did not respond in time; nothing was changed. Try again%s", hint)
 	case errors.Is(err, context.Canceled):
-		return fail(codes.Canceled, sentinelv1.ErrorReason_ERROR_REASON_TIMEOUT, "the caller gave up; nothing was changed")
+		return fail(codes.Canceled, sentinelv1.ErrorReason_ERROR_REASON_TIMEOUT, "the client canceled the request; nothing was changed")
 	case passThrough(err):
 		return err
 	}
@@ -164,7 +166,7 @@ func (s *Server) failure(err error, hint string) error {
 }
 
 func wasRemoved() error {
-	return fail(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NODE_REMOVED, "this node was removed from its cluster; ask another one")
+	return fail(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NODE_REMOVED, "this node was removed from its cluster; try another node")
 }
 
 // changeError is the error of a change whose command was, or may have been, sent.
@@ -179,7 +181,7 @@ func (s *Server) changeError(err error) error {
 
 func unknownOutcome() error {
 	return fail(codes.DeadlineExceeded, sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME,
-		"no answer in time: the change may or may not have been made; ask again")
+		"the request timed out, and the change may or may not have been applied; try again")
 }
 
 // passThrough reports whether err is a gRPC status already, ours or another node's.

@@ -27,7 +27,7 @@ func (s *Server) FailoverMaster(ctx context.Context, req *sentinelv1.FailoverMas
 				return nil
 			}
 			return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_HEALTHY,
-				"master %s at %s is not objectively down: a switchover moves it without losing a write; a failover, which may lose some, has to be forced",
+				"master %s at %s is not objectively down; use a switchover to move it without losing writes, or force a failover, which may lose writes",
 				m.Name, m.Address)
 		},
 	})
@@ -128,11 +128,11 @@ func mayMove(st *raftfsm.State, m *raftfsm.Master, to raftfsm.Addr, expected uin
 	}
 	if f := m.Failover; f != nil && !f.Switched {
 		return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FAILOVER_IN_PROGRESS,
-			"a failover of %s to %s is under way (operation %s, epoch %d)", m.Name, f.To, f.OperationID, f.Epoch)
+			"a failover of %s to %s is in progress (operation %s, epoch %d)", m.Name, f.To, f.OperationID, f.Epoch)
 	}
 	if _, member := m.Instance(to); !to.IsZero() && to != m.Address && !member {
 		return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA,
-			"%s is no replica of %s", to, m.Name)
+			"%s is not a replica of %s", to, m.Name)
 	}
 	return nil
 }
@@ -177,7 +177,7 @@ func (s *Server) begun(st *raftfsm.State, order Order) (*sentinelv1.FailoverMast
 	}
 	r := found[0]
 	if r.master != order.Master {
-		return nil, invalid("request_id: %q names a failover of %s already", order.OperationID, r.master)
+		return nil, invalid("request_id: %q is already used by a failover of %s", order.OperationID, r.master)
 	}
 	return &sentinelv1.FailoverMasterResponse{
 		ClusterId: st.Cluster().PublicID, Revision: st.Index(), OperationId: order.OperationID, Epoch: r.f.Epoch,

@@ -48,7 +48,7 @@ func (s *Server) UndrainHost(ctx context.Context, req *sentinelv1.UndrainHostReq
 
 func emptyHost(name string) *Error {
 	return fail(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND,
-		"no watched master has an instance on %s; nothing was changed", echo(name))
+		"no monitored master has an instance on %s; nothing was changed", echo(name))
 }
 
 // host is a machine: every name and address that it is known by.
@@ -57,7 +57,7 @@ type host map[string]bool
 // hostIn reads a fresh state and finds the names of a host there: the given one, and the addresses that it resolves to.
 func (s *Server) hostIn(ctx context.Context, name string) (*raftfsm.State, host, error) {
 	if _, err := raftfsm.NewAddr(name, 1); err != nil {
-		return nil, nil, invalid("host: %s: want an IP address or a host name, without a port", echo(name))
+		return nil, nil, invalid("host: %s: expected an IP address or a host name, without a port", echo(name))
 	}
 	ctx, cancel := bound(ctx)
 	defer cancel()
@@ -71,7 +71,7 @@ func (s *Server) hostIn(ctx context.Context, name string) (*raftfsm.State, host,
 		defer cancel()
 		found, err := s.lookupHost(ctx, name)
 		if err != nil {
-			s.log.Debug("host not resolved", "host", name, "error", err)
+			s.log.Debug("failed to resolve host", "host", name, "error", err)
 		}
 		for _, ip := range found {
 			on[plainHost(ip)] = true

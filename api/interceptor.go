@@ -160,7 +160,7 @@ func (s *Server) forward(ctx context.Context, req any, method string, change boo
 func (s *Server) toLeader(ctx context.Context, change bool) (*grpc.ClientConn, context.Context, error) {
 	if forwarded(ctx) {
 		return nil, nil, fail(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER,
-			"the call was passed on to this node, which does not lead any more: nothing was changed; try again")
+			"the request was forwarded to this node, which is no longer the leader; nothing was changed. Try again")
 	}
 	if silence, deaf := s.silence(); deaf && !change {
 		return nil, nil, s.noContact(silence)
@@ -185,7 +185,7 @@ func adviceOf(change bool) string {
 	if change {
 		return ""
 	}
-	return ", or read with LOCAL"
+	return ", or read with LOCAL consistency"
 }
 
 func forwarded(ctx context.Context) bool {

@@ -44,7 +44,7 @@ func (s *Server) startMaintenance(
 	}
 	if in.Addr == m.Address {
 		return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA,
-			"%s is the master of %s, which nobody would watch then: switch it over first (sentinelctl switchover %s); nothing was changed",
+			"%s is the master of %s and would not be monitored in maintenance mode; nothing was changed. Switch over first: sentinelctl switchover %s",
 			in.Addr, m.Name, text.Args(m.Name))
 	}
 	if in.Maintenance != nil && stands(in.Maintenance) {
@@ -117,7 +117,7 @@ func maintenanceEnd(reason string, durationMs int64) (int64, error) {
 	}
 	switch {
 	case durationMs < 0 || durationMs > maxPause.Milliseconds():
-		return 0, invalid("duration_ms: %d is not allowed; want 1 to ten years, or 0 for until ended", durationMs)
+		return 0, invalid("duration_ms: %d is not allowed; expected 1 ms to ten years, or 0 for no time limit", durationMs)
 	case durationMs == 0:
 		return 0, nil
 	}
@@ -146,7 +146,7 @@ func (s *Server) instance(ctx context.Context, a *sentinelv1.Address) (*raftfsm.
 		}
 	}
 	return nil, nil, raftfsm.Instance{}, fail(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND,
-		"no watched master has an instance at %s", addr)
+		"no monitored master has an instance at %s", addr)
 }
 
 // leavesAnother refuses to take the last replica that could be promoted. One that could not be promoted can always be taken.
@@ -163,7 +163,7 @@ func (s *Server) leavesAnother(ctx context.Context, m *raftfsm.Master, a raftfsm
 
 func lastReplica(m *raftfsm.Master, a raftfsm.Addr) *Error {
 	return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_LAST_REPLICA,
-		"%s is the last healthy replica of %s: without it nothing could be promoted; see sentinelctl explain %s", a, m.Name, text.Args(m.Name))
+		"%s is the last healthy replica of %s, so no replica would be eligible for promotion without it; see sentinelctl explain %s", a, m.Name, text.Args(m.Name))
 }
 
 // promotable returns the replicas of a master that could be promoted at this moment, the best first, as the leader sees them.

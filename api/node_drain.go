@@ -84,7 +84,7 @@ func (s *Server) leavesALeader(st *raftfsm.State, drained string) error {
 		return nil
 	}
 	return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT,
-		"no voter beside node %s is heard and may lead: nothing was changed; start another node, or undrain one, first", st.NodeName(drained))
+		"no voter other than node %s is reachable and able to become the leader; nothing was changed. Start or undrain another node first", st.NodeName(drained))
 }
 
 // awaitYield waits until another node than the drained one leads, at most for yieldLimit.

@@ -63,7 +63,7 @@ func (s *Server) accounts(
 		case err != nil:
 			silent[n.RaftID] = Silence(err, askMember)
 		default:
-			silent[n.RaftID] = "another node runs at its address"
+			silent[n.RaftID] = "a different node is running at its address"
 		}
 	}
 	return accounts, silent
@@ -128,7 +128,7 @@ func Silence(err error, within time.Duration) string {
 	}
 	text = strings.TrimPrefix(strings.TrimPrefix(text, "transport: "), "Error while dialing: ")
 	if errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded {
-		text = fmt.Sprintf("no answer within %v", within)
+		text = fmt.Sprintf("no response within %v", within)
 	}
 	return Shorten(text)
 }

@@ -37,7 +37,7 @@ func updates(now raftfsm.Options, o *sentinelv1.MasterOptions, mask []string) (o
 	paths = append(paths, renamePath)
 	for _, path := range mask {
 		if !slices.Contains(paths, path) {
-			return nil, false, invalid("update_mask: unknown path %q; known are %s", path, strings.Join(paths, ", "))
+			return nil, false, invalid("update_mask: unknown path %q; valid paths are %s", path, strings.Join(paths, ", "))
 		}
 	}
 	for _, opt := range single {
@@ -46,7 +46,7 @@ func updates(now raftfsm.Options, o *sentinelv1.MasterOptions, mask []string) (o
 		case len(mask) > 0 && !named, len(mask) == 0 && !set:
 			continue
 		case !set && opt.Name == "quorum":
-			return nil, false, invalid("%s: update_mask names it and there is no default; give a value", opt.Field)
+			return nil, false, invalid("%s: listed in update_mask but has no default; specify a value", opt.Field)
 		case !set:
 			v = opt.Default
 		}
@@ -57,7 +57,7 @@ func updates(now raftfsm.Options, o *sentinelv1.MasterOptions, mask []string) (o
 		out, whole = append(out, changed...), len(changed) > 0
 	}
 	if len(out) == 0 && len(mask) == 0 {
-		return nil, false, invalid("options: nothing to set; known fields are %s", strings.Join(paths, ", "))
+		return nil, false, invalid("options: nothing to set; valid fields are %s", strings.Join(paths, ", "))
 	}
 	return out, whole, nil
 }

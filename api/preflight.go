@@ -35,22 +35,22 @@ func (s *Server) visitMaster(ctx context.Context, st *raftfsm.State, v *visit, n
 	}
 	switch other := <-otherwise; {
 	case err != nil && other:
-		return v.object(invalid("with tls %q %s does not answer, and otherwise it does: %v", o.TLS, a, err))
+		return v.object(invalid("with tls %q, %s does not respond, but it responds with the opposite setting: %v", o.TLS, a, err))
 	case err != nil:
-		v.warn("%s does not answer yet: %v", a, err)
+		v.warn("%s does not respond yet: %v", a, err)
 		v.unverified = true
 		return nil
 	case seen.Handshake != "" && o.AuthPass.IsZero():
 		v.warn("%s fails the TLS handshake: %s", a, seen.Handshake)
 		return nil
 	case seen.AuthRejected != "" && o.AuthPass.IsZero():
-		v.warn("%s wants a password (%s): sentinelctl set %s auth-pass=-", a, seen.AuthRejected, text.Args(name))
+		v.warn("%s requires a password (%s); set it with: sentinelctl set %s auth-pass=-", a, seen.AuthRejected, text.Args(name))
 		return nil
 	case seen.AuthRejected != "":
 		return v.object(rejected([]string{fmt.Sprintf("%s (%s)", a, seen.AuthRejected)}))
 	case seen.Sentinel:
 		return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER,
-			"%s is a Sentinel, not a Redis server: nothing was changed; give the address of the master that it watches", a)
+			"%s is a Sentinel, not a Redis server; nothing was changed. Use the address of the master that it monitors", a)
 	case seen.Info == nil:
 		return nil
 	}
@@ -66,7 +66,7 @@ func (s *Server) visitMaster(ctx context.Context, st *raftfsm.State, v *visit, n
 		next, err := raftfsm.NewAddr(seen.Info.MasterHost, seen.Info.MasterPort)
 		if err == nil && st.FeatureLevel() >= unverifiedLevel {
 			if _, err = s.inspector.Inspect(ctx, next, o); err != nil {
-				v.warn("%s is a replica of %s, which does not answer: that one becomes the master once it does, else %s: %v", a, next, a, err)
+				v.warn("%s is a replica of %s, which does not respond. That instance is used as the master once it responds; otherwise %s becomes the master. Error: %v", a, next, a, err)
 				v.unverified = true
 				return nil
 			}
@@ -85,7 +85,7 @@ func knownElsewhere(st *raftfsm.State, name string, a raftfsm.Addr, run string) 
 	}
 	at := slices.IndexFunc(m.Instances, func(in raftfsm.Instance) bool { return in.RunID == run })
 	return fail(codes.AlreadyExists, sentinelv1.ErrorReason_ERROR_REASON_ADDRESS_TAKEN,
-		"%s is the Redis at %s (run id %s), which belongs to master %s; master %s cannot have it too: nothing was changed",
+		"%s is the same Redis process as %s (run ID %s), which belongs to master %s and cannot also belong to master %s; nothing was changed",
 		a, m.Instances[at].Addr, text.Shorten(run, maxEcho), m.Name, name)
 }
 
@@ -93,7 +93,7 @@ func knownElsewhere(st *raftfsm.State, name string, a raftfsm.Addr, run string) 
 func warnLoopback(st *raftfsm.State, v *visit, a raftfsm.Addr) {
 	for n := range st.Nodes() {
 		if !n.Raft.IsZero() && !n.Raft.IsLoopback() {
-			v.warn("%s is a loopback address: to node %s at %s it means another machine", a, n.NodeID, n.Raft.Host)
+			v.warn("%s is a loopback address, so node %s at %s would monitor a different instance", a, n.NodeID, n.Raft.Host)
 			return
 		}
 	}
@@ -101,9 +101,9 @@ func warnLoopback(st *raftfsm.State, v *visit, a raftfsm.Addr) {
 
 func notMaster(a raftfsm.Addr, in *detector.Info) *Error {
 	e := fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_NOT_A_MASTER,
-		"%s answers as a replica of %s:%d; monitor that one", a, in.MasterHost, in.MasterPort)
+		"%s is a replica of %s:%d; monitor that master instead", a, in.MasterHost, in.MasterPort)
 	if m, err := raftfsm.NewAddr(in.MasterHost, in.MasterPort); err == nil {
-		e.Text = fmt.Sprintf("%s answers as a replica of %s; monitor that one", a, m)
+		e.Text = fmt.Sprintf("%s is a replica of %s; monitor that master instead", a, m)
 		e.Meta = map[string]string{"master": m.String()}
 	}
 	return e
@@ -124,7 +124,7 @@ func loopbackMaster(v *visit, a raftfsm.Addr, in *detector.Info) error {
 		return nil
 	}
 	return v.object(fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_LOOPBACK_MASTER,
-		"%s is a loopback address and its replicas are remote (%s): they could not follow it; give the master's own address",
+		"%s is a loopback address, which its remote replicas (%s) could not replicate from; use the master's network address",
 		a, text.Few(remote, ", ")))
 }
 
@@ -153,7 +153,7 @@ func (s *Server) visitLogin(ctx context.Context, v *visit, m *raftfsm.Master, o 
 		case f.err != nil && before != nil && before[i].err == nil:
 			mute = append(mute, fmt.Sprintf("%s (%v)", a, f.err))
 		case f.err != nil:
-			v.warn("%s does not answer; the login could not be tried there: %v", a, f.err)
+			v.warn("%s does not respond, so the credentials could not be tested on it: %v", a, f.err)
 		case f.seen.AuthRejected != "":
 			no, rejecting = append(no, fmt.Sprintf("%s (%s)", a, f.seen.AuthRejected)), append(rejecting, m.Instances[i])
 		default:
@@ -161,19 +161,19 @@ func (s *Server) visitLogin(ctx context.Context, v *visit, m *raftfsm.Master, o 
 		}
 	}
 	if len(no) > 0 && o.TLS == m.Options.TLS && s.fallsBack(bound, m, set, rejecting) {
-		v.warn("the login is not accepted yet by %s; until it is, the nodes go on there with the last one that was", text.Few(no, ", "))
+		v.warn("the new credentials are not accepted yet by %s; until they are, the nodes keep using the last credentials that worked there", text.Few(no, ", "))
 	} else if len(no) > 0 {
 		v.objections = append(v.objections, overridable(v.force, ForceHint, rejected(no)))
 	}
 	if len(mute) > 0 {
 		v.objections = append(v.objections, overridable(v.force, ForceHint, invalid(
-			"with tls %q these do not answer, and as it is now they do: %s", o.TLS, text.Few(mute, ", "))))
+			"these instances respond with the current setting, but not with tls %q: %s", o.TLS, text.Few(mute, ", "))))
 	}
 	if len(met.sentinels) > 0 && !m.Resting() {
 		// force does not override this, because it is meant for the password. Pausing the master first is always possible.
 		active := Introduce(ctx, s.inspector, met.at, o, met.sentinels)
 		v.objections = append(v.objections, objection{Error: stillActive(m.Name, active,
-			"pause it first, or there are two that decide: sentinelctl pause "+text.Args(m.Name))})
+			"pause the master first, or both they and sentineld could start a failover: sentinelctl pause "+text.Args(m.Name))})
 	}
 	return v.refusal()
 }
@@ -204,7 +204,7 @@ func (s *Server) visitNames(ctx context.Context, v *visit, m *raftfsm.Master, o 
 	if len(mute) == 0 {
 		return nil
 	}
-	return v.object(invalid("rename-command: PING or INFO is not called so at %s, which would be seen as down", text.Few(mute, ", ")))
+	return v.object(invalid("rename-command: the new name for PING or INFO does not work on %s, which would then be considered down", text.Few(mute, ", ")))
 }
 
 // visitOptions refuses an option that needs what the user may not do, and a user who may not do what the options need.
@@ -235,7 +235,7 @@ func (v *visit) refusals(instances []raftfsm.Instance, found []finding) error {
 		return nil
 	}
 	return v.object(fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_COMMANDS_MISSING,
-		"the option %s needs a right that sentineld does not have at %s: give its user %s there", first.Option, text.Few(who, ", "), first.Right))
+		"the option %s needs an ACL permission that sentineld does not have on %s; grant %s to its user there", first.Option, text.Few(who, ", "), first.Right))
 }
 
 // loginLevel is the feature level from which nodes fall back to a former user, too.
@@ -274,7 +274,7 @@ func (s *Server) answersOtherwise(ctx context.Context, a raftfsm.Addr, o raftfsm
 
 func rejected(who []string) *Error {
 	return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_AUTH_REJECTED,
-		"the login is rejected by %s", text.Few(who, ", "))
+		"authentication failed on %s", text.Few(who, ", "))
 }
 
 // quorumWarning warns of a quorum that is larger than the number of voters.
@@ -283,6 +283,6 @@ func quorumWarning(st *raftfsm.State, name string) []string {
 	if !ok || m.Options.Quorum <= st.Voters() {
 		return nil
 	}
-	return []string{fmt.Sprintf("the quorum of %s is %d and the cluster has %s: it can never be reached",
+	return []string{fmt.Sprintf("the quorum of %s is %d, but the cluster has only %s, so the quorum can never be reached",
 		name, m.Options.Quorum, text.Count(st.Voters(), "voter"))}
 }

@@ -72,7 +72,7 @@ func checkHosts(st *raftfsm.State) error {
 	for n := range st.Nodes() {
 		if other, known := hosts[n.GRPC.Host]; known && n.GRPC.Host != "" {
 			return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
-				"nodes %s and %s share the address %s, and only one of them could open the port: give each a line proxy with a port of its own in its file", other, n.NodeID, n.GRPC.Host)
+				"nodes %s and %s share the address %s, so only one of them could open the port; instead, add a proxy line with a different port to each node's configuration file", other, n.NodeID, n.GRPC.Host)
 		}
 		hosts[n.GRPC.Host] = n.NodeID
 	}
@@ -98,7 +98,7 @@ func (s *Server) tryProxy(ctx context.Context, st *raftfsm.State, p raftfsm.Prox
 		case status.Code(err) == codes.FailedPrecondition:
 			return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED, "%s", status.Convert(err).Message())
 		case err != nil:
-			warnings = append(warnings, fmt.Sprintf("node %s does not say whether it can open port %s; once it is back, sentinelctl doctor does", name, p.At()))
+			warnings = append(warnings, fmt.Sprintf("could not check whether node %s can open port %s; run sentinelctl doctor when the node is reachable again", name, p.At()))
 		}
 	}
 	slices.Sort(warnings)
@@ -118,7 +118,7 @@ func (s *Server) RemoveProxy(ctx context.Context, req *sentinelv1.RemoveProxyReq
 			p.Name = known.Name
 		case p.Host == "" && known.Port == p.Port:
 			return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
-				"the proxy at port %d listens at %s alone: remove %s; nothing was changed", known.Port, known.Host, text.Shell(known.At()))
+				"the proxy on port %d listens only on %s, so nothing was changed. To remove it, specify %s", known.Port, known.Host, text.Shell(known.At()))
 		}
 	}
 	out, err := s.carryOut(ctx, base, change{
@@ -138,7 +138,7 @@ func (s *Server) stillOpen(ctx context.Context, st *raftfsm.State, p raftfsm.Pro
 	if s.proxies != nil {
 		for _, here := range s.proxies.Status() {
 			if of := raftfsm.Proxy(here.Service); of.Overlaps(p) && s.proxies.OfFile(of) {
-				warnings = append(warnings, fmt.Sprintf("node %s goes on with port %s: remove the line proxy %s from its file, and reload it", s.node.Status().NodeID, of.At(), of))
+				warnings = append(warnings, fmt.Sprintf("node %s still serves port %s; remove the line proxy %s from its configuration file and reload the node", s.node.Status().NodeID, of.At(), of))
 			}
 		}
 	}
@@ -151,7 +151,7 @@ func (s *Server) stillOpen(ctx context.Context, st *raftfsm.State, p raftfsm.Pro
 		return err
 	}) {
 		if err != nil {
-			warnings = append(warnings, fmt.Sprintf("node %s does not say whether its file has the port, too", name))
+			warnings = append(warnings, fmt.Sprintf("could not check whether the configuration file of node %s also defines this port", name))
 		}
 	}
 	slices.Sort(warnings)

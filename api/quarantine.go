@@ -59,7 +59,7 @@ func (s *Server) mayDiscard(st *raftfsm.State, m *raftfsm.Master, in raftfsm.Ins
 func discardWarnings(m *raftfsm.Master, wanted raftfsm.Options) (warnings []string) {
 	for _, in := range m.Instances {
 		if in.Quarantine != nil && !wanted.Quarantine {
-			warnings = append(warnings, fmt.Sprintf("the quarantine of %s ends: it is resynced from the master, which deletes the data that only it has", in.Addr))
+			warnings = append(warnings, fmt.Sprintf("the quarantine of %s ends; it will resync from the master, which deletes any data that exists only on this instance", in.Addr))
 		}
 	}
 	return warnings

@@ -219,7 +219,7 @@ func (s *Server) ExplainMaster(ctx context.Context, req *sentinelv1.ExplainMaste
 		x.Switchover = append(x.Switchover, Blocker{Code: "sentinels_active", Detail: err.Text})
 	}
 	if fault := s.view(st).seen(m.Address).Fault; fault != "" {
-		x.Warnings = append(x.Warnings, Blocker{Code: failover.BlockMasterUnseen, Detail: fmt.Sprintf("master %s gives node %s no good answer: %s", m.Address, status.NodeID, fault)})
+		x.Warnings = append(x.Warnings, Blocker{Code: failover.BlockMasterUnseen, Detail: fmt.Sprintf("master %s does not return a valid reply to node %s: %s", m.Address, status.NodeID, fault)})
 	}
 	if x.Planned.OK {
 		x.Warnings = append(x.Warnings, s.worse(ctx, m, x.Planned.Best)...)

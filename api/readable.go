@@ -15,22 +15,22 @@ func Readable(f Fleet, st *raftfsm.State, m *raftfsm.Master, in raftfsm.Instance
 	case in.Addr == m.Address:
 		return errors.New("is the master")
 	case in.Maintenance != nil:
-		return errors.New("is in maintenance")
+		return errors.New("is in maintenance mode")
 	case in.Quarantine != nil:
 		return errors.New("is quarantined")
 	case f == nil:
-		return errors.New("this node is an observer and probes nothing: ask another one")
+		return errors.New("this node is an observer and does not probe instances; query another node")
 	}
 	o, ok := f.Observe(in.Addr)
 	switch {
 	case !ok || o.Info == nil:
-		return errors.New("was not reached by this node yet")
+		return errors.New("has not been reached by this node yet")
 	case o.Down, !o.Connected:
-		return errors.New("is not up, as this node sees it")
+		return errors.New("is down or unreachable from this node")
 	case o.AuthRejected:
 		return errors.New(o.Rejects())
 	case o.Info.Role != raftfsm.RoleReplica:
-		return errors.New("says that it is no replica")
+		return errors.New("reports that it is not a replica")
 	case !o.Info.MasterLinkUp:
 		return errors.New("its link to the master is down")
 	case o.Info.Loading, o.Info.AsyncLoading:
@@ -38,11 +38,11 @@ func Readable(f Fleet, st *raftfsm.State, m *raftfsm.Master, in raftfsm.Instance
 	}
 	follows := raftfsm.Addr{Host: o.Info.MasterHost, Port: uint16(o.Info.MasterPort)}
 	if owner, ours := st.Owner(follows); ours && owner.Name != m.Name {
-		return fmt.Errorf("follows %s of %s", follows, owner.Name)
+		return fmt.Errorf("replicates from %s, which belongs to %s", follows, owner.Name)
 	}
 	master, _ := f.Observe(m.Address)
 	if !SameHistory(master, o) {
-		return errors.New("does not have the master's history, as this node sees it")
+		return errors.New("does not share the master's replication history, as seen from this node")
 	}
 	return near(in.Addr, master, o, maxLag, now)
 }
@@ -56,9 +56,9 @@ func near(a raftfsm.Addr, master, o Observation, maxLag int64, now time.Time) er
 	age := max(now.Sub(master.InfoAt), now.Sub(o.InfoAt)).Milliseconds()
 	switch {
 	case !known:
-		return fmt.Errorf("how far it is behind is not known, by readings of up to %d ms ago; %d bytes are allowed", age, maxLag)
+		return fmt.Errorf("replication lag is unknown (measurements are up to %d ms old); the limit is %d bytes", age, maxLag)
 	case bytes > maxLag:
-		return fmt.Errorf("is %d bytes behind, as of %d ms ago; %d are allowed", bytes, age, maxLag)
+		return fmt.Errorf("replication lag is %d bytes, measured %d ms ago; the limit is %d bytes", bytes, age, maxLag)
 	}
 	return nil
 }

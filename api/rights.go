@@ -116,11 +116,11 @@ func (s *Server) admit(ctx context.Context, method string) (context.Context, err
 				return ctx, usersUnknown()
 			}
 			return ctx, fail(codes.Unauthenticated, sentinelv1.ErrorReason_ERROR_REASON_LOGIN_REJECTED,
-				"user %s: wrong password, or no such user that may log in", echo(name))
+				"authentication failed for user %s: wrong password, or the user does not exist or is disabled", echo(name))
 		}
 	case !user.Open():
 		return ctx, fail(codes.Unauthenticated, sentinelv1.ErrorReason_ERROR_REASON_LOGIN_REQUIRED,
-			"this node wants a password, and a user unless that is the default one")
+			"authentication required: provide a password, and a user name unless you use the default user")
 	}
 	if err := s.protect(p.Addr); err != nil {
 		return ctx, err
@@ -128,10 +128,10 @@ func (s *Server) admit(ctx context.Context, method string) (context.Context, err
 	if !known || !May(user, method) {
 		wanted := strings.ReplaceAll(right, "|", " ")
 		if channel, hears := heard[method]; hears {
-			wanted += " and to hear &" + channel
+			wanted += " and to access channel &" + channel
 		}
 		return ctx, fail(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_NOT_PERMITTED,
-			"user %s may not do this: it wants the right to run %s", echo(user.Name), wanted)
+			"permission denied: user %s needs the ACL permission to run %s", echo(user.Name), wanted)
 	}
 	ctx = context.WithValue(ctx, userContext{}, user.Name)
 	if user.Name != acl.DefaultUser {
@@ -143,7 +143,7 @@ func (s *Server) admit(ctx context.Context, method string) (context.Context, err
 // usersUnknown refuses where the node has no state of its cluster yet.
 func usersUnknown() error {
 	return fail(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_LOADING,
-		"the users of the cluster are not known to this node yet: ask again, or ask another node")
+		"this node has not loaded the cluster's users yet; try again, or try another node")
 }
 
 type userContext struct{}
@@ -157,7 +157,7 @@ func (s *Server) still(ctx context.Context, method string) error {
 	if user, known := s.access.Users().Get(name); known && May(user, method) {
 		return nil
 	}
-	return fail(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_NOT_PERMITTED, "user %s may not do this any more", echo(name))
+	return fail(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_NOT_PERMITTED, "user %s no longer has permission for this request", echo(name))
 }
 
 // protect refuses callers from other machines in protected mode, which applies only while the default user needs no password.
@@ -167,8 +167,9 @@ func (s *Server) protect(a net.Addr) error {
 		return nil
 	}
 	return fail(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_PROTECTED_MODE,
-		"protected mode is on, nobody needs a password, and %s is not a loopback address: ask from the node's own machine, give the default user "+
-			"a password (requirepass), or set protected-mode no if every host that can reach this port may change the cluster", tcp.IP)
+		"protected mode is on and the default user has no password, so the non-loopback address %s is refused. "+
+			"Connect from the node's own machine, or set a password for the default user (requirepass). "+
+			"Set protected-mode no only if every host that can reach this port is trusted to change the cluster", tcp.IP)
 }
 
 // Actor names who made a call, as events and history show it: the user, if it is not the default one, and the address.

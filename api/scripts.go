@@ -19,8 +19,7 @@ func (s *Server) allowScripts(now, wanted raftfsm.Options) error {
 			continue
 		case !s.scriptsReconfig:
 			return fail(codes.PermissionDenied, sentinelv1.ErrorReason_ERROR_REASON_SCRIPTS_DENIED,
-				"%s cannot be changed while this node runs: nothing was changed; its configuration file must say: "+
-					"sentinel deny-scripts-reconfig no", o.name)
+				"%s cannot be changed at runtime; nothing was changed. To allow it, add this line to the node's configuration file: sentinel deny-scripts-reconfig no", o.name)
 		case o.is == "" || s.checkScript == nil:
 			continue
 		}

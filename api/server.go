@@ -213,7 +213,7 @@ func (s *Server) read(ctx context.Context, c sentinelv1.Consistency) (*raftfsm.S
 		return st, contactMs(age), nil
 	}
 	if _, known := sentinelv1.Consistency_name[int32(c)]; !known {
-		return nil, 0, invalid("consistency: %d is none", c)
+		return nil, 0, invalid("consistency: %d is not a valid value", c)
 	}
 	if silence, deaf := s.silence(); deaf {
 		return nil, 0, s.noContact(silence)
@@ -252,7 +252,7 @@ func (s *Server) noContact(silence time.Duration) error {
 		return wasRemoved()
 	}
 	return fail(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER,
-		"this node has heard no leader for %v: nothing was changed; try again, or read with LOCAL", silence.Round(100*time.Millisecond))
+		"this node has had no contact with a leader for %v; nothing was changed. Try again, or read with LOCAL consistency", silence.Round(100*time.Millisecond))
 }
 
 func contactMs(d time.Duration) int64 {

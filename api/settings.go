@@ -34,7 +34,7 @@ func (s *Server) UpdateSettings(ctx context.Context, req *sentinelv1.UpdateSetti
 		wanted = &sentinelv1.Settings{}
 	}
 	if ms := wanted.GetRemoveDeadNodesAfterMs(); ms%1000 != 0 {
-		return nil, invalid("settings: remove_dead_nodes_after_ms: %d is not allowed; want whole seconds", ms)
+		return nil, invalid("settings: remove_dead_nodes_after_ms: %d is not allowed; expected a whole number of seconds", ms)
 	}
 	values := options.SettingValues(wanted)
 	for _, f := range []struct {
@@ -51,8 +51,7 @@ func (s *Server) UpdateSettings(ctx context.Context, req *sentinelv1.UpdateSetti
 		}
 	}
 	if len(configure.GetSettings()) == 0 {
-		return nil, invalid("settings: nothing to set; known fields are resolve_hostnames, announce_hostnames, failover_brake_percent, " +
-			"remove_dead_nodes_after_ms")
+		return nil, invalid("settings: nothing to set; valid fields are resolve_hostnames, announce_hostnames, failover_brake_percent, remove_dead_nodes_after_ms")
 	}
 	base, err := s.fresh(ctx)
 	if err != nil {

@@ -108,7 +108,7 @@ func maxWait(ms int64) (time.Duration, error) {
 	case ms == 0:
 		return usualWait, nil
 	case ms < shortestWait.Milliseconds() || ms > longestWait.Milliseconds():
-		return 0, invalid("max_wait_ms: %d is not allowed; want %d to %d, or 0 for %d", ms, shortestWait.Milliseconds(),
+		return 0, invalid("max_wait_ms: %d is not allowed; expected %d to %d, or 0 for the default of %d", ms, shortestWait.Milliseconds(),
 			longestWait.Milliseconds(), usualWait.Milliseconds())
 	}
 	return time.Duration(ms) * time.Millisecond, nil
@@ -118,7 +118,7 @@ func maxWait(ms int64) (time.Duration, error) {
 func (s *Server) maySwitchOver(m *raftfsm.Master) error {
 	if m.Hold != nil {
 		return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_UNSETTLED,
-			"master %s is held (%s): settle it by resume first", m.Name, m.Hold.Reason)
+			"master %s is held (%s); resolve this with resume first", m.Name, m.Hold.Reason)
 	}
 	down := ""
 	if m.IsODown() {
@@ -129,14 +129,14 @@ func (s *Server) maySwitchOver(m *raftfsm.Master) error {
 		case o.AuthRejected:
 			down = o.Rejects()
 		case o.Down:
-			down = "does not answer (" + o.Why() + ")"
+			down = "does not respond (" + o.Why() + ")"
 		}
 	}
 	if down == "" {
 		return nil
 	}
 	return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN,
-		"master %s at %s %s: without it nothing can be switched over without loss", m.Name, m.Address, down)
+		"master %s at %s %s, so a switchover without data loss is not possible", m.Name, m.Address, down)
 }
 
 // worse warns of what clients would suffer with a replica as the master; zero stands for any.
@@ -166,8 +166,8 @@ func (s *Server) limits(m *raftfsm.Master) []string {
 	if !ok || o.Info == nil || o.Info.Version == "" || pausesWrites(o.Info.Version) {
 		return nil
 	}
-	return []string{fmt.Sprintf("master %s at %s runs version %s, which cannot make writes wait (6.2 and later can): those that come as it "+
-		"steps down fail, and where the new master would lack one, the switchover is tried once more and then rolled back", m.Name, m.Address,
+	return []string{fmt.Sprintf("master %s at %s runs version %s, which cannot pause writes (this requires 6.2 or later). "+
+		"Writes that arrive while it is demoted will fail. If the new master would miss a write, the switchover is retried once and then rolled back", m.Name, m.Address,
 		o.Info.Version)}
 }
 
@@ -184,7 +184,7 @@ func pausesWrites(version string) bool {
 func (s *Server) WatchOperation(req *sentinelv1.WatchOperationRequest, stream grpc.ServerStreamingServer[sentinelv1.WatchOperationResponse]) error {
 	id := req.GetOperationId()
 	if id == "" {
-		return invalid("operation_id: is missing")
+		return invalid("operation_id: a value is required")
 	}
 	if err := checkWords("operation_id", id, 128); err != nil {
 		return err
@@ -221,7 +221,7 @@ func (s *Server) findOperation(ctx context.Context, id string) (*raftfsm.State, 
 
 func noOperation(id string) error {
 	return fail(codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_OPERATION_NOT_FOUND,
-		"no failover or switchover has the id %s, or its history is no longer kept", echo(id))
+		"no failover or switchover with the ID %s was found; its history may have expired", echo(id))
 }
 
 // operationWatch reports the progress of one failover.

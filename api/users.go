@@ -123,5 +123,5 @@ func (s *Server) ofCluster(name string) error {
 		file = cmp.Or(s.usersFile(), file)
 	}
 	return fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
-		"user %s is of %s: change it there and reload it (ACL LOAD, or SIGHUP)", echo(name), file)
+		"user %s is defined in %s; change it there and reload the file (ACL LOAD or SIGHUP)", echo(name), file)
 }

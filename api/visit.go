@@ -117,10 +117,10 @@ func (v *visit) refusal() error {
 // unknown warns of what a visit could not find out.
 func (v *visit) unknown(a raftfsm.Addr, seen Inspection) {
 	if seen.SentinelsUnknown != "" {
-		v.warn("it is not known whether Sentinels are active on %s: %s", a, seen.SentinelsUnknown)
+		v.warn("could not check whether Redis Sentinels are monitoring %s: %s", a, seen.SentinelsUnknown)
 	}
 	if seen.LacksUnknown != "" {
-		v.warn("it is not known whether %s has the commands of a failover: %s", a, seen.LacksUnknown)
+		v.warn("could not check whether %s supports the commands required for failover: %s", a, seen.LacksUnknown)
 	}
 }
 

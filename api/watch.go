@@ -78,7 +78,7 @@ func (s *Server) follow(ctx context.Context, w watch) error {
 			return s.readError(context.Cause(ctx))
 		case <-s.closing:
 			return fail(codes.Unavailable, sentinelv1.ErrorReason_ERROR_REASON_NODE_STOPPING,
-				"this node is stopping; resume the watch at another one")
+				"this node is shutting down; resume the watch on another node")
 		}
 	}
 }
@@ -157,7 +157,7 @@ func (w *masterWatch) identify(st *raftfsm.State) error {
 	return w.stream.SendMsg(&sentinelv1.WatchMastersResponse{
 		ClusterId: id,
 		Update: &sentinelv1.WatchMastersResponse_Reset_{Reset_: &sentinelv1.WatchReset{
-			Reason: "cluster " + was + " is now cluster " + id + "; all that was known of it is void",
+			Reason: "cluster " + was + " is now cluster " + id + "; discard all cached state",
 		}},
 	})
 }
@@ -265,7 +265,7 @@ func (w *eventWatch) identify(st *raftfsm.State) error {
 	reason := "cluster " + was + " is now cluster " + id + ": a backup was restored"
 	if !w.synced { // else the watcher knows all up to its place in this node's log, which goes on
 		w.after, w.placed = raftfsm.Cursor{}, true
-		reason = "the cursor belongs to cluster " + was + ", this is cluster " + id + "; the oldest event kept is next"
+		reason = "the cursor belongs to cluster " + was + ", but this is cluster " + id + "; resuming from the oldest retained event"
 	}
 	w.synced = false
 	return w.stream.SendMsg(&sentinelv1.WatchEventsResponse{
@@ -278,7 +278,7 @@ func (w *eventWatch) compacted() error {
 		ClusterId: w.cluster, Revision: w.after.Index,
 		Update: &sentinelv1.WatchEventsResponse_Compacted{Compacted: &sentinelv1.EventsCompacted{
 			After:  &sentinelv1.EventCursor{ClusterId: w.cluster, Index: w.after.Index, Ordinal: w.after.Ordinal},
-			Reason: "events after the cursor were dropped from the ring; the oldest one kept is next",
+			Reason: "events after the cursor are no longer retained; resuming from the oldest retained event",
 		}},
 	})
 }

@@ -208,7 +208,7 @@ func (g *Gate) count(from, name string) int {
 	if s == nil || now.Sub(s.since) >= span {
 		s = &source{since: now}
 		g.sources[from] = s
-		g.log.Warn("login refused; more from there within a minute are only counted", "client", from, "user", text.Cut(name, 128))
+		g.log.Warn("authentication failed; further failures from this client within a minute are counted but not logged", "client", from, "user", text.Cut(name, 128))
 	}
 	s.n++
 	return s.n

@@ -56,7 +56,7 @@ func (p *Places) Full(open int) bool {
 	}
 	n, now := p.refused.Add(1), time.Now().UnixMilli()
 	if last := p.said.Load(); now-last >= sayAgain.Milliseconds() && p.said.CompareAndSwap(last, now) {
-		p.log.Warn("connections are turned away: the port has as many as it takes; LimitNOFILE bounds them", "port", p.port, "connections", open, "limit", most, "refused", n)
+		p.log.Warn("rejecting connections because the port has reached its connection limit; the limit depends on LimitNOFILE", "port", p.port, "connections", open, "limit", most, "refused", n)
 	}
 	return true
 }

@@ -78,7 +78,7 @@ func (e *endpoint) progress(now time.Time) (c raftfsm.Cursor, counts bool) {
 	defer e.mu.Unlock()
 	over := !e.since.IsZero() && now.Sub(e.since) >= holdLimit
 	if over && !e.passedOver {
-		e.log.Warn("webhook fails for too long: the others go on without it, and after a change of leader it misses what they had",
+		e.log.Warn("webhook has been failing for too long; if the leader changes, it will miss the events already delivered to the other webhooks",
 			"limit", holdLimit, "after_index", e.at.after.Index)
 	}
 	e.passedOver = over
@@ -134,7 +134,7 @@ func (e *endpoint) deliver(ctx context.Context, st *raftfsm.State) (took bool, e
 		}
 		events, complete := api.EventsAfter(e.last, st, e.at.after)
 		if !complete {
-			e.log.Error("events lost: compacted before the endpoint took them", "after_index", e.at.after.Index,
+			e.log.Error("events were lost because they were compacted before delivery to the webhook", "after_index", e.at.after.Index,
 				"after_ordinal", e.at.after.Ordinal, "index", st.Index())
 		}
 		e.last, e.pending = st, slices.Collect(events)
@@ -147,7 +147,7 @@ func (e *endpoint) reached(p place, well bool) {
 	defer e.mu.Unlock()
 	e.at = p
 	if well && !e.since.IsZero() {
-		e.log.Info("webhook delivered again", "failed_for", time.Since(e.since))
+		e.log.Info("webhook delivery recovered", "failed_for", time.Since(e.since))
 		e.since = time.Time{}
 	}
 }
@@ -157,10 +157,10 @@ func (e *endpoint) failed(err error, wait time.Duration) {
 	defer e.mu.Unlock()
 	if e.since.IsZero() {
 		e.since = time.Now()
-		e.log.Warn("webhook not delivered; it is tried again", "error", err, "delay", wait)
+		e.log.Warn("webhook delivery failed; retrying", "error", err, "delay", wait)
 		return
 	}
-	e.log.Debug("webhook not delivered; it is tried again", "error", err, "delay", wait)
+	e.log.Debug("webhook delivery failed; retrying", "error", err, "delay", wait)
 }
 
 // post makes one delivery.
@@ -174,7 +174,7 @@ func (e *endpoint) post(ctx context.Context, st *raftfsm.State, ev raftfsm.Event
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, e.url, bytes.NewReader(body))
 	if err != nil {
-		return errors.New("the URL cannot be used")
+		return errors.New("invalid webhook URL")
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", "sentineld")
@@ -192,7 +192,7 @@ func (e *endpoint) post(ctx context.Context, st *raftfsm.State, ev raftfsm.Event
 	defer func() { _ = resp.Body.Close() }()
 	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxAnswer)) // only for the connection's sake
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
-		return fmt.Errorf("the endpoint answered %d; want 2xx", resp.StatusCode)
+		return fmt.Errorf("the endpoint returned HTTP %d; expected 2xx", resp.StatusCode)
 	}
 	return nil
 }
@@ -206,7 +206,7 @@ func (e *endpoint) body(m message) ([]byte, error) {
 	if err != nil { // as it would be the next time
 		if now := time.Now(); e.said.IsZero() || now.Sub(e.said) >= sayAgain {
 			e.said = now
-			e.log.Error("event not delivered: the webhook's template fails for it; more within a minute are not logged", "error", err, "event_id", m.ID, "kind", m.Kind)
+			e.log.Error("event not delivered because the webhook template failed; further failures within a minute are not logged", "error", err, "event_id", m.ID, "kind", m.Kind)
 		}
 		return nil, nil
 	}

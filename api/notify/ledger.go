@@ -41,11 +41,11 @@ func (l ledger) load() (place, error) {
 		return place{}, nil
 	}
 	if err != nil {
-		return place{}, fmt.Errorf("place of the scripts in the events: %w", err)
+		return place{}, fmt.Errorf("event position for scripts: %w", err)
 	}
 	var r ledgerRecord
 	if err := json.Unmarshal(text, &r); err != nil {
-		return place{}, fmt.Errorf("place of the scripts in the events: %s is %w: %w", path, errDamaged, err)
+		return place{}, fmt.Errorf("event position for scripts: %s is %w: %w", path, errDamaged, err)
 	}
 	return place{r.ClusterID, raftfsm.Cursor{Index: r.Index, Ordinal: r.Ordinal}}, nil
 }

@@ -30,7 +30,7 @@ func (p Permissions) Permit(master, path string) (file string, err error) {
 	case p.Any:
 		return path, nil
 	}
-	return "", errors.New("this node's configuration does not name it for this master, and there is no scripts-dir")
+	return "", errors.New("the script is not configured for this master in this node's configuration file, and scripts-dir is not set")
 }
 
 // inside gives what path leads to, if that lies in dir.
@@ -50,9 +50,9 @@ func inside(dir, path string) (file string, err error) {
 	}
 	leads := ""
 	if file != path {
-		leads = " (it leads to " + file + ")"
+		leads = " (it resolves to " + file + ")"
 	}
-	return "", fmt.Errorf("this node's configuration does not name it for this master, and it does not lie in scripts-dir %s%s", dir, leads)
+	return "", fmt.Errorf("the script is not configured for this master in this node's configuration file, and is not inside scripts-dir %s%s", dir, leads)
 }
 
 // without gives the environment less the variables that begin with one of the prefixes.

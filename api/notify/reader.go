@@ -56,7 +56,7 @@ func (r *reader) read() (jobs []*job, ok bool) {
 		// A state that has not come as far as the place, as after a power failure, has no events behind it.
 		events, complete := api.EventsAfter(r.last, st, r.at.after)
 		if !complete && anyScripts(st) {
-			r.log.Warn("events were forgotten before this node heard of them; scripts run only for masters that have moved while it ran",
+			r.log.Warn("events were compacted before this node received them; scripts run only for masters whose address changed while the node was running",
 				"after_index", r.at.after.Index, "index", st.Index())
 		}
 		for e := range events {
@@ -71,7 +71,7 @@ func (r *reader) read() (jobs []*job, ok bool) {
 		return nil, false
 	}
 	if r.late > 0 {
-		r.log.Warn("notifications are too old to be run: this node was away", "count", r.late, "limit", tooLate)
+		r.log.Warn("skipping notifications that became too old while this node was unavailable", "count", r.late, "limit", tooLate)
 	}
 	r.at, r.last = to, st
 	return jobs, true
@@ -90,7 +90,7 @@ func (r *reader) master(st *raftfsm.State, name string) *raftfsm.Master {
 func (r *reader) save(p place) bool {
 	err := r.ledger.save(p)
 	if err != nil && !r.unwritten {
-		r.log.Error("place in the events cannot be written; no script runs until it can", "error", err)
+		r.log.Error("failed to save the event position; scripts will not run until it can be saved", "error", err)
 	}
 	if r.unwritten = err != nil; err == nil {
 		r.saved = p
@@ -166,6 +166,6 @@ func (r *reader) refuse(master, path string, why error) {
 		clear(r.refused)
 	}
 	r.refused[key] = true
-	r.log.Warn("script may not run on this node; name it in the configuration file, or put it into scripts-dir",
+	r.log.Warn("script is not allowed on this node; add it to the configuration file, or move it into scripts-dir",
 		"master", master, "path", path, "reason", why)
 }

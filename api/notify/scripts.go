@@ -87,7 +87,7 @@ func NewScripts(o ScriptOptions) (*Scripts, error) {
 	s.reader.at, err = s.reader.ledger.load()
 	s.reader.saved = s.reader.at
 	if errors.Is(err, errDamaged) {
-		s.log.Warn("place in the events lost; scripts begin with what happens from now on", "error", err)
+		s.log.Warn("saved event position is corrupt; scripts run only for new events", "error", err)
 		err = nil
 	}
 	return s, err
@@ -235,7 +235,7 @@ func (s *Scripts) logDropped(dropped map[string]int) {
 		return
 	}
 	for _, master := range slices.Sorted(maps.Keys(s.dropped)) {
-		s.log.Warn("too many scripts are waiting; the oldest will not run", "master", master, "scripts", s.dropped[master], "limit", maxJobs)
+		s.log.Warn("script queue is full; dropping the oldest scripts", "master", master, "scripts", s.dropped[master], "limit", maxJobs)
 	}
 	clear(s.dropped)
 	s.loggedDropped = time.Now()
@@ -287,7 +287,7 @@ func (s *Scripts) due(now time.Time) []*job {
 	}
 	s.mu.Unlock()
 	for _, j := range old {
-		s.log.Info("script not run: its switch is superseded", "master", j.master, "argv", j.argv)
+		s.log.Info("script skipped because a later master change superseded it", "master", j.master, "argv", j.argv)
 	}
 	return out
 }
@@ -332,7 +332,7 @@ func (s *Scripts) ended(j *job, e exit, err error) {
 	s.mu.Unlock()
 	s.signal()
 	if over {
-		s.log.Debug("script ended", "master", j.master, "argv", j.argv, "signal", e.signal, "exit_code", e.code)
+		s.log.Debug("script finished", "master", j.master, "argv", j.argv, "signal", e.signal, "exit_code", e.code)
 		return
 	}
 	log := s.log.With("master", j.master, "argv", j.argv, "signal", e.signal, "exit_code", e.code, "runs", runs)
@@ -340,7 +340,7 @@ func (s *Scripts) ended(j *job, e exit, err error) {
 		log = log.With("error", err)
 	}
 	if again {
-		log.Warn("script failed; it runs again", "delay", delay)
+		log.Warn("script failed; retrying", "delay", delay)
 	} else {
 		log.Warn("script failed")
 	}
@@ -360,7 +360,7 @@ func (s *Scripts) killOverdue(now time.Time) {
 	s.mu.Unlock()
 	for i, j := range jobs {
 		pid := processes[i].pid
-		s.log.Warn("script runs for too long and is killed", "master", j.master, "argv", j.argv, "pid", pid, "limit", limit)
+		s.log.Warn("script timed out; killing it", "master", j.master, "argv", j.argv, "pid", pid, "limit", limit)
 		s.publish("-script-timeout", fmt.Sprintf("%s %d", j.argv[0], pid))
 		processes[i].kill(syscall.SIGKILL)
 	}
@@ -394,7 +394,7 @@ func (s *Scripts) endAll(runs *sync.WaitGroup) {
 	case <-over:
 	case <-time.After(2 * endGrace):
 		running, _ := s.Counts()
-		s.log.Warn("scripts cannot be killed; the node stops without waiting for them", "scripts", running)
+		s.log.Warn("failed to kill scripts; shutting down without waiting for them", "scripts", running)
 	}
 }
 

@@ -34,7 +34,7 @@ func ParseTemplate(name, text string) (*Template, error) {
 			ID: "0-1-0", Cluster: "sentineld", Kind: found[1], At: "2026-11-24T15:13:31.407Z", Master: "mymaster", Instance: "10.0.0.2:6379",
 			Role: "master", From: "10.0.0.1:6379", To: "10.0.0.2:6379", Epoch: 1, Cause: "timeout", Node: "n1", Actor: "n1", Detail: `a "detail"`,
 		}); err != nil {
-			return nil, fmt.Errorf("tried with the event %s: %w", found[1], err)
+			return nil, fmt.Errorf("test with event %s failed: %w", found[1], err)
 		}
 	}
 	return out, nil
@@ -57,7 +57,7 @@ func shellWord(escaped string) (string, error) {
 	return escape(text.Args(word)), err
 }
 
-var errNoJSON = errors.New("the template gives no valid JSON; values must stand within quotes")
+var errNoJSON = errors.New("the template does not produce valid JSON; put values in quotes")
 
 // body is what is sent for an event; nothing where the template gives nothing.
 func (t *Template) body(m message) ([]byte, error) {

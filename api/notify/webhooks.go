@@ -91,7 +91,7 @@ func (w *Webhooks) Set(urls []string, secret raftfsm.Secret, templates ...*Templ
 		u, err := url.Parse(text)
 		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 			// What it says is not repeated: a URL may hold a password.
-			return fmt.Errorf("webhook %d: want http://HOST/PATH or https://HOST/PATH", i+1)
+			return fmt.Errorf("webhook %d: expected http://HOST/PATH or https://HOST/PATH", i+1)
 		}
 	}
 	w.mu.Lock()
@@ -175,7 +175,7 @@ func (w *Webhooks) keep(ctx context.Context, endpoints []*endpoint, kept, next r
 			case err == nil:
 				kept = next
 			case !failing && ctx.Err() == nil:
-				w.log.Warn("how far webhooks were delivered cannot be replicated; after a change of leader some would be repeated or left out",
+				w.log.Warn("failed to replicate the webhook delivery position; if the leader changes, some events may be repeated or skipped",
 					"error", err)
 			}
 			failing = err != nil
