@@ -102,7 +102,7 @@ func (s *Server) aclLoad(context.Context, *conn, []string) reply {
 		return errNoACLFile
 	}
 	if err := s.o.ReadUsers(); err != nil {
-		return failure("ERR " + strings.ReplaceAll(err.Error(), "\n", "; ") + ": the users are as they were")
+		return failure("ERR " + strings.ReplaceAll(err.Error(), "\n", "; ") + "; the users were not changed")
 	}
 	return simple("OK")
 }
@@ -189,7 +189,7 @@ func (s *Server) aclUsers(context.Context, *conn, []string) reply {
 func (s *Server) aclWhoAmI(_ context.Context, c *conn, _ []string) reply { return bulk(c.user) }
 
 // errUsersUnknown: the node has no state of its cluster yet.
-const errUsersUnknown = failure("LOADING the users of the cluster are not known to this node yet")
+const errUsersUnknown = failure("LOADING this node has not loaded the cluster's users yet")
 
 const errNoAuth = failure("NOAUTH Authentication required.")
 

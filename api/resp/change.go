@@ -29,7 +29,7 @@ func refusal(err error) reply {
 	case sentinelv1.ErrorReason_ERROR_REASON_DUPLICATE_MASTER:
 		return failure("ERR Duplicate master name.")
 	case sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER, sentinelv1.ErrorReason_ERROR_REASON_TIMEOUT:
-		return failure("NOQUORUM no majority of the nodes could be reached: nothing changed")
+		return failure("NOQUORUM a majority of the nodes is unreachable; nothing was changed")
 	case sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME:
 		return failure("UNKNOWN outcome, ask again: the change may or may not have been made")
 	case sentinelv1.ErrorReason_ERROR_REASON_LOADING:
@@ -114,9 +114,9 @@ func (s *Server) duplicate(name string, to raftfsm.Addr) reply {
 		return failure(refusal)
 	}
 	if _, member := m.Instance(to); member {
-		return failure(fmt.Sprintf("%s Its master is %s, and %s is a replica: sentinelctl switchover %s", refusal, m.Address, to, quoting.Args(name, "--to", to.String())))
+		return failure(fmt.Sprintf("%s Its master is %s, and %s is a replica. To promote the replica, run: sentinelctl switchover %s", refusal, m.Address, to, quoting.Args(name, "--to", to.String())))
 	}
-	return failure(fmt.Sprintf("%s It is watched at %s: to watch %s instead, SENTINEL REMOVE %s first", refusal, m.Address, to, name))
+	return failure(fmt.Sprintf("%s It is monitored at %s. To monitor %s instead, run SENTINEL REMOVE %s first", refusal, m.Address, to, name))
 }
 
 const errHost = failure("ERR Invalid IP address or hostname specified")

@@ -119,7 +119,7 @@ func (s *Server) answer(ctx context.Context, c *conn, args []string) reply {
 // foreign closes the connection without a reply, because it speaks HTTP. A page in a browser on this machine could have it
 // send commands in a request's body, and loopback is served to everybody (Redis: server.c, securityWarningCommand).
 func (s *Server) foreign(_ context.Context, c *conn, _ []string) reply {
-	s.o.Log.Warn("a request of another protocol, connection closed", "client", c.addr)
+	s.o.Log.Warn("closed a connection that sent a request in another protocol", "client", c.addr)
 	c.quit = true
 	return nil
 }

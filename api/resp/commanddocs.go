@@ -24,7 +24,7 @@ var commandCommands = map[string]command{
 // maxNamed bounds the commands of one reply: each takes some kilobytes, however short its name is.
 const maxNamed = 1024
 
-const errTooManyNamed = failure("ERR too many commands at once: name at most 1024")
+const errTooManyNamed = failure("ERR too many command names: the limit is 1024")
 
 // doc is what COMMAND returns about a command, beside its name and arity. Flags and tips are in Redis's words.
 type doc struct {

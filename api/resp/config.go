@@ -132,7 +132,7 @@ func (s *Server) configSet(ctx context.Context, args []string) reply {
 // partly adds to an error what had been changed before it.
 func partly(r reply, done []string) reply {
 	if f, failed := r.(failure); failed && len(done) > 0 {
-		return f + failure("; "+strings.Join(done, " and ")+" had been set before")
+		return f + failure("; "+strings.Join(done, " and ")+" had already been set")
 	}
 	return r
 }
@@ -199,7 +199,7 @@ func readParameter(name, asked, value string) (string, reply) {
 		good = slices.Contains(levels, value)
 	case paramUser, paramPass:
 		if value != "" {
-			return "", failure("ERR " + name + " has no meaning here: nodes know each other by cluster-secret-file")
+			return "", failure("ERR " + name + " does not apply to sentineld: nodes authenticate each other with cluster-secret-file")
 		}
 		good = true
 	}

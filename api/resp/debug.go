@@ -73,26 +73,27 @@ func none(*Server) time.Duration { return 0 }
 
 // settings are in Sentinel's order. What has no counterpart here is 0.
 var settings = []setting{
-	{name: "INFO-PERIOD", get: func(s *Server) time.Duration { return s.o.Periods.Info }, why: "it is fixed, and INFO is read at once where it matters"},
+	{name: "INFO-PERIOD", get: func(s *Server) time.Duration { return s.o.Periods.Info }, why: "the interval is fixed, and INFO is also read immediately when needed"},
 	{
 		name: "PING-PERIOD", get: func(s *Server) time.Duration { return s.o.Periods.Ping },
-		why: "every instance is probed ten times in its down-after-milliseconds, and at least this often",
+		why: "each instance is probed ten times per down-after-milliseconds, and at least once per this period",
 	},
-	{name: "ASK-PERIOD", get: none, why: "nodes do not ask each other; their verdicts are in the log"},
-	{name: "PUBLISH-PERIOD", get: none, why: "nothing is published on instances; members find each other by Raft"},
+	{name: "ASK-PERIOD", get: none, why: "nodes do not poll each other; they report failures through the Raft log"},
+	{name: "PUBLISH-PERIOD", get: none, why: "sentineld does not publish hello messages; nodes discover each other through Raft"},
 	{
 		name: "DEFAULT-DOWN-AFTER", get: func(*Server) time.Duration { return raftfsm.DefaultOptions().DownAfter },
-		why: "give the master its own by SENTINEL SET down-after-milliseconds",
+		why: "set it per master with SENTINEL SET down-after-milliseconds",
 	},
 	{
 		name: "DEFAULT-FAILOVER-TIMEOUT", get: func(*Server) time.Duration { return raftfsm.DefaultOptions().FailoverTimeout },
-		why: "give the master its own by SENTINEL SET failover-timeout",
+		why: "set it per master with SENTINEL SET failover-timeout",
 	},
-	{name: "TILT-TRIGGER", get: none, why: "there is no TILT; a node that was paused counts afresh"},
-	{name: "TILT-PERIOD", get: none, why: "there is no TILT; a node that was paused counts afresh"},
-	{name: "SLAVE-RECONF-TIMEOUT", get: none, why: "a replica that does not follow gets the order again, until the master's failover-timeout"},
-	{name: "MIN-LINK-RECONNECT-PERIOD", get: none, why: "a broken link is made anew at once"},
-	{name: "ELECTION-TIMEOUT", get: func(s *Server) time.Duration { return s.o.Periods.Election }, why: "it is Raft's, and equal on all nodes: see raft-timing"},
+	{name: "TILT-TRIGGER", get: none, why: "there is no TILT mode; a node restarts its failure timers after a stall"},
+	{name: "TILT-PERIOD", get: none, why: "there is no TILT mode; a node restarts its failure timers after a stall"},
+	{name: "SLAVE-RECONF-TIMEOUT", get: none, why: "reconfiguring a replica is retried until the master's failover-timeout expires"},
+	{name: "MIN-LINK-RECONNECT-PERIOD", get: none, why: "broken connections are reestablished immediately"},
+	{name: "ELECTION-TIMEOUT", get: func(s *Server) time.Duration { return s.o.Periods.Election }, why: "this is the Raft election timeout, which is the same on all " +
+		"nodes; see raft-timing"},
 	{
 		name: "SCRIPT-MAX-RUNTIME", set: Scripts.SetScriptMaxRuntime,
 		get: func(s *Server) time.Duration { return s.o.Scripts.ScriptMaxRuntime() },

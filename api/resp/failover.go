@@ -49,7 +49,7 @@ func (s *Server) failover(ctx context.Context, c *conn, args []string) reply {
 	resp, err := s.o.Switchover(ctx, &sentinelv1.SwitchoverMasterRequest{Name: m.Name, RequestId: id})
 	if reason := api.ReasonOf(err); len(args) == 2 && (reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN || reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_UNSETTLED) {
 		// Programs that know Valkey 9 then ask for a failover without the word.
-		return failure("NOGOODPRIMARY " + status.Convert(err).Message() + "; nothing changed")
+		return failure("NOGOODPRIMARY " + status.Convert(err).Message() + "; nothing was changed")
 	}
 	return begun(resp, err)
 }
@@ -67,7 +67,7 @@ func begun(resp interface {
 	case resp.GetChanged() || f.GetSwitched():
 		return simple("OK")
 	case f.GetEndedAt() != nil:
-		return failure("NOGOODSLAVE the failover was given up: " + f.GetEndReason())
+		return failure("NOGOODSLAVE the failover was aborted: " + f.GetEndReason())
 	}
 	return errInProgress
 }
@@ -95,7 +95,7 @@ func failoverRefusal(err error) reply {
 		return failure("NOGOODSLAVE No suitable replica to promote: " + status.Convert(err).Message())
 	case sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN, sentinelv1.ErrorReason_ERROR_REASON_MASTER_UNSETTLED,
 		sentinelv1.ErrorReason_ERROR_REASON_FEATURE_LEVEL:
-		return failure("NOGOODSLAVE " + status.Convert(err).Message() + "; nothing changed")
+		return failure("NOGOODSLAVE " + status.Convert(err).Message() + "; nothing was changed")
 	case sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE:
 		return failure("NOGOODSLAVE " + status.Convert(err).Message())
 	default:

@@ -23,7 +23,7 @@ func (s *Server) local(c *conn) (*raftfsm.State, reply) {
 	case api.FailureLoading:
 		return nil, failure("LOADING sentineld has not caught up with its cluster")
 	case api.FailureRemoved:
-		return nil, failure("ERR this node was removed from its cluster; ask another one")
+		return nil, failure("ERR this node was removed from its cluster; try another node")
 	case api.FailureOther, api.FailureNoLeader, api.FailureUnknownOutcome, api.FailureRefused:
 	}
 	return nil, failure("ERR " + err.Error())

@@ -208,7 +208,7 @@ func (s *Server) shutdown(_ context.Context, c *conn, args []string) reply {
 	case s.o.Shutdown == nil:
 		return failure("ERR this node cannot be stopped over this port")
 	}
-	s.o.Log.Warn("node is stopped by a client", "client", c.addr)
+	s.o.Log.Warn("shutdown requested by a client", "client", c.addr)
 	s.o.Shutdown()
 	return nil
 }
