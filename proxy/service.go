@@ -90,7 +90,7 @@ func (s *service) follow(ctx context.Context) {
 		changed := s.p.o.Source.Changed()
 		if n := s.registry.review(); n > 0 {
 			s.count.switched.Add(int64(n))
-			s.log.Info("connections closed, because their instance is not what it was", "connections", n, "master", s.p.o.Source.Group(s.Name).Master.Addr)
+			s.log.Info("closed connections to an instance that is no longer a valid target", "connections", n, "master", s.p.o.Source.Group(s.Name).Master.Addr)
 		}
 		select {
 		case <-ctx.Done():
@@ -116,10 +116,10 @@ func (s *service) listen() net.Listener {
 	case s.serving.Err() != nil:
 		return nil
 	case err == nil:
-		s.log.Info("proxy listens", "clients_at_most", s.p.o.Limit())
+		s.log.Info("proxy is listening", "clients_at_most", s.p.o.Limit())
 		return l
 	case before == nil || before.Error() != err.Error():
-		s.log.Error("proxy cannot listen, and tries again", "error", err)
+		s.log.Error("proxy failed to listen; retrying", "error", err)
 	}
 	wait(s.serving, listenAgain, nil)
 	return nil
@@ -147,7 +147,7 @@ func (s *service) accept(l net.Listener) {
 		case errors.Is(err, net.ErrClosed):
 			return // it is opened again
 		default:
-			s.refused("a client could not be accepted", err)
+			s.refused("failed to accept a client connection", err)
 			wait(s.serving, acceptAgain, nil)
 		}
 	}
@@ -163,7 +163,7 @@ func (s *service) refused(why string, err error) {
 func (s *service) tell(why string, err error) {
 	now := time.Now().UnixMilli()
 	if last := s.said.Load(); now-last >= sayAgain.Milliseconds() && s.said.CompareAndSwap(last, now) {
-		s.log.Warn("clients are not served", "reason", why, "error", err, "refused", s.count.refused.Load(), "unserved", s.count.unserved.Load())
+		s.log.Warn("proxy is not serving some clients", "reason", why, "error", err, "refused", s.count.refused.Load(), "unserved", s.count.unserved.Load())
 	}
 }
 
@@ -173,12 +173,12 @@ func (s *service) serve(client net.Conn) {
 	settings := s.p.settings.Load()
 	s.count.accepted.Add(1)
 	if !settings.allows(client.RemoteAddr()) {
-		s.refused("its network is not in proxy-allow", nil)
+		s.refused("the client's address is not in proxy-allow", nil)
 		return
 	}
 	defer s.p.open.Add(-1)
 	if s.p.open.Add(1) > int64(s.p.o.Limit()) {
-		s.refused("too many are connected", nil)
+		s.refused("too many clients are connected", nil)
 		if settings.TLS == nil {
 			_, _ = client.Write([]byte(full))
 		}
@@ -189,7 +189,7 @@ func (s *service) serve(client net.Conn) {
 	if settings.TLS != nil {
 		secure, err := s.secure(client, settings.TLS)
 		if err != nil {
-			s.refused("the TLS handshake fails", err)
+			s.refused("TLS handshake failed", err)
 			return
 		}
 		client = secure
@@ -221,7 +221,7 @@ func (s *service) connect(client net.Conn, settings *Settings) *link {
 	defer cancel()
 	began := time.Now()
 	var failed map[string]time.Time
-	why := errors.New("none is there")
+	why := errors.New("no instance is available")
 	for retry := firstRetry; ctx.Err() == nil; {
 		l, dialling, news := s.registry.open(ctx, failed)
 		if l == nil {

@@ -53,7 +53,7 @@ var (
 	errHash     = errors.New("The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters")
 	errKeys     = errors.New("Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. Try 'resetkeys' to start with an empty list of patterns")
 	errChannels = errors.New("Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. Try 'resetchannels' to start with an empty list of channels")
-	errSelector = errors.New("selectors are not supported: no command of a Sentinel has a key")
+	errSelector = errors.New("selectors are not supported because Sentinel commands have no keys")
 )
 
 // RuleError is a rule that was refused. It never shows a password.

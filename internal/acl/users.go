@@ -79,7 +79,7 @@ func (s Users) Login(name, password string) (User, bool) {
 
 var (
 	errTwice = errors.New("Duplicate user found. A user can only be defined once in config files")
-	errLine  = errors.New("want lines of the form: user NAME rules")
+	errLine  = errors.New("expected lines of the form: user NAME rules")
 )
 
 // Define adds a user from the words behind "user", as a configuration or an ACL file has them.
@@ -96,7 +96,7 @@ func (s Users) Define(words []string) (Users, error) {
 	}
 	u, err := New(name).With(words[1:]...)
 	if rule, is := errors.AsType[*RuleError](err); is && errors.Is(err, errSyntax) { // it goes to a log, and may be a password without its sign
-		return s, fmt.Errorf("user %s: rule %d is none (a password begins with >)", name, slices.Index(words[1:], rule.Rule)+1)
+		return s, fmt.Errorf("user %s: rule %d is not a valid ACL rule (a password must start with >)", name, slices.Index(words[1:], rule.Rule)+1)
 	}
 	if err != nil {
 		return s, fmt.Errorf("user %s: %w", name, err)

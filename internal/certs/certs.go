@@ -73,7 +73,7 @@ func (s *Store) use(f Files) error {
 	}
 	now := time.Now()
 	if old := s.now.Load(); old != nil && m.ended(now) && !old.ended(now) {
-		return fmt.Errorf("a certificate in the new files ended on %s UTC", m.ends().UTC().Format(time.DateTime))
+		return fmt.Errorf("a certificate in the new files expired on %s UTC", m.ends().UTC().Format(time.DateTime))
 	}
 	s.now.Store(m)
 	return nil
@@ -189,7 +189,7 @@ func (m *material) least() uint16 { return max(m.files.Least, tls.VersionTLS12) 
 // verifyChain checks that a server's certificate is of one of the authorities.
 func (m *material) verifyChain(seen tls.ConnectionState) error {
 	if len(seen.PeerCertificates) == 0 {
-		return errors.New("the server presents no certificate")
+		return errors.New("the server did not present a certificate")
 	}
 	others := x509.NewCertPool()
 	for _, c := range seen.PeerCertificates[1:] {
@@ -244,14 +244,14 @@ func opened(key []byte, password string) ([]byte, error) {
 	block, _ := pem.Decode(key)
 	switch {
 	case block == nil:
-		return nil, errors.New("it holds no key in PEM")
+		return nil, errors.New("the file contains no PEM key")
 	case block.Type == "ENCRYPTED PRIVATE KEY":
 		if password == "" {
-			return nil, errors.New("it is encrypted, and no password is configured for it")
+			return nil, errors.New("the key is encrypted, but no password is configured")
 		}
 		plain, err := pkcs8.ParsePKCS8PrivateKey(block.Bytes, []byte(password))
 		if err != nil {
-			return nil, fmt.Errorf("the configured password does not open it: %w", err)
+			return nil, fmt.Errorf("the configured password does not decrypt the key: %w", err)
 		}
 		der, err := x509.MarshalPKCS8PrivateKey(plain)
 		return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), err
@@ -275,12 +275,12 @@ func authorities(file, dir string) (*x509.CertPool, error) {
 		}
 		ok := pool.AppendCertsFromPEM(text)
 		if !ok && name == file {
-			return nil, fmt.Errorf("%s holds no certificate in PEM", file)
+			return nil, fmt.Errorf("%s contains no PEM certificate", file)
 		}
 		found = found || ok
 	}
 	if !found {
-		return nil, fmt.Errorf("no file in %s holds a certificate in PEM", dir)
+		return nil, fmt.Errorf("no file in %s contains a PEM certificate", dir)
 	}
 	return pool, nil
 }

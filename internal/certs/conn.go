@@ -22,7 +22,7 @@ const refusalLimit = 100 * time.Millisecond
 const recordHandshake = 0x16
 
 // errPlain refuses a connection without TLS.
-var errPlain = errors.New("this port takes TLS connections only")
+var errPlain = errors.New("this port accepts only TLS connections")
 
 // Listener serves by TLS whoever begins so. Others are served as they come, or refused.
 type Listener struct {

@@ -21,7 +21,7 @@ func ReadCertificate(file string) (*x509.Certificate, error) {
 	}
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return nil, fmt.Errorf("%s holds no certificate in PEM", file)
+		return nil, fmt.Errorf("%s contains no PEM certificate", file)
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
@@ -38,7 +38,7 @@ func (a *Authority) Renew(file string) (time.Time, error) {
 		return time.Time{}, err
 	}
 	if err := cert.CheckSignatureFrom(a.cert); err != nil {
-		return time.Time{}, fmt.Errorf("%s is of another authority: renew it there, or move it away: %w", file, err)
+		return time.Time{}, fmt.Errorf("%s was issued by a different CA; renew it with that CA, or move it out of this directory: %w", file, err)
 	}
 	fresh := newTemplate("", leafLife)
 	if cert.IsCA {

@@ -28,8 +28,7 @@ func FindRedis(dir string) (string, error) {
 		}
 		return link, nil
 	}
-	return "", fmt.Errorf("%w: neither redis-server nor valkey-server is in PATH; "+
-		"install it without starting a service by: sudo apt-get install -y redis-tools", errNoRedis)
+	return "", fmt.Errorf("%w: neither redis-server nor valkey-server is in PATH; to install Redis without starting a service, run: sudo apt-get install -y redis-tools", errNoRedis)
 }
 
 // FindNode finds the sentineld program: beside the running program, or in PATH.
@@ -42,7 +41,7 @@ func FindNode() (string, error) {
 	}
 	path, err := exec.LookPath("sentineld")
 	if err != nil {
-		return "", fmt.Errorf("%w: it is neither beside this program nor in PATH; build it by: make build", errNoNode)
+		return "", fmt.Errorf("%w: it is neither in this program's directory nor in PATH; to build it, run: make build", errNoNode)
 	}
 	return path, nil
 }

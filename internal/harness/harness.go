@@ -37,7 +37,7 @@ type Harness struct {
 func New(parent string) (*Harness, error) {
 	dir, err := os.MkdirTemp(parent, "sentineld-harness-")
 	if err != nil {
-		return nil, fmt.Errorf("make the harness's directory: %w", err)
+		return nil, fmt.Errorf("create the temporary directory: %w", err)
 	}
 	b, err := reserveBlock()
 	if err != nil {
@@ -106,7 +106,7 @@ func (s *Harness) redisServer() (string, error) {
 func (s *Harness) dirFor(name string) (string, error) {
 	dir := filepath.Join(s.dir, name)
 	if err := os.Mkdir(dir, 0o700); err != nil {
-		return "", fmt.Errorf("make the directory of %s: %w", name, err)
+		return "", fmt.Errorf("create the directory for %s: %w", name, err)
 	}
 	return dir, nil
 }

@@ -53,7 +53,7 @@ func reserveBlock() (*block, error) {
 		}
 		_ = f.Close()
 	}
-	return nil, fmt.Errorf("reserve ports: %w: all %d blocks from %d on are taken", errNoPorts, blocks, firstBlock)
+	return nil, fmt.Errorf("reserve ports: %w: all %d blocks starting at %d are in use", errNoPorts, blocks, firstBlock)
 }
 
 func (b *block) release() { _ = b.lock.Close() }
