@@ -1,6 +1,6 @@
 apiVersion: v2
 name: sentineld
-description: Redis or Valkey with replicas, and sentineld, which keeps a master available. No operator, and no rights in the Kubernetes API.
+description: Highly available Redis or Valkey, with automatic failover by sentineld. Needs no operator and no Kubernetes API permissions.
 type: application
 version: 0.14.0
 appVersion: "0.14.0"

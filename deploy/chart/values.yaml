@@ -1,86 +1,86 @@
-# The name that clients ask for, as with Redis Sentinel.
+# Master name that clients use to look up the master, as with Redis Sentinel.
 masterName: mymaster
-# Options of the master at the first install, as in docs/reference/configuration.md. Later `sentinelctl set` changes them.
+# Master options, applied only at the first install (see docs/reference/configuration.md). To change them later, use `sentinelctl set`.
 masterOptions:
   down-after-milliseconds: 5000
-# A Secret with the keys `password` (of Redis and of the nodes), `cluster-secret` (32 bytes or more) and `password-NAME` for each user.
-# Passwords hold no quote, backslash or line break. Unless one is named, the chart makes one. Name one where manifests are rendered without a cluster.
+# Name of an existing Secret with the keys `password` (for Redis and the nodes), `cluster-secret` (at least 32 bytes) and `password-NAME` for each user.
+# Passwords must not contain quotes, backslashes or line breaks. If empty, the chart generates a Secret. Set it if you render manifests without cluster access.
 existingSecret: ""
-# Users beside the default one, each with its rules of Redis's ACL, such as app: "~app:* &* +@all -@admin". At the nodes they may only look the master up.
+# Additional users and their Redis ACL rules, for example app: "~app:* &* +@all -@admin". On the sentineld nodes, these users can only look up the master.
 users: {}
-# A Secret with `tls.crt`, `tls.key` and `ca.crt`. Redis and the nodes then speak TLS alone. docs/guides/kubernetes.md lists the names that it must be for.
+# Name of a Secret with `tls.crt`, `tls.key` and `ca.crt`. If set, Redis and the nodes accept only TLS. See docs/guides/kubernetes.md for the required DNS names.
 tlsSecret: ""
-# The end of the names of this cluster's Services.
+# DNS domain of the Kubernetes cluster.
 clusterDomain: cluster.local
-# Secrets for both images, each as {name: NAME}.
+# Image pull secrets for both images, each as {name: NAME}.
 imagePullSecrets: []
 
-# sentineld, which watches Redis.
+# The sentineld nodes, which monitor Redis.
 nodes:
-  # false leaves the nodes out; redis.endpoints then names those that watch this Redis.
+  # If false, no nodes are deployed. List the external nodes that monitor this Redis in redis.endpoints.
   enabled: true
-  # What `make image` has built. The Redis pods take sentinelctl from it.
+  # The sentineld image, as built by `make image`. The Redis pods also copy sentinelctl from it.
   image: sentineld:0.14.0
-  # 3 stand the loss of one, 5 of two.
+  # Number of nodes. Three nodes tolerate the loss of one, and five tolerate the loss of two.
   replicas: 3
-  # Further lines of sentineld.conf.
+  # Additional lines for sentineld.conf.
   config: ""
-  # The volume of the replicated log.
+  # Persistent volume for the Raft log.
   persistence:
-    # With false the cluster must be formed anew once most of its pods are gone at the same time.
+    # If false, the sentineld cluster must be recreated when a majority of its pods are lost at the same time.
     enabled: true
-    # The size of each claim.
+    # Size of each PersistentVolumeClaim.
     size: 1Gi
-    # Empty for the cluster's default.
+    # Storage class. If empty, the Kubernetes cluster's default is used.
     storageClass: ""
-  # Requests and limits of the container.
+  # Resource requests and limits for the container.
   resources: {requests: {cpu: 50m, memory: 64Mi}}
-  # Whether two pods may share a host: preferred avoids it, required forbids it.
+  # Pod anti-affinity: `preferred` avoids scheduling two pods on the same host, and `required` forbids it.
   antiAffinity: preferred
-  # Fields of the pods' spec, such as nodeSelector or tolerations. affinity and securityContext replace the chart's own.
+  # Additional pod spec fields, such as nodeSelector or tolerations. If set, affinity and securityContext replace the chart's defaults.
   pod: {}
 
-# Redis or Valkey.
+# The Redis or Valkey instances.
 redis:
-  # false leaves Redis out; `sentinelctl monitor` or `import` then gives the nodes one.
+  # If false, Redis is not deployed. Add existing masters with `sentinelctl monitor` or `sentinelctl import`.
   enabled: true
   # Any image of Redis 6.2 to 8 or of Valkey, with redis-server or valkey-server in its PATH. Its entry point is not run.
   image: redis:8
   # The number of pods. One of them is the master.
   replicas: 3
-  # Further lines of redis.conf.
+  # Additional lines for redis.conf.
   config: ""
-  # The volume of the append-only file.
+  # Persistent volume for the append-only file (AOF).
   persistence:
-    # With false the data is lost when all pods are gone at once.
+    # If false, all data is lost when all Redis pods are lost at the same time.
     enabled: true
-    # The size of each claim.
+    # Size of each PersistentVolumeClaim.
     size: 8Gi
-    # Empty for the cluster's default.
+    # Storage class. If empty, the Kubernetes cluster's default is used.
     storageClass: ""
-  # Requests and limits of each container.
+  # Resource requests and limits for each container.
   resources: {requests: {cpu: 100m, memory: 128Mi}}
-  # Half of it at most is for the switchover. The other half must be long enough to write the whole dump.
+  # Time allowed for a pod to shut down. The switchover uses up to half of it. The other half must be long enough to write the full RDB file.
   terminationGracePeriodSeconds: 60
-  # The gRPC addresses of the nodes, each as HOST:26479, where they are not of this release. They take the same password.
+  # gRPC addresses (HOST:26479) of the sentineld nodes, if they are not part of this release. They must use the same password.
   endpoints: []
-  # Whether two pods may share a host: preferred avoids it, required forbids it.
+  # Pod anti-affinity: `preferred` avoids scheduling two pods on the same host, and `required` forbids it.
   antiAffinity: preferred
-  # Fields of the pods' spec, such as nodeSelector or tolerations. affinity and securityContext replace the chart's own.
+  # Additional pod spec fields, such as nodeSelector or tolerations. If set, affinity and securityContext replace the chart's defaults.
   pod: {}
 
-# Who may connect. The cluster's network must enforce NetworkPolicy.
+# Restricts incoming connections. Requires a network plugin that enforces NetworkPolicy.
 networkPolicy:
-  # true lets in the pods of this release and the peers of `from` alone.
+  # If true, only the pods of this release and the peers listed in `from` can connect.
   enabled: false
-  # Peers as in a NetworkPolicy: applications and Prometheus. The default is every pod of the namespace.
+  # NetworkPolicy peers that can connect, such as applications and Prometheus. The default allows every pod in the namespace.
   from: [{podSelector: {}}]
 
-# For the Prometheus operator.
+# Integration with the Prometheus Operator.
 monitoring:
-  # true adds a ServiceMonitor for the nodes.
+  # If true, the chart creates a ServiceMonitor for the nodes.
   enabled: false
-  # true adds the alerts of deploy/prometheus as a PrometheusRule. They cover all releases: turn them on in one.
+  # If true, the chart creates a PrometheusRule with the alerts from deploy/prometheus. The alerts cover all releases, so enable them in only one.
   rules: false
-  # The labels by which Prometheus selects both.
+  # Labels that Prometheus uses to select the ServiceMonitor and the PrometheusRule.
   labels: {}

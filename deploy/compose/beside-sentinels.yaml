@@ -1,21 +1,23 @@
-# Three nodes beside Redis Sentinels that run: they watch the same masters, all paused, and touch nothing. Dashboard, explain and doctor show your own installation.
+# Runs three sentineld nodes alongside your existing Redis Sentinels. The nodes monitor the same masters in the paused state and change
+# nothing, so you can try the dashboard, explain and doctor on your own installation.
 #
-#   make -C ../.. image ARCHES=amd64 VERSION=dev && docker load -i ../../dist/sentineld-dev-image-amd64.tar.gz     # once; or arm64
+#   make -C ../.. image ARCHES=amd64 VERSION=dev && docker load -i ../../dist/sentineld-dev-image-amd64.tar.gz     # first time only; arm64 also works
 #   export COMPOSE_FILE=beside-sentinels.yaml
 #   docker compose up -d --wait
 #   docker compose exec n1 sentinelctl import --from-sentinel 10.0.0.1:26379,10.0.0.2:26379,10.0.0.3:26379
 #   docker compose exec n1 sentinelctl explain mymaster
 #   docker compose exec n1 sentinelctl doctor
-#   docker compose down -v                               # leaves no trace
+#   docker compose down -v                               # removes everything
 #
-# Or take over. First move the applications, which find no master once their Sentinels are gone: have their containers join the network
-# sentineld-beside_default, and give them n1:26379, n2:26379 and n3:26379. These ports have no password and are not published: applications on other hosts
-# need nodes as in docs/guides/quickstart.md. Then stop all Sentinels for good, and at once
+# To migrate instead, move the applications first, because they cannot find the master once their Sentinels are stopped. Connect their
+# containers to the network sentineld-beside_default, and point them at n1:26379, n2:26379 and n3:26379. These ports have no password and
+# are not published. For applications on other hosts, set up nodes as described in docs/guides/quickstart.md. Then permanently stop all
+# Sentinels, and immediately run:
 #
 #   docker compose exec n1 sentinelctl resume --all
 #
-# docs/guides/migrate-from-sentinel.md has each step, and what import needs where Redis wants a password. The dashboard is at http://127.0.0.1:26679/. Three nodes on one host stand no loss
-# of that host: for good, run one on each of three hosts.
+# See docs/guides/migrate-from-sentinel.md for all steps, including how to import masters that require a password. The dashboard is at
+# http://127.0.0.1:26679/. Three nodes on one host do not survive the loss of that host. In production, run each node on its own host.
 name: sentineld-beside
 
 x-node: &node

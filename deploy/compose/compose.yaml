@@ -1,14 +1,15 @@
-# A master with two replicas, three nodes that watch them, and a proxy that leads any client to the master.
+# Runs a master with two replicas, three sentineld nodes that monitor them, and a proxy that routes clients to the master.
 #
-#   make -C ../.. image ARCHES=amd64 VERSION=dev && docker load -i ../../dist/sentineld-dev-image-amd64.tar.gz     # once; or arm64
+#   make -C ../.. image ARCHES=amd64 VERSION=dev && docker load -i ../../dist/sentineld-dev-image-amd64.tar.gz     # first time only; arm64 also works
 #   docker compose up -d --wait
-#   redis-cli -p 6379 set greeting hello           # by the proxy
-#   docker compose kill redis1                     # a crash of the master: 2 s later another one takes over
-#   docker compose exec n1 sentinelctl history     # who, why, and what was lost
-#   docker compose start redis1                    # it is back, as a replica
+#   redis-cli -p 6379 set greeting hello           # goes through the proxy
+#   docker compose kill redis1                     # crashes the master; a replica takes over after 2 s
+#   docker compose exec n1 sentinelctl history     # shows the new master, the cause and any lost writes
+#   docker compose start redis1                    # the old master rejoins as a replica
 #   docker compose down -v
 #
-# The dashboard is at http://127.0.0.1:26679/. REDIS_IMAGE takes any image of Redis 6.2 to 8 or Valkey. There is no password: for trying, on one host.
+# The dashboard is at http://127.0.0.1:26679/. REDIS_IMAGE can be any image of Redis 6.2 to 8 or Valkey.
+# No passwords are set, so use this setup only for evaluation on a single host.
 name: sentineld
 
 x-redis: &redis
@@ -35,7 +36,7 @@ x-node: &node
   healthcheck: {test: [CMD, sentineld, health, readyz], interval: 2s, timeout: 5s, retries: 30}
 
 services:
-  # Each begins as a replica of an address where nobody answers: the nodes say who is the master.
+  # Each instance starts as a replica of an unused address. The sentineld nodes then decide which one is the master.
   redis1:
     <<: *redis
     command: redis-server --replicaof 127.0.0.1 1 --replica-announce-ip redis1 --protected-mode no --appendonly yes

@@ -10,9 +10,9 @@ maintainer: raftsentinel <raftsentinel@users.noreply.github.com>
 homepage: https://github.com/raftsentinel/raftsentinel
 license: Apache-2.0
 description: |-
-  Raft-backed control plane for Redis and Valkey, in the place of Redis Sentinel
-  Three or more sentineld nodes watch every instance of Redis or Valkey and
-  agree by a replicated log on who is the master. sentinelctl operates them.
+  Raft-backed control plane for Redis and Valkey, replacing Redis Sentinel
+  Three or more sentineld nodes monitor Redis or Valkey instances and use Raft
+  to agree on the master and fail it over. Use sentinelctl to manage them.
 umask: 0o022
 
 contents:
@@ -67,7 +67,7 @@ contents:
 rpm:
   # Not the name of the machine that built it.
   buildhost: localhost
-  summary: Raft-backed control plane for Redis and Valkey, in the place of Redis Sentinel
+  summary: Raft-backed control plane for Redis and Valkey, replacing Redis Sentinel
 
 overrides:
   deb:

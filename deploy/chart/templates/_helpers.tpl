@@ -9,7 +9,7 @@
 
 {{/* A disruption budget, and a StatefulSet up to its template. The argument is a list of the root and the kind. */}}
 {{- define "sentineld.set" -}}
-{{- if not (regexMatch "^[a-z][-a-z0-9]{0,45}$" (first .).Release.Name) }}{{ fail "Services and pods are named after the release: want a name that begins with a letter, has no dot, and 46 characters at most" }}{{ end -}}
+{{- if not (regexMatch "^[a-z][-a-z0-9]{0,45}$" (first .).Release.Name) }}{{ fail "the release name is used in Service and pod names, so it must start with a letter, contain no dots, and be at most 46 characters long" }}{{ end -}}
 {{- $root := first . }}{{ $own := index $root.Values (last .) }}{{ $name := printf "%s-%s" $root.Release.Name (last .) -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget

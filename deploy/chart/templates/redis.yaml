@@ -9,7 +9,7 @@
 {{- $endpoints = append $endpoints (printf "%s-nodes-%d.%s-nodes.%s:26479" $.Release.Name . $.Release.Name $domain) }}
 {{- end }}
 {{- else if not (and $endpoints .Values.existingSecret) }}
-{{- fail "with nodes.enabled=false other nodes must watch this Redis: name them in redis.endpoints, and their password in existingSecret" }}
+{{- fail "with nodes.enabled=false, external sentineld nodes must monitor this Redis: list them in redis.endpoints, and provide their password in existingSecret" }}
 {{- end }}
 {{ include "sentineld.set" $kind }}
   template:
