@@ -19,11 +19,11 @@ import (
 func clientRows() []row {
 	return []row{
 		{
-			name: "event", what: "crash (SIGKILL) + down-after", until: "every node's subscriber has +switch-master", median: 25 * time.Millisecond,
+			name: "event", what: "Master crash (SIGKILL) + down-after", until: "A subscriber on every node receives `+switch-master`", median: 25 * time.Millisecond,
 			timing: "default", sentinel: true, round: event,
 		},
 		{
-			name: "outage", what: "crash (SIGKILL): last acknowledged write of a go-redis FailoverClient", until: "its next one, down-after included",
+			name: "outage", what: "Last acknowledged write of a go-redis `FailoverClient` before a master crash", until: "Next acknowledged write (includes down-after)",
 			median: 1150 * time.Millisecond, timing: "default", sentinel: true,
 			round: func(ctx context.Context, l *lab.Site) (time.Duration, error) { return outage(ctx, l, 0) },
 		},

@@ -27,7 +27,7 @@ func crashRows(ctx context.Context, sentinel bool, progress io.Writer) ([]row, e
 			return nil, err
 		}
 	}
-	until := fmt.Sprintf("its next one, crash-after-milliseconds 100; redis-sentinel: down-after-milliseconds %d", least)
+	until := fmt.Sprintf("Next acknowledged write (sentineld: `crash-after-milliseconds` 100; redis-sentinel: `down-after-milliseconds` %d)", least)
 	after := func(redial time.Duration) func(context.Context, *lab.Site) (time.Duration, error) {
 		return func(ctx context.Context, l *lab.Site) (time.Duration, error) {
 			option, value := "crash-after-milliseconds", 100
@@ -42,11 +42,11 @@ func crashRows(ctx context.Context, sentinel bool, progress io.Writer) ([]row, e
 	}
 	return []row{
 		{
-			name: "crash-after", what: "crash (SIGKILL): last acknowledged write of a go-redis FailoverClient with `DialerRetryTimeout` 10 ms", until: until,
+			name: "crash-after", what: "Last acknowledged write before a master crash, `DialerRetryTimeout` 10 ms", until: until,
 			median: 200 * time.Millisecond, timing: "default", sentinel: true, round: after(10 * time.Millisecond),
 		},
 		{
-			name: "crash-after-usual", what: "the same with go-redis's usual 100 ms", until: "the same",
+			name: "crash-after-usual", what: "Last acknowledged write before a master crash, default `DialerRetryTimeout` (100 ms)", until: "Next acknowledged write (same settings)",
 			median: 200 * time.Millisecond, timing: "default", round: after(0),
 		},
 	}, nil

@@ -53,7 +53,7 @@ func protocol(ctx context.Context, binary, only string, rounds int, progress io.
 		}
 	}
 	var b strings.Builder
-	b.WriteString("| look-ups: `SENTINEL GET-MASTER-ADDR-BY-NAME`, 50 connections | sentineld /s | redis-sentinel /s | ratio of medians |\n|---|---|---|---|\n")
+	b.WriteString("| `SENTINEL GET-MASTER-ADDR-BY-NAME` load | sentineld (lookups/s) | redis-sentinel (lookups/s) | sentineld ÷ redis-sentinel |\n|---|---|---|---|\n")
 	for _, load := range []lookups{
 		{pipeline: 1, requests: 200_000},
 		{pipeline: 16, requests: 2_000_000},
@@ -175,9 +175,9 @@ func idleSubscribers(ctx context.Context, mine *lab.Sentineld, rounds int, progr
 	}
 	fmt.Fprintf(progress, "%d subscribers: %d MiB before, %d MiB with them\n", subscribers, before, after)
 	checkTarget(progress, "idle subscribers", fmt.Sprintf("< %d MiB", subscribersReach), after < subscribersReach)
-	return fmt.Sprintf("\n| %d idle subscribers on one node | |\n|---|---|\n"+
-		"| resident memory of the node, before and with them | %d MiB, **%d MiB** |\n"+
-		"| look-ups beside them, `-P 1`, against without them | **%.2f** |\n", subscribers, before, after,
+	return fmt.Sprintf("\n| %d idle subscribers on one node | Result |\n|---|---|\n"+
+		"| Resident memory of the node, without and with the subscribers | %d MiB, **%d MiB** |\n"+
+		"| Lookup rate (`-P 1`) with the subscribers ÷ without them | **%.2f** |\n", subscribers, before, after,
 		median(beside.ours)/median(alone.ours)), nil
 }
 

@@ -69,7 +69,7 @@ func proxied(ctx context.Context, binary, only string, rounds int, progress io.W
 		return "", withLogs(s, err)
 	}
 	var b strings.Builder
-	b.WriteString("| `redis-benchmark -t set -c 50` | direct | HAProxy | proxy | proxy to HAProxy |\n|---|---|---|---|---|\n")
+	b.WriteString("| `redis-benchmark -t set -c 50` | Direct | HAProxy | sentineld proxy | sentineld proxy ÷ HAProxy |\n|---|---|---|---|---|\n")
 	for _, load := range []struct{ pipeline, requests int }{{1, 50_000}, {16, 800_000}} {
 		text, err := w.load(ctx, load.pipeline, load.requests, rounds, progress)
 		if err != nil {
@@ -190,7 +190,7 @@ func (w *ways) load(ctx context.Context, pipeline, requests, rounds int, progres
 	for _, r := range rates {
 		fmt.Fprintf(&b, " %s |", thousands(r))
 	}
-	fmt.Fprintf(&b, " **%.2f** |\n| the same: p99, ms |", median(rates[2])/median(rates[1]))
+	fmt.Fprintf(&b, " **%.2f** |\n| `-P %d`: p99 latency (ms) |", median(rates[2])/median(rates[1]), pipeline)
 	for _, t := range tails {
 		fmt.Fprintf(&b, " %.1f |", median(t))
 	}
@@ -246,7 +246,7 @@ func (w *ways) memory(ctx context.Context, progress io.Writer) (string, error) {
 			return "", err
 		}
 	}
-	return fmt.Sprintf("| %d idle clients: resident memory for each, KiB | | %.1f | %.1f (`sentineld proxy`) | %.2f |\n", idleClients, each[w.haproxy], each[w.alone],
+	return fmt.Sprintf("| %d idle clients: resident memory per client (KiB) | | %.1f | %.1f (`sentineld proxy`) | %.2f |\n", idleClients, each[w.haproxy], each[w.alone],
 		each[w.alone]/each[w.haproxy]), nil
 }
 
@@ -281,8 +281,8 @@ func (w *ways) wrongMaster(ctx context.Context, rounds int, progress io.Writer) 
 	}
 	_, _, most := quantiles(took[w.proxy])
 	checkTarget(progress, "wrong master", fmt.Sprintf("max ≤ %d", wrongReach.Milliseconds()), most <= wrongReach)
-	return fmt.Sprintf("\n| after a failover | HAProxy | proxy |\n|---|---|---|\n"+
-		"| writes go to the old master once there is a new one, milliseconds | %s | %s |\n",
+	return fmt.Sprintf("\n| After a failover | HAProxy | sentineld proxy |\n|---|---|---|\n"+
+		"| Time that writes still reach the old master (ms) | %s | %s |\n",
 		spread(took[w.haproxy]), spread(took[w.proxy])), nil
 }
 

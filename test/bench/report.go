@@ -31,9 +31,9 @@ type report struct {
 // String is the table in Markdown.
 func (r *report) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d rounds each, milliseconds, min / median / max; %s", r.rounds, machine(r.fsync))
+	fmt.Fprintf(&b, "%d rounds each. Values are min / median / max, and times are in milliseconds.\n%s", r.rounds, machine(r.fsync))
 	if len(r.results) > 0 {
-		b.WriteString("| from | to | sentineld | redis-sentinel |\n|---|---|---|---|\n")
+		b.WriteString("| From | To | sentineld | redis-sentinel |\n|---|---|---|---|\n")
 	}
 	for _, res := range r.results {
 		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", res.what, res.until, spread(res.ours), spread(res.theirs))
@@ -53,8 +53,8 @@ func (r *report) String() string {
 
 // machine says where and when something was measured.
 func machine(fsync time.Duration) string {
-	return fmt.Sprintf("fsync p50 of the machine: %.2f ms; %s/%s, %d processors; %s.\n\n",
-		float64(fsync.Microseconds())/1000, runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), time.Now().UTC().Format(time.DateOnly))
+	return fmt.Sprintf("Measured on %s (%s/%s, %d cores, fsync p50 %.2f ms).\n\n",
+		time.Now().UTC().Format(time.DateOnly), runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), float64(fsync.Microseconds())/1000)
 }
 
 // checkTarget reports a missed target on the progress output. The tables contain only measurements.

@@ -29,35 +29,35 @@ type row struct {
 
 func rows() []row {
 	const (
-		all       = "every node answers with the new address"
-		survivors = "the same, on the survivors"
-		writes    = "another leads and accepts writes"
+		all       = "Every node returns the new address"
+		survivors = "Every surviving node returns the new address"
+		writes    = "A new leader accepts changes"
 	)
 	ms := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 	return []row{
 		{
-			name: "crash", what: "crash (SIGKILL) + down-after", until: all, median: ms(20), max: ms(60), timing: "default",
+			name: "crash", what: "Master crash (SIGKILL) + down-after", until: all, median: ms(20), max: ms(60), timing: "default",
 			sentinel: true, round: crash,
 		},
 		{
-			name: "hang", what: "hang (SIGSTOP) + down-after", until: all, median: ms(75), max: ms(150), timing: "default",
+			name: "hang", what: "Master hang (SIGSTOP) + down-after", until: all, median: ms(75), max: ms(150), timing: "default",
 			sentinel: true, round: hang,
 		},
 		{
-			name: "together", what: "crash of master and leader together + down-after", until: survivors, median: ms(150),
+			name: "together", what: "Master and leader crash + down-after", until: survivors, median: ms(150),
 			timing: "default", sentinel: true, round: together,
 		},
 		{
-			name: "together-lan", what: "the same, raft-timing lan", until: survivors, median: ms(30), timing: "lan", round: together,
+			name: "together-lan", what: "Master and leader crash + down-after, `raft-timing lan`", until: survivors, median: ms(30), timing: "lan", round: together,
 		},
 		{
-			name: "leader", what: "leader killed", until: writes, median: ms(1100), timing: "default", round: leaderKilled,
+			name: "leader", what: "Leader crash", until: writes, median: ms(1100), timing: "default", round: leaderKilled,
 		},
 		{
-			name: "leader-lan", what: "leader killed, raft-timing lan", until: writes, median: ms(500), timing: "lan", round: leaderKilled,
+			name: "leader-lan", what: "Leader crash, `raft-timing lan`", until: writes, median: ms(500), timing: "lan", round: leaderKilled,
 		},
 		{
-			name: "stall", what: "leader's log store hangs", until: writes, max: ms(3000), timing: "default", failpoints: true,
+			name: "stall", what: "Leader's disk hangs", until: writes, max: ms(3000), timing: "default", failpoints: true,
 			round: storeHangs,
 		},
 	}

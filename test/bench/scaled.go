@@ -34,7 +34,7 @@ func scaled(ctx context.Context, o options, dir string, stdout, stderr io.Writer
 	for _, target := range t.Missed() {
 		fmt.Fprintln(stderr, "missed target:", target)
 	}
-	text := fmt.Sprintf("Median of %d runs, and each of them; %s", o.rounds, machine(sync)) + t.String()
+	text := fmt.Sprintf("Median of %d runs, with the individual runs in parentheses.\n%s", o.rounds, machine(sync)) + t.String()
 	fmt.Fprint(stdout, text)
 	if o.write == "" {
 		return nil

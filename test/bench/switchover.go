@@ -193,28 +193,28 @@ func ends(steps []*sentinelv1.Step) string {
 func (r *switched) table(progress io.Writer) string {
 	ms := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 	var b strings.Builder
-	b.WriteString("| what | sentineld |\n|---|---|\n")
-	fmt.Fprintf(&b, "| acknowledged writes lost | **%d** of %d |\n", r.lost, len(r.all))
+	b.WriteString("| Measurement | sentineld |\n|---|---|\n")
+	fmt.Fprintf(&b, "| Acknowledged writes lost | **%d** of %d |\n", r.lost, len(r.all))
 	checkTarget(progress, "lost writes", "0", r.lost == 0)
 	for _, row := range []struct {
 		what string
 		row
 		took []time.Duration
 	}{
-		{"old master's writes are paused or nobody is the master: until the new master takes writes (`promote`)", row{median: ms(10), max: ms(50)}, r.paused},
-		{"the same, until it is announced to clients and those that wait at the old master are let go (`switch`)", row{}, r.unannounced},
-		{"write outage of a client that follows the watch stream (`api/client/goredis`)", row{median: ms(25), max: ms(150)}, r.outages[0]},
-		{"the same with go-redis's own `MinRetryBackoff` 8 ms and `MaxRetries` 3", row{}, r.outages[1]},
-		{"command given → every node answers with the new address", row{median: ms(80)}, r.answers},
+		{"From pausing writes until the new master accepts writes (`promote`)", row{median: ms(10), max: ms(50)}, r.paused},
+		{"From pausing writes until the new master is announced and waiting clients are released (`switch`)", row{}, r.unannounced},
+		{"Write outage of a client that uses the watch stream (`api/client/goredis`)", row{median: ms(25), max: ms(150)}, r.outages[0]},
+		{"Write outage with go-redis's default `MinRetryBackoff` (8 ms) and `MaxRetries` (3)", row{}, r.outages[1]},
+		{"From the command until every node returns the new address", row{median: ms(80)}, r.answers},
 	} {
 		res := result{row: row.row, ours: row.took}
 		least, median, most := quantiles(row.took)
 		checkTarget(progress, row.what, res.reach(), res.reached())
 		fmt.Fprintf(&b, "| %s | %s / **%s** / %s |\n", row.what, tenths(least), tenths(median), tenths(most))
 	}
-	fmt.Fprintf(&b, "| full resyncs caused | **%d** |\n", r.fullSyncs)
+	fmt.Fprintf(&b, "| Full resyncs caused | **%d** |\n", r.fullSyncs)
 	checkTarget(progress, "full resyncs", "0", r.fullSyncs == 0)
-	fmt.Fprintf(&b, "| writes that failed for the applications, after go-redis's repetitions | %d |\n", r.refused)
+	fmt.Fprintf(&b, "| Writes that failed after go-redis's retries | %d |\n", r.refused)
 	return b.String()
 }
 

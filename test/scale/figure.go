@@ -20,32 +20,32 @@ type sample map[string]float64
 
 // figures are the lines in their order.
 var figures = []figure{
-	{id: "fifty-median", what: "50 of 500 masters are killed at once, + down-after 1000: every node has the new address, median", unit: "ms"},
-	{id: "fifty-max", what: "the same, the last of them", unit: "ms", reach: 400},
-	{id: "add", what: "add 500 masters, one call each", unit: "ms"},
-	{id: "import", what: "add 500 masters, one `sentinelctl apply`", unit: "ms"},
-	{id: "rest-cpu", what: "at rest, 500 masters + 500 replicas, default down-after: CPU of the busiest node", unit: "% of a core", asTheirs: true},
-	{id: "rest-commands", what: "the same: commands per second at one instance, of all nodes together", unit: "/s"},
-	{id: "rest-memory", what: "the same: resident memory of the largest node", unit: "MiB", reach: 64},
-	{id: "many-memory-each", what: "resident memory for each further instance", unit: "KiB"},
-	{id: "many-cpu", what: "at rest, 9,000 masters + 9,000 replicas: CPU of the busiest node", unit: "% of a core", reach: 50},
-	{id: "many-memory", what: "the same: resident memory of the largest node", unit: "MiB", reach: 512},
-	{id: "many-false", what: "the same: false verdicts", unit: "", reach: 0.5},
-	{id: "rack-median", what: "900 of 9,000 die at once, + down-after 30000: every node has the new address, median", unit: "ms"},
-	{id: "rack-max", what: "the same, the last of them", unit: "ms", reach: 10000},
-	{id: "file", what: "first start of a node alone on the machine, with 9,000 masters in its file: until all are watched", unit: "s", reach: 27},
-	{id: "log-disk", what: "after 10,000 failovers, 500 masters 20 times: the most that a node's data directory took on disk", unit: "MiB", reach: 64},
-	{id: "log-restart", what: "then a node is killed and started again: until it is ready", unit: "ms", reach: 1000},
-	{id: "reads-local", what: "gRPC `GetMaster` at one node, 64 callers over 4 connections, LOCAL (leader or follower, the slower)", unit: "/s"},
-	{id: "reads-local-p99", what: "the same: 99 of 100 answers within", unit: "ms"},
-	{id: "reads-linearizable", what: "the same, LINEARIZABLE", unit: "/s", reach: 15000, atLeast: true},
-	{id: "reads-linearizable-p99", what: "the same: 99 of 100 answers within", unit: "ms"},
-	{id: "watch-shared", what: "5,000 `WatchMasters` at one node over 64 connections, a switch of one master: from its first sign at that node until all have it", unit: "ms", reach: 60},
-	{id: "watch-shared-cpu", what: "the same, at rest: CPU of that node", unit: "% of a core"},
-	{id: "watch-shared-memory", what: "the same: further resident memory of that node", unit: "MiB"},
-	{id: "watch-own", what: "5,000 `WatchMasters` with a connection each: the same switch", unit: "ms", reach: 400},
-	{id: "watch-own-cpu", what: "the same, at rest: CPU of that node", unit: "% of a core"},
-	{id: "watch-own-memory", what: "the same: further resident memory of that node", unit: "MiB"},
+	{id: "fifty-median", what: "50 of 500 masters killed together (down-after 1000 ms): median failover time", unit: "ms"},
+	{id: "fifty-max", what: "50 of 500 masters killed together: slowest failover", unit: "ms", reach: 400},
+	{id: "add", what: "Add 500 masters with one call each", unit: "ms"},
+	{id: "import", what: "Add 500 masters with one `sentinelctl apply`", unit: "ms"},
+	{id: "rest-cpu", what: "500 masters and 500 replicas, idle, default down-after: CPU of the busiest node", unit: "% of a core", asTheirs: true},
+	{id: "rest-commands", what: "500 masters, idle: commands that all nodes together send to one instance", unit: "/s"},
+	{id: "rest-memory", what: "500 masters, idle: resident memory of the largest node", unit: "MiB", reach: 64},
+	{id: "many-memory-each", what: "Resident memory per additional instance", unit: "KiB"},
+	{id: "many-cpu", what: "9,000 masters and 9,000 replicas, idle: CPU of the busiest node", unit: "% of a core", reach: 50},
+	{id: "many-memory", what: "9,000 masters, idle: resident memory of the largest node", unit: "MiB", reach: 512},
+	{id: "many-false", what: "9,000 masters, idle: false down events", unit: "", reach: 0.5},
+	{id: "rack-median", what: "900 of 9,000 masters killed together (down-after 30000 ms): median failover time", unit: "ms"},
+	{id: "rack-max", what: "900 of 9,000 masters killed together: slowest failover", unit: "ms", reach: 10000},
+	{id: "file", what: "First start of a single node with 9,000 masters in its configuration file: time until all are monitored", unit: "s", reach: 27},
+	{id: "log-disk", what: "10,000 failovers (500 masters, 20 times each): peak size of a node's data directory", unit: "MiB", reach: 64},
+	{id: "log-restart", what: "After 10,000 failovers: time for a killed node to restart and become ready", unit: "ms", reach: 1000},
+	{id: "reads-local", what: "gRPC `GetMaster`, LOCAL, 64 callers over 4 connections: throughput of one node (the slower of leader and follower)", unit: "/s"},
+	{id: "reads-local-p99", what: "gRPC `GetMaster`, LOCAL: p99 latency", unit: "ms"},
+	{id: "reads-linearizable", what: "gRPC `GetMaster`, LINEARIZABLE: throughput under the same load", unit: "/s", reach: 15000, atLeast: true},
+	{id: "reads-linearizable-p99", what: "gRPC `GetMaster`, LINEARIZABLE: p99 latency", unit: "ms"},
+	{id: "watch-shared", what: "5,000 `WatchMasters` streams over 64 connections: time for one node to deliver a master switch to all streams", unit: "ms", reach: 60},
+	{id: "watch-shared-cpu", what: "5,000 streams over 64 connections, idle: CPU of the node", unit: "% of a core"},
+	{id: "watch-shared-memory", what: "5,000 streams over 64 connections: additional resident memory", unit: "MiB"},
+	{id: "watch-own", what: "5,000 `WatchMasters` streams with one connection each: time to deliver a master switch to all streams", unit: "ms", reach: 400},
+	{id: "watch-own-cpu", what: "5,000 streams with one connection each, idle: CPU of the node", unit: "% of a core"},
+	{id: "watch-own-memory", what: "5,000 streams with one connection each: additional resident memory", unit: "MiB"},
 }
 
 // reached reports whether a value is within what is to be reached.
@@ -93,7 +93,7 @@ func (t *Table) add(s sample, theirs bool) {
 // String is the table in Markdown: the median of the runs, and all of them behind it.
 func (t *Table) String() string {
 	var b strings.Builder
-	b.WriteString("| what | unit | sentineld | redis-sentinel | ratio |\n|---|---|---|---|---|\n")
+	b.WriteString("| Measurement | Unit | sentineld | redis-sentinel | redis-sentinel ÷ sentineld |\n|---|---|---|---|---|\n")
 	for _, f := range figures {
 		ours := t.ours[f.id]
 		if len(ours) == 0 {
