@@ -40,20 +40,20 @@ var changes = map[string]string{"changes": "state"}
 // orders marks those that begin an operation: the operation has an id, and the command, repeated, would begin another.
 var orders = map[string]string{"changes": "operation"}
 
+// aboutCommands introduces the help, the man page and the command reference.
+const aboutCommands = `Manage a sentineld cluster and the Redis masters that it monitors. Commands use the gRPC API, so you
+can run them on any host and send them to any node.`
+
+// aboutGlobalFlags explains where the values of the global flags come from.
+const aboutGlobalFlags = `You can also set each global flag with an environment variable, such as SENTINELCTL_ENDPOINTS, or
+with a "name value" line in ~/.config/sentinelctl/config or /etc/sentineld/sentinelctl.conf. A flag
+overrides the environment, which overrides the files.`
+
 func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "sentinelctl",
 		Short: "Manage a sentineld cluster",
-		Long: `Manage a sentineld cluster and the Redis masters that it monitors. Commands use the gRPC API, so you
-can run them on any host and send them to any node.
-
-You can also set each global flag with an environment variable, such as SENTINELCTL_ENDPOINTS, or
-with a "name value" line in ~/.config/sentinelctl/config or /etc/sentineld/sentinelctl.conf. A flag
-overrides the environment, which overrides the files.
-
-Exit codes: 0 success, 1 failure, 2 invalid usage, 3 no reachable node or no leader, 4 refused
-(nothing was changed), 5 a check found a problem, 6 outcome unknown, 7 access denied,
-130 interrupted.`,
+		Long:  aboutCommands + "\n\n" + aboutGlobalFlags + "\n\n" + exitCodesHelp(),
 		Example: `  # Check the cluster through the node on this host
   sentinelctl status
 

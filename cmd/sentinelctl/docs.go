@@ -17,8 +17,9 @@ func (a *app) docsCmd() *cobra.Command {
 		"sentineld.conf.5": func(*cobra.Command) string { return directivesPage() },
 		"sentineld.conf":   func(*cobra.Command) string { return conf.Sample() },
 		"configuration.md": func(*cobra.Command) string { return configurationPage() },
+		"commands.md":      commandReference,
 	}
-	names := []string{"sentinelctl.1", "sentineld.conf.5", "sentineld.conf", "configuration.md"}
+	names := []string{"sentinelctl.1", "sentineld.conf.5", "sentineld.conf", "configuration.md", "commands.md"}
 	return &cobra.Command{
 		Use:       "docs " + strings.Join(names, "|"),
 		Short:     "Print a man page, a reference page or the sample configuration file",
@@ -45,27 +46,24 @@ func commandsPage(root *cobra.Command) string {
 	p.section("GLOBAL FLAGS")
 	p.verbatim(root.PersistentFlags().FlagUsagesWrapped(pageWidth))
 	p.section("COMMANDS")
-	var describe func(of *cobra.Command)
-	describe = func(of *cobra.Command) {
-		for _, c := range of.Commands() {
-			if c.Hidden || c.Name() == "help" {
-				continue
-			}
-			if c.HasSubCommands() {
-				describe(c)
-				continue
-			}
-			p.subsection(strings.TrimPrefix(usage(c), "sentinelctl "))
-			if c.Long == "" {
-				p.text(c.Short + ".")
-			} else {
-				p.text(c.Long)
-			}
-			p.verbatim(c.LocalNonPersistentFlags().FlagUsagesWrapped(pageWidth))
-			p.verbatim(c.Example)
+	for _, c := range visibleCommands(root) {
+		if c.HasSubCommands() {
+			continue
+		}
+		p.subsection(strings.TrimPrefix(usage(c), "sentinelctl "))
+		p.text(description(c))
+		if len(c.Aliases) > 0 {
+			p.text("Aliases: " + strings.Join(c.Aliases, ", "))
+		}
+		if flags := c.LocalNonPersistentFlags(); flags.HasAvailableFlags() {
+			p.verbatim("Flags:\n" + flags.FlagUsagesWrapped(pageWidth))
+		}
+		if c.HasExample() {
+			p.verbatim("Examples:\n" + c.Example)
 		}
 	}
-	describe(root)
+	p.section("EXAMPLES")
+	p.verbatim(root.Example)
 	p.section("FILES")
 	p.item("~/.config/sentinelctl/config", "Per-user defaults for the global flags, with one \"name value\" pair on each line.")
 	p.item(systemConfig, "System-wide defaults in the same format. The per-user file overrides this file.")
@@ -171,13 +169,12 @@ func (p *page) item(name string, lines ...string) {
 
 // text has paragraphs, with empty lines between them. One that is indented is shown as it is.
 func (p *page) text(text string) {
-	for paragraph := range strings.SplitSeq(text, "\n\n") {
-		switch {
-		case strings.TrimSpace(paragraph) == "":
-		case strings.HasPrefix(paragraph, " "):
-			p.verbatim(paragraph)
-		default:
-			p.WriteString(roff(strings.Trim(paragraph, "\n")) + "\n.PP\n")
+	for _, block := range helpBlocks(text) {
+		if block.verbatim {
+			p.verbatim(block.text)
+			p.WriteString(".PP\n")
+		} else {
+			p.WriteString(roff(block.text) + "\n.PP\n")
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -27,6 +28,101 @@ func TestDocsSample(t *testing.T) {
 // TestDocsConfiguration holds docs/reference/configuration.md to the table of directives; -update writes it.
 func TestDocsConfiguration(t *testing.T) {
 	current(t, "../../docs/reference/configuration.md", doc(t, "configuration.md"))
+}
+
+// TestDocsCommandReference checks that docs/reference/commands.md matches the commands; -update writes it.
+func TestDocsCommandReference(t *testing.T) {
+	current(t, "../../docs/reference/commands.md", doc(t, "commands.md"))
+}
+
+// TestHelpGroups checks that every top-level command is in a group. The command reference omits a command that is not.
+func TestHelpGroups(t *testing.T) {
+	root := (&app{}).root()
+	for _, c := range root.Commands() {
+		if !root.ContainsGroup(c.GroupID) {
+			t.Errorf("%s has no group; register it with addGroup", c.CommandPath())
+		}
+	}
+}
+
+// TestHelpWidth checks that the help of every command fits in helpWidth columns.
+func TestHelpWidth(t *testing.T) {
+	root := (&app{}).root()
+	for _, c := range append(visibleCommands(root), root) {
+		r := ctl(t.Context(), t, "", nil, append(strings.Fields(c.CommandPath())[1:], "--help")...)
+		if r.status != exitDone {
+			t.Errorf("%s --help: got exit %d, stderr %q; want %d", c.CommandPath(), r.status, r.stderr, exitDone)
+		}
+		for line := range strings.SplitSeq(r.stdout, "\n") {
+			if len(line) > helpWidth {
+				t.Errorf("%s --help: line has %d columns, want at most %d: %s", c.CommandPath(), len(line), helpWidth, line)
+			}
+		}
+	}
+}
+
+// TestHelpExamples checks that every visible command has an example of itself, and that each command line in an example
+// has an existing command, valid flags and the right number of arguments.
+func TestHelpExamples(t *testing.T) {
+	root := (&app{}).root()
+	for _, c := range append(visibleCommands(root), root) {
+		shown := false
+		for _, words := range invocations(c.Example) {
+			// Parsing stores the flag values, so each line needs a new command tree.
+			target, rest, err := (&app{}).root().Find(words)
+			if err == nil {
+				err = target.ParseFlags(rest)
+			}
+			if err == nil {
+				err = target.ValidateArgs(target.Flags().Args())
+			}
+			switch {
+			case err != nil:
+				t.Errorf("%s: example %q: %v", c.CommandPath(), words, err)
+			case target.HasSubCommands():
+				t.Errorf("%s: example %q: no such command", c.CommandPath(), words)
+			case strings.HasPrefix(target.CommandPath()+" ", c.CommandPath()+" "):
+				shown = true
+			}
+		}
+		if !shown {
+			t.Errorf("%s has no example that runs it", c.CommandPath())
+		}
+	}
+}
+
+var (
+	exampleComment = regexp.MustCompile(`(?m)(^|\s)#.*$`)
+	// shellWord matches one word, which may contain quotes and command substitutions.
+	shellWord = regexp.MustCompile(`(?:'[^']*'|"[^"]*"|\$\([^)]*\)|[^\s'"|;&<>()])+`)
+	// invocation matches a call of sentinelctl up to the end of the line or the next shell operator.
+	invocation = regexp.MustCompile(`(?:^|[\s(])sentinelctl((?: +` + shellWord.String() + `)+)`)
+)
+
+// invocations returns the arguments of each call of sentinelctl in an example.
+func invocations(example string) [][]string {
+	script := strings.ReplaceAll(exampleComment.ReplaceAllString(example, ""), "\\\n", " ")
+	var all [][]string
+	for _, found := range invocation.FindAllStringSubmatch(script, -1) {
+		words := shellWord.FindAllString(found[1], -1)
+		for i, word := range words {
+			words[i] = strings.Trim(word, `'"`)
+		}
+		all = append(all, words)
+	}
+	return all
+}
+
+func TestInvocations(t *testing.T) {
+	got := invocations(`  # Not sentinelctl itself
+  source <(sentinelctl completion bash)
+  sentinelctl user set app '+a|b' \
+    --generate >out
+  sentinelctl backup $(date +%F).backup && sentinelctl status # done`)
+	want := [][]string{{"completion", "bash"}, {"user", "set", "app", "+a|b", "--generate"}, {"backup", "$(date +%F).backup"}, {"status"}}
+	if !slices.EqualFunc(got, want, slices.Equal) {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
 
 // TestDocsPages: every command and every directive has its place, and every line that is a request is one that man(7) knows.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -23,6 +24,32 @@ const (
 	exitForbidden   = 7
 	exitInterrupted = 130
 )
+
+// exitCodes documents the exit statuses for the help and the command reference.
+var exitCodes = []struct {
+	code    int
+	meaning string
+}{
+	{exitDone, "Success, or there was nothing to change."},
+	{exitFailed, "The command failed."},
+	{exitUsage, "Invalid arguments or flags."},
+	{exitUnreachable, "No node is reachable, or the cluster has no leader."},
+	{exitRefused, "The request was refused, and nothing was changed."},
+	{exitCheck, "A check found a problem or a difference."},
+	{exitUnknown, "The outcome is unknown. The change may or may not have been applied."},
+	{exitForbidden, "Authentication failed, or permission was denied."},
+	{exitInterrupted, "The command was interrupted."},
+}
+
+// exitCodesHelp lists the exit statuses as help text.
+func exitCodesHelp() string {
+	var b strings.Builder
+	b.WriteString("Exit codes:")
+	for _, e := range exitCodes {
+		fmt.Fprintf(&b, "\n  %-4d %s", e.code, e.meaning)
+	}
+	return b.String()
+}
 
 // exitError is an error that knows its exit status.
 type exitError struct {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -22,6 +23,44 @@ func addGroup(root *cobra.Command, id, title string, commands ...*cobra.Command)
 // wrapFlagUsages wraps the flag descriptions of root and all its subcommands at helpWidth.
 func wrapFlagUsages(root *cobra.Command) {
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages ", fmt.Sprintf(".FlagUsagesWrapped %d ", helpWidth)))
+}
+
+// visibleCommands returns the documented commands below parent, each followed by its own subcommands.
+func visibleCommands(parent *cobra.Command) []*cobra.Command {
+	var all []*cobra.Command
+	for _, c := range parent.Commands() {
+		if c.IsAvailableCommand() {
+			all = append(append(all, c), visibleCommands(c)...)
+		}
+	}
+	return all
+}
+
+// description returns the long help of a command, or its summary as a sentence if it has no long help.
+func description(c *cobra.Command) string { return cmp.Or(c.Long, c.Short+".") }
+
+// helpBlock is a paragraph of help text, or a run of indented lines whose layout must be kept.
+type helpBlock struct {
+	text     string
+	verbatim bool
+}
+
+// helpBlocks splits help text at empty lines, and between indented and unindented lines.
+func helpBlocks(text string) []helpBlock {
+	var blocks []helpBlock
+	open := false
+	for line := range strings.SplitSeq(text, "\n") {
+		indented := strings.HasPrefix(line, " ")
+		switch last := len(blocks) - 1; {
+		case line == "":
+		case open && blocks[last].verbatim == indented:
+			blocks[last].text += "\n" + line
+		default:
+			blocks = append(blocks, helpBlock{line, indented})
+		}
+		open = line != ""
+	}
+	return blocks
 }
 
 // wrap breaks a paragraph into lines of at most helpWidth columns. It breaks only at spaces, so option names stay whole.

@@ -60,7 +60,7 @@ func (s *settings) resolve(cmd *cobra.Command) error {
 		if f.Changed {
 			continue
 		}
-		from := "SENTINELCTL_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+		from := envName(name)
 		value := os.Getenv(from)
 		if value == "" {
 			value, from = files[name].value, files[name].from
@@ -79,6 +79,11 @@ func (s *settings) resolve(cmd *cobra.Command) error {
 		return usagef("timeout %v: must be greater than 0", s.timeout)
 	}
 	return nil
+}
+
+// envName returns the environment variable that sets a global flag.
+func envName(flag string) string {
+	return "SENTINELCTL_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
 func (s *settings) json() bool { return s.output == "json" }
