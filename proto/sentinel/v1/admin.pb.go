@@ -31,18 +31,18 @@ type MonitorMasterRequest struct {
 	// options.quorum is required.
 	Options      *MasterOptions `protobuf:"bytes,3,opt,name=options,proto3" json:"options,omitempty"`
 	ValidateOnly bool           `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// Go on although a preflight check objects: the instance answers as a replica, rejects the password, or is loopback
-	// with remote replicas.
+	// Proceed even if a preflight check fails: the instance reports that it is a replica, rejects the password, or has a
+	// loopback address and remote replicas.
 	Force bool `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
-	// 0 = any. Otherwise the master must exist at this revision.
+	// If not 0, the master must exist and be at this revision.
 	ExpectedRevision uint64 `protobuf:"varint,6,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`
-	// Not empty: a new master is paused for this reason.
+	// If not empty, a new master starts paused, with this reason.
 	PausedReason string `protobuf:"bytes,7,opt,name=paused_reason,json=pausedReason,proto3" json:"paused_reason,omitempty"`
-	// The epoch that a new master had under another control plane; later ones are above it. 0 = none.
+	// The epoch that a new master had under another control plane. Later epochs are higher. 0 = none.
 	Epoch uint64 `protobuf:"varint,8,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// Replicas of a new master that another control plane knows, whether or not the master lists them now.
+	// Replicas of a new master that are known to another control plane, whether or not the master currently lists them.
 	Replicas []*Address `protobuf:"bytes,9,rep,name=replicas,proto3" json:"replicas,omitempty"`
-	// When the pause of paused_reason ends by itself; unset: when it is resumed.
+	// When the pause set by paused_reason expires. If unset, the pause lasts until the master is resumed.
 	PausedUntil   *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=paused_until,json=pausedUntil,proto3" json:"paused_until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -148,14 +148,14 @@ func (x *MonitorMasterRequest) GetPausedUntil() *timestamppb.Timestamp {
 	return nil
 }
 
-// MonitorMasterResponse has the master as it is watched.
+// MonitorMasterResponse contains the monitored master.
 type MonitorMasterResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Revision  uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	Changed   bool                   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
 	Master    *Master                `protobuf:"bytes,4,opt,name=master,proto3" json:"master,omitempty"`
-	// What was not refused and deserves attention.
+	// Issues that did not block the request but need attention.
 	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -226,18 +226,18 @@ func (x *MonitorMasterResponse) GetWarnings() []string {
 	return nil
 }
 
-// UpdateMasterRequest gives options their values.
+// UpdateMasterRequest sets options of a master.
 type UpdateMasterRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Options *MasterOptions         `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
-	// Paths are fields of MasterOptions. Empty: the fields that are set. A path whose field is unset returns it to its
-	// default.
+	// Paths are fields of MasterOptions. If the mask is empty, the fields that are set are updated. A path whose field is
+	// unset resets that option to its default.
 	UpdateMask *fieldmaskpb.FieldMask `protobuf:"bytes,3,opt,name=update_mask,json=updateMask,proto3" json:"update_mask,omitempty"`
-	// The revision of the master that the caller saw; 0 = any.
+	// The revision of the master that the caller last saw; 0 = any.
 	ExpectedRevision uint64 `protobuf:"varint,4,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`
 	ValidateOnly     bool   `protobuf:"varint,5,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// Set a password although instances reject it.
+	// Set a password even if instances reject it.
 	Force         bool `protobuf:"varint,6,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -315,7 +315,7 @@ func (x *UpdateMasterRequest) GetForce() bool {
 	return false
 }
 
-// UpdateMasterResponse has the master after the update.
+// UpdateMasterResponse contains the master after the update.
 type UpdateMasterResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -396,7 +396,7 @@ func (x *UpdateMasterResponse) GetWarnings() []string {
 type RemoveMasterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The name need not exist.
+	// Succeed even if no master has this name.
 	AllowMissing     bool   `protobuf:"varint,2,opt,name=allow_missing,json=allowMissing,proto3" json:"allow_missing,omitempty"`
 	ExpectedRevision uint64 `protobuf:"varint,3,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`
 	ValidateOnly     bool   `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
@@ -462,7 +462,7 @@ func (x *RemoveMasterRequest) GetValidateOnly() bool {
 	return false
 }
 
-// RemoveMasterResponse says whether there was one.
+// RemoveMasterResponse reports whether the master existed.
 type RemoveMasterResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -531,13 +531,13 @@ func (x *RemoveMasterResponse) GetWarnings() []string {
 	return nil
 }
 
-// ResetMastersRequest matches names.
+// ResetMastersRequest selects masters by name.
 type ResetMastersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A glob as in Redis: * ? [a-z] [^x] and \ before a literal; case-sensitive.
+	// A case-sensitive glob pattern, as in Redis: * ? [a-z] [^x], and \ to escape a character.
 	Pattern      string `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`
 	ValidateOnly bool   `protobuf:"varint,2,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// The cluster's revision that the caller saw: no matching master may have changed since. 0 = any.
+	// The cluster revision that the caller last saw. The call is refused if a matching master has changed since. 0 = any.
 	ExpectedRevision uint64 `protobuf:"varint,3,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -594,7 +594,7 @@ func (x *ResetMastersRequest) GetExpectedRevision() uint64 {
 	return 0
 }
 
-// ResetMastersResponse lists what matched.
+// ResetMastersResponse lists the masters that matched.
 type ResetMastersResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -666,7 +666,7 @@ func (x *ResetMastersResponse) GetNames() []string {
 // ForgetReplicaRequest names a replica.
 type ForgetReplicaRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: the master that the address belongs to.
+	// The name of the master. If empty, the master that the address belongs to is used.
 	Name             string   `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Address          *Address `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
 	ExpectedRevision uint64   `protobuf:"varint,3,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`
@@ -733,7 +733,7 @@ func (x *ForgetReplicaRequest) GetValidateOnly() bool {
 	return false
 }
 
-// ForgetReplicaResponse says whether the replica was known.
+// ForgetReplicaResponse reports whether the replica was known.
 type ForgetReplicaResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -811,16 +811,16 @@ func (x *ForgetReplicaResponse) GetQuarantine() *Quarantine {
 	return nil
 }
 
-// FailoverMasterRequest orders a failover.
+// FailoverMasterRequest requests a failover.
 type FailoverMasterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The replica to promote; unset: the best.
+	// The replica to promote. If unset, the best replica is chosen.
 	To *Address `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
-	// Fail over although the master is not objectively down.
+	// Fail over even if the master is not objectively down (ODOWN).
 	Force bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
-	// Chosen by the caller, unique: it names the operation. A repeat returns the first outcome and moves nothing. Empty: one
-	// is made.
+	// A unique ID for the operation, chosen by the caller. Repeating a request with the same ID returns the first outcome
+	// and does not start another failover. If empty, an ID is generated.
 	RequestId        string `protobuf:"bytes,4,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	ExpectedRevision uint64 `protobuf:"varint,5,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`
 	ValidateOnly     bool   `protobuf:"varint,6,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
@@ -900,12 +900,12 @@ func (x *FailoverMasterRequest) GetValidateOnly() bool {
 	return false
 }
 
-// FailoverMasterResponse is the failover as it was committed.
+// FailoverMasterResponse contains the failover as it was committed.
 type FailoverMasterResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Revision  uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
-	// False for a repeat of the same request_id.
+	// False if the request repeats an earlier request_id.
 	Changed       bool      `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
 	OperationId   string    `protobuf:"bytes,4,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
 	Epoch         uint64    `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
@@ -986,16 +986,17 @@ func (x *FailoverMasterResponse) GetFailover() *Failover {
 	return nil
 }
 
-// SwitchoverMasterRequest orders a switchover.
+// SwitchoverMasterRequest requests a switchover.
 type SwitchoverMasterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The replica to promote; unset: the best.
+	// The replica to promote. If unset, the best replica is chosen.
 	To *Address `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
-	// Chosen by the caller, unique: it names the operation. A repeat reports the first and moves nothing. Empty: one is made.
+	// A unique ID for the operation, chosen by the caller. Repeating a request with the same ID reports the first
+	// switchover and does not start another. If empty, an ID is generated.
 	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// Milliseconds until the replica is promoted, 100 to 60000; 0 = 5000. Writes stop for a fraction of it. Beyond it the
-	// switchover is rolled back.
+	// Time limit for promoting the replica, in milliseconds: 100 to 60000; 0 = 5000. Writes are paused for only part of
+	// this time. If the limit is exceeded, the switchover is rolled back.
 	MaxWaitMs        int64  `protobuf:"varint,4,opt,name=max_wait_ms,json=maxWaitMs,proto3" json:"max_wait_ms,omitempty"`
 	ExpectedRevision uint64 `protobuf:"varint,5,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`
 	ValidateOnly     bool   `protobuf:"varint,6,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
@@ -1075,18 +1076,19 @@ func (x *SwitchoverMasterRequest) GetValidateOnly() bool {
 	return false
 }
 
-// SwitchoverMasterResponse is the progress of a switchover.
+// SwitchoverMasterResponse reports the progress of a switchover.
 type SwitchoverMasterResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Revision  uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
-	// False for a repeat of the same request_id, and where the replica is the master already.
+	// False if the request repeats an earlier request_id, or if the replica is already the master.
 	Changed     bool   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
 	OperationId string `protobuf:"bytes,4,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
 	Epoch       uint64 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// With the steps so far. Its outcome is set in the last answer. Unset where the replica is the master already.
+	// The switchover with its steps so far. The outcome is set in the last response. Unset if the replica is already the
+	// master.
 	Failover *Failover `protobuf:"bytes,6,opt,name=failover,proto3" json:"failover,omitempty"`
-	// What the version of Redis cannot do, and other things that deserve attention.
+	// Limitations of the Redis version, and other issues that need attention.
 	Warnings      []string `protobuf:"bytes,7,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1216,7 +1218,7 @@ func (x *WatchOperationRequest) GetOperationId() string {
 	return ""
 }
 
-// WatchOperationResponse is the progress of an operation.
+// WatchOperationResponse reports the progress of an operation.
 type WatchOperationResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -1282,10 +1284,11 @@ type StartMaintenanceRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Instance *Address               `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
 	Reason   string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Milliseconds after which it ends by itself; 0 = until ended.
+	// Milliseconds after which maintenance mode expires; 0 = no expiry.
 	DurationMs   int64 `protobuf:"varint,3,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
 	ValidateOnly bool  `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// Go on although no other replica of the master could be promoted then. A master is refused in any case.
+	// Proceed even if no other replica of the master would be eligible for promotion. The call is always refused for a
+	// master.
 	Force         bool `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1356,7 +1359,7 @@ func (x *StartMaintenanceRequest) GetForce() bool {
 	return false
 }
 
-// StartMaintenanceResponse has the master after the change.
+// StartMaintenanceResponse contains the master after the change.
 type StartMaintenanceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -1478,7 +1481,7 @@ func (x *EndMaintenanceRequest) GetValidateOnly() bool {
 	return false
 }
 
-// EndMaintenanceResponse has the master after the change.
+// EndMaintenanceResponse contains the master after the change.
 type EndMaintenanceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -1618,7 +1621,7 @@ func (x *DiscardQuarantineRequest) GetValidateOnly() bool {
 	return false
 }
 
-// DiscardQuarantineResponse has the master after the change.
+// DiscardQuarantineResponse contains the master after the change.
 type DiscardQuarantineResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -1690,15 +1693,16 @@ func (x *DiscardQuarantineResponse) GetMaster() *Master {
 // DrainHostRequest names a host.
 type DrainHostRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// An IP address or a host name, as instances are known by it or resolve to it.
+	// An IP address or a host name. It matches instances that are known by this host or resolve to it.
 	Host   string `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Milliseconds after which the maintenance ends by itself; 0 = until undrained.
+	// Milliseconds after which maintenance mode expires; 0 = until the host is undrained.
 	DurationMs   int64 `protobuf:"varint,3,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
 	ValidateOnly bool  `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// Begins the ids of the switchovers' operations: a repeat moves nothing twice. Empty: one is made.
+	// The prefix for the operation IDs of the switchovers, so that a repeated request does not switch a master over
+	// twice. If empty, a prefix is generated.
 	RequestId string `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// Of each switchover, as in SwitchoverMasterRequest.
+	// The time limit for each switchover, as in SwitchoverMasterRequest.
 	MaxWaitMs     int64 `protobuf:"varint,6,opt,name=max_wait_ms,json=maxWaitMs,proto3" json:"max_wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1776,7 +1780,7 @@ func (x *DrainHostRequest) GetMaxWaitMs() int64 {
 	return 0
 }
 
-// DrainHostResponse is what became of one instance.
+// DrainHostResponse is the result for one instance.
 type DrainHostResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -1784,10 +1788,10 @@ type DrainHostResponse struct {
 	Changed   bool                   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
 	Master    string                 `protobuf:"bytes,4,opt,name=master,proto3" json:"master,omitempty"`
 	Instance  *Address               `protobuf:"bytes,5,opt,name=instance,proto3" json:"instance,omitempty"`
-	// Unset where no switchover was needed.
+	// Unset if no switchover was needed.
 	Switchover    *Failover `protobuf:"bytes,6,opt,name=switchover,proto3" json:"switchover,omitempty"`
 	InMaintenance bool      `protobuf:"varint,7,opt,name=in_maintenance,json=inMaintenance,proto3" json:"in_maintenance,omitempty"`
-	// Why the instance was left as it is, in words; empty where it was drained.
+	// A human-readable reason why the instance was not drained; empty if it was drained.
 	Refusal       string `protobuf:"bytes,8,opt,name=refusal,proto3" json:"refusal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1884,7 +1888,7 @@ type UndrainHostRequest struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Host         string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
 	ValidateOnly bool                   `protobuf:"varint,2,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// Ends only what was begun with this reason; unset: whatever its reason.
+	// If set, only instances that were put into maintenance mode with this reason are affected.
 	Reason        *string `protobuf:"bytes,3,opt,name=reason,proto3,oneof" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1941,7 +1945,7 @@ func (x *UndrainHostRequest) GetReason() string {
 	return ""
 }
 
-// UndrainHostResponse is what was ended.
+// UndrainHostResponse lists the instances that left maintenance mode.
 type UndrainHostResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -2015,7 +2019,7 @@ type PauseMasterRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Reason string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Milliseconds after which it is resumed; 0 = until resumed.
+	// Milliseconds after which the pause expires; 0 = until resumed.
 	DurationMs       int64  `protobuf:"varint,3,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
 	ExpectedRevision uint64 `protobuf:"varint,4,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`
 	ValidateOnly     bool   `protobuf:"varint,5,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
@@ -2088,7 +2092,7 @@ func (x *PauseMasterRequest) GetValidateOnly() bool {
 	return false
 }
 
-// PauseMasterResponse has the master after the change.
+// PauseMasterResponse contains the master after the change.
 type PauseMasterResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -2157,20 +2161,20 @@ func (x *PauseMasterResponse) GetMaster() *Master {
 	return nil
 }
 
-// ResumeMasterRequest names a master; for a held one it says how it is settled.
+// ResumeMasterRequest names a master. For a held master, it also specifies how to resolve the hold.
 type ResumeMasterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// For a held master: the instance to adopt in its place.
+	// For a held master: the instance to adopt as the master.
 	Adopt *Address `protobuf:"bytes,2,opt,name=adopt,proto3" json:"adopt,omitempty"`
-	// For a held master: make the instances follow the committed master.
+	// For a held master: make the instances replicate from the committed master.
 	Enforce          bool   `protobuf:"varint,3,opt,name=enforce,proto3" json:"enforce,omitempty"`
 	ExpectedRevision uint64 `protobuf:"varint,4,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`
 	ValidateOnly     bool   `protobuf:"varint,5,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// Go on although Redis Sentinels watch the master, or may do so. It overrides nothing else.
+	// Proceed even if Redis Sentinels are, or may be, monitoring the master. It does not override any other check.
 	Force bool `protobuf:"varint,6,opt,name=force,proto3" json:"force,omitempty"`
-	// Go on although some instances reject the login, or lack commands of a failover under the names that rename-command
-	// gives. Where every instance that answers rejects the login it is refused all the same.
+	// Proceed even if some instances reject the credentials, or do not have the commands that a failover needs under the
+	// names given by rename-command. The call is still refused if every instance that responds rejects the credentials.
 	Incomplete    bool `protobuf:"varint,7,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2255,14 +2259,14 @@ func (x *ResumeMasterRequest) GetIncomplete() bool {
 	return false
 }
 
-// ResumeMasterResponse has the master after the change.
+// ResumeMasterResponse contains the master after the change.
 type ResumeMasterResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Revision  uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	Changed   bool                   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
 	Master    *Master                `protobuf:"bytes,4,opt,name=master,proto3" json:"master,omitempty"`
-	// What was not refused and deserves attention.
+	// Issues that did not block the request but need attention.
 	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// The master did not respond to the checks that precede a resume.
 	MasterUnresponsive bool `protobuf:"varint,6,opt,name=master_unresponsive,json=masterUnresponsive,proto3" json:"master_unresponsive,omitempty"`
@@ -2395,23 +2399,23 @@ func (x *CheckQuorumRequest) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
-// CheckQuorumResponse says whether a failover would succeed.
+// CheckQuorumResponse reports whether a failover would succeed.
 type CheckQuorumResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Revision  uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	AgeMs     int64                  `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
-	// Nothing stands in the way, except perhaps that there is no replica.
+	// Nothing blocks a failover, except possibly that there is no replica.
 	Ok bool `protobuf:"varint,4,opt,name=ok,proto3" json:"ok,omitempty"`
-	// Voters that are heard and get answers from the master, the answering node included.
+	// The number of voters that are reachable and get responses from the master, including the responding node.
 	Usable            uint32 `protobuf:"varint,5,opt,name=usable,proto3" json:"usable,omitempty"`
 	Voters            uint32 `protobuf:"varint,6,opt,name=voters,proto3" json:"voters,omitempty"`
 	Quorum            uint32 `protobuf:"varint,7,opt,name=quorum,proto3" json:"quorum,omitempty"`
 	QuorumReachable   bool   `protobuf:"varint,8,opt,name=quorum_reachable,json=quorumReachable,proto3" json:"quorum_reachable,omitempty"`
 	MajorityReachable bool   `protobuf:"varint,9,opt,name=majority_reachable,json=majorityReachable,proto3" json:"majority_reachable,omitempty"`
-	// In Redis Sentinel's words, and what else stands in the way.
+	// The reply that Redis Sentinel would give, followed by any other blockers.
 	Message string `protobuf:"bytes,10,opt,name=message,proto3" json:"message,omitempty"`
-	// What stands in the way, each with a code; no_replica alone leaves ok true.
+	// The blockers, each with a code. If no_replica is the only blocker, ok is still true.
 	Blockers      []*Blocker `protobuf:"bytes,11,rep,name=blockers,proto3" json:"blockers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2527,7 +2531,7 @@ func (x *CheckQuorumResponse) GetBlockers() []*Blocker {
 // CheckFailoversRequest names masters.
 type CheckFailoversRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// None: all. Unknown names are passed over.
+	// If empty, all masters are checked. Unknown names are ignored.
 	Names         []string    `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
 	Consistency   Consistency `protobuf:"varint,2,opt,name=consistency,proto3,enum=sentinel.v1.Consistency" json:"consistency,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2578,13 +2582,13 @@ func (x *CheckFailoversRequest) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
-// CheckFailoversResponse has the masters with blockers or warnings, in name order.
+// CheckFailoversResponse lists the masters that have blockers or warnings, sorted by name.
 type CheckFailoversResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Revision  uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	AgeMs     int64                  `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
-	// Name of the node whose observations were used, and whether it leads.
+	// The name of the node whose observations were used, and whether it is the leader.
 	NodeId        string           `protobuf:"bytes,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	FromLeader    bool             `protobuf:"varint,5,opt,name=from_leader,json=fromLeader,proto3" json:"from_leader,omitempty"`
 	Masters       []*FailoverCheck `protobuf:"bytes,6,rep,name=masters,proto3" json:"masters,omitempty"`
@@ -2664,13 +2668,14 @@ func (x *CheckFailoversResponse) GetMasters() []*FailoverCheck {
 	return nil
 }
 
-// FailoverCheck says why a failover of a master would not succeed now.
+// FailoverCheck explains why a failover of a master would not succeed now.
 type FailoverCheck struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// None: it would succeed.
+	// Empty if a failover would succeed.
 	Blockers []*Blocker `protobuf:"bytes,2,rep,name=blockers,proto3" json:"blockers,omitempty"`
-	// Replicas that are broken while another one could take over, and what was wrong with the master's last answer.
+	// Unhealthy replicas that do not block a failover because another replica could take over, and any error in the
+	// master's last response.
 	Warnings      []*Blocker `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2780,39 +2785,42 @@ func (x *ExplainMasterRequest) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
-// ExplainMasterResponse is the selection as it would be made now.
+// ExplainMasterResponse describes the replica selection as it would be made now.
 type ExplainMasterResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Revision  uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	AgeMs     int64                  `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
-	// Nothing stands in the way of an automatic failover, were the master down now.
+	// Nothing would block an automatic failover if the master went down now.
 	CanFailover bool `protobuf:"varint,4,opt,name=can_failover,json=canFailover,proto3" json:"can_failover,omitempty"`
-	// The replica that a failover would promote; unset for none.
+	// The replica that a failover would promote; unset if there is none.
 	Winner     *Address     `protobuf:"bytes,5,opt,name=winner,proto3" json:"winner,omitempty"`
 	Candidates []*Candidate `protobuf:"bytes,6,rep,name=candidates,proto3" json:"candidates,omitempty"`
-	// What stands in the way, in words; empty when nothing does.
+	// Human-readable descriptions of the blockers; empty if there are none.
 	Obstacles []string `protobuf:"bytes,7,rep,name=obstacles,proto3" json:"obstacles,omitempty"`
-	// Name of the node whose observations were used, and whether it leads.
+	// The name of the node whose observations were used, and whether it is the leader.
 	NodeId     string `protobuf:"bytes,8,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	FromLeader bool   `protobuf:"varint,9,opt,name=from_leader,json=fromLeader,proto3" json:"from_leader,omitempty"`
-	// A switchover without loss could be made.
+	// A switchover without data loss is possible.
 	CanSwitchover bool `protobuf:"varint,10,opt,name=can_switchover,json=canSwitchover,proto3" json:"can_switchover,omitempty"`
-	// What stands in the way of an automatic failover were the master down now, and of a switchover; each with a code.
+	// The blockers of an automatic failover, if the master went down now, and the blockers of a switchover. Each has a
+	// code.
 	FailoverBlockers   []*Blocker `protobuf:"bytes,11,rep,name=failover_blockers,json=failoverBlockers,proto3" json:"failover_blockers,omitempty"`
 	SwitchoverBlockers []*Blocker `protobuf:"bytes,12,rep,name=switchover_blockers,json=switchoverBlockers,proto3" json:"switchover_blockers,omitempty"`
-	// What a failover at this moment would lose at least, by what was seen of both; the bytes are unset where that is not known.
+	// The minimum data loss of a failover at this moment, based on the last observations of the master and the replica.
+	// predicted_loss_bytes is unset if the loss is unknown.
 	PredictedLossKind  LossKind `protobuf:"varint,13,opt,name=predicted_loss_kind,json=predictedLossKind,proto3,enum=sentinel.v1.LossKind" json:"predicted_loss_kind,omitempty"`
 	PredictedLossBytes *int64   `protobuf:"varint,14,opt,name=predicted_loss_bytes,json=predictedLossBytes,proto3,oneof" json:"predicted_loss_bytes,omitempty"`
-	// Age of what was last seen of the master, milliseconds; -1 for never.
+	// The age of the last observation of the master, in milliseconds; -1 if there is none.
 	MasterAgeMs int64 `protobuf:"varint,15,opt,name=master_age_ms,json=masterAgeMs,proto3" json:"master_age_ms,omitempty"`
-	// The replica that a switchover would promote, for which there are more conditions than for a failover; unset for none. And all
-	// replicas, with the reasons against each.
+	// planned_winner is the replica that a switchover would promote; unset if there is none. A switchover has more
+	// requirements than a failover. planned_candidates lists all replicas, with the reason why each of the others would
+	// not be chosen.
 	PlannedWinner     *Address     `protobuf:"bytes,16,opt,name=planned_winner,json=plannedWinner,proto3" json:"planned_winner,omitempty"`
 	PlannedCandidates []*Candidate `protobuf:"bytes,17,rep,name=planned_candidates,json=plannedCandidates,proto3" json:"planned_candidates,omitempty"`
-	// Replicas that are broken while another one could take over.
+	// Unhealthy replicas that do not block a failover because another replica could take over.
 	Warnings []*Blocker `protobuf:"bytes,18,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// The replicas that the master must have in sync to take writes (option fence); empty where it takes them without any.
+	// The replicas that must be in sync for the master to accept writes (option fence); empty if it needs none.
 	WritesNeed    []*Address `protobuf:"bytes,19,rep,name=writes_need,json=writesNeed,proto3" json:"writes_need,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2981,7 +2989,7 @@ func (x *ExplainMasterResponse) GetWritesNeed() []*Address {
 	return nil
 }
 
-// Blocker is one thing that stands in the way.
+// Blocker is a condition that prevents a failover or switchover.
 type Blocker struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// paused, held, in_progress, feature_level, no_replica, no_good_replica, syncing, lineage, replication, rights, replica_down,
@@ -3037,10 +3045,10 @@ func (x *Blocker) GetDetail() string {
 	return ""
 }
 
-// ListFailoversRequest asks for a page of failovers.
+// ListFailoversRequest requests a page of failovers.
 type ListFailoversRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: of all masters.
+	// The name of the master. If empty, the failovers of all masters are listed.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Only this operation; empty = all.
 	OperationId string      `protobuf:"bytes,2,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
@@ -3117,7 +3125,7 @@ func (x *ListFailoversRequest) GetPageToken() string {
 	return ""
 }
 
-// ListFailoversResponse is a page of failovers, open ones included.
+// ListFailoversResponse is a page of failovers, including those in progress.
 type ListFailoversResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -3247,7 +3255,7 @@ func (x *MarkDrillRequest) GetEpoch() uint64 {
 	return 0
 }
 
-// MarkDrillResponse says whether it had no mark yet.
+// MarkDrillResponse reports whether the failover was newly marked.
 type MarkDrillResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -3308,18 +3316,21 @@ func (x *MarkDrillResponse) GetChanged() bool {
 	return false
 }
 
-// Settings are those of the whole cluster. An unset field is left as it is by an update.
+// Settings are the cluster-wide settings. An update leaves unset fields unchanged.
 type Settings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The Sentinel protocol accepts host names in MONITOR; default no, as in Redis. Everything else always accepts them.
+	// Whether MONITOR in the Sentinel protocol accepts host names; default no, as in Redis. All other interfaces always
+	// accept them.
 	ResolveHostnames *bool `protobuf:"varint,1,opt,name=resolve_hostnames,json=resolveHostnames,proto3,oneof" json:"resolve_hostnames,omitempty"`
-	// Clients are given host names, and not the addresses that they resolve to; default no.
+	// Whether clients are given host names instead of the addresses that they resolve to; default no.
 	AnnounceHostnames *bool `protobuf:"varint,2,opt,name=announce_hostnames,json=announceHostnames,proto3,oneof" json:"announce_hostnames,omitempty"`
-	// failover-brake: the share of all masters, in percent, that may be down at once (and at least 10 of them) before a node
-	// doubts itself where it reaches no instance beside theirs; 0 = off; default 50.
+	// failover-brake: the percentage of all masters that may be down at the same time. If more are down (and at least
+	// 10), and a node cannot reach any instance of the other masters, the node suspects its own connectivity and
+	// withholds its down votes. 0 = off; default 50.
 	FailoverBrakePercent *int32 `protobuf:"varint,3,opt,name=failover_brake_percent,json=failoverBrakePercent,proto3,oneof" json:"failover_brake_percent,omitempty"`
-	// remove-dead-nodes-after: a member that was unheard of for longer is removed, while a majority of the voters that would be
-	// left is heard and can reach the quorum of every master; whole seconds from a minute to a year, 0 = off, the default.
+	// remove-dead-nodes-after: a member that has been unreachable for longer than this is removed, provided that a
+	// majority of the remaining voters is reachable and can reach the quorum of every master. Whole seconds, from one
+	// minute to one year; 0 = off (the default).
 	RemoveDeadNodesAfterMs *int64 `protobuf:"varint,4,opt,name=remove_dead_nodes_after_ms,json=removeDeadNodesAfterMs,proto3,oneof" json:"remove_dead_nodes_after_ms,omitempty"`
 	unknownFields          protoimpl.UnknownFields
 	sizeCache              protoimpl.SizeCache
@@ -3383,7 +3394,7 @@ func (x *Settings) GetRemoveDeadNodesAfterMs() int64 {
 	return 0
 }
 
-// GetSettingsRequest asks for the settings.
+// GetSettingsRequest requests the settings.
 type GetSettingsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Consistency   Consistency            `protobuf:"varint,1,opt,name=consistency,proto3,enum=sentinel.v1.Consistency" json:"consistency,omitempty"`
@@ -3428,7 +3439,7 @@ func (x *GetSettingsRequest) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
-// GetSettingsResponse has every setting.
+// GetSettingsResponse contains all settings.
 type GetSettingsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -3497,7 +3508,7 @@ func (x *GetSettingsResponse) GetSettings() *Settings {
 	return nil
 }
 
-// UpdateSettingsRequest has the settings to change.
+// UpdateSettingsRequest contains the settings to change.
 type UpdateSettingsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Settings      *Settings              `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
@@ -3550,7 +3561,7 @@ func (x *UpdateSettingsRequest) GetValidateOnly() bool {
 	return false
 }
 
-// UpdateSettingsResponse has every setting as it is now.
+// UpdateSettingsResponse contains all settings after the update.
 type UpdateSettingsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -3619,13 +3630,13 @@ func (x *UpdateSettingsResponse) GetSettings() *Settings {
 	return nil
 }
 
-// User is somebody who may log in.
+// User is a user account of sentineld.
 type User struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The rules of Redis's ACL; a password stands as # and its SHA-256.
+	// Rules in Redis ACL syntax. A password is shown as # followed by its SHA-256 hash.
 	Rules string `protobuf:"bytes,2,opt,name=rules,proto3" json:"rules,omitempty"`
-	// It is defined in the asked node's configuration file, and can only be changed there.
+	// The user is defined in the queried node's configuration file, and can only be changed there.
 	FromFile      bool `protobuf:"varint,3,opt,name=from_file,json=fromFile,proto3" json:"from_file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3719,7 +3730,7 @@ func (*ListUsersRequest) Descriptor() ([]byte, []int) {
 	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
-// ListUsersResponse has the users in name order.
+// ListUsersResponse lists the users, sorted by name.
 type ListUsersResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -3780,7 +3791,8 @@ func (x *ListUsersResponse) GetUsers() []*User {
 	return nil
 }
 
-// SetUserRequest has rules that are applied in their order to the user as it is; a new one may do nothing.
+// SetUserRequest contains rules that are applied, in order, to the existing user. A new user starts with no
+// permissions.
 type SetUserRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -3841,7 +3853,7 @@ func (x *SetUserRequest) GetValidateOnly() bool {
 	return false
 }
 
-// SetUserResponse has the user as it is now.
+// SetUserResponse contains the user after the change.
 type SetUserResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -3963,7 +3975,7 @@ func (x *RemoveUserRequest) GetValidateOnly() bool {
 	return false
 }
 
-// RemoveUserResponse says whether there was one.
+// RemoveUserResponse reports whether the user existed.
 type RemoveUserResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -4024,21 +4036,22 @@ func (x *RemoveUserResponse) GetChanged() bool {
 	return false
 }
 
-// Proxy is a port that leads clients to a master or its replicas.
+// Proxy is a port that routes clients to a master or its replicas.
 type Proxy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The master's name.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The address to listen on; an empty host is those of every node's `bind`.
+	// The address to listen on. If host is empty, each node uses its `bind` addresses.
 	Host string `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
 	Port uint32 `protobuf:"varint,3,opt,name=port,proto3" json:"port,omitempty"`
-	// Whom it leads to: master, replicas, or "replicas master" for the master where there is no replica; empty = master.
+	// The target: "master", "replicas", or "replicas master" to fall back to the master if there is no replica; empty =
+	// master.
 	To string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
-	// It stands in the asked node's configuration file, and can only be changed there.
+	// The proxy is defined in the queried node's configuration file, and can only be changed there.
 	FromFile bool `protobuf:"varint,5,opt,name=from_file,json=fromFile,proto3" json:"from_file,omitempty"`
-	// Why the asked node's port is not open; empty where it is.
+	// Why the port is not open on the queried node; empty if it is open.
 	Error string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
-	// Clients of the asked node.
+	// The number of client connections on the queried node.
 	Connections   int64 `protobuf:"varint,7,opt,name=connections,proto3" json:"connections,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4160,12 +4173,12 @@ func (*ListProxiesRequest) Descriptor() ([]byte, []int) {
 	return file_proto_sentinel_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
-// ListProxiesResponse has the proxies in the order of their names.
+// ListProxiesResponse lists the proxies, sorted by name.
 type ListProxiesResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Revision  uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
-	// The node that was asked.
+	// The queried node.
 	NodeId        string   `protobuf:"bytes,3,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Proxies       []*Proxy `protobuf:"bytes,4,rep,name=proxies,proto3" json:"proxies,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4230,7 +4243,7 @@ func (x *ListProxiesResponse) GetProxies() []*Proxy {
 	return nil
 }
 
-// AddProxyRequest has a proxy for every node: name, host, port and to.
+// AddProxyRequest describes a proxy to add on every node. Set name, host, port and to.
 type AddProxyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Proxy         *Proxy                 `protobuf:"bytes,1,opt,name=proxy,proto3" json:"proxy,omitempty"`
@@ -4283,13 +4296,13 @@ func (x *AddProxyRequest) GetValidateOnly() bool {
 	return false
 }
 
-// AddProxyResponse says whether there was none yet.
+// AddProxyResponse reports whether the proxy is new.
 type AddProxyResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Revision  uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	Changed   bool                   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
-	// Nodes that did not say whether they can open the port.
+	// Nodes that did not report whether they can open the port.
 	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4353,7 +4366,7 @@ func (x *AddProxyResponse) GetWarnings() []string {
 	return nil
 }
 
-// RemoveProxyRequest names a proxy by its port, and by its host where it has one.
+// RemoveProxyRequest identifies a proxy by its port, and by its host if it has one.
 type RemoveProxyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
@@ -4414,13 +4427,13 @@ func (x *RemoveProxyRequest) GetValidateOnly() bool {
 	return false
 }
 
-// RemoveProxyResponse says whether there was one.
+// RemoveProxyResponse reports whether the proxy existed.
 type RemoveProxyResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Revision  uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	Changed   bool                   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
-	// Nodes that go on with it, because their files have it too.
+	// Nodes that keep the proxy because it is also defined in their configuration files.
 	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

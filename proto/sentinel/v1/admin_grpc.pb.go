@@ -53,71 +53,74 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// AdminService changes what is watched and how. Every change is idempotent: repeating it succeeds with changed = false.
-// With validate_only a change is checked and not made; changed then says whether it would change anything.
+// AdminService changes which masters are monitored and how. Every change is idempotent: repeating it succeeds with
+// changed = false. With validate_only, a change is checked but not applied, and changed reports whether it would have
+// an effect.
 type AdminServiceClient interface {
-	// MonitorMaster adds a master that every node watches. Monitoring it again, by the address of any of its instances and with
-	// the same quorum, changes nothing.
+	// MonitorMaster adds a master for all nodes to monitor. Repeating the call with the address of any of the master's
+	// instances and the same quorum changes nothing.
 	MonitorMaster(ctx context.Context, in *MonitorMasterRequest, opts ...grpc.CallOption) (*MonitorMasterResponse, error)
-	// UpdateMaster sets options, all or none.
+	// UpdateMaster sets options atomically.
 	UpdateMaster(ctx context.Context, in *UpdateMasterRequest, opts ...grpc.CallOption) (*UpdateMasterResponse, error)
-	// RemoveMaster stops watching a master.
+	// RemoveMaster stops monitoring a master.
 	RemoveMaster(ctx context.Context, in *RemoveMasterRequest, opts ...grpc.CallOption) (*RemoveMasterResponse, error)
-	// ResetMasters forgets what was learned about the masters whose names match, and looks again.
+	// ResetMasters discards the discovered state of the masters whose names match, and discovers it again.
 	ResetMasters(ctx context.Context, in *ResetMastersRequest, opts ...grpc.CallOption) (*ResetMastersResponse, error)
-	// ForgetReplica forgets a replica of a master; it comes back if the master still lists it.
+	// ForgetReplica removes a replica from the cluster's state. The replica is rediscovered if the master still lists it.
 	ForgetReplica(ctx context.Context, in *ForgetReplicaRequest, opts ...grpc.CallOption) (*ForgetReplicaResponse, error)
-	// FailoverMaster makes a replica the master, and loses the writes that it has not received. It answers once the failover is
-	// committed; WatchOperation reports its progress.
+	// FailoverMaster promotes a replica. Unreplicated writes are lost. The call returns once the failover is committed;
+	// use WatchOperation to track its progress.
 	FailoverMaster(ctx context.Context, in *FailoverMasterRequest, opts ...grpc.CallOption) (*FailoverMasterResponse, error)
-	// SwitchoverMaster makes a replica the master without losing a write, or changes nothing. It answers as soon as the
-	// switchover is committed, then with each step, and last with its end. A caller who loses the stream goes on with WatchOperation.
+	// SwitchoverMaster promotes a replica without losing writes, or changes nothing. It sends a response when the
+	// switchover is committed, after each step, and when it finishes. If the stream breaks, continue with WatchOperation.
 	SwitchoverMaster(ctx context.Context, in *SwitchoverMasterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SwitchoverMasterResponse], error)
-	// WatchOperation reports the progress of a failover or switchover until its end.
+	// WatchOperation streams the progress of a failover or switchover until it finishes.
 	WatchOperation(ctx context.Context, in *WatchOperationRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchOperationResponse], error)
-	// StartMaintenance has the cluster leave one instance alone: it is no candidate, is not repointed and not reported.
+	// StartMaintenance puts an instance into maintenance mode. The instance is then not promoted, reconfigured or
+	// reported.
 	StartMaintenance(ctx context.Context, in *StartMaintenanceRequest, opts ...grpc.CallOption) (*StartMaintenanceResponse, error)
-	// EndMaintenance ends the maintenance of an instance.
+	// EndMaintenance takes an instance out of maintenance mode.
 	EndMaintenance(ctx context.Context, in *EndMaintenanceRequest, opts ...grpc.CallOption) (*EndMaintenanceResponse, error)
 	// DiscardQuarantine ends the quarantine of an instance. The leader then resyncs the instance from the master, which deletes the data
 	// that only the instance has. The call is refused if the instance is not quarantined, or if the master is down.
 	DiscardQuarantine(ctx context.Context, in *DiscardQuarantineRequest, opts ...grpc.CallOption) (*DiscardQuarantineResponse, error)
-	// DrainHost moves all masters away from a host by switchovers, and puts its instances into maintenance. It answers with the
-	// result of each instance.
+	// DrainHost switches all masters on a host over to other hosts, and puts the host's instances into maintenance mode.
+	// It streams one result per instance.
 	DrainHost(ctx context.Context, in *DrainHostRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DrainHostResponse], error)
-	// UndrainHost ends the maintenance of the instances on a host.
+	// UndrainHost takes the instances on a host out of maintenance mode.
 	UndrainHost(ctx context.Context, in *UndrainHostRequest, opts ...grpc.CallOption) (*UndrainHostResponse, error)
-	// PauseMaster has the cluster observe a master and not act on it.
+	// PauseMaster pauses a master: the cluster keeps monitoring it, but takes no automatic action.
 	PauseMaster(ctx context.Context, in *PauseMasterRequest, opts ...grpc.CallOption) (*PauseMasterResponse, error)
-	// ResumeMaster ends the pause of a master, or settles a held one.
+	// ResumeMaster resumes a paused master, or resolves a held master.
 	ResumeMaster(ctx context.Context, in *ResumeMasterRequest, opts ...grpc.CallOption) (*ResumeMasterResponse, error)
-	// CheckQuorum reports whether a failover would succeed if the master died now: whether enough nodes are heard to agree on it, and
-	// whether anything else stands in its way.
+	// CheckQuorum reports whether a failover would succeed if the master failed now. It checks that enough nodes are
+	// reachable to agree on the failure, and that nothing else blocks the failover.
 	CheckQuorum(ctx context.Context, in *CheckQuorumRequest, opts ...grpc.CallOption) (*CheckQuorumResponse, error)
-	// ExplainMaster reports whether a failover and a switchover could happen now, which replica would be promoted, and why the
-	// others would not.
+	// ExplainMaster reports whether a failover and a switchover are possible now, which replica would be promoted, and
+	// why the others would not.
 	ExplainMaster(ctx context.Context, in *ExplainMasterRequest, opts ...grpc.CallOption) (*ExplainMasterResponse, error)
-	// CheckFailovers reports what stands in the way of a failover of many masters, from the leader's latest readings.
+	// CheckFailovers reports the failover blockers of many masters at once, based on the leader's latest observations.
 	CheckFailovers(ctx context.Context, in *CheckFailoversRequest, opts ...grpc.CallOption) (*CheckFailoversResponse, error)
 	// ListFailovers lists failovers, newest first.
 	ListFailovers(ctx context.Context, in *ListFailoversRequest, opts ...grpc.CallOption) (*ListFailoversResponse, error)
-	// MarkDrill marks a failover in the history as one that a drill brought about.
+	// MarkDrill marks a failover in the history as caused by a drill.
 	MarkDrill(ctx context.Context, in *MarkDrillRequest, opts ...grpc.CallOption) (*MarkDrillResponse, error)
-	// GetSettings returns the settings of the whole cluster.
+	// GetSettings returns the cluster-wide settings.
 	GetSettings(ctx context.Context, in *GetSettingsRequest, opts ...grpc.CallOption) (*GetSettingsResponse, error)
-	// UpdateSettings changes settings of the whole cluster, all or none.
+	// UpdateSettings changes cluster-wide settings atomically.
 	UpdateSettings(ctx context.Context, in *UpdateSettingsRequest, opts ...grpc.CallOption) (*UpdateSettingsResponse, error)
-	// ListUsers lists who may log in on the asked node.
+	// ListUsers lists the users of the queried node.
 	ListUsers(ctx context.Context, in *ListUsersRequest, opts ...grpc.CallOption) (*ListUsersResponse, error)
-	// SetUser adds or changes a user of every node.
+	// SetUser adds or changes a user on all nodes.
 	SetUser(ctx context.Context, in *SetUserRequest, opts ...grpc.CallOption) (*SetUserResponse, error)
-	// RemoveUser removes a user of every node.
+	// RemoveUser removes a user from all nodes.
 	RemoveUser(ctx context.Context, in *RemoveUserRequest, opts ...grpc.CallOption) (*RemoveUserResponse, error)
-	// ListProxies lists the ports of the asked node that lead clients to masters and replicas.
+	// ListProxies lists the proxies of the queried node. A proxy is a port that routes clients to a master or its
+	// replicas.
 	ListProxies(ctx context.Context, in *ListProxiesRequest, opts ...grpc.CallOption) (*ListProxiesResponse, error)
-	// AddProxy opens such a port on every node. It is refused where a node that answers cannot open it.
+	// AddProxy opens a proxy port on every node. The call is refused if any node that responds cannot open the port.
 	AddProxy(ctx context.Context, in *AddProxyRequest, opts ...grpc.CallOption) (*AddProxyResponse, error)
-	// RemoveProxy closes it. Connections have the nodes' proxy-grace to end.
+	// RemoveProxy closes a proxy port. Existing connections are given each node's proxy-grace period to finish.
 	RemoveProxy(ctx context.Context, in *RemoveProxyRequest, opts ...grpc.CallOption) (*RemoveProxyResponse, error)
 }
 
@@ -440,71 +443,74 @@ func (c *adminServiceClient) RemoveProxy(ctx context.Context, in *RemoveProxyReq
 // All implementations must embed UnimplementedAdminServiceServer
 // for forward compatibility.
 //
-// AdminService changes what is watched and how. Every change is idempotent: repeating it succeeds with changed = false.
-// With validate_only a change is checked and not made; changed then says whether it would change anything.
+// AdminService changes which masters are monitored and how. Every change is idempotent: repeating it succeeds with
+// changed = false. With validate_only, a change is checked but not applied, and changed reports whether it would have
+// an effect.
 type AdminServiceServer interface {
-	// MonitorMaster adds a master that every node watches. Monitoring it again, by the address of any of its instances and with
-	// the same quorum, changes nothing.
+	// MonitorMaster adds a master for all nodes to monitor. Repeating the call with the address of any of the master's
+	// instances and the same quorum changes nothing.
 	MonitorMaster(context.Context, *MonitorMasterRequest) (*MonitorMasterResponse, error)
-	// UpdateMaster sets options, all or none.
+	// UpdateMaster sets options atomically.
 	UpdateMaster(context.Context, *UpdateMasterRequest) (*UpdateMasterResponse, error)
-	// RemoveMaster stops watching a master.
+	// RemoveMaster stops monitoring a master.
 	RemoveMaster(context.Context, *RemoveMasterRequest) (*RemoveMasterResponse, error)
-	// ResetMasters forgets what was learned about the masters whose names match, and looks again.
+	// ResetMasters discards the discovered state of the masters whose names match, and discovers it again.
 	ResetMasters(context.Context, *ResetMastersRequest) (*ResetMastersResponse, error)
-	// ForgetReplica forgets a replica of a master; it comes back if the master still lists it.
+	// ForgetReplica removes a replica from the cluster's state. The replica is rediscovered if the master still lists it.
 	ForgetReplica(context.Context, *ForgetReplicaRequest) (*ForgetReplicaResponse, error)
-	// FailoverMaster makes a replica the master, and loses the writes that it has not received. It answers once the failover is
-	// committed; WatchOperation reports its progress.
+	// FailoverMaster promotes a replica. Unreplicated writes are lost. The call returns once the failover is committed;
+	// use WatchOperation to track its progress.
 	FailoverMaster(context.Context, *FailoverMasterRequest) (*FailoverMasterResponse, error)
-	// SwitchoverMaster makes a replica the master without losing a write, or changes nothing. It answers as soon as the
-	// switchover is committed, then with each step, and last with its end. A caller who loses the stream goes on with WatchOperation.
+	// SwitchoverMaster promotes a replica without losing writes, or changes nothing. It sends a response when the
+	// switchover is committed, after each step, and when it finishes. If the stream breaks, continue with WatchOperation.
 	SwitchoverMaster(*SwitchoverMasterRequest, grpc.ServerStreamingServer[SwitchoverMasterResponse]) error
-	// WatchOperation reports the progress of a failover or switchover until its end.
+	// WatchOperation streams the progress of a failover or switchover until it finishes.
 	WatchOperation(*WatchOperationRequest, grpc.ServerStreamingServer[WatchOperationResponse]) error
-	// StartMaintenance has the cluster leave one instance alone: it is no candidate, is not repointed and not reported.
+	// StartMaintenance puts an instance into maintenance mode. The instance is then not promoted, reconfigured or
+	// reported.
 	StartMaintenance(context.Context, *StartMaintenanceRequest) (*StartMaintenanceResponse, error)
-	// EndMaintenance ends the maintenance of an instance.
+	// EndMaintenance takes an instance out of maintenance mode.
 	EndMaintenance(context.Context, *EndMaintenanceRequest) (*EndMaintenanceResponse, error)
 	// DiscardQuarantine ends the quarantine of an instance. The leader then resyncs the instance from the master, which deletes the data
 	// that only the instance has. The call is refused if the instance is not quarantined, or if the master is down.
 	DiscardQuarantine(context.Context, *DiscardQuarantineRequest) (*DiscardQuarantineResponse, error)
-	// DrainHost moves all masters away from a host by switchovers, and puts its instances into maintenance. It answers with the
-	// result of each instance.
+	// DrainHost switches all masters on a host over to other hosts, and puts the host's instances into maintenance mode.
+	// It streams one result per instance.
 	DrainHost(*DrainHostRequest, grpc.ServerStreamingServer[DrainHostResponse]) error
-	// UndrainHost ends the maintenance of the instances on a host.
+	// UndrainHost takes the instances on a host out of maintenance mode.
 	UndrainHost(context.Context, *UndrainHostRequest) (*UndrainHostResponse, error)
-	// PauseMaster has the cluster observe a master and not act on it.
+	// PauseMaster pauses a master: the cluster keeps monitoring it, but takes no automatic action.
 	PauseMaster(context.Context, *PauseMasterRequest) (*PauseMasterResponse, error)
-	// ResumeMaster ends the pause of a master, or settles a held one.
+	// ResumeMaster resumes a paused master, or resolves a held master.
 	ResumeMaster(context.Context, *ResumeMasterRequest) (*ResumeMasterResponse, error)
-	// CheckQuorum reports whether a failover would succeed if the master died now: whether enough nodes are heard to agree on it, and
-	// whether anything else stands in its way.
+	// CheckQuorum reports whether a failover would succeed if the master failed now. It checks that enough nodes are
+	// reachable to agree on the failure, and that nothing else blocks the failover.
 	CheckQuorum(context.Context, *CheckQuorumRequest) (*CheckQuorumResponse, error)
-	// ExplainMaster reports whether a failover and a switchover could happen now, which replica would be promoted, and why the
-	// others would not.
+	// ExplainMaster reports whether a failover and a switchover are possible now, which replica would be promoted, and
+	// why the others would not.
 	ExplainMaster(context.Context, *ExplainMasterRequest) (*ExplainMasterResponse, error)
-	// CheckFailovers reports what stands in the way of a failover of many masters, from the leader's latest readings.
+	// CheckFailovers reports the failover blockers of many masters at once, based on the leader's latest observations.
 	CheckFailovers(context.Context, *CheckFailoversRequest) (*CheckFailoversResponse, error)
 	// ListFailovers lists failovers, newest first.
 	ListFailovers(context.Context, *ListFailoversRequest) (*ListFailoversResponse, error)
-	// MarkDrill marks a failover in the history as one that a drill brought about.
+	// MarkDrill marks a failover in the history as caused by a drill.
 	MarkDrill(context.Context, *MarkDrillRequest) (*MarkDrillResponse, error)
-	// GetSettings returns the settings of the whole cluster.
+	// GetSettings returns the cluster-wide settings.
 	GetSettings(context.Context, *GetSettingsRequest) (*GetSettingsResponse, error)
-	// UpdateSettings changes settings of the whole cluster, all or none.
+	// UpdateSettings changes cluster-wide settings atomically.
 	UpdateSettings(context.Context, *UpdateSettingsRequest) (*UpdateSettingsResponse, error)
-	// ListUsers lists who may log in on the asked node.
+	// ListUsers lists the users of the queried node.
 	ListUsers(context.Context, *ListUsersRequest) (*ListUsersResponse, error)
-	// SetUser adds or changes a user of every node.
+	// SetUser adds or changes a user on all nodes.
 	SetUser(context.Context, *SetUserRequest) (*SetUserResponse, error)
-	// RemoveUser removes a user of every node.
+	// RemoveUser removes a user from all nodes.
 	RemoveUser(context.Context, *RemoveUserRequest) (*RemoveUserResponse, error)
-	// ListProxies lists the ports of the asked node that lead clients to masters and replicas.
+	// ListProxies lists the proxies of the queried node. A proxy is a port that routes clients to a master or its
+	// replicas.
 	ListProxies(context.Context, *ListProxiesRequest) (*ListProxiesResponse, error)
-	// AddProxy opens such a port on every node. It is refused where a node that answers cannot open it.
+	// AddProxy opens a proxy port on every node. The call is refused if any node that responds cannot open the port.
 	AddProxy(context.Context, *AddProxyRequest) (*AddProxyResponse, error)
-	// RemoveProxy closes it. Connections have the nodes' proxy-grace to end.
+	// RemoveProxy closes a proxy port. Existing connections are given each node's proxy-grace period to finish.
 	RemoveProxy(context.Context, *RemoveProxyRequest) (*RemoveProxyResponse, error)
 	mustEmbedUnimplementedAdminServiceServer()
 }

@@ -21,10 +21,10 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// CreateBackupRequest asks for a backup.
+// CreateBackupRequest requests a backup.
 type CreateBackupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// LOCAL: the asked node's own state, also without a leader; the backup says so.
+	// LOCAL backs up the queried node's own state and works without a leader. The backup is marked accordingly.
 	Consistency   Consistency `protobuf:"varint,1,opt,name=consistency,proto3,enum=sentinel.v1.Consistency" json:"consistency,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -67,11 +67,11 @@ func (x *CreateBackupRequest) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
-// CreateBackupResponse is the next piece of a backup.
+// CreateBackupResponse is the next chunk of a backup.
 type CreateBackupResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// The revision at which the backup is true; the same in every piece.
+	// The revision of the backup; the same in every chunk.
 	Revision      uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	AgeMs         int64  `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	Data          []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
@@ -137,14 +137,16 @@ func (x *CreateBackupResponse) GetData() []byte {
 	return nil
 }
 
-// RestoreBackupRequest is the next piece of a backup that is restored. The other fields count in the first one only.
+// RestoreBackupRequest is the next chunk of the backup to restore. Fields other than data are read only from the first
+// chunk.
 type RestoreBackupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Replace the masters that exist by those of the backup; otherwise a cluster that has any refuses.
+	// Replace the existing masters with those in the backup. Without it, the call is refused if the cluster has any
+	// masters.
 	Replace bool `protobuf:"varint,1,opt,name=replace,proto3" json:"replace,omitempty"`
-	// Reports what would change, and changes nothing.
+	// Report what would change, without changing anything.
 	ValidateOnly bool `protobuf:"varint,2,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// At most 1 MiB; 64 MiB in all.
+	// At most 1 MiB per chunk, and 64 MiB in total.
 	Data          []byte `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -201,19 +203,19 @@ func (x *RestoreBackupRequest) GetData() []byte {
 	return nil
 }
 
-// RestoreBackupResponse is what a restore has changed, or would change.
+// RestoreBackupResponse reports what a restore changed, or would change.
 type RestoreBackupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The new one, where anything changed.
+	// The new cluster ID, if anything changed.
 	ClusterId string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Revision  uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
-	// False where the cluster was restored from this very backup already.
+	// False if the cluster was already restored from the same backup.
 	Changed bool `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
-	// How many masters the backup holds; all of them are paused.
+	// The number of masters in the backup. All of them are paused.
 	Masters uint32 `protobuf:"varint,4,opt,name=masters,proto3" json:"masters,omitempty"`
-	// Masters of the cluster that are not in the backup, and are no longer watched.
+	// Masters that were in the cluster but not in the backup, and are no longer monitored.
 	Removed []string `protobuf:"bytes,5,rep,name=removed,proto3" json:"removed,omitempty"`
-	// The highest failover epoch from here on, above all earlier ones.
+	// The highest failover epoch after the restore. It is higher than all earlier epochs.
 	Epoch         uint64 `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -21,7 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// NodeRole is a node's part in Raft.
+// NodeRole is a node's Raft role.
 type NodeRole int32
 
 const (
@@ -29,7 +29,7 @@ const (
 	NodeRole_NODE_ROLE_LEADER      NodeRole = 1
 	NodeRole_NODE_ROLE_FOLLOWER    NodeRole = 2
 	NodeRole_NODE_ROLE_CANDIDATE   NodeRole = 3
-	// Neither formed nor joined.
+	// The node has neither formed nor joined a cluster.
 	NodeRole_NODE_ROLE_NONE     NodeRole = 4
 	NodeRole_NODE_ROLE_JOINING  NodeRole = 5
 	NodeRole_NODE_ROLE_OBSERVER NodeRole = 6
@@ -87,14 +87,15 @@ func (NodeRole) EnumDescriptor() ([]byte, []int) {
 	return file_proto_sentinel_v1_cluster_proto_rawDescGZIP(), []int{0}
 }
 
-// GetStatusRequest asks a node for its status.
+// GetStatusRequest requests the status of a node.
 type GetStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// LOCAL: nobody else is asked.
+	// With LOCAL, no other node is queried.
 	Consistency Consistency `protobuf:"varint,1,opt,name=consistency,proto3,enum=sentinel.v1.Consistency" json:"consistency,omitempty"`
-	// The masters to judge and to count; none: all. Nodes are judged in any case. A name that no master has is passed over.
+	// The masters to check and count; empty = all. Nodes are always checked. Unknown names are ignored.
 	Names []string `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`
-	// The verdict omits no finding. With thousands of masters the answer may be larger than a gRPC client takes by default.
+	// Include every finding in the verdict. With thousands of masters, the response may exceed a gRPC client's default
+	// size limit.
 	AllFindings   bool `protobuf:"varint,3,opt,name=all_findings,json=allFindings,proto3" json:"all_findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -151,13 +152,13 @@ func (x *GetStatusRequest) GetAllFindings() bool {
 	return false
 }
 
-// GetStatusResponse is the status of the asked node.
+// GetStatusResponse is the status of the queried node.
 type GetStatusResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// The applied revision.
 	Revision uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
-	// Milliseconds since the node heard from a leader; 0 on the leader, -1 for never.
+	// Milliseconds since the node's last contact with a leader; 0 on the leader, -1 if it has had none.
 	AgeMs        int64    `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	ClusterName  string   `protobuf:"bytes,4,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
 	NodeId       string   `protobuf:"bytes,5,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -182,36 +183,39 @@ type GetStatusResponse struct {
 	MastersPaused uint32  `protobuf:"varint,23,opt,name=masters_paused,json=mastersPaused,proto3" json:"masters_paused,omitempty"`
 	MastersHeld   uint32  `protobuf:"varint,24,opt,name=masters_held,json=mastersHeld,proto3" json:"masters_held,omitempty"`
 	FailoversOpen uint32  `protobuf:"varint,25,opt,name=failovers_open,json=failoversOpen,proto3" json:"failovers_open,omitempty"`
-	// Highest failover epoch given.
+	// The highest failover epoch assigned so far.
 	Epoch uint64 `protobuf:"varint,26,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// A leader is known and hears every member, each of which answers, keeps up, probes and votes, unless it is an observer; every master
-	// is up, a failover of each that has replicas would succeed, none is under way, and nothing else is in problems. So it is safe to stop
-	// one node.
+	// True if it is safe to stop one node. This requires all of the following. There is a leader, and it can reach every
+	// member. Every member responds and is caught up and, unless it is an observer, probes and votes. Every master is up.
+	// A failover would succeed for every master that has replicas, and no failover is in progress. Nothing else is listed
+	// in problems.
 	Healthy bool `protobuf:"varint,27,opt,name=healthy,proto3" json:"healthy,omitempty"`
-	// What is not as it should be, in words.
+	// Human-readable descriptions of the problems.
 	Problems []string `protobuf:"bytes,28,rep,name=problems,proto3" json:"problems,omitempty"`
-	// The leader was not asked, or did not answer.
+	// The leader was not queried, or did not respond.
 	Local bool `protobuf:"varint,29,opt,name=local,proto3" json:"local,omitempty"`
-	// Raft ids of the members that the leader heard lately, itself included; empty where that is not known.
+	// Raft IDs of the members that the leader has had recent contact with, including itself; empty if unknown.
 	Heard []string `protobuf:"bytes,30,rep,name=heard,proto3" json:"heard,omitempty"`
-	// Masters that were never reached, and masters that reject the password. They are in none of the counts above.
+	// Masters that have never been reached, and masters that reject the password. They are not included in the per-state
+	// counts above.
 	MastersUnknown      uint32 `protobuf:"varint,31,opt,name=masters_unknown,json=mastersUnknown,proto3" json:"masters_unknown,omitempty"`
 	MastersAuthRejected uint32 `protobuf:"varint,32,opt,name=masters_auth_rejected,json=mastersAuthRejected,proto3" json:"masters_auth_rejected,omitempty"`
-	// Milliseconds since the asked node was started.
+	// Milliseconds since the queried node started.
 	UptimeMs int64 `protobuf:"varint,33,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
-	// Instances that it probes.
+	// The number of instances that the node probes.
 	InstancesProbed uint32 `protobuf:"varint,34,opt,name=instances_probed,json=instancesProbed,proto3" json:"instances_probed,omitempty"`
-	// Node ids of the members that are drained.
+	// Node IDs of the drained members.
 	Drained []string `protobuf:"bytes,35,rep,name=drained,proto3" json:"drained,omitempty"`
-	// What the members run, as they have registered; several during an upgrade.
+	// The versions that the members have registered. There is more than one during an upgrade.
 	Versions []*RunningVersion `protobuf:"bytes,36,rep,name=versions,proto3" json:"versions,omitempty"`
-	// What is broken, in words, and would not keep a failover from succeeding.
+	// Human-readable descriptions of faults that would not prevent a failover.
 	Warnings []string `protobuf:"bytes,37,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Masters that have no replica to fail over to. They do not make the cluster unhealthy.
 	MastersWithoutReplica uint32 `protobuf:"varint,38,opt,name=masters_without_replica,json=mastersWithoutReplica,proto3" json:"masters_without_replica,omitempty"`
-	// What problems has in words, in the same order, with whom each concerns.
+	// The same entries as in problems, in the same order, each with the master or node that it affects.
 	ProblemDetails []*Problem `protobuf:"bytes,39,rep,name=problem_details,json=problemDetails,proto3" json:"problem_details,omitempty"`
-	// All that is wrong, also what has no bearing on healthy, with the next commands. Unset from nodes of v0.10.0 and older.
+	// All findings with suggested commands, including findings that do not affect healthy. Unset on nodes running v0.10.0
+	// or older.
 	Verdict       *Verdict `protobuf:"bytes,40,opt,name=verdict,proto3" json:"verdict,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -527,17 +531,18 @@ func (x *GetStatusResponse) GetVerdict() *Verdict {
 	return nil
 }
 
-// Problem is something that is not as it should be.
+// Problem is a problem found in the cluster.
 type Problem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its kind, such as master_down or node_unheard. Code, master and node stay as they are while the text changes. Empty from nodes of v0.8.0 and older.
+	// The type of problem, such as master_down or node_unheard. The fields code, master and node stay the same when the
+	// text changes. Empty on nodes running v0.8.0 or older.
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
-	// The name of the master, and the node id, that it concerns; empty for none.
+	// The name of the affected master and the ID of the affected node; empty if not applicable.
 	Master string `protobuf:"bytes,2,opt,name=master,proto3" json:"master,omitempty"`
 	Node   string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
-	// The same words as in problems.
+	// The same text as in problems.
 	Text string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
-	// The cluster is settling it by itself, and is not late: nobody is needed yet.
+	// The cluster is resolving the problem automatically and is not overdue, so no operator action is needed yet.
 	Settling      bool `protobuf:"varint,5,opt,name=settling,proto3" json:"settling,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -670,10 +675,10 @@ func (x *RunningVersion) GetNodeIds() []string {
 	return nil
 }
 
-// ListNodesRequest asks for the members.
+// ListNodesRequest requests the list of members.
 type ListNodesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// LOCAL: the state of the asked node. The members are asked for what each alone knows all the same.
+	// LOCAL uses the state of the queried node. Each member is still queried for the values that only it knows.
 	Consistency   Consistency `protobuf:"varint,1,opt,name=consistency,proto3,enum=sentinel.v1.Consistency" json:"consistency,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -716,7 +721,7 @@ func (x *ListNodesRequest) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
-// ListNodesResponse lists the members in Raft id order.
+// ListNodesResponse lists the members, sorted by Raft ID.
 type ListNodesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -785,40 +790,41 @@ func (x *ListNodesResponse) GetNodes() []*Node {
 	return nil
 }
 
-// Node is a member.
+// Node is a cluster member.
 type Node struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	RaftId string                 `protobuf:"bytes,2,opt,name=raft_id,json=raftId,proto3" json:"raft_id,omitempty"`
 	Voter  bool                   `protobuf:"varint,3,opt,name=voter,proto3" json:"voter,omitempty"`
 	Leader bool                   `protobuf:"varint,4,opt,name=leader,proto3" json:"leader,omitempty"`
-	// It is the node that answers.
+	// This is the node that served the request.
 	Self bool     `protobuf:"varint,5,opt,name=self,proto3" json:"self,omitempty"`
 	Raft *Address `protobuf:"bytes,6,opt,name=raft,proto3" json:"raft,omitempty"`
 	Grpc *Address `protobuf:"bytes,7,opt,name=grpc,proto3" json:"grpc,omitempty"`
-	// Unset where the port is off.
+	// Unset if the port is disabled.
 	Resp         *Address `protobuf:"bytes,8,opt,name=resp,proto3" json:"resp,omitempty"`
 	Http         *Address `protobuf:"bytes,9,opt,name=http,proto3" json:"http,omitempty"`
 	Version      string   `protobuf:"bytes,10,opt,name=version,proto3" json:"version,omitempty"`
 	FeatureLevel uint32   `protobuf:"varint,11,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
-	// Verdicts that it holds against instances.
+	// The number of instances that this node has voted down.
 	Votes uint32 `protobuf:"varint,12,opt,name=votes,proto3" json:"votes,omitempty"`
-	// It has introduced itself; otherwise only raft_id, raft and voter are known.
+	// The node has registered itself. Otherwise, only raft_id, raft and voter are known.
 	Registered bool `protobuf:"varint,13,opt,name=registered,proto3" json:"registered,omitempty"`
-	// The leader heard it lately; unset where no leader answers.
+	// The leader has had recent contact with the node; unset if no leader responds.
 	Heard *bool `protobuf:"varint,14,opt,name=heard,proto3,oneof" json:"heard,omitempty"`
-	// Milliseconds since the leader heard it last; unset where no leader answers, or where it was never heard.
+	// Milliseconds since the leader's last contact with the node; unset if no leader responds or there has been no
+	// contact.
 	LastContactMs *int64 `protobuf:"varint,15,opt,name=last_contact_ms,json=lastContactMs,proto3,oneof" json:"last_contact_ms,omitempty"`
-	// What the node itself reports at this moment; unset where it does not answer.
+	// The following values are reported by the node itself; unset if it does not respond.
 	Role         *NodeRole `protobuf:"varint,16,opt,name=role,proto3,enum=sentinel.v1.NodeRole,oneof" json:"role,omitempty"`
 	Term         *uint64   `protobuf:"varint,17,opt,name=term,proto3,oneof" json:"term,omitempty"`
 	AppliedIndex *uint64   `protobuf:"varint,18,opt,name=applied_index,json=appliedIndex,proto3,oneof" json:"applied_index,omitempty"`
-	// Entries that it had not applied of those that were known to be committed.
+	// The number of entries that are known to be committed but that the node has not applied.
 	LagEntries *uint64 `protobuf:"varint,19,opt,name=lag_entries,json=lagEntries,proto3,oneof" json:"lag_entries,omitempty"`
-	// Milliseconds since it was started.
+	// Milliseconds since the node started.
 	UptimeMs        *int64  `protobuf:"varint,20,opt,name=uptime_ms,json=uptimeMs,proto3,oneof" json:"uptime_ms,omitempty"`
 	InstancesProbed *uint32 `protobuf:"varint,21,opt,name=instances_probed,json=instancesProbed,proto3,oneof" json:"instances_probed,omitempty"`
-	// It is drained: by whom, why and since when. Unset where it is not.
+	// Who drained the node, why and when. Unset if the node is not drained.
 	Drain         *Pause `protobuf:"bytes,22,opt,name=drain,proto3" json:"drain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1008,14 +1014,15 @@ func (x *Node) GetDrain() *Pause {
 	return nil
 }
 
-// RemoveNodeRequest names a member by its node id or Raft id.
+// RemoveNodeRequest names a member by its node ID or Raft ID.
 type RemoveNodeRequest struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Node         string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	ValidateOnly bool                   `protobuf:"varint,2,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// The node need not exist.
+	// Succeed even if the node does not exist.
 	AllowMissing bool `protobuf:"varint,3,opt,name=allow_missing,json=allowMissing,proto3" json:"allow_missing,omitempty"`
-	// Go on although the voters that are left cannot reach the quorum of some master. It does not override what Raft needs.
+	// Proceed even if the remaining voters cannot reach the quorum of some master. It does not override Raft's own
+	// requirements.
 	Force         bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1079,7 +1086,7 @@ func (x *RemoveNodeRequest) GetForce() bool {
 	return false
 }
 
-// RemoveNodeResponse says whether it was a member.
+// RemoveNodeResponse reports whether the node was a member.
 type RemoveNodeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -1140,10 +1147,10 @@ func (x *RemoveNodeResponse) GetChanged() bool {
 	return false
 }
 
-// TransferLeadershipRequest names the voter that shall lead, by its node id or Raft id.
+// TransferLeadershipRequest names the voter that should become the leader, by its node ID or Raft ID.
 type TransferLeadershipRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: any other voter.
+	// If empty, any other voter is chosen.
 	Node          string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1186,7 +1193,7 @@ func (x *TransferLeadershipRequest) GetNode() string {
 	return ""
 }
 
-// TransferLeadershipResponse says whether leadership moved.
+// TransferLeadershipResponse reports whether the leader changed.
 type TransferLeadershipResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -1255,11 +1262,11 @@ func (x *TransferLeadershipResponse) GetLeaderNodeId() string {
 	return ""
 }
 
-// DrainNodeRequest names a member by its node id or Raft id.
+// DrainNodeRequest names a member by its node ID or Raft ID.
 type DrainNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Why, for those who see it; up to 512 bytes.
+	// The reason, shown to other operators; up to 512 bytes.
 	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	ValidateOnly  bool   `protobuf:"varint,3,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1317,13 +1324,13 @@ func (x *DrainNodeRequest) GetValidateOnly() bool {
 	return false
 }
 
-// DrainNodeResponse says whether this call drained the node, or changed the reason.
+// DrainNodeResponse reports whether this call drained the node or changed the reason.
 type DrainNodeResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Revision  uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	Changed   bool                   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
-	// Who leads now. It is the drained node itself where no other voter has taken over yet; empty where that is not known.
+	// The current leader. This is the drained node itself if no other voter has taken over yet; empty if unknown.
 	LeaderNodeId  string `protobuf:"bytes,4,opt,name=leader_node_id,json=leaderNodeId,proto3" json:"leader_node_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1387,7 +1394,7 @@ func (x *DrainNodeResponse) GetLeaderNodeId() string {
 	return ""
 }
 
-// UndrainNodeRequest names a member by its node id or Raft id.
+// UndrainNodeRequest names a member by its node ID or Raft ID.
 type UndrainNodeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -1440,7 +1447,7 @@ func (x *UndrainNodeRequest) GetValidateOnly() bool {
 	return false
 }
 
-// UndrainNodeResponse says whether it had been drained.
+// UndrainNodeResponse reports whether the node was drained before the call.
 type UndrainNodeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`

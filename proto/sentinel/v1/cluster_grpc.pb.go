@@ -33,24 +33,25 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ClusterService reports on the nodes, and changes which nodes are members.
+// ClusterService reports the status of the nodes and manages cluster membership.
 type ClusterServiceClient interface {
-	// GetStatus is the status of the asked node, with the problems that the leader and the other members find; without a leader it
-	// is local.
+	// GetStatus returns the status of the queried node, including the problems found by the leader and the other members.
+	// Without a leader, it returns the local status.
 	GetStatus(ctx context.Context, in *GetStatusRequest, opts ...grpc.CallOption) (*GetStatusResponse, error)
 	// ListNodes lists the members.
 	ListNodes(ctx context.Context, in *ListNodesRequest, opts ...grpc.CallOption) (*ListNodesResponse, error)
-	// RemoveNode takes a member out of the cluster. It does not join again before its dir is emptied.
+	// RemoveNode removes a member from the cluster. The node cannot rejoin until its dir is emptied.
 	RemoveNode(ctx context.Context, in *RemoveNodeRequest, opts ...grpc.CallOption) (*RemoveNodeResponse, error)
-	// TransferLeadership hands leadership to a voter.
+	// TransferLeadership transfers leadership to a voter.
 	TransferLeadership(ctx context.Context, in *TransferLeadershipRequest, opts ...grpc.CallOption) (*TransferLeadershipResponse, error)
-	// DrainNode has a member give up leadership and not take it again until UndrainNode. It goes on voting and probing.
+	// DrainNode makes a member give up leadership and not take it again until UndrainNode. The member keeps voting and
+	// probing.
 	DrainNode(ctx context.Context, in *DrainNodeRequest, opts ...grpc.CallOption) (*DrainNodeResponse, error)
-	// UndrainNode lets a member lead again.
+	// UndrainNode allows a member to become the leader again.
 	UndrainNode(ctx context.Context, in *UndrainNodeRequest, opts ...grpc.CallOption) (*UndrainNodeResponse, error)
-	// CreateBackup streams a backup of the replicated state, passwords included, in pieces that are written one after another.
+	// CreateBackup streams a backup of the replicated state, including passwords. Concatenate the chunks in order.
 	CreateBackup(ctx context.Context, in *CreateBackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CreateBackupResponse], error)
-	// RestoreBackup brings back what a backup holds, all or nothing, and begins a new cluster_id. Masters come up paused.
+	// RestoreBackup restores a backup atomically and assigns a new cluster_id. The restored masters start paused.
 	RestoreBackup(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreBackupRequest, RestoreBackupResponse], error)
 }
 
@@ -158,24 +159,25 @@ type ClusterService_RestoreBackupClient = grpc.ClientStreamingClient[RestoreBack
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
 //
-// ClusterService reports on the nodes, and changes which nodes are members.
+// ClusterService reports the status of the nodes and manages cluster membership.
 type ClusterServiceServer interface {
-	// GetStatus is the status of the asked node, with the problems that the leader and the other members find; without a leader it
-	// is local.
+	// GetStatus returns the status of the queried node, including the problems found by the leader and the other members.
+	// Without a leader, it returns the local status.
 	GetStatus(context.Context, *GetStatusRequest) (*GetStatusResponse, error)
 	// ListNodes lists the members.
 	ListNodes(context.Context, *ListNodesRequest) (*ListNodesResponse, error)
-	// RemoveNode takes a member out of the cluster. It does not join again before its dir is emptied.
+	// RemoveNode removes a member from the cluster. The node cannot rejoin until its dir is emptied.
 	RemoveNode(context.Context, *RemoveNodeRequest) (*RemoveNodeResponse, error)
-	// TransferLeadership hands leadership to a voter.
+	// TransferLeadership transfers leadership to a voter.
 	TransferLeadership(context.Context, *TransferLeadershipRequest) (*TransferLeadershipResponse, error)
-	// DrainNode has a member give up leadership and not take it again until UndrainNode. It goes on voting and probing.
+	// DrainNode makes a member give up leadership and not take it again until UndrainNode. The member keeps voting and
+	// probing.
 	DrainNode(context.Context, *DrainNodeRequest) (*DrainNodeResponse, error)
-	// UndrainNode lets a member lead again.
+	// UndrainNode allows a member to become the leader again.
 	UndrainNode(context.Context, *UndrainNodeRequest) (*UndrainNodeResponse, error)
-	// CreateBackup streams a backup of the replicated state, passwords included, in pieces that are written one after another.
+	// CreateBackup streams a backup of the replicated state, including passwords. Concatenate the chunks in order.
 	CreateBackup(*CreateBackupRequest, grpc.ServerStreamingServer[CreateBackupResponse]) error
-	// RestoreBackup brings back what a backup holds, all or nothing, and begins a new cluster_id. Masters come up paused.
+	// RestoreBackup restores a backup atomically and assigns a new cluster_id. The restored masters start paused.
 	RestoreBackup(grpc.ClientStreamingServer[RestoreBackupRequest, RestoreBackupResponse]) error
 	mustEmbedUnimplementedClusterServiceServer()
 }

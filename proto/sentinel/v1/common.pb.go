@@ -4,11 +4,11 @@
 // 	protoc        (unknown)
 // source: proto/sentinel/v1/common.proto
 
-// Package sentinel.v1 is the public API of a sentineld cluster. Any node takes any call.
+// Package sentinel.v1 is the public API of a sentineld cluster. Every node accepts every call.
 //
-// Answers carry cluster_id and revision: the identity of the cluster and the index of the replicated log at which they
-// are true. A backup that is restored has another cluster_id. Errors are canonical codes with a google.rpc.ErrorInfo of
-// domain "sentineld" whose reason is a name of ErrorReason without its prefix.
+// Responses include cluster_id, which identifies the cluster, and revision, which is the index of the replicated log
+// that the response reflects. Restoring a backup changes cluster_id. Errors use the canonical gRPC codes and include a
+// google.rpc.ErrorInfo with the domain "sentineld". Its reason is the name of an ErrorReason without the prefix.
 
 package sentinelv1
 
@@ -28,15 +28,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Consistency says how fresh a read must be.
+// Consistency specifies how fresh a read must be.
 type Consistency int32
 
 const (
 	// The same as LINEARIZABLE.
 	Consistency_CONSISTENCY_UNSPECIFIED Consistency = 0
-	// Includes every change that was committed before the call. Needs a leader and a majority.
+	// Includes every change that was committed before the call. Requires a leader and a majority.
 	Consistency_CONSISTENCY_LINEARIZABLE Consistency = 1
-	// What the asked node knows, at once, also without a leader.
+	// Returns the queried node's local state immediately, even without a leader.
 	Consistency_CONSISTENCY_LOCAL Consistency = 2
 )
 
@@ -88,17 +88,17 @@ const (
 	ErrorReason_ERROR_REASON_UNSPECIFIED ErrorReason = 0
 	// INVALID_ARGUMENT: a value is not allowed.
 	ErrorReason_ERROR_REASON_INVALID_ARGUMENT ErrorReason = 1
-	// NOT_FOUND: no master of that name.
+	// NOT_FOUND: there is no master with that name.
 	ErrorReason_ERROR_REASON_MASTER_NOT_FOUND ErrorReason = 2
 	// NOT_FOUND: the master has no such instance.
 	ErrorReason_ERROR_REASON_INSTANCE_NOT_FOUND ErrorReason = 3
 	// NOT_FOUND: no such member.
 	ErrorReason_ERROR_REASON_NODE_NOT_FOUND ErrorReason = 4
-	// ALREADY_EXISTS: a master of that name exists with another address or quorum.
+	// ALREADY_EXISTS: a master with that name exists with a different address or quorum.
 	ErrorReason_ERROR_REASON_DUPLICATE_MASTER ErrorReason = 5
 	// ALREADY_EXISTS: the address belongs to another master.
 	ErrorReason_ERROR_REASON_ADDRESS_TAKEN ErrorReason = 6
-	// ABORTED: expected_revision is not the present one, or the master changed meanwhile.
+	// ABORTED: expected_revision is not the current revision, or the master changed in the meantime.
 	ErrorReason_ERROR_REASON_REVISION_MISMATCH ErrorReason = 7
 	// FAILED_PRECONDITION: the master is not down; an automatic failover is not due.
 	ErrorReason_ERROR_REASON_MASTER_NOT_DOWN ErrorReason = 8
@@ -106,62 +106,66 @@ const (
 	ErrorReason_ERROR_REASON_MASTER_HEALTHY ErrorReason = 9
 	// FAILED_PRECONDITION: the master is paused or held.
 	ErrorReason_ERROR_REASON_MASTER_PAUSED ErrorReason = 10
-	// FAILED_PRECONDITION: the master is held until it is settled by ResumeMaster.
+	// FAILED_PRECONDITION: the master is held until the hold is resolved with ResumeMaster.
 	ErrorReason_ERROR_REASON_MASTER_UNSETTLED ErrorReason = 11
-	// FAILED_PRECONDITION: another failover of this master is open.
+	// FAILED_PRECONDITION: another failover of this master is in progress.
 	ErrorReason_ERROR_REASON_FAILOVER_IN_PROGRESS ErrorReason = 12
-	// FAILED_PRECONDITION: no replica, or not the named one, can be promoted.
+	// FAILED_PRECONDITION: no replica is eligible for promotion, or the named replica is not.
 	ErrorReason_ERROR_REASON_NO_GOOD_REPLICA ErrorReason = 13
-	// FAILED_PRECONDITION: the name was removed by hand; a seed does not bring it back.
+	// FAILED_PRECONDITION: the master was removed manually; a seed does not add it again.
 	ErrorReason_ERROR_REASON_MASTER_REMOVED ErrorReason = 14
 	// FAILED_PRECONDITION: instances reject the given password.
 	ErrorReason_ERROR_REASON_AUTH_REJECTED ErrorReason = 15
-	// FAILED_PRECONDITION: the address given as a master answers as a replica; metadata "master" names its master.
+	// FAILED_PRECONDITION: the instance given as a master reports that it is a replica; metadata "master" names its
+	// master.
 	ErrorReason_ERROR_REASON_NOT_A_MASTER ErrorReason = 16
-	// FAILED_PRECONDITION: the master is given by a loopback address and has remote replicas.
+	// FAILED_PRECONDITION: the master is specified by a loopback address but has remote replicas.
 	ErrorReason_ERROR_REASON_LOOPBACK_MASTER ErrorReason = 17
-	// FAILED_PRECONDITION: a voter does not support what was asked for; upgrade it first.
+	// FAILED_PRECONDITION: a voter does not support the requested feature; upgrade it first.
 	ErrorReason_ERROR_REASON_FEATURE_LEVEL ErrorReason = 18
 	// UNAVAILABLE: no leader was found; nothing was changed.
 	ErrorReason_ERROR_REASON_NO_LEADER ErrorReason = 19
 	// UNAVAILABLE: the node has not caught up since it started.
 	ErrorReason_ERROR_REASON_LOADING ErrorReason = 20
-	// UNAVAILABLE: the asked node was removed from its cluster.
+	// UNAVAILABLE: the queried node was removed from its cluster.
 	ErrorReason_ERROR_REASON_NODE_REMOVED ErrorReason = 21
-	// DEADLINE_EXCEEDED: the change may or may not have been made; ask again.
+	// DEADLINE_EXCEEDED: the change may or may not have been made; repeat the request.
 	ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME ErrorReason = 22
-	// PERMISSION_DENIED: protected mode serves loopback alone.
+	// PERMISSION_DENIED: protected mode allows only loopback connections.
 	ErrorReason_ERROR_REASON_PROTECTED_MODE ErrorReason = 23
-	// ABORTED: the state moved on between the decision and its commit; try again.
+	// ABORTED: the state changed between the decision and its commit; try again.
 	ErrorReason_ERROR_REASON_CONFLICT ErrorReason = 24
 	// FAILED_PRECONDITION: another member has that name or address.
 	ErrorReason_ERROR_REASON_DUPLICATE_NODE ErrorReason = 25
-	// UNAVAILABLE: the asked node is stopping; resume the watch at another one.
+	// UNAVAILABLE: the queried node is shutting down; resume the watch on another node.
 	ErrorReason_ERROR_REASON_NODE_STOPPING ErrorReason = 26
-	// INTERNAL: a fault of sentineld; its log has more.
+	// INTERNAL: an internal error in sentineld; see its log for details.
 	ErrorReason_ERROR_REASON_INTERNAL ErrorReason = 27
-	// DEADLINE_EXCEEDED: a read did not end in time; nothing was changed.
+	// DEADLINE_EXCEEDED: a read timed out; nothing was changed.
 	ErrorReason_ERROR_REASON_TIMEOUT ErrorReason = 28
-	// FAILED_PRECONDITION: Redis Sentinels still watch the master; metadata "sentinels" names their addresses,
-	// with the port where it is known.
+	// FAILED_PRECONDITION: Redis Sentinels are still monitoring the master; metadata "sentinels" lists their addresses,
+	// with the port if it is known.
 	ErrorReason_ERROR_REASON_SENTINELS_ACTIVE ErrorReason = 29
-	// FAILED_PRECONDITION: instances do not know commands that a failover needs: rename-command is missing.
+	// FAILED_PRECONDITION: instances do not recognize commands that a failover needs; the rename-command option is
+	// missing.
 	ErrorReason_ERROR_REASON_COMMANDS_MISSING ErrorReason = 30
-	// PERMISSION_DENIED: script paths cannot be changed at run time unless the node's file says deny-scripts-reconfig no.
+	// PERMISSION_DENIED: script paths cannot be changed at run time unless the node's configuration file sets
+	// deny-scripts-reconfig no.
 	ErrorReason_ERROR_REASON_SCRIPTS_DENIED ErrorReason = 31
-	// NOT_FOUND: no failover or switchover with that operation id, or its history is no longer kept.
+	// NOT_FOUND: there is no failover or switchover with that operation ID, or its history is no longer retained.
 	ErrorReason_ERROR_REASON_OPERATION_NOT_FOUND ErrorReason = 32
-	// FAILED_PRECONDITION: the master does not answer, so that a switchover without loss cannot be made.
+	// FAILED_PRECONDITION: the master does not respond, so a switchover without data loss is not possible.
 	ErrorReason_ERROR_REASON_MASTER_DOWN ErrorReason = 33
 	// FAILED_PRECONDITION: no other healthy replica of the master would be left.
 	ErrorReason_ERROR_REASON_LAST_REPLICA ErrorReason = 34
-	// The call wants a user and a password.
+	// UNAUTHENTICATED: the call requires a user name and a password.
 	ErrorReason_ERROR_REASON_LOGIN_REQUIRED ErrorReason = 35
-	// There is no such user who may log in, or the password is another.
+	// UNAUTHENTICATED: the password is wrong, or the user does not exist or is disabled.
 	ErrorReason_ERROR_REASON_LOGIN_REJECTED ErrorReason = 36
-	// The user may not do this.
+	// PERMISSION_DENIED: the user does not have permission for this call.
 	ErrorReason_ERROR_REASON_NOT_PERMITTED ErrorReason = 37
-	// UNAVAILABLE: the node has as many connections as it takes. RESOURCE_EXHAUSTED: the connection has as many streams.
+	// UNAVAILABLE: the node has reached its connection limit. RESOURCE_EXHAUSTED: the connection has reached its stream
+	// limit.
 	ErrorReason_ERROR_REASON_TOO_MANY ErrorReason = 38
 	// FAILED_PRECONDITION: the instance is not quarantined.
 	ErrorReason_ERROR_REASON_NOT_QUARANTINED ErrorReason = 39
@@ -282,24 +286,25 @@ func (ErrorReason) EnumDescriptor() ([]byte, []int) {
 	return file_proto_sentinel_v1_common_proto_rawDescGZIP(), []int{1}
 }
 
-// Cause says why a node holds an instance down.
+// Cause is the reason why a node considers an instance down.
 type Cause int32
 
 const (
 	Cause_CAUSE_UNSPECIFIED Cause = 0
-	// No acceptable reply within down-after.
+	// No valid reply within down-after.
 	Cause_CAUSE_TIMEOUT Cause = 1
 	// The port refuses connections.
 	Cause_CAUSE_REFUSED Cause = 2
-	// The connection was reset and could not be made again.
+	// The connection was reset and could not be reestablished.
 	Cause_CAUSE_RESET Cause = 3
 	// The host cannot be reached, or its name does not resolve.
 	Cause_CAUSE_UNREACHABLE Cause = 4
-	// The password or the user's rights were rejected: the instance lives, this never counts towards objective down.
+	// Authentication failed, or the user lacks ACL permissions. The instance is running, so this never counts toward
+	// ODOWN.
 	Cause_CAUSE_AUTH Cause = 5
-	// Busy, or another error reply.
+	// The instance replied with BUSY or another error.
 	Cause_CAUSE_ERROR Cause = 6
-	// It was replaced by another process that did not get ready in time.
+	// The instance restarted, and the new process did not become ready in time.
 	Cause_CAUSE_REBOOT Cause = 7
 )
 
@@ -354,7 +359,7 @@ func (Cause) EnumDescriptor() ([]byte, []int) {
 	return file_proto_sentinel_v1_common_proto_rawDescGZIP(), []int{2}
 }
 
-// Role is the role that an instance reports, or that it is to have.
+// Role is the reported or expected role of an instance.
 type Role int32
 
 const (
@@ -458,13 +463,13 @@ func (x *Address) GetPort() uint32 {
 	return 0
 }
 
-// Pause says who had the cluster stop acting on a master, an instance or a node, and why.
+// Pause records who suspended the cluster's actions on a master, an instance or a node, and why.
 type Pause struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Actor  string                 `protobuf:"bytes,1,opt,name=actor,proto3" json:"actor,omitempty"`
 	Reason string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	Since  *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
-	// Unset: until resumed.
+	// When the pause expires. If unset, it lasts until it is ended manually.
 	Until         *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

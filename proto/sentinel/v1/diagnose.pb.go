@@ -22,7 +22,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// PortKind is what a port is for.
+// PortKind is the purpose of a port.
 type PortKind int32
 
 const (
@@ -78,14 +78,14 @@ func (PortKind) EnumDescriptor() ([]byte, []int) {
 	return file_proto_sentinel_v1_diagnose_proto_rawDescGZIP(), []int{0}
 }
 
-// DiagnoseRequest asks for findings.
+// DiagnoseRequest requests findings.
 type DiagnoseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// LOCAL: no leader is asked; the asked node's own state is taken.
+	// LOCAL uses the queried node's own state, without contacting the leader.
 	Consistency Consistency `protobuf:"varint,1,opt,name=consistency,proto3,enum=sentinel.v1.Consistency" json:"consistency,omitempty"`
-	// The masters to check; none: all. Nodes are checked in any case.
+	// The masters to check; empty = all. Nodes are always checked.
 	Names []string `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`
-	// Return the checks that passed, too.
+	// Also return the checks that passed.
 	IncludePassed bool `protobuf:"varint,3,opt,name=include_passed,json=includePassed,proto3" json:"include_passed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -142,20 +142,21 @@ func (x *DiagnoseRequest) GetIncludePassed() bool {
 	return false
 }
 
-// DiagnoseResponse is a part of the findings.
+// DiagnoseResponse is a batch of findings.
 type DiagnoseResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// The revision of the state that was checked.
 	Revision uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
-	// Milliseconds since the asked node heard a leader; 0 where the state is the leader's, -1 for never.
+	// Milliseconds since the queried node's last contact with a leader; 0 if the state is the leader's, -1 if there has
+	// been no contact.
 	AgeMs int64 `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
-	// No leader confirms the state: it is the asked node's own.
+	// The state is the queried node's own, and no leader has confirmed it.
 	Local bool `protobuf:"varint,4,opt,name=local,proto3" json:"local,omitempty"`
-	// The node that was asked.
+	// The queried node.
 	NodeId   string     `protobuf:"bytes,5,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Findings []*Finding `protobuf:"bytes,6,rep,name=findings,proto3" json:"findings,omitempty"`
-	// In the last message alone.
+	// Set only in the last message.
 	Summary       *DiagnosisSummary `protobuf:"bytes,7,opt,name=summary,proto3" json:"summary,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -246,12 +247,13 @@ type DiagnosisSummary struct {
 	Problems uint32                 `protobuf:"varint,1,opt,name=problems,proto3" json:"problems,omitempty"`
 	Warnings uint32                 `protobuf:"varint,2,opt,name=warnings,proto3" json:"warnings,omitempty"`
 	Passed   uint32                 `protobuf:"varint,3,opt,name=passed,proto3" json:"passed,omitempty"`
-	// Nodes that answered, of those that are members; instances that were visited, of those that were to be.
+	// The number of nodes that responded, out of all members, and the number of instances that were inspected, out of all
+	// that were to be inspected.
 	NodesAnswered    uint32 `protobuf:"varint,4,opt,name=nodes_answered,json=nodesAnswered,proto3" json:"nodes_answered,omitempty"`
 	Nodes            uint32 `protobuf:"varint,5,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	InstancesVisited uint32 `protobuf:"varint,6,opt,name=instances_visited,json=instancesVisited,proto3" json:"instances_visited,omitempty"`
 	Instances        uint32 `protobuf:"varint,7,opt,name=instances,proto3" json:"instances,omitempty"`
-	// The first line for people, as a status has it.
+	// A one-line human-readable summary, the same as in a status.
 	Headline      string `protobuf:"bytes,8,opt,name=headline,proto3" json:"headline,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -343,10 +345,10 @@ func (x *DiagnosisSummary) GetHeadline() string {
 	return ""
 }
 
-// ExamineNodeRequest asks a node for an examination.
+// ExamineNodeRequest requests the checks of one node.
 type ExamineNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The masters whose instances are examined; none: all.
+	// The masters whose instances are checked; empty = all.
 	Names         []string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -389,39 +391,39 @@ func (x *ExamineNodeRequest) GetNames() []string {
 	return nil
 }
 
-// ExamineNodeResponse is what a node has found.
+// ExamineNodeResponse contains the results of a node's checks.
 type ExamineNodeResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	NodeId  string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	RaftId  string                 `protobuf:"bytes,2,opt,name=raft_id,json=raftId,proto3" json:"raft_id,omitempty"`
 	Version string                 `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
-	// The highest feature level that it knows.
+	// The highest feature level that the node supports.
 	MaxLevel uint32   `protobuf:"varint,4,opt,name=max_level,json=maxLevel,proto3" json:"max_level,omitempty"`
 	Role     NodeRole `protobuf:"varint,5,opt,name=role,proto3,enum=sentinel.v1.NodeRole" json:"role,omitempty"`
-	// The leader that it hears; empty for none.
+	// The leader that the node is in contact with; empty if there is none.
 	LeaderNodeId string `protobuf:"bytes,6,opt,name=leader_node_id,json=leaderNodeId,proto3" json:"leader_node_id,omitempty"`
-	// It has not caught up since it started.
+	// The node has not caught up since it started.
 	Loading bool `protobuf:"varint,7,opt,name=loading,proto3" json:"loading,omitempty"`
-	// Why it has no cluster yet; empty where it has one.
+	// Why the node is not in a cluster yet; empty if it is in one.
 	Waiting string `protobuf:"bytes,8,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// Its clock when the question came, and when it answers.
+	// The node's clock when it received the request, and when it responded.
 	AskedAt    *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=asked_at,json=askedAt,proto3" json:"asked_at,omitempty"`
 	AnsweredAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=answered_at,json=answeredAt,proto3" json:"answered_at,omitempty"`
 	Config     *ConfigExamination     `protobuf:"bytes,11,opt,name=config,proto3" json:"config,omitempty"`
 	Disk       *DiskExamination       `protobuf:"bytes,12,opt,name=disk,proto3" json:"disk,omitempty"`
-	// Ports of the other members, as its state knows them.
+	// The ports of the other members, as recorded in the node's state.
 	Ports []*PortExamination `protobuf:"bytes,13,rep,name=ports,proto3" json:"ports,omitempty"`
-	// Host names of its cluster-peers and of instances that do not resolve.
+	// Host names from cluster-peers and of instances that do not resolve.
 	Unresolved []*NameExamination `protobuf:"bytes,14,rep,name=unresolved,proto3" json:"unresolved,omitempty"`
-	// It probes instances; false on an observer.
+	// The node probes instances; false on an observer.
 	Probes bool `protobuf:"varint,15,opt,name=probes,proto3" json:"probes,omitempty"`
-	// Instances that it does not reach, or that reject it.
+	// Instances that the node cannot reach, or that reject its credentials.
 	Unreached []*InstanceExamination `protobuf:"bytes,16,rep,name=unreached,proto3" json:"unreached,omitempty"`
-	// Why it withholds its verdicts; empty where it does not.
+	// Why the node is withholding its down votes; empty if it is not.
 	Braked string `protobuf:"bytes,17,opt,name=braked,proto3" json:"braked,omitempty"`
-	// There are more unreached ones than fit into an answer.
+	// The unreached list was truncated to fit into the response.
 	MoreUnreached bool `protobuf:"varint,18,opt,name=more_unreached,json=moreUnreached,proto3" json:"more_unreached,omitempty"`
-	// Masters that it has neither an answer from nor a verdict on.
+	// The number of masters that have not responded to the node, but that it has not voted down either.
 	MastersUnjudged uint32 `protobuf:"varint,19,opt,name=masters_unjudged,json=mastersUnjudged,proto3" json:"masters_unjudged,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -590,25 +592,26 @@ func (x *ExamineNodeResponse) GetMastersUnjudged() uint32 {
 	return 0
 }
 
-// ConfigExamination is a node's configuration: what is in effect, and what its file says now.
+// ConfigExamination describes a node's effective configuration and the current contents of its configuration file.
 type ConfigExamination struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The file it was started with; empty for none.
+	// The file that the node was started with; empty if there is none.
 	File string `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
-	// What is wrong and what is odd in the configuration as it stands now, one sentence each.
+	// Errors and warnings about the configuration as it is now, one sentence each.
 	Faults   []string `protobuf:"bytes,2,rep,name=faults,proto3" json:"faults,omitempty"`
 	Warnings []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// Directives of the file that differ from what is in effect: those that a reload would change, and those that only a restart would.
+	// Directives in the file that differ from the effective configuration: those that a reload would apply, and those
+	// that require a restart.
 	ReloadPending  []string `protobuf:"bytes,4,rep,name=reload_pending,json=reloadPending,proto3" json:"reload_pending,omitempty"`
 	RestartPending []string `protobuf:"bytes,5,rep,name=restart_pending,json=restartPending,proto3" json:"restart_pending,omitempty"`
-	// What is in effect.
+	// The effective values.
 	ClusterName     string   `protobuf:"bytes,6,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
 	RaftTiming      string   `protobuf:"bytes,7,opt,name=raft_timing,json=raftTiming,proto3" json:"raft_timing,omitempty"`
 	BootstrapExpect uint32   `protobuf:"varint,8,opt,name=bootstrap_expect,json=bootstrapExpect,proto3" json:"bootstrap_expect,omitempty"`
 	ClusterPeers    []string `protobuf:"bytes,9,rep,name=cluster_peers,json=clusterPeers,proto3" json:"cluster_peers,omitempty"`
-	// When the first of its certificates ends; unset without TLS.
+	// The earliest expiry time of the node's certificates; unset without TLS.
 	CertificateEnd *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=certificate_end,json=certificateEnd,proto3" json:"certificate_end,omitempty"`
-	// The proxies that lead clients to masters and replicas.
+	// The proxies that route clients to masters and replicas.
 	Proxies       []*ProxyExamination `protobuf:"bytes,11,rep,name=proxies,proto3" json:"proxies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -724,12 +727,12 @@ func (x *ConfigExamination) GetProxies() []*ProxyExamination {
 // ProxyExamination is a proxy of a node.
 type ProxyExamination struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The master's name, and whether the node knows it.
+	// The master's name, and whether that master is unknown to the node.
 	Master  string `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
 	Unknown bool   `protobuf:"varint,2,opt,name=unknown,proto3" json:"unknown,omitempty"`
-	// Where it listens: PORT, or ADDRESS:PORT.
+	// The listen address: PORT, or ADDRESS:PORT.
 	Port string `protobuf:"bytes,3,opt,name=port,proto3" json:"port,omitempty"`
-	// Why the port is not open; empty where it is.
+	// Why the port is not open; empty if it is open.
 	Error         string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -793,21 +796,21 @@ func (x *ProxyExamination) GetError() string {
 	return ""
 }
 
-// DiskExamination is the file system that holds a node's dir.
+// DiskExamination describes the file system that contains a node's dir.
 type DiskExamination struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: the node keeps its state in memory alone.
+	// Empty if the node keeps its state only in memory.
 	Dir string `protobuf:"bytes,1,opt,name=dir,proto3" json:"dir,omitempty"`
-	// Why the rest is not known; empty where it is.
+	// Why the remaining fields are unknown; empty if they are known.
 	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
-	// A file system in memory, which a reboot empties.
+	// The file system is in memory, so a reboot erases it.
 	Memory    bool  `protobuf:"varint,3,opt,name=memory,proto3" json:"memory,omitempty"`
 	FreeBytes int64 `protobuf:"varint,4,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
 	SizeBytes int64 `protobuf:"varint,5,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	// 0 inodes: the file system does not count them.
+	// If inodes is 0, the file system does not count inodes.
 	FreeInodes int64 `protobuf:"varint,6,opt,name=free_inodes,json=freeInodes,proto3" json:"free_inodes,omitempty"`
 	Inodes     int64 `protobuf:"varint,7,opt,name=inodes,proto3" json:"inodes,omitempty"`
-	// Median time of the log's recent writes to the disk, in milliseconds; 0 where none was made yet.
+	// The median duration of recent log writes to disk, in milliseconds; 0 before the first write.
 	FsyncP50Ms    float64 `protobuf:"fixed64,8,opt,name=fsync_p50_ms,json=fsyncP50Ms,proto3" json:"fsync_p50_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -905,7 +908,7 @@ type PortExamination struct {
 	RaftId  string                 `protobuf:"bytes,1,opt,name=raft_id,json=raftId,proto3" json:"raft_id,omitempty"`
 	Kind    PortKind               `protobuf:"varint,2,opt,name=kind,proto3,enum=sentinel.v1.PortKind" json:"kind,omitempty"`
 	Address *Address               `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	// Why no connection was made; empty where one was.
+	// Why the connection failed; empty if it succeeded.
 	Error         string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -974,7 +977,7 @@ type NameExamination struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Host  string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
 	Error string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
-	// The master whose instance has this name; empty for a name of cluster-peers.
+	// The master whose instance has this host name; empty for a name from cluster-peers.
 	Master        string `protobuf:"bytes,3,opt,name=master,proto3" json:"master,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1031,14 +1034,14 @@ func (x *NameExamination) GetMaster() string {
 	return ""
 }
 
-// InstanceExamination is an instance that a node does not reach, or that rejects it.
+// InstanceExamination is an instance that a node cannot reach, or that rejects the node's credentials.
 type InstanceExamination struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Master  string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
 	Address *Address               `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	// Why, in words.
+	// A human-readable reason.
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// It answers, and rejects the login.
+	// The instance responds, but authentication failed.
 	Rejected      bool `protobuf:"varint,4,opt,name=rejected,proto3" json:"rejected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1102,10 +1105,10 @@ func (x *InstanceExamination) GetRejected() bool {
 	return false
 }
 
-// CollectBundleRequest asks for the files of a bug report.
+// CollectBundleRequest requests the files for a bug report.
 type CollectBundleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The files of the asked node alone.
+	// Collect only the files of the queried node.
 	OwnOnly       bool `protobuf:"varint,1,opt,name=own_only,json=ownOnly,proto3" json:"own_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1148,14 +1151,15 @@ func (x *CollectBundleRequest) GetOwnOnly() bool {
 	return false
 }
 
-// CollectBundleResponse is a part of a file, or says that a node does not answer. The parts of a file follow each other.
+// CollectBundleResponse is a part of a file, or reports that a node did not respond. The parts of a file are sent
+// consecutively.
 type CollectBundleResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// The file's name within its node's folder; empty with error set: the whole node is missing.
+	// The name of the file within its node's folder. If it is empty and error is set, all files of the node are missing.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Data []byte `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
-	// Why the file, or the rest of it, or the node, is missing.
+	// Why the file, the rest of the file, or all files of the node are missing.
 	Error         string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1222,10 +1226,10 @@ func (x *CollectBundleResponse) GetError() string {
 // CompareInstancesRequest names the master whose instances are compared.
 type CompareInstancesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// LOCAL: no leader is asked; the asked node's own state is taken.
+	// LOCAL uses the queried node's own state, without contacting the leader.
 	Consistency Consistency `protobuf:"varint,1,opt,name=consistency,proto3,enum=sentinel.v1.Consistency" json:"consistency,omitempty"`
 	Name        string      `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// The words of a shell that the commands begin with; empty: redis-cli.
+	// The shell words that each command starts with; empty = redis-cli.
 	RedisCli      string `protobuf:"bytes,3,opt,name=redis_cli,json=redisCli,proto3" json:"redis_cli,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1282,7 +1286,7 @@ func (x *CompareInstancesRequest) GetRedisCli() string {
 	return ""
 }
 
-// CompareInstancesResponse holds no password and no hash of one.
+// CompareInstancesResponse contains the differences. It never contains passwords or password hashes.
 type CompareInstancesResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -1290,12 +1294,12 @@ type CompareInstancesResponse struct {
 	// As in DiagnoseResponse.
 	AgeMs int64 `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	Local bool  `protobuf:"varint,4,opt,name=local,proto3" json:"local,omitempty"`
-	// HOST:PORT of the master, which the others are compared with.
+	// HOST:PORT of the master that the other instances are compared with.
 	Master      string                `protobuf:"bytes,5,opt,name=master,proto3" json:"master,omitempty"`
 	Differences []*InstanceDifference `protobuf:"bytes,6,rep,name=differences,proto3" json:"differences,omitempty"`
-	// In the order in which they are to be run.
+	// The commands, in the order in which to run them.
 	Steps []*ComparisonStep `protobuf:"bytes,7,rep,name=steps,proto3" json:"steps,omitempty"`
-	// What was not compared, and what no command does.
+	// Notes on anything that was not compared, or that no command fixes.
 	Notes         []string `protobuf:"bytes,8,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1387,14 +1391,14 @@ func (x *CompareInstancesResponse) GetNotes() []string {
 	return nil
 }
 
-// InstanceDifference is what an instance has, and what it should.
+// InstanceDifference is a difference between an actual and an expected value on an instance.
 type InstanceDifference struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// HOST:PORT.
 	Instance string `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
-	// A setting, "version", "modules", "user NAME", or "answer" for an instance that could not be asked.
+	// A setting, "version", "modules", "user NAME", or "answer" for an instance that could not be queried.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// For people; empty for nothing.
+	// The actual and the expected value, in human-readable form; empty if there is no value.
 	Has           string `protobuf:"bytes,3,opt,name=has,proto3" json:"has,omitempty"`
 	Wants         string `protobuf:"bytes,4,opt,name=wants,proto3" json:"wants,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1459,13 +1463,13 @@ func (x *InstanceDifference) GetWants() string {
 	return ""
 }
 
-// ComparisonStep is a line for a shell.
+// ComparisonStep is a shell command line.
 type ComparisonStep struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// HOST:PORT of the instance that it changes.
+	// HOST:PORT of the instance that the command changes.
 	Instance string `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
 	Command  string `protobuf:"bytes,2,opt,name=command,proto3" json:"command,omitempty"`
-	// What it may delete, cut off or leave unprotected; empty for nothing.
+	// What the command may delete, disconnect or leave unprotected; empty if there is no risk.
 	Risk          string `protobuf:"bytes,3,opt,name=risk,proto3" json:"risk,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

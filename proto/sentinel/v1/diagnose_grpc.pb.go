@@ -29,18 +29,20 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// DiagnoseService looks for problems, and collects the files of a bug report. It changes nothing, works without a leader, and
-// returns no password.
+// DiagnoseService checks for problems and collects the files for a bug report. It changes nothing, works without a
+// leader, and never returns passwords.
 type DiagnoseServiceClient interface {
-	// Diagnose checks the cluster, its nodes and the masters that it watches. The asked node asks the others and visits the
-	// instances itself. Findings come in the order of their subjects; the last message has the summary.
+	// Diagnose checks the cluster, its nodes and the monitored masters. The queried node contacts the other nodes and
+	// inspects the instances itself. Findings are ordered by subject. The last message contains the summary.
 	Diagnose(ctx context.Context, in *DiagnoseRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DiagnoseResponse], error)
-	// ExamineNode has the asked node examine itself, the other nodes' ports and the instances. Diagnose calls it on
+	// ExamineNode makes the queried node check itself, the other nodes' ports and the instances. Diagnose calls it on
 	// every node.
 	ExamineNode(ctx context.Context, in *ExamineNodeRequest, opts ...grpc.CallOption) (*ExamineNodeResponse, error)
-	// CollectBundle returns the files of a bug report, of every node or of the asked one, each in one or more parts.
+	// CollectBundle returns the files for a bug report, from all nodes or from only the queried node. Each file is sent
+	// in one or more parts.
 	CollectBundle(ctx context.Context, in *CollectBundleRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CollectBundleResponse], error)
-	// CompareInstances has the asked node visit the instances of a master, and returns how they differ from it, with the commands that make them alike.
+	// CompareInstances detects configuration drift. The queried node inspects the instances of a master, and returns how
+	// they differ from the master, along with the commands that remove the differences.
 	CompareInstances(ctx context.Context, in *CompareInstancesRequest, opts ...grpc.CallOption) (*CompareInstancesResponse, error)
 }
 
@@ -114,18 +116,20 @@ func (c *diagnoseServiceClient) CompareInstances(ctx context.Context, in *Compar
 // All implementations must embed UnimplementedDiagnoseServiceServer
 // for forward compatibility.
 //
-// DiagnoseService looks for problems, and collects the files of a bug report. It changes nothing, works without a leader, and
-// returns no password.
+// DiagnoseService checks for problems and collects the files for a bug report. It changes nothing, works without a
+// leader, and never returns passwords.
 type DiagnoseServiceServer interface {
-	// Diagnose checks the cluster, its nodes and the masters that it watches. The asked node asks the others and visits the
-	// instances itself. Findings come in the order of their subjects; the last message has the summary.
+	// Diagnose checks the cluster, its nodes and the monitored masters. The queried node contacts the other nodes and
+	// inspects the instances itself. Findings are ordered by subject. The last message contains the summary.
 	Diagnose(*DiagnoseRequest, grpc.ServerStreamingServer[DiagnoseResponse]) error
-	// ExamineNode has the asked node examine itself, the other nodes' ports and the instances. Diagnose calls it on
+	// ExamineNode makes the queried node check itself, the other nodes' ports and the instances. Diagnose calls it on
 	// every node.
 	ExamineNode(context.Context, *ExamineNodeRequest) (*ExamineNodeResponse, error)
-	// CollectBundle returns the files of a bug report, of every node or of the asked one, each in one or more parts.
+	// CollectBundle returns the files for a bug report, from all nodes or from only the queried node. Each file is sent
+	// in one or more parts.
 	CollectBundle(*CollectBundleRequest, grpc.ServerStreamingServer[CollectBundleResponse]) error
-	// CompareInstances has the asked node visit the instances of a master, and returns how they differ from it, with the commands that make them alike.
+	// CompareInstances detects configuration drift. The queried node inspects the instances of a master, and returns how
+	// they differ from the master, along with the commands that remove the differences.
 	CompareInstances(context.Context, *CompareInstancesRequest) (*CompareInstancesResponse, error)
 	mustEmbedUnimplementedDiagnoseServiceServer()
 }

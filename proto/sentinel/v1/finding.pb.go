@@ -28,9 +28,9 @@ const (
 	Severity_SEVERITY_UNSPECIFIED Severity = 0
 	// The check passed.
 	Severity_SEVERITY_OK Severity = 1
-	// It works now, and less well than it should, or not in every case that may come.
+	// Something works now, but is degraded or may fail in some situations.
 	Severity_SEVERITY_WARNING Severity = 2
-	// Something does not work, or will not when it is needed.
+	// Something does not work, or will not work when it is needed.
 	Severity_SEVERITY_PROBLEM Severity = 3
 )
 
@@ -77,33 +77,34 @@ func (Severity) EnumDescriptor() ([]byte, []int) {
 	return file_proto_sentinel_v1_finding_proto_rawDescGZIP(), []int{0}
 }
 
-// Finding is the outcome of one check of one subject.
+// Finding is the result of one check on one subject.
 type Finding struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Severity Severity               `protobuf:"varint,1,opt,name=severity,proto3,enum=sentinel.v1.Severity" json:"severity,omitempty"`
-	// Stable name of what was found, such as quorum_unreachable.
+	// A stable identifier for the type of finding, such as quorum_unreachable.
 	Code string `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
-	// What it is about, in words: "cluster", "node n1", "master cache", "instance 10.0.0.1:6379 of cache".
+	// The human-readable subject: "cluster", "node n1", "master cache", "instance 10.0.0.1:6379 of cache".
 	Subject string `protobuf:"bytes,3,opt,name=subject,proto3" json:"subject,omitempty"`
-	// The node, master and instance that it is about; empty where it is about none.
+	// The affected node, master and instance; empty if not applicable.
 	NodeId   string   `protobuf:"bytes,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Master   string   `protobuf:"bytes,5,opt,name=master,proto3" json:"master,omitempty"`
 	Instance *Address `protobuf:"bytes,6,opt,name=instance,proto3" json:"instance,omitempty"`
-	// What was found.
+	// The condition that was found.
 	What string `protobuf:"bytes,7,opt,name=what,proto3" json:"what,omitempty"`
-	// Why it matters; empty where the check passed.
+	// Why the condition matters; empty if the check passed.
 	Why string `protobuf:"bytes,8,opt,name=why,proto3" json:"why,omitempty"`
-	// What to do; empty where the check passed.
+	// How to fix the condition; empty if the check passed.
 	Advice string `protobuf:"bytes,9,opt,name=advice,proto3" json:"advice,omitempty"`
-	// What was found, with whom it concerns: a line that stands by itself.
+	// The condition together with its subject, as a self-contained line.
 	Text string `protobuf:"bytes,10,opt,name=text,proto3" json:"text,omitempty"`
-	// What clients feel of it.
+	// The impact on clients.
 	Effect string `protobuf:"bytes,11,opt,name=effect,proto3" json:"effect,omitempty"`
-	// The next commands, in their order, each complete and quoted for a POSIX shell. The advice says what they do, and what they may lose.
+	// Suggested commands, in order. Each is complete and quoted for a POSIX shell. The advice explains what they do and
+	// what data they may lose.
 	Commands []string `protobuf:"bytes,12,rep,name=commands,proto3" json:"commands,omitempty"`
-	// The cluster ends it by itself, and is not late: nobody is needed yet.
+	// The cluster is resolving the finding automatically and is not overdue, so no operator action is needed yet.
 	Settling bool `protobuf:"varint,13,opt,name=settling,proto3" json:"settling,omitempty"`
-	// The leader has it from its last examination, which may be some minutes old.
+	// The finding comes from the leader's last periodic check, which may be several minutes old.
 	Remembered    bool `protobuf:"varint,14,opt,name=remembered,proto3" json:"remembered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -237,19 +238,20 @@ func (x *Finding) GetRemembered() bool {
 	return false
 }
 
-// Verdict is the one list of what is wrong. Whatever tells people how the cluster is shows this list.
+// Verdict is the list of all current findings. Every interface that reports cluster health shows this list.
 type Verdict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The first line for people, such as "2 problems need you" or "Nothing needs you". It counts every problem.
+	// A one-line human-readable summary, such as "No problems found". It counts every problem.
 	Headline string `protobuf:"bytes,1,opt,name=headline,proto3" json:"headline,omitempty"`
-	// The worst first: what clients feel now, other problems, what ends by itself, warnings. At most 50 have the same code.
+	// Findings, most severe first: problems with client impact, other problems, problems that resolve automatically, then
+	// warnings. At most 50 findings are listed per code.
 	Findings []*Finding `protobuf:"bytes,2,rep,name=findings,proto3" json:"findings,omitempty"`
-	// How many more there are of a code.
+	// The number of omitted findings per code.
 	Omitted map[string]uint32 `protobuf:"bytes,3,rep,name=omitted,proto3" json:"omitted,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// All findings by severity, the omitted ones too.
+	// The total number of findings by severity, including omitted findings.
 	Problems uint32 `protobuf:"varint,4,opt,name=problems,proto3" json:"problems,omitempty"`
 	Warnings uint32 `protobuf:"varint,5,opt,name=warnings,proto3" json:"warnings,omitempty"`
-	// The problems that do not end by themselves.
+	// The number of problems that do not resolve automatically.
 	NeedOperator  uint32 `protobuf:"varint,6,opt,name=need_operator,json=needOperator,proto3" json:"need_operator,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -22,11 +22,11 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// TlsMode says whether instances are dialled by TLS.
+// TlsMode specifies whether connections to the instances use TLS.
 type TlsMode int32
 
 const (
-	// As the node's tls-replication says.
+	// Use the node's tls-replication setting.
 	TlsMode_TLS_MODE_UNSPECIFIED TlsMode = 0
 	TlsMode_TLS_MODE_YES         TlsMode = 1
 	TlsMode_TLS_MODE_NO          TlsMode = 2
@@ -73,20 +73,20 @@ func (TlsMode) EnumDescriptor() ([]byte, []int) {
 	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{0}
 }
 
-// MasterStatus is the verdict on a committed master.
+// MasterStatus is the health of a committed master.
 type MasterStatus int32
 
 const (
 	MasterStatus_MASTER_STATUS_UNSPECIFIED MasterStatus = 0
-	// It was reached, and no node holds it down.
+	// The master has been reached, and no node considers it down.
 	MasterStatus_MASTER_STATUS_OK MasterStatus = 1
-	// Some nodes hold it down, fewer than its quorum; or the asked node alone does.
+	// Some nodes consider the master down, but fewer than the quorum; or only the queried node does.
 	MasterStatus_MASTER_STATUS_SDOWN MasterStatus = 2
-	// At least quorum voters hold it down.
+	// At least a quorum of voters considers the master down.
 	MasterStatus_MASTER_STATUS_ODOWN MasterStatus = 3
-	// No node has reached it since it is monitored.
+	// No node has reached the master since monitoring began.
 	MasterStatus_MASTER_STATUS_UNKNOWN MasterStatus = 4
-	// It lives and rejects the password of at least one node.
+	// The master is running, but rejects the password of at least one node.
 	MasterStatus_MASTER_STATUS_AUTH_REJECTED MasterStatus = 5
 )
 
@@ -201,11 +201,11 @@ func (QuarantineCause) EnumDescriptor() ([]byte, []int) {
 	return file_proto_sentinel_v1_master_proto_rawDescGZIP(), []int{2}
 }
 
-// MasterOptions are the per-master options of sentinel.conf. An unset field is the default when a master is monitored,
-// and is left as it is by an update.
+// MasterOptions are the per-master options of sentinel.conf. MonitorMaster uses the default for an unset field, and an
+// update leaves an unset field unchanged.
 type MasterOptions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How many voters must hold the master down; 1 or greater. Required by MonitorMaster.
+	// The number of voters that must consider the master down; 1 or greater. Required by MonitorMaster.
 	Quorum *int32 `protobuf:"varint,1,opt,name=quorum,proto3,oneof" json:"quorum,omitempty"`
 	// down-after-milliseconds: 1 or greater; default 30000.
 	DownAfterMs *int64 `protobuf:"varint,2,opt,name=down_after_ms,json=downAfterMs,proto3,oneof" json:"down_after_ms,omitempty"`
@@ -214,33 +214,38 @@ type MasterOptions struct {
 	// 1 or greater; default 1.
 	ParallelSyncs *int32  `protobuf:"varint,4,opt,name=parallel_syncs,json=parallelSyncs,proto3,oneof" json:"parallel_syncs,omitempty"`
 	AuthUser      *string `protobuf:"bytes,5,opt,name=auth_user,json=authUser,proto3,oneof" json:"auth_user,omitempty"`
-	// Goes in and never comes out; see auth_pass_set. Empty: none.
+	// Input only: the password is never returned; see auth_pass_set. Empty = no password.
 	AuthPass *string `protobuf:"bytes,6,opt,name=auth_pass,json=authPass,proto3,oneof" json:"auth_pass,omitempty"`
 	// Output only: a password is set.
 	AuthPassSet bool `protobuf:"varint,7,opt,name=auth_pass_set,json=authPassSet,proto3" json:"auth_pass_set,omitempty"`
-	// A path on the nodes; empty: none.
+	// A path on the nodes; empty = no script.
 	NotificationScript *string `protobuf:"bytes,8,opt,name=notification_script,json=notificationScript,proto3,oneof" json:"notification_script,omitempty"`
-	// A path on the nodes; empty: none.
+	// A path on the nodes; empty = no script.
 	ClientReconfigScript *string `protobuf:"bytes,9,opt,name=client_reconfig_script,json=clientReconfigScript,proto3,oneof" json:"client_reconfig_script,omitempty"`
 	// master-reboot-down-after-period: 0 = off.
 	MasterRebootDownAfterMs *int64 `protobuf:"varint,10,opt,name=master_reboot_down_after_ms,json=masterRebootDownAfterMs,proto3,oneof" json:"master_reboot_down_after_ms,omitempty"`
-	// rename-command: a command's usual name to what the instances call it. An update replaces the whole map.
+	// rename-command: maps the standard name of a command to its name on the instances. An update replaces the whole map.
 	RenameCommand map[string]string `protobuf:"bytes,11,rep,name=rename_command,json=renameCommand,proto3" json:"rename_command,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Tls           *TlsMode          `protobuf:"varint,12,opt,name=tls,proto3,enum=sentinel.v1.TlsMode,oneof" json:"tls,omitempty"`
-	// failover-cooldown: milliseconds between automatic failovers once two have followed each other, until twice that time lay
-	// between two; 0 = off; default 10000.
+	// failover-cooldown: the minimum time between automatic failovers, in milliseconds. It takes effect after two
+	// failovers in quick succession, and applies until two failovers are at least twice this time apart. 0 = off; default
+	// 10000.
 	FailoverCooldownMs *int64 `protobuf:"varint,13,opt,name=failover_cooldown_ms,json=failoverCooldownMs,proto3,oneof" json:"failover_cooldown_ms,omitempty"`
-	// restart-guard: a master that comes back from a restart without its data is replaced by a replica that has it; default true.
+	// restart-guard: if a master restarts without its data, it is replaced by a replica that has the data; default true.
 	RestartGuard *bool `protobuf:"varint,14,opt,name=restart_guard,json=restartGuard,proto3,oneof" json:"restart_guard,omitempty"`
-	// crash-after-milliseconds: how long the master's port may refuse connections, while its replicas say that their link is down, until it is down; 100 or
-	// greater; 0 = off; default 0. MonitorMaster gives 2000 to a new master without it, unless down_after_ms is above 30000 or the request has an epoch or replicas.
+	// crash-after-milliseconds: the master is considered down once its port has refused connections for this long while
+	// its replicas report that their link is down. 100 or greater; 0 = off; default 0. If the field is unset,
+	// MonitorMaster uses 2000 for a new master, unless down_after_ms is above 30000 or the request has an epoch or
+	// replicas.
 	CrashAfterMs *int64 `protobuf:"varint,15,opt,name=crash_after_ms,json=crashAfterMs,proto3,oneof" json:"crash_after_ms,omitempty"`
-	// fence: a master that is cut off from its replicas stops to acknowledge writes; default false.
+	// fence: a master that is partitioned from its replicas rejects writes; default false.
 	Fence *bool `protobuf:"varint,16,opt,name=fence,proto3,oneof" json:"fence,omitempty"`
-	// keep-lost-writes: what only the old master of a failover has is kept in a file before that is wiped; default false.
+	// keep-lost-writes: after a failover, writes that only the old master has are saved to a file before it is resynced;
+	// default false.
 	KeepLostWrites *bool `protobuf:"varint,17,opt,name=keep_lost_writes,json=keepLostWrites,proto3,oneof" json:"keep_lost_writes,omitempty"`
-	// max-failover-loss-milliseconds: how much a replica may lack to be promoted without an order, by how long before the master's last answer the first write
-	// came that it lacks; 0 = off; default 0.
+	// max-failover-loss-milliseconds: the maximum data loss of an automatic failover. It is measured from the first write
+	// that the replica is missing to the master's last response. A replica that is missing more can only be promoted
+	// manually. 0 = off; default 0.
 	MaxFailoverLossMs *int64 `protobuf:"varint,18,opt,name=max_failover_loss_ms,json=maxFailoverLossMs,proto3,oneof" json:"max_failover_loss_ms,omitempty"`
 	// quarantine: an instance with significant data that the master never had is kept read-only instead of being resynced; default true.
 	// Setting it to false ends all quarantines of this master, which discards their data.
@@ -412,40 +417,43 @@ func (x *MasterOptions) GetQuarantine() bool {
 	return false
 }
 
-// Master is a watched master with its replicas, as the cluster replicates it.
+// Master is a monitored master with its replicas, as recorded in the cluster's replicated state.
 type Master struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// The committed master.
 	Address *Address `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	// Epoch of the failover that made address the master; 0 before the first. Of two answers, the higher epoch is newer.
+	// The epoch of the failover that made address the master; 0 before the first failover. A higher epoch is newer.
 	Epoch uint64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// Revision of the last change to this master or its replicas; for expected_revision.
+	// The revision of the last change to this master or its replicas. Use it for expected_revision.
 	Revision uint64 `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"`
-	// Raised by every change that makes earlier verdicts void.
+	// Increases with every change that invalidates earlier down votes.
 	Generation uint64         `protobuf:"varint,5,opt,name=generation,proto3" json:"generation,omitempty"`
 	Status     MasterStatus   `protobuf:"varint,6,opt,name=status,proto3,enum=sentinel.v1.MasterStatus" json:"status,omitempty"`
 	Options    *MasterOptions `protobuf:"bytes,7,opt,name=options,proto3" json:"options,omitempty"`
-	// All instances in address order, the master included.
+	// All instances, including the master, sorted by address.
 	Instances []*Instance `protobuf:"bytes,8,rep,name=instances,proto3" json:"instances,omitempty"`
-	// Voters whose verdict against the master counts.
+	// The number of down votes against the master that count toward the quorum.
 	DownVotes uint32 `protobuf:"varint,9,opt,name=down_votes,json=downVotes,proto3" json:"down_votes,omitempty"`
-	// Voting nodes of the cluster.
+	// The number of voting nodes in the cluster.
 	Voters uint32 `protobuf:"varint,10,opt,name=voters,proto3" json:"voters,omitempty"`
-	// Set while the master is objectively down.
+	// Set while the master is objectively down (ODOWN).
 	OdownAt *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=odown_at,json=odownAt,proto3" json:"odown_at,omitempty"`
-	// The open failover; unset for none.
+	// The failover in progress; unset if there is none.
 	Failover *Failover `protobuf:"bytes,12,opt,name=failover,proto3" json:"failover,omitempty"`
-	// Unset: not paused.
+	// Unset if the master is not paused.
 	Pause *Pause `protobuf:"bytes,13,opt,name=pause,proto3" json:"pause,omitempty"`
-	// Unset: not held. A master is held while its instances contradict the committed state; ResumeMaster settles it.
+	// Unset if the master is not held. A master is held while its instances contradict the committed state. Use
+	// ResumeMaster to resolve the hold.
 	Hold *Pause `protobuf:"bytes,14,opt,name=hold,proto3" json:"hold,omitempty"`
-	// Addresses that the master lists as replicas and that belong to another master; never acted on.
+	// Addresses that the master lists as replicas but that belong to another master. The cluster never acts on these
+	// entries.
 	Conflicts    []*AddressConflict `protobuf:"bytes,15,rep,name=conflicts,proto3" json:"conflicts,omitempty"`
 	ReplicaCount uint32             `protobuf:"varint,16,opt,name=replica_count,json=replicaCount,proto3" json:"replica_count,omitempty"`
-	// Ended failovers that ListFailovers can list.
+	// The number of finished failovers that ListFailovers can return.
 	HistoryCount uint32 `protobuf:"varint,17,opt,name=history_count,json=historyCount,proto3" json:"history_count,omitempty"`
-	// What clients are given: address, or, while announce_hostnames is no, what its host name resolves to, as committed.
+	// The address given to clients. It equals address, except that a host name is replaced by its committed IP address if
+	// announce_hostnames is no.
 	Announced     *Address `protobuf:"bytes,18,opt,name=announced,proto3" json:"announced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -611,7 +619,7 @@ func (x *Master) GetAnnounced() *Address {
 type AddressConflict struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Address *Address               `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
-	// The master that it belongs to.
+	// The master that the address belongs to.
 	Owner         string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -661,31 +669,33 @@ func (x *AddressConflict) GetOwner() string {
 	return ""
 }
 
-// Instance is a Redis server, with the facts that it reports and the verdicts that nodes hold against it.
+// Instance is a Redis server, with the state that it reports and the nodes' down votes against it.
 type Instance struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Address *Address               `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
-	// What the cluster wants it to be.
+	// The role that the cluster expects the instance to have.
 	Role Role `protobuf:"varint,2,opt,name=role,proto3,enum=sentinel.v1.Role" json:"role,omitempty"`
-	// The role that it reports.
+	// The role that the instance reports.
 	ReportedRole Role   `protobuf:"varint,3,opt,name=reported_role,json=reportedRole,proto3,enum=sentinel.v1.Role" json:"reported_role,omitempty"`
 	RunId        string `protobuf:"bytes,4,opt,name=run_id,json=runId,proto3" json:"run_id,omitempty"`
 	ReplId       string `protobuf:"bytes,5,opt,name=repl_id,json=replId,proto3" json:"repl_id,omitempty"`
 	ReplId2      string `protobuf:"bytes,6,opt,name=repl_id2,json=replId2,proto3" json:"repl_id2,omitempty"`
 	SecondOffset int64  `protobuf:"varint,7,opt,name=second_offset,json=secondOffset,proto3" json:"second_offset,omitempty"`
-	// The replication id under which it was last seen in sync; empty for never.
+	// The replication ID with which the instance was last seen in sync; empty if it has never been.
 	SyncedReplId string `protobuf:"bytes,8,opt,name=synced_repl_id,json=syncedReplId,proto3" json:"synced_repl_id,omitempty"`
-	// Known from before a reset, or from an import, and not listed by the master since.
+	// The instance is known from before a reset, or from an import, and the master has not listed it since.
 	Unconfirmed bool `protobuf:"varint,9,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
-	// One per node that holds it down.
+	// One vote per node that considers the instance down.
 	Votes []*Vote `protobuf:"bytes,10,rep,name=votes,proto3" json:"votes,omitempty"`
-	// What the asked node sees of it; unset in watches, and where the node does not probe it.
+	// The queried node's view of the instance; unset in watches, and if the node does not probe the instance.
 	Observation *Observation `protobuf:"bytes,11,opt,name=observation,proto3" json:"observation,omitempty"`
-	// Unset: it is not in maintenance.
+	// Unset if the instance is not in maintenance mode.
 	Maintenance *Pause `protobuf:"bytes,12,opt,name=maintenance,proto3" json:"maintenance,omitempty"`
-	// What clients are given: address, or, while announce_hostnames is no, what its host name resolves to, as committed.
+	// The address given to clients. It equals address, except that a host name is replaced by its committed IP address if
+	// announce_hostnames is no.
 	Announced *Address `protobuf:"bytes,13,opt,name=announced,proto3" json:"announced,omitempty"`
-	// What its host name resolves to, as committed; empty for an IP address, and for a name that has not resolved yet.
+	// The committed IP address that the host name resolves to; empty if the host is an IP address or has not been
+	// resolved yet.
 	ResolvedIp string `protobuf:"bytes,14,opt,name=resolved_ip,json=resolvedIp,proto3" json:"resolved_ip,omitempty"`
 	// Unset if the instance is not quarantined. Clients must not read from a quarantined instance.
 	Quarantine    *Quarantine `protobuf:"bytes,15,opt,name=quarantine,proto3" json:"quarantine,omitempty"`
@@ -909,16 +919,16 @@ func (x *Quarantine) GetSince() *timestamppb.Timestamp {
 	return nil
 }
 
-// Vote is the verdict that one node holds against one instance.
+// Vote is one node's report that one instance is down.
 type Vote struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The node's name, and its Raft server id.
+	// The node's name and its Raft server ID.
 	NodeId     string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	RaftId     string                 `protobuf:"bytes,2,opt,name=raft_id,json=raftId,proto3" json:"raft_id,omitempty"`
 	Cause      Cause                  `protobuf:"varint,3,opt,name=cause,proto3,enum=sentinel.v1.Cause" json:"cause,omitempty"`
 	Since      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`
 	ReportedAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=reported_at,json=reportedAt,proto3" json:"reported_at,omitempty"`
-	// It counts towards objective down: a voter's, and no rejected password.
+	// The vote counts toward ODOWN: it comes from a voter, and its cause is not an authentication failure.
 	Counts        bool     `protobuf:"varint,6,opt,name=counts,proto3" json:"counts,omitempty"`
 	Instance      *Address `protobuf:"bytes,7,opt,name=instance,proto3" json:"instance,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1004,46 +1014,50 @@ func (x *Vote) GetInstance() *Address {
 	return nil
 }
 
-// Observation is what the asked node last saw of an instance: fresh, its own, and not replicated.
+// Observation is the queried node's latest view of an instance. It is local to that node and is not replicated.
 type Observation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The node's own verdict.
+	// This node considers the instance down.
 	Down      bool                   `protobuf:"varint,1,opt,name=down,proto3" json:"down,omitempty"`
 	Cause     Cause                  `protobuf:"varint,2,opt,name=cause,proto3,enum=sentinel.v1.Cause" json:"cause,omitempty"`
 	DownSince *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=down_since,json=downSince,proto3" json:"down_since,omitempty"`
 	Connected bool                   `protobuf:"varint,4,opt,name=connected,proto3" json:"connected,omitempty"`
-	// The instance lives and rejects the password, or the TLS handshake: see tls_error.
+	// The instance is running, but rejects the password or the TLS handshake; see tls_error.
 	AuthRejected bool `protobuf:"varint,5,opt,name=auth_rejected,json=authRejected,proto3" json:"auth_rejected,omitempty"`
-	// Milliseconds since the last acceptable reply; -1 for never.
+	// Milliseconds since the last valid reply; -1 if there has been none.
 	LastReplyAgeMs int64 `protobuf:"varint,6,opt,name=last_reply_age_ms,json=lastReplyAgeMs,proto3" json:"last_reply_age_ms,omitempty"`
-	// Round trip of the last answered probe, milliseconds; at rest as the kernel smooths it.
+	// The round-trip time of the last successful probe, in milliseconds. When idle, this is the kernel's smoothed
+	// estimate.
 	PingMs float64 `protobuf:"fixed64,7,opt,name=ping_ms,json=pingMs,proto3" json:"ping_ms,omitempty"`
-	// Milliseconds since the last INFO was read; -1 for never. What follows is from it.
+	// Milliseconds since INFO was last read; -1 if it has never been read. The fields below come from that INFO.
 	InfoAgeMs int64  `protobuf:"varint,8,opt,name=info_age_ms,json=infoAgeMs,proto3" json:"info_age_ms,omitempty"`
 	Version   string `protobuf:"bytes,9,opt,name=version,proto3" json:"version,omitempty"`
 	// Replication offset.
 	OffsetBytes int64 `protobuf:"varint,10,opt,name=offset_bytes,json=offsetBytes,proto3" json:"offset_bytes,omitempty"`
 	Loading     bool  `protobuf:"varint,11,opt,name=loading,proto3" json:"loading,omitempty"`
-	// Of a replica: whom it follows, and how well.
+	// For a replica: the master that it replicates from, and the state of its replication link.
 	Follows  *Address `protobuf:"bytes,12,opt,name=follows,proto3" json:"follows,omitempty"`
 	LinkUp   bool     `protobuf:"varint,13,opt,name=link_up,json=linkUp,proto3" json:"link_up,omitempty"`
 	Priority int32    `protobuf:"varint,14,opt,name=priority,proto3" json:"priority,omitempty"`
-	// Of a replica: bytes behind the master as this node last saw both; -1 for unknown.
+	// For a replica: the replication lag in bytes, based on this node's last observations of the master and the replica;
+	// -1 if unknown.
 	LagBytes int64 `protobuf:"varint,15,opt,name=lag_bytes,json=lagBytes,proto3" json:"lag_bytes,omitempty"`
-	// Milliseconds for which a replica's link has been down; 0 when it is up, -1 when it never was up.
+	// How long a replica's link has been down, in milliseconds; 0 if it is up, -1 if it has never been up.
 	LinkDownMs int64 `protobuf:"varint,16,opt,name=link_down_ms,json=linkDownMs,proto3" json:"link_down_ms,omitempty"`
-	// Milliseconds for which the oldest PING has been unanswered; -1 when none is.
+	// The age of the oldest unanswered PING, in milliseconds; -1 if there is none.
 	PingPendingMs int64 `protobuf:"varint,17,opt,name=ping_pending_ms,json=pingPendingMs,proto3" json:"ping_pending_ms,omitempty"`
-	// Why the TLS handshake fails, with auth_rejected; empty where it does not.
+	// Why the TLS handshake fails, set together with auth_rejected; empty if it does not fail.
 	TlsError string `protobuf:"bytes,18,opt,name=tls_error,json=tlsError,proto3" json:"tls_error,omitempty"`
-	// Why it could not be asked the last time, or what was wrong with its answer, in words; empty since an acceptable one.
+	// A human-readable reason why the last probe failed or its reply was invalid. It is cleared by the next valid reply.
 	LastError string `protobuf:"bytes,19,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
-	// It has no save points, and so writes no RDB file by itself; false until the node has asked, or where it may not.
+	// The instance has no save points, so it does not write RDB files automatically. False until the node has checked, or
+	// if the node lacks permission to check.
 	SavesNothing bool `protobuf:"varint,20,opt,name=saves_nothing,json=savesNothing,proto3" json:"saves_nothing,omitempty"`
-	// The process that gave the last INFO, and for how many milliseconds it had run by then. Redis counts whole seconds.
+	// The run ID of the process that returned the last INFO, and its uptime at that time in milliseconds. Redis reports
+	// whole seconds.
 	RunId    string `protobuf:"bytes,21,opt,name=run_id,json=runId,proto3" json:"run_id,omitempty"`
 	UptimeMs int64  `protobuf:"varint,22,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
-	// The version of a Valkey, whose version above is 7.2.4 for ever; empty for Redis.
+	// The Valkey version; empty for Redis. Valkey always reports 7.2.4 in the version field.
 	ValkeyVersion string `protobuf:"bytes,23,opt,name=valkey_version,json=valkeyVersion,proto3" json:"valkey_version,omitempty"`
 	// The number of keys in all databases; unset if it is unknown.
 	Keys *int64 `protobuf:"varint,24,opt,name=keys,proto3,oneof" json:"keys,omitempty"`

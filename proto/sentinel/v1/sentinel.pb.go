@@ -75,12 +75,13 @@ func (x *GetMasterRequest) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
-// GetMasterResponse has the master.
+// GetMasterResponse contains the master.
 type GetMasterResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Revision  uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
-	// Of a LOCAL read: milliseconds since the node heard from a leader, -1 for never. 0 for a linearizable one.
+	// For a LOCAL read: milliseconds since the node's last contact with a leader, or -1 if it has had none. 0 for a
+	// linearizable read.
 	AgeMs         int64   `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	Master        *Master `protobuf:"bytes,4,opt,name=master,proto3" json:"master,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -145,13 +146,13 @@ func (x *GetMasterResponse) GetMaster() *Master {
 	return nil
 }
 
-// ListMastersRequest asks for a page of masters.
+// ListMastersRequest requests a page of masters.
 type ListMastersRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Consistency Consistency            `protobuf:"varint,1,opt,name=consistency,proto3,enum=sentinel.v1.Consistency" json:"consistency,omitempty"`
 	// 1 to 1000; 0 = 100.
 	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// next_page_token of the page before; empty for the first.
+	// The next_page_token of the previous page; empty for the first page.
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -217,7 +218,7 @@ type ListMastersResponse struct {
 	Masters   []*Master              `protobuf:"bytes,4,rep,name=masters,proto3" json:"masters,omitempty"`
 	// Empty on the last page.
 	NextPageToken string `protobuf:"bytes,5,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// The number of all masters, not only this page's.
+	// The total number of masters across all pages.
 	Total         uint32 `protobuf:"varint,6,opt,name=total,proto3" json:"total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -451,10 +452,11 @@ func (x *ListReplicasResponse) GetEpoch() uint64 {
 	return 0
 }
 
-// WatchMastersRequest begins or resumes a watch. With after_revision, only what changed since is sent before synced.
+// WatchMastersRequest starts or resumes a watch. With after_revision, only the changes since that revision are sent
+// before synced.
 type WatchMastersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only these; empty = all. A name that does not exist yet is waited for.
+	// The masters to watch; empty = all. If a master does not exist yet, it is sent once it is added.
 	Names []string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
 	// cluster_id and revision of the last message received; empty and 0 for a new watch.
 	AfterClusterId string `protobuf:"bytes,2,opt,name=after_cluster_id,json=afterClusterId,proto3" json:"after_cluster_id,omitempty"`
@@ -514,7 +516,7 @@ func (x *WatchMastersRequest) GetAfterRevision() uint64 {
 	return 0
 }
 
-// WatchMastersResponse is one message of a watch. To resume: its cluster_id and revision.
+// WatchMastersResponse is one message of a watch. Use its cluster_id and revision to resume the watch.
 type WatchMastersResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -663,7 +665,7 @@ func (*WatchMastersResponse_Progress) isWatchMastersResponse_Update() {}
 
 func (*WatchMastersResponse_Reset_) isWatchMastersResponse_Update() {}
 
-// MasterRemoved means that a master is no longer watched.
+// MasterRemoved means that a master is no longer monitored.
 type MasterRemoved struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -745,10 +747,10 @@ func (*WatchSynced) Descriptor() ([]byte, []int) {
 	return file_proto_sentinel_v1_sentinel_proto_rawDescGZIP(), []int{9}
 }
 
-// WatchProgress is a sign of life, and means that the watcher has everything up to the message's revision.
+// WatchProgress is a heartbeat. It also means that the watcher has everything up to the message's revision.
 type WatchProgress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Milliseconds since the node heard from a leader; -1 for never.
+	// Milliseconds since the node's last contact with a leader; -1 if it has had none.
 	AgeMs         int64 `protobuf:"varint,1,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -791,7 +793,8 @@ func (x *WatchProgress) GetAgeMs() int64 {
 	return 0
 }
 
-// WatchReset means that what the watcher knew is void, because it resumed a watch of another cluster. The full state follows.
+// WatchReset means that the watcher must discard its state, because it resumed a watch from a different cluster. The
+// full state follows.
 type WatchReset struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -836,10 +839,10 @@ func (x *WatchReset) GetReason() string {
 	return ""
 }
 
-// EventCursor is the place of an event: its cluster, the index of its log entry, its number in that entry.
+// EventCursor is the position of an event: its cluster, the index of its log entry, and its ordinal within that entry.
 type EventCursor struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: whatever cluster answers.
+	// If empty, the cursor applies to whichever cluster responds.
 	ClusterId     string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Index         uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	Ordinal       uint32 `protobuf:"varint,3,opt,name=ordinal,proto3" json:"ordinal,omitempty"`
@@ -898,10 +901,10 @@ func (x *EventCursor) GetOrdinal() uint32 {
 	return 0
 }
 
-// WatchEventsRequest begins or resumes a watch of events.
+// WatchEventsRequest starts or resumes a watch of events.
 type WatchEventsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The last event received. Unset: new events only. Index 0: from the oldest event that is kept.
+	// The last event received. If unset, only new events are sent. Index 0 starts from the oldest retained event.
 	After *EventCursor `protobuf:"bytes,1,opt,name=after,proto3" json:"after,omitempty"`
 	// Only events of this master; empty = all.
 	Master        string `protobuf:"bytes,2,opt,name=master,proto3" json:"master,omitempty"`
@@ -1072,12 +1075,12 @@ type isWatchEventsResponse_Update interface {
 }
 
 type WatchEventsResponse_Batch struct {
-	// All events of one log entry (that pass the filter).
+	// All events of one log entry that match the filter.
 	Batch *EventBatch `protobuf:"bytes,3,opt,name=batch,proto3,oneof"`
 }
 
 type WatchEventsResponse_Synced struct {
-	// All events that were kept when the watch began have been sent.
+	// All events that were retained when the watch started have been sent.
 	Synced *WatchSynced `protobuf:"bytes,4,opt,name=synced,proto3,oneof"`
 }
 
@@ -1086,12 +1089,12 @@ type WatchEventsResponse_Progress struct {
 }
 
 type WatchEventsResponse_Reset_ struct {
-	// The cursor belongs to another cluster; the oldest kept event is next.
+	// The cursor belongs to another cluster; the oldest retained event is next.
 	Reset_ *WatchReset `protobuf:"bytes,6,opt,name=reset,proto3,oneof"`
 }
 
 type WatchEventsResponse_Compacted struct {
-	// Events after the cursor were dropped; the oldest kept event is next.
+	// Events after the cursor were dropped; the oldest retained event is next.
 	Compacted *EventsCompacted `protobuf:"bytes,7,opt,name=compacted,proto3,oneof"`
 }
 
@@ -1105,7 +1108,7 @@ func (*WatchEventsResponse_Reset_) isWatchEventsResponse_Update() {}
 
 func (*WatchEventsResponse_Compacted) isWatchEventsResponse_Update() {}
 
-// EventBatch is all events of one log entry.
+// EventBatch contains all events of one log entry.
 type EventBatch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Events        []*Event               `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
@@ -1204,19 +1207,19 @@ func (x *EventsCompacted) GetReason() string {
 	return ""
 }
 
-// Event is something that a change of the state means to people and clients.
+// Event describes a state change that is relevant to operators and clients.
 type Event struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Cursor *EventCursor           `protobuf:"bytes,1,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// Sentinel's name where it has one: "+switch-master", "+odown", ...
+	// The Redis Sentinel event name, if there is one: "+switch-master", "+odown", ...
 	Kind     string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	At       *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=at,proto3" json:"at,omitempty"`
 	Master   string                 `protobuf:"bytes,4,opt,name=master,proto3" json:"master,omitempty"`
 	Instance *Address               `protobuf:"bytes,5,opt,name=instance,proto3" json:"instance,omitempty"`
 	Role     Role                   `protobuf:"varint,6,opt,name=role,proto3,enum=sentinel.v1.Role" json:"role,omitempty"`
-	// The committed master then.
+	// The committed master at the time of the event.
 	MasterAddress *Address `protobuf:"bytes,7,opt,name=master_address,json=masterAddress,proto3" json:"master_address,omitempty"`
-	// The node that it is about, by name.
+	// The name of the node that the event is about.
 	NodeId string `protobuf:"bytes,8,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// The node or the operator that caused it.
 	Actor  string   `protobuf:"bytes,9,opt,name=actor,proto3" json:"actor,omitempty"`
@@ -1225,9 +1228,9 @@ type Event struct {
 	To     *Address `protobuf:"bytes,12,opt,name=to,proto3" json:"to,omitempty"`
 	Cause  Cause    `protobuf:"varint,13,opt,name=cause,proto3,enum=sentinel.v1.Cause" json:"cause,omitempty"`
 	Detail string   `protobuf:"bytes,14,opt,name=detail,proto3" json:"detail,omitempty"`
-	// In a failover: milliseconds since its decision.
+	// During a failover: milliseconds since the failover was decided.
 	OffsetMs float64 `protobuf:"fixed64,15,opt,name=offset_ms,json=offsetMs,proto3" json:"offset_ms,omitempty"`
-	// As a Redis Sentinel would publish it on the channel named kind.
+	// The message that Redis Sentinel would publish on the channel named by kind.
 	Payload       string `protobuf:"bytes,16,opt,name=payload,proto3" json:"payload,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

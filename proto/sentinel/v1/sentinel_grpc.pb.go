@@ -34,15 +34,15 @@ const (
 type SentinelServiceClient interface {
 	// GetMaster returns one master with its replicas.
 	GetMaster(ctx context.Context, in *GetMasterRequest, opts ...grpc.CallOption) (*GetMasterResponse, error)
-	// ListMasters lists all masters with their replicas, in name order.
+	// ListMasters lists all masters with their replicas, sorted by name.
 	ListMasters(ctx context.Context, in *ListMastersRequest, opts ...grpc.CallOption) (*ListMastersResponse, error)
-	// ListReplicas lists the replicas of one master in address order.
+	// ListReplicas lists the replicas of one master, sorted by address.
 	ListReplicas(ctx context.Context, in *ListReplicasRequest, opts ...grpc.CallOption) (*ListReplicasResponse, error)
-	// WatchMasters follows the state: one message per master, then synced, then each change as the latest value of a
-	// master (values may coalesce, order is kept); and progress every 10 s, and at once when the node loses or hears a
-	// leader.
+	// WatchMasters streams the state of masters. It sends one message per master, then synced, and then the latest value
+	// of a master after each change. Changes may be coalesced, but their order is preserved. It also sends progress every
+	// 10 s, and immediately when the node loses or regains contact with a leader.
 	WatchMasters(ctx context.Context, in *WatchMastersRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchMastersResponse], error)
-	// WatchEvents follows the events, gap-free from a cursor as far back as the ring goes.
+	// WatchEvents streams the events after a cursor, without gaps as far back as events are retained.
 	WatchEvents(ctx context.Context, in *WatchEventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchEventsResponse], error)
 }
 
@@ -130,15 +130,15 @@ type SentinelService_WatchEventsClient = grpc.ServerStreamingClient[WatchEventsR
 type SentinelServiceServer interface {
 	// GetMaster returns one master with its replicas.
 	GetMaster(context.Context, *GetMasterRequest) (*GetMasterResponse, error)
-	// ListMasters lists all masters with their replicas, in name order.
+	// ListMasters lists all masters with their replicas, sorted by name.
 	ListMasters(context.Context, *ListMastersRequest) (*ListMastersResponse, error)
-	// ListReplicas lists the replicas of one master in address order.
+	// ListReplicas lists the replicas of one master, sorted by address.
 	ListReplicas(context.Context, *ListReplicasRequest) (*ListReplicasResponse, error)
-	// WatchMasters follows the state: one message per master, then synced, then each change as the latest value of a
-	// master (values may coalesce, order is kept); and progress every 10 s, and at once when the node loses or hears a
-	// leader.
+	// WatchMasters streams the state of masters. It sends one message per master, then synced, and then the latest value
+	// of a master after each change. Changes may be coalesced, but their order is preserved. It also sends progress every
+	// 10 s, and immediately when the node loses or regains contact with a leader.
 	WatchMasters(*WatchMastersRequest, grpc.ServerStreamingServer[WatchMastersResponse]) error
-	// WatchEvents follows the events, gap-free from a cursor as far back as the ring goes.
+	// WatchEvents streams the events after a cursor, without gaps as far back as events are retained.
 	WatchEvents(*WatchEventsRequest, grpc.ServerStreamingServer[WatchEventsResponse]) error
 	mustEmbedUnimplementedSentinelServiceServer()
 }
