@@ -70,7 +70,7 @@ there are changes to make.`,
 	f := cmd.Flags()
 	f.StringSliceVar(&from, "from-sentinel", nil, "addresses of the running Sentinels, as `HOST:PORT,...`")
 	f.StringVar(&with, "with", "", "read the options that Sentinels do not report from `FILE`, in sentinel.conf syntax")
-	f.StringVar(&login.user, "sentinel-user", "", "`NAME` of the ACL user to authenticate to the Sentinels as")
+	f.StringVar(&login.user, "sentinel-user", "", "authenticate to the Sentinels as the ACL user `NAME`")
 	f.StringVar(&passFile, "sentinel-password-file", "", "read the password for the Sentinels from `FILE`")
 	f.BoolVar(&dryRun, "dry-run", false, "show the planned changes without applying them")
 	return cmd

@@ -41,7 +41,7 @@ func (s *settings) register(root *cobra.Command) {
 	f.DurationVar(&s.timeout, "timeout", 5*time.Second, "timeout for each request")
 	f.BoolVar(&s.local, "local", false, "read the node's local copy of the state, which may be stale")
 	f.StringVarP(&s.output, "output", "o", "table", "output `FORMAT`: table or json")
-	f.StringVar(&s.user, "user", "", "`NAME` of the sentineld user to authenticate as; if omitted, the default user")
+	f.StringVar(&s.user, "user", "", "authenticate as the sentineld user `NAME` instead of the default user")
 	f.StringVar(&s.passwordFile, "password-file", "", "read the user's password from `FILE`")
 	f.BoolVar(&s.tls, "tls", false, "connect with TLS; implied by --cacert, --cert and --key")
 	f.StringVar(&s.caFile, "cacert", "", "CA bundle `FILE` used to verify server certificates, instead of the system CAs")

@@ -52,9 +52,9 @@ func Advice(f *sentinelv1.Finding) (lines []string) {
 	}
 	switch {
 	case f.GetSettling() && f.GetAdvice() == "":
-		lines = append(lines, "the cluster is handling this automatically")
+		lines = append(lines, "the cluster is resolving this automatically")
 	case f.GetSettling():
-		lines = append(lines, "the cluster is handling this automatically; if it persists: "+f.GetAdvice())
+		lines = append(lines, "the cluster is resolving this automatically; if it persists: "+f.GetAdvice())
 	case f.GetAdvice() != "":
 		lines = append(lines, "fix: "+f.GetAdvice())
 	}
