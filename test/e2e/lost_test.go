@@ -25,6 +25,7 @@ import (
 // TestLostWritesAreKept: what a master took alone on its side of a partition is in a file before it is demoted: exactly the writes that the new master lacks,
 // in their databases.
 func TestLostWritesAreKept(t *testing.T) {
+	alone(t) // if saving the writes takes more than a second, the old master is quarantined instead of demoted
 	l := newLab(t)
 	turn := turns(2)
 	for n := range rounds(t, 2) {
@@ -156,6 +157,7 @@ func (s *group) playsBack(file string, master *server, want map[string]bool) {
 // master, or in a file: before Redis 6.2 one may come between the last reading and the demotion.
 func TestLateWritesAreKept(t *testing.T) {
 	tier.Extended(t)
+	alone(t) // see TestLostWritesAreKept
 	l := newLab(t)
 	late := 0
 	for n := range rounds(t, 2) {
