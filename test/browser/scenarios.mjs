@@ -117,8 +117,8 @@ const scenarios = {
     await see("Recent failovers")
     const node = await lab("kill-other")
     await page.locator(".nodes li.bad", { hasText: node }).waitFor()
-    await see("1 problem needs you")
-    await see(`node ${node} is not heard`)
+    await see("1 problem needs attention")
+    await see(`node ${node} is unreachable`)
     await look("node-lost")
     await lab("start-other")
     await see("No problems found")
@@ -136,8 +136,8 @@ const scenarios = {
     // Without a majority the page goes on with what its node knows, and says so.
     expected = /^$/
     await lab("kill-others")
-    await see(/^node \S+ hears no leader$/)
-    await see("bring back nodes")
+    await see(/^node \S+ cannot reach a leader$/)
+    await see("restart or reconnect nodes")
     await see(/has no contact with a leader\. Its view of the cluster is .* old/)
     await look("no-leader")
     assert.equal(await page.getByText("Not connected").count(), 0)
@@ -192,7 +192,7 @@ const scenarios = {
     // A refusal is said, and nothing is done.
     expected = /409/
     await page.getByRole("button", { name: "Fail over" }).click()
-    await see("a failover, which may lose some, has to be forced")
+    await see("force a failover, which may lose writes")
     assert.ok(await page.getByRole("dialog").getByRole("button", { name: "Fail over" }).isDisabled())
     await look("refused")
     await page.keyboard.press("Escape")
@@ -205,7 +205,7 @@ const scenarios = {
     await page.getByRole("dialog").getByRole("button", { name: "Pause" }).click()
     await see("Paused by ada@127.0.0.1")
     await page.getByRole("link", { name: "All masters" }).click()
-    await see("1 problem needs you")
+    await see("1 problem needs attention")
     await see("sentinelctl resume mymaster", { exact: true })
     await look("paused")
     await page.getByRole("link", { name: "mymaster" }).first().click()
@@ -244,7 +244,7 @@ const scenarios = {
     const nodes = ["n1", "n2", "n3"].map(n => ({ node_id: n, raft_id: n, voter: true, leader: n === "n1", self: n === "n1", role: "x", heard: true, http: a(80), uptime_ms: 9e6, last_contact_ms: 0, lag_entries: 0, drain: null }))
     const overview = (findings, leader_node_id = "n1", age_ms = 0) => {
       const problems = findings.filter(f => f.severity === "SEVERITY_PROBLEM"), n = problems.length
-      const headline = ["No problems found", "1 problem needs you"][n] ?? `${n} problems need you`
+      const headline = ["No problems found", "1 problem needs attention"][n] ?? `${n} problems need attention`
       return tell("overview", {
         who: { user: "ada", may: ["switchover", "failover", "pause", "resume"], login: true }, nodes: { nodes }, failovers: { failovers: [] },
         worst: Object.fromEntries(problems.map(p => [p.master, p])),
@@ -266,7 +266,7 @@ const scenarios = {
       problem("master_silent", "c", "master c has not responded for 8 s", { settling: true }),
       problem("version_mixed", "a", "master a has two versions", { severity: "SEVERITY_WARNING" }),
     ])
-    await texts("h1", "2 problems need you")
+    await texts("h1", "2 problems need attention")
     await texts(".verdict > ul p", "master b has quorum 5 View b", "No client impact.", "Fix: lower the quorum", "master c has not responded for 8 s View c", "The cluster is resolving this automatically.")
     await states("cannot fail over", "unresponsive", "ok")
     await page.locator(".verdict pre").click()
@@ -316,7 +316,7 @@ const scenarios = {
     await page.clock.runFor(1000)
     await see("Not connected")
     await overview([silent])
-    await see("1 problem needs you")
+    await see("1 problem needs attention")
     assert.equal(await page.getByText("Not connected").count(), 0)
 
     // A failover that is stuck is worse than a pause.
@@ -459,7 +459,7 @@ const scenarios = {
       assert.ok(await page.locator(".rows .row").evaluateAll(rows => rows.some(r => r.getBoundingClientRect().top > innerHeight / 2)), "rows are missing")
     })
     await costs("an update", () => lab("down"), name => page.locator(".rows .row", { hasText: name }).locator(".badge.bad").waitFor())
-    await see("5 problems need you")
+    await see("5 problems need attention")
     await look("many")
     await costs("a search", i => page.getByRole("searchbox").fill("master-0777" + i), () => see("1 of 10,000 masters"))
   },
