@@ -32,5 +32,5 @@ func endAwait(v observed.View) steps.Step {
 	if m.Await == nil || resting(v) || m.IsODown() || !fresh || master.Role != raftfsm.RoleMaster || master.Loading || !v.AnsweredLately(m.Address) {
 		return nil
 	}
-	return steps.Await{Reason: "it serves again"}
+	return steps.Await{Reason: "the master is available again"}
 }

@@ -40,7 +40,7 @@ func begin(v observed.View) steps.Step {
 		return open(v, l.At, l.What, l.RunID)
 	}
 	if to, ok := betterLeader(v, m.Address); ok && v.State.DownVotes(m, m.Address) > 0 && longInMinority(v) {
-		return steps.Transfer{To: to, Reason: fmt.Sprintf("this node alone cannot reach master %s", m.Address)}
+		return steps.Transfer{To: to, Reason: fmt.Sprintf("only this node cannot reach master %s", m.Address)}
 	}
 	return nil
 }
@@ -49,7 +49,7 @@ func begin(v observed.View) steps.Step {
 // lately: the one with the freshest data could be among them. lostRunID is the process of the master that came back without its data; "" for none.
 func open(v observed.View, due time.Time, reason, lostRunID string) steps.Step {
 	if wait := v.Memory.Attempts.Again.Sub(v.Now); wait > 0 {
-		return steps.Rest{Reason: fmt.Sprintf("%d failovers were given up; the next one waits", v.Memory.Attempts.Aborted), For: wait}
+		return steps.Rest{Reason: fmt.Sprintf("backing off after aborted failovers (%d so far)", v.Memory.Attempts.Aborted), For: wait}
 	}
 	period := v.ProbePeriod()
 	sel := candidates.Select(v, raftfsm.Addr{})
@@ -67,10 +67,10 @@ func open(v observed.View, due time.Time, reason, lostRunID string) steps.Step {
 	}
 	if !sel.OK {
 		if successor, ok := history.Successor(v); ok && !v.HeldDown(successor) && !v.Master.InMaintenance(successor) {
-			return steps.Adopt{Address: successor, Reason: "it was promoted from among the replicas, and no replica can be promoted"}
+			return steps.Adopt{Address: successor, Reason: "it was already promoted from a replica to master, and no other replica can be promoted"}
 		}
 		if only, ok := history.OnlyMaster(v); ok && v.Now.Sub(due) >= observed.FailoverTimeout(v.Master.Options) {
-			return steps.Adopt{Address: only, Reason: "it says that it is a master and has data, and no replica can be promoted"}
+			return steps.Adopt{Address: only, Reason: "it reports that it is a master and has data, and no replica can be promoted"}
 		}
 		return stuck(v, sel)
 	}
@@ -84,7 +84,7 @@ func open(v observed.View, due time.Time, reason, lostRunID string) steps.Step {
 		return steps.Measure{Instances: v.ReplicaAddrs(), Reason: why + ", until " + until.UTC().Format(observed.Clock), For: min(v.ProbePeriod(), until.Sub(v.Now)), Awaits: true}
 	}
 	if wait := cooling(v); wait > 0 && lostRunID == "" {
-		return steps.Rest{Reason: "failovers followed each other; failover-cooldown holds the next one back until " +
+		return steps.Rest{Reason: "after repeated failovers, failover-cooldown delays the next one until " +
 			v.Now.Add(wait).UTC().Format(observed.Clock), For: wait}
 	}
 	b := NewBegin(v, sel, raftfsm.KindAutomatic, reason)
@@ -149,11 +149,11 @@ func succeeded(v observed.View) steps.Step {
 			continue
 		}
 		if lacks := lacks(v, in, i, other, o); lacks != "" {
-			return steps.Hold{Reason: fmt.Sprintf("%s was promoted from among the replicas while %s is down, and %s has %s",
+			return steps.Hold{Reason: fmt.Sprintf("replica %s was promoted while %s was down, but %s has %s",
 				successor, v.Master.Address, other.Addr, lacks)}
 		}
 	}
-	return steps.Adopt{Address: successor, Reason: fmt.Sprintf("it was promoted from among the replicas, and %s is down", v.Master.Address)}
+	return steps.Adopt{Address: successor, Reason: fmt.Sprintf("it was already promoted from a replica to master, and %s is down", v.Master.Address)}
 }
 
 // inCharge reports whether a promoted instance is used as a master: it was written to since, or another member follows it. A
@@ -190,12 +190,12 @@ func lacks(v observed.View, successor raftfsm.Instance, i *detector.Info, other 
 	case its.Relation == history.Orphaned && own.Relation == history.Orphaned && o.ReplID == i.ReplID2:
 		had, taken = o.Offset, i.SecondOffset-1
 	case its.Relation == history.Orphaned || own.Relation == history.Orphaned || own.Relation == history.None:
-		return "data that cannot be compared with what it has"
+		return "data that cannot be compared with the promoted instance's data"
 	}
 	if had <= taken {
 		return ""
 	}
-	return fmt.Sprintf("%d bytes that it never had", had-taken)
+	return fmt.Sprintf("%d bytes of writes that the promoted instance never received", had-taken)
 }
 
 // stuck returns what to do where a failover is due and no replica can be promoted: hand over to a node that sees more, or
@@ -206,10 +206,10 @@ func stuck(v observed.View, sel candidates.Selection) steps.Step {
 			continue
 		}
 		if to, ok := betterLeader(v, c.Addr); ok {
-			return steps.Transfer{To: to, Reason: fmt.Sprintf("this node alone cannot reach replica %s", c.Addr)}
+			return steps.Transfer{To: to, Reason: fmt.Sprintf("only this node cannot reach replica %s", c.Addr)}
 		}
 	}
-	return steps.Measure{Instances: v.ReplicaAddrs(), Reason: "a failover is due and no replica can be promoted", For: v.ProbePeriod()}
+	return steps.Measure{Instances: v.ReplicaAddrs(), Reason: "a failover is due, but no replica can be promoted", For: v.ProbePeriod()}
 }
 
 // NewBegin returns the failover that promotes the best of a selection, which must be OK.

@@ -71,7 +71,7 @@ func TestAnAddressIsNotAnIdentity(t *testing.T) {
 					}
 				case steps.BeginMaintenance:
 					got = "maintenance"
-					if want := "another process has its address and follows " + i.MasterHost + ":6379, which is not of m"; step.Instance != addr(2) || step.Reason != want {
+					if want := "a different Redis process now runs at its address and replicates from " + i.MasterHost + ":6379, which is outside group m"; step.Instance != addr(2) || step.Reason != want {
 						t.Errorf("got %+v; want it for %s: %q", step, addr(2), want)
 					}
 				default:
@@ -101,7 +101,7 @@ func TestAMastersAddressIsSomebodyElses(t *testing.T) {
 		}
 		switch step := s.next().(type) {
 		case steps.Begin:
-			if replicas == 0 || step.To != addr(2) || !strings.Contains(step.Reason, "another process has the address of 10.0.0.1:6379 and is a replica of 10.0.0.9:6379") {
+			if replicas == 0 || step.To != addr(2) || !strings.Contains(step.Reason, "a different Redis process now runs at 10.0.0.1:6379 and is a replica of 10.0.0.9:6379") {
 				t.Errorf("%d replicas: got %+v; want a failover to the replica, and why", replicas, step)
 			}
 		case steps.Measure:

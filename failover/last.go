@@ -52,7 +52,7 @@ func readPending(v observed.View) steps.Step {
 	if len(out) == 0 {
 		return nil
 	}
-	return steps.Measure{Instances: out, Reason: "what the last failover gave up is read again", For: v.ProbePeriod()}
+	return steps.Measure{Instances: out, Reason: "re-checking the instances that an aborted failover may have changed", For: v.ProbePeriod()}
 }
 
 // rememberLast notes when each instance of [pending] was first read since the failover ended.
@@ -84,5 +84,5 @@ func undoStepDown(v observed.View) steps.Step {
 	if m.Pause == nil || m.Hold != nil || !fresh || master.Role != raftfsm.RoleReplica || len(history.Masters(v)) > 0 || !history.HandedBack(v, master) {
 		return nil
 	}
-	return steps.Reappoint{Reason: "the switchover from " + m.Address.String() + " was given up, and it is a replica still"}
+	return steps.Reappoint{Reason: "the switchover was aborted, and " + m.Address.String() + " is still a replica"}
 }

@@ -90,7 +90,7 @@ func heldBack(v observed.View, next steps.Step) []Blocker {
 	case waitsFor(next) != "": // its words have a deadline and a command, which are for a master that is dead
 		return []Blocker{wouldWait(v)}
 	case why != "":
-		return []Blocker{{BlockNoGoodReplica, "if the master died now, no replica would take over: " + why}}
+		return []Blocker{{BlockNoGoodReplica, "if the master failed now, no replica would take over: " + why}}
 	}
 	return nil
 }
@@ -99,8 +99,8 @@ func heldBack(v observed.View, next steps.Step) []Blocker {
 func wouldWait(v observed.View) Blocker {
 	best := candidates.Select(v, raftfsm.Addr{}).Best
 	if a := candidates.Await(afterDeath(v), best); a != nil && a.UntilMs == 0 {
-		return Blocker{BlockReplication, fmt.Sprintf("replica %s has no link to the master, and lacks more writes than max-failover-loss-milliseconds (%d) allows: "+
-			"it would take over by an order alone", best, v.Master.Options.MaxFailoverLoss.Milliseconds())}
+		return Blocker{BlockReplication, fmt.Sprintf("replica %s is disconnected from the master and lags by more than max-failover-loss-milliseconds (%d), "+
+			"so only a manual failover can promote it", best, v.Master.Options.MaxFailoverLoss.Milliseconds())}
 	}
-	return Blocker{BlockWaiting, fmt.Sprintf("replica %s is not in sync: if the master died now, it would wait for an instance that may have more data", best)}
+	return Blocker{BlockWaiting, fmt.Sprintf("replica %s is not in sync: if the master failed now, the failover would wait for an instance that may have more data", best)}
 }

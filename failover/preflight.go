@@ -65,7 +65,7 @@ func Preflight(v observed.View, to raftfsm.Addr) (candidates.Selection, []Blocke
 	blockers := standing(v)
 	if v.State.FeatureLevel() < switchoverLevel {
 		blockers = append(blockers, Blocker{BlockFeatureLevel, fmt.Sprintf(
-			"a switchover needs feature level %d, and the cluster is at %d: %s",
+			"a switchover needs feature level %d, but the cluster is at level %d: %s",
 			switchoverLevel, v.State.FeatureLevel(), v.State.ToReach(switchoverLevel))})
 	}
 	if b, blocked := masterUnfit(v); blocked {
@@ -82,7 +82,7 @@ func standing(v observed.View) []Blocker {
 		out = append(out, Blocker{BlockHeld, "the master is held: " + m.Hold.Reason})
 	}
 	if f := m.Failover; f != nil && !f.Switched {
-		what := fmt.Sprintf("a failover to %s is under way (epoch %d)", f.To, f.Epoch)
+		what := fmt.Sprintf("a failover to %s is in progress (epoch %d)", f.To, f.Epoch)
 		if v.Memory.Attempts.Why != "" {
 			what += "; the last attempt failed: " + v.Memory.Attempts.Why
 		}
@@ -100,20 +100,20 @@ func masterUnfit(v observed.View) (Blocker, bool) {
 	case m.IsODown():
 		return Blocker{BlockMasterDown, fmt.Sprintf("master %s is objectively down", m.Address)}, true
 	case seen && o.Down:
-		return Blocker{BlockMasterDown, fmt.Sprintf("master %s gives this node no answer: %s", m.Address, o.Why())}, true
+		return Blocker{BlockMasterDown, fmt.Sprintf("master %s does not respond to this node: %s", m.Address, o.Why())}, true
 	case o.AuthRejected:
 		return Blocker{BlockMasterDown, fmt.Sprintf("master %s %s", m.Address, o.Rejects())}, true
 	case !seen || o.Info == nil || o.LastReply.IsZero():
-		return Blocker{BlockMasterUnseen, fmt.Sprintf("this node has read nothing of master %s yet", m.Address)}, true
+		return Blocker{BlockMasterUnseen, fmt.Sprintf("this node has not received INFO from master %s yet", m.Address)}, true
 	case age > v.MaxInfoAge():
-		return Blocker{BlockMasterUnseen, fmt.Sprintf("master %s was last read %d ms ago; at most %d ms are allowed",
+		return Blocker{BlockMasterUnseen, fmt.Sprintf("the last INFO from master %s is %d ms old; the limit is %d ms",
 			m.Address, age.Milliseconds(), v.MaxInfoAge().Milliseconds())}, true
 	case o.Info.Role != raftfsm.RoleMaster:
-		return Blocker{BlockMasterRole, fmt.Sprintf("%s says that it is a %s, not a master", m.Address, raftfsm.RoleWord(o.Info.Role))}, true
+		return Blocker{BlockMasterRole, fmt.Sprintf("%s reports that it is a %s, not a master", m.Address, raftfsm.RoleWord(o.Info.Role))}, true
 	case o.Info.Loading || o.Info.AsyncLoading:
-		return Blocker{BlockMasterLoading, fmt.Sprintf("master %s loads its data", m.Address)}, true
+		return Blocker{BlockMasterLoading, fmt.Sprintf("master %s is loading its data", m.Address)}, true
 	case o.Info.FailoverState != "" && o.Info.FailoverState != noFailover:
-		return Blocker{BlockMasterBusy, fmt.Sprintf("master %s is in a FAILOVER that it was told by itself: %s", m.Address, o.Info.FailoverState)}, true
+		return Blocker{BlockMasterBusy, fmt.Sprintf("master %s is running a FAILOVER command that sentineld did not send: %s", m.Address, o.Info.FailoverState)}, true
 	}
 	return Blocker{}, false
 }
@@ -127,7 +127,7 @@ func noCandidate(v observed.View, sel candidates.Selection, to raftfsm.Addr) []B
 	case len(sel.Candidates) == 0:
 		return []Blocker{{BlockNoReplica, "the master has no replica"}}
 	case !to.IsZero() && (!member || to == v.Master.Address):
-		return []Blocker{{BlockNoGoodReplica, fmt.Sprintf("%s is no replica of %s", to, v.Master.Name)}}
+		return []Blocker{{BlockNoGoodReplica, fmt.Sprintf("%s is not a replica of %s", to, v.Master.Name)}}
 	}
 	code := BlockHistory
 	var why []string

@@ -25,12 +25,12 @@ func refusal(v observed.View) []Blocker {
 	if m.Fence != nil {
 		needs = max(needs, len(m.Fence.Replicas))
 	}
-	mend := fmt.Sprintf("To have it take writes as it is: CONFIG SET min-replicas-to-write 0 on %s", m.Address)
+	mend := fmt.Sprintf("To accept writes anyway, run CONFIG SET min-replicas-to-write 0 on %s", m.Address)
 	switch good := master.GoodReplicas; {
 	case good < needs:
-		return []Blocker{{BlockWritesRefused, fmt.Sprintf("%s refuses all writes (NOREPLICAS): its min-replicas-to-write needs more than the %s in sync. %s", m.Address, text.Count(good, "replica"), mend)}}
+		return []Blocker{{BlockWritesRefused, fmt.Sprintf("%s rejects all writes (NOREPLICAS): it has %s in sync, fewer than min-replicas-to-write requires. %s", m.Address, text.Count(good, "replica"), mend)}}
 	case m.Fence == nil && good < len(m.Replicas()):
-		return []Blocker{{BlockWritesLimited, fmt.Sprintf("%s refuses all writes (NOREPLICAS) if its min-replicas-to-write is above %d, for no more replicas are in sync. %s", m.Address, good, mend)}}
+		return []Blocker{{BlockWritesLimited, fmt.Sprintf("%s has only %s in sync. If its min-replicas-to-write is higher, it rejects all writes (NOREPLICAS). %s", m.Address, text.Count(good, "replica"), mend)}}
 	}
 	return nil
 }
@@ -119,21 +119,21 @@ func unwilling(v observed.View) []Blocker {
 	}
 	if v.MasterIsReplica() && !m.Unverified {
 		i, _ := v.Info(m.Address)
-		text := fmt.Sprintf("master %s says that it is a replica of %s:%d, so that nobody takes writes", m.Address, i.MasterHost, i.MasterPort)
+		text := fmt.Sprintf("master %s reports that it is a replica of %s:%d, so no instance accepts writes", m.Address, i.MasterHost, i.MasterPort)
 		if why := candidates.Unfit(v, i); why != "" {
-			text += fmt.Sprintf("; %s: to have it take writes as it is: REPLICAOF NO ONE on %s", why, m.Address)
+			text += fmt.Sprintf("; it is not promoted automatically because %s; to promote it anyway, run REPLICAOF NO ONE on %s", why, m.Address)
 		}
 		out = append(out, Blocker{BlockMasterRole, text})
 	}
 	out = append(out, uncommittable(v, m.Options.Quorum)...)
 	if wait := cooling(v); wait > 0 {
-		out = append(out, Blocker{BlockCooldown, fmt.Sprintf("failovers followed each other; the next automatic one may begin in %d ms", wait.Milliseconds())})
+		out = append(out, Blocker{BlockCooldown, fmt.Sprintf("failover-cooldown applies after repeated failovers; the next automatic failover can start in %d ms", wait.Milliseconds())})
 	}
 	if wait := v.Memory.Attempts.Again.Sub(v.Now); wait > 0 {
-		out = append(out, Blocker{BlockBackoff, fmt.Sprintf("%d failovers were given up; the next one waits %d ms", v.Memory.Attempts.Aborted, wait.Milliseconds())})
+		out = append(out, Blocker{BlockBackoff, fmt.Sprintf("backing off after aborted failovers (%d so far); the next attempt is in %d ms", v.Memory.Attempts.Aborted, wait.Milliseconds())})
 	}
 	if v.Heard != nil && m.IsODown() && confirmed(v) < m.Options.Quorum {
-		out = append(out, Blocker{BlockVotesUnconfirmed, fmt.Sprintf("%d of %d votes are confirmed in this leadership; quorum %d is needed",
+		out = append(out, Blocker{BlockVotesUnconfirmed, fmt.Sprintf("%d of %d down votes have been confirmed since the leader was elected, but the quorum is %d",
 			confirmed(v), v.State.DownVotes(m, m.Address), m.Options.Quorum)})
 	}
 	if v.Braked != "" {
@@ -151,13 +151,13 @@ func uncommittable(v observed.View, quorum int) []Blocker {
 	}
 	switch {
 	case v.Heard == nil && v.Leader == "":
-		out = append(out, Blocker{BlockNoLeader, "this node hears no leader, and without one nothing can be decided"})
+		out = append(out, Blocker{BlockNoLeader, "this node cannot reach a leader, and a failover needs one"})
 	case q.Quorum > q.Voters, q.OK():
 	case q.Heard < q.Quorum || !q.MajorityOK:
-		out = append(out, Blocker{BlockVotersUnheard, fmt.Sprintf("%d of %d voters are known to be heard; %d are needed",
+		out = append(out, Blocker{BlockVotersUnheard, fmt.Sprintf("%d of %d voters are known to be reachable, but %d are needed",
 			q.Heard, q.Voters, max(q.Quorum, q.Voters/2+1))})
 	default:
-		out = append(out, Blocker{BlockNotProbed, fmt.Sprintf("%d of %d voters get answers from master %s, and quorum %d is needed; these do not: %s",
+		out = append(out, Blocker{BlockNotProbed, fmt.Sprintf("%d of %d voters get responses from master %s, but the quorum is %d; nodes that get no response: %s",
 			q.Usable, q.Voters, v.Master.Address, q.Quorum, strings.Join(notProbing(v), ", "))})
 	}
 	return out
@@ -197,14 +197,14 @@ func unlisted(v observed.View) (Blocker, bool) {
 	m := v.Master
 	o, _ := v.Observe(m.Address)
 	if o.Info == nil {
-		return Blocker{BlockMasterUnseen, fmt.Sprintf("this node has read nothing of master %s yet, so that it is not known whether it has replicas", m.Address)}, true
+		return Blocker{BlockMasterUnseen, fmt.Sprintf("this node has not received INFO from master %s yet, so its replicas are unknown", m.Address)}, true
 	}
 	for _, line := range o.Info.Replicas {
 		if line.RDBChannel {
 			return Blocker{BlockSyncing, fmt.Sprintf("a new replica of master %s is waiting for its first full resync", m.Address)}, true
 		}
 		if !slices.ContainsFunc(m.Conflicts, func(c raftfsm.Conflict) bool { return c.Addr == line.Addr }) {
-			return Blocker{BlockNoGoodReplica, fmt.Sprintf("master %s lists replica %s, which was not taken in yet", m.Address, line.Addr)}, true
+			return Blocker{BlockNoGoodReplica, fmt.Sprintf("master %s lists replica %s, which is not monitored yet", m.Address, line.Addr)}, true
 		}
 	}
 	return Blocker{}, false
@@ -250,15 +250,15 @@ func faulty(v observed.View, a raftfsm.Addr, o detector.Observation) (Blocker, b
 	case o.Down:
 		return Blocker{BlockReplicaDown, fmt.Sprintf("replica %s is down: %s", a, o.Why())}, true
 	case cut > linkTimeout:
-		return Blocker{BlockReplication, fmt.Sprintf("replica %s gets no data: its link to %s:%d has been down for %s; "+
-			"it does not reach the master or cannot log in there: look at its log, and at its masterauth and masteruser",
+		return Blocker{BlockReplication, fmt.Sprintf("replica %s is not replicating: its link to %s:%d has been down for %s; "+
+			"it cannot reach the master or cannot authenticate, so check its log, masterauth and masteruser",
 			a, o.Info.MasterHost, o.Info.MasterPort, cut.Truncate(time.Second))}, true
 	case o.Info != nil && o.Info.MasterLinkUp && v.AnsweredLately(v.Master.Address) && candidates.FallsBehind(v, o):
 		lacks, _ := candidates.Missing(v, a)
-		return Blocker{BlockReplication, fmt.Sprintf("replica %s lacks the writes of the last %s, though it says that its link to %s:%d is up: "+
-			"look at the network between the two, and at its load", a, lacks.Round(time.Second), o.Info.MasterHost, o.Info.MasterPort)}, true
+		return Blocker{BlockReplication, fmt.Sprintf("replica %s has a replication lag of %s, although its link to %s:%d is up; "+
+			"check the replica's load and its network path to the master", a, lacks.Round(time.Second), o.Info.MasterHost, o.Info.MasterPort)}, true
 	case len(o.Denied) > 0:
-		return Blocker{BlockRights, fmt.Sprintf("replica %s does not let sentineld use %s, which a failover needs: allow its user to",
+		return Blocker{BlockRights, fmt.Sprintf("replica %s does not allow sentineld to run %s, which a failover needs; grant the missing ACL permissions to sentineld's user",
 			a, strings.ToUpper(strings.Join(o.Denied, ", ")))}, true
 	}
 	return Blocker{}, false
@@ -275,8 +275,8 @@ func formerLogin(v observed.View) []Blocker {
 	if len(at) == 0 {
 		return nil
 	}
-	return []Blocker{{BlockFormerLogin, fmt.Sprintf("the user and password that were set are not accepted by %s, where the nodes go on with those of before: "+
-		"change them there, or set what is accepted", text.Few(at, ", "))}}
+	return []Blocker{{BlockFormerLogin, fmt.Sprintf("the configured credentials are rejected by %s, so sentineld still uses the previous credentials there; "+
+		"update the credentials in Redis, or correct auth-user and auth-pass", text.Few(at, ", "))}}
 }
 
 // missingModules reports each replica that has not loaded all of the master's modules.
@@ -287,7 +287,7 @@ func missingModules(v observed.View) []Blocker {
 			continue
 		}
 		if missing := candidates.MissingModules(v, in.Addr); len(missing) > 0 {
-			out = append(out, Blocker{BlockModuleMissing, fmt.Sprintf("replica %s is missing modules of master %s: %s", in.Addr, v.Master.Address, text.Few(missing, ", "))})
+			out = append(out, Blocker{BlockModuleMissing, fmt.Sprintf("replica %s is missing modules that master %s has loaded: %s", in.Addr, v.Master.Address, text.Few(missing, ", "))})
 		}
 	}
 	return out
@@ -309,8 +309,8 @@ func copiedAddresses(v observed.View) []Blocker {
 			return l.Addr == line.Addr && l.State == observed.Online && l.Lag <= time.Second
 		}
 		if line.Addr == v.Master.Address || slices.ContainsFunc(master.Replicas[:i], other) {
-			out = append(out, Blocker{BlockCopiedAddress, fmt.Sprintf("a replica of %s announces the address of another instance, %s, and cannot be watched: "+
-				"CLIENT LIST TYPE replica on %s shows from where it comes; correct replica-announce-ip and replica-announce-port there",
+			out = append(out, Blocker{BlockCopiedAddress, fmt.Sprintf("a replica of %s announces the address of another instance, %s, and cannot be monitored; "+
+				"find it with CLIENT LIST TYPE replica on %s, then correct its replica-announce-ip and replica-announce-port",
 				v.Master.Address, line.Addr, v.Master.Address)})
 		}
 	}

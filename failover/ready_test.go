@@ -84,7 +84,7 @@ func TestReady(t *testing.T) {
 		{
 			"a master that was not read may have replicas", 0, func(s *scene) { s.see(addr(1), func(o *detector.Observation) { o.Info = nil }) },
 			list{"master_unseen"},
-			nil, bad + "this node has read nothing of master",
+			nil, bad + "this node has not received INFO from master",
 		},
 		{"a replica that is not taken in yet", 0, lists(addr(2)), list{"no_good_replica"}, nil, bad + "master 10.0.0.1:6379 lists replica 10.0.0.2:6379"},
 		{"a new replica is listed only by its RDB channel", 0, func(s *scene) {
@@ -98,7 +98,7 @@ func TestReady(t *testing.T) {
 				o.Info = replicaInfo()
 				o.Info.MasterLinkUp, o.Info.MasterLinkDown, o.Info.SyncInProgress, o.Info.Uptime = false, -1, true, time.Hour
 			})
-		}, list{"syncing"}, nil, bad + "no replica can be promoted: 10.0.0.2:6379: is getting its first copy"},
+		}, list{"syncing"}, nil, bad + "no replica can be promoted: 10.0.0.2:6379: its first full resync is in progress"},
 		{"it waits for the copy to begin", 0, func(s *scene) {
 			s.fact(addr(2), raftfsm.RoleReplica, foreignID, "")
 			s.see(addr(2), func(o *detector.Observation) {
@@ -108,7 +108,7 @@ func TestReady(t *testing.T) {
 			s.see(addr(1), func(o *detector.Observation) {
 				o.Info.Replicas = []detector.ReplicaLine{{Addr: addr(2), State: "wait_bgsave"}}
 			})
-		}, list{"syncing"}, nil, bad + "no replica can be promoted: 10.0.0.2:6379: waits for a full copy"},
+		}, list{"syncing"}, nil, bad + "no replica can be promoted: 10.0.0.2:6379: it is waiting for a full resync"},
 		{"one copies, another is there", 2, func(s *scene) { s.see(addr(2), func(o *detector.Observation) { o.Info.SyncInProgress = true }) }, nil, nil, well},
 		{"paused", 2, func(s *scene) {
 			s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "disks"}}})
@@ -123,7 +123,7 @@ func TestReady(t *testing.T) {
 			"that of the only one", 1, cut(addr(2), 25*time.Second),
 			list{"replication"},
 			nil,
-			bad + "replica 10.0.0.2:6379 gets no data: its link to 10.0.0.1:6379 has been down for 25s; ",
+			bad + "replica 10.0.0.2:6379 is not replicating: its link to 10.0.0.1:6379 has been down for 25s; ",
 		},
 		{"that of all", 2, all(cut(addr(2), 25*time.Second), cut(addr(3), -1)), list{"replication", "replication"}, nil, bad},
 		{"that of the only one that has a priority", 2, all(cut(addr(2), 25*time.Second), barred(addr(3))), list{"replication"}, nil, bad},
@@ -141,7 +141,7 @@ func TestReady(t *testing.T) {
 		{"nor does one that is down", 1, all(cut(addr(2), 25*time.Second), func(s *scene) { s.down(addr(1), "a", "b") }), nil, nil, well},
 
 		{"no right at one", 2, deny(addr(2)), nil, list{"rights"}, well},
-		{"no right at the only one", 1, deny(addr(2)), list{"rights"}, nil, bad + "replica 10.0.0.2:6379 does not let sentineld use REPLICAOF"},
+		{"no right at the only one", 1, deny(addr(2)), list{"rights"}, nil, bad + "replica 10.0.0.2:6379 does not allow sentineld to run REPLICAOF"},
 		{"one is down", 2, func(s *scene) { s.down(addr(2), "a") }, nil, list{"replica_down"}, well},
 		{"the only one is down", 1, func(s *scene) { s.down(addr(2), "a") }, list{"no_good_replica"}, nil, bad},
 		{"one in maintenance is nobody's fault", 2, func(s *scene) {
@@ -160,7 +160,7 @@ func TestReady(t *testing.T) {
 				o.Info.MasterHost, o.Info.MasterLinkUp, o.Info.MasterLinkDown = "10.0.0.2", false, time.Minute
 			})
 			cut(addr(2), time.Minute)(s)
-		}, list{"master_role", "replication"}, nil, bad + "master 10.0.0.1:6379 says that it is a replica of 10.0.0.2:6379"},
+		}, list{"master_role", "replication"}, nil, bad + "master 10.0.0.1:6379 reports that it is a replica of 10.0.0.2:6379"},
 
 		{
 			"one voter does not probe", 1, func(s *scene) { s.v.NotProbing = list{"c"} }, nil, nil,
@@ -171,7 +171,7 @@ func TestReady(t *testing.T) {
 			list{"not_probed"},
 			nil,
 			"1 usable Sentinels. Not enough available Sentinels to reach the specified quorum for this master. No failover could succeed now: " +
-				"1 of 3 voters get answers from master 10.0.0.1:6379, and quorum 2 is needed; these do not: b, c",
+				"1 of 3 voters get responses from master 10.0.0.1:6379, but the quorum is 2; nodes that get no response: b, c",
 		},
 		{
 			"one holds a master down that the others reach", 1, func(s *scene) { s.down(addr(1), "c") }, nil, nil,

@@ -27,7 +27,7 @@ func compareRoles(v observed.View) steps.Step {
 		return nil
 	}
 	if !fresh && (len(masters) > 0 || v.MasterIsReplica()) {
-		return steps.Measure{Instances: []raftfsm.Addr{m.Address}, Reason: "the roles of the instances differ from the state", For: period}
+		return steps.Measure{Instances: []raftfsm.Addr{m.Address}, Reason: "the instances report roles that differ from the cluster state", For: period}
 	}
 	if master.Role == raftfsm.RoleReplica {
 		return contradicted(v, master, masters)
@@ -37,13 +37,13 @@ func compareRoles(v observed.View) steps.Step {
 	}
 	if all := beyond(v, master); len(all) > 0 {
 		if !fresh {
-			return steps.Measure{Instances: []raftfsm.Addr{m.Address}, Reason: "the data of the instances differs from the state", For: period}
+			return steps.Measure{Instances: []raftfsm.Addr{m.Address}, Reason: "the instances report replication histories that differ from the cluster state", For: period}
 		}
-		return topology.Hold(v, all, fmt.Sprintf("the data of %s goes on where that of the committed master %s does not: another may have been promoted since the state was true",
+		return topology.Hold(v, all, fmt.Sprintf("%s may have writes that the recorded master %s never had: another instance may have been promoted after the restored state was saved",
 			observed.Join(all), m.Address))
 	}
 	if all := history.NeverHad(v, master); len(all) > 0 {
-		return topology.Hold(v, all, fmt.Sprintf("%s came back with keys that the committed master %s never had, which took over because nobody had any", observed.Join(all), m.Address))
+		return topology.Hold(v, all, fmt.Sprintf("%s came back with keys that the recorded master %s never had; that master was promoted while no instance was known to have data", observed.Join(all), m.Address))
 	}
 	if v.Memory.Roles.Alone {
 		return nil
@@ -56,7 +56,7 @@ func compareRoles(v observed.View) steps.Step {
 			continue
 		}
 		if !in.Unconfirmed && (o.Info.Restarted(in.RunID) || o.Info.Restarted(o.Began.RunID)) { // of others that is not committed
-			return steps.Measure{Instances: []raftfsm.Addr{a}, Reason: "which role a restart has taken from it is not committed yet", For: period}
+			return steps.Measure{Instances: []raftfsm.Addr{a}, Reason: "an instance restarted, and its role change is not committed yet", For: period}
 		}
 		rivals = append(rivals, a)
 	}
@@ -66,7 +66,7 @@ func compareRoles(v observed.View) steps.Step {
 	if step := replacedWhileAway(v, rivals); step != nil {
 		return step
 	}
-	return topology.Hold(v, rivals, fmt.Sprintf("%s and the committed master %s both say that they are masters, and both take writes", observed.Join(rivals), m.Address))
+	return topology.Hold(v, rivals, fmt.Sprintf("split-brain: %s and the recorded master %s both report that they are masters, and both accept writes", observed.Join(rivals), m.Address))
 }
 
 // rememberRoles notes whether the committed master was seen to be the only one since its last absence.
@@ -137,7 +137,7 @@ func replacedWhileAway(v observed.View, rivals []raftfsm.Addr) steps.Step {
 		return nil
 	}
 	if stale := v.Unread(); len(stale) > 0 {
-		return steps.Measure{Instances: stale, Reason: "the master came back to another one", For: v.ProbePeriod()}
+		return steps.Measure{Instances: stale, Reason: "the master is back, and another instance is also a master", For: v.ProbePeriod()}
 	}
 	next, ok := history.Successor(v)
 	if !ok || v.HeldDown(next) {
@@ -152,7 +152,7 @@ func replacedWhileAway(v observed.View, rivals []raftfsm.Addr) steps.Step {
 			return nil
 		}
 	}
-	return steps.Adopt{Address: next, Reason: fmt.Sprintf("it was promoted while %s was away, which came back with nothing that it lacks", v.Master.Address)}
+	return steps.Adopt{Address: next, Reason: fmt.Sprintf("it was promoted while %s was down, and the old master came back with no unreplicated writes", v.Master.Address)}
 }
 
 // unusedBeside reports whether the master has taken no write since its restart, and did not load more than a replica that was promoted by hand and is in use.
@@ -203,7 +203,7 @@ func contradicted(v observed.View, master *detector.Info, masters []raftfsm.Addr
 		return steps.Rest{Reason: "the master's role is not committed yet"}
 	}
 	if successor, ok := history.Successor(v); ok && !v.HeldDown(successor) {
-		return steps.Adopt{Address: successor, Reason: fmt.Sprintf("it was promoted from among the replicas, and %s is a replica", m.Address)}
+		return steps.Adopt{Address: successor, Reason: fmt.Sprintf("it was promoted from a replica to master, and %s is now a replica", m.Address)}
 	}
 	if !slices.ContainsFunc(masters, func(a raftfsm.Addr) bool { return !awaitsDemotion(v, a, master) }) {
 		masters = nil // all or none: beside a further master an old one may have the most data
@@ -212,17 +212,17 @@ func contradicted(v observed.View, master *detector.Info, masters []raftfsm.Addr
 		return step
 	}
 	if slices.ContainsFunc(masters, v.HeldDown) && !m.Enforce && v.Now.Sub(v.Memory.Master.ReplicaSince) < withdrawnWithin {
-		return steps.Measure{Instances: masters, Reason: "votes against an instance that answers may be about to be withdrawn", For: v.ProbePeriod()}
+		return steps.Measure{Instances: masters, Reason: "an instance responds again, so its down votes may soon be withdrawn", For: v.ProbePeriod()}
 	}
 	if len(masters) > 0 && (!m.Enforce || history.Emptied(v, m.Address, master)) {
-		return topology.Hold(v, masters, fmt.Sprintf("%s says that it is a master, the committed master %s that it is a replica, and it was not promoted from among the replicas",
+		return topology.Hold(v, masters, fmt.Sprintf("%s reports that it is a master but is not a promoted replica of this group, and the recorded master %s reports that it is a replica",
 			observed.Join(masters), m.Address))
 	}
 	if len(masters) > 0 && !master.SyncInProgress {
-		return steps.Reappoint{Reason: fmt.Sprintf("an operator decided that it is the master, not %s", observed.Join(masters))}
+		return steps.Reappoint{Reason: fmt.Sprintf("an operator chose it as the master instead of %s", observed.Join(masters))}
 	}
 	if history.HandedBack(v, master) {
-		return steps.Reappoint{Reason: fmt.Sprintf("the failover from %s was given up, and it is a replica still", m.Address)}
+		return steps.Reappoint{Reason: fmt.Sprintf("the failover was aborted, and %s is still a replica", m.Address)}
 	}
 	patience := m.Options.DownAfter // somebody may be in the midst of moving it by hand
 	if v.Fact().RoleBefore == raftfsm.RoleMaster {
@@ -233,18 +233,18 @@ func contradicted(v observed.View, master *detector.Info, masters []raftfsm.Addr
 	}
 	if wait := v.Now.Sub(v.Memory.Master.ReplicaSince); wait < patience {
 		return steps.Measure{
-			Instances: v.Members(), Reason: "the master says that it is a replica",
+			Instances: v.Members(), Reason: "the master reports that it is a replica",
 			For: min(v.ProbePeriod(), patience-wait),
 		}
 	}
 	at, _ := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
 	if owner, known := v.State.Owner(at); known && owner.Name != m.Name && v.Fact().Replaced {
-		return open(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("another process has the address of %s and is a replica of %s, which belongs to master %s", m.Address, at, owner.Name), "")
+		return open(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("a different Redis process now runs at %s and is a replica of %s, which belongs to master %s", m.Address, at, owner.Name), "")
 	}
 	if stale := v.Unread(); len(stale) > 0 && v.Now.Sub(v.Memory.Master.ReplicaSince) < 2*m.Options.DownAfter {
-		return steps.Measure{Instances: stale, Reason: "the master says that it is a replica", For: v.ProbePeriod()}
+		return steps.Measure{Instances: stale, Reason: "the master reports that it is a replica", For: v.ProbePeriod()}
 	}
-	return appoint(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("%s says that it is a replica", m.Address))
+	return appoint(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("%s reports that it is a replica", m.Address))
 }
 
 // awaitsDemotion reports whether the master at a was left over by a failover, and nobody has failed back to it: the committed master follows a different member, and has
@@ -266,13 +266,13 @@ func swapped(v observed.View, master *detector.Info, masters []raftfsm.Addr) ste
 	i, fresh := v.Info(at)
 	switch {
 	case !fresh:
-		return steps.Measure{Instances: []raftfsm.Addr{at}, Reason: "a restart has changed the roles", For: v.ProbePeriod()}
+		return steps.Measure{Instances: []raftfsm.Addr{at}, Reason: "the roles changed after a restart", For: v.ProbePeriod()}
 	case history.Emptied(v, at, i):
 		return steps.Reappoint{Reason: fmt.Sprintf("it was restarted as a replica of %s, which has no data", at)}
 	case master.InSync() && master.History().SameHistory(i.History()):
-		return steps.Adopt{Address: at, Reason: fmt.Sprintf("a restart has made it the master and %s its replica, which has its data", v.Master.Address)}
+		return steps.Adopt{Address: at, Reason: fmt.Sprintf("after a restart it is the master, and %s is its in-sync replica", v.Master.Address)}
 	case v.Now.Sub(v.Memory.Master.ReplicaSince) < observed.FailoverTimeout(v.Master.Options):
-		return steps.Measure{Instances: v.Members(), Reason: fmt.Sprintf("a restart has made the master a replica of %s, whose data it copies", at), For: v.ProbePeriod()}
+		return steps.Measure{Instances: v.Members(), Reason: fmt.Sprintf("the master restarted as a replica of %s and is resyncing from it", at), For: v.ProbePeriod()}
 	}
 	return nil
 }
@@ -286,7 +286,7 @@ func appoint(v observed.View, since time.Time, reason string) steps.Step {
 	own, sel := candidates.Claim(v, master), candidates.Select(v, raftfsm.Addr{})
 	best, _ := v.Info(sel.Best)
 	if best != nil && best.MasterLinkUp && history.LooksFor(v.Master, best) && best.ReplID != master.ReplID && readBefore(v, v.Master.Address, sel.Best) {
-		return steps.Measure{Instances: []raftfsm.Addr{v.Master.Address}, Reason: "the master may have been promoted since it was read", For: v.ProbePeriod(), Urgent: true}
+		return steps.Measure{Instances: []raftfsm.Addr{v.Master.Address}, Reason: "the master may have been promoted since its last INFO", For: v.ProbePeriod(), Urgent: true}
 	}
 	if its := candidates.RelationOf(v, sel); own == history.None || own > its || own == history.Older && its == history.Older && looksNewer(best, master) {
 		return open(v, since, reason, "")

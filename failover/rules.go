@@ -145,7 +145,7 @@ func lookAgain(v observed.View) steps.Step {
 		ask = v.Members()
 	}
 	if len(ask) > 0 && (m.Failover != nil || !plan.Done && !m.Resting()) {
-		return steps.Measure{Instances: ask, Reason: "replicas are on their way", For: v.ProbePeriod()}
+		return steps.Measure{Instances: ask, Reason: "replicas are still connecting or syncing", For: v.ProbePeriod()}
 	}
 	return fence.WatchLinks(v, steps.Rest{Reason: plan.Waiting, For: rest(v)})
 }

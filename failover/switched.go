@@ -45,18 +45,18 @@ func finish(v observed.View, r topology.Plan) steps.Step {
 	if limit := observed.FailoverTimeout(m.Options); !r.Done && v.Now.Sub(v.Memory.Open.SwitchedSince) > limit {
 		return steps.End{
 			Epoch: f.Epoch, Outcome: raftfsm.OutcomeTimedOut, Loss: history.LossOf(v, f),
-			Reason: fmt.Sprintf("failover-timeout (%s) has passed before every replica followed", limit),
+			Reason: fmt.Sprintf("failover-timeout (%s) expired before all replicas were replicating from the new master", limit),
 		}
 	}
 	if unrecorded := unrecorded(f, r.Following); len(unrecorded) > 0 {
 		return steps.Record{Following: unrecorded}
 	}
 	if r.Done && missent(v, f) {
-		return steps.Rest{Reason: "members of the cluster do not know of the switch yet", For: 100 * time.Millisecond}
+		return steps.Rest{Reason: "some nodes have not learned of the new master yet", For: 100 * time.Millisecond}
 	}
 	if r.Done {
 		return steps.End{
-			Epoch: f.Epoch, Outcome: raftfsm.OutcomeCompleted, Reason: "every replica that is up follows", Loss: history.LossOf(v, f),
+			Epoch: f.Epoch, Outcome: raftfsm.OutcomeCompleted, Reason: "all reachable replicas replicate from the new master", Loss: history.LossOf(v, f),
 		}
 	}
 	return nil

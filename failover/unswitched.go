@@ -25,13 +25,13 @@ func beforeSwitch(v observed.View) steps.Step {
 	candidate, _ := v.Info(f.To)
 	promoted := history.Promoted(v, f.To) && !history.CandidateIsEmpty(f, candidate)
 	if f.LostRunID != "" && (unread(v, m.Address) || history.LostData(v).RunID == "" && slices.ContainsFunc(v.Members(), func(a raftfsm.Addr) bool { return unread(v, a) })) {
-		return steps.Measure{Instances: v.Members(), Reason: "what the master has lost is read again", For: v.ProbePeriod(), Urgent: true}
+		return steps.Measure{Instances: v.Members(), Reason: "re-checking how much data the master lost", For: v.ProbePeriod(), Urgent: true}
 	}
 	if reason := calledOff(v, f, promoted); reason != "" {
 		return steps.End{Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted, Reason: reason, Late: late(v)}
 	}
 	if f.Kind == raftfsm.KindAutomatic && m.IsODown() && confirmed(v) < m.Options.Quorum {
-		return steps.Rest{Reason: "the votes are not confirmed in this leadership yet", For: confirming(v)}
+		return steps.Rest{Reason: "the down votes have not been confirmed since the leader was elected", For: confirming(v)}
 	}
 	if promoted {
 		return steps.Promote{Failover: f, Already: true}
@@ -43,7 +43,7 @@ func beforeSwitch(v observed.View) steps.Step {
 		}
 		return carryOn(v, f, c, sel)
 	}
-	return another(v, f, sel, fmt.Sprintf("%s belongs to this master no more", f.To))
+	return another(v, f, sel, fmt.Sprintf("%s no longer belongs to this group", f.To))
 }
 
 // calledOff returns why a failover that has not switched must end; "" where it goes on.
@@ -53,15 +53,15 @@ func calledOff(v observed.View, f *raftfsm.Failover, promoted bool) string {
 	case m.Hold != nil && !(f.Kind == raftfsm.KindAutomatic && mayLeaveHold(v)):
 		return "the master is held: " + m.Hold.Reason
 	case late(v):
-		return fmt.Sprintf("failover-timeout (%s) has passed", observed.FailoverTimeout(m.Options))
+		return fmt.Sprintf("failover-timeout (%s) expired", observed.FailoverTimeout(m.Options))
 	case f.Kind != raftfsm.KindAutomatic:
 		return ""
 	case history.IsReplaced(v, f) && !promoted && v.Answers(m.Address) && v.Answers(f.To) && history.LostData(v).RunID == "":
-		return "no replica has the data any more that the master lost"
+		return "no replica still has the data that the master lost"
 	case m.Pause != nil && !promoted:
-		return "paused: " + m.Pause.Reason
+		return "the master is paused: " + m.Pause.Reason
 	case !m.IsODown() && v.Fact().Role != raftfsm.RoleReplica && !history.MasterLostData(v, f) && !history.IsReplaced(v, f):
-		return fmt.Sprintf("master %s is not objectively down any more", m.Address)
+		return fmt.Sprintf("master %s is no longer objectively down", m.Address)
 	}
 	return ""
 }
@@ -80,7 +80,7 @@ func carryOn(v observed.View, f *raftfsm.Failover, c raftfsm.Candidate, sel cand
 	case c.Rejection == "":
 		return steps.Promote{Failover: f}
 	case (c.Rejection == candidates.RejectStale || c.Rejection == candidates.RejectUnseen) && v.Now.Sub(v.Memory.Open.Since) < 2*period:
-		return steps.Measure{Instances: []raftfsm.Addr{f.To}, Reason: "the candidate was not read lately", For: period}
+		return steps.Measure{Instances: []raftfsm.Addr{f.To}, Reason: "the candidate's last INFO is too old", For: period}
 	case c.Rejection == candidates.RejectOutranked && (v.Memory.Attempts.Failed[f.To] == 0 || candidates.Named(f) && v.Memory.Attempts.Failed[f.To] < namedAttempts):
 		return steps.Promote{Failover: f}
 	case c.Rejection == candidates.RejectOutranked:
@@ -96,7 +96,7 @@ const namedAttempts = 3
 // Where the operator named the candidate there is no other.
 func another(v observed.View, f *raftfsm.Failover, sel candidates.Selection, why string) steps.Step {
 	if candidates.Named(f) {
-		return steps.End{Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted, Reason: "no other replica was asked for: " + why}
+		return steps.End{Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted, Reason: "the requested replica could not be promoted: " + why}
 	}
 	// The state machine lets no automatic failover begin against a master that answers, but for restart-guard.
 	answers := f.Kind == raftfsm.KindAutomatic && !v.Master.IsODown() && v.Fact().Role != raftfsm.RoleReplica && !history.GuardActs(v)
@@ -108,7 +108,7 @@ func another(v observed.View, f *raftfsm.Failover, sel candidates.Selection, why
 	}
 	if failed := v.Memory.Attempts.Failed[sel.Best]; failed > 0 {
 		if wait := v.Memory.Attempts.At.Add(chainPause(failed)).Sub(v.Now); wait > 0 {
-			return steps.Rest{Reason: "attempts on every candidate have failed", For: wait}
+			return steps.Rest{Reason: "promotion has failed on every candidate", For: wait}
 		}
 	}
 	return replace(v, sel, why)
@@ -143,9 +143,9 @@ func turnBack(v observed.View, f *raftfsm.Failover) string {
 	case m.Hold != nil:
 		return "the master is held: " + m.Hold.Reason
 	case m.IsODown() || o.Down:
-		return fmt.Sprintf("master %s does not answer: it is down, and only a failover can replace it", m.Address)
+		return fmt.Sprintf("master %s is down, so only a failover can replace it", m.Address)
 	case v.Now.Sub(v.Memory.Open.Since) > wait:
-		return fmt.Sprintf("max-wait (%s) has passed", wait)
+		return fmt.Sprintf("max-wait (%s) expired", wait)
 	}
 	return ""
 }

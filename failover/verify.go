@@ -82,22 +82,22 @@ func unverified(v observed.View) string {
 	a := v.Master.Address
 	o, _ := v.Observe(a)
 	i, _ := v.Info(a)
-	text := "its master was not found yet, and no instance gets an order before: "
+	text := "no instance is reconfigured until the group's master is found: "
 	switch {
 	case o.AuthRejected:
 		return text + fmt.Sprintf("%s %s", a, o.Rejects())
 	case o.Down:
-		return text + fmt.Sprintf("%s does not answer: %s", a, o.Why())
+		return text + fmt.Sprintf("%s does not respond: %s", a, o.Why())
 	case i == nil:
-		return text + fmt.Sprintf("%s has not answered yet", a)
+		return text + fmt.Sprintf("%s has not responded yet", a)
 	case !v.Memory.Search.NobodySince.IsZero() && candidates.Unfit(v, i) != "":
-		return text + fmt.Sprintf("%s; if that one is gone for good: REPLICAOF NO ONE on %s", v.Memory.Search.Missing, a)
+		return text + fmt.Sprintf("%s; if the missing master is permanently gone, run REPLICAOF NO ONE on %s", v.Memory.Search.Missing, a)
 	case v.Memory.Search.Missing != "":
 		return text + v.Memory.Search.Missing
 	case i.Role == raftfsm.RoleReplica:
 		return text + fmt.Sprintf("%s is a replica of %s:%d", a, i.MasterHost, i.MasterPort)
 	}
-	return text + fmt.Sprintf("%s is looked at", a)
+	return text + fmt.Sprintf("%s is being checked", a)
 }
 
 // unverifiedBlocker returns what an unverified group waits for, as a blocker of its failover.

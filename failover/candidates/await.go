@@ -125,13 +125,13 @@ func Awaited(v observed.View, a *raftfsm.Await) string {
 	m := v.Master
 	until := "until " + time.UnixMilli(a.UntilMs).UTC().Format(observed.Clock)
 	if a.UntilMs == 0 {
-		until = "without end, by its option max-failover-loss-milliseconds"
+		until = "indefinitely because of max-failover-loss-milliseconds"
 	}
 	has := m.Address
 	if i, _ := v.Info(a.Replica); i != nil {
 		has = cmp.Or(holder(v, i), has)
 	}
-	return fmt.Sprintf("%s lacks the writes of the last %v, which %s may have on its disk: that one is waited for %s; to lose them and go on now: sentinelctl failover %s",
+	return fmt.Sprintf("%s is missing the last %v of writes, which %s may have on disk; the failover waits %s; to fail over now and lose them, run: sentinelctl failover %s",
 		a.Replica, (time.Duration(a.LacksMs) * time.Millisecond).Round(time.Second), has, until, text.Args(m.Name, "--force", "--to", a.Replica.String()))
 }
 
@@ -142,7 +142,7 @@ func Resorts(v observed.View, best raftfsm.Addr, r history.Relation, deadline ti
 		i, _ := v.Info(in.Addr)
 		starting := v.Answers(in.Addr) && (i == nil || v.HeldDown(in.Addr))
 		if starting || i != nil && i.Loading || !v.Answers(in.Addr) && !history.IsGone(v, in.Addr) {
-			return deadline, fmt.Sprintf("the data of %s is %s; %s may have more and is waited for", best, r, in.Addr)
+			return deadline, fmt.Sprintf("the data of %s is %s; waiting for %s, which may have more data", best, r, in.Addr)
 		}
 	}
 	return time.Time{}, ""
@@ -162,17 +162,17 @@ func Waits(v observed.View, sel Selection) (until time.Time, why string) {
 	// Its restart may have given the master another history, by which nobody's data is known to be older than its own any more.
 	if master, _ := v.Info(v.Master.Address); relation > history.Former && master != nil && master.Role == raftfsm.RoleMaster && v.Answers(v.Master.Address) &&
 		!history.CameBackEmpty(v, master) && !history.LacksMost(master, i, in.SyncedReplID) {
-		return deadline, fmt.Sprintf("%s may lack what %s has, which answers again", sel.Best, v.Master.Address)
+		return deadline, fmt.Sprintf("%s may have less data than %s, which responds again; the failover is delayed", sel.Best, v.Master.Address)
 	}
 	switch relation {
 	case history.Superseded:
-		return deadline, fmt.Sprintf("%s lacks what was written since it was replaced; %s is waited for", sel.Best, v.Master.Address)
+		return deadline, fmt.Sprintf("%s is missing the writes made since it was replaced as the master; waiting for %s", sel.Best, v.Master.Address)
 	case history.Older, history.Empty:
 		return Resorts(v, sel.Best, relation, deadline)
 	case history.Kept:
 		for _, other := range v.Replicas() {
 			if other.Addr != sel.Best && other.Maintenance == nil && !v.Answers(other.Addr) {
-				return deadline, fmt.Sprintf("%s was restarted and may lack what %s has, which is waited for", sel.Best, other.Addr)
+				return deadline, fmt.Sprintf("%s restarted and may be missing writes; waiting for %s, which may have them", sel.Best, other.Addr)
 			}
 		}
 	default:

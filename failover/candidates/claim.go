@@ -20,11 +20,11 @@ func RelationOf(v observed.View, sel Selection) history.Relation {
 
 // Claims say why the committed master is to be it again, by how its data is related to the group's.
 var Claims = map[history.Relation]string{
-	history.Present:    "has all that the others have",
-	history.Kept:       "its append-only file has the data",
-	history.Superseded: "nobody has newer data",
-	history.Older:      "nobody has newer data",
-	history.Empty:      "no member has any data",
+	history.Present:    "it has all the data that the other instances have",
+	history.Kept:       "its AOF has the data",
+	history.Superseded: "no instance has newer data",
+	history.Older:      "no instance has newer data",
+	history.Empty:      "no instance has any data",
 }
 
 // Claim returns how the data of the committed master, which says that it is a replica, is related to the group's; None where it cannot be the master again.
@@ -43,13 +43,13 @@ func Claim(v observed.View, master *detector.Info) history.Relation {
 // Unfit returns why only an operator can make the committed master one again that is a replica; "" where the cluster may.
 func Unfit(v observed.View, master *detector.Info) string {
 	if _, is := history.MasterOutside(v, v.Master.Address, master); is {
-		return fmt.Sprintf("it has the data of that one, which is not of %s", v.Master.Name)
+		return fmt.Sprintf("its data comes from a master outside group %s", v.Master.Name)
 	}
 	if master.Priority == 0 && v.Master.Unverified {
 		return "its replica-priority is 0"
 	}
 	if master.Keys == 0 && Claim(v, master) == history.None && !history.NoneHasData(v) {
-		return "it has no data, and others may have some, which they lose once they copy it"
+		return "it is empty, and a resync from it would erase any data on the other instances"
 	}
 	return ""
 }
@@ -61,7 +61,7 @@ func HeldBy(v observed.View, sel Selection) string {
 	case m.Hold == nil:
 		return ""
 	case !certain(v, sel):
-		return "the master is held, and no replica's data is certain to be its own: " + m.Hold.Reason
+		return "the master is held, and no replica is known to have its current data: " + m.Hold.Reason
 	case m.IsODown() && m.Hold.SinceMs >= m.ODownAtMs && len(history.Masters(v)) > 0: // it was held because of one that serves in the place of the dead one
 		return "the master is held: " + m.Hold.Reason
 	}

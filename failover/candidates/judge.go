@@ -13,7 +13,7 @@ import (
 // judge says why a replica cannot be promoted; "" where it can.
 func judge(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
 	if in.Quarantine != nil {
-		return RejectQuarantined, "is quarantined: " + in.Quarantine.Reason()
+		return RejectQuarantined, "it is quarantined: " + in.Quarantine.Reason()
 	}
 	if code, detail = judgeReach(v, in, o); code != "" {
 		return code, detail
@@ -28,15 +28,15 @@ func judgeReach(v observed.View, in raftfsm.Instance, o detector.Observation) (c
 	case in.Maintenance != nil:
 		return RejectMaintenance, maintained(in.Maintenance)
 	case o.Down:
-		return RejectDown, "no acceptable reply: " + o.Why()
+		return RejectDown, "it is down: " + o.Why()
 	case o.AuthRejected:
-		return RejectAuth, o.Rejects()
+		return RejectAuth, "it " + o.Rejects()
 	case votes >= v.Master.Options.Quorum:
-		return RejectVotedDown, "seen as down by " + text.Count(votes, "node")
+		return RejectVotedDown, "it is considered down by " + text.Count(votes, "node")
 	case o.Info == nil:
-		return RejectUnseen, "this node has read nothing of it yet"
+		return RejectUnseen, "this node has not received INFO from it yet"
 	case age > v.MaxInfoAge():
-		return RejectStale, fmt.Sprintf("last read %d ms ago; at most %d ms are allowed", age.Milliseconds(), v.MaxInfoAge().Milliseconds())
+		return RejectStale, fmt.Sprintf("its last INFO is %d ms old; the limit is %d ms", age.Milliseconds(), v.MaxInfoAge().Milliseconds())
 	}
 	return "", ""
 }
@@ -49,10 +49,10 @@ func judgeInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 	case code != "" && history.Uncertain(v, in, i) == history.None:
 		return code, detail
 	case history.LostNothingTo(v, in.Addr):
-		return RejectHistory, "has none of the data that the restarted master lost"
+		return RejectHistory, "it has none of the data that the restarted master lost"
 	case in.Addr.IsLoopback() != v.Master.Address.IsLoopback():
-		return RejectLoopback, fmt.Sprintf("master %s and replica %s do not mean the same machine to everybody: "+
-			"monitor the master by addresses that every machine can reach", v.Master.Address, in.Addr)
+		return RejectLoopback, fmt.Sprintf("master %s and replica %s mix loopback and non-loopback addresses; "+
+			"use addresses that every machine can reach", v.Master.Address, in.Addr)
 	case i.Priority == 0 && i.Role == raftfsm.RoleReplica:
 		return RejectPriority, "replica-priority is 0"
 	}
@@ -65,28 +65,28 @@ func judgeData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 	follows, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	switch {
 	case i.Role != raftfsm.RoleReplica:
-		return RejectRole, "says that it is a " + raftfsm.RoleWord(i.Role) + ", not a replica"
+		return RejectRole, "it reports that it is a " + raftfsm.RoleWord(i.Role) + ", not a replica"
 	case i.Loading || i.AsyncLoading:
-		return RejectLoading, "loads its data"
+		return RejectLoading, "it is loading its data"
 	case history.ForeignData(v, i) != "":
 		return RejectOtherMaster, history.ForeignData(v, i)
 	case history.CopiedLoss(v, i):
-		return RejectSyncing, "has copied the master, which came back without its data"
+		return RejectSyncing, "it resynced from the master after the master lost its data in a restart"
 	case history.StillHas(v, in, i):
 	case i.SyncInProgress && in.SyncedReplID == "":
-		return RejectSyncing, "is getting its first copy of the master's data"
+		return RejectSyncing, "its first full resync is in progress"
 	case i.SyncInProgress:
-		return RejectSyncing, "a full copy is replacing its data"
+		return RejectSyncing, "a full resync is replacing its data"
 	case history.FirstCopy(v, in, i):
 		return "", ""
 	case !i.Promotable(in.SyncedReplID, history.Reached(v, i)) && AwaitsCopy(v, in.Addr):
-		return RejectSyncing, "waits for a full copy of the master's data"
+		return RejectSyncing, "it is waiting for a full resync"
 	case !i.Promotable(in.SyncedReplID, history.Reached(v, i)):
-		return RejectNeverSynced, "never finished a first copy of the master's data"
+		return RejectNeverSynced, "it has never completed a full resync from the master"
 	case err != nil || strange(v, follows, i):
-		return RejectOtherMaster, fmt.Sprintf("follows %s:%d", i.MasterHost, i.MasterPort)
+		return RejectOtherMaster, fmt.Sprintf("it replicates from %s:%d", i.MasterHost, i.MasterPort)
 	case v.Master.Restored && i.MasterLinkUp && history.FollowsReplica(v, i) && i.History().PromotedFrom(v.Fact().ReplID):
-		return RejectOtherMaster, fmt.Sprintf("follows %s, which was promoted since the state was true that was brought back, and runs", follows)
+		return RejectOtherMaster, fmt.Sprintf("it replicates from %s, which is running and was promoted after the restored state was saved", follows)
 	case history.Of(v, in, i).Relation == history.None:
 		return RejectHistory, history.ForeignHistory(v, i)
 	}
@@ -107,9 +107,9 @@ func strange(v observed.View, follows raftfsm.Addr, i *detector.Info) bool {
 
 // maintained says in words why an instance in maintenance is no candidate.
 func maintained(p *raftfsm.Pause) string {
-	text := "is in maintenance"
+	text := "it is in maintenance"
 	if p.Actor != "" {
-		text += ", begun by " + p.Actor
+		text += ", started by " + p.Actor
 	}
 	if p.Reason != "" {
 		text += ": " + p.Reason
@@ -123,7 +123,7 @@ func writesWithout(v observed.View, a raftfsm.Addr) string {
 	if m.Fence == nil || m.Fence.Counts(a) || history.GuardActs(v) {
 		return ""
 	}
-	return fmt.Sprintf("was not in sync lately, and master %s may take writes without it (option fence)", m.Address)
+	return fmt.Sprintf("it was not in sync recently, so master %s may accept writes without it (option fence)", m.Address)
 }
 
 // AwaitsCopy reports whether the master says that it has a full copy to give to a replica. Until it begins, for as long as repl-diskless-sync-delay

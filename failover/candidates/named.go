@@ -25,19 +25,19 @@ func judgeNamed(v observed.View, in raftfsm.Instance, o detector.Observation) (c
 func judgeNamedData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
 	_, detail = judgeInfo(v, in, i)
 	if in.Quarantine != nil {
-		detail = "is quarantined, and its data replaces that of all other instances"
+		detail = "it is quarantined, and promoting it replaces the data of all other instances"
 	}
 	switch {
 	case !history.Belongs(v, in, i) && !(i.Keys > 0 && history.LooksFor(v.Master, i)):
-		return RejectHistory, "is listed by the master, and none of its data was ever read there"
+		return RejectHistory, "the master lists it as a replica, but it has never been seen with the master's data"
 	case i.Loading || i.AsyncLoading:
-		return RejectLoading, "loads its data"
+		return RejectLoading, "it is loading its data"
 	case i.SyncInProgress:
-		return RejectSyncing, "a full copy is replacing its data"
+		return RejectSyncing, "a full resync is replacing its data"
 	case history.Emptied(v, in.Addr, i):
-		return RejectNeverSynced, "has no key, and other instances have some"
+		return RejectNeverSynced, "it is empty, but other instances have data"
 	case i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.MasterLinkDown >= 0 && i.Offset <= 1 && history.Reached(v, i) > 1:
-		return RejectNeverSynced, "began a full copy that did not end"
+		return RejectNeverSynced, "its last full resync did not complete"
 	}
 	return "", detail
 }

@@ -28,19 +28,19 @@ func Planned(v observed.View, in raftfsm.Instance, o detector.Observation) (code
 		return "", "" // the master is a blocker then
 	}
 	if !o.Info.History().SameHistory(master.Info.History()) {
-		return RejectHistory, fmt.Sprintf("its data is of replication history %s, the master's of %s", observed.Short(o.Info.ReplID), observed.Short(master.Info.ReplID))
+		return RejectHistory, fmt.Sprintf("its replication ID is %s, but the master's is %s", observed.Short(o.Info.ReplID), observed.Short(master.Info.ReplID))
 	}
 	if line, listed := observed.ReplicaLine(master.Info, in.Addr); listed && line.State != observed.Online {
-		return RejectOffline, fmt.Sprintf("the master says that it is in state %s", line.State)
+		return RejectOffline, fmt.Sprintf("the master reports its state as %s", line.State)
 	}
 	if behind := behindBytes(v, in, o); behind > maxSwitchoverLag {
-		return RejectLag, fmt.Sprintf("%d bytes behind; at most %d are allowed", behind, int64(maxSwitchoverLag))
+		return RejectLag, fmt.Sprintf("its replication lag is %d bytes; the limit is %d", behind, int64(maxSwitchoverLag))
 	}
 	if o.Info.Saving {
-		return RejectSaving, "writes an RDB file, which could stall it: wait until that has ended"
+		return RejectSaving, "it is saving an RDB file, which could stall it; wait for the save to finish"
 	}
 	if o.Info.Rewriting {
-		return RejectSaving, "rewrites its AOF, which could stall it: wait until that has ended"
+		return RejectSaving, "it is rewriting its AOF, which could stall it; wait for the rewrite to finish"
 	}
 	return "", ""
 }
@@ -69,17 +69,17 @@ func StageOf(v observed.View, f *raftfsm.Failover, old, candidate *detector.Info
 	in, _ := v.Master.Instance(f.To)
 	switch {
 	case candidate.Role != raftfsm.RoleReplica:
-		return StageLost, fmt.Sprintf("candidate %s says that it is a master, and was not promoted from among the replicas", f.To)
+		return StageLost, fmt.Sprintf("candidate %s reports that it is a master but is not a promoted replica of this group", f.To)
 	case old.ReplID != candidate.ReplID || !observed.Known(old.ReplID):
-		return StageLost, fmt.Sprintf("candidate %s has data of history %s, the master of %s", f.To, observed.Short(candidate.ReplID), observed.Short(old.ReplID))
+		return StageLost, fmt.Sprintf("candidate %s has replication ID %s, but the master has %s", f.To, observed.Short(candidate.ReplID), observed.Short(old.ReplID))
 	case old.Role == raftfsm.RoleReplica:
 		return StageDemoted, ""
 	}
 	if _, why := judgeInfo(v, in, candidate); why != "" {
-		return StageBegin, fmt.Sprintf("candidate %s %s", f.To, why)
+		return StageBegin, fmt.Sprintf("candidate %s is not eligible for promotion: %s", f.To, why)
 	}
 	if !candidate.MasterLinkUp {
-		return StageBegin, fmt.Sprintf("candidate %s has no link to the master", f.To)
+		return StageBegin, fmt.Sprintf("candidate %s is disconnected from the master", f.To)
 	}
 	return StageBegin, ""
 }
@@ -89,7 +89,7 @@ func StageOf(v observed.View, f *raftfsm.Failover, old, candidate *detector.Info
 func CheckPromotable(v observed.View, a raftfsm.Addr, i *detector.Info) (already bool, why string) {
 	in, member := v.Master.Instance(a)
 	if !member {
-		return false, "is not an instance of this master"
+		return false, "it does not belong to this group"
 	}
 	if i.Role == raftfsm.RoleMaster && history.PromotedHere(v, in, i) {
 		return true, ""

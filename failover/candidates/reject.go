@@ -33,7 +33,7 @@ const (
 // notAsked returns why a replica is not chosen where the operator asked for another, with what else is against it.
 func notAsked(to raftfsm.Addr, detail string) (code, _ string) {
 	if detail != "" {
-		detail = "; it " + detail
+		detail = "; also, " + detail
 	}
 	return RejectNotAsked, "the operator asked for " + to.String() + detail
 }

@@ -55,7 +55,7 @@ func Select(v observed.View, to raftfsm.Addr) Selection {
 func JudgeAutomatic(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
 	code, detail = judge(v, in, o)
 	if (code == "" || code == RejectStale) && slices.Contains(history.LostData(v).Skipped, in.Addr) {
-		return RejectDown, "has not answered since the master came back without its data"
+		return RejectDown, "it has not responded since the master restarted without its data"
 	}
 	if code != "" {
 		return code, detail
@@ -194,33 +194,33 @@ func compareBool(a, b bool) int {
 func outranked(best, c contender) string {
 	switch {
 	case c.behind != best.behind:
-		return fmt.Sprintf("it lacks the writes of the last %v", c.behind)
+		return fmt.Sprintf("it is missing the last %v of writes", c.behind)
 	case c.Relation != best.Relation:
-		return fmt.Sprintf("its data is %s; that of %s is %s", c.Relation, best.Addr, best.Relation)
+		return fmt.Sprintf("its data is %s; the data of %s is %s", c.Relation, best.Addr, best.Relation)
 	case c.far != best.far:
-		return fmt.Sprintf("it was cut off from the master long before %s", best.Addr)
+		return fmt.Sprintf("it was disconnected from the master long before %s", best.Addr)
 	case c.failed != best.failed:
-		return fmt.Sprintf("an attempt to promote it has failed %d times", c.failed)
+		return fmt.Sprintf("promoting it has failed %s", text.Count(c.failed, "time"))
 	case c.upToDate != best.upToDate:
-		return fmt.Sprintf("it is not in sync with the master, and %s is", best.Addr)
+		return fmt.Sprintf("it is not in sync with the master, but %s is", best.Addr)
 	case len(c.missingModules) != len(best.missingModules):
-		return "it is missing modules of the master: " + text.Few(c.missingModules, ", ")
+		return "it is missing modules that the master has loaded: " + text.Few(c.missingModules, ", ")
 	case c.votes != best.votes:
-		return fmt.Sprintf("seen as down by %s, %s by %d", text.Count(c.votes, "node"), best.Addr, best.votes)
+		return fmt.Sprintf("it is considered down by %s; %s by %d", text.Count(c.votes, "node"), best.Addr, best.votes)
 	case c.late != best.late:
-		return fmt.Sprintf("it was cut off from the master before %s", best.Addr)
+		return fmt.Sprintf("it was disconnected from the master before %s", best.Addr)
 	case c.keys != best.keys:
 		return fmt.Sprintf("it has %d keys; %s has %d", c.keys, best.Addr, best.keys)
 	case c.Priority != best.Priority:
-		return fmt.Sprintf("priority %d; %s has %d", c.Priority, best.Addr, best.Priority)
+		return fmt.Sprintf("its replica-priority is %d; %s has %d, and the lower value wins", c.Priority, best.Addr, best.Priority)
 	case c.Shared != best.Shared:
-		return fmt.Sprintf("offset %d is %d behind %s", c.Shared, best.Shared-c.Shared, best.Addr)
+		return fmt.Sprintf("its offset %d is %d bytes behind %s", c.Shared, best.Shared-c.Shared, best.Addr)
 	case c.History != best.History:
-		return fmt.Sprintf("its data is of history %s, that of %s of %s", observed.Short(c.History), best.Addr, observed.Short(best.History))
+		return fmt.Sprintf("its replication ID is %s; %s has %s, which wins the tie-break", observed.Short(c.History), best.Addr, observed.Short(best.History))
 	case c.Offset != best.Offset:
-		return fmt.Sprintf("offset %d is %d behind %s", c.Offset, best.Offset-c.Offset, best.Addr)
+		return fmt.Sprintf("its offset %d is %d bytes behind %s", c.Offset, best.Offset-c.Offset, best.Addr)
 	case c.RunID != best.RunID:
-		return fmt.Sprintf("equal to %s but for its run id", best.Addr)
+		return fmt.Sprintf("it ties with %s, which has the lower run ID", best.Addr)
 	}
-	return fmt.Sprintf("equal to %s but for its address", best.Addr)
+	return fmt.Sprintf("it ties with %s, which has the lower address", best.Addr)
 }

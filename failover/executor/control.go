@@ -92,7 +92,7 @@ func (d *duties) borrow(ctx context.Context, a raftfsm.Addr, undialled error) (C
 	if err != nil {
 		return nil, fmt.Errorf("%w; %w", undialled, err)
 	}
-	d.e.o.Log.Warn("no new connection, using that of the probe", "instance", a.String(), "error", undialled)
+	d.e.o.Log.Warn("cannot open a new connection; using the probe's connection", "instance", a.String(), "error", undialled)
 	return &borrowed{Conn: c, giveBack: giveBack}, nil
 }
 
@@ -112,7 +112,7 @@ func (d *duties) confirm(ctx context.Context, s *group, a raftfsm.Addr, c Conn) 
 	defer cancel()
 	refused, err := d.lockOut(ctx, s, a, c, unnamed)
 	if err != nil {
-		return nil, fmt.Errorf("clients of %s: %w", a, err)
+		return nil, fmt.Errorf("close stale control connections to %s: %w", a, err)
 	}
 	info, err := c.Info(ctx)
 	if err != nil {
@@ -183,7 +183,7 @@ func (d *duties) lockOut(ctx context.Context, s *group, a raftfsm.Addr, c Conn, 
 		if refused, err = refusal(c.KillClient(ctx, id)); refused != nil || err != nil {
 			return refused, err
 		}
-		d.e.o.Log.Warn("control connection of another term killed", "master", s.name, "instance", a.String(), "client", name)
+		d.e.o.Log.Warn("closed a control connection from another term", "master", s.name, "instance", a.String(), "client", name)
 	}
 	return unnamed, nil
 }
@@ -200,7 +200,7 @@ func (d *duties) closeUser(ctx context.Context, s *group, a raftfsm.Addr, c Conn
 	if refused, err = refusal(err); refused != nil || err != nil {
 		return refused, err
 	}
-	d.e.o.Log.Info("connections of the nodes closed", "master", s.name, "instance", a.String(), "user", m.Options.AuthUser, "closed", closed,
+	d.e.o.Log.Info("closed the other connections of sentineld's user", "master", s.name, "instance", a.String(), "user", m.Options.AuthUser, "closed", closed,
 		"reason", unlisted)
 	return nil, nil
 }
@@ -222,7 +222,7 @@ func (d *duties) lockOutAll(ctx context.Context, s *group, m *raftfsm.Master) {
 		each.Go(func() {
 			c, _, err := d.control(ctx, s, m, in.Addr)
 			if err != nil {
-				d.e.o.Log.Warn("instance not fenced", "master", s.name, "instance", in.Addr.String(), "error", err)
+				d.e.o.Log.Warn("cannot lock previous leaders out of the instance", "master", s.name, "instance", in.Addr.String(), "error", err)
 				return
 			}
 			s.keep(in.Addr, c)

@@ -212,7 +212,7 @@ func (d *duties) failed(s *group, step steps.Step, err error) {
 	s.failures++
 	wait := backoff(s.failures)
 	s.notBefore = time.Now().Add(wait)
-	d.e.o.Log.Warn("step failed, looking again", "master", s.name, "step", stepName(step), "error", err, "wait_ms", wait.Milliseconds())
+	d.e.o.Log.Warn("step failed; retrying", "master", s.name, "step", stepName(step), "error", err, "wait_ms", wait.Milliseconds())
 }
 
 // backoff is 10 ms, doubling up to 2 s.

@@ -38,13 +38,13 @@ func (d *duties) find(ctx context.Context, s *group, m *raftfsm.Master) error {
 		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Settle{Settle: settle}})
 		if err == nil {
 			s.memory.Search.Missing, s.memory.Search.At, s.memory.Search.NobodySince = "", time.Time{}, time.Time{}
-			d.e.o.Log.Info("master was found", "master", m.Name, "address", found.Address.String(), "paused", found.Pause)
+			d.e.o.Log.Info("master found", "master", m.Name, "address", found.Address.String(), "paused", found.Pause)
 			return nil
 		}
 		found.Missing = err.Error()
 	}
 	if s.memory.Search.Missing != found.Missing {
-		d.e.o.Log.Warn("master was not found", "master", m.Name, "reason", found.Missing)
+		d.e.o.Log.Warn("master not found", "master", m.Name, "reason", found.Missing)
 	}
 	s.memory.Search.Missing, s.memory.Search.At = plain(found.Missing), time.Now()
 	switch {

@@ -30,7 +30,7 @@ func (d *duties) limitWrites(ctx context.Context, s *group, m *raftfsm.Master, s
 	}
 	if err := d.setLimits(ctx, c, step.Limits); err != nil {
 		s.tryLimitsAgain(m.Address)
-		return fmt.Errorf("fence of %s: %w", m.Address, err)
+		return fmt.Errorf("configure the fence on %s: %w", m.Address, err)
 	}
 	was := s.memory.Fence.Given
 	s.memory.Fence.Given = observed.Limits{RunID: info.RunID, WriteLimits: step.Limits, At: time.Now()}
@@ -38,7 +38,7 @@ func (d *duties) limitWrites(ctx context.Context, s *group, m *raftfsm.Master, s
 	if was.WriteLimits == step.Limits {
 		level = slog.LevelDebug
 	}
-	d.e.o.Log.Log(ctx, level, "writes depend on replicas", "master", m.Name, "instance", m.Address.String(), "min_replicas_to_write", step.Limits.ToWrite,
+	d.e.o.Log.Log(ctx, level, "fence settings applied", "master", m.Name, "instance", m.Address.String(), "min_replicas_to_write", step.Limits.ToWrite,
 		"min_replicas_max_lag", step.Limits.MaxLag)
 	if loses || step.Fence.Equal(m.Fence) {
 		return nil
@@ -75,7 +75,7 @@ func (d *duties) takeWritesAlone(ctx context.Context, s *group, m *raftfsm.Maste
 	s.memory.Fence.Given, s.memory.Fence.Own = observed.Limits{}, nil
 	alone := raftfsm.WriteLimits{MaxLag: uint32(fence.MaxLag(m.Options) / time.Second)}
 	if err := d.setLimits(ctx, c, alone); err != nil {
-		d.e.o.Log.Warn("the new master refuses writes until a replica follows", "master", m.Name, "instance", a.String(), "error", err)
+		d.e.o.Log.Warn("the new master rejects writes until a replica is in sync", "master", m.Name, "instance", a.String(), "error", err)
 	} else if o, ok := d.observer(s)(a); ok && o.Info != nil {
 		s.memory.Fence.Given = observed.Limits{RunID: o.Info.RunID, WriteLimits: alone, At: time.Now()}
 	}
@@ -106,7 +106,7 @@ func (d *duties) readLimits(ctx context.Context, s *group, m *raftfsm.Master, in
 		}
 		if err != nil {
 			s.tryLimitsAgain(a)
-			d.e.o.Log.Warn("fence cannot be built", "master", m.Name, "instance", a.String(), "error", err)
+			d.e.o.Log.Warn("cannot set up the fence", "master", m.Name, "instance", a.String(), "error", err)
 			continue
 		}
 		found = append(found, &raftlogv1.WriteLimits{Instance: a.Proto(), ToWrite: limits.ToWrite, MaxLag: limits.MaxLag})
@@ -137,7 +137,7 @@ func (d *duties) putBackLimits(ctx context.Context, s *group, m *raftfsm.Master,
 	for _, a := range instances {
 		if err := d.putBack(ctx, s, m, a); err != nil {
 			s.tryLimitsAgain(a)
-			d.e.o.Log.Warn("settings not put back", "master", m.Name, "instance", a.String(), "error", err)
+			d.e.o.Log.Warn("cannot restore the original min-replicas settings", "master", m.Name, "instance", a.String(), "error", err)
 			continue
 		}
 		s.memory.Fence.Own = with(s.memory.Fence.Own, a, true)
@@ -162,7 +162,7 @@ func (d *duties) putBack(ctx context.Context, s *group, m *raftfsm.Master, a raf
 	if err := d.setLimits(ctx, c, own); err != nil {
 		return err
 	}
-	d.e.o.Log.Info("settings put back", "master", m.Name, "instance", a.String(), "min_replicas_to_write", own.ToWrite, "min_replicas_max_lag", own.MaxLag)
+	d.e.o.Log.Info("original min-replicas settings restored", "master", m.Name, "instance", a.String(), "min_replicas_to_write", own.ToWrite, "min_replicas_max_lag", own.MaxLag)
 	if err := d.saveOn(ctx, c); err != nil {
 		d.e.o.Log.Warn("configuration not saved", "master", m.Name, "instance", a.String(), "error", err)
 	}

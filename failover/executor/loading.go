@@ -36,6 +36,6 @@ func (d *duties) onMaster(ctx context.Context, s *group, m *raftfsm.Master, send
 		_ = c.Close() // the reply has been read
 	}
 	if err != nil {
-		d.e.o.Log.Debug("writes of a restarted master not paused or unpaused", "master", s.name, "error", err)
+		d.e.o.Log.Debug("cannot pause or unpause writes on a restarted master", "master", s.name, "error", err)
 	}
 }

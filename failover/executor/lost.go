@@ -24,8 +24,8 @@ import (
 const keepLimit = time.Second
 
 var (
-	errNoWrites = errors.New("there are none")
-	errUnshared = errors.New("where its history left the master's is not known: one of the two was restarted, or both were promoted since")
+	errNoWrites = errors.New("there are no lost writes")
+	errUnshared = errors.New("the point at which it diverged from the master is unknown, because one of them restarted or both were promoted since")
 )
 
 // lostWrites are the writes that a master loses by being demoted.
@@ -77,7 +77,7 @@ func (d *duties) keepWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 		k.complete = l.err == nil && l.Commands+l.Deletions > 0
 		k.files = l.files()
 		if k.text = l.describe(d.e.o.Cluster.State().NodeName(d.e.o.Cluster.Self())); k.text != "" {
-			d.e.o.Log.Warn("writes of a master that is demoted", "master", m.Name, "instance", a.String(), "kept", k.text)
+			d.e.o.Log.Warn("lost writes of a demoted master", "master", m.Name, "instance", a.String(), "kept", k.text)
 		}
 	})
 	<-ctx.Done()
@@ -96,7 +96,7 @@ func (k *keepTask) wait() string {
 	case <-k.done:
 		return k.text
 	case <-time.After(diskLimit):
-		return "not yet: the disk of this node does not answer; its log says what became of them"
+		return "not yet: the leader's disk does not respond; see that node's log for the result"
 	}
 }
 
@@ -218,7 +218,7 @@ func (l lostWrites) describe(node string) string {
 		clauses = append(clauses, fmt.Sprintf("%d commands, %d bytes, on %s in %s", l.Commands, l.Bytes, node, l.file))
 	}
 	if l.deletionsFile != "" {
-		clauses = append(clauses, fmt.Sprintf("%d commands to keys that were deleted in the end, on %s in %s", l.Deletions, node, l.deletionsFile))
+		clauses = append(clauses, fmt.Sprintf("%d commands for keys that were later deleted, on %s in %s", l.Deletions, node, l.deletionsFile))
 	}
 	switch {
 	case len(clauses) == 0 && l.err == nil:
@@ -230,7 +230,7 @@ func (l lostWrites) describe(node string) string {
 		clauses = append(clauses, frozen.DatabaseUnknown(l.Unselected))
 	}
 	if l.err != nil {
-		clauses = append(clauses, "not the rest: "+l.err.Error())
+		clauses = append(clauses, "the rest could not be saved: "+l.err.Error())
 	}
 	return frozen.KeptWrites(clauses)
 }

@@ -23,7 +23,7 @@ func (e *Executor) Begin(ctx context.Context, o failover.Order) (raftfsm.Result,
 	if err != nil {
 		return raftfsm.Result{}, err
 	}
-	e.o.Log.Info("failover ordered", "master", o.Master, "from", b.From.String(), "to", b.To.String(), "actor", o.Actor,
+	e.o.Log.Info("manual failover requested", "master", o.Master, "from", b.From.String(), "to", b.To.String(), "actor", o.Actor,
 		"operation", o.OperationID, "candidates", described(b.Candidates))
 	e.point(BeforeBegin)
 	op := operation{o.Master, o.OperationID}
@@ -107,7 +107,7 @@ func (e *Executor) prepareOnce(ctx context.Context, o failover.Order) (*raftfsm.
 	if refusal != nil && !began(m, o.OperationID) {
 		return nil, steps.Begin{}, refusal
 	}
-	b := failover.NewBegin(v, sel, o.Kind, "ordered by "+orderedBy(o.Actor))
+	b := failover.NewBegin(v, sel, o.Kind, "requested by "+orderedBy(o.Actor))
 	b.MaxWait = o.MaxWait
 	return st, b, nil
 }

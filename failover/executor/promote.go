@@ -59,8 +59,8 @@ func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step 
 	}
 	s.keep(f.To, c)
 	if history.CandidateIsEmpty(f, info) {
-		s.blame(f.To, "it has copied the master's loss")
-		d.e.o.Log.Warn("candidate has copied the master's loss", "master", m.Name, "epoch", f.Epoch, "candidate", f.To.String())
+		s.blame(f.To, "it resynced from the master after the master lost its data")
+		d.e.o.Log.Warn("candidate resynced from the master after the master lost its data", "master", m.Name, "epoch", f.Epoch, "candidate", f.To.String())
 		return nil
 	}
 	began := time.Now()
@@ -200,7 +200,7 @@ func (d *duties) save(ctx context.Context, s *group, m *raftfsm.Master, f *raftf
 	d.e.point(AfterSave)
 	if _, refused := errors.AsType[instance.ReplyError](err); err != nil && !refused {
 		s.memory.Follow.Unsaved++
-		return fmt.Errorf("configuration of %s: %w", f.To, err)
+		return fmt.Errorf("save the configuration of %s: %w", f.To, err)
 	}
 	s.memory.Follow.Saved = f.Epoch
 	if err != nil {
@@ -230,7 +230,7 @@ func (d *duties) reappoint(ctx context.Context, s *group, m *raftfsm.Master, ste
 	if _, still := failover.Next(d.viewOf(s, st, now)).(steps.Reappoint); !still {
 		return nil
 	}
-	d.e.o.Log.Warn("committed master is promoted again", "master", m.Name, "instance", m.Address.String(), "reason", step.Reason)
+	d.e.o.Log.Warn("promoting the recorded master again", "master", m.Name, "instance", m.Address.String(), "reason", step.Reason)
 	d.takeWritesAlone(ctx, s, m, m.Address, c)
 	d.e.point(BeforeReappoint)
 	info, err := d.toMaster(ctx, c)

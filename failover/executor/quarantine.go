@@ -28,7 +28,7 @@ func (d *duties) endQuarantine(ctx context.Context, m *raftfsm.Master, a raftfsm
 		Master: m.Name, Generation: m.Generation, Instance: a.Proto(), Reason: reason,
 	}}})
 	if err == nil {
-		d.e.o.Log.Info("instance needs no quarantine", "master", m.Name, "instance", a.String(), "reason", reason.String())
+		d.e.o.Log.Info("instance may be resynced without quarantine", "master", m.Name, "instance", a.String(), "reason", reason.String())
 	}
 	return err
 }
@@ -41,7 +41,7 @@ func (d *duties) isolate(ctx context.Context, s *group, m *raftfsm.Master, a raf
 		return err
 	case err != nil:
 		s.miss(a)
-		d.e.o.Log.Warn("quarantined instance not isolated", "master", m.Name, "instance", a.String(), "error", err)
+		d.e.o.Log.Warn("cannot isolate the quarantined instance", "master", m.Name, "instance", a.String(), "error", err)
 	default:
 		delete(s.misses, a)
 	}
@@ -78,7 +78,7 @@ func (d *duties) tryIsolate(ctx context.Context, s *group, m *raftfsm.Master, a 
 
 // guess commits that the first master of a group is chosen by key count.
 func (d *duties) guess(ctx context.Context, m *raftfsm.Master, step steps.Guess) error {
-	d.e.o.Log.Warn("master is chosen by key count", "master", m.Name, "instance", step.Chosen.String(), "keys", step.Keys)
+	d.e.o.Log.Warn("master chosen by key count", "master", m.Name, "instance", step.Chosen.String(), "keys", step.Keys)
 	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Guess{Guess: &raftlogv1.Guess{
 		Master: m.Name, Generation: m.Generation, Chosen: step.Chosen.Proto(), Keys: step.Keys,
 	}}})

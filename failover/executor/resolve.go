@@ -128,7 +128,7 @@ func (r *resolver) lookUp(ctx context.Context, host string) []string {
 	ips := usable(found, foreign(host, r.d.e.o.Cluster.State()))
 	switch failed := asked && len(last.ips) == 0; {
 	case len(ips) == 0 && !failed:
-		r.d.e.o.Log.Warn("host name has no address that clients could be given; what was committed for it stays", "host", host, "answers", found, "error", err)
+		r.d.e.o.Log.Warn("host name does not resolve to an address that clients can use; keeping the last known address", "host", host, "answers", found, "error", err)
 	case len(ips) > 0 && failed:
 		r.d.e.o.Log.Info("host name resolved again", "host", host)
 	}

@@ -65,7 +65,7 @@ type pair struct{ old, cand *detector.Info }
 // switchOver makes a switchover's candidate the master and commits it, from wherever things stand, or rolls back.
 func (d *duties) switchOver(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover) error {
 	if s.begun != f.Epoch {
-		d.e.o.Log.Info("switchover carried on", "master", m.Name, "epoch", f.Epoch, "to", f.To.String())
+		d.e.o.Log.Info("switchover resumed", "master", m.Name, "epoch", f.Epoch, "to", f.To.String())
 		d.lockOutAll(ctx, s, m)
 	}
 	h := &handover{d: d, s: s, m: m, f: f, t: &stepLog{group: s, f: f}}
@@ -123,7 +123,7 @@ func (d *duties) giveWay(ctx context.Context, s *group, m *raftfsm.Master, f *ra
 		err = errors.Join(err, backErr)
 	}
 	h.unpause(ctx)
-	d.e.o.Log.Info("the old master does not give way; its writes may be lost", "master", s.name, "epoch", f.Epoch,
+	d.e.o.Log.Info("the old master did not hand over cleanly; writes may be lost", "master", s.name, "epoch", f.Epoch,
 		"instance", f.From.String(), "error", err)
 	return h.cand, nil
 }
@@ -201,20 +201,20 @@ func (h *handover) proceed(ctx context.Context, limit time.Duration, both pair) 
 		return nil, fmt.Errorf("after master %s had stepped down: %w", h.f.From, err)
 	}
 	if last.old.Role != raftfsm.RoleReplica {
-		return nil, fmt.Errorf("master %s did not stay a replica; something else reconfigures it", h.f.From)
+		return nil, fmt.Errorf("master %s did not stay a replica; something else is reconfiguring it", h.f.From)
 	}
-	h.t.add(raftfsm.StepCheck, h.f.To, began, fmt.Sprintf("has all of history %s up to offset %d", last.old.ReplID, last.old.Offset))
+	h.t.add(raftfsm.StepCheck, h.f.To, began, fmt.Sprintf("has all of replication history %s up to offset %d", last.old.ReplID, last.old.Offset))
 	h.d.e.point(AfterCheck)
 	return h.promote(ctx)
 }
 
 // errWritten is why the candidate lacks something where writes cannot be paused.
-var errWritten = errors.New("writes came meanwhile, which could not be made to wait (Redis before 6.2, or no right to CLIENT PAUSE)")
+var errWritten = errors.New("new writes arrived because they could not be paused (Redis before 6.2, or no ACL permission for CLIENT PAUSE)")
 
 // startOver makes the old master the master again, where it had stepped down, and waits until the candidate has caught up, so that the hand-over can be
 // tried once more. No client waits meanwhile. Should this leadership end, both are as they were before the hand-over.
 func (h *handover) startOver(ctx context.Context, why error) (both pair, err error) {
-	h.d.e.o.Log.Info("switchover is tried once more", "master", h.s.name, "epoch", h.f.Epoch, "reason", why.Error())
+	h.d.e.o.Log.Info("retrying the switchover", "master", h.s.name, "epoch", h.f.Epoch, "reason", why.Error())
 	if h.down {
 		began := time.Now()
 		info, err := h.d.toMaster(ctx, h.old)
@@ -223,7 +223,7 @@ func (h *handover) startOver(ctx context.Context, why error) (both pair, err err
 		}
 		h.down = false
 		h.s.saw(h.f.From, info)
-		h.t.add(raftfsm.StepPromote, h.f.From, began, "the master again, to be tried once more: "+why.Error())
+		h.t.add(raftfsm.StepPromote, h.f.From, began, "promoted back to master before retrying the switchover: "+why.Error())
 	}
 	until := h.s.memory.Open.Since.Add(time.Duration(h.f.MaxWaitMs) * time.Millisecond)
 	for {
@@ -282,7 +282,7 @@ func (h *handover) stepDown(ctx context.Context, limit time.Duration) error {
 	began = time.Now()
 	h.d.e.point(BeforeDown)
 	if h.paused && time.Until(h.leased) < checkLimit {
-		return fmt.Errorf("the pause of writes at master %s has almost run out: this node stood still", h.f.From)
+		return fmt.Errorf("the write pause on master %s has almost expired because this node stalled", h.f.From)
 	}
 	within, cancel := context.WithTimeout(ctx, exchangeLimit)
 	defer cancel()
@@ -292,7 +292,7 @@ func (h *handover) stepDown(ctx context.Context, limit time.Duration) error {
 	_, refused := errors.AsType[instance.ReplyError](err)
 	h.stayed, h.down = refused, !refused
 	if err != nil {
-		return fmt.Errorf("master %s does not step down: %w", h.f.From, err)
+		return fmt.Errorf("master %s did not step down: %w", h.f.From, err)
 	}
 	h.t.add(raftfsm.StepDown, h.f.From, began, "")
 	return nil
@@ -310,9 +310,9 @@ func (h *handover) pause(ctx context.Context, limit time.Duration) error {
 	h.d.e.point(AfterPause)
 	detail := ""
 	if refusal, refused := errors.AsType[instance.ReplyError](err); refused {
-		detail = "writes fail and do not wait: it has no CLIENT PAUSE WRITE (Redis before 6.2), or not for us: " + refusal.Text
+		detail = "writes fail instead of waiting because CLIENT PAUSE WRITE is unavailable (Redis before 6.2, or no ACL permission): " + refusal.Text
 	} else if err != nil {
-		return fmt.Errorf("master %s does not answer: %w", h.f.From, err)
+		return fmt.Errorf("master %s does not respond: %w", h.f.From, err)
 	}
 	h.paused, h.unpausable = detail == "", detail != ""
 	h.t.add(raftfsm.StepPause, h.f.From, began, plain(detail))
@@ -332,7 +332,7 @@ func (h *handover) untilLevel(ctx context.Context, limit time.Duration) (pair, e
 		case candidates.Level(last.old, last.cand) && last.cand.Offset >= h.had:
 			return last, nil
 		case !time.Now().Before(until):
-			err = fmt.Errorf("candidate %s is at offset %d of %d after %s", h.f.To, last.cand.Offset, h.had, limit)
+			err = fmt.Errorf("candidate %s has only reached offset %d of %d after %s", h.f.To, last.cand.Offset, h.had, limit)
 			if h.unpausable {
 				err = fmt.Errorf("%w: %w", err, errWritten)
 			}
@@ -345,10 +345,10 @@ func (h *handover) untilLevel(ctx context.Context, limit time.Duration) (pair, e
 // read asks both, the candidate last: it may have what was written in between.
 func (h *handover) read(ctx context.Context) (both pair, err error) {
 	if both.old, err = h.info(ctx, h.old); err != nil {
-		return both, fmt.Errorf("master %s does not answer: %w", h.f.From, err)
+		return both, fmt.Errorf("master %s does not respond: %w", h.f.From, err)
 	}
 	if both.cand, err = h.info(ctx, h.cand); err != nil {
-		return both, fmt.Errorf("candidate %s does not answer: %w", h.f.To, err)
+		return both, fmt.Errorf("candidate %s does not respond: %w", h.f.To, err)
 	}
 	return both, nil
 }
@@ -404,7 +404,7 @@ func (h *handover) release(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), exchangeLimit)
 	defer cancel()
 	if err := h.old.Unpause(ctx); err != nil {
-		h.d.e.o.Log.Warn("writes wait until their pause runs out", "master", h.s.name, "instance", h.f.From.String(), "error", err)
+		h.d.e.o.Log.Warn("cannot unpause writes; they are blocked until the pause expires", "master", h.s.name, "instance", h.f.From.String(), "error", err)
 	}
 	h.paused = false
 }
@@ -473,7 +473,7 @@ func (d *duties) move(ctx context.Context, s *group, m *raftfsm.Master, f *raftf
 	detail := fmt.Sprintf("%d connections closed", closed)
 	if err != nil {
 		detail += "; " + err.Error()
-		d.e.o.Log.Warn("clients of the old master are not all let go", "master", m.Name, "epoch", f.Epoch,
+		d.e.o.Log.Warn("cannot disconnect all clients from the old master", "master", m.Name, "epoch", f.Epoch,
 			"instance", f.From.String(), "closed", closed, "error", err)
 	}
 	return d.recordSteps(ctx, s, f, t.step(raftfsm.StepMove, f.From, began, detail))

@@ -147,6 +147,6 @@ func ForeignData(v observed.View, i *detector.Info) string {
 	if !is || !i.History().SameHistory(master.Info.History()) {
 		return ""
 	}
-	return fmt.Sprintf("has the data of %s, which %s was told to follow and which is not of %s: only an order promotes it, failover %s --force --to ADDRESS",
+	return fmt.Sprintf("its data comes from %s (through master %s), a server outside group %s; to promote it anyway, run: sentinelctl failover %s --force --to ADDRESS",
 		at, v.Master.Address, v.Master.Name, v.Master.Name)
 }

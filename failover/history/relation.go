@@ -36,22 +36,22 @@ const (
 func (k Relation) String() string {
 	switch k {
 	case Present:
-		return "of the master's history"
+		return "from the master's current replication history"
 	case Former:
-		return "of the master's former history"
+		return "from the master's previous replication history"
 	case Orphaned:
-		return "of a history that the master has lost"
+		return "from a replication history that the master has lost"
 	case Kept:
-		return "what its append-only file kept over a restart"
+		return "from its AOF, loaded at a restart"
 	case Superseded:
 		return "from before it was replaced as the master"
 	case Older:
-		return "from before a full copy that never came to its end"
+		return "from before an incomplete full resync"
 	case Empty:
-		return "empty, like that of all that answer"
+		return "empty, as on every instance that responds"
 	case None:
 	}
-	return "not of this master"
+	return "not from this master"
 }
 
 // Data is what there is to compare of the data of two replicas. Offsets of different histories are never compared.
@@ -95,9 +95,9 @@ func Of(v observed.View, in raftfsm.Instance, i *detector.Info) Data {
 func ForeignHistory(v observed.View, i *detector.Info) string {
 	master := v.Fact()
 	if observed.Known(master.ReplID2) && i.History().Continues(master.ReplID2) {
-		return fmt.Sprintf("its data is of history %s up to offset %d, which the master left at %d", observed.Short(master.ReplID2), i.Offset, master.SecondOffset)
+		return fmt.Sprintf("it is at offset %d of replication history %s, but the master branched off from that history at offset %d", i.Offset, observed.Short(master.ReplID2), master.SecondOffset)
 	}
-	return fmt.Sprintf("its data is of replication history %s, not %s", observed.Short(i.ReplID), observed.Short(master.ReplID))
+	return fmt.Sprintf("its replication ID is %s, but the master's is %s", observed.Short(i.ReplID), observed.Short(master.ReplID))
 }
 
 // FirstCopy reports whether a replica has copied the committed master, which died before anybody read it again: Redis begins another history for its first

@@ -35,19 +35,19 @@ func Reconcile(v observed.View) Plan {
 	master, fresh := v.Info(m.Address)
 	switch {
 	case m.Failover != nil && !m.Failover.Switched:
-		return Plan{Waiting: "a failover is before its switch"}
+		return Plan{Waiting: "a failover has not switched the master yet"}
 	case AtRest(m):
-		r.Waiting = "paused or held"
+		r.Waiting = "the master is paused or held"
 	case len(m.VotesAgainst(m.Address)) > 0:
 		r.Waiting = "the master has a down vote"
 	case master == nil:
-		r.Waiting = "this node has not read the master"
+		r.Waiting = "this node has not received INFO from the master"
 	case master.Role != raftfsm.RoleMaster:
-		r.Waiting = "the master does not say that it is one"
+		r.Waiting = "the master does not report the master role"
 	case master.Loading:
-		r.Waiting = "the master loads its data"
+		r.Waiting = "the master is loading its data"
 	case history.LostData(v).RunID != "":
-		r.Waiting = "the master came back without the data that others hold"
+		r.Waiting = "the master restarted without data that other instances still have"
 	}
 	room := m.Options.ParallelSyncs
 	var replicas []steps.Follow
@@ -69,7 +69,7 @@ func Reconcile(v observed.View) Plan {
 	case r.Waiting != "":
 		r.Actions, r.Instead = nil, nil
 	case len(r.Actions) == 0 && history.CameBackEmpty(v, master):
-		r.Waiting = "the master came back without the data that others hold"
+		r.Waiting = "the master restarted without data that other instances still have"
 	case len(r.Actions) > 0 && !fresh:
 		r.Stale = append(r.Stale, m.Address)
 		r.Actions = nil
@@ -211,21 +211,21 @@ func misdirected(v observed.View, a raftfsm.Addr, i, master *detector.Info) (rea
 	in, _ := m.Instance(a)
 	switch {
 	case i.Role == raftfsm.RoleMaster:
-		return "says that it is a master", true
+		return "it reported that it was a master", true
 	case i.Role != raftfsm.RoleReplica || err == nil && at == m.Address:
 		return "", false
 	case Isolated(i):
-		return fmt.Sprintf("looks for its master at %s", at), true
+		return fmt.Sprintf("it was trying to replicate from %s", at), true
 	case i.MasterLinkUp && history.FollowsReplica(v, i):
-		return fmt.Sprintf("follows %s, which is not the master", at), true
+		return fmt.Sprintf("it was replicating from %s, which is not the master", at), true
 	case i.MasterLinkUp && i.History().SameHistory(master.History()) && listedElsewhere(v, a, master):
-		return fmt.Sprintf("follows %s:%d, which is another replica", i.MasterHost, i.MasterPort), true
+		return fmt.Sprintf("it was replicating from %s:%d, which is another replica", i.MasterHost, i.MasterPort), true
 	case i.MasterLinkUp:
-		return fmt.Sprintf("follows %s:%d, whose data is of another history", i.MasterHost, i.MasterPort), true
+		return fmt.Sprintf("it was replicating from %s:%d, which has a different replication history", i.MasterHost, i.MasterPort), true
 	case !member && history.Replaced(v, in, i) && (i.SyncInProgress || i.MasterLinkDown < 0 && i.Uptime < m.Options.DownAfter):
 		return "", false // whose data it copies is known once it has it
 	case member || i.MasterLinkDown < 0 || i.MasterLinkDown >= m.Options.DownAfter:
-		return fmt.Sprintf("looks for its master at %s:%d", i.MasterHost, i.MasterPort), true
+		return fmt.Sprintf("it was trying to replicate from %s:%d", i.MasterHost, i.MasterPort), true
 	}
 	return "", false
 }
@@ -293,7 +293,7 @@ func Hold(v observed.View, rivals []raftfsm.Addr, reason string) steps.Step {
 		}
 	}
 	if len(stale) > 0 {
-		return steps.Measure{Instances: stale, Reason: "the roles of the instances differ from the state", For: v.ProbePeriod()}
+		return steps.Measure{Instances: stale, Reason: "the instances report roles that differ from the cluster state", For: v.ProbePeriod()}
 	}
 	return steps.Hold{Reason: reason}
 }

@@ -20,11 +20,11 @@ func listedOnly(v observed.View, in raftfsm.Instance) steps.Step {
 	case v.State.FeatureLevel() < history.ForeignLevel || in.Maintenance != nil:
 		return nil
 	case master.InfoAt.Before(o.InfoAt):
-		return steps.Measure{Instances: []raftfsm.Addr{v.Master.Address}, Reason: "the master lists a foreign instance", For: v.ProbePeriod()}
+		return steps.Measure{Instances: []raftfsm.Addr{v.Master.Address}, Reason: "the master lists a replica that may not belong to this group", For: v.ProbePeriod()}
 	}
-	reason := fmt.Sprintf("the master lists it, and no data of %s was ever read there: another Redis may live at that address", v.Master.Name)
+	reason := fmt.Sprintf("the master lists it as a replica, but it has never been seen with the data of %s; a different Redis server may be running at that address", v.Master.Name)
 	if history.AddressReused(v, in, o.Info) {
-		reason = fmt.Sprintf("another process has its address and follows %s:%d, which is not of %s", o.Info.MasterHost, o.Info.MasterPort, v.Master.Name)
+		reason = fmt.Sprintf("a different Redis process now runs at its address and replicates from %s:%d, which is outside group %s", o.Info.MasterHost, o.Info.MasterPort, v.Master.Name)
 	}
 	return steps.BeginMaintenance{Instance: in.Addr, Revision: v.Master.Revision, Reason: reason}
 }
@@ -41,7 +41,7 @@ func takenTooOften(v observed.View, in raftfsm.Instance, i *detector.Info) steps
 	}
 	return steps.BeginMaintenance{
 		Instance: in.Addr, Revision: v.Master.Revision,
-		Reason: fmt.Sprintf("it follows %s:%d, which is not of %s, for the second time within an hour: another cluster repoints it too",
+		Reason: fmt.Sprintf("for the second time within an hour, it replicates from %s:%d, which is outside group %s; another cluster is also reconfiguring it",
 			i.MasterHost, i.MasterPort, v.Master.Name),
 	}
 }
