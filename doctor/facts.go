@@ -148,7 +148,9 @@ type Instance struct {
 	// Rejected is its error reply to the login; "" where it took it. Sentinel: it holds no data. All below is known only
 	// where it took the login and is none.
 	Rejected string
-	Sentinel bool
+	// TLSFailed is set if Rejected describes a failed TLS handshake.
+	TLSFailed bool
+	Sentinel  bool
 
 	Role raftfsm.Role
 	// Version and Valkey are those of [detector.Info].

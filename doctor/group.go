@@ -160,7 +160,7 @@ func judgeReach(say *reporter, f Facts, m *raftfsm.Master, in Instance) {
 			code = "master_silent"
 		}
 		say.of(in.Addr, code, "does not respond to node %s: %s", f.Asked, why)
-	case strings.Contains(in.Rejected, "TLS handshake: "):
+	case in.TLSFailed:
 		say.of(in.Addr, "tls_refused", "cannot be reached over TLS: %s", in.Rejected)
 	case in.Rejected != "":
 		say.of(in.Addr, "login_rejected", "rejects the credentials: %s", in.Rejected)

@@ -67,7 +67,7 @@ func (c *checkUp) failed(err error) {
 	invalid, bad := errors.AsType[x509.CertificateInvalidError](err)
 	c.out.Expired = bad && invalid.Reason == x509.Expired
 	if rejected, ok := authRejected(err); ok && !c.out.Expired {
-		c.out.Rejected = rejected
+		c.out.Rejected, c.out.TLSFailed = rejected, instance.Handshake(err) != ""
 	} else {
 		c.out.Silent = instance.Words(err)
 	}
