@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
@@ -37,16 +38,18 @@ func (d *draft) await(c *raftlogv1.Await) verdict {
 	}
 	e := d.edit(m.Name)
 	e.Await = next
-	d.emitOn(e, EventAwait, e.Address, Event{Detail: next.text()})
+	d.emitOn(e, EventAwait, e.Address, Event{Detail: d.awaitDetail(next)})
 	return done()
 }
 
-func (a *Await) text() string {
+func (d *draft) awaitDetail(a *Await) string {
 	lacks := time.Duration(a.LacksMs) * time.Millisecond
 	if a.UntilMs == 0 {
-		return fmt.Sprintf("%s lacks the writes of the last %v, and is promoted by order alone", a.Replica, lacks)
+		format := d.wording(frozen.AwaitCommand, "%s is missing the last %v of writes; only a manual failover can promote it")
+		return fmt.Sprintf(format, a.Replica, lacks)
 	}
-	return fmt.Sprintf("%s lacks the writes of the last %v, and is promoted at %s", a.Replica, lacks, time.UnixMilli(a.UntilMs).UTC().Format(time.RFC3339))
+	format := d.wording(frozen.AwaitDeadline, "%s is missing the last %v of writes and will be promoted at %s")
+	return fmt.Sprintf(format, a.Replica, lacks, time.UnixMilli(a.UntilMs).UTC().Format(time.RFC3339))
 }
 
 // Proto returns the command that commits a for the group m; a nil one ends the wait.

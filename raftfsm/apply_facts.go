@@ -62,7 +62,7 @@ func (d *draft) discover(m *Master, in Instance, f *raftlogv1.InstanceFacts) {
 		d.conflict(m, Conflict{Addr: a, Other: other.Name}, "belongs to "+other.Name)
 		return
 	case twin != nil:
-		d.conflict(m, Conflict{Addr: a, Other: m.Name, Of: twin.Addr}, "is another address of an instance of this set")
+		d.conflict(m, Conflict{Addr: a, Other: m.Name, Of: twin.Addr}, d.wording(frozen.SecondAddress, "is a second address of an instance in this group"))
 		return
 	case slices.ContainsFunc(m.Conflicts, func(c Conflict) bool { return c.Addr == a && c.Other == m.Name }), len(m.Instances) >= maxInstances && !d.makeRoom(m, a):
 		return
@@ -83,10 +83,12 @@ func (d *draft) makeRoom(m *Master, a Addr) bool {
 	}
 	gone, ok := d.s.longestDown(m)
 	if !ok {
-		d.conflict(m, Conflict{Addr: a, Other: m.Name}, fmt.Sprintf("is not taken in: the set has %d instances, and no replica is down", len(m.Instances)))
+		format := d.wording(frozen.GroupFull, "is not monitored: the group has reached its limit of %d instances, and no replica is down")
+		d.conflict(m, Conflict{Addr: a, Other: m.Name}, fmt.Sprintf(format, len(m.Instances)))
 		return false
 	}
-	d.drop(m, gone, "makes room for "+a.String()+": it has been down longest")
+	format := d.wording(frozen.MadeRoom, "was removed to make room for %s, because it has been down the longest")
+	d.drop(m, gone, fmt.Sprintf(format, a))
 	return true
 }
 
@@ -192,8 +194,9 @@ func (d *draft) keepApart(m *Master, in Instance) {
 	if !ok || m.Hold != nil {
 		return
 	}
-	reason := fmt.Sprintf("%s is an instance of master %s too, under another address; remove one of the two masters or forget the replica",
-		in.Addr, other.Name)
+	format := d.wording(frozen.SharedInstance,
+		"%s also belongs to master %s under a different address; remove one of the two masters or forget the replica")
+	reason := fmt.Sprintf(format, in.Addr, other.Name)
 	m.Hold = &Pause{Reason: reason, SinceMs: d.head.GetProposedAtMs()}
 	d.emitOn(m, EventHold, in.Addr, Event{Detail: reason})
 }

@@ -32,6 +32,15 @@ func (e Event) ReportsOwnRole() bool {
 	return e.Detail == frozen.RoleChange(RoleWord(e.Role))
 }
 
+// wording selects a text for Apply to write into the state. Nodes of older releases write the frozen text, so the current one can
+// be used only after the feature level has risen.
+func (d *draft) wording(frozenText, current string) string {
+	if d.s.level < TypedReasonsLevel {
+		return frozenText
+	}
+	return current
+}
+
 // KeptFiles lists the files with the lost writes of a failover.
 type KeptFiles struct {
 	Paths []string

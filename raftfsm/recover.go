@@ -26,7 +26,7 @@ func Recover(old *State, index uint64, clusterID string, servers []Server, atMs 
 	d.s.level = max(d.s.level, Level)
 	d.s.rebuildArchive()
 	d.s.epoch = leap(d.s.epoch)
-	d.emit(Event{Kind: EventRecovered, Epoch: d.s.epoch, Detail: fmt.Sprintf("cluster %s was lost; it goes on as cluster %s from revision %d",
+	d.emit(Event{Kind: EventRecovered, Epoch: d.s.epoch, Detail: fmt.Sprintf("cluster %s was lost and has been recovered as cluster %s from revision %d",
 		lost.ID, clusterID, old.Index())})
 	d.emit(Event{Kind: EventNewEpoch, Epoch: d.s.epoch})
 	for m := range old.Masters() {
@@ -36,7 +36,7 @@ func Recover(old *State, index uint64, clusterID string, servers []Server, atMs 
 			if e.Failover.Switched {
 				outcome = OutcomeTimedOut
 			}
-			d.close(e, outcome, "the cluster was lost in its midst", Loss{})
+			d.close(e, outcome, "the cluster was lost during the failover", Loss{})
 		}
 		d.newGeneration(e)
 		e.Epoch, e.Enforce, e.Restored = d.s.epoch, false, true

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
@@ -180,7 +181,7 @@ func (d *draft) masterFrom(r *raftlogv1.MasterRecord, c *raftlogv1.Restore) (*Ma
 // unfinished returns the record of a failover that was open when the backup was taken. Nobody carries it on.
 func (d *draft) unfinished(open *Failover) *Failover {
 	f := *open
-	f.Outcome, f.EndReason = OutcomeAborted, "a backup that was taken in its midst was restored"
+	f.Outcome, f.EndReason = OutcomeAborted, d.wording(frozen.RestoredMidway, "a backup taken during the failover was restored")
 	if f.Switched {
 		f.Outcome = OutcomeTimedOut
 	}

@@ -1,4 +1,4 @@
-// Package frozen contains the sentences that released versions of sentineld and sentinelctl parse. Never reword them.
+// Package frozen contains the sentences that released versions of sentineld and sentinelctl parse or compute. Never reword them.
 //
 // Current code decides by typed fields. It writes a frozen sentence only where an older version may read it, and recognises one
 // only as a fallback for state and responses that an older version wrote.
@@ -42,6 +42,17 @@ func EmptyMasterReason(instance string, keys int64, master string) string {
 // IsEmptyMasterReason recognises the result of [EmptyMasterReason].
 func IsEmptyMasterReason(reason string) bool { return strings.HasSuffix(reason, emptyMaster) }
 
+// Formats of the texts that raftfsm.Apply writes below raftfsm.TypedReasonsLevel. All versions must compute the same state.
+const (
+	AwaitCommand   = "%s lacks the writes of the last %v, and is promoted by order alone"
+	AwaitDeadline  = "%s lacks the writes of the last %v, and is promoted at %s"
+	SecondAddress  = "is another address of an instance of this set"
+	GroupFull      = "is not taken in: the set has %d instances, and no replica is down"
+	MadeRoom       = "makes room for %s: it has been down longest"
+	SharedInstance = "%s is an instance of master %s too, under another address; remove one of the two masters or forget the replica"
+	RestoredMidway = "a backup that was taken in its midst was restored"
+)
+
 // RoleChange is the detail of a role change event. It is written at every level, because it is also Redis Sentinel's payload.
 func RoleChange(role string) string { return "new reported role is " + role }
 
@@ -77,3 +88,6 @@ func DatabaseUnknown(commands int64) string {
 
 // HasDatabaseUnknown reports whether kept_writes contains the clause of [DatabaseUnknown].
 func HasDatabaseUnknown(kept string) bool { return strings.Contains(kept, databaseUnknown) }
+
+// NoState is the refusal that a newly admitted node sends to a leader. The leader recognises it and does not log it as an error.
+const NoState = "this node has no state yet"
