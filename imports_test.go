@@ -81,7 +81,7 @@ var allowed = map[string][]string{
 		"raftfsm", "raftfsm/node/formation", "raftfsm/node/identity", "raftfsm/node/link", "raftfsm/node/sparselog", "internal/watchdog",
 		"proto/raftlog/v1", "proto/peer/v1",
 	},
-	"raftfsm/node/formation": {"raftfsm", "raftfsm/node/identity", "raftfsm/node/sparselog", "proto/raftlog/v1", "proto/peer/v1"},
+	"raftfsm/node/formation": {"raftfsm", "raftfsm/node/identity", "raftfsm/node/link", "raftfsm/node/sparselog", "proto/raftlog/v1", "proto/peer/v1"},
 	"raftfsm/node/identity":  {"internal/atomicfile"},
 	"raftfsm/node/link":      {"raftfsm", "raftfsm/node/sparselog", "proto/peer/v1"},
 	"raftfsm/node/sparselog": {"internal/text"},

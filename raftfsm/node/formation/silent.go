@@ -7,6 +7,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/link"
 )
 
 // silence says of an address of cluster-peers why nothing came from it, and what to look at.
@@ -23,7 +25,7 @@ func silence(address string, err error) string {
 		why = "no route to host: is the host up, and does every firewall allow its grpc-port?"
 	case strings.Contains(text, "connection refused"):
 		why = "connection refused: is sentineld running there with this grpc-port?"
-	case strings.Contains(text, "not a node's"), strings.Contains(text, "server preface"):
+	case strings.Contains(text, link.ErrNotANode.Error()), strings.Contains(text, "server preface"): // gRPC keeps only the text of a dial error
 		why = "not a gRPC port: cluster-peers must list each node's grpc-port, 26479 by default"
 	}
 	return address + ": " + why

@@ -107,7 +107,7 @@ func (a Auth) dial(conn net.Conn, h helloMsg) error {
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, net.ErrClosed):
 		return fmt.Errorf("it did not respond to the handshake: %w", err)
 	case err != nil:
-		return fmt.Errorf("its answer is not a node's, is this its %s port? %w", h.Purpose, err)
+		return fmt.Errorf("%w; check that this is its %s port: %w", ErrNotANode, h.Purpose, err)
 	}
 	if c.Refusal != "" {
 		return refusedBy(c.Refusal)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
@@ -34,7 +35,10 @@ var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interva
 type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
 // ErrNoState refuses Raft's calls to a node that was admitted and has not opened its log yet.
-var ErrNoState error = refusal{"this node has no state yet"}
+var ErrNoState error = refusal{frozen.NoState}
+
+// ErrNotANode is returned if the other side does not speak the handshake of nodes.
+var ErrNotANode = errors.New("it did not respond like a sentineld node")
 
 // Link is the raft.StreamLayer. Run must run from before the transport is made until after it is closed. Until Open, every
 // inbound connection is refused with a reason, because a node without state must answer no Raft call.
