@@ -127,7 +127,7 @@ var nodeFamilies = []*family{
 	scripts("sentineld_script_failures_total", "Script runs that failed, were killed by a signal, or could not start.",
 		func(c Scripts) float64 { return float64(c.Failures) }),
 
-	ofMasters("sentineld_master_info", "Always 1. The labels show the committed master's address, the address announced to clients, and the epoch.",
+	ofMasters("sentineld_master_info", "Always 1. The labels show the recorded master's address, the address announced to clients, and the epoch.",
 		func(r *masterView, add adder) {
 			add(1, "address", r.m.Address.String(), "announced", r.announced.String(), "epoch", strconv.FormatUint(r.m.Epoch, 10))
 		}),

@@ -61,7 +61,7 @@ Any overridden check is printed, and is recorded in the resume event.`,
 				return err
 			}
 			if enforce && len(names) > 0 {
-				err := a.confirm(yes, "make every instance of %s replicate from the committed master. Data that exists only on the other instances will be lost", strings.Join(names, ", "))
+				err := a.confirm(yes, "make every instance of %s replicate from the recorded master. Data that exists only on the other instances will be lost", strings.Join(names, ", "))
 				if err != nil {
 					return err
 				}
@@ -71,7 +71,7 @@ Any overridden check is printed, and is recorded in the resume event.`,
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "resume all masters that are paused or held")
 	cmd.Flags().StringVar(&adopt, "adopt", "", "for a held master: accept the instance at `HOST:PORT` as the master")
-	cmd.Flags().BoolVar(&enforce, "enforce", false, "for a held master: make all instances replicate from the committed master")
+	cmd.Flags().BoolVar(&enforce, "enforce", false, "for a held master: make all instances replicate from the recorded master")
 	cmd.Flags().BoolVar(&force, "force", false, "resume even if Redis Sentinel is, or may be, active on the master")
 	cmd.Flags().BoolVar(&incomplete, "incomplete", false, "resume even if some instances fail authentication or are missing required commands")
 	yesFlag(cmd, &yes)

@@ -31,7 +31,7 @@
       containers:
       - name: redis
         image: {{ .Values.redis.image }}
-        # Redis begins as a replica of an address where nobody answers: the nodes say who is the master.
+        # Redis starts as a replica of an unused address, until the nodes assign its role.
         command: [/tools/sentinelctl, pod, start, /run/redis/redis.conf]
         env:
         {{- include "sentineld.env" . | nindent 8 }}
