@@ -1,0 +1,101 @@
+package docs
+
+import (
+	"io/fs"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var (
+	link        = regexp.MustCompile(`\]\(([^)#: ]*)(?:#([^)]*))?\)`)
+	pagePath    = regexp.MustCompile(`(docs/[\w./-]+\.md)(?:#([\w-]+))?`)
+	codeBlock   = regexp.MustCompile("(?ms)^ *```.*?^ *```")
+	heading     = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	htmlAnchor  = regexp.MustCompile(`<a id="([^"]+)">`)
+	punctuation = regexp.MustCompile(`[^\pL\pN _-]`)
+)
+
+// prose returns a page without its code blocks.
+func prose(t *testing.T, page string) string {
+	t.Helper()
+	return codeBlock.ReplaceAllString(read(t, page), "")
+}
+
+// anchors returns the anchors of a page, as GitHub generates them.
+func anchors(t *testing.T, page string) []string {
+	t.Helper()
+	text := prose(t, page)
+	var all []string
+	for _, match := range heading.FindAllStringSubmatch(text, -1) {
+		all = append(all, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(match[1]), ""), " ", "-"))
+	}
+	for _, match := range htmlAnchor.FindAllStringSubmatch(text, -1) {
+		all = append(all, match[1])
+	}
+	return all
+}
+
+func checkLink(t *testing.T, source, target, anchor string) {
+	t.Helper()
+	if _, err := fs.Stat(repository, target); err != nil {
+		t.Errorf("%s links to %s, which does not exist", source, target)
+	} else if anchor != "" && !slices.Contains(anchors(t, target), anchor) {
+		t.Errorf("%s links to %s#%s, but that page has no such anchor", source, target, anchor)
+	}
+}
+
+func TestLinksBetweenPages(t *testing.T) {
+	for _, page := range files(t, ".md") {
+		for _, match := range link.FindAllStringSubmatch(prose(t, page), -1) {
+			target := page
+			if match[1] != "" {
+				target = path.Join(path.Dir(page), match[1])
+			}
+			checkLink(t, page, target, match[2])
+		}
+	}
+}
+
+func TestPagesNamedInOtherFiles(t *testing.T) {
+	for _, name := range files(t, ".md", ".go", ".proto", ".yml", ".yaml", ".json", ".txt", ".tsx", ".service", ".sh", ".8") {
+		for _, match := range pagePath.FindAllStringSubmatch(read(t, name), -1) {
+			checkLink(t, name, match[1], match[2])
+		}
+	}
+}
+
+func TestIndexListsEveryPage(t *testing.T) {
+	index := read(t, "docs/README.md")
+	for _, page := range files(t, ".md") {
+		if name, ok := strings.CutPrefix(page, "docs/"); ok && name != "README.md" && !strings.Contains(index, "]("+name+")") {
+			t.Errorf("docs/README.md does not link to %s", name)
+		}
+	}
+}
+
+// TestReleasedAnchors protects the links of alert rules that are already deployed.
+func TestReleasedAnchors(t *testing.T) {
+	for _, anchor := range []string{
+		"sentinelctl-or-a-client-gets-no-answer",
+		"no-cluster-or-no-leader",
+		"an-alert-names-a-code",
+		"prometheus-gets-no-metrics",
+		"a-master-is-down-and-nobody-takes-over",
+		"a-master-is-held",
+		"a-master-rejects-the-password",
+		"failovers-without-a-crash",
+		"a-former-master-does-not-come-back-as-a-replica",
+		"clients-stay-with-the-former-master",
+		"masters-move-back-and-forth",
+		"a-master-refuses-writes-noreplicas",
+		"writes-are-missing",
+		"a-warning-about-the-nodes",
+		"a-node-does-not-start",
+		"nothing-of-this-helps",
+	} {
+		checkLink(t, "v0.13.0", "docs/troubleshooting.md", anchor)
+	}
+}

@@ -1,0 +1,75 @@
+package docs
+
+import (
+	"go/scanner"
+	"go/token"
+	"path"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// discouraged lists phrases that are unclear in every context, each with the term to use instead.
+var discouraged = []struct {
+	pattern *regexp.Regexp
+	instead string
+}{
+	{phrase(`left alone|leaves? (it|them|something) alone`), "ignored, not reconfigured, in maintenance"},
+	{phrase(`(is|are|be|not) heard`), "reachable, unreachable"},
+	{phrase(`(is|are) silent|silent for`), "unresponsive"},
+	{phrase(`(is|are) told`), "is sent, is reconfigured"},
+	{phrase(`clients feel`), "client impact"},
+	{phrase(`by (itself|themselves)`), "automatically"},
+	{phrase(`anew`), "again"},
+	{phrase(`alike`), "consistent"},
+	{phrase(`mend(s|ed)?`), "fix"},
+	{phrase(`somebody|nobody (is|has|can|knows|answers)`), "the name of the component"},
+	{phrase(`full cop(y|ies)|cop(y|ies) the master`), "full resync"},
+	{phrase(`lacks? writes`), "lags, is missing writes"},
+	{phrase(`(is|are|was|were) cut off`), "partitioned, disconnected"},
+	{phrase(`looks? whether`), "check"},
+	{phrase(`holds? it down`), "considers it down"},
+	{phrase(`by order`), "manually"},
+	{phrase(`(the|its|their|no|and) rights`), "permissions"},
+	{phrase(`two masters take writes`), "split-brain"},
+	{phrase(`says that it is`), "reports"},
+}
+
+func phrase(pattern string) *regexp.Regexp {
+	return regexp.MustCompile(`(?i)(^|[\s"(])(` + strings.ReplaceAll(pattern, " ", `\s+`) + `)($|[\s".,:;!?)])`)
+}
+
+func checkWording(t *testing.T, source, text string) {
+	t.Helper()
+	for _, d := range discouraged {
+		for _, match := range d.pattern.FindAllStringSubmatch(text, -1) {
+			t.Errorf("%s: replace %q (%s)", source, match[2], d.instead)
+		}
+	}
+}
+
+// TestWordingOfPages covers the help and the findings too, because their reference pages are generated.
+func TestWordingOfPages(t *testing.T) {
+	for _, name := range files(t, ".md", ".yml", ".yaml", ".json", ".txt", ".8") {
+		if strings.HasPrefix(name, "docs/") || strings.HasPrefix(name, "deploy/") || name == "README.md" || name == "CHANGELOG.md" {
+			checkWording(t, name, read(t, name))
+		}
+	}
+}
+
+// TestWordingOfMessages checks the sentences in the programs.
+func TestWordingOfMessages(t *testing.T) {
+	for _, name := range files(t, ".go") {
+		if strings.HasPrefix(name, "test/") || path.Dir(name) == "internal/frozen" {
+			continue
+		}
+		source, positions := []byte(read(t, name)), token.NewFileSet()
+		var s scanner.Scanner
+		s.Init(positions.AddFile(name, -1, len(source)), source, nil, 0)
+		for at, kind, literal := s.Scan(); kind != token.EOF; at, kind, literal = s.Scan() {
+			if kind == token.STRING && strings.Contains(literal, " ") {
+				checkWording(t, positions.Position(at).String(), literal)
+			}
+		}
+	}
+}
