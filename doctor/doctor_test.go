@@ -2,8 +2,6 @@ package doctor
 
 import (
 	"fmt"
-	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -181,7 +179,7 @@ func TestFindings(t *testing.T) {
 			f.Nodes[2].Unreached = []Unreached{{Master: "m", Addr: at("r3"), Rejected: true}}
 		}},
 		{"tls_refused", "master m", "unknown authority", func(f *Facts) {
-			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Rejected: "instance r3:6379: TLS handshake: tls: unknown authority"}
+			f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Rejected: "instance r3:6379: TLS handshake: tls: unknown authority", TLSFailed: true}
 			f.Nodes[2].Unreached = []Unreached{{Master: "m", Addr: at("r3"), Rejected: true}}
 		}},
 		{"not_redis", "master m", "r3:6379 is a Sentinel", func(f *Facts) { f.Groups[0].Instances[2] = Instance{Addr: at("r3"), Sentinel: true} }},
@@ -361,29 +359,6 @@ func TestUnmade(t *testing.T) {
 	for _, x := range Diagnose(f).Findings {
 		if x.Severity == OK && (x.Subject.Node == "b" || slices.Contains([]string{"commands", "settings", "replicas", "tls"}, x.Code)) {
 			t.Errorf("got %s of %s passed (%s), want it not passed", x.Code, x.Subject, x.What)
-		}
-	}
-}
-
-// TestCatalogueIsDocumented: docs/guides/health-checks.md lists every code with its severity, and none that is not there.
-func TestCatalogueIsDocumented(t *testing.T) {
-	text, err := os.ReadFile("../docs/guides/health-checks.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	listed := map[string]string{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z_]+)` \\| (problem|warning) \\|").FindAllStringSubmatch(string(text), -1) {
-		listed[m[1]] = m[2]
-	}
-	words := map[Severity]string{Warning: "warning", Problem: "problem"}
-	for code, entry := range Catalogue {
-		if listed[code] != words[entry.Severity] {
-			t.Errorf("%s: got severity %q in docs/guides/health-checks.md, want %q", code, listed[code], words[entry.Severity])
-		}
-	}
-	for code := range listed {
-		if _, known := Catalogue[code]; !known {
-			t.Errorf("got %s in docs/guides/health-checks.md, want no code that the catalogue lacks", code)
 		}
 	}
 }

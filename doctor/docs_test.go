@@ -1,0 +1,165 @@
+package doctor
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var update = flag.Bool("update", false, "rewrite the findings reference")
+
+const referencePath = "../docs/reference/findings.md"
+
+const referenceIntro = `<!-- Made by: go test ./doctor -run TestFindingsReference -update -->
+# Findings reference
+
+A finding is a problem or a warning that sentineld has detected. Each finding has a code, which appears in the output of
+~sentinelctl doctor~, in JSON output, and in the ~code~ label of metrics and alerts. This page describes every code.
+Codes keep their meaning from release to release, but the texts may change.
+
+- A **problem** means that something does not work, or will not work when it is needed.
+- A **warning** means that the system works now, but is degraded or may fail in some situations.
+
+The client impact and the fix on this page are the defaults for each code. If sentineld knows the specific cause, the
+finding itself gives more precise advice. It also fills in the placeholders, such as NAME (the master), NODE and
+HOST:PORT (the instance). The *queried node* is the node that ~sentinelctl~ is connected to.
+
+See [Health checks](../guides/health-checks.md) for how and when the checks run, and
+[Troubleshooting](../troubleshooting.md) to search by symptom.
+`
+
+// placeholders maps the text of {value} in the reference to the codes that use it.
+var placeholders = map[string][]string{
+	"FILE":          {"config_fault", "lost_writes"},
+	"HOST":          {"name_unresolved"},
+	"DIR":           {"disk_full", "inodes_out", "fsync_too_slow"},
+	"N":             {"quorum_unreachable", "quorum_unheard", "quorum_all"},
+	"BYTES":         {"maxmemory_smaller", "master_full"},
+	"SETTING VALUE": {"persistence_missing"},
+	"USER +COMMAND": {"command_denied", "fence_denied", "switchover_limited", "settings_unknown"},
+}
+
+// guides maps links to the codes whose sections end with them.
+var guides = map[string][]string{
+	"[Disaster recovery](../guides/disaster-recovery.md)":                 {"no_leader", "no_majority"},
+	"[Adding and removing nodes](../guides/add-remove-nodes.md)":          {"voters_one", "voters_even", "member_missing", "foreign_node", "node_removed"},
+	"[Upgrading sentineld](../guides/upgrade.md)":                         {"versions_differ", "level_too_low", "node_not_examined"},
+	"[Security](../guides/security.md)":                                   {"node_certificate_ends", "node_certificate_expired", "tls_refused", "login_rejected", "former_login"},
+	"[Proxy](../guides/proxy.md)":                                         {"proxy_closed", "proxy_unknown"},
+	"[Lost writes](../guides/lost-writes.md)":                             {"lost_writes", "replica_written"},
+	"[Quarantine](../guides/quarantine.md)":                               {"quarantined"},
+	"[Split-brain](../concepts/split-brain.md)":                           {"held", "fence_denied"},
+	"[Failure detection](../concepts/failure-detection.md)":               {"master_down", "failovers_repeat", "verdicts_withheld"},
+	"[Replica selection](../concepts/replica-selection.md)":               {"no_promotable"},
+	"[Restart without data](../concepts/restart-without-data.md)":         {"restart_unsafe"},
+	"[Migrating from Redis Sentinel](../guides/migrate-from-sentinel.md)": {"sentinels_active"},
+	"[Configuration drift](../guides/config-drift.md)":                    {"module_missing", "maxmemory_smaller", "eviction_worse", "persistence_missing"},
+	"[ACL permissions](acl-permissions.md)":                               {"command_denied", "switchover_limited", "settings_unknown"},
+}
+
+// TestFindingsReference checks that the findings reference matches the catalogue; -update writes it.
+func TestFindingsReference(t *testing.T) {
+	got := reference()
+	if *update {
+		if err := os.WriteFile(referencePath, []byte(got), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want, err := os.ReadFile(referencePath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got != string(want) {
+		t.Errorf("%s is out of date; run: go test ./doctor -run TestFindingsReference -update", referencePath)
+	}
+}
+
+// TestEveryCodeIsDescribed checks that the reference has everything it needs for each code.
+func TestEveryCodeIsDescribed(t *testing.T) {
+	for code, e := range Catalogue {
+		if e.Condition == "" || e.Why == "" || e.Advice == "" || !slices.Contains(effects, e.Effect) {
+			t.Errorf("%s: got %+v, want a condition, a reason, advice and one of the known effects", code, e)
+		}
+		if strings.Contains(e.Advice+strings.Join(e.Commands, ""), "{value}") && keyOf(placeholders, code) == "" {
+			t.Errorf("%s uses {value}, but has no entry in placeholders", code)
+		}
+	}
+	for _, table := range []map[string][]string{placeholders, guides} {
+		for key, codes := range table {
+			for _, code := range codes {
+				if _, known := Catalogue[code]; !known || keyOf(table, code) != key {
+					t.Errorf("%s lists %s, which is unknown or listed twice", key, code)
+				}
+			}
+		}
+	}
+}
+
+// reference renders the catalogue as Markdown. Each heading is a code, so that the code is also the anchor.
+func reference() string {
+	var b strings.Builder
+	b.WriteString(strings.ReplaceAll(referenceIntro, "~", "`"))
+	codes := slices.Sorted(maps.Keys(Catalogue))
+	names := map[Severity]string{Problem: "problem", Warning: "warning"}
+	for _, severity := range []Severity{Problem, Warning} {
+		var links []string
+		for _, code := range codes {
+			if Catalogue[code].Severity == severity {
+				links = append(links, fmt.Sprintf("[`%s`](#%[1]s)", code))
+			}
+		}
+		fmt.Fprintf(&b, "\n%s\n", wrap("**All "+names[severity]+"s:** "+strings.Join(links, ", "), ""))
+	}
+	for _, code := range codes {
+		e := Catalogue[code]
+		fill := strings.NewReplacer(
+			"{master}", "NAME", "{node}", "NODE", "{instance}", "HOST:PORT", "{redis-cli}", "redis-cli -h HOST -p PORT", "{value}", keyOf(placeholders, code),
+		).Replace
+		fmt.Fprintf(&b, "\n## %s\n\n", code)
+		item := func(label, text string) { fmt.Fprintln(&b, wrap("- **"+label+":** "+text, "  ")) }
+		item("Severity", names[e.Severity])
+		item("Condition", e.Condition)
+		item("Impact", sentence(e.Why)+" "+sentence(e.Effect))
+		item("Fix", sentence(fill(e.Advice)))
+		if len(e.Commands) > 0 {
+			fmt.Fprintf(&b, "\n```\n%s\n```\n", fill(strings.Join(e.Commands, "\n")))
+		}
+		if link := keyOf(guides, code); link != "" {
+			fmt.Fprintf(&b, "\nSee %s.\n", link)
+		}
+	}
+	return b.String()
+}
+
+// keyOf returns the key under which a table lists a code, or "".
+func keyOf(table map[string][]string, code string) string {
+	for _, key := range slices.Sorted(maps.Keys(table)) {
+		if slices.Contains(table[key], code) {
+			return key
+		}
+	}
+	return ""
+}
+
+func sentence(s string) string { return strings.ToUpper(s[:1]) + s[1:] + "." }
+
+// wrap breaks text into lines of about 120 columns, and indents all but the first.
+func wrap(text, indent string) string {
+	var lines []string
+	line := ""
+	for word := range strings.FieldsSeq(text) {
+		switch {
+		case line == "":
+			line = word
+		case len(line)+1+len(word) > 120:
+			lines, line = append(lines, line), indent+word
+		default:
+			line += " " + word
+		}
+	}
+	return strings.Join(append(lines, line), "\n")
+}
