@@ -1,12 +1,13 @@
-# Alerts for sentineld. severity page: somebody must act now. severity warning: somebody must look at it today.
-# Nothing here fires in a planned switchover, a rolling upgrade or the restart of a node.
-# Give each cluster a job of its own in Prometheus: the label job tells clusters apart.
-# A node that hears no leader may be cut off, and what it knows of masters may be old: it does not count.
-# A master's name in a command is quoted for a shell. The order of the rules matters: later ones read what earlier ones have found.
+# Prometheus alerting rules for sentineld. Severity "page" needs immediate action. Severity "warning" needs attention today.
+# No alert fires during a planned switchover, a rolling upgrade or a node restart.
+# Use a separate Prometheus job for each cluster, because the rules identify a cluster by its job label.
+# Metrics from a node without a leader are ignored: the node may be partitioned, and its view of the masters may be stale.
+# runbook_url links to the steps to take. findings_url links to the matching entry in the findings reference.
+# Master names in commands are shell-quoted. Keep the rules in this order, because later rules use the results of earlier ones.
 groups:
   - name: sentineld
     rules:
-      # The list of sentinelctl status, without what the cluster ends by itself.
+      # The findings of sentinelctl status, except those that the cluster is resolving automatically.
       - record: job:sentineld_finding:max
         expr: max by (job, severity, code, master, node) (sentineld_finding{settling="false"} unless on (job, instance) sentineld_raft_has_leader == 0)
 
@@ -15,10 +16,11 @@ groups:
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: '{{ $labels.job }}: Redis master {{ $labels.master }} is down, and no replica has taken its place'
+          summary: '{{ $labels.job }}: Redis master {{ $labels.master }} is down, and no replica has been promoted'
           description: >-
-            Ask why: sentinelctl explain {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
+            Clients cannot write. To see what is blocking the failover, run: sentinelctl explain {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
+          findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#master_down
 
       - alert: RedisMasterDownWithoutQuorum
         expr: |
@@ -30,31 +32,35 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: '{{ $labels.job }}: most sentineld nodes see Redis master {{ $labels.master }} as down, and its quorum is not reached'
+          summary: '{{ $labels.job }}: a majority of sentineld nodes consider Redis master {{ $labels.master }} down, but its quorum is not reached'
           description: >-
-            Start the nodes that are down, or lower the quorum. Ask for the command: sentinelctl explain {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
+            No failover can start. Start the nodes that are down, or lower the quorum. For the exact command, run: sentinelctl explain {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
+          findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#master_down
 
       - alert: RedisMasterHeld
         expr: max by (job, master) (job:sentineld_finding:max{code="held"})
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: '{{ $labels.job }}: Redis master {{ $labels.master }} is held: its instances contradict what the cluster knows, and somebody must decide'
+          summary: '{{ $labels.job }}: Redis master {{ $labels.master }} is held: its instances contradict the cluster state, and an operator must choose the master'
           description: >-
-            Two may be taking writes, and one of them will lose its own. See why, and what each instance has: sentinelctl explain {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
+            Two instances may be accepting writes (split-brain), and the writes on one of them will be lost. To see the reason and the state of each instance, run: sentinelctl explain {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-held
+          findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#held
 
       - alert: SentineldNoLeader
         expr: max by (job) (sentineld_raft_has_leader) == 0 or max by (job) (job:sentineld_finding:max{code="no_majority"})
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: '{{ $labels.job }}: no sentineld node leads, and a Redis master that dies is not replaced'
-          description: 'Start the nodes that are down: more than half must run and reach each other. What a node knows: sentinelctl --endpoints HOST --local status'
+          summary: '{{ $labels.job }}: the sentineld cluster has no working leader, so it cannot fail over any Redis master'
+          description: 'Start the nodes that are down. A majority of the nodes must be running and able to reach each other. To check a single node, run: sentinelctl --endpoints HOST --local status'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#no-cluster-or-no-leader
+          findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#no_leader
 
-      # A cluster that was seen within the last day, and is not now; or none at all. After a job was renamed or removed on purpose, silence it for a day.
+      # Fires if a cluster that had metrics within the last day has none now, or if no cluster has any.
+      # If you rename or remove a job, silence this alert for a day.
       - alert: SentineldUnseen
         expr: |
           group by (job) (last_over_time(sentineld_node_info[1d])) unless on (job) sentineld_node_info
@@ -62,38 +68,39 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: '{{ or $labels.job "sentineld" }}: Prometheus gets no metrics of any node'
-          description: 'Look whether sentineld runs on the nodes (systemctl status sentineld), and whether Prometheus reaches their http-port.'
+          summary: '{{ or $labels.job "sentineld" }}: Prometheus receives no metrics from any sentineld node'
+          description: 'Check that sentineld is running on the nodes (systemctl status sentineld), and that Prometheus can reach their http-port.'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#prometheus-gets-no-metrics
 
       - alert: RedisFailoversAgainAndAgain
-        expr: max by (job, master) (max_over_time(job:sentineld_finding:max{code="failovers_repeat"}[2m])) # a new leader finds it anew
+        expr: max by (job, master) (max_over_time(job:sentineld_finding:max{code="failovers_repeat"}[2m])) # covers the gap after a leader change
         labels: {severity: page}
         annotations:
-          summary: '{{ $labels.job }}: Redis master {{ $labels.master }} was failed over three times or more within an hour'
+          summary: '{{ $labels.job }}: Redis master {{ $labels.master }} was failed over three or more times within an hour'
           description: >-
-            Each one may cost writes. Ask which nodes saw the master as down, and why: sentinelctl history {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
+            Each failover can lose writes. To see which nodes considered the master down, and why, run: sentinelctl history {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#failovers-without-a-crash
+          findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#failovers_repeat
 
       - alert: RedisFailedOver
         expr: max by (job, master) (sum by (job, instance, master) (increase(sentineld_master_failovers_total{kind="automatic", outcome=~"completed|timed_out"}[15m]))) > 0.5
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.job }}: Redis master {{ $labels.master }} was down, and a replica has taken its place'
+          summary: '{{ $labels.job }}: Redis master {{ $labels.master }} went down, and a replica was promoted'
           description: >-
-            Ask for the cause and the loss: sentinelctl history {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
+            To see the cause and any lost writes, run: sentinelctl history {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#failovers-without-a-crash
 
       - alert: RedisWritesLost
         expr: max by (job, master) (sentineld_master_last_failover_loss_bytes > 0 and time() - sentineld_master_last_failover_timestamp_seconds < 3600)
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.job }}: the last failover of Redis master {{ $labels.master }} has lost {{ $value | humanize1024 }}B of writes or more'
+          summary: '{{ $labels.job }}: the last failover of Redis master {{ $labels.master }} lost at least {{ $value | humanize1024 }}B of writes'
           description: >-
-            Ask which instance had them, and whether they were kept: sentinelctl history --steps {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
+            To see which instance had the writes, and whether they were saved, run: sentinelctl history --steps {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#writes-are-missing
 
-      # The leader's answer alone counts. A master without any replica is taken to be meant so.
+      # Only the leader's metrics are used. A master without replicas is assumed to be intentional.
       - alert: RedisFailoverImpossible
         expr: |
           max by (job, master) (
@@ -105,78 +112,86 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.job }}: if Redis master {{ $labels.master }} died now, no replica would take its place'
+          summary: '{{ $labels.job }}: if Redis master {{ $labels.master }} failed now, no replica could take over'
           description: >-
-            Ask what stands in the way: sentinelctl explain {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
+            To see what is blocking a failover, run: sentinelctl explain {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
+          findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md
 
       - alert: RedisReplicaDown
         expr: max by (job, master) (job:sentineld_finding:max{code="instance_silent"})
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.job }}: replicas of Redis master {{ $labels.master }} have been down for an hour: {{ $value }}'
+          summary: '{{ $labels.job }}: Redis master {{ $labels.master }} has had replicas down for an hour; currently down: {{ $value }}'
           description: >-
-            Start them, or drop one that is gone for good by sentinelctl forget. Ask which: sentinelctl replicas {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
+            Start the replicas. If a replica is permanently gone, remove it with sentinelctl forget. To list the replicas, run: sentinelctl replicas {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-former-master-does-not-come-back-as-a-replica
+          findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#instance_silent
 
       - alert: RedisPasswordRejected
         expr: max by (job, master) (job:sentineld_finding:max{code=~"login_rejected|tls_refused"})
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.job }}: Redis master {{ $labels.master }}, or a replica of it, rejects the login of a sentineld node'
+          summary: '{{ $labels.job }}: Redis master {{ $labels.master }} or one of its replicas rejects the credentials or the TLS handshake of a sentineld node'
           description: >-
-            Give the cluster the right password on standard input: sentinelctl set {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}' auth-pass=-
+            If the password is wrong, pass the correct one on standard input to: sentinelctl set {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}' auth-pass=-
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-rejects-the-password
+          findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#login_rejected
 
       - alert: RedisMasterPaused
         expr: max by (job, master) (job:sentineld_finding:max{code="paused"})
         for: 4h
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.job }}: failovers of Redis master {{ $labels.master }} have been paused for more than four hours'
+          summary: '{{ $labels.job }}: automatic failover of Redis master {{ $labels.master }} has been paused for more than four hours'
           description: >-
-            Resume it, if nobody works on it any more: sentinelctl resume {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
+            If the maintenance work is done, run: sentinelctl resume {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
+          findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#paused
 
       - alert: SentineldNodeMissing
         expr: count by (job) (group by (job, node) (job:sentineld_finding:max{code=~"node_silent|node_unheard"}))
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.job }}: sentineld nodes that are not heard or do not answer: {{ $value }}'
-          description: 'Ask which, and start them or mend their network: sentinelctl nodes. The cluster works while more than half are heard.'
+          summary: '{{ $labels.job }}: unreachable sentineld nodes: {{ $value }}'
+          description: 'The cluster keeps working while a majority of the nodes is reachable. Start the missing nodes, or fix their network. To list them, run: sentinelctl nodes'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
+          findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#node_silent
 
       - alert: SentineldVersionsDiffer
         expr: count by (job) (count by (job, version) (sentineld_build_info and on (job, instance) sentineld_node_info)) > 1
         for: 1d
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.job }}: the sentineld nodes have run different versions for a day'
-          description: 'Finish the upgrade: new features are off until every node has them. Who runs what: sentinelctl nodes'
+          summary: '{{ $labels.job }}: the sentineld nodes have been running different versions for a day'
+          description: 'Finish the upgrade. New features stay disabled until every node supports them. To see the version of each node, run: sentinelctl nodes'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
+          findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#versions_differ
 
       - alert: SentineldCertificateEnds
         expr: min by (job, instance) (sentineld_certificate_end_timestamp_seconds) - time() < 14 * 86400
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.job }}: a certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}'
-          description: 'Put a new one in its place, which is read without a restart. Once it has ended, nodes and clients are turned away.'
+          summary: '{{ $labels.job }}: a certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
+          description: 'After the certificate expires, nodes and clients cannot connect. Replace the certificate file. The node reloads it without a restart.'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
+          findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#node_certificate_ends
 
       - alert: SentineldDiskSlow
         expr: max by (job, instance) (sentineld_raft_log_write_p50_seconds) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.job }}: the disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} to write an entry of the log'
-          description: 'Give the node''s dir a disk that nobody else keeps busy. A failover waits for the disks of more than half of the nodes.'
+          summary: '{{ $labels.job }}: the disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} to write a Raft log entry'
+          description: 'Every failover waits for a disk write on a majority of the nodes. Move the data directory (dir) to a dedicated or faster disk.'
           runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
+          findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#fsync_slow
 
-      # Every problem that has no alert above. A cluster or a master that pages already does not page for more.
+      # Every problem that has no alert above. Suppressed for a cluster or master that is already paging.
       - alert: SentineldProblem
         expr: |
           max by (job, code, master, node) (job:sentineld_finding:max{
@@ -189,12 +204,13 @@ groups:
         for: 10m
         labels: {severity: page}
         annotations:
-          summary: '{{ $labels.job }}: problem {{ $labels.code }}{{ with $labels.master }} of Redis master {{ . }}{{ end }}{{ with $labels.node }} of node {{ . }}{{ end }}'
+          summary: '{{ $labels.job }}: problem {{ $labels.code }}{{ with $labels.master }} on Redis master {{ . }}{{ end }}{{ with $labels.node }} on node {{ . }}{{ end }}'
           description: >-
-            Ask what it is, and for the next command: sentinelctl {{ if $labels.master }}explain {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'{{ else }}status{{ end }}
-          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#an-alert-names-a-code
+            For details and the suggested fix, run: sentinelctl {{ if $labels.master }}explain {{ if match "^-" $labels.master }}-- {{ end }}'{{ reReplaceAll "'" `'\''` $labels.master }}'{{ else }}status{{ end }}
+          runbook_url: 'https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#{{ $labels.code }}'
+          findings_url: 'https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#{{ $labels.code }}'
 
-      # Every warning that has no alert above and is not taken to be meant so; one alert for all masters and nodes.
+      # Every warning that has no alert above and is not usually intentional. One alert per code covers all masters and nodes.
       - alert: SentineldWarning
         expr: |
           sum by (job, code) (job:sentineld_finding:max{
@@ -205,6 +221,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.job }}: warnings {{ $labels.code }}: {{ $value }}'
-          description: 'Ask whom they concern, and what to do: sentinelctl doctor'
-          runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#an-alert-names-a-code
+          summary: '{{ $labels.job }}: warning {{ $labels.code }} (count: {{ $value }})'
+          description: 'To see the affected masters and nodes, and the suggested fix, run: sentinelctl doctor'
+          runbook_url: 'https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#{{ $labels.code }}'
+          findings_url: 'https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#{{ $labels.code }}'

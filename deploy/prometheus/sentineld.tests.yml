@@ -3,7 +3,7 @@ rule_files: [sentineld.rules.yml]
 evaluation_interval: 1m
 
 tests:
-  - name: a master dies and is replaced, which only warns
+  - name: a successful failover causes only warnings
     interval: 15s
     input_series:
       - {series: 'sentineld_master_odown{job="s", instance="a", master="m"}', values: '0x10 1 0x200'}
@@ -18,19 +18,19 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: s, master: m}
             exp_annotations:
-              summary: 's: Redis master m was down, and a replica has taken its place'
-              description: "Ask for the cause and the loss: sentinelctl history 'm'"
+              summary: 's: Redis master m went down, and a replica was promoted'
+              description: "To see the cause and any lost writes, run: sentinelctl history 'm'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#failovers-without-a-crash
       - alertname: RedisWritesLost
         eval_time: 10m
         exp_alerts:
           - exp_labels: {severity: warning, job: s, master: m}
             exp_annotations:
-              summary: 's: the last failover of Redis master m has lost 2kiB of writes or more'
-              description: "Ask which instance had them, and whether they were kept: sentinelctl history --steps 'm'"
+              summary: 's: the last failover of Redis master m lost at least 2kiB of writes'
+              description: "To see which instance had the writes, and whether they were saved, run: sentinelctl history --steps 'm'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#writes-are-missing
 
-  - name: a master dies, and nobody takes over
+  - name: a master fails, and no replica is promoted
     interval: 15s
     input_series:
       - {series: 'sentineld_master_odown{job="s", instance="a", master="m"}', values: '0x10 1x100'}
@@ -42,12 +42,13 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: s, master: m}
             exp_annotations:
-              summary: 's: Redis master m is down, and no replica has taken its place'
-              description: "Ask why: sentinelctl explain 'm'"
+              summary: 's: Redis master m is down, and no replica has been promoted'
+              description: "Clients cannot write. To see what is blocking the failover, run: sentinelctl explain 'm'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#master_down
 
-  # Of three nodes one is gone, and the master's quorum is three. Node c of another cluster is cut off, and does not know that its master was replaced.
-  - name: a master dies and its quorum is not reached, a replica is down, and a node is cut off
+  # One of three nodes is down, and the master's quorum is three. Node c of another cluster is partitioned, and does not know that its master was replaced.
+  - name: a master fails and its quorum is not reached, a replica is down, and a node is partitioned
     interval: 15s
     input_series:
       - {series: 'sentineld_raft_voters{job="s", instance="a"}', values: '3x400'}
@@ -69,19 +70,21 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: s, master: m}
             exp_annotations:
-              summary: 's: most sentineld nodes see Redis master m as down, and its quorum is not reached'
-              description: "Start the nodes that are down, or lower the quorum. Ask for the command: sentinelctl explain 'm'"
+              summary: 's: a majority of sentineld nodes consider Redis master m down, but its quorum is not reached'
+              description: "No failover can start. Start the nodes that are down, or lower the quorum. For the exact command, run: sentinelctl explain 'm'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#master_down
       - alertname: RedisReplicaDown
         eval_time: 65m
         exp_alerts:
           - exp_labels: {severity: warning, job: s, master: one}
             exp_annotations:
-              summary: 's: replicas of Redis master one have been down for an hour: 1'
-              description: "Start them, or drop one that is gone for good by sentinelctl forget. Ask which: sentinelctl replicas 'one'"
+              summary: 's: Redis master one has had replicas down for an hour; currently down: 1'
+              description: "Start the replicas. If a replica is permanently gone, remove it with sentinelctl forget. To list the replicas, run: sentinelctl replicas 'one'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-former-master-does-not-come-back-as-a-replica
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#instance_silent
 
-  - name: a master is held, and another fails over again and again
+  - name: a master is held, and another fails over repeatedly
     interval: 15s
     input_series:
       - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="held", master="m"}', values: '_x10 1x300'}
@@ -92,20 +95,22 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: s, master: m}
             exp_annotations:
-              summary: 's: Redis master m is held: its instances contradict what the cluster knows, and somebody must decide'
-              description: "Two may be taking writes, and one of them will lose its own. See why, and what each instance has: sentinelctl explain 'm'"
+              summary: 's: Redis master m is held: its instances contradict the cluster state, and an operator must choose the master'
+              description: "Two instances may be accepting writes (split-brain), and the writes on one of them will be lost. To see the reason and the state of each instance, run: sentinelctl explain 'm'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-held
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#held
       - {alertname: RedisFailoversAgainAndAgain, eval_time: 25m}
       - alertname: RedisFailoversAgainAndAgain
         eval_time: 40m
         exp_alerts:
           - exp_labels: {severity: page, job: s, master: n}
             exp_annotations:
-              summary: 's: Redis master n was failed over three times or more within an hour'
-              description: "Each one may cost writes. Ask which nodes saw the master as down, and why: sentinelctl history 'n'"
+              summary: 's: Redis master n was failed over three or more times within an hour'
+              description: "Each failover can lose writes. To see which nodes considered the master down, and why, run: sentinelctl history 'n'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#failovers-without-a-crash
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#failovers_repeat
 
-  - name: the nodes lose each other, and then all of them are gone
+  - name: the cluster loses its leader, and then all nodes go down
     interval: 15s
     input_series:
       - {series: 'sentineld_node_info{job="s", instance="a"}', values: '1x40'}
@@ -117,21 +122,22 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: s}
             exp_annotations:
-              summary: 's: no sentineld node leads, and a Redis master that dies is not replaced'
-              description: 'Start the nodes that are down: more than half must run and reach each other. What a node knows: sentinelctl --endpoints HOST --local status'
+              summary: 's: the sentineld cluster has no working leader, so it cannot fail over any Redis master'
+              description: 'Start the nodes that are down. A majority of the nodes must be running and able to reach each other. To check a single node, run: sentinelctl --endpoints HOST --local status'
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#no-cluster-or-no-leader
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#no_leader
       - {alertname: SentineldUnseen, eval_time: 10m}
       - alertname: SentineldUnseen
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: page, job: s}
             exp_annotations:
-              summary: 's: Prometheus gets no metrics of any node'
-              description: 'Look whether sentineld runs on the nodes (systemctl status sentineld), and whether Prometheus reaches their http-port.'
+              summary: 's: Prometheus receives no metrics from any sentineld node'
+              description: 'Check that sentineld is running on the nodes (systemctl status sentineld), and that Prometheus can reach their http-port.'
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#prometheus-gets-no-metrics
 
-  # Node b follows: it does not know of rights, and has a reason of its own for n.
-  - name: no replica could take over, by the leader's word, unless that is meant so
+  # Node b is a follower. It does not know about the missing ACL permissions on m, and reports a blocker for n that the leader does not.
+  - name: the leader reports that no replica could take over, and intentional cases are ignored
     interval: 1m
     input_series:
       - {series: 'sentineld_raft_role{job="s", instance="a", role="leader"}', values: '1x400'}
@@ -160,19 +166,21 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: s, master: m}
             exp_annotations:
-              summary: 's: if Redis master m died now, no replica would take its place'
-              description: "Ask what stands in the way: sentinelctl explain 'm'"
+              summary: 's: if Redis master m failed now, no replica could take over'
+              description: "To see what is blocking a failover, run: sentinelctl explain 'm'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md
       - alertname: RedisMasterPaused
         eval_time: 5h
         exp_alerts:
           - exp_labels: {severity: warning, job: s, master: paused}
             exp_annotations:
-              summary: 's: failovers of Redis master paused have been paused for more than four hours'
-              description: "Resume it, if nobody works on it any more: sentinelctl resume 'paused'"
+              summary: 's: automatic failover of Redis master paused has been paused for more than four hours'
+              description: "If the maintenance work is done, run: sentinelctl resume 'paused'"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-is-down-and-nobody-takes-over
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#paused
 
-  - name: a node is missing, an upgrade was not finished, a certificate ends, a disk is slow
+  - name: a node is missing, an upgrade was not finished, a certificate expires, a disk is slow
     interval: 5m
     input_series:
       - {series: 'sentineld_finding{job="s", instance="a", severity="problem", settling="false", code="node_silent", node="c"}', values: '1x400'}
@@ -189,36 +197,40 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: s}
             exp_annotations:
-              summary: 's: sentineld nodes that are not heard or do not answer: 1'
-              description: 'Ask which, and start them or mend their network: sentinelctl nodes. The cluster works while more than half are heard.'
+              summary: 's: unreachable sentineld nodes: 1'
+              description: 'The cluster keeps working while a majority of the nodes is reachable. Start the missing nodes, or fix their network. To list them, run: sentinelctl nodes'
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#node_silent
       - {alertname: SentineldVersionsDiffer, eval_time: 12h}
       - alertname: SentineldVersionsDiffer
         eval_time: 25h
         exp_alerts:
           - exp_labels: {severity: warning, job: s}
             exp_annotations:
-              summary: 's: the sentineld nodes have run different versions for a day'
-              description: 'Finish the upgrade: new features are off until every node has them. Who runs what: sentinelctl nodes'
+              summary: 's: the sentineld nodes have been running different versions for a day'
+              description: 'Finish the upgrade. New features stay disabled until every node supports them. To see the version of each node, run: sentinelctl nodes'
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#versions_differ
       - alertname: SentineldCertificateEnds
         eval_time: 5h
         exp_alerts:
           - exp_labels: {severity: warning, job: s, instance: a}
             exp_annotations:
-              summary: 's: a certificate of a ends in 10d 5h 0m 0s'
-              description: 'Put a new one in its place, which is read without a restart. Once it has ended, nodes and clients are turned away.'
+              summary: 's: a certificate of a expires in 10d 5h 0m 0s'
+              description: 'After the certificate expires, nodes and clients cannot connect. Replace the certificate file. The node reloads it without a restart.'
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#node_certificate_ends
       - alertname: SentineldDiskSlow
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, job: s, instance: a}
             exp_annotations:
-              summary: 's: the disk of a takes 500ms to write an entry of the log'
-              description: 'Give the node''s dir a disk that nobody else keeps busy. A failover waits for the disks of more than half of the nodes.'
+              summary: 's: the disk of a takes 500ms to write a Raft log entry'
+              description: 'Every failover waits for a disk write on a majority of the nodes. Move the data directory (dir) to a dedicated or faster disk.'
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#fsync_slow
 
-  - name: what ails one cluster shows beside a healthy one, which has a master of the same name
+  - name: alerts are separate for each cluster, even if names are the same
     interval: 15s
     input_series:
       - {series: 'sentineld_node_info{job="s", instance="a"}', values: '1x200'}
@@ -237,38 +249,41 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: t}
             exp_annotations:
-              summary: 't: no sentineld node leads, and a Redis master that dies is not replaced'
-              description: 'Start the nodes that are down: more than half must run and reach each other. What a node knows: sentinelctl --endpoints HOST --local status'
+              summary: 't: the sentineld cluster has no working leader, so it cannot fail over any Redis master'
+              description: 'Start the nodes that are down. A majority of the nodes must be running and able to reach each other. To check a single node, run: sentinelctl --endpoints HOST --local status'
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#no-cluster-or-no-leader
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#no_leader
       - alertname: SentineldUnseen
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: page, job: gone}
             exp_annotations:
-              summary: 'gone: Prometheus gets no metrics of any node'
-              description: 'Look whether sentineld runs on the nodes (systemctl status sentineld), and whether Prometheus reaches their http-port.'
+              summary: 'gone: Prometheus receives no metrics from any sentineld node'
+              description: 'Check that sentineld is running on the nodes (systemctl status sentineld), and that Prometheus can reach their http-port.'
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#prometheus-gets-no-metrics
       - alertname: SentineldNodeMissing
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, job: s}
             exp_annotations:
-              summary: 's: sentineld nodes that are not heard or do not answer: 1'
-              description: 'Ask which, and start them or mend their network: sentinelctl nodes. The cluster works while more than half are heard.'
+              summary: 's: unreachable sentineld nodes: 1'
+              description: 'The cluster keeps working while a majority of the nodes is reachable. Start the missing nodes, or fix their network. To list them, run: sentinelctl nodes'
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-warning-about-the-nodes
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#node_silent
       - alertname: RedisPasswordRejected
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, job: s, master: m}
             exp_annotations:
-              summary: 's: Redis master m, or a replica of it, rejects the login of a sentineld node'
-              description: "Give the cluster the right password on standard input: sentinelctl set 'm' auth-pass=-"
+              summary: 's: Redis master m or one of its replicas rejects the credentials or the TLS handshake of a sentineld node'
+              description: "If the password is wrong, pass the correct one on standard input to: sentinelctl set 'm' auth-pass=-"
               runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#a-master-rejects-the-password
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#login_rejected
     promql_expr_test:
       - {expr: 'ALERTS{alertname="SentineldVersionsDiffer"}', eval_time: 20m, exp_samples: []}
 
-  # Three nodes are upgraded one after the other, each away for a minute and loading for another; before that the master is switched over by an order.
-  - name: silence in a pause, a planned switchover, an upgrade and the restart of a node
+  # An operator switches the master over. Then three nodes are upgraded one at a time; each is down for a minute and loading for another.
+  - name: no alert fires during a pause, a planned switchover, an upgrade or a node restart
     interval: 15s
     input_series:
       - {series: 'sentineld_build_info{job="s", instance="a", version="1"}', values: '1x40 _x200'}
@@ -321,23 +336,26 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: s, code: replica_written, master: "$(it)'s"}
             exp_annotations:
-              summary: "s: problem replica_written of Redis master $(it)'s"
+              summary: "s: problem replica_written on Redis master $(it)'s"
               description: >-
-                Ask what it is, and for the next command: sentinelctl explain '$(it)'\''s'
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#an-alert-names-a-code
+                For details and the suggested fix, run: sentinelctl explain '$(it)'\''s'
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#replica_written
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#replica_written
           - exp_labels: {severity: page, job: s, code: disk_full, node: n2}
             exp_annotations:
-              summary: 's: problem disk_full of node n2'
-              description: 'Ask what it is, and for the next command: sentinelctl status'
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#an-alert-names-a-code
+              summary: 's: problem disk_full on node n2'
+              description: 'For details and the suggested fix, run: sentinelctl status'
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#disk_full
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#disk_full
       - alertname: SentineldWarning
         eval_time: 65m
         exp_alerts:
           - exp_labels: {severity: warning, job: s, code: version_mixed}
             exp_annotations:
-              summary: 's: warnings version_mixed: 8'
-              description: 'Ask whom they concern, and what to do: sentinelctl doctor'
-              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#an-alert-names-a-code
+              summary: 's: warning version_mixed (count: 8)'
+              description: 'To see the affected masters and nodes, and the suggested fix, run: sentinelctl doctor'
+              runbook_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#version_mixed
+              findings_url: https://github.com/raftsentinel/raftsentinel/blob/main/docs/reference/findings.md#version_mixed
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing", job="t"})
         eval_time: 15m

@@ -16,7 +16,7 @@ import (
 
 const deploy = "../../deploy/"
 
-// TestAlerts has Prometheus's own tool try the alert rules, and holds their links against what there is.
+// TestAlerts runs promtool on the alert rules, and checks that the metrics and finding codes in them exist.
 func TestAlerts(t *testing.T) {
 	t.Parallel()
 	promtool(t, deploy+"prometheus", "test", "rules", "sentineld.tests.yml")
@@ -29,21 +29,52 @@ func TestAlerts(t *testing.T) {
 			}
 		}
 	}
-	var sections []string
-	for line := range strings.Lines(read(t, "../../docs/troubleshooting.md")) {
-		if title, ok := strings.CutPrefix(line, "## "); ok {
-			title = regexp.MustCompile("[^a-z0-9 -]").ReplaceAllString(strings.ToLower(strings.TrimSpace(title)), "")
-			sections = append(sections, strings.ReplaceAll(title, " ", "-"))
-		}
-	}
-	for _, link := range regexp.MustCompile(`runbook_url\S* \S+troubleshooting.md#([a-z0-9-]+)`).FindAllStringSubmatch(rules+read(t, deploy+"webhooks/alertmanager.tmpl"), -1) {
-		if !slices.Contains(sections, link[1]) {
-			t.Errorf("troubleshooting.md has no section %s; it has %v", link[1], sections)
-		}
-	}
+}
+
+// releasedAnchors are the anchors that troubleshooting.md had in earlier releases. Deployed alert rules link to them, so none may be removed.
+var releasedAnchors = []string{
+	"sentinelctl-or-a-client-gets-no-answer", "no-cluster-or-no-leader", "an-alert-names-a-code", "prometheus-gets-no-metrics",
+	"a-master-is-down-and-nobody-takes-over", "a-master-is-held", "an-instance-is-quarantined", "a-master-rejects-the-password",
+	"failovers-without-a-crash", "a-former-master-does-not-come-back-as-a-replica", "clients-stay-with-the-former-master",
+	"masters-move-back-and-forth", "a-master-refuses-writes-noreplicas", "writes-are-missing", "a-warning-about-the-nodes",
+	"a-node-does-not-start", "nothing-of-this-helps",
+}
+
+// TestAlertLinks checks that every alert has a runbook, and that every link leads to an existing section of the docs.
+func TestAlertLinks(t *testing.T) {
+	t.Parallel()
+	rules := read(t, deploy+"prometheus/sentineld.rules.yml")
 	if alerts, links := strings.Count(rules, "- alert:"), strings.Count(rules, "runbook_url: "); alerts == 0 || alerts != links {
-		t.Errorf("%d alerts have %d links", alerts, links)
+		t.Errorf("%d alerts have %d runbook links", alerts, links)
 	}
+	links := regexp.MustCompile(`/blob/main/(docs/[\w/.-]+\.md)(?:#([\w-]+))?`)
+	for _, link := range links.FindAllStringSubmatch(rules+read(t, deploy+"webhooks/alertmanager.tmpl"), -1) {
+		if known := anchors(t, link[1]); link[2] != "" && !slices.Contains(known, link[2]) {
+			t.Errorf("%s has no anchor %s", link[1], link[2])
+		}
+	}
+	var codes []string // the targets of #{{ $labels.code }}
+	for code := range doctor.Catalogue {
+		codes = append(codes, code)
+	}
+	for page, wanted := range map[string][]string{"docs/troubleshooting.md": releasedAnchors, "docs/reference/findings.md": codes} {
+		known := anchors(t, page)
+		for _, anchor := range wanted {
+			if !slices.Contains(known, anchor) {
+				t.Errorf("%s has no anchor %s", page, anchor)
+			}
+		}
+	}
+}
+
+// anchors returns the anchors of a page's sections, and its explicit anchors.
+func anchors(t *testing.T, page string) (all []string) {
+	t.Helper()
+	punctuation := regexp.MustCompile(`[^\w -]`)
+	for _, m := range regexp.MustCompile(`(?m)^## (.+)$|<a id="(.+?)">`).FindAllStringSubmatch(read(t, "../../"+page), -1) {
+		all = append(all, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")+m[2])
+	}
+	return all
 }
 
 // TestBoards: Prometheus understands what Grafana's boards ask it.
