@@ -118,8 +118,8 @@ func TestLongestGap(t *testing.T) {
 
 func TestRestartsIn(t *testing.T) {
 	got, err := restartsIn(`BEGUN  MASTER  EPOCH
-sentinelctl: 1970-01-01T00:00:11.000Z: master g1 at a:1 was restarted and stayed the master; writes that were not on its disk are lost
-sentinelctl: 1970-01-01T00:00:09.000Z: master g1 at b:1 was restarted and stayed the master; writes that were not on its disk are lost
+sentinelctl: 1970-01-01T00:00:11.000Z: master g1 at a:1 restarted and remained the master; any writes that it had not saved to disk were lost
+sentinelctl: 1970-01-01T00:00:09.000Z: master g1 at b:1 restarted and remained the master; any writes that it had not saved to disk were lost
 `, at(10))
 	if err != nil || !slices.Equal(got, []string{"a:1"}) {
 		t.Errorf("%q, %v; want a:1 alone", got, err)

@@ -19,11 +19,11 @@ func (d *sentineld) sentinelctl(ctx context.Context, args ...string) (string, er
 	return string(out), nil
 }
 
-var restartLine = regexp.MustCompile(`(\S+): master \S+ at (\S+) was restarted and stayed the master; .* lost`)
+var restartLine = regexp.MustCompile(`(\S+): master \S+ at (\S+) restarted and remained the master; .* lost`)
 
 // restartsIn returns the masters of which the text of sentinelctl history says that they were restarted since then. Its JSON has no restarts.
 func restartsIn(text string, since time.Time) ([]string, error) {
-	if strings.Contains(text, "restarts of masters are not shown") {
+	if strings.Contains(text, "master restarts are not shown") {
 		return nil, errors.New(text)
 	}
 	var masters []string

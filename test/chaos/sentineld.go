@@ -145,7 +145,7 @@ func (d *sentineld) endHold(ctx context.Context, g *group) bool {
 	defer cancel()
 	api := d.api[d.nodes[0]]
 	m, _ := api.Masters.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: g.Name}) // without an answer there is no reason
-	if why := m.GetMaster().GetHold().GetReason(); !strings.Contains(why, "both say that they are masters") {
+	if why := m.GetMaster().GetHold().GetReason(); !strings.Contains(why, "both report that they are masters") {
 		return false
 	}
 	r, err := api.Admin.ResumeMaster(ctx, &sentinelv1.ResumeMasterRequest{Name: g.Name, Enforce: true})

@@ -134,7 +134,7 @@ func powerCut(t *testing.T, l *lab) {
 	first := before.master
 	must(t, first.boot(t.Context()))
 	unitIs(t, first, sentineld, "ActiveState=active", "SubState=running")
-	l.say(t, "%s: alone after the power cut, ready, STATUS=%s", first.name, statusTells(t, first, "leader"))
+	l.say(t, "%s: alone after the power cut, ready, STATUS=%s", first.name, statusTells(t, first, "waiting for a leader"))
 	poll.For(t, first.name+" names the master", func(ctx context.Context) error {
 		named, err := l.named(ctx, first)
 		if err == nil && named != before.master {

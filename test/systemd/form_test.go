@@ -35,7 +35,7 @@ func (l *lab) startAlone(t *testing.T, h *host) {
 // waits checks that a node is no member of a cluster and tells systemd what it waits for.
 func (l *lab) waits(t *testing.T, h *host) {
 	t.Helper()
-	l.say(t, "%s: STATUS=%s", h.name, statusTells(t, h, "waits for a cluster"))
+	l.say(t, "%s: STATUS=%s", h.name, statusTells(t, h, "waiting for a cluster"))
 	if s, err := h.api.status(t.Context()); err == nil && s.GetLeaderNodeId() != "" {
 		t.Fatalf("%s has the leader %s", h.name, s.GetLeaderNodeId())
 	}

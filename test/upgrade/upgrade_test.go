@@ -115,7 +115,7 @@ func (c *cluster) last(n *node, before uint32) {
 	if err := blank.Launch(); err != nil {
 		c.t.Fatal(err)
 	}
-	want := fmt.Sprintf("the cluster is at feature level %d and node blank supports %d: upgrade it first", raftfsm.Level, before)
+	want := fmt.Sprintf("the cluster is at feature level %d but node blank only supports level %d: upgrade the node first", raftfsm.Level, before)
 	lab.Poll.For(c.t, "a blank node of "+old+" is refused", func(context.Context) error {
 		if log := blank.Log(1 << 20); !strings.Contains(log, want) {
 			return fmt.Errorf("it does not say %q:\n%s", want, log)
@@ -143,7 +143,9 @@ func (c *cluster) refused(n *node, old string) {
 	}
 	log := n.Log(64 << 20)[said:]
 	// It ends at the entry, or at a snapshot if the node has made one since.
-	advised := strings.Contains(log, "start the version that wrote the entry") || strings.Contains(log, "upgrade this node")
+	// Releases up to v0.13.0 advise to "start the version that wrote the entry", later ones to "run" it.
+	advised := strings.Contains(log, "start the version that wrote the entry") || strings.Contains(log, "run the version that wrote the entry") ||
+		strings.Contains(log, "upgrade this node")
 	if n.ExitCode() <= 0 || !strings.Contains(log, "written at a newer feature level") || !advised {
 		c.t.Errorf("%s ended with %d and did not say that a newer version wrote its log, and what to do:\n%s", old, n.ExitCode(), log)
 	}
