@@ -37,9 +37,9 @@ func TestCompare(t *testing.T) {
 
 	compare := func(exit int, wants ...string) (out string) {
 		t.Helper()
-		out = l.ctl(l.Nodes[1], exit, "compare", s.Name)
+		out = l.ctl(l.Nodes[1], exit, "diff", s.Name)
 		t.Logf("%s", out)
-		all := out + l.ctl(l.Nodes[1], exit, "compare", s.Name, "-o", "json")
+		all := out + l.ctl(l.Nodes[1], exit, "diff", s.Name, "-o", "json")
 		for _, secret := range []string{password, appPassword, former} {
 			if strings.Contains(all, secret) || strings.Contains(all, fmt.Sprintf("%x", sha256.Sum256([]byte(secret)))[:12]) {
 				t.Errorf("%s or its hash is in\n%s", secret, all)
@@ -55,7 +55,7 @@ func TestCompare(t *testing.T) {
 	paste := func(out string) {
 		t.Helper()
 		sh := exec.CommandContext(ctx, "sh")
-		sh.Stdin = strings.NewReader(out[strings.Index(out, "# In this order"):strings.LastIndex(out, "sentinelctl: ")])
+		sh.Stdin = strings.NewReader(out[strings.Index(out, "# Run these commands in order"):strings.LastIndex(out, "sentinelctl: ")])
 		sh.Env = append(os.Environ(), "REDISCLI_AUTH="+password)
 		said, err := sh.CombinedOutput()
 		if rest := strings.Trim(strings.ReplaceAll(string(said), "OK", ""), "1\n"); err != nil || rest != "" {
@@ -65,7 +65,7 @@ func TestCompare(t *testing.T) {
 	paste(compare(5, "maxmemory-policy", "masterauth", "ACL SAVE"))
 	out := compare(5, "3 differences", "appendonly", "user app", "user left") // those with a risk
 	paste(strings.ReplaceAll(out, "\n#   ", "\n"))
-	compare(0, "no instance differs")
+	compare(0, "no configuration drift")
 
 	l.must(other.Stop())
 	compare(5, "1 difference", "none: ")
@@ -73,7 +73,7 @@ func TestCompare(t *testing.T) {
 	l.must(small.Stop())
 	l.must(small.Restart(ctx))
 	s.settled(master)
-	compare(0, "no instance differs")
+	compare(0, "no configuration drift")
 	l.ctl(l.Nodes[0], 0, "switchover", s.Name, "--to", other.At) // the master needs its masterauth now
 	s.settled(other)
 	for _, v := range s.Servers {

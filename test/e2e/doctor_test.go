@@ -144,7 +144,7 @@ func TestDoctor(t *testing.T) {
 	quorum(2)
 	l.must(dead.Kill())
 	d = l.diagnosed(asked, "node_silent")
-	if !d.says("node_silent", "node "+dead.Name(), "refused", "no node reaches any of its ports") {
+	if !d.says("node_silent", "node "+dead.Name(), "refused", "no node can reach any of its ports") {
 		t.Errorf("got %+v; want node_silent of node %s", d.Findings, dead.Name())
 	}
 	l.bundle(asked, dead, password, clusterSecret, hookPath, hookToken, hookSecret)

@@ -87,12 +87,12 @@ func TestDrill(t *testing.T) {
 	s.free(master)
 	l.start("drill", "m").ends(7, "REDISCLI_AUTH")
 	other := l.emptyGroup("other")
-	drill("--proxy", other.add(redisOptions("other", "", "user drill on >its-own ~* +@all")).At).ends(4, "lacks")
+	drill("--proxy", other.add(redisOptions("other", "", "user drill on >its-own ~* +@all")).At).ends(4, "is missing")
 	drill("--sentinel", "", "--proxy", "").ends(2, "no node has a Sentinel port")
-	drill("--crash", "true").ends(2, "nobody can write for about", "--yes")
-	drill("--crash", "true", "--yes").ends(4, "nothing changed", "client|pause")
+	drill("--crash", "true").ends(2, "unable to write for about", "--yes")
+	drill("--crash", "true", "--yes").ends(4, "nothing was changed", "client|pause")
 	l.start("pause", "m").ends(0)
-	drill().ends(4, "no drill", "paused")
+	drill().ends(4, "drill refused", "paused")
 	l.start("resume", "m").ends(0)
 	s.quiet()
 
@@ -176,11 +176,11 @@ func TestDrillWithoutFailover(t *testing.T) {
 	a := s.newApp(l.GRPCAddrs()...)
 	for _, tt := range []struct{ command, limit, says string }{
 		{"exit 3", "20s", "failed: exit status 3"},
-		{"true", "3s", "still ran 3s after the command"},
-		{l.manager("", func(string) error { return master.Restart(t.Context()) }), "20s", "the service manager was faster"},
+		{"true", "3s", "was still running 3s after the command"},
+		{l.manager("", func(string) error { return master.Restart(t.Context()) }), "20s", "the service manager restarted Redis first"},
 	} {
 		s.free(master)
-		report := l.start("drill", "m", "--crash", tt.command, "--max-wait", tt.limit, "--yes", "-o", "json").ends(5, tt.says, "has written a dump").report()
+		report := l.start("drill", "m", "--crash", tt.command, "--max-wait", tt.limit, "--yes", "-o", "json").ends(5, tt.says, "saved an RDB file").report()
 		if waited := report.Stages[0].Clients[0].LongestWaitMs; report.Passed || tt.limit == "3s" && waited > 7000 || waited > 20000 {
 			t.Errorf("%s: got %+v; want it not passed, and the pause lifted before it ends by itself", tt.command, report)
 		}
@@ -193,5 +193,5 @@ func TestDrillWithoutFailover(t *testing.T) {
 
 	l.newGroup("beside", groupOptions{downAfter: 30 * time.Second})
 	s.free(master)
-	l.start("drill", "m", "--crash", "true", "--yes").ends(4, "the master of beside is there too")
+	l.start("drill", "m", "--crash", "true", "--yes").ends(4, "The master of beside is on the same host")
 }

@@ -48,16 +48,16 @@ func TestFirstMistakes(t *testing.T) {
 		strings.Fields("--dev --"+strings.Join(lines, " --"))...)
 	f.healthy("the node leads")
 
-	const wantsTLS = "this node wants TLS"
-	f.logs("proxy", wantsTLS, "proxy", "--endpoints", f.endpoints[0], "--proxy", "m", fmt.Sprint(f.port()))
-	f.says("sentinelctl", wantsTLS, func(context.Context) string {
+	const nodeRequiresTLS, portRequiresTLS = "this node requires TLS", "this port requires TLS"
+	f.logs("proxy", nodeRequiresTLS, "proxy", "--endpoints", f.endpoints[0], "--proxy", "m", fmt.Sprint(f.port()))
+	f.says("sentinelctl", nodeRequiresTLS, func(context.Context) string {
 		_, _, stderr := execute(t, paths.ctl, "masters", "--endpoints", f.endpoints[0])
 		return stderr
 	})
-	f.says("the Sentinel port", "-ERR "+wantsTLS, func(context.Context) string { return plainly(resp, "PING\r\n") })
-	f.says("the HTTP port", "400 Bad Request\r\n\r\n"+wantsTLS, func(context.Context) string { return plainly(web, "GET /readyz HTTP/1.0\r\n\r\n") })
+	f.says("the Sentinel port", "-ERR "+portRequiresTLS, func(context.Context) string { return plainly(resp, "PING\r\n") })
+	f.says("the HTTP port", "400 Bad Request\r\n\r\n"+portRequiresTLS, func(context.Context) string { return plainly(web, "GET /readyz HTTP/1.0\r\n\r\n") })
 
-	if out := f.order("monitor", "m", "127.0.0.1", fmt.Sprint(f.port()), "1"); !strings.Contains(out, "does not answer yet: connection refused") {
+	if out := f.order("monitor", "m", "127.0.0.1", fmt.Sprint(f.port()), "1"); !strings.Contains(out, "does not respond yet: connection refused") {
 		t.Errorf("monitor at a wrong port: got %q; want the cause", out)
 	}
 	for _, command := range []string{"masters", "explain m", "doctor"} {
@@ -75,15 +75,15 @@ func TestOneNodeWithAPassword(t *testing.T) {
 	password, backup := filepath.Join(dir, "password"), filepath.Join(dir, "backup")
 	f.must(os.WriteFile(password, []byte("door"), 0o600))
 	f.logs("node", "feature level raised", "--dev", "--requirepass", "door", "--port", "0", "--http-port", "0", "--grpc-port", grpc, "--raft-port", fmt.Sprint(f.port()))
-	f.logs("proxy", "this node wants a password, and a user unless that is the default one: --password-file FILE, and --login USER",
+	f.logs("proxy", "authentication required: provide a password, and a user name unless you use the default user; use --password-file FILE and --login USER",
 		"proxy", "--endpoints", "127.0.0.1:"+grpc, "--proxy", "m", fmt.Sprint(f.port()))
 
 	for _, step := range []struct {
 		args []string
 		want string
 	}{
-		{[]string{"monitor", "m", "127.0.0.1", fmt.Sprint(f.port()), "2"}, "the cluster has 1 voter: "},
-		{[]string{"status"}, "the cluster 1 voter\n"},
+		{[]string{"monitor", "m", "127.0.0.1", fmt.Sprint(f.port()), "2"}, "the cluster has only 1 voter, "},
+		{[]string{"status"}, "the cluster has only 1 voter\n"},
 		{[]string{"backup", backup}, "1 master of cluster"},
 	} {
 		f.says(step.args[0], step.want, func(context.Context) string {

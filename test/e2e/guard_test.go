@@ -259,7 +259,7 @@ func TestHistoryTellsOfARestart(t *testing.T) {
 	l.must(master.Kill())
 	s.restartsEmpty(master)
 	l.eventually("history names the restart", soon, func(context.Context) error {
-		if got := l.ctl(l.Nodes[1], 0, "history", s.Name); !strings.Contains(got, "master unguarded at "+master.At+" was restarted and stayed the master") {
+		if got := l.ctl(l.Nodes[1], 0, "history", s.Name); !strings.Contains(got, "master unguarded at "+master.At+" restarted and remained the master") {
 			return fmt.Errorf("it says %q", got)
 		}
 		return nil

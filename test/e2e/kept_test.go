@@ -28,7 +28,7 @@ func TestKeptBackups(t *testing.T) {
 			if !strings.HasPrefix(out, "restored: 1 master ") {
 				t.Errorf("%s: got %s; want one master restored", file, out)
 			}
-			if filepath.Base(file) >= "v0.6" && !strings.Contains(errs, "user ada is restored") {
+			if filepath.Base(file) >= "v0.6" && !strings.Contains(errs, "restored user ada") {
 				t.Errorf("%s: its user is lost: %s", file, errs)
 			}
 			return nil

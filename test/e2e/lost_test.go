@@ -104,10 +104,14 @@ func (l *testLab) keepsLost(name string, databases []int) {
 	if len(want) == 0 || len(want) == len(alone.keys()) {
 		l.t.Fatalf("%s lacks %d of %d writes: the partition did not take effect", to.Name(), len(want), len(alone.keys()))
 	}
-	told := s.failovers()[0].GetKeptWrites()
+	failover := s.failovers()[0]
+	told := failover.GetKeptWrites()
 	kept := regexp.MustCompile(`^(\d+) commands, (\d+) bytes, on n\d in (\S+)$`).FindStringSubmatch(told)
 	if kept == nil {
 		l.t.Fatalf("history says of the lost writes %q", told)
+	}
+	if files := failover.GetKeptFiles(); !slices.Equal(files, []string{kept[3]}) {
+		l.t.Errorf("got kept files %q; want only the file that %q names", files, told)
 	}
 	got := s.played(kept[3])
 	if !reflect.DeepEqual(got, want) || kept[1] != strconv.Itoa(len(want)) {
@@ -135,8 +139,8 @@ func (s *group) playsBack(file string, master *server, want map[string]bool) {
 		want[key] = true
 	}
 	commands := s.shows("lost_writes", file).GetCommands()
-	if !slices.Equal(commands, []string{"sentinelctl lost-writes show " + file, "sentinelctl lost-writes play " + file}) {
-		s.t.Fatalf("got %q; want the file shown, then played", commands)
+	if !slices.Equal(commands, []string{"sentinelctl lost-writes show " + file, "sentinelctl lost-writes replay " + file}) {
+		s.t.Fatalf("got %q; want the file shown, then replayed", commands)
 	}
 	defer s.eventually("status forgets the file", soon, func(ctx context.Context) error {
 		if v, err := s.verdict(ctx, n); err != nil || strings.Contains(v.String(), file) {
@@ -147,9 +151,9 @@ func (s *group) playsBack(file string, master *server, want map[string]bool) {
 	s.paste(&sentinelv1.Finding{Commands: commands[:1]})
 	ctx, cancel := context.WithTimeout(s.t.Context(), soon)
 	defer cancel()
-	s.must(s.atTerminal(ctx, commands[1], "Play the missing keys too?", "y\ny\n"))
+	s.must(s.atTerminal(ctx, commands[1], "Replay the missing keys too?", "y\ny\n"))
 	if got := s.keys(master); !reflect.DeepEqual(got, want) || waits() {
-		s.t.Errorf("after play the master has %q, and the file is listed: %t", differing(got, want), waits())
+		s.t.Errorf("after the replay the master has %q, and the file is listed: %t", differing(got, want), waits())
 	}
 }
 

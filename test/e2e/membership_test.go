@@ -71,7 +71,7 @@ func TestDrainedNode(t *testing.T) {
 		}
 		return nil
 	})
-	for _, said := range []string{"is drained; ", "is drained already; nothing changed"} {
+	for _, said := range []string{"is drained; ", "is already drained; nothing was changed"} {
 		if out := l.ctl(l.follower(), 0, "node", "drain", first.Name(), "--reason", "new disk"); !strings.Contains(out, said) {
 			t.Errorf("%q, want %q", out, said)
 		}
@@ -83,8 +83,8 @@ func TestDrainedNode(t *testing.T) {
 	if out := l.ctl(first, 0, "nodes"); !strings.Contains(out, "voter, drained") || strings.Contains(out, "?") {
 		t.Errorf("nodes:\n%s", out)
 	}
-	if out := l.ctl(first, 4, "node", "transfer-leadership", first.Name()); !strings.Contains(out, "is drained: undrain it first") {
-		t.Errorf("transfer: %q; want \"is drained: undrain it first\" in it", out)
+	if out := l.ctl(first, 4, "node", "transfer-leadership", first.Name()); !strings.Contains(out, "is drained; undrain it first") {
+		t.Errorf("transfer: %q; want \"is drained; undrain it first\" in it", out)
 	}
 	l.must(first.Restart(t.Context()))
 	l.formed()
@@ -93,8 +93,8 @@ func TestDrainedNode(t *testing.T) {
 	if third == first {
 		t.Fatal("a drained node was elected")
 	}
-	if out := l.ctl(first, 4, "node", "drain", third.Name()); !strings.Contains(out, "no voter beside") {
-		t.Errorf("drain of the last one: %q; want \"no voter beside\" in it", out)
+	if out := l.ctl(first, 4, "node", "drain", third.Name()); !strings.Contains(out, "no voter other than node "+third.Name()) {
+		t.Errorf("drain of the last one: %q; want \"no voter other than\" in it", out)
 	}
 	l.must(s.Servers[0].Kill())
 	to := s.switched(s.Servers[0])
@@ -121,7 +121,7 @@ func TestReplacedNode(t *testing.T) {
 	l.must(n.Start(t.Context()))
 	l.eventually("it says why it waits", soon, func(ctx context.Context) error {
 		r, err := n.Cluster.GetStatus(ctx, &sentinelv1.GetStatusRequest{})
-		want := fmt.Sprintf("the member %s (%s) was heard lately", n.Name(), former)
+		want := fmt.Sprintf("the member %s (%s) was reachable recently", n.Name(), former)
 		if err != nil || !strings.Contains(strings.Join(r.GetProblems(), "; "), want) {
 			return fmt.Errorf("problems %q, want %q, %w", r.GetProblems(), want, err)
 		}

@@ -115,13 +115,13 @@ func TestMovingALiveSystem(t *testing.T) {
 	// Import: all paused, and what Sentinels do not tell is asked for.
 	m.ctl(5, []string{"create"}, append(importing, "--dry-run")...)
 	m.ctl(0, []string{"created", "sentinelctl set guarded auth-pass=-"}, importing...)
-	m.ctl(4, []string{"is rejected by " + guarded.Servers[0].At, "sentinelctl set guarded auth-pass=-"}, "resume", "guarded")
+	m.ctl(4, []string{"authentication failed on " + guarded.Servers[0].At, "sentinelctl set guarded auth-pass=-"}, "resume", "guarded")
 	with := filepath.Join(t.TempDir(), "with.conf")
 	m.must(os.WriteFile(with, []byte("sentinel auth-pass guarded opensesame\n"), 0o600))
 	importing = append(importing, "--with="+with)
 	m.ctl(0, []string{"auth-pass"}, importing...)
-	m.ctl(0, []string{"same"}, append(importing, "--dry-run")...)
-	m.ctl(4, []string{"Sentinels are still active on guarded: 127.0.0.1:", "Sentinels are still active on gap: 127.0.0.1:", "none was resumed"}, "resume", "--all")
+	m.ctl(0, []string{"unchanged"}, append(importing, "--dry-run")...)
+	m.ctl(4, []string{"Sentinels are still monitoring guarded: 127.0.0.1:", "Sentinels are still monitoring gap: 127.0.0.1:", "no master was resumed"}, "resume", "--all")
 	m.reload()
 	m.eventually("the port is in use", soon, func(context.Context) error {
 		for _, n := range m.Nodes {
@@ -146,7 +146,7 @@ func TestMovingALiveSystem(t *testing.T) {
 	// The gap: nobody acts, and verdicts are counted.
 	m.must(gap.Servers[0].Kill())
 	gap.odown()
-	m.ctl(0, []string{"guarded is resumed", "gap is resumed", "after is resumed"}, "resume", "--all")
+	m.ctl(0, []string{"guarded was resumed", "gap was resumed", "after was resumed"}, "resume", "--all")
 	guarded.settled(chosen)
 	next := gap.switched(gap.Servers[0])
 	gap.settled(next)

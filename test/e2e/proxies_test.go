@@ -148,7 +148,7 @@ func TestProxyFaults(t *testing.T) {
 	l.reloadWith(n, fmt.Sprintf("proxy m %d", inUse), fmt.Sprintf("proxy m %d", ofRedis), "proxy n "+wrong.port())
 	l.eventually("the doctor finds both", soon, func(context.Context) error {
 		d, _ := l.doctor(n)
-		for _, words := range []string{fmt.Sprintf("port %d is in use", inUse), fmt.Sprintf("port %d is that of the Redis %s of m", ofRedis, replica.At)} {
+		for _, words := range []string{fmt.Sprintf("port %d is in use", inUse), fmt.Sprintf("port %d belongs to Redis instance %s of m", ofRedis, replica.At)} {
 			if !d.says("proxy_closed", words) {
 				return fmt.Errorf("it does not say %q: %+v", words, d.Findings)
 			}
@@ -168,7 +168,7 @@ func TestProxyFaults(t *testing.T) {
 	}
 	l.ctl(n, 0, "monitor", "n", "127.0.0.1", wrong.port(), "2") // where it would lead to itself
 	l.eventually("the port is given up", soon, func(context.Context) error {
-		if d, _ := l.doctor(n); !d.says("proxy_closed", "is that of the Redis "+wrong.at+" of n") {
+		if d, _ := l.doctor(n); !d.says("proxy_closed", "belongs to Redis instance "+wrong.at+" of n") {
 			return fmt.Errorf("it finds %+v", d.Findings)
 		}
 		return nil
@@ -189,7 +189,7 @@ func TestProxiesOfTheCluster(t *testing.T) {
 	taken := fmt.Sprint(s.Servers[1].Port())
 	l.must(s.Servers[1].Kill())                             // it will need its port again
 	for _, asked := range []*node{l.Nodes[0], l.Nodes[2]} { // from afar, and on the spot
-		want := "node " + l.Nodes[2].Name() + ": port " + taken + " is that of the Redis " + s.Servers[1].At + " of m"
+		want := "node " + l.Nodes[2].Name() + ": port " + taken + " belongs to Redis instance " + s.Servers[1].At + " of m"
 		l.eventually("it is refused, for its port", soon, func(context.Context) error {
 			if out := l.ctl(asked, 4, "proxy", "add", "m", taken); !strings.Contains(out, want) {
 				return fmt.Errorf("got %q, want %q in it", out, want) // the cluster may have to come to the feature level first
@@ -203,7 +203,7 @@ func TestProxiesOfTheCluster(t *testing.T) {
 	port, err := l.stage.Port()
 	l.must(err)
 	at := fmt.Sprint(port)
-	for _, want := range [][]string{{"port " + at + " of every node leads to m (master)", "node " + down.Name() + " does not say"}, {"nothing changed"}} {
+	for _, want := range [][]string{{"port " + at + " on every node routes to m (master)", "could not check whether node " + down.Name() + " can open port " + at}, {"nothing was changed"}} {
 		out := l.ctl(l.Nodes[0], 0, "proxy", "add", "m", at)
 		for _, words := range want {
 			if !strings.Contains(out, words) {
@@ -222,7 +222,7 @@ func TestProxiesOfTheCluster(t *testing.T) {
 		f.leadsTo(s.Servers[0])
 		fronts = append(fronts, f)
 	}
-	if out := l.ctl(down, 0, "proxy", "list"); !strings.Contains(out, "the cluster") || !strings.Contains(out, at) {
+	if out := l.ctl(down, 0, "proxy", "list"); !strings.Contains(out, "  cluster  ") || !strings.Contains(out, at) {
 		t.Errorf("got %q, want the proxy of the cluster in it", out)
 	}
 	l.must(s.Servers[0].Kill())
@@ -230,7 +230,7 @@ func TestProxiesOfTheCluster(t *testing.T) {
 	for _, f := range fronts {
 		f.leadsTo(next)
 	}
-	if out, want := l.ctl(l.Nodes[0], 0, "proxy", "remove", at), "node "+down.Name()+" goes on with port "+at; !strings.Contains(out, want) {
+	if out, want := l.ctl(l.Nodes[0], 0, "proxy", "remove", at), "node "+down.Name()+" still serves port "+at; !strings.Contains(out, want) {
 		t.Errorf("got %q, want %q in it", out, want)
 	}
 	for _, f := range []*front{fronts[0], fronts[2]} {

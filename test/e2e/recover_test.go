@@ -54,14 +54,14 @@ func TestRecover(t *testing.T) {
 	if said := l.ctl(survivor, 0, "backup", alone); !strings.Contains(said, "local") {
 		t.Errorf("a backup without a leader says %q", said)
 	}
-	if stdout := l.ctl(survivor, 0, "inspect", alone); !strings.Contains(stdout, "without a leader") || !strings.Contains(stdout, s.Servers[0].At) {
-		t.Errorf("inspect says %s; want \"without a leader\" and %v in it", stdout, s.Servers[0].At)
+	if stdout := l.ctl(survivor, 0, "inspect", alone); !strings.Contains(stdout, "local state (no leader)") || !strings.Contains(stdout, s.Servers[0].At) {
+		t.Errorf("inspect says %s; want \"local state (no leader)\" and %v in it", stdout, s.Servers[0].At)
 	}
 	l.must(survivor.Stop())
-	l.recover(survivor, 2, "there is no terminal to ask on", "--force-new-cluster")
+	l.recover(survivor, 2, "cannot ask for confirmation without a terminal", "--force-new-cluster")
 	l.recover(survivor, 4, "there is nothing to recover", "--force-new-cluster", "--yes", "--dir", t.TempDir())
-	l.recover(survivor, 0, "cluster "+before+" goes on as cluster ", "--force-new-cluster", "--yes")
-	l.recover(survivor, 0, "nothing changed", "--force-new-cluster", "--yes")
+	l.recover(survivor, 0, "cluster "+before+" was recovered as cluster ", "--force-new-cluster", "--yes")
+	l.recover(survivor, 0, "nothing was changed", "--force-new-cluster", "--yes")
 
 	// Alone it leads at once, and takes the master that the lost nodes had made for what it is.
 	l.must(survivor.Restart(t.Context()))
@@ -167,8 +167,8 @@ func TestRestore(t *testing.T) {
 	if stdout = l.ctl(l.follower(), 0, "restore", file, "--yes"); !strings.HasPrefix(stdout, "restored: 1 master") {
 		t.Errorf("restore says %q; want \"restored: 1 master\" at its beginning", stdout)
 	}
-	if stdout = l.ctl(l.follower(), 0, "restore", file, "--yes"); !strings.Contains(stdout, "nothing changed") {
-		t.Errorf("restored again: %q; want \"nothing changed\" in it", stdout)
+	if stdout = l.ctl(l.follower(), 0, "restore", file, "--yes"); !strings.Contains(stdout, "nothing was changed") {
+		t.Errorf("restored again: %q; want \"nothing was changed\" in it", stdout)
 	}
 	for _, n := range l.Nodes {
 		l.eventually("ada logs in at "+n.Name(), soon, func(ctx context.Context) error { return l.stage.Login(n.Addr(), "ada", "late").Ping(ctx).Err() })

@@ -26,7 +26,7 @@ func TestResumeOfADeadMaster(t *testing.T) {
 		})
 		got, want := l.ctl(n, 0, "resume", "--", s.Name), "its master is down, and it cannot fail over now: no replica can be promoted"
 		if priority != "0" {
-			want = "it fails over to " + s.switched(old).At + " now"
+			want = "it is failing over to " + s.switched(old).At + " now"
 		} else if !strings.Contains(got, "sentinelctl explain -- '-dead*'") {
 			t.Errorf("got %q; want a command that can be pasted", got)
 		}

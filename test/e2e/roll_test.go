@@ -88,7 +88,7 @@ func (r *running) ends(status int, words ...string) *running {
 // goOn runs the command that a roll has printed last, as it stands there.
 func (l *testLab) goOn(r *running) *running {
 	l.t.Helper()
-	lines := strings.Split(r.stderr.String(), "go on with: ")
+	lines := strings.Split(r.stderr.String(), "resume with: ")
 	command, _, _ := strings.Cut(lines[len(lines)-1], "\n")
 	return l.startProgram("sh", "-c", "exec "+command)
 }
@@ -195,7 +195,7 @@ func TestRollHosts(t *testing.T) {
 		return errors.Join(s.Servers[1].Stop(), os.Remove(filepath.Join(s.Servers[1].Dir(), "dump.rdb")), os.WriteFile(filepath.Join(s.Servers[1].Dir(), "redis.conf"),
 			fmt.Appendf(nil, "bind %s\nport %d\n", hosts[1], s.Servers[1].Port()), 0o600), s.Servers[1].Start(t.Context()))
 	})
-	l.start("roll", s.Name, "--exec", command).ends(5, "could load no full copy of its master")
+	l.start("roll", s.Name, "--exec", command).ends(5, "too old for a full resync from its master")
 }
 
 // restarts counts how often each server of a group is restarted. before is called first; its error is the command's.
@@ -248,8 +248,8 @@ func TestRollIsKilled(t *testing.T) {
 	if in, err := s.instance(t.Context(), l.leader(), s.Servers[0]); err != nil || in.GetMaintenance().GetUntil() == nil {
 		t.Errorf("got %v, %v; want a maintenance that ends by itself", in, err)
 	}
-	l.start("roll", s.Name, "--exec", command).ends(4, "is in maintenance (sentinelctl roll --since")
-	l.goOn(r).ends(0, s.Servers[1].At+" was restarted already")
+	l.start("roll", s.Name, "--exec", command).ends(4, "is in maintenance mode (sentinelctl roll --since")
+	l.goOn(r).ends(0, s.Servers[1].At+" was already restarted")
 	if got := counts(); !slices.Equal(got, []int{1, 1, 1}) {
 		t.Errorf("got %v restarts; want one of each", got)
 	}
@@ -267,9 +267,9 @@ func TestRollStops(t *testing.T) {
 	s := l.newGroup("m", groupOptions{downAfter: 5 * time.Second})
 	a := s.newApp(l.GRPCAddrs()...)
 	s.aged()
-	l.start("roll", "m", "--exec", "exit 3 # $PORT").ends(1, "failed: exit status 3", "go on with")
+	l.start("roll", "m", "--exec", "exit 3 # $PORT").ends(1, "failed: exit status 3", "resume with")
 	l.start("roll", "m", "--exec", "true # $PORT", "--max-wait", "3s").ends(5, "is still the same process")
-	l.start("roll", "m", "--exec", "true").ends(4, "no replica of m can be the master")
+	l.start("roll", "m", "--exec", "true").ends(4, "no replica of m can take over")
 	l.start("roll", "n", "--exec", "true").ends(4, "no master named")
 	l.start("roll", "--host", "127.0.0.9", "--exec", "true").ends(4, "has an instance on 127.0.0.9")
 	s.untouched()
@@ -290,7 +290,7 @@ func TestRollStops(t *testing.T) {
 	r := l.start("roll", "m", "--exec", command, "--max-wait", "10s").ends(5, broken.At+" of m has not come back")
 	s.untouched()
 	s.quiet()
-	l.goOn(r).ends(4, broken.At+" of m gives no answer")
+	l.goOn(r).ends(4, broken.At+" of m does not respond")
 	l.must(broken.Start(t.Context()))
 	s.settled(s.Servers[0])
 	l.goOn(r).ends(0)
@@ -320,7 +320,7 @@ func TestRollPairs(t *testing.T) {
 		}
 		return nil
 	})
-	l.start("roll", "m", "n", "--exec", command, "--parallel", "2").ends(4, "nobody can take over meanwhile", "--force")
+	l.start("roll", "m", "n", "--exec", command, "--parallel", "2").ends(4, "no replica can take over during this step", "--force")
 	l.start("roll", "m", "n", "--exec", command, "--parallel", "2", "--force").ends(0)
 	if got := counts(); !slices.Equal(got, []int{1, 1, 1, 1}) {
 		t.Errorf("got %v restarts; want one of each", got)

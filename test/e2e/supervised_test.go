@@ -56,15 +56,15 @@ func TestSupervised(t *testing.T) {
 	}
 	manager.until("READY=1")
 	manager.until("WATCHDOG=1")
-	manager.until("STATUS=leads; 1 node, 0 masters")
+	manager.until("STATUS=leader; 1 node, 0 masters")
 
 	good, err := os.ReadFile(n.ConfigPath())
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ more, status string }{
-		{"prot 1\n", "STATUS=the last reload was refused, see the log; leads"},
-		{"loglevel verbose\n", "STATUS=leads"},
+		{"prot 1\n", "STATUS=the last reload failed (see the log); leader"},
+		{"loglevel verbose\n", "STATUS=leader"},
 	} {
 		if err := os.WriteFile(n.ConfigPath(), append(good, c.more...), 0o600); err != nil {
 			t.Fatal(err)

@@ -101,7 +101,7 @@ func (s *group) onScreens(n *node, f *sentinelv1.Finding) {
 func (s *group) onStatus(_ context.Context, n *node, headline string, f *sentinelv1.Finding) error {
 	_, out, errs := execute(s.t, paths.ctl, "status", "--endpoints", n.GRPCAddr())
 	lacks := func(line string) bool { return !strings.Contains(out, " "+line+"\n") }
-	filled := !strings.Contains(out, "\nwarning  ") && !lacks("more: sentinelctl doctor")
+	filled := !strings.Contains(out, "\nwarning  ") && !lacks("more; run sentinelctl doctor to see all findings")
 	if !strings.HasPrefix(out, headline+"\n") || !filled && (lacks(f.GetText()) || slices.ContainsFunc(f.GetCommands(), lacks)) {
 		return fmt.Errorf("it says:\n%s%s\nwant %q and %v", out, errs, headline, f)
 	}
@@ -112,7 +112,7 @@ func (s *group) onStatus(_ context.Context, n *node, headline string, f *sentine
 func (s *group) onMasters(_ context.Context, n *node, headline string, f *sentinelv1.Finding) error {
 	_, out, errs := execute(s.t, paths.ctl, "masters", "--endpoints", n.GRPCAddr())
 	row := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(s.Name) + ` +(\S+)`).FindStringSubmatch(out)
-	if !strings.Contains("\n"+errs, "\n"+headline+": sentinelctl status\n") || row == nil || f.GetMaster() != "" && row[1] == "ok" {
+	if !strings.Contains("\n"+errs, "\n"+headline+"; for details, run: sentinelctl status\n") || row == nil || f.GetMaster() != "" && row[1] == "ok" {
 		return fmt.Errorf("it says:\n%s%s\nwant %q", errs, out, headline)
 	}
 	return nil

@@ -69,7 +69,7 @@ func TestVerdictOnNodes(t *testing.T) {
 		_, _ = l.Nodes[2].Admin.UpdateMaster(ctx, &sentinelv1.UpdateMasterRequest{Name: s.Name, Options: &sentinelv1.MasterOptions{FailoverTimeoutMs: &timeout}})
 	})
 	defer stop()
-	f = s.finds("no_majority", "the disk of "+full.Name()+" is full", away.Name()+" does not run", "start "+away.Name())
+	f = s.finds("no_majority", "the disk is full on "+full.Name(), "down or unreachable: "+away.Name(), "start sentineld on "+away.Name())
 	stop()
 	s.agree("no_majority", all...)
 	harmless(f)
@@ -104,15 +104,15 @@ func TestVerdictOnACertificate(t *testing.T) {
 	for _, surface := range []string{"status", "doctor"} {
 		f.eventually(surface+" names the certificate", soon, func(context.Context) error {
 			out, _ := f.ctl("", "door", surface)
-			if !strings.HasPrefix(out, "1 problem needs you\n") || !strings.Contains(out, command+"\n") ||
-				!strings.Contains(out, "node n3: its certificate ended at "+old.Leaf.NotAfter.UTC().Format("2006-01-02 15:04")) {
+			if !strings.HasPrefix(out, "1 problem needs attention\n") || !strings.Contains(out, command+"\n") ||
+				!strings.Contains(out, "node n3: its certificate expired on "+old.Leaf.NotAfter.UTC().Format("2006-01-02 15:04")) {
 				return fmt.Errorf("it says:\n%s", out)
 			}
 			return nil
 		})
 	}
 	f.eventually("masters counts it", soon, func(context.Context) error {
-		if out, _ := f.ctl("", "door", "masters"); !strings.HasPrefix(out, "1 problem needs you: ") {
+		if out, _ := f.ctl("", "door", "masters"); !strings.HasPrefix(out, "1 problem needs attention; ") {
 			return fmt.Errorf("it says:\n%s", out)
 		}
 		return nil

@@ -81,7 +81,7 @@ func deadWithoutDisk(l *testLab) {
 func deadWithDisk(l *testLab) {
 	s := l.newGroup("disk", groupOptions{replicas: 1, config: []string{"replica-priority 0", "appendonly yes", "appendfsync always"}})
 	l.must(s.Servers[0].Kill())
-	s.paste(s.shows("master_down", "start Redis on "+s.Servers[0].At+" first", "newest data", s.Servers[1].At))
+	s.paste(s.shows("master_down", "start Redis on "+s.Servers[0].At+" first", "most recent data", s.Servers[1].At))
 	l.must(s.Servers[0].Start(l.t.Context()))
 	s.ends("master_down")
 	s.has(s.Servers[0], "key")
@@ -91,7 +91,7 @@ func pausedMasterDies(l *testLab) {
 	s := l.newGroup("$(touch${IFS}x)", groupOptions{replicas: 1})
 	s.sentinelctl("pause", s.Name, "--reason", "disks")
 	l.must(s.Servers[0].Kill())
-	s.resolve(s.shows("master_down", "it fails over to "+s.Servers[1].At+" now"))
+	s.resolve(s.shows("master_down", "then fails over to "+s.Servers[1].At+" immediately"))
 	s.settled(s.Servers[1])
 }
 
@@ -140,7 +140,7 @@ func keysOfAReplica(l *testLab) {
 	f := s.shows("replica_written", "1 key more than the master")
 	ctx, cancel := context.WithTimeout(l.t.Context(), soon)
 	defer cancel()
-	l.must(s.atTerminal(ctx, f.GetCommands()[0], "Password of Redis:", "hush\n"))
+	l.must(s.atTerminal(ctx, f.GetCommands()[0], "Redis password:", "hush\n"))
 	s.has(s.Servers[0], "only-here")
 	s.ends("replica_written")
 }
@@ -157,8 +157,8 @@ func copiesNeverFinish(l *testLab) {
 	defer l.repeat(100*time.Millisecond, func(ctx context.Context) { master.Client.Set(ctx, "a", big, 0) })()
 	s.hideSettings(master)
 	s.join(replica)
-	s.paste(s.shows("copies_repeat", "full copies since", replica.At, "may not read its limits"))
-	s.resolve(s.shows("copies_repeat", "full copies since", replica.At, "client-output-buffer-limit of 262144 bytes"))
+	s.paste(s.shows("copies_repeat", "full resyncs since", replica.At, "not allowed to read the master's limits"))
+	s.resolve(s.shows("copies_repeat", "full resyncs since", replica.At, "client-output-buffer-limit of 262144 bytes"))
 	s.settled(master)
 }
 
@@ -172,7 +172,7 @@ func copiesTimeOut(l *testLab) {
 		l.must(master.Client.Set(l.t.Context(), key, strings.Repeat("x", 100_000), 0).Err())
 	}
 	s.join(replica)
-	s.resolve(s.shows("copies_repeat", "full copies since", "repl-timeout of "+replica.At+" is 1s"))
+	s.resolve(s.shows("copies_repeat", "full resyncs since", "repl-timeout of "+replica.At+" is 1s"))
 	s.settled(master)
 }
 
@@ -193,7 +193,7 @@ func commandBlocksMasters(l *testLab) {
 		s.settled(next)
 		master = next
 	}
-	f := s.shows("failovers_repeat", "answered nothing", `EVAL "orders" of 127.0.0.1:`, "report took")
+	f := s.shows("failovers_repeat", "accepted connections but did not respond", `EVAL "orders" from client 127.0.0.1:`, "report took")
 	if containsAny(f.String(), "a-value", "redis.call") {
 		l.t.Errorf("a value is shown: %v", f)
 	}
@@ -264,7 +264,7 @@ func replicaSavesNothing(l *testLab) {
 
 func noPriority(l *testLab) {
 	s := l.spoiled("barred", func(s *group, _, replica *server) { s.configure(replica, "replica-priority", "0") })
-	s.resolve(s.shows("no_promotable", "give a replica a priority"))
+	s.resolve(s.shows("no_promotable", "set replica-priority above 0 on a replica"))
 }
 
 func masterNeedsReplica(l *testLab) {
