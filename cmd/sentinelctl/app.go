@@ -205,7 +205,7 @@ func (a *app) request(ctx context.Context) (context.Context, context.CancelFunc)
 	return context.WithTimeout(ctx, a.set.timeout)
 }
 
-// report says what went wrong, and gives the exit status.
+// report says what went wrong, and gives the exit code.
 func (a *app) report(ctx context.Context, cmd *cobra.Command, err error) int {
 	change := cmd != nil && cmd.Annotations["changes"] != ""
 	code := exitStatus(err, change, ctx.Err() != nil)

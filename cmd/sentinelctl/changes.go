@@ -121,7 +121,7 @@ func (a *app) attemptAll(ctx context.Context, try sender, changes []*plan.Change
 	wg.Wait()
 }
 
-// verdict is the outcome of all: an exit status for a difference that a dry run found, or for what could not be done.
+// verdict is the outcome of all: an exit code for a difference that a dry run found, or for what could not be done.
 func verdict(changes []*plan.Change, dryRun bool) error {
 	var failed, differ, todo, unknown []string
 	var states []int

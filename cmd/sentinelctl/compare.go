@@ -27,7 +27,7 @@ Nothing is changed, and no password or password hash is shown.
 Run the printed commands in order, with the Redis password in REDISCLI_AUTH. If a command could
 delete data, disconnect clients or remove a protection, it is commented out, below a warning.
 
-The exit status is 5 if differences are found.`,
+The exit code is 5 if differences are found.`,
 		Example:           "  sentinelctl diff mymaster\n  sentinelctl diff mymaster --redis-cli 'valkey-cli --user admin --cacert ca.pem'",
 		Args:              args(1, 1),
 		ValidArgsFunction: a.completeMaster,

@@ -22,7 +22,7 @@ func (a *app) demoCmd() *cobra.Command {
 		Short: "Demonstrate a failover and a switchover with real processes on this machine",
 		Long: `Start three sentineld nodes and three Redis servers on free loopback ports. The demo kills the
 master, shows the failover, restarts the old master, and performs a switchover without losing
-writes. Then it cleans up. The exit status is 0 only if every step succeeded.
+writes. Then it cleans up. The exit code is 0 only if every step succeeded.
 
 In a terminal, the demo shows a live view of the cluster, like "sentinelctl top". The report is
 printed at the end, or when you press q.`,

@@ -64,7 +64,7 @@ as it would in a real outage. The command has HOST and PORT in its environment. 
 acknowledged writes, the drill first pauses writes and waits until the replicas have caught up and
 the master has saved its data to disk.
 
-Exit status:
+Exit codes:
   0  the drill passed
   4  the drill was refused; nothing was changed
   5  the drill failed`,

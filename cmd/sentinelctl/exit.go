@@ -12,7 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 )
 
-// Exit statuses.
+// Exit codes.
 const (
 	exitDone        = 0
 	exitFailed      = 1
@@ -25,7 +25,7 @@ const (
 	exitInterrupted = 130
 )
 
-// exitCodes documents the exit statuses for the help and the command reference.
+// exitCodes documents the exit codes for the help and the command reference.
 var exitCodes = []struct {
 	code    int
 	meaning string
@@ -41,7 +41,7 @@ var exitCodes = []struct {
 	{exitInterrupted, "The command was interrupted."},
 }
 
-// exitCodesHelp lists the exit statuses as help text.
+// exitCodesHelp lists the exit codes as help text.
 func exitCodesHelp() string {
 	var b strings.Builder
 	b.WriteString("Exit codes:")
@@ -51,7 +51,7 @@ func exitCodesHelp() string {
 	return b.String()
 }
 
-// exitError is an error that knows its exit status.
+// exitError is an error that knows its exit code.
 type exitError struct {
 	status int
 	err    error
@@ -72,7 +72,7 @@ func checkf(format string, args ...any) error {
 	return &exitError{exitCheck, fmt.Errorf(format, args...)}
 }
 
-// exitByCode is the exit status of an answer's code, for what reads the state and for what changes it.
+// exitByCode is the exit code of an answer's code, for what reads the state and for what changes it.
 var exitByCode = map[codes.Code]struct{ read, change int }{
 	codes.OK:                 {exitDone, exitDone},
 	codes.InvalidArgument:    {exitUsage, exitUsage},
@@ -86,7 +86,7 @@ var exitByCode = map[codes.Code]struct{ read, change int }{
 	codes.DeadlineExceeded:   {exitUnreachable, exitUnknown},
 }
 
-// exitStatus is the exit status of err. change: the command changes the state; interrupted: the user
+// exitStatus is the exit code of err. change: the command changes the state; interrupted: the user
 // broke it off.
 func exitStatus(err error, change, interrupted bool) int {
 	var known *exitError

@@ -29,7 +29,7 @@ func checkText(args []string) error {
 	return nil
 }
 
-// run executes one command line and returns its exit status. A cancelled ctx is an interrupt.
+// run executes one command line and returns its exit code. A cancelled ctx is an interrupt.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	a := &app{stdin: stdin, stdout: stdout, stderr: stderr, isTerminal: terminal.Is}
 	root := a.root()                          //nolint:contextcheck // each command gets ctx from cobra

@@ -28,7 +28,7 @@ func (a *app) operationCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "operation ID",
 		Short: "Show the progress or outcome of a failover or switchover",
-		Long: `Show the progress or outcome of a failover or switchover, given its operation ID. The exit status is
+		Long: `Show the progress or outcome of a failover or switchover, given its operation ID. The exit code is
 4 if the operation does not exist.
 
 With --wait, the command prints each step and waits for the operation to finish. It then exits with
@@ -227,7 +227,7 @@ func endedBy(ctx context.Context, err error) error {
 	return err
 }
 
-// howItEnded is how an operation ended, as an exit status.
+// howItEnded is how an operation ended, as an exit code.
 func howItEnded(f *sentinelv1.Failover) error {
 	planned := f.GetKind() == sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED
 	switch {

@@ -50,7 +50,7 @@ switched over first, including masters that you did not name.
 
 If the rolling restart stops early, roll prints the command to resume it.
 
-Exit status:
+Exit codes:
   0  all instances were restarted
   1  the --exec command failed
   4  the rolling restart was refused; nothing was changed

@@ -23,7 +23,7 @@ func (a *app) switchoverCmd() *cobra.Command {
 the replica has caught up. If the switchover cannot be completed within --max-wait, it is rolled
 back. The command exits when every running replica replicates from the new master.
 
-Exit status:
+Exit codes:
   0    the switchover succeeded, or the replica is already the master
   3    the cluster has no leader
   4    the switchover was refused or rolled back; nothing was changed
