@@ -277,7 +277,7 @@ func TestARestoreLeavesNoFenceBehind(t *testing.T) {
 					time.AfterFunc(inspectLimit/2, func() { limits(&raftlogv1.Fence{PutBack: []*raftlogv1.Address{at}}) })
 				}
 				err := (&Server{node: n}).awaitOwnLimits(t.Context(), n.State(), backup)
-				if (err != nil) != c.refused || err != nil && !strings.Contains(err.Error(), "10.0.0.1:6379 keeps min-replicas-to-write") {
+				if (err != nil) != c.refused || err != nil && !strings.Contains(err.Error(), "10.0.0.1:6379 still has the min-replicas-to-write value set by fencing") {
 					t.Errorf("got %v; want it refused: %t", err, c.refused)
 				}
 			})

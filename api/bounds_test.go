@@ -60,7 +60,7 @@ func TestBoundsOfGRPC(t *testing.T) {
 				for range places {
 					r.server.callerConns.add(&fakeConn{})
 				}
-			}, listMasters, codes.Unavailable, "this node has 3 connections, which is as many as it takes: nothing was changed; ask another node",
+			}, listMasters, codes.Unavailable, "this node has reached its limit of 3 connections; nothing was changed. Try another node",
 		},
 		"one connection less": {
 			func(_ *testing.T, r *harness) {
@@ -69,7 +69,7 @@ func TestBoundsOfGRPC(t *testing.T) {
 				}
 			}, listMasters, codes.OK, "",
 		},
-		"streams":                  {watchTimes(maxStreams), watchOnce, codes.ResourceExhausted, "this connection has 1000 watches and other streams, which is as many as it may: open another one"},
+		"streams":                  {watchTimes(maxStreams), watchOnce, codes.ResourceExhausted, "this connection has reached its limit of 1000 watches and other streams; open another connection"},
 		"one stream less":          {watchTimes(maxStreams - 1), watchOnce, codes.OK, ""},
 		"a look-up beside streams": {watchTimes(maxStreams), listMasters, codes.OK, ""},
 		"message": {nil, func(ctx context.Context, r *harness) error {

@@ -36,7 +36,7 @@ func TestFailoverMaster(t *testing.T) {
 	r.replica(t, "10.0.0.2")
 	_, err = call(func(q *sentinelv1.FailoverMasterRequest) { q.Force = false })
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_HEALTHY)
-	if !strings.Contains(err.Error(), "a switchover moves it without losing a write") {
+	if !strings.Contains(err.Error(), "use a switchover to move it without losing writes") {
 		t.Errorf("got error %v, want one that names switchover", err)
 	}
 	same1, err := call(func(q *sentinelv1.FailoverMasterRequest) { q.To, q.Force = addr("10.0.0.1", 6379), false })
@@ -297,7 +297,7 @@ func TestStatusNodesAndQuorum(t *testing.T) {
 	r := newHarness(t)
 	r.monitor(t, "m", "10.0.0.1")
 	st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
-	if err != nil || st.GetHealthy() || st.GetMastersUnknown() != 1 || !strings.Contains(st.GetProblems()[0], "never reached") {
+	if err != nil || st.GetHealthy() || st.GetMastersUnknown() != 1 || !strings.Contains(st.GetProblems()[0], "never been reached") {
 		t.Errorf("before the master was reached: got %v, %v; want one unknown master", st, err)
 	}
 	r.reached(t, "run1")
@@ -313,8 +313,8 @@ func TestStatusNodesAndQuorum(t *testing.T) {
 	}
 	doubting := newHarness(t, func(o *Options) { o.Fleet = braked{} })
 	if st, _ = doubting.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{}); st.GetHealthy() ||
-		!strings.Contains(st.GetProblems()[0], "node a withholds its verdicts: 12 of 12 masters") {
-		t.Errorf("problems %q; want healthy false, %q in it", st.GetProblems(), "node a withholds its verdicts: 12 of 12 masters")
+		!strings.Contains(st.GetProblems()[0], "node a is withholding its down votes: 12 of 12 masters") {
+		t.Errorf("problems %q; want healthy false, %q in it", st.GetProblems(), "node a is withholding its down votes: 12 of 12 masters")
 	}
 	nodes, err := r.cluster.ListNodes(t.Context(), &sentinelv1.ListNodesRequest{})
 	if err != nil || len(nodes.GetNodes()) != 3 || !nodes.GetNodes()[0].GetSelf() || !nodes.GetNodes()[0].GetLeader() || nodes.GetNodes()[1].GetVotes() != 1 {

@@ -72,7 +72,7 @@ func TestALongDownAfterWarnsOfCrashAfter(t *testing.T) {
 		want []string
 	}{
 		{5000, nil},
-		{60000, []string{"a crash of m still counts after 2000 ms; to wait for down-after-milliseconds then too: sentinelctl set m 'crash-after-milliseconds=0'"}},
+		{60000, []string{"if m crashes, it is still considered down after only 2000 ms; to apply down-after-milliseconds to crashes too, run: sentinelctl set m 'crash-after-milliseconds=0'"}},
 		{70000, nil},
 	} {
 		answer, err := r.admin.UpdateMaster(t.Context(), &sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{DownAfterMs: &c.down}})

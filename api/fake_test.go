@@ -225,7 +225,7 @@ func (fakeFleet) Withheld() string { return "" }
 // braked sees nothing and doubts itself.
 type braked struct{ fakeFleet }
 
-func (braked) Withheld() string { return "12 of 12 masters do not answer" }
+func (braked) Withheld() string { return "12 of 12 masters and all other instances are unresponsive" }
 
 // harness is a server on a pipe, with clients.
 type harness struct {

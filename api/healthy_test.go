@@ -14,7 +14,7 @@ import (
 
 // TestHealthyMeansThatAFailoverWouldSucceed: every answer that calls a master healthy goes by the leader's judgement, whichever node is asked.
 func TestHealthyMeansThatAFailoverWouldSucceed(t *testing.T) {
-	stands := Blocker{Code: "replication", Detail: "10.0.0.2:6379 gets no data"}
+	stands := Blocker{Code: "replication", Detail: "10.0.0.2:6379 is not replicating"}
 	for name, c := range map[string]struct {
 		alone              bool
 		blockers, warnings []Blocker
@@ -45,7 +45,7 @@ func TestHealthyMeansThatAFailoverWouldSucceed(t *testing.T) {
 			})
 			for _, r := range []*harness{leader, follower} {
 				st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
-				if err != nil || st.GetHealthy() != c.well || !c.well && !slices.Contains(st.GetProblems(), "master m is not replicated: "+stands.Detail) {
+				if err != nil || st.GetHealthy() != c.well || !c.well && !slices.Contains(st.GetProblems(), "master m has no up-to-date replica: "+stands.Detail) {
 					t.Errorf("status of %s: got %t, %q, %v; want no error, %v", st.GetNodeId(), st.GetHealthy(), st.GetProblems(), err, c.well)
 				}
 				if got := st.GetWarnings(); len(got) != len(c.warnings) || len(got) > 0 && got[0] != "master m: "+stands.Detail {
@@ -82,9 +82,9 @@ func TestAMasterThatRefusesWritesIsNotHealthy(t *testing.T) {
 	r.monitor(t, "m", "10.0.0.1")
 	r.replica(t, "10.0.0.2")
 	r.reached(t, "run1")
-	r.policy.warnings = []Blocker{{Code: "writes_refused", Detail: "it refuses all writes"}}
+	r.policy.warnings = []Blocker{{Code: "writes_refused", Detail: "it rejects all writes"}}
 	st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
-	if err != nil || st.GetHealthy() || !slices.Contains(st.GetProblems(), "master m: it refuses all writes") || len(st.GetWarnings()) > 0 {
+	if err != nil || st.GetHealthy() || !slices.Contains(st.GetProblems(), "master m: it rejects all writes") || len(st.GetWarnings()) > 0 {
 		t.Errorf("got healthy %t, %q, warnings %q, %v; want the problem alone", st.GetHealthy(), st.GetProblems(), st.GetWarnings(), err)
 	}
 	q, err := r.admin.CheckQuorum(t.Context(), &sentinelv1.CheckQuorumRequest{Name: "m"})
@@ -127,7 +127,7 @@ func TestANodeThatDoesNotProbeIsAProblem(t *testing.T) {
 	})
 	blind.node.Set(func(b *fakenode.Behavior) { b.Status.Role, b.Status.RaftID, b.Status.NodeID = "follower", "b-1", "b" })
 	st, err := asked.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
-	const want = "node b has no answer yet from 1 of 1 masters, and would not notice if one of them died"
+	const want = "node b has no response yet from 1 of 1 masters, and would not detect their failure"
 	if err != nil || st.GetHealthy() || !slices.Equal(st.GetProblems(), []string{want}) {
 		t.Errorf("got %t %q, %v; want no error, healthy false", st.GetHealthy(), st.GetProblems(), err)
 	}

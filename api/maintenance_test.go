@@ -49,7 +49,7 @@ func (p *willing) Glance(_ *raftfsm.State, m *raftfsm.Master) Explanation {
 		case in.Maintenance != nil:
 			c.Rejection, c.Detail = candidates.RejectMaintenance, "is in maintenance"
 		case p.sick[in.Addr.Host]:
-			c.Rejection, c.Detail = candidates.RejectDown, "no acceptable reply"
+			c.Rejection, c.Detail = candidates.RejectDown, "it is down"
 		case x.Choice.Best.IsZero():
 			x.Choice.Best = in.Addr
 		default:

@@ -105,7 +105,7 @@ func TestDrainNode(t *testing.T) {
 	hears("a-1", "b-1")
 	_, err = r.drain(t, "a", "")
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
-	if want := "no voter beside node a is heard and may lead"; !strings.Contains(err.Error(), want) {
+	if want := "no voter other than node a is reachable and able to become the leader"; !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v; want %q in it", err, want)
 	}
 	hears("a-1", "b-1", "c-1")
@@ -147,7 +147,7 @@ func TestRemoveNodeKeepsQuorumsReachable(t *testing.T) {
 	}
 	err := remove(false)
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
-	if !strings.Contains(err.Error(), "2 voters would be left without node c, and these masters need more to be failed over: wide, wider, x and 1 more: nothing was changed") {
+	if !strings.Contains(err.Error(), "2 voters would remain after removing node c, which is below the failover quorum of these masters: wide, wider, x and 1 more; nothing was changed") {
 		t.Error(err)
 	}
 	r.node.raftErr = errRefused
@@ -169,8 +169,8 @@ func TestRemoveNodeBesideAnother(t *testing.T) {
 	r.node.beforeRemove = func() { r.node.SetVoters("a-1", "c-1") }
 	_, err := r.cluster.RemoveNode(t.Context(), &sentinelv1.RemoveNodeRequest{Node: "c"})
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_CONFLICT)
-	if len(r.node.removed) != 0 || !strings.Contains(err.Error(), "1 voter would be left without node c") {
-		t.Errorf("got %v, removed %v; want number of removed 0, %q in it", err, r.node.removed, "1 voter would be left without node c")
+	if len(r.node.removed) != 0 || !strings.Contains(err.Error(), "1 voter would remain after removing node c") {
+		t.Errorf("got %v, removed %v; want number of removed 0, %q in it", err, r.node.removed, "1 voter would remain after removing node c")
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -41,7 +42,7 @@ func TestOneInstanceInOneGroup(t *testing.T) {
 		for _, force := range []bool{false, true} {
 			_, err := r.tryMonitor(t.Context(), "other", host, force)
 			wantError(t, err, codes.AlreadyExists, sentinelv1.ErrorReason_ERROR_REASON_ADDRESS_TAKEN)
-			for _, w := range []string{host, at, "master m;", "master other"} {
+			for _, w := range []string{host, at, "belongs to master m and", "master other"} {
 				if !strings.Contains(err.Error(), w) {
 					t.Errorf("got error %q, want %q in it", err, w)
 				}
@@ -88,6 +89,9 @@ func TestForcedLogin(t *testing.T) {
 	if err == nil || !strings.HasSuffix(err.Error(), ": nothing was changed"+ForceHint) {
 		t.Errorf("refused: got %v; want an error, %q at the end", err, ": nothing was changed"+ForceHint)
 	}
+	if got := MetaOf(err, withoutHintKey); err != nil && got+ForceHint != status.Convert(err).Message() {
+		t.Errorf("refused: got metadata %q; want the message of %q without the hint", got, err)
+	}
 	req.Force = true
 	resp, err := r.admin.UpdateMaster(t.Context(), req)
 	if err != nil || !resp.GetChanged() || strings.Contains(strings.Join(resp.GetWarnings(), ""), "nothing was changed") {
@@ -107,22 +111,22 @@ func TestStatusOfAMaster(t *testing.T) {
 		says  string
 	}{
 		"well":             {seen: up, want: sentinelv1.MasterStatus_MASTER_STATUS_OK},
-		"never reached":    {fresh: true, want: sentinelv1.MasterStatus_MASTER_STATUS_UNKNOWN, says: "was never reached"},
+		"never reached":    {fresh: true, want: sentinelv1.MasterStatus_MASTER_STATUS_UNKNOWN, says: "has never been reached"},
 		"reached just now": {fresh: true, seen: up, want: sentinelv1.MasterStatus_MASTER_STATUS_OK},
 		"down for this node": {
 			seen: detector.Observation{Down: true, Cause: raftfsm.CauseTimeout}, want: sentinelv1.MasterStatus_MASTER_STATUS_SDOWN,
-			says: "is down for node a",
+			says: "appears down to node a",
 		},
 		"rejects this node": {
 			seen: detector.Observation{Down: true, Cause: raftfsm.CauseAuth, AuthRejected: true},
-			want: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, says: "wants a password from node a",
+			want: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, says: "requires a password from node a",
 		},
 		"fails by TLS": {
 			seen: detector.Observation{AuthRejected: true, Handshake: "it ended"},
 			want: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, says: "fails the TLS handshake with node a: it ended",
 		},
 		"rejects another node": {
-			seen: up, vote: raftfsm.CauseAuth, want: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, says: "rejects the login of node b, or its TLS handshake",
+			seen: up, vote: raftfsm.CauseAuth, want: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, says: "rejects the credentials or the TLS handshake of node b",
 		},
 		"down for another node": {seen: up, vote: raftfsm.CauseTimeout, want: sentinelv1.MasterStatus_MASTER_STATUS_SDOWN, says: "1 vote, quorum 2"},
 	} {
@@ -158,7 +162,7 @@ func TestConflictsAreProblems(t *testing.T) {
 		Master: "m", Generation: m.Generation, Instances: []*raftlogv1.InstanceFacts{{Address: &raftlogv1.Address{Host: "redis-0", Port: 6379}, RunId: "run1"}},
 	}}}) // and itself by its name
 	st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
-	if want := "10.0.0.5:6379 is listed by the master of m and belongs to master other"; err != nil || !slices.Contains(st.GetProblems(), want) || strings.Contains(strings.Join(st.GetProblems(), ""), "redis-0") {
+	if want := "10.0.0.5:6379 is listed as a replica of m, but belongs to master other"; err != nil || !slices.Contains(st.GetProblems(), want) || strings.Contains(strings.Join(st.GetProblems(), ""), "redis-0") {
 		t.Errorf("got %q, %v; want no error, no %q in it", st.GetProblems(), err, "redis-0")
 	}
 	if m, _ := r.node.State().Master("m"); len(m.Conflicts) != 2 {
@@ -178,15 +182,15 @@ func TestWhatForbidsToGoOn(t *testing.T) {
 		"nothing":           {},
 		"one is loading":    {third: func(s *NodeStatus) { s.Loading = true }, says: "node c has not caught up since it started"},
 		"one hears nobody":  {third: func(s *NodeStatus) { s.LeaderID = "" }, says: "node c knows of no leader"},
-		"one is deaf":       {deaf: true, says: "node c does not answer at 127.0.0.1:3"},
-		"one is away":       {status: func(s *NodeStatus) { s.Heard = all[:2]; s.Lagging = all[2:] }, says: "node c is not heard"},
+		"one is deaf":       {deaf: true, says: "node c does not respond at 127.0.0.1:3"},
+		"one is away":       {status: func(s *NodeStatus) { s.Heard = all[:2]; s.Lagging = all[2:] }, says: "node c is unreachable"},
 		"one lags":          {status: func(s *NodeStatus) { s.Lagging = all[2:] }, says: "node c has not caught up with the leader's log"},
-		"one is to vote":    {status: func(s *NodeStatus) { s.Joining = all[2:] }, says: "node c does not vote yet"},
-		"one is to come":    {status: func(s *NodeStatus) { s.Awaited = []string{"d"} }, says: "node d promised to follow and has not joined yet"},
-		"two clusters meet": {status: func(s *NodeStatus) { s.ForeignNodes = []string{"d (h:1), of cluster c2"} }, says: "cluster-peers names a node of another cluster: d (h:1), of cluster c2"},
-		"a clock is wrong":  {status: func(s *NodeStatus) { s.SkewedClocks = map[string]time.Duration{"b-1": -2 * time.Hour} }, says: "the clocks of node b and of the leader a are 2h0m0s apart"},
-		"a failover":        {begin: raftlogv1.FailoverKind_FAILOVER_KIND_FORCED, says: "the failover 1 of master m has not ended"},
-		"a switchover":      {begin: raftlogv1.FailoverKind_FAILOVER_KIND_PLANNED, says: "the switchover 1 of master m has not ended"},
+		"one is to vote":    {status: func(s *NodeStatus) { s.Joining = all[2:] }, says: "node c is not a voter yet"},
+		"one is to come":    {status: func(s *NodeStatus) { s.Awaited = []string{"d"} }, says: "node d agreed to join the new cluster, but has not joined yet"},
+		"two clusters meet": {status: func(s *NodeStatus) { s.ForeignNodes = []string{"d (h:1), of cluster c2"} }, says: "cluster-peers lists a node of another cluster: d (h:1), of cluster c2"},
+		"a clock is wrong":  {status: func(s *NodeStatus) { s.SkewedClocks = map[string]time.Duration{"b-1": -2 * time.Hour} }, says: "the clocks of node b and the leader a differ by 2h0m0s"},
+		"a failover":        {begin: raftlogv1.FailoverKind_FAILOVER_KIND_FORCED, says: "failover 1 of master m is still in progress"},
+		"a switchover":      {begin: raftlogv1.FailoverKind_FAILOVER_KIND_PLANNED, says: "switchover 1 of master m is still in progress"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			leader, follower, third := newHarness(t), newHarness(t), newHarness(t)
@@ -280,7 +284,7 @@ func TestEveryNodeAnswersTheSame(t *testing.T) {
 		b.Status.Role, b.Status.RaftID, b.Status.NodeID, b.Leader = "follower", "b-1", "b", leader.conn
 	})
 	st, err := follower.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
-	if err != nil || st.GetHealthy() || st.GetLocal() || st.GetNodeId() != "b" || !slices.Contains(st.GetProblems(), "node c is not heard") {
+	if err != nil || st.GetHealthy() || st.GetLocal() || st.GetNodeId() != "b" || !slices.Contains(st.GetProblems(), "node c is unreachable") {
 		t.Errorf("got %v, %v; want no error, healthy false, local false, node id b", st, err)
 	}
 	nodes, err := follower.cluster.ListNodes(t.Context(), &sentinelv1.ListNodesRequest{})
@@ -461,7 +465,7 @@ func TestMemberThatRaftDoesNotReach(t *testing.T) {
 	r := newHarness(t)
 	r.node.SetVoters("a-1", "new-1")
 	st, err := r.cluster.GetStatus(t.Context(), &sentinelv1.GetStatusRequest{})
-	if want := "firewall let its raft-port, 127.0.0.1:26579, through"; err != nil || !strings.Contains(strings.Join(st.GetProblems(), "\n"), want) {
+	if want := "no firewall blocks its raft-port, 127.0.0.1:26579"; err != nil || !strings.Contains(strings.Join(st.GetProblems(), "\n"), want) {
 		t.Errorf("got %q, %v; want %q", st.GetProblems(), err, want)
 	}
 }

@@ -25,7 +25,7 @@ func TestVerdictCountsWhatItOmits(t *testing.T) {
 	other := listOf(&sentinelv1.GetStatusResponse{Verdict: verdictOf(leader, false)})
 	other.Add(found[150:])
 	other.Bound()
-	if v := verdictOf(other, false); v.GetHeadline() != "200 problems, 60 need you" || len(v.GetFindings()) != doctor.MostOfCode {
+	if v := verdictOf(other, false); v.GetHeadline() != "200 problems, 60 need attention" || len(v.GetFindings()) != doctor.MostOfCode {
 		t.Errorf("got %q with %d findings", v.GetHeadline(), len(v.GetFindings()))
 	}
 }
@@ -44,7 +44,7 @@ func TestFindings(t *testing.T) {
 	}
 	for _, led := range []bool{true, false} {
 		f := problems{st: raftfsm.New(), led: led}
-		f.add(&sentinelv1.Problem{Code: "failover_open", Text: "it has not ended", Settling: true})
+		f.add(&sentinelv1.Problem{Code: "failover_open", Text: "it is still in progress", Settling: true})
 		f.report(&out)
 		if got := out.GetProblemDetails()[0].GetSettling(); got != led {
 			t.Errorf("there is a leader: %t; settling: %t", led, got)

@@ -66,7 +66,7 @@ func TestProxies(t *testing.T) {
 	if _, err := r.server.AddProxy(t.Context(), &sentinelv1.AddProxyRequest{Proxy: &sentinelv1.Proxy{Name: "m", Host: "10.0.0.1", Port: 5002}}); err != nil {
 		t.Fatal(err)
 	}
-	for port, want := range map[uint32]string{6000: "remove the line proxy m 6000 master from its file", 7000: "", 5001: "", 5002: "remove 10.0.0.1:5002"} {
+	for port, want := range map[uint32]string{6000: "remove the line proxy m 6000 master from its configuration file", 7000: "", 5001: "", 5002: "To remove it, specify 10.0.0.1:5002"} {
 		out, err := r.server.RemoveProxy(t.Context(), &sentinelv1.RemoveProxyRequest{Port: port})
 		got := strings.Join(out.GetWarnings(), " ") + status.Convert(err).Message()
 		if !strings.Contains(got, want) || want == "" && strings.Contains(got, "remove") || out.GetChanged() != (port == 5001) {

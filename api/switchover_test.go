@@ -160,7 +160,7 @@ func TestSwitchoverRefused(t *testing.T) {
 		{"bad id", nil, func(q *request) { q.RequestId = "a\nb" }, codes.InvalidArgument, invalidArgument, "request_id"},
 		{"bad address", nil, func(q *request) { q.To = addr("h", 0) }, codes.InvalidArgument, invalidArgument, "to"},
 		{"unknown", nil, func(q *request) { q.Name = "x" }, codes.NotFound, sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND, "x"},
-		{"not a replica", nil, func(q *request) { q.To = addr("10.0.0.9", 6379) }, codes.FailedPrecondition, noGoodReplica, "is no replica of m"},
+		{"not a replica", nil, func(q *request) { q.To = addr("10.0.0.9", 6379) }, codes.FailedPrecondition, noGoodReplica, "is not a replica of m"},
 		{
 			"revision", nil, func(q *request) { q.ExpectedRevision = 1 },
 			codes.Aborted, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH, "revision",
@@ -176,13 +176,13 @@ func TestSwitchoverRefused(t *testing.T) {
 			"silent",
 			func(_ *testing.T, _ *harness, fleet fakeFleet) {
 				fleet["10.0.0.1:6379"] = detector.Observation{Down: true, Cause: raftfsm.CauseTimeout}
-			}, nil, codes.FailedPrecondition, masterDown, "does not answer (timeout)",
+			}, nil, codes.FailedPrecondition, masterDown, "does not respond (timeout)",
 		},
 		{
 			"rejects us",
 			func(_ *testing.T, _ *harness, fleet fakeFleet) {
 				fleet["10.0.0.1:6379"] = detector.Observation{Down: true, Cause: raftfsm.CauseAuth, AuthRejected: true}
-			}, nil, codes.FailedPrecondition, masterDown, "rejects our password",
+			}, nil, codes.FailedPrecondition, masterDown, "rejects sentineld (wrong credentials",
 		},
 		{
 			"held",
@@ -199,7 +199,7 @@ func TestSwitchoverRefused(t *testing.T) {
 				if _, err := r.admin.FailoverMaster(t.Context(), &sentinelv1.FailoverMasterRequest{Name: "m", Force: true}); err != nil {
 					t.Fatal(err)
 				}
-			}, nil, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FAILOVER_IN_PROGRESS, "is under way",
+			}, nil, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_FAILOVER_IN_PROGRESS, "is in progress",
 		},
 		{
 			"in maintenance",
@@ -213,13 +213,13 @@ func TestSwitchoverRefused(t *testing.T) {
 		},
 		{
 			"cannot be promoted, only asked", nil,
-			func(q *request) { q.To, q.ValidateOnly = addr("10.0.0.3", 6379), true }, codes.FailedPrecondition, noGoodReplica, "loads its data",
+			func(q *request) { q.To, q.ValidateOnly = addr("10.0.0.3", 6379), true }, codes.FailedPrecondition, noGoodReplica, "it is loading its data",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fleet := fakeFleet{}
 			r := movable(t, func(o *Options) { o.Fleet = fleet })
-			r.policy.rejected = []raftfsm.Candidate{{Addr: raftfsm.Addr{Host: "10.0.0.3", Port: 6379}, Rejection: "loading", Detail: "loads its data"}}
+			r.policy.rejected = []raftfsm.Candidate{{Addr: raftfsm.Addr{Host: "10.0.0.3", Port: 6379}, Rejection: "loading", Detail: "it is loading its data"}}
 			if c.with != nil {
 				c.with(t, r, fleet)
 			}

@@ -38,19 +38,19 @@ func TestSentinelsActive(t *testing.T) {
 		warns  string
 	}{
 		{"nobody", Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}}, "", "", ""},
-		{"three", watched(), "", "Sentinels are still active on it: " + who + "; stop them, then resume", "m comes up paused: Sentinels"},
+		{"three", watched(), "", "Redis Sentinels are still monitoring this master: " + who + "; stop them, then resume", "m was added in the paused state: Redis Sentinels"},
 		{"a reason of its own", watched(), "imported", "imported", ""},
 		{
 			"no address",
 			Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}, Sentinels: []ActiveSentinel{{}}},
 			"",
-			"Sentinels are still active on it: at an address that is not known; stop them, then resume", "comes up paused",
+			"Redis Sentinels are still monitoring this master: one at an unknown address; stop them, then resume", "was added in the paused state",
 		},
 		{
 			"no right to ask",
 			Inspection{Info: &detector.Info{Role: raftfsm.RoleMaster}, SentinelsUnknown: "NOPERM"},
 			"",
-			"", "it is not known whether Sentinels are active on 10.0.0.1:6379: NOPERM",
+			"", "could not check whether Redis Sentinels are monitoring 10.0.0.1:6379: NOPERM",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -88,7 +88,7 @@ func TestImportedWords(t *testing.T) {
 		want  string
 	}{
 		{func(q *sentinelv1.MonitorMasterRequest) { q.PausedReason = "a\nb" }, "paused_reason: control characters"},
-		{func(q *sentinelv1.MonitorMasterRequest) { q.PausedReason = strings.Repeat("a", 513) }, "paused_reason: has 513 bytes"},
+		{func(q *sentinelv1.MonitorMasterRequest) { q.PausedReason = strings.Repeat("a", 513) }, "paused_reason: the value is 513 bytes long"},
 		{func(q *sentinelv1.MonitorMasterRequest) { q.Replicas = []*sentinelv1.Address{addr("h", 0)} }, "replica of m: port 0"},
 		{func(q *sentinelv1.MonitorMasterRequest) { q.Replicas = []*sentinelv1.Address{addr("0.0.0.0", 1)} }, "replica of m: 0.0.0.0 is the unspecified address"},
 	} {
@@ -135,13 +135,13 @@ func TestResumeIsVisited(t *testing.T) {
 		{
 			name: "Sentinels on a replica alone", master: good, replica: watched(), reason: sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE,
 			force: true,
-			says:  []string{"Sentinels are still active on m: 10.0.0.7:26379, 10.0.0.8:26379, 10.0.0.9 (cc), 10.9.0.9:26380; stop them first"},
+			says:  []string{"Redis Sentinels are still monitoring m: 10.0.0.7:26379, 10.0.0.8:26379, 10.0.0.9 (cc), 10.9.0.9:26380; stop them first"},
 			end:   both + ForceHint,
 		},
 		{
 			name: "login", master: locked("NOAUTH"), replica: good, reason: sentinelv1.ErrorReason_ERROR_REASON_AUTH_REJECTED,
 			incomplete: true,
-			says:       []string{"the login is rejected by 10.0.0.1:6379 (NOAUTH); set it first: sentinelctl set m auth-pass=-"},
+			says:       []string{"authentication failed on 10.0.0.1:6379 (NOAUTH); set the password first: sentinelctl set m auth-pass=-"},
 			end:        both + incompleteHint,
 		},
 		{
@@ -156,7 +156,7 @@ func TestResumeIsVisited(t *testing.T) {
 		},
 		{
 			name: "everything", master: locked("WRONGPASS"), replica: watched(), reason: sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE,
-			force: true, incomplete: true, says: []string{"10.0.0.8:26379", "rejected by 10.0.0.1:6379"}, end: both,
+			force: true, incomplete: true, says: []string{"10.0.0.8:26379", "authentication failed on 10.0.0.1:6379"}, end: both,
 		},
 		{
 			name: "no rights", master: good, replica: up(func(i *Inspection) { i.SentinelsUnknown, i.LacksUnknown = "NOPERM a", "NOPERM b" }),
@@ -324,8 +324,8 @@ func TestNoTimeForAPauseWithoutEnd(t *testing.T) {
 			continue
 		}
 		wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_MASTER_PAUSED)
-		if m, _ := r.node.State().Master("m"); m.Pause.UntilMs != 0 || !strings.Contains(err.Error(), "resume it first") {
-			t.Errorf("got %v, until %d; want 0, %q in it", err, m.Pause.UntilMs, "resume it first")
+		if m, _ := r.node.State().Master("m"); m.Pause.UntilMs != 0 || !strings.Contains(err.Error(), "Resume it first") {
+			t.Errorf("got %v, until %d; want 0, %q in it", err, m.Pause.UntilMs, "Resume it first")
 		}
 	}
 }
@@ -339,7 +339,7 @@ func TestResumeBlind(t *testing.T) {
 	}
 	_, err := r.admin.ResumeMaster(t.Context(), &sentinelv1.ResumeMasterRequest{Name: "m"})
 	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE)
-	if !strings.Contains(err.Error(), "no instance of m says") || !strings.Contains(err.Error(), "connection refused") {
+	if !strings.Contains(err.Error(), "could not check on any instance of m") || !strings.Contains(err.Error(), "connection refused") {
 		t.Error(err)
 	}
 	if resp, err := r.admin.ResumeMaster(t.Context(), &sentinelv1.ResumeMasterRequest{Name: "m", Force: true}); err != nil || !resp.GetChanged() {
@@ -381,7 +381,7 @@ func TestPasswordShowsSentinels(t *testing.T) {
 			continue
 		}
 		wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE)
-		if !strings.Contains(err.Error(), "10.0.0.8 (aa)") || !strings.Contains(err.Error(), "pause it first") {
+		if !strings.Contains(err.Error(), "10.0.0.8 (aa)") || !strings.Contains(err.Error(), "pause the master first") {
 			t.Error(err)
 		}
 	}
@@ -421,8 +421,8 @@ func TestOrdersWhileSentinelsAreActive(t *testing.T) {
 		t.Errorf("explain: got %v, %v; want what a switchover says", x, err)
 	}
 	hosts, policy := drainHarness(t, map[string][]string{"m": {"10.0.0.1", "10.0.0.2"}}, func(o *Options) { o.Inspector = seen })
-	if got, err := hosts.drained(t, &sentinelv1.DrainHostRequest{Host: "10.0.0.1"}); err != nil || len(got) != 1 || got[0] != "m 10.0.0.1: Sentinels..." || policy.orders.Load() != 0 {
-		t.Errorf("drain of the host: got %q, %d orders, %v; want no error, length 1, m 10.0.0.1: Sentinels..., 0", got, policy.orders.Load(), err)
+	if got, err := hosts.drained(t, &sentinelv1.DrainHostRequest{Host: "10.0.0.1"}); err != nil || len(got) != 1 || got[0] != "m 10.0.0.1: Redis..." || policy.orders.Load() != 0 {
+		t.Errorf("drain of the host: got %q, %d orders, %v; want no error, length 1, m 10.0.0.1: Redis..., 0", got, policy.orders.Load(), err)
 	}
 	// One that gives no answer is not waited for.
 	fleet["10.0.0.1:6379"] = detector.Observation{Down: true}
@@ -445,8 +445,8 @@ func TestOnlyAMasterIsAdopted(t *testing.T) {
 		{"the committed one", "10.0.0.1", fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": master}, ""},
 		{"a replica", "10.0.0.2", fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": replica}, "10.0.0.2:6379 is a replica of 10.0.0.1:6379"},
 		{"the committed one, a replica by now", "10.0.0.1", fakeInspector{"10.0.0.1:6379": replica, "10.0.0.2:6379": master}, "10.0.0.1:6379 is a replica"},
-		{"one that is down", "10.0.0.2", fakeInspector{"10.0.0.1:6379": master}, "10.0.0.2:6379 does not answer"},
-		{"one that rejects the login", "10.0.0.2", fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": {AuthRejected: "NOAUTH"}}, "rejects the login (NOAUTH)"},
+		{"one that is down", "10.0.0.2", fakeInspector{"10.0.0.1:6379": master}, "10.0.0.2:6379 does not respond"},
+		{"one that rejects the login", "10.0.0.2", fakeInspector{"10.0.0.1:6379": master, "10.0.0.2:6379": {AuthRejected: "NOAUTH"}}, "rejects the credentials (NOAUTH)"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			seen := fakeInspector{"10.0.0.1:6379": master}

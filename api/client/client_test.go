@@ -74,12 +74,12 @@ func TestNoNode(t *testing.T) {
 		if !errors.As(err, &none) || status.Code(err) != codes.Unavailable || none.Sent {
 			t.Fatalf("got %v; want an error with code %v, of a call that was not sent", err, codes.Unavailable)
 		}
-		if want := "no node reachable: a:1: connection refused; b:26479: no answer within 1s"; err.Error() != want {
+		if want := "no node reachable: a:1: connection refused; b:26479: no response within 1s"; err.Error() != want {
 			t.Errorf("%q, want %q", err, want)
 		}
-		c = fakeNodes{"b:26479": {fail: cannot(t, "no leader that a majority follows")}}.dial(t, "a:1", "b")
-		if _, err := c.Master(t.Context(), "m"); errors.As(err, &none) || !strings.Contains(err.Error(), "no leader that") {
-			t.Errorf("what the node said is lost: got %v; want with %q", err, "no leader that")
+		c = fakeNodes{"b:26479": {fail: cannot(t, "no leader with a majority")}}.dial(t, "a:1", "b")
+		if _, err := c.Master(t.Context(), "m"); errors.As(err, &none) || !strings.Contains(err.Error(), "no leader with") {
+			t.Errorf("what the node said is lost: got %v; want with %q", err, "no leader with")
 		}
 		c = fakeNodes{"b:26479": {fail: status.Error(codes.Unimplemented, "unknown method")}}.dial(t, "a:1", "b")
 		if _, err := c.Master(t.Context(), "m"); status.Code(err) != codes.Unimplemented {
@@ -95,7 +95,7 @@ func TestFrozenNodesAreAllNamed(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*connectWithin/2)
 		defer cancel()
 		_, err := c.Master(ctx, "m")
-		want := "no node reachable: a:1: no answer within 1s; b:1: no answer in the time allowed; c:1: not tried in the time allowed"
+		want := "no node reachable: a:1: no response within 1s; b:1: no response before the timeout; c:1: not tried before the timeout"
 		if err == nil || err.Error() != want {
 			t.Errorf("%v, want %q", err, want)
 		}
@@ -147,8 +147,8 @@ func TestPlainCallToTLS(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err = c.Master(t.Context(), "m"); err == nil || !strings.Contains(err.Error(), "this node wants TLS") {
-			t.Errorf("%s: got %v; want that the node wants TLS", tls.VersionName(version), err)
+		if _, err = c.Master(t.Context(), "m"); err == nil || !strings.Contains(err.Error(), "this node requires TLS") {
+			t.Errorf("%s: got %v; want that the node requires TLS", tls.VersionName(version), err)
 		}
 		_ = c.Close()
 	}
@@ -165,12 +165,12 @@ func TestPlainCallToTLS(t *testing.T) {
 // TestPlainReason: a node's refusal is shortened to a few words.
 func TestPlainReason(t *testing.T) {
 	for in, want := range map[string]string{
-		`connection error: desc = "error reading server preface: remote error: tls: certificate required"`: "refuses this side's TLS: certificate required",
-		`connection error: desc = "error reading server preface: EOF"`:                                     "or it has as many connections as it takes",
-		`connection error: desc = "transport: write tcp 127.0.0.1:1->127.0.0.1:2: write: broken pipe"`:     "or it has as many connections as it takes",
+		`connection error: desc = "error reading server preface: remote error: tls: certificate required"`: "rejected the TLS handshake: certificate required",
+		`connection error: desc = "error reading server preface: EOF"`:                                     "the node may have reached its connection limit)",
+		`connection error: desc = "transport: write tcp 127.0.0.1:1->127.0.0.1:2: write: broken pipe"`:     "the node may have reached its connection limit)",
 		`connection error: desc = "transport: Error while dialing: dial tcp: refused"`:                     "dial tcp: refused",
 		`connection error: desc = "transport: authentication handshake failed: tls: failed to verify"`:     "tls: failed to verify",
-		`credentials: cannot check peer: missing selected ALPN property`:                                   "give a node's grpc-port; or it has as many connections as it takes",
+		`credentials: cannot check peer: missing selected ALPN property`:                                   "use a node's grpc-port, not a Sentinel, Raft or Redis port (if the port is correct, the node may have reached its connection limit)",
 	} {
 		if got := plainReason(in); !strings.HasSuffix(got, want) {
 			t.Errorf("%s: got %q, want %q", in, got, want)

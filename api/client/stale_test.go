@@ -22,7 +22,7 @@ func progressUpdate(age time.Duration) *sentinelv1.WatchMastersResponse {
 
 // TestMasterWithoutLeader: what one node knows, marked, long before the caller's time is over.
 func TestMasterWithoutLeader(t *testing.T) {
-	noLeader := cannot(t, "no leader that a majority follows")
+	noLeader := cannot(t, "no leader with a majority")
 	for name, c := range map[string]struct {
 		a, b *node
 		// left is the caller's time; took bounds what the answer needs of it.

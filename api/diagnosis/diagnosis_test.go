@@ -50,7 +50,7 @@ func TestDiagnose(t *testing.T) {
 		t.Errorf("got local %v, node %s, cluster %s; want false, a, c1", d.GetLocal(), d.GetNodeId(), d.GetClusterId())
 	}
 	f := d.GetFindings()[1]
-	if f.GetNodeId() != "c" || !strings.Contains(f.GetWhat(), "no way to c-1; no node reaches any of its ports") || f.GetWhy() == "" || f.GetAdvice() == "" {
+	if f.GetNodeId() != "c" || !strings.Contains(f.GetWhat(), "no way to c-1; no node can reach any of its ports") || f.GetWhy() == "" || f.GetAdvice() == "" {
 		t.Errorf("got %v, want what, why and advice about the ports of node c", f)
 	}
 	if f = d.GetFindings()[2]; f.GetMaster() != "m" || f.GetInstance().GetHost() != "10.0.0.2" || f.GetSeverity() != sentinelv1.Severity_SEVERITY_PROBLEM {
@@ -74,7 +74,7 @@ func TestDiagnoseNodeAtAFormerAddress(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f := d.GetFindings()[1]; f.GetNodeId() != "c" || !strings.Contains(f.GetWhat(), "node b runs at its address") || d.GetSummary().GetNodesAnswered() != 2 {
+	if f := d.GetFindings()[1]; f.GetNodeId() != "c" || !strings.Contains(f.GetWhat(), "a different node, b, is running at its address") || d.GetSummary().GetNodesAnswered() != 2 {
 		t.Errorf("got %v, %v; want node c silent because b runs at its address", f, d.GetSummary())
 	}
 }
@@ -175,7 +175,7 @@ func TestSilence(t *testing.T) {
 	}{
 		{status.Error(codes.Unavailable, `connection error: desc = "transport: Error while dialing: dial tcp 10.0.0.3:26479: connect: connection refused"`), "dial tcp 10.0.0.3:26479: connect: connection refused"},
 		{status.Error(codes.Unavailable, "node at 10.0.0.3: the secrets differ"), "node at 10.0.0.3: the secrets differ"},
-		{status.Error(codes.DeadlineExceeded, "context deadline exceeded"), "no answer within 3s"},
+		{status.Error(codes.DeadlineExceeded, "context deadline exceeded"), "no response within 3s"},
 		{errors.New("its address is not known"), "its address is not known"},
 	} {
 		if got := api.Silence(c.err, examineLimit); got != c.want {

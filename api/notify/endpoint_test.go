@@ -189,7 +189,7 @@ func TestWebhookRefused(t *testing.T) {
 	h.node.switchTo(self, "m", 2)
 	stop := h.lead(t, "/moved?token=hidden", raftfsm.Secret{})
 	r := <-h.got
-	poll.True(t, "a refusal", func() bool { return h.log.count("answered 307; want 2xx") == 1 })
+	poll.True(t, "a refusal", func() bool { return h.log.count("returned HTTP 307; expected 2xx") == 1 })
 	stop()
 	if r.header.Get("Sentineld-Signature") != "" {
 		t.Error("signed without a secret")
@@ -222,8 +222,8 @@ func TestNewWebhooks(t *testing.T) {
 	}
 	for _, bad := range []string{"", "host/path", "ftp://host/", "http:///path", "http://user:hidden@ho st/", "/path"} {
 		err := w.Set([]string{"http://good/", bad}, raftfsm.Secret{})
-		if err == nil || !strings.Contains(err.Error(), "webhook 2: want http://HOST/PATH") || strings.Contains(err.Error(), "hidden") {
-			t.Errorf("%q: got %v; want with %q", bad, err, "webhook 2: want http://HOST/PATH")
+		if err == nil || !strings.Contains(err.Error(), "webhook 2: expected http://HOST/PATH") || strings.Contains(err.Error(), "hidden") {
+			t.Errorf("%q: got %v; want with %q", bad, err, "webhook 2: expected http://HOST/PATH")
 		}
 	}
 }

@@ -301,7 +301,7 @@ func TestScriptNotPermitted(t *testing.T) {
 			t.Errorf("%q is logged %d times, want once", which, got)
 		}
 	}
-	if got := s.log.count("may not run"); got != 2 {
+	if got := s.log.count("script is not allowed"); got != 2 {
 		t.Errorf("%d lines of what may not run, want 2", got)
 	}
 }

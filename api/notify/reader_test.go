@@ -48,7 +48,7 @@ func TestRestart(t *testing.T) {
 		_, stop = th.open()
 		runs = append(runs, "660 /s m observer start 10.0.0.1 1 10.0.0.1 2")
 		th.expect(runs...)
-		if got := th.log.count("too old to be run"); got != 1 {
+		if got := th.log.count("notifications that became too old"); got != 1 {
 			t.Errorf("%d lines of old notifications, want 1", got)
 		}
 		stop()
@@ -98,7 +98,7 @@ func TestBeginning(t *testing.T) {
 	}{
 		{"fresh", "", ""},
 		{"foreign", `{"cluster_id":"other","index":1,"ordinal":0}`, ""},
-		{"damaged", `{"cluster_id":"c1","ind`, "place in the events lost"},
+		{"damaged", `{"cluster_id":"c1","ind`, "saved event position is corrupt"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			withScripts(t, func(t *testing.T, th *scriptHarness) {
@@ -135,8 +135,8 @@ func TestBeginning(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := NewScripts(ScriptOptions{Node: newTestNode(t, "c1"), Dir: dir, Permit: anyPath, Log: (&logBuffer{}).logger()})
-		if err == nil || !strings.Contains(err.Error(), "place of the scripts in the events") {
-			t.Errorf("NewScripts: got %v; want with %q", err, "place of the scripts in the events")
+		if err == nil || !strings.Contains(err.Error(), "event position for scripts") {
+			t.Errorf("NewScripts: got %v; want with %q", err, "event position for scripts")
 		}
 	})
 }
@@ -166,13 +166,13 @@ func TestSnapshot(t *testing.T) {
 				time.Sleep(time.Hour)
 				th.node.Publish(st)
 				th.expect("3600 /s m observer start 10.0.0.1 1 10.0.0.1 2")
-				if got := th.log.count("events were forgotten"); got != 1 {
+				if got := th.log.count("events were compacted before this node received them"); got != 1 {
 					t.Errorf("%d lines of what was forgotten, want 1", got)
 				}
 				stop()
 				_, stop = th.open() // nothing is forgotten twice
 				th.expect("3600 /s m observer start 10.0.0.1 1 10.0.0.1 2")
-				if got := th.log.count("events were forgotten"); got != 1 {
+				if got := th.log.count("events were compacted before this node received them"); got != 1 {
 					t.Errorf("%d lines of what was forgotten, want 1", got)
 				}
 				stop()
@@ -219,7 +219,7 @@ func TestLedgerIsWritten(t *testing.T) {
 		if runs, _ := th.count(); runs != started {
 			t.Error("a script was started before its place was kept")
 		}
-		if got := th.log.count("cannot be written"); got != 1 {
+		if got := th.log.count("failed to save the event position"); got != 1 {
 			t.Errorf("%d lines of it, want 1", got)
 		}
 		if err := os.Remove(path + ".new"); err != nil {
@@ -261,7 +261,7 @@ func TestAnotherClock(t *testing.T) {
 		}
 		th.node.Publish(next)
 		synctest.Wait()
-		if after, _ := th.count(); after != before+1 || th.log.count("too old to be run") != 0 {
+		if after, _ := th.count(); after != before+1 || th.log.count("notifications that became too old") != 0 {
 			t.Errorf("got %d runs; want one, and nothing too old to be run", after-before)
 		}
 	})

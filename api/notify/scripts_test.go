@@ -103,17 +103,17 @@ func TestBounds(t *testing.T) {
 		if got := pending[1].Argv[2]; !strings.HasSuffix(got, "failover-timeout 1045") {
 			t.Errorf("the oldest that waits is %q, want the 46th: the first 45 gave way", got)
 		}
-		if lines, all := th.log.count("the oldest will not run"), th.log.count("master=m scripts=45"); lines != 1 || all != 1 {
+		if lines, all := th.log.count("dropping the oldest scripts"), th.log.count("master=m scripts=45"); lines != 1 || all != 1 {
 			t.Errorf("got %d lines about dropped scripts, %d of all 45; want %d, %d", lines, all, 1, 1)
 		}
 		th.node.by(self, many[0], many[1]) // soon after: logged later, and together
 		synctest.Wait()
-		if lines := th.log.count("the oldest will not run"); lines != 1 {
+		if lines := th.log.count("dropping the oldest scripts"); lines != 1 {
 			t.Errorf("got %d lines before its time; want %d", lines, 1)
 		}
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		if lines, rest := th.log.count("the oldest will not run"), th.log.count("master=m scripts=2"); lines != 2 || rest != 1 {
+		if lines, rest := th.log.count("dropping the oldest scripts"), th.log.count("master=m scripts=2"); lines != 2 || rest != 1 {
 			t.Errorf("got %d lines, %d of the 2 that came later; want %d, %d", lines, rest, 2, 1)
 		}
 		if running, queued := s.Counts(); running != 16 || queued != 240 {
@@ -295,8 +295,8 @@ func TestRunEndsWithoutWhatCannotBeKilled(t *testing.T) {
 		synctest.Wait()
 		began := time.Now()
 		stop()
-		if took := time.Since(began); took != 2*endGrace || th.log.count("cannot be killed") != 1 {
-			t.Errorf("Run took %s to end, and logged %d lines; want %s and one line", took, th.log.count("cannot be killed"), 2*endGrace)
+		if took := time.Since(began); took != 2*endGrace || th.log.count("failed to kill scripts") != 1 {
+			t.Errorf("Run took %s to end, and logged %d lines; want %s and one line", took, th.log.count("failed to kill scripts"), 2*endGrace)
 		}
 		close(back)
 	})

@@ -33,8 +33,8 @@ func TestTemplateFaults(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"text": "{{.kind}"}`:                                  "x.tmpl:1",
 		"\n{\"text\": \"{{.mastr}}\"}":                          `x.tmpl:2:12: executing "x.tmpl" at <.mastr>: map has no entry for key "mastr"`,
-		`{"text": {{.kind}}}`:                                   "no valid JSON",
-		`{{if eq .kind "+switch-master"}}{"a": {{.to}}}{{end}}`: "the event +switch-master: the template gives no valid JSON",
+		`{"text": {{.kind}}}`:                                   "does not produce valid JSON",
+		`{{if eq .kind "+switch-master"}}{"a": {{.to}}}{{end}}`: "event +switch-master failed: the template does not produce valid JSON",
 		`{"at": "{{add .at "soon"}}"}`:                          "soon",
 	} {
 		if _, err := ParseTemplate("x.tmpl", text); err == nil || !strings.Contains(err.Error(), want) {
@@ -74,15 +74,15 @@ func TestReadyTemplates(t *testing.T) {
 	const runbook = "https://github.com/raftsentinel/raftsentinel/blob/main/docs/troubleshooting.md#"
 	for _, tt := range []struct{ file, kind, want string }{
 		{"slack", "+odown", `{"text":"*orders* on prod: the master 10.0.0.1:6379 is down"}`},
-		{"slack", "+switch-master", `{"text":"*orders* on prod: the master is now 10.0.0.2:6379, before it was 10.0.0.1:6379"}`},
-		{"slack", "-failover-abort", `{"text":"*orders* on prod: failover 3 did not end well: \"&lt;!channel&gt;\" &amp; more"}`},
+		{"slack", "+switch-master", `{"text":"*orders* on prod: the master is now 10.0.0.2:6379 (previously 10.0.0.1:6379)"}`},
+		{"slack", "-failover-abort", `{"text":"*orders* on prod: failover 3 did not complete: \"&lt;!channel&gt;\" &amp; more"}`},
 		{"slack", "+slave", ""},
-		{"alertmanager", "+odown", `[{"annotations":{"description":"Ask why: sentinelctl explain orders",` +
+		{"alertmanager", "+odown", `[{"annotations":{"description":"To see what is blocking the failover, run: sentinelctl explain orders",` +
 			`"runbook_url":"` + runbook + `a-master-is-down-and-nobody-takes-over","summary":"prod: Redis master orders at 10.0.0.1:6379 is down"},` +
 			`"endsAt":"2026-11-25T15:13:31.407Z",` + down + `,"startsAt":"2026-11-24T15:13:31.407Z"}]`},
-		{"alertmanager", "+hold", `[{"annotations":{"description":"\"<!channel>\" & more. See what each instance has: sentinelctl explain orders",` +
+		{"alertmanager", "+hold", `[{"annotations":{"description":"\"<!channel>\" & more. To see the state of each instance, run: sentinelctl explain orders",` +
 			`"runbook_url":"` + runbook + `a-master-is-held",` +
-			`"summary":"prod: Redis master orders is held: its instances contradict what the cluster knows, and somebody must decide"},` +
+			`"summary":"prod: Redis master orders is held: its instances contradict the cluster state, and an operator must choose the master"},` +
 			`"endsAt":"2026-11-25T15:13:31.407Z",` + held + `,"startsAt":"2026-11-24T15:13:31.407Z"}]`},
 		{"alertmanager", "-odown", "[{" + ended + "," + down + "}]"},
 		{"alertmanager", "+switch-master", "[{" + ended + "," + down + "}]"},
@@ -210,7 +210,7 @@ func TestTemplateThatFailsFillsNoLog(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		}
-		if n := strings.Count(log.String(), "template fails"); n != 2 {
+		if n := strings.Count(log.String(), "template failed"); n != 2 {
 			t.Errorf("got %d lines in two minutes, want 2", n)
 		}
 	})

@@ -145,7 +145,7 @@ func TestDeadEndpoint(t *testing.T) {
 		c.expectKept("0 0")
 		time.Sleep(5*time.Minute + 10*time.Second) // the first failure was after 5 s
 		c.expectKept("0 0", "605 5")
-		if got := c.log.count("fails for too long"); got != 1 {
+		if got := c.log.count("failing for too long"); got != 1 {
 			t.Errorf("logged %d times, want once", got)
 		}
 		// In this leadership it still gets everything.
@@ -283,7 +283,7 @@ func TestTheSameTargetsAnew(t *testing.T) {
 			time.Sleep(9 * time.Minute)
 			c.set(w, "a")
 		}
-		if n := c.log.count("fails for too long"); n == 0 {
+		if n := c.log.count("failing for too long"); n == 0 {
 			t.Error("after 27 minutes of failure and three reloads nobody says so")
 		}
 	})

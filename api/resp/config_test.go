@@ -31,7 +31,7 @@ func TestConfig(t *testing.T) {
 		step{"SENTINEL CONFIG SET announce-ip 0.0.0.0", "-ERR Invalid value '0.0.0.0' to SENTINEL CONFIG SET 'announce-ip'"},
 		step{"SENTINEL CONFIG SET resolve-hostnames maybe", "-ERR Invalid value 'maybe' to SENTINEL CONFIG SET 'resolve-hostnames'"},
 		step{"SENTINEL CONFIG SET loglevel foo", "-ERR Invalid value 'foo' to SENTINEL CONFIG SET 'loglevel'"},
-		step{"SENTINEL CONFIG SET sentinel-pass hush resolve-hostnames yes", "-ERR sentinel-pass has no meaning here: nodes know each other by cluster-secret-file"},
+		step{"SENTINEL CONFIG SET sentinel-pass hush resolve-hostnames yes", "-ERR sentinel-pass does not apply to sentineld: nodes authenticate each other with cluster-secret-file"},
 		step{"SENTINEL CONFIG GET *", "[resolve-hostnames no announce-hostnames no announce-ip  announce-port 0 sentinel-user  sentinel-pass  loglevel notice]"},
 		step{"SENTINEL CONFIG SET LogLevel DEBUG Resolve-Hostnames YES announce-ip 10.9.9.9", "+OK"},
 		step{"SENTINEL CONFIG SET announce-port 26400 announce-hostnames yes", "+OK"},
@@ -61,7 +61,7 @@ func TestConfig(t *testing.T) {
 	}
 	r.local.err = errors.New("no majority")
 	c.converse(
-		step{"SENTINEL CONFIG SET loglevel notice announce-port 1 announce-hostnames no", "-ERR no majority; announce-hostnames had been set before"},
+		step{"SENTINEL CONFIG SET loglevel notice announce-port 1 announce-hostnames no", "-ERR no majority; announce-hostnames had already been set"},
 		step{"SENTINEL CONFIG GET loglevel announce-port", "{loglevel debug announce-port 26400}"},
 	)
 }
@@ -93,7 +93,7 @@ func TestDebug(t *testing.T) {
 		step{"SENTINEL DEBUG script-max-runtime", "-ERR Unknown option or number of arguments for SENTINEL DEBUG 'script-max-runtime'"},
 		step{"SENTINEL DEBUG script-max-runtime 0", "-ERR Invalid argument '0' for SENTINEL DEBUG 'script-max-runtime'"},
 		step{"SENTINEL DEBUG script-max-runtime 99999999999999999", "-ERR Invalid argument '99999999999999999' for SENTINEL DEBUG 'script-max-runtime'"},
-		step{"SENTINEL DEBUG script-max-runtime 1 ping-period 100", "-ERR PING-PERIOD cannot be set here: every instance is probed ten times…"},
+		step{"SENTINEL DEBUG script-max-runtime 1 ping-period 100", "-ERR PING-PERIOD cannot be set here: each instance is probed ten times…"},
 		step{"SENTINEL DEBUG ping-period 100 foo 1", "-ERR Unknown option or number of arguments for SENTINEL DEBUG 'foo'"},
 		step{"SENTINEL DEBUG script-max-runtime 1000 SCRIPT-RETRY-DELAY 200", "+OK"},
 		step{"SENTINEL DEBUG", "[" + head + "SCRIPT-MAX-RUNTIME 1000 SCRIPT-RETRY-DELAY 200]"},

@@ -77,14 +77,14 @@ func TestFailoverOfAMasterThatIsUp(t *testing.T) {
 func TestSwitchoverThatIsRefused(t *testing.T) {
 	r := newDownHarness(t)
 	r.client(t).converse(
-		step{"SENTINEL FAILOVER m COORDINATED", "-NOGOODPRIMARY master m at 10.0.0.1:6379 is objectively down: …; nothing changed"},
+		step{"SENTINEL FAILOVER m COORDINATED", "-NOGOODPRIMARY master m at 10.0.0.1:6379 is objectively down, so …; nothing was changed"},
 	)
 	fleet := fakeFleet{"10.0.0.1:6379": {Down: true, Cause: raftfsm.CauseAuth, AuthRejected: true}}
 	other := newHarness(t, fleet)
 	c := other.client(t)
 	c.converse(step{"SENTINEL MONITOR m 10.0.0.1 6379 2", "+OK"})
 	other.node.replica(t, "10.0.0.2")
-	c.converse(step{"SENTINEL FAILOVER m", "-NOGOODSLAVE master m at 10.0.0.1:6379 rejects our password…; nothing changed"})
+	c.converse(step{"SENTINEL FAILOVER m", "-NOGOODSLAVE master m at 10.0.0.1:6379 rejects sentineld (wrong credentials…; nothing was changed"})
 	if r.node.begun+other.node.begun != 0 {
 		t.Error("something was begun")
 	}
@@ -139,7 +139,7 @@ func TestALeaderThatIsCutOffForcesNothing(t *testing.T) {
 	r.node.register(t, "b", "10.1.0.2")
 	r.node.replica(t, "10.0.0.2")
 	r.node.votesDown(t, "a")
-	const alone = "-NOGOODSLAVE master m at 10.0.0.1:6379 does not answer (timeout): without it nothing can be switched over without loss; nothing changed"
+	const alone = "-NOGOODSLAVE master m at 10.0.0.1:6379 does not respond (timeout), so a switchover without data loss is not possible; nothing was changed"
 	c.converse(step{"SENTINEL FAILOVER m", alone})
 	if r.node.begun != 0 {
 		t.Error("something was begun")
@@ -178,7 +178,7 @@ func TestFailoverAfterOneThatFailed(t *testing.T) {
 		r.node.ends(t, raftfsm.OutcomeAborted, "the candidate is gone")
 	}
 	other.converse(
-		step{"SENTINEL FAILOVER m", "-NOGOODSLAVE the failover was given up: the candidate is gone"},
+		step{"SENTINEL FAILOVER m", "-NOGOODSLAVE the failover was aborted: the candidate is gone"},
 		step{"SENTINEL FAILOVER m", "+OK"},
 	)
 	if r.node.State().Epoch() != 2 {

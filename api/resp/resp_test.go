@@ -53,7 +53,7 @@ func TestCommands(t *testing.T) {
 		{"SENTINEL MONITOR m 10.0.0.1 6379 2", "+OK"},
 		{"SENTINEL MONITOR m 10.0.0.1 6379 2", "+OK"},
 		{"SENTINEL MONITOR m 10.0.0.1 6379 3", "-ERR Duplicate master name."},
-		{"SENTINEL MONITOR m 10.0.0.2 6379 2", "-ERR Duplicate master name. It is watched at 10.0.0.1:6379: to watch 10.0.0.2:6379 instead, SENTINEL REMOVE m first"},
+		{"SENTINEL MONITOR m 10.0.0.2 6379 2", "-ERR Duplicate master name. It is monitored at 10.0.0.1:6379. To monitor 10.0.0.2:6379 instead, run SENTINEL REMOVE m first"},
 		{"SENTINEL get-master-addr-by-name m", "[10.0.0.1 6379]"},
 		{"SENTINEL GET-PRIMARY-ADDR-BY-NAME m", "[10.0.0.1 6379]"},
 		{"SENTINEL SET m down-after-milliseconds 1000 parallel-syncs 2", "+OK"},
@@ -94,9 +94,24 @@ func TestCommands(t *testing.T) {
 
 // TestNoForce: an error does not mention force, which the protocol does not have.
 func TestNoForce(t *testing.T) {
-	got := refusal(&api.Error{Code: codes.FailedPrecondition, Text: "10.0.0.1:6379 answers as a replica" + api.ForceHint})
-	if got != failure("ERR 10.0.0.1:6379 answers as a replica") {
-		t.Errorf("got %q; want %v", got, failure("ERR 10.0.0.1:6379 answers as a replica"))
+	got := refusal(&api.Error{Code: codes.FailedPrecondition, Text: "10.0.0.1:6379 is a replica" + api.ForceHint})
+	if got != failure("ERR 10.0.0.1:6379 is a replica") {
+		t.Errorf("got %q; want %v", got, failure("ERR 10.0.0.1:6379 is a replica"))
+	}
+}
+
+// TestNoForceWithMetadata: a refusal that passed through a gRPC status carries its message without the hint, however the hint is worded.
+func TestNoForceWithMetadata(t *testing.T) {
+	const want = "authentication failed on 10.0.0.1:6379 (WRONGPASS): nothing was changed"
+	sent := &api.Error{
+		Code: codes.FailedPrecondition, Text: want + " (a hint in other words)", Meta: map[string]string{"message_without_hint": want},
+	}
+	received := sent.GRPCStatus().Err()
+	if got := api.MessageWithoutHint(received); got != want {
+		t.Errorf("got message %q; want %q", got, want)
+	}
+	if got := refusal(received); got != failure("ERR "+want) {
+		t.Errorf("got reply %q; want %q", got, "ERR "+want)
 	}
 }
 
@@ -229,8 +244,8 @@ func TestNoQuorum(t *testing.T) {
 		c.do("SENTINEL", "MONITOR", "m", "10.0.0.1", "6379", "2")
 		r.node.Set(func(b *fakenode.Behavior) { b.BlockReads = true })
 		began := time.Now()
-		if got := c.do("SENTINEL", "REMOVE", "m"); !strings.HasPrefix(got, "-NOQUORUM ") || !strings.HasSuffix(got, "nothing changed") {
-			t.Errorf("got %v; want %q at the beginning, %q at the end", got, "-NOQUORUM ", "nothing changed")
+		if got := c.do("SENTINEL", "REMOVE", "m"); !strings.HasPrefix(got, "-NOQUORUM ") || !strings.HasSuffix(got, "nothing was changed") {
+			t.Errorf("got %v; want %q at the beginning, %q at the end", got, "-NOQUORUM ", "nothing was changed")
 		}
 		if took := time.Since(began); took > changeLimit {
 			t.Errorf("took %v; want at most %v", took, changeLimit)

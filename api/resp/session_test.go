@@ -113,7 +113,7 @@ func TestCommand(t *testing.T) {
 		step{"COMMAND COUNT", ":15"},
 		step{"COMMAND INFO ping nosuch", "[[ping :-1 [+fast] :0 :0 :0 [+@fast +@connection] [request_policy:all_shards response_policy:all_succeeded] [] []] nil]"},
 		step{"COMMAND INFO CLIENT|ID", "[[client|id :2 [+noscript +loading +stale] :0 :0 :0 [+@slow +@connection] [] [] []]]"},
-		step{"COMMAND DOCS ping nosuch", "[ping [summary Answers. since 1.0.0 group connection complexity O(1) arguments [[name message type string flags [+optional]]]]]"},
+		step{"COMMAND DOCS ping nosuch", "[ping [summary Returns PONG, or the given message. since 1.0.0 group connection complexity O(1) arguments [[name message type string flags [+optional]]]]]"},
 		step{"COMMAND DOCS sentinel|slaves", "[sentinel|slaves […doc_flags [+deprecated] deprecated_since 5.0.0 replaced_by `SENTINEL REPLICAS` arguments …]]"},
 		step{"COMMAND LIST FILTERBY PATTERN sentinel|m*", "[sentinel|master sentinel|masters sentinel|monitor sentinel|myid]"},
 		step{"COMMAND LIST FILTERBY ACLCAT nosuch", "[]"},

@@ -12,7 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 )
 
-const ofFile = `-ERR user "bob" is of this node's configuration file or ACL file: change it there and reload it (ACL LOAD, or SIGHUP)`
+const ofFile = `-ERR user "bob" is defined in this node's configuration file or ACL file; change it there and reload the file (ACL LOAD or SIGHUP)`
 
 // TestCertifiedUsers: the first user whom a certificate names, and who may log in, is logged in until a RESET.
 func TestCertifiedUsers(t *testing.T) {
@@ -82,7 +82,7 @@ func TestNamedUsers(t *testing.T) {
 		step{"ACL SETUSER carl +nothing", "-ERR Error in ACL SETUSER modifier '+nothing': Unknown command or category name in ACL"},
 		step{"ACL SETUSER carl on >secret +ping", "+OK"},
 		step{"ACL DELUSER carl nobody", ":1"},
-		step{"ACL LOAD", "-ERR line 1: cannot be read: the users are as they were"},
+		step{"ACL LOAD", "-ERR line 1: cannot be read; the users were not changed"},
 		step{"ACL SAVE", "+OK"},
 		step{"CLIENT KILL USER nobody", "-ERR No such user 'nobody'"},
 		step{"ACL LOG 1", "[[count :1 reason command context toplevel object acl|whoami username bob …]]"},

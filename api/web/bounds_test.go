@@ -35,8 +35,8 @@ func TestMostConnections(t *testing.T) {
 		return answer.StatusCode, string(text), answer.Close
 	}
 	s.open.Add(3)
-	if code, body, closes := ask(); code != 503 || !closes || !strings.HasPrefix(body, "this node has 3 HTTP connections") {
-		t.Errorf("beyond the bound: got %d %q, closes %v; want 503, closes true, %q at the beginning", code, body, closes, "this node has 3 HTTP connections")
+	if code, body, closes := ask(); code != 503 || !closes || !strings.HasPrefix(body, "this node has reached its limit of 3 HTTP connections") {
+		t.Errorf("beyond the bound: got %d %q, closes %v; want 503, closes true, %q at the beginning", code, body, closes, "this node has reached its limit of 3 HTTP connections")
 	}
 	s.open.Add(5)
 	far, began := dial(t, addr), time.Now()

@@ -230,7 +230,7 @@ func TestDashboardLogin(t *testing.T) {
 		t.Errorf("an order by GET: got %d, want 405", w.Code)
 	}
 	ada.onEvent = func() { s.ServeHTTP(httptest.NewRecorder(), logout(ada.cookie)) }
-	if got := ada.events(t, "", "refused"); !strings.Contains(got["refused"], "the login has ended") {
+	if got := ada.events(t, "", "refused"); !strings.Contains(got["refused"], "the session has expired") {
 		t.Errorf("events after the logout: got %v", got)
 	}
 	ada.login(t, "ada", "hush")

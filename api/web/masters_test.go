@@ -51,26 +51,26 @@ func TestBalancerChecks(t *testing.T) {
 		{"m/is-master?addr=10.0.9.1:6379", 503, "the master is 10.0.0.1:6379"},
 		{"x/is-master?addr=10.0.0.1:6379", 404, `no master named "x"`},
 		{"m/is-master", 400, "addr"},
-		{"m/is-master?addr=10.0.0.1", 400, "want HOST:PORT"},
+		{"m/is-master?addr=10.0.0.1", 400, "expected HOST:PORT"},
 		{"m/is-master?addr=10.0.0.1:0", 400, "port"},
 		{"m/is-master?addr=10.0.0.1:6379&addr=10.0.0.2:6379", 400, "2 times"},
-		{"m/is-master?addr=10.0.0.1:6379&max-lag-bytes=1", 400, `"max-lag-bytes" is not known`},
+		{"m/is-master?addr=10.0.0.1:6379&max-lag-bytes=1", 400, `unknown parameter "max-lag-bytes"`},
 		{"m/is-master?addr=%zz", 400, "query"},
 		{"m/is-replica?addr=10.0.0.2:6379", 200, "yes: 10.0.0.2:6379 is a replica of m"},
 		{"m/is-replica?addr=10.0.0.2:6379&max-lag-bytes=100", 200, "yes"},
-		{"m/is-replica?addr=10.0.0.2:6379&max-lag-bytes=99", 503, "is 100 bytes behind"},
+		{"m/is-replica?addr=10.0.0.2:6379&max-lag-bytes=99", 503, "replication lag is 100 bytes"},
 		{"m/is-replica?addr=10.0.0.2:6379&max-lag-bytes=-1", 400, "max-lag-bytes"},
 		{"m/is-replica?addr=10.0.0.2:6379&max-lag-bytes=1e3", 400, "max-lag-bytes"},
 		{"m/is-replica?addr=10.0.0.2:6379&max-lag-bytes=9223372036854775808", 400, "max-lag-bytes"},
-		{"m/is-replica?addr=10.0.0.2:6379&max-lag=99", 400, `"max-lag" is not known`},
+		{"m/is-replica?addr=10.0.0.2:6379&max-lag=99", 400, `unknown parameter "max-lag"`},
 		{"m/is-replica?addr=10.0.0.1:6379", 503, "is the master"},
 		{"m/is-replica?addr=10.0.0.3:6379", 503, "link to the master is down"},
 		{"m/is-replica?addr=10.0.0.4:6379", 503, "maintenance"},
-		{"m/is-replica?addr=10.0.0.5:6379", 503, "not up"},
+		{"m/is-replica?addr=10.0.0.5:6379", 503, "is down or unreachable"},
 		{"m/is-replica?addr=10.0.0.6:6379", 503, "history"},
-		{"m/is-replica?addr=10.0.0.7:6379", 503, "follows 10.0.9.1:6379 of other"},
-		{"m/is-replica?addr=10.0.0.8:6379", 503, "was not reached"},
-		{"m/is-replica?addr=10.0.9.1:6379", 503, "is no instance of m"},
+		{"m/is-replica?addr=10.0.0.7:6379", 503, "replicates from 10.0.9.1:6379, which belongs to other"},
+		{"m/is-replica?addr=10.0.0.8:6379", 503, "has not been reached"},
+		{"m/is-replica?addr=10.0.9.1:6379", 503, "is not an instance of m"},
 	} {
 		t.Run(c.path, func(t *testing.T) {
 			w := ask(s, http.MethodGet, "/v1/masters/"+c.path)
@@ -126,7 +126,7 @@ func TestReplicaLag(t *testing.T) {
 			if w := ask(s, http.MethodGet, path); w.Code != 200 {
 				t.Errorf("without a bound: got %d %s; want 200", w.Code, w.Body)
 			}
-			if w := ask(s, http.MethodGet, path+"&max-lag-bytes=100"); w.Code != c.code || c.lag == "" && !strings.Contains(w.Body.String(), "not known") {
+			if w := ask(s, http.MethodGet, path+"&max-lag-bytes=100"); w.Code != c.code || c.lag == "" && !strings.Contains(w.Body.String(), "lag is unknown") {
 				t.Errorf("at most 100 bytes: %d %s, want %d", w.Code, w.Body, c.code)
 			}
 			if got, _ := scrapeText(t, s); got[`sentineld_master_replica_lag_max_bytes{master="m"}`] != c.lag {

@@ -36,13 +36,13 @@ func TestHealth(t *testing.T) {
 		{name: "follower", status: api.NodeStatus{Role: "follower", LeaderID: "b-1", LastContact: 300 * time.Millisecond}},
 		{
 			name: "silence", status: api.NodeStatus{Role: "follower", LeaderID: "b-1", LastContact: 2100 * time.Millisecond},
-			ready: "[-] leader: no leader heard for 2.1s\n",
+			ready: "[-] leader: no contact with a leader for 2.1s\n",
 		},
-		{name: "election", status: api.NodeStatus{Role: "candidate", LastContact: time.Second}, ready: "[-] leader: no leader heard for 1s\n"},
-		{name: "never", status: api.NodeStatus{Role: "follower", LastContact: -1}, ready: "[-] leader: no leader heard since the start\n"},
+		{name: "election", status: api.NodeStatus{Role: "candidate", LastContact: time.Second}, ready: "[-] leader: no contact with a leader for 1s\n"},
+		{name: "never", status: api.NodeStatus{Role: "follower", LastContact: -1}, ready: "[-] leader: no contact with a leader since startup\n"},
 		{
 			name: "forming", status: api.NodeStatus{Role: "joining", LastContact: -1, Waiting: "1 of 3 nodes"},
-			ready: "[-] leader: no cluster yet: 1 of 3 nodes\n[-] member: this node does not vote yet\n",
+			ready: "[-] leader: no cluster yet: 1 of 3 nodes\n[-] member: this node is not a voter yet\n",
 		},
 		{
 			name: "loading", status: api.NodeStatus{Role: "follower", LeaderID: "b-1"}, state: errLoading,
@@ -50,20 +50,20 @@ func TestHealth(t *testing.T) {
 		},
 		{
 			name: "catching up", status: api.NodeStatus{Role: "joining", LeaderID: "b-1"},
-			ready: "[-] member: this node does not vote yet\n",
+			ready: "[-] member: this node is not a voter yet\n",
 		},
 		{name: "observer", status: api.NodeStatus{Role: "observer", LeaderID: "b-1", CommitIndex: 1064, AppliedIndex: 1000}},
 		{
 			name: "behind", status: api.NodeStatus{Role: "follower", LeaderID: "b-1", CommitIndex: 1065, AppliedIndex: 1000},
-			ready: "[-] member: this node has yet to apply 65 entries\n",
+			ready: "[-] member: this node has 65 log entries left to apply\n",
 		},
 		{
 			name: "full disk", status: api.NodeStatus{Role: "follower", LeaderID: "b-1", CommitIndex: 1000, AppliedIndex: 1001},
-			ready: "[-] member: this node's log does not take what the leader sends; it answers from the leader's state\n",
+			ready: "[-] member: this node cannot append the leader's entries to its log; it serves requests from the leader's state\n",
 		},
 		{
 			name: "not probing yet", status: api.NodeStatus{Role: "follower", LeaderID: "b-1"}, untried: 3,
-			ready: "[-] instances: this node has yet to try to reach 3 instances since it started\n",
+			ready: "[-] instances: this node has not probed 3 instances since it started\n",
 		},
 		{
 			name: "broken", status: api.NodeStatus{Role: api.RoleLeader}, part: broken,
@@ -104,10 +104,10 @@ func TestProxyz(t *testing.T) {
 		{"it leads", api.NodeStatus{Role: api.RoleLeader}, nil, []proxy.Status{leads}, ""},
 		{"a failover is under way", api.NodeStatus{Role: api.RoleLeader}, nil, []proxy.Status{held}, ""},
 		{"no majority", cutOff, nil, []proxy.Status{held, leads}, ""},
-		{"no majority and no master", cutOff, nil, []proxy.Status{held}, "[-] leader: no leader heard for 1m0s\n"},
+		{"no majority and no master", cutOff, nil, []proxy.Status{held}, "[-] leader: no contact with a leader for 1m0s\n"},
 		{"loading", api.NodeStatus{Role: api.RoleLeader}, errLoading, []proxy.Status{leads}, "[-] state: the node has not caught up\n"},
-		{"a port is taken", api.NodeStatus{Role: api.RoleLeader}, nil, []proxy.Status{leads, closed}, "[-] proxies: the proxy of m has no port: port 6400 is in use\n"},
-		{"no proxy", api.NodeStatus{Role: api.RoleLeader}, nil, nil, "[-] proxies: this node has none\n"},
+		{"a port is taken", api.NodeStatus{Role: api.RoleLeader}, nil, []proxy.Status{leads, closed}, "[-] proxies: the proxy for m is not listening: port 6400 is in use\n"},
+		{"no proxy", api.NodeStatus{Role: api.RoleLeader}, nil, nil, "[-] proxies: this node has no proxies\n"},
 	} {
 		n := newTestNode(t)
 		n.Set(func(b *fakenode.Behavior) { b.Status, b.LocalErr = c.status, c.state })
@@ -126,13 +126,13 @@ func TestProxyz(t *testing.T) {
 // TestProxyzWithoutANode: a proxy that runs alone answers both paths alike.
 func TestProxyzWithoutANode(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
-	for _, unknown := range []error{nil, errors.New("no master is called m")} {
+	for _, unknown := range []error{nil, errors.New("no master named m")} {
 		s := NewAlone(AloneOptions{
 			Proxies: func() []proxy.Status { return nil }, Ready: func() error { return unknown }, Access: access.New(log), Log: log,
 		})
 		code, want := 200, "ok\n"
 		if unknown != nil {
-			code, want = 503, "[-] masters: no master is called m\n"
+			code, want = 503, "[-] masters: no master named m\n"
 		}
 		for _, path := range []string{"/readyz", "/proxyz"} {
 			if w := ask(s, http.MethodGet, path); w.Code != code || w.Body.String() != want {
@@ -160,8 +160,8 @@ func TestHangingPart(t *testing.T) {
 		for range 3 {
 			began := time.Now()
 			w := ask(s, http.MethodGet, "/livez")
-			if w.Code != 503 || w.Body.String() != "[-] probes: no answer within 1s\n" || time.Since(began) != checkLimit {
-				t.Errorf("got %d %q after %v; want 503, [-] probes: no answer within 1s\n", w.Code, w.Body, time.Since(began))
+			if w.Code != 503 || w.Body.String() != "[-] probes: no response within 1s\n" || time.Since(began) != checkLimit {
+				t.Errorf("got %d %q after %v; want 503, [-] probes: no response within 1s\n", w.Code, w.Body, time.Since(began))
 			}
 		}
 		if n := asked.Load(); n != 1 {

@@ -30,7 +30,7 @@ func TestHealth(t *testing.T) {
 		{"health", exitDone, "answer of /livez"},
 		{"health livez --bind *", exitDone, "answer of /livez"},
 		{"health readyz", exitFailed, "answer of /readyz"},
-		{"health --http-port 0", exitUsage, "http-port is 0"},
+		{"health --http-port 0", exitUsage, "the HTTP port is disabled (http-port 0)"},
 		{"health --http-port x", exitUsage, "http-port"},
 	} {
 		var out bytes.Buffer

@@ -85,7 +85,7 @@ func TestBlockedCommand(t *testing.T) {
 				if retries > 0 && (at != addrB || err != nil) {
 					t.Errorf("it went to %s: %v; want %s and no error", at, err, addrB)
 				}
-				if want := "the master of m is " + addrB + " now"; retries < 0 && (err == nil || !strings.Contains(err.Error(), want)) {
+				if want := "the master of m changed from " + addrA + " to " + addrB; retries < 0 && (err == nil || !strings.Contains(err.Error(), want)) {
 					t.Errorf("it says %v, want %q", err, want)
 				}
 				r.wantPing(c, addrB)
@@ -221,7 +221,7 @@ func TestFirstMaster(t *testing.T) {
 func TestRefusedLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t)
-		r.cluster.change(func() { r.cluster.refuse = status.Error(codes.Unauthenticated, "this node wants a password") })
+		r.cluster.change(func() { r.cluster.refuse = status.Error(codes.Unauthenticated, "authentication required") })
 		c := r.follow(redis.Options{})
 		for name, send := range map[string]func(context.Context) error{
 			"command": func(ctx context.Context) error { return c.Ping(ctx).Err() },
@@ -233,7 +233,7 @@ func TestRefusedLogin(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), askAfter/4)
 			err := send(ctx)
 			cancel()
-			const want = "this node wants a password: the login at the nodes is client.WithLogin"
+			const want = "authentication required: to authenticate to the nodes, pass client.WithLogin"
 			if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: got %v; want %v, and %q", name, err, context.DeadlineExceeded, want)
 			}

@@ -46,7 +46,7 @@ func TestNewRollsBack(t *testing.T) {
 			if _, err := New(w.options(other)); err != nil {
 				w.t.Fatal(err)
 			}
-		}, "another sentineld uses it", false},
+		}, "another sentineld is using it", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, w *harness) {
@@ -147,7 +147,7 @@ func TestReadSecret(t *testing.T) {
 	}{
 		{"good", "0123456789abcdef\n", 0o600, ""},
 		{"for a group", "0123456789abcdef", 0o640, ""},
-		{"for everybody", "0123456789abcdef", 0o644, "everybody may read it (mode 0644)"},
+		{"for everybody", "0123456789abcdef", 0o644, "the file is accessible to all users (mode 0644)"},
 		{"written by everybody", "0123456789abcdef", 0o602, "mode 0602"},
 		{"short", "0123456789abcde\n", 0o600, "at least 16 characters"},
 		{"spaces", "    \n\n              ", 0o600, "at least 16 characters"},

@@ -180,8 +180,8 @@ func TestReloadTakesOverThePort(t *testing.T) {
 			t.Errorf("got port %v, announced %v; want neither", a, r.announced())
 		}
 		if log := r.with("port 26379", "loglevel debug"); !strings.Contains(log, "test.conf:6: port 26379 is in use") ||
-			!strings.Contains(log, "nothing changed") {
-			t.Errorf("in use: got %s; want %q in it, %q in it", log, "test.conf:6: port 26379 is in use", "nothing changed")
+			!strings.Contains(log, "nothing was changed") {
+			t.Errorf("in use: got %s; want %q in it, %q in it", log, "test.conf:6: port 26379 is in use", "nothing was changed")
 		}
 		if a, _ := r.Addr(); a != nil || r.live.Load().LogLevel != "notice" || r.level.Level() != levelOf("notice") {
 			t.Errorf("it serves at %v, log level %s; want no value, log level notice, %v", a, r.level.Level(), levelOf("notice"))
@@ -206,8 +206,8 @@ func TestReloadTakesOverThePort(t *testing.T) {
 			t.Fatal(err)
 		}
 		log := r.with("port 26400", "grpc-port 26479", "raft-port 26579", "announce-port 7", "announce-ip redis.example")
-		if !strings.Contains(log, "announce-ip applies to the sentinel protocol") || !strings.Contains(log, `directives=http-port`) {
-			t.Errorf("moved: got %s; want %q in it, %q in it", log, "announce-ip applies to the sentinel protocol", `directives=http-port`)
+		if !strings.Contains(log, "announce-ip now applies to the sentinel protocol") || !strings.Contains(log, `directives=http-port`) {
+			t.Errorf("moved: got %s; want %q in it, %q in it", log, "announce-ip now applies to the sentinel protocol", `directives=http-port`)
 		}
 		r.must("PING")
 		w.until("the new announce-ip is announced", at("redis.example", 7))
@@ -264,8 +264,8 @@ func TestReloadRefuses(t *testing.T) {
 		for what, lines := range map[string][]string{
 			"logfile: open": {"port 26400", "logfile " + filepath.Join(dir, "none", "log")},
 		} {
-			if log := r.with(lines...); !strings.Contains(log, what) || !strings.Contains(log, "nothing changed") {
-				t.Errorf("%s: got %s; want %q in it", what, log, "nothing changed")
+			if log := r.with(lines...); !strings.Contains(log, what) || !strings.Contains(log, "nothing was changed") {
+				t.Errorf("%s: got %s; want %q in it", what, log, "nothing was changed")
 			}
 			if a, _ := r.Addr(); a.String() != "127.0.1.1:26379" || len(w.net.Listening("127.0.1.1")) != open {
 				t.Errorf("got %s: it serves at %v; open are %v; want 127.0.1.1:26379, length %v", what, a, w.net.Listening("127.0.1.1"), open)
@@ -297,14 +297,14 @@ func TestRefusedReloadKeepsTheCertificate(t *testing.T) {
 		r := w.reloadable(with("former"))
 		next := with("next")
 		log := r.with(next, "webhook http://10.0.0.1/", "webhook-secret-file "+secret, "webhook-template "+filepath.Join(w.dir, "none"))
-		if name := r.certs.Client("").Certificates[0].Leaf.Subject.CommonName; name != "former" || !strings.Contains(log, "nothing changed") {
+		if name := r.certs.Client("").Certificates[0].Leaf.Subject.CommonName; name != "former" || !strings.Contains(log, "nothing was changed") {
 			t.Errorf("refused: got the certificate of %s, and the log %s; want that of former", name, log)
 		}
 		r.with(next)
 		if name := r.certs.Client("").Certificates[0].Leaf.Subject.CommonName; name != "next" {
 			t.Errorf("reloaded: got the certificate of %s, want that of next", name)
 		}
-		if log := r.with(next, "port 0", "tls-port 26379"); !strings.Contains(log, "this node serves port 26379 already") {
+		if log := r.with(next, "port 0", "tls-port 26379"); !strings.Contains(log, "this node already listens on port 26379") {
 			t.Errorf("its port is to take TLS: got %s; want that it is this node that has the port", log)
 		}
 		r.end()
@@ -362,8 +362,8 @@ func TestReloadOfTheRest(t *testing.T) {
 		if text, err = os.ReadFile(file); err != nil || !strings.Contains(string(text), "no directory") {
 			t.Errorf("rotated: got %s, %v; want no error, %q in it", text, err, "no directory")
 		}
-		if err := r.checkScript(filepath.Join(dir, "..", "x")); err == nil || !strings.Contains(err.Error(), "does not lie in "+dir) {
-			t.Errorf("a script outside: got %v; want an error, %q in it", err, "does not lie in "+dir)
+		if err := r.checkScript(filepath.Join(dir, "..", "x")); err == nil || !strings.Contains(err.Error(), "is not inside scripts-dir "+dir) {
+			t.Errorf("a script outside: got %v; want an error, %q in it", err, "is not inside scripts-dir "+dir)
 		}
 		if log := r.with(); !strings.Contains(log, "configuration reloaded") {
 			t.Errorf("back on stderr: got %q; want %q in it", log, "configuration reloaded")
@@ -382,7 +382,7 @@ func TestRunnable(t *testing.T) {
 		return path
 	}
 	for path, want := range map[string]string{
-		write("good", 0o700): "", write("plain", 0o600): "may not be executed (mode 0600)", dir: "is no file", filepath.Join(dir, "x"): "no such file",
+		write("good", 0o700): "", write("plain", 0o600): "is not executable (mode 0600)", dir: "is not a regular file", filepath.Join(dir, "x"): "no such file",
 	} {
 		if err := Runnable(path); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", path, err, want)
@@ -419,10 +419,10 @@ func TestReloadRotatesTheClusterSecret(t *testing.T) {
 				t.Error("a secret that is too short was taken")
 			}
 			write(fmt.Sprint("secret", i), next)
-			if !n.reload(t.Context()) || !strings.Contains(logs[i].take(), "the cluster secret is another") {
+			if !n.reload(t.Context()) || !strings.Contains(logs[i].take(), "cluster secret changed") {
 				t.Error("the new secret was not taken, or the change not logged")
 			}
-			if !n.reload(t.Context()) || strings.Contains(logs[i].take(), "the cluster secret is another") {
+			if !n.reload(t.Context()) || strings.Contains(logs[i].take(), "cluster secret changed") {
 				t.Error("the same secret was logged as a new one")
 			}
 			time.Sleep(time.Minute)

@@ -121,17 +121,17 @@ func TestSeedIsVisited(t *testing.T) {
 			w.redis.Add(first.String())
 			w.sentinel("10.8.0.3", first, "sentinel-0cdc4d47")
 			w.sentinel("10.8.0.2", first, "sentinel-63db1fac")
-		}, first, "Sentinels are still active on it: 10.8.0.2 (63db1fac), 10.8.0.3 (0cdc4d47); stop them, then resume"},
+		}, first, "Redis Sentinels are still monitoring this master: 10.8.0.2 (63db1fac), 10.8.0.3 (0cdc4d47); stop them, then resume"},
 		{"Sentinels that speak", func(w *harness) {
 			w.redis.Add(first.String())
 			w.sentinel("10.8.0.3", first, "sentinel-0cdc4d47")
 			w.sentinel("10.8.0.2", first, "sentinel-63db1fac")
 			w.hello(first, "nonsense", "10.8.0.9,0,,0,m,10.0.0.1,6379,0", "10.7.0.2,26380,63db1fac11,0,m,10.0.0.1,6379,0")
-		}, first, "Sentinels are still active on it: 10.7.0.2:26380, 10.8.0.3 (0cdc4d47); stop them, then resume"},
+		}, first, "Redis Sentinels are still monitoring this master: 10.7.0.2:26380, 10.8.0.3 (0cdc4d47); stop them, then resume"},
 		{"Sentinels without names", func(w *harness) {
 			w.redis.Add(first.String())
 			w.sentinel("10.8.0.2", first, "")
-		}, first, "Sentinels are still active on it: 10.8.0.2; stop"},
+		}, first, "Redis Sentinels are still monitoring this master: 10.8.0.2; stop"},
 		{"Sentinels by name, no right to the channel", func(w *harness) {
 			w.redis.Add(first.String()).Deny("pubsub|numsub")
 			w.sentinel("10.8.0.2", first, "sentinel-63db1fac")
@@ -139,12 +139,12 @@ func TestSeedIsVisited(t *testing.T) {
 		{"Sentinels by the channel, no right to the list", func(w *harness) {
 			w.redis.Add(first.String()).Deny("client|list")
 			w.sentinel("10.8.0.2", first, "sentinel-63db1fac")
-		}, first, "at an address that is not known"},
+		}, first, "one at an unknown address"},
 		{"Sentinels that speak, no right to the list", func(w *harness) {
 			w.redis.Add(first.String()).Deny("client|list")
 			w.sentinel("10.8.0.2", first, "sentinel-63db1fac")
 			w.hello(first, "10.7.0.2,26379,63db1fac11,0,m,10.0.0.1,6379,0", "10.7.0.3,26379,77,0,m,10.0.0.1,6379,0")
-		}, first, "active on it: 10.7.0.2:26379, 10.7.0.3:26379; stop"},
+		}, first, "monitoring this master: 10.7.0.2:26379, 10.7.0.3:26379; stop"},
 		{"another node that listens to Sentinels", func(w *harness) {
 			w.redis.Add(first.String())
 			c, err := (&instance.Dialer{DialContext: w.redis.From("10.8.0.1")}).Dial(context.Background(), instance.Target{Addr: first}, listenerName)
@@ -159,7 +159,7 @@ func TestSeedIsVisited(t *testing.T) {
 		{"Sentinels, and the rights that Redis documents for theirs", func(w *harness) {
 			w.redis.Add(first.String()).Allow("multi", "slaveof", "ping", "exec", "subscribe", "config|rewrite", "publish", "info", "client|setname", "client|kill")
 			w.sentinel("10.8.0.2", first, "sentinel-63db1fac")
-		}, first, "at an address that is not known"},
+		}, first, "one at an unknown address"},
 		{"no right to see Sentinels", func(w *harness) {
 			w.redis.Add(first.String()).Deny("client|list", "pubsub|numsub", "publish")
 			w.sentinel("10.8.0.2", first, "sentinel-63db1fac")
@@ -219,19 +219,19 @@ func TestSeedIsKnownBeforeItsInstance(t *testing.T) {
 	}{
 		{
 			"it starts later", func(*harness) {},
-			"10.9.0.1:6379 does not answer: connection refused", "s_down,o_down,master,disconnected", func(w *harness) { w.redis.Add(first.String()) }, first,
+			"10.9.0.1:6379 does not respond: connection refused", "s_down,o_down,master,disconnected", func(w *harness) { w.redis.Add(first.String()) }, first,
 		},
 		{
 			"its name does not resolve", func(w *harness) { w.redis.Add(first.String()); w.unknown.Store(true) },
-			"10.9.0.1:6379 does not answer", "s_down,o_down,master,disconnected", func(w *harness) { w.unknown.Store(false) }, first,
+			"10.9.0.1:6379 does not respond", "s_down,o_down,master,disconnected", func(w *harness) { w.unknown.Store(false) }, first,
 		},
 		{
 			"it rejects the password", func(w *harness) { w.redis.Add(first.String()).SetAuth("", "another") },
-			"10.9.0.1:6379 rejects our password", "master,disconnected", func(w *harness) { w.redis.Instance(first).SetAuth("", "given") }, first,
+			"10.9.0.1:6379 rejects sentineld (wrong credentials", "master,disconnected", func(w *harness) { w.redis.Instance(first).SetAuth("", "given") }, first,
 		},
 		{
 			"it is frozen", func(w *harness) { w.redis.Add(first.String()).Hang() },
-			"10.9.0.1:6379 does not answer: timeout", "s_down,o_down,master,disconnected", func(w *harness) { w.redis.Instance(first).Resume() }, first,
+			"10.9.0.1:6379 does not respond: timeout", "s_down,o_down,master,disconnected", func(w *harness) { w.redis.Instance(first).Resume() }, first,
 		},
 		{
 			"its master comes back later", func(w *harness) {
@@ -240,14 +240,14 @@ func TestSeedIsKnownBeforeItsInstance(t *testing.T) {
 				time.Sleep(5 * time.Second)
 				b.Crash()
 			},
-			"10.9.0.1:6379 is a replica of 10.9.0.2:6379, which does not answer: connection refused", "s_down,master", func(w *harness) { w.redis.Instance(second).Restart(false) }, second,
+			"10.9.0.1:6379 is a replica of 10.9.0.2:6379, which does not respond: connection refused", "s_down,master", func(w *harness) { w.redis.Instance(second).Restart(false) }, second,
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, w *harness) {
 				c.before(w)
 				lines := []string{"sentinel monitor m 10.9.0.1 6379 1", "sentinel down-after-milliseconds m 1000"}
-				if strings.Contains(c.waits, "password") {
+				if strings.Contains(c.waits, "credentials") {
 					lines = append(lines, "sentinel auth-pass m given")
 				}
 				n := w.run(w.config(1, 1, lines...), func(o *Options) { o.Dialer.DialContext = w.named(o.Dialer.DialContext) })

@@ -94,10 +94,10 @@ func TestServiceManagerGetsTheStatus(t *testing.T) {
 			t.Helper()
 			w.until(what, func() bool { return strings.HasPrefix(m.status(), what) })
 		}
-		waits("waits for a cluster: ")
+		waits("waiting for a cluster: ")
 		b, c := w.run(w.config(2, 3)), w.run(w.config(3, 3))
 		w.until("its place", func() bool {
-			return strings.HasPrefix(m.status(), "leads; 3 nodes, 1 master") || regexp.MustCompile(`^follows n[23]; 3 nodes, 1 master`).MatchString(m.status())
+			return strings.HasPrefix(m.status(), "leader; 3 nodes, 1 master") || regexp.MustCompile(`^follower of n[23]; 3 nodes, 1 master`).MatchString(m.status())
 		})
 		w.until("no problem", func() bool { return !strings.Contains(m.status(), "problem") })
 		quiet := len(m.all())
@@ -107,11 +107,11 @@ func TestServiceManagerGetsTheStatus(t *testing.T) {
 		}
 		w.redis.Instance(first).Crash()
 		w.until("a problem", func() bool {
-			return strings.Contains(m.status(), "; problems: 1, the first: master m at 10.9.0.1:6379 is down")
+			return strings.Contains(m.status(), "; problems: 1, first: master m at 10.9.0.1:6379 is down")
 		})
 		b.end()
 		c.end()
-		waits("waits for a leader, and answers from its last state; 3 nodes, 1 master")
+		waits("waiting for a leader, serving the last known state; 3 nodes, 1 master")
 		a.end()
 		got := m.all()
 		if last := got[len(got)-1]; last != "STOPPING=1\nSTATUS=stopping" {
@@ -138,7 +138,7 @@ func TestUpWithAFullDisk(t *testing.T) {
 		a := w.run(c, m.supervises(30*time.Second))
 		w.until("it is up", m.ready)
 		time.Sleep(10 * time.Minute)
-		if got, want := m.status(), "waits for a cluster: the disk of dir "+c.Dir+" is full: make room, and this node goes on by itself"; got != want {
+		if got, want := m.status(), "waiting for a cluster: the disk of data directory "+c.Dir+" is full: free disk space, and this node resumes automatically"; got != want {
 			t.Errorf("its status is %q, want %q", got, want)
 		}
 		if silent := m.since(); silent > 10*time.Second {
@@ -147,7 +147,7 @@ func TestUpWithAFullDisk(t *testing.T) {
 		if err := os.Remove(full); err != nil {
 			t.Fatal(err)
 		}
-		w.until("it leads", func() bool { return strings.HasPrefix(m.status(), "leads; ") })
+		w.until("it leads", func() bool { return strings.HasPrefix(m.status(), "leader; ") })
 		a.end()
 	})
 }
@@ -170,7 +170,7 @@ func TestReadyAloneAfterARestart(t *testing.T) {
 			t.Errorf("the node is up and answers no look-up: got %v; want no error, leader id empty", err)
 		}
 		w.until("its word", func() bool {
-			return strings.HasPrefix(m.status(), "waits for a leader, and answers from its last state; 3 nodes, 0 masters")
+			return strings.HasPrefix(m.status(), "waiting for a leader, serving the last known state; 3 nodes, 0 masters")
 		})
 		a.end()
 	})
@@ -185,7 +185,7 @@ func TestReloadIsReported(t *testing.T) {
 		r := w.run(good, m.supervises(0), func(o *Options) { o.Reload = file.read })
 		reload := func() { r.supervised.reload(func() bool { return r.reload(context.Background()) }) }
 		reload() // not reported, because the node is not up yet
-		w.until("it is at work", func() bool { return strings.HasPrefix(m.status(), "leads; ") })
+		w.until("it is at work", func() bool { return strings.HasPrefix(m.status(), "leader; ") })
 		if got := m.all(); slices.ContainsFunc(got, func(a string) bool { return strings.HasPrefix(a, "RELOADING") }) {
 			t.Errorf("got %q, want no reload before the node is up", got)
 		}
@@ -193,9 +193,9 @@ func TestReloadIsReported(t *testing.T) {
 			err  error
 			want string // of the status
 		}{
-			{nil, "leads; "},
-			{errors.New("sentineld.conf:3: no such thing"), "the last reload was refused, see the log; leads; "},
-			{nil, "leads; "},
+			{nil, "leader; "},
+			{errors.New("sentineld.conf:3: no such thing"), "the last reload failed (see the log); leader; "},
+			{nil, "leader; "},
 		} {
 			before := len(m.all())
 			file.set(good, c.err)
@@ -291,7 +291,7 @@ func TestServiceManagerIsDeaf(t *testing.T) {
 		r := w.run(w.config(1, 1), m.supervises(time.Second), func(o *Options) { o.Stderr = &log })
 		time.Sleep(time.Minute)
 		r.end()
-		if n := strings.Count(log.take(), "the service manager does not get this node's status"); n != 1 {
+		if n := strings.Count(log.take(), "failed to send status to the service manager"); n != 1 {
 			t.Errorf("said %d times; want 1", n)
 		}
 	})
