@@ -224,7 +224,7 @@ func (c *cluster) act() {
 func (c *cluster) step() bool {
 	step := c.next()
 	if p, is := step.(steps.Promote); is && c.v.Memory.Follow.Avoids(p.Failover.To, c.now) {
-		step = steps.Rest{Reason: "the candidate failed and no other is better"}
+		step = steps.Rest{Reason: "promoting the candidate failed, and there is no better replica"}
 	}
 	c.wait, c.cared, c.lookAt = "", failover.NeedsCare(c.master()), c.now.Add(5*time.Second)
 	switch step := step.(type) {
@@ -244,7 +244,7 @@ func (c *cluster) step() bool {
 		return false
 	case steps.Transfer:
 		if c.now.Sub(c.moved) < 30*time.Second {
-			c.wait = step.Reason + "; leadership moved lately"
+			c.wait = step.Reason + "; leadership was already transferred recently"
 			return false
 		}
 		c.moved = c.now

@@ -144,7 +144,7 @@ func (c *cluster) record(name string, a raftfsm.Addr) {
 func (c *cluster) promote(f *raftfsm.Failover) {
 	r, ok := c.reach(f.To)
 	if !ok {
-		c.blame(f.To, "does not answer")
+		c.blame(f.To, "does not respond")
 		return
 	}
 	v := c.view()
@@ -169,7 +169,7 @@ func (c *cluster) promote(f *raftfsm.Failover) {
 		return
 	}
 	if history.CandidateIsEmpty(f, r.info(c.servers, c.now)) {
-		c.blame(f.To, "has copied the master's loss")
+		c.blame(f.To, "it resynced from the master after the master lost its data")
 		return
 	}
 	c.switchTo(f, r)
@@ -244,10 +244,10 @@ func (c *cluster) handOver(f *raftfsm.Failover) {
 	why := ""
 	switch {
 	case !ok:
-		why = f.To.String() + " does not answer"
+		why = f.To.String() + " does not respond"
 	case already:
 	case !answers:
-		why = f.From.String() + " does not answer"
+		why = f.From.String() + " does not respond"
 	default:
 		why = c.stepDown(v, f, old, to)
 	}

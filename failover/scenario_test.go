@@ -223,7 +223,9 @@ var events = []event{
 	{form("node n has caught up"), func(_ *cluster, w words) { w.node(0).lags = false }},
 	{form("another node leads after every step"), func(c *cluster, _ words) { c.restless = true }},
 	{form("the same node leads from now on"), func(c *cluster, _ words) { c.restless = false }},
-	{form("the leader doubts itself"), func(c *cluster, _ words) { c.v.Braked = "this node reaches nothing, and doubts itself" }},
+	{form("the leader doubts itself"), func(c *cluster, _ words) {
+		c.v.Braked = "this node cannot reach any instance, so it may be partitioned"
+	}},
 
 	{form("an operator orders a failover"), func(c *cluster, _ words) { c.order(raftfsm.KindForced, raftfsm.Addr{}) }},
 	{form("an operator orders a failover to I"), func(c *cluster, w words) { c.order(raftfsm.KindForced, w.redis(0).addr) }},

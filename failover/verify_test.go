@@ -16,7 +16,7 @@ func (c *cluster) find() {
 		r, ok := c.reach(at)
 		switch {
 		case !ok:
-			why += " does not answer"
+			why += " does not respond"
 		case r.role == raftfsm.RoleMaster:
 			c.say("the master is %s", at)
 			settle := &raftlogv1.Settle{Name: m.Name, Generation: m.Generation}

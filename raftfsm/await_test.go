@@ -49,3 +49,18 @@ func TestAwait(t *testing.T) {
 		t.Errorf("another one is the master, and the former is waited for: %+v", a)
 	}
 }
+
+// All versions must compute the same state, so the wording of the event depends on the feature level.
+func TestAwaitEventAtBothLevels(t *testing.T) {
+	for level, want := range map[uint32]string{
+		raftfsm.TypedReasonsLevel - 1: "10.0.0.1:2 lacks the writes of the last 20s, and is promoted at 1970-01-01T00:01:00Z",
+		raftfsm.TypedReasonsLevel:     "10.0.0.1:2 is missing the last 20s of writes and will be promoted at 1970-01-01T00:01:00Z",
+	} {
+		l := groupAtLevel(t, level)
+		since := l.index
+		l.ok(l.await("m", 2, 60_000))
+		if got := l.details(since, raftfsm.EventAwait); len(got) != 1 || !strings.HasSuffix(got[0], want) {
+			t.Errorf("level %d: got %q; want %q", level, got, want)
+		}
+	}
+}

@@ -356,7 +356,7 @@ func TestRecover(t *testing.T) {
 		t.Errorf("members: %+v; want one voter, a", nodes)
 	}
 	l.expect(since, "-sentinel node-b", "-sentinel node-c",
-		fmt.Sprintf("+recovered cluster c1 was lost; it goes on as cluster %s from revision %d", s.Cluster().ID, since), "+new-epoch ",
+		fmt.Sprintf("+recovered cluster c1 was lost and has been recovered as cluster %s from revision %d", s.Cluster().ID, since), "+new-epoch ",
 		"-failover-abort 10.0.0.1:2", "-odown 10.0.0.1:50")
 	for _, name := range []string{"m", "n"} {
 		m := l.master(name)

@@ -78,7 +78,7 @@ func TestCommandsAboveTheLevelAreRefused(t *testing.T) {
 			}
 			if c.level > 1 {
 				res := l.apply(c.make(l))
-				if res.Code != raftfsm.LevelTooHigh || !strings.Contains(res.Detail, "every node knows it, try again in a second") {
+				if res.Code != raftfsm.LevelTooHigh || !strings.Contains(res.Detail, "every node supports it, so try again in a second") {
 					t.Fatalf("at level 1: code %d: %s; want code %d, and to try again in a second", res.Code, res.Detail, raftfsm.LevelTooHigh)
 				}
 				low := c.make(l)
@@ -127,7 +127,7 @@ func TestTheNewestFeatureIsNamed(t *testing.T) {
 		{set("m", "restart-guard", "no", "keep-lost-writes", "on", "fence", "on"), "level 7 is needed for the option fence"},
 		{set("m", "auth-pass", raw, "crash-after-milliseconds", "200", "restart-guard", "no"), "level 6 is needed for the option crash-after-milliseconds"},
 		{login("crash-after-milliseconds", "200"), "level 6 is needed for the option crash-after-milliseconds"},
-		{login("auth-pass", raw, "failover-cooldown", "1"), "level 5 is needed for a login that is not accepted yet"},
+		{login("auth-pass", raw, "failover-cooldown", "1"), "level 5 is needed for setting credentials that Redis does not accept yet"},
 		{set("m", "failover-cooldown", "1", "auth-pass", raw), "level 5 is needed for a password that is not UTF-8"},
 		{monitor("m", 1, "failover-cooldown", "1", "auth-pass", raw), "level 5 is needed for a password that is not UTF-8"},
 	} {
@@ -163,7 +163,7 @@ func TestOldNodesAreNamed(t *testing.T) {
 		{"b", 2, "upgrade node-a first"},
 		{"c", 1, "upgrade node-a, node-c first"},
 		{"a", 2, "upgrade node-c first"},
-		{"c", 2, "every node knows it, try again in a second"},
+		{"c", 2, "every node supports it, so try again in a second"},
 	} {
 		l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
 			RaftId: c.id, NodeId: "node-" + c.id, MaxLevel: c.level,

@@ -27,10 +27,10 @@ func TestWords(t *testing.T) {
 	}{
 		{broken(syscall.ECONNREFUSED), "connection refused"},
 		{broken(syscall.ECONNRESET), "connection reset by peer"},
-		{io.ErrUnexpectedEOF, "it closes the connection"},
+		{io.ErrUnexpectedEOF, "connection closed by the instance"},
 		{context.DeadlineExceeded, "timeout"},
 		{fmt.Errorf("%w: a line without CR", errProtocol), "not the Redis protocol: a line without CR"},
-		{&net.DNSError{Err: "read udp 10.0.0.1:41234->10.0.0.2:53: no such host", Name: "r1"}, "its name does not resolve: no such host"},
+		{&net.DNSError{Err: "read udp 10.0.0.1:41234->10.0.0.2:53: no such host", Name: "r1"}, "its host name does not resolve: no such host"},
 		{ReplyError{"DENIED Redis is running in protected mode because protected mode is enabled and no password is set"}, detector.ReplyProtected.Fault()},
 		{ReplyError{"ERR max number of clients reached"}, "ERR max number of clients reached"},
 		{ReplyError{"ERR " + strings.Repeat("x", 1000)}, "ERR " + strings.Repeat("x", maxWords-4) + "..."},

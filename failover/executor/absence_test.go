@@ -44,7 +44,7 @@ func TestAReplicaPromotedByHandKeepsItsWrites(t *testing.T) {
 				if c.held {
 					w.until("held", 30*time.Second, func() bool { return w.master().Hold != nil })
 					w.pass(time.Minute)
-					if r := w.master().Hold.Reason; !strings.Contains(r, "both take writes") || !all[0].State().Master {
+					if r := w.master().Hold.Reason; !strings.Contains(r, "both accept writes") || !all[0].State().Master {
 						t.Errorf("got %q; want a hold because both take writes, and the old master still one\n%s", r, w.describe())
 					}
 				} else {

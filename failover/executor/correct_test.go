@@ -47,13 +47,13 @@ func TestCorrectionsAreReported(t *testing.T) {
 		w.hand(all[1], "NO", "ONE")
 		w.until("demoted", 30*time.Second, w.converged)
 		w.pass(time.Minute)
-		demoted := "+convert-to-slave 10.0.0.2 says that it is a master"
+		demoted := "+convert-to-slave 10.0.0.2 it reported that it was a master"
 		w.expectCorrections(demoted)
 		w.hand(all[2], "10.0.9.9", "6379")
 		w.until("away", time.Second, func() bool { return all[2].State().LinkUp })
 		w.until("brought back", 30*time.Second, w.converged)
 		w.pass(time.Minute)
-		repointed := "+fix-slave-config 10.0.0.3 follows 10.0.9.9:6379"
+		repointed := "+fix-slave-config 10.0.0.3 it was replicating from 10.0.9.9:6379"
 		w.expectCorrections(demoted, repointed)
 		w.hand(all[1], "NO", "ONE")
 		w.until("demoted again", 30*time.Second, w.converged)
@@ -74,7 +74,7 @@ func TestReturnOfAnOldMasterIsReported(t *testing.T) {
 		all[0].Restart(true)
 		w.until("demoted", 5*time.Second, func() bool { return !all[0].State().Master })
 		w.pass(30 * time.Second)
-		w.expectCorrections("+convert-to-slave 10.0.0.1 says that it is a master; lost ")
+		w.expectCorrections("+convert-to-slave 10.0.0.1 it reported that it was a master; lost ")
 	})
 }
 

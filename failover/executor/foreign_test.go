@@ -34,7 +34,7 @@ func TestAForeignInstanceGetsNoOrder(t *testing.T) {
 			w.lead("a", nil)
 			w.until("listed", 30*time.Second, func() bool { _, known := w.master().Instance(other.Addr()); return known })
 			w.pass(time.Minute)
-			if got := w.details(raftfsm.EventMaintenance); level >= foreignLevel && (len(got) != 1 || !strings.Contains(got[0], "another Redis may live")) {
+			if got := w.details(raftfsm.EventMaintenance); level >= foreignLevel && (len(got) != 1 || !strings.Contains(got[0], "a different Redis server may be running")) {
 				t.Errorf("events %q; want one that says that another Redis may live there", got)
 			}
 			all[0].Crash()
@@ -71,8 +71,8 @@ func TestTwoClustersDoNotPullForEver(t *testing.T) {
 		if got := w.details(raftfsm.EventFix); len(got) != 1 {
 			t.Errorf("it was told to come back %d times: %q; want once", len(got), got)
 		}
-		if got := w.details(raftfsm.EventMaintenance); len(got) != 1 || !strings.Contains(got[0], "another cluster repoints it too") {
-			t.Errorf("events %q; want one that says that another cluster repoints it too", got)
+		if got := w.details(raftfsm.EventMaintenance); len(got) != 1 || !strings.Contains(got[0], "another cluster is also reconfiguring it") {
+			t.Errorf("events %q; want one that says that another cluster is also reconfiguring it", got)
 		}
 		w.hand(all[2], addr(1).Host, "6379")
 		w.until("it is the group's again", 30*time.Second, func() bool { return !w.master().InMaintenance(addr(3)) })

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -66,7 +68,7 @@ func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 		{"only keys that expired", "7.0.15", nil, func(_ context.Context, _ instance.Place, _, deletions io.Writer) (instance.Writes, error) {
 			_, err := io.WriteString(deletions, text)
 			return instance.Writes{Deletions: 3}, err
-		}, nil, "3 commands to keys that were deleted in the end, on node-a in /lost/m-1-10.0.0.1-6379-", true, 0},
+		}, nil, "3 commands for keys that were later deleted, on node-a in /lost/m-1-10.0.0.1-6379-", true, 0},
 		{"nothing was lost", "7.0.15", nil, func(context.Context, instance.Place, io.Writer, io.Writer) (instance.Writes, error) {
 			return instance.Writes{}, nil
 		}, nil, "", false, 0},
@@ -127,6 +129,10 @@ func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 						if has != text || !strings.Contains(told, " in "+name) {
 							t.Errorf("%s holds %q; history says %q", name, has, told)
 						}
+					}
+					want := raftfsm.KeptFiles{Paths: slices.Collect(maps.Keys(files)), DatabaseUnknown: c.name == "not all"}
+					if got := w.last().KeptFiles; !slices.Equal(got.Paths, want.Paths) || got.DatabaseUnknown != want.DatabaseUnknown {
+						t.Errorf("KeptFiles = %+v; want %+v", got, want)
 					}
 					if said := fmt.Sprint(w.corrections()); !strings.Contains(said, c.told) {
 						t.Errorf("events say %s; want %q in it", said, c.told)

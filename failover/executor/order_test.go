@@ -47,7 +47,7 @@ func TestAnOrderIsThisLeaderships(t *testing.T) {
 				}
 				end()
 				w.pass(time.Second)
-				if text := out.String(); strings.Contains(text, "carried on") || strings.Contains(text, "resumed") {
+				if text := out.String(); strings.Contains(text, "resumed") {
 					t.Errorf("the order was resumed:\n%s", text)
 				}
 			})
@@ -88,8 +88,8 @@ func TestAnOrderIsNotTheNextLeaderships(t *testing.T) {
 		w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Mark{Mark: &raftlogv1.Mark{Node: "a", Term: term}}})
 		w.running.Go(func() { _ = o.e.Duties(w.ctx, term) })
 		w.until("converged", 10*time.Second, func() bool { return w.master().Address == addr(3) && w.converged() })
-		if n := strings.Count(out.String(), "switchover carried on"); n != 1 {
-			t.Errorf("carried on %d times; want 1:\n%s", n, out.String())
+		if n := strings.Count(out.String(), "switchover resumed"); n != 1 {
+			t.Errorf("resumed %d times; want 1:\n%s", n, out.String())
 		}
 	})
 }

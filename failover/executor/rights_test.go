@@ -62,10 +62,10 @@ func TestFailoverWithDocumentedRights(t *testing.T) {
 		kills  int    // of all connections of the user
 	}{
 		{"as documented", "sentinel", documented, "", 3},
-		{"and no CLIENT KILL", "sentinel", withoutKill, "not fenced: NOPERM", 0},
-		{"of the user default", "", documented, "not fenced: NOPERM", 0},
-		{"of the user default, by its name", "default", documented, "not fenced: NOPERM", 0},
-		{"no CLIENT at all", "sentinel", slices.DeleteFunc(slices.Clone(documented), func(r string) bool { return strings.HasPrefix(r, "client|") }), "not fenced: NOPERM", 0},
+		{"and no CLIENT KILL", "sentinel", withoutKill, "previous leaders could not be locked out: NOPERM", 0},
+		{"of the user default", "", documented, "previous leaders could not be locked out: NOPERM", 0},
+		{"of the user default, by its name", "default", documented, "previous leaders could not be locked out: NOPERM", 0},
+		{"no CLIENT at all", "sentinel", slices.DeleteFunc(slices.Clone(documented), func(r string) bool { return strings.HasPrefix(r, "client|") }), "previous leaders could not be locked out: NOPERM", 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
@@ -132,7 +132,7 @@ func TestStaleReplicaOfOldRedisIsPromoted(t *testing.T) {
 			all[0].Crash()
 			w.until("switched", 3*time.Second, func() bool { return w.master().Address != addr(1) })
 			w.until("converged", 10*time.Second, w.converged)
-			if f := lockouts(w.last()); len(f) != 1 || !strings.HasPrefix(f[0], "not fenced: MASTERDOWN") {
+			if f := lockouts(w.last()); len(f) != 1 || !strings.HasPrefix(f[0], "previous leaders could not be locked out: MASTERDOWN") {
 				t.Errorf("%s: lockouts %q; want one that says that it was not fenced because of MASTERDOWN", version, f)
 			}
 		})
@@ -277,7 +277,7 @@ func TestLateOrderThatIsNotLockedOutIsUndone(t *testing.T) {
 		close(thaw)
 		w.until("promoted late", time.Second, func() bool { return len(w.commands()) > orders })
 		w.until("a replica again", 11*time.Second, w.converged)
-		if f := lockouts(w.last()); w.master().Address != addr(3) || !slices.ContainsFunc(f, func(s string) bool { return strings.HasPrefix(s, "not fenced: NOPERM") }) {
+		if f := lockouts(w.last()); w.master().Address != addr(3) || !slices.ContainsFunc(f, func(s string) bool { return strings.HasPrefix(s, "previous leaders could not be locked out: NOPERM") }) {
 			t.Errorf("got %s, lockouts %q; want %s, and one that was not fenced because of NOPERM", w.master().Address, f, addr(3))
 		}
 	})
@@ -293,7 +293,7 @@ func TestFullInstanceWithDocumentedRights(t *testing.T) {
 		all[0].Crash()
 		w.until("converged", 10*time.Second, func() bool { return w.master().Address != addr(1) && w.converged() })
 		w.pass(time.Minute)
-		if f := lockouts(w.last()); w.begins() != 1 || w.executed("client kill user") != 0 || len(f) != 1 || !strings.HasPrefix(f[0], "not fenced: NOPERM") {
+		if f := lockouts(w.last()); w.begins() != 1 || w.executed("client kill user") != 0 || len(f) != 1 || !strings.HasPrefix(f[0], "previous leaders could not be locked out: NOPERM") {
 			t.Errorf("got %d failovers, lockouts %q; want one failover, and one that was not fenced because of NOPERM", w.begins(), f)
 		}
 	})

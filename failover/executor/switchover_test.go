@@ -158,7 +158,7 @@ func TestSwitchoverIsRolledBack(t *testing.T) {
 		{"the candidate freezes before the pause", BeforePause, func(all []*fakeredis.Instance) { all[1].Hang() }, func(all []*fakeredis.Instance) { all[1].Resume() }, 1500 * time.Millisecond, addr(2).String()},
 		{"the candidate freezes after the step-down", AfterDown, func(all []*fakeredis.Instance) { all[1].Hang() }, func(all []*fakeredis.Instance) { all[1].Resume() }, 3 * time.Second, addr(2).String()},
 		{"the candidate dies after the step-down", AfterDown, func(all []*fakeredis.Instance) { all[1].Crash() }, func(all []*fakeredis.Instance) { all[1].Restart(false) }, 3 * time.Second, addr(2).String()},
-		{"the leader stands still until the pause has run out, and the candidate lags", BeforeDown, func(all []*fakeredis.Instance) { all[1].SetLag(10); time.Sleep(2 * time.Second) }, func(all []*fakeredis.Instance) { all[1].SetLag(0) }, 3 * time.Second, "has almost run out"},
+		{"the leader stands still until the pause has run out, and the candidate lags", BeforeDown, func(all []*fakeredis.Instance) { all[1].SetLag(10); time.Sleep(2 * time.Second) }, func(all []*fakeredis.Instance) { all[1].SetLag(0) }, 3 * time.Second, "has almost expired"},
 		{"the candidate refuses", BeforePromote, func(all []*fakeredis.Instance) { all[1].Deny("replicaof", "slaveof") }, func(all []*fakeredis.Instance) { all[1].Deny() }, 3 * time.Second, addr(2).String()},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -565,7 +565,7 @@ func TestSwitchoverWithoutAPauseWantsALevelCandidate(t *testing.T) {
 		w.pass(6 * time.Second)
 		w.mustOrder("a", addr(2))
 		w.until("ended", 10*time.Second, func() bool { return w.master().Failover == nil && w.begins() == 1 })
-		if f := w.last(); f.Switched || !strings.HasPrefix(f.EndReason, "candidate "+addr(2).String()+" is at offset") || !all[0].State().Master {
+		if f := w.last(); f.Switched || !strings.HasPrefix(f.EndReason, "candidate "+addr(2).String()+" has only reached offset") || !all[0].State().Master {
 			t.Errorf("got %+v; want no switch, because the candidate is behind, and the old master still one", f)
 		}
 	})

@@ -39,14 +39,14 @@ func TestNewNodeReplacesNoRunningMember(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Minute)
-		refused("a node named " + here.o.NodeID + " runs at " + here.o.GRPC.String() + ": give this one another node-id")
+		refused("a node named " + here.o.NodeID + " is already running at " + here.o.GRPC.String() + ": give the new node a different node-id")
 		// At first Raft hears it and it answers no call, then the other way round.
 		here.hangs.Store(true)
-		refused("was heard lately")
+		refused("was reachable recently")
 		here.hangs.Store(false)
 		h.cutRaft(here, l)
 		time.Sleep(replaceAfter + time.Second)
-		refused("runs at")
+		refused("is already running at")
 		h.isolate(here, false)
 		if n := len(l.State().Servers()); n != 3 || !isMember(l.State(), here.self) {
 			t.Errorf("members are %v", l.State().Servers())

@@ -22,7 +22,7 @@ func TestAdmissionNeedsRightClock(t *testing.T) {
 		time.Sleep(time.Minute)
 		const why = "the clocks of n%d and n4 are too far apart: "
 		reason := strings.Replace(why, "n%d", l.o.NodeID, 1)
-		m.wantLine("WARN", `msg="no cluster yet"`, "the cluster does not admit this node: "+reason)
+		m.wantLine("WARN", `msg="no cluster yet"`, "the cluster refuses to admit this node: "+reason)
 		l.wantLine("WARN", `msg="admission refused"`, "node=n4", reason)
 		if n := strings.Count(m.log.String(), reason); n != 1 {
 			t.Errorf("the reason was logged %d times, want once", n)
@@ -69,7 +69,7 @@ func TestSkewedClocks(t *testing.T) {
 		if got := l.SkewedClocks(); len(got) != 1 || got[string(m.self)].Round(time.Second) != 2*time.Hour {
 			t.Errorf("skewed clocks: %v; want 2h of one node", got)
 		}
-		l.wantLine("WARN", `msg="the clock of a member is wrong"`, "node="+m.o.NodeID, "ahead=2h0m0s")
+		l.wantLine("WARN", `msg="a node's clock differs too much from the leader's"`, "node="+m.o.NodeID, "ahead=2h0m0s")
 		h.mustPropose(m, monitor("m", 100))
 		m.restart()
 		h.eventually("it is back", func() bool { return m.State().MasterCount() == 1 })

@@ -37,7 +37,7 @@ func TestStartOnFullDisk(t *testing.T) {
 		}
 		m.start()
 		time.Sleep(10 * time.Minute)
-		if got := m.Status().Waiting; !strings.Contains(got, "is full: make room") {
+		if got := m.Status().Waiting; !strings.Contains(got, "is full: free disk space") {
 			t.Errorf("waiting: got %q, want that the disk is full", got)
 		}
 		if got := strings.Count(m.log.String(), "the disk is full"); got != 1 {
@@ -98,7 +98,7 @@ func TestAdmittedNodeOnFullDisk(t *testing.T) {
 		m.stores.stable = stable
 		h.admit(m)
 		time.Sleep(5 * time.Minute) // after ten it would be removed
-		if got := m.Status().Waiting; !strings.Contains(got, "is full: make room") {
+		if got := m.Status().Waiting; !strings.Contains(got, "is full: free disk space") {
 			t.Errorf("waiting: got %q, want that the disk is full", got)
 		}
 		m.restart()
@@ -180,7 +180,7 @@ func TestFounderOnFullDisk(t *testing.T) {
 				m.stores.logs = logs
 				m.start()
 				time.Sleep(10 * time.Minute)
-				if got := m.Status().Waiting; !strings.Contains(got, "is full: make room") {
+				if got := m.Status().Waiting; !strings.Contains(got, "is full: free disk space") {
 					t.Errorf("waiting: got %q, want that the disk is full", got)
 				}
 				if restarted {

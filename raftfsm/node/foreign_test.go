@@ -29,7 +29,7 @@ func TestForeignNodes(t *testing.T) {
 		if got := m.ForeignNodes(); got[0] != who {
 			t.Errorf("%q, want %q", got, who)
 		}
-		m.wantLine("WARN", "cluster-peers names a node of another cluster", who, "cluster_id=c2")
+		m.wantLine("WARN", "cluster-peers lists a node of another cluster", who, "cluster_id=c2")
 		time.Sleep(3 * foreignEvery)
 		synctest.Wait()
 		if n := strings.Count(m.log.String(), "of another cluster"); n != 3 {

@@ -28,7 +28,7 @@ func TestTransferToADeadNodeBlocksNothing(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		err := l.TransferLeadership(t.Context(), string(dead.self))
-		if want := "node " + dead.o.NodeID + " is not heard: start it"; !errors.Is(err, ErrNoSuccessor) || !strings.Contains(err.Error(), want) {
+		if want := "node " + dead.o.NodeID + " is unreachable: start it"; !errors.Is(err, ErrNoSuccessor) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
 		if err := l.TransferLeadership(t.Context(), string(other.self)); err != nil {

@@ -149,7 +149,7 @@ func TestJoinRefused(t *testing.T) {
 		other := h.add(9)
 		other.o.ClusterName = "other"
 		for m, why := range map[*member]string{
-			duplicate: "a node named " + voter.o.NodeID + " runs at ", lost: " votes in this cluster but has lost its data: ",
+			duplicate: "a node named " + voter.o.NodeID + " is already running at ", lost: " is a voter of this cluster but has lost its data: ",
 			other: "this cluster is named test, not other",
 		} {
 			if resp := h.apply(m); resp.GetAdmitted() || !strings.Contains(resp.GetReason(), why) {
@@ -182,7 +182,7 @@ func replaceADeadOne(t *testing.T, h *harness, elsewhere bool) {
 	refused := func(when string) {
 		t.Helper()
 		resp := h.apply(m)
-		if want := fmt.Sprintf("the member %s (%s) was heard lately", old.o.NodeID, old.self); resp.GetAdmitted() || !strings.HasPrefix(resp.GetReason(), want) {
+		if want := fmt.Sprintf("the member %s (%s) was reachable recently", old.o.NodeID, old.self); resp.GetAdmitted() || !strings.HasPrefix(resp.GetReason(), want) {
 			t.Fatalf("%s: admitted %v, %q; want it refused because %s", when, resp.GetAdmitted(), resp.GetReason(), want)
 		}
 	}
@@ -595,14 +595,14 @@ func TestTwoClustersMeet(t *testing.T) {
 		h.eventually("the second cluster has its id", func() bool { return foreign[0].State().Cluster().ID == "c2" })
 		time.Sleep(time.Minute)
 		lead := h.leader(foreign...)
-		lead.wantLine("WARN", "cluster-peers names a node of another cluster", "of cluster c1", "cluster_id=c2")
+		lead.wantLine("WARN", "cluster-peers lists a node of another cluster", "of cluster c1", "cluster_id=c2")
 		// The member that is left hears no leader, and asks its peers.
 		if err := foreign[1].halt(); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
 		const why = "this is cluster c1, not c2: "
-		foreign[0].wantLine("WARN", `msg="the leader does not take this node back"`, why)
+		foreign[0].wantLine("WARN", `msg="the leader refuses to readmit this node"`, why)
 		l.wantLine("WARN", `msg="admission refused"`, "node=n4", why)
 		if len(l.State().Servers()) != 3 || foreign[0].State().Cluster().ID != "c2" || len(foreign[0].State().Servers()) != 2 {
 			t.Errorf("members %v and %v of %s; want 3 members here, and 2 of c2", l.State().Servers(), foreign[0].State().Servers(), foreign[0].State().Cluster().ID)
@@ -673,7 +673,7 @@ func TestRefusedRegistrationIsNotRepeatedAtOnce(t *testing.T) {
 		m.create(m.id, m.hooks.voters)
 		m.o.NodeID = namesake.o.NodeID
 		m.start()
-		h.eventually("it is refused", func() bool { return strings.Contains(m.log.String(), "is a member already") })
+		h.eventually("it is refused", func() bool { return strings.Contains(m.log.String(), "is already a member") })
 		before := l.State().Index()
 		time.Sleep(time.Minute)
 		synctest.Wait()

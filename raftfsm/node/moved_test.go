@@ -93,8 +93,8 @@ func TestCopiedMemberIsRefused(t *testing.T) {
 		node.Raft, node.Grpc = addr(77, 26579).Proto(), addr(77, 26479).Proto()
 		c := memClient{memPeers{h, m.number}, l.o.GRPC.String()}
 		resp, err := c.Join(t.Context(), &peerv1.JoinRequest{Node: node, ClusterName: "test", ClusterId: l.State().Cluster().ID})
-		if err != nil || resp.GetAdmitted() || !strings.Contains(resp.GetReason(), "its dir was copied") {
-			t.Errorf("got %v, %+v; want it refused because its dir was copied", err, resp)
+		if err != nil || resp.GetAdmitted() || !strings.Contains(resp.GetReason(), "its data directory was copied") {
+			t.Errorf("got %v, %+v; want it refused because its data directory was copied", err, resp)
 		}
 		if s := l.State().Servers(); !slices.ContainsFunc(s, func(v raftfsm.Server) bool { return v.ID == string(m.self) && v.Address == here }) {
 			t.Errorf("members %v; want %s at %s among them", s, m.self, here)
@@ -168,7 +168,7 @@ func TestJoinAtAMembersAddress(t *testing.T) {
 		req := &peerv1.JoinRequest{Node: m.registration(), ClusterName: "test"}
 		req.Node.Raft = old.o.Raft.Proto()
 		resp, err := l.join(t.Context(), req)
-		want := fmt.Sprintf("belongs to the member %s (%s): if %[1]s is gone for good, run: sentinelctl node remove %[1]s", old.o.NodeID, old.self)
+		want := fmt.Sprintf("belongs to the member %s (%s): if %[1]s is permanently gone, run: sentinelctl node remove %[1]s", old.o.NodeID, old.self)
 		if err != nil || resp.GetAdmitted() || !strings.Contains(resp.GetReason(), want) {
 			t.Errorf("%v, %q, want %q", err, resp.GetReason(), want)
 		}

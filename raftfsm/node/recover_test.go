@@ -203,7 +203,7 @@ func TestNothingToRecover(t *testing.T) {
 		t.Fatal(err)
 	}
 	for dir, want := range map[string]string{
-		empty: "not the data directory", reset: "never belonged", removed: "was removed", learned: "learned nothing", filepath.Join(empty, "none"): "not the data directory",
+		empty: "not the data directory", reset: "never belonged", removed: "was removed", learned: "never received its cluster's state", filepath.Join(empty, "none"): "not the data directory",
 	} {
 		_, err := OpenRecovery(RecoverOptions{Dir: dir, NodeID: "n0", ClusterName: "test", Raft: raftfsm.Addr{Host: "127.0.0.1", Port: 1}})
 		if !errors.Is(err, ErrNothingToRecover) || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), dir) {

@@ -237,10 +237,10 @@ func (w memClient) Join(ctx context.Context, req *peerv1.JoinRequest, _ ...grpc.
 	if to.members == nil {
 		for _, n := range to.h.nodes {
 			if n.members != nil && n.cluster == to.cluster {
-				return &peerv1.JoinResponse{NotLeader: true, Reason: "this node does not lead", LeaderGrpc: n.formation.o.Self.GetGrpc()}, nil
+				return &peerv1.JoinResponse{NotLeader: true, Reason: "this node is not the leader", LeaderGrpc: n.formation.o.Self.GetGrpc()}, nil
 			}
 		}
-		return &peerv1.JoinResponse{NotLeader: true, Reason: "this node does not lead"}, nil
+		return &peerv1.JoinResponse{NotLeader: true, Reason: "this node is not the leader"}, nil
 	}
 	to.members[req.GetNode().GetRaftId()] = true
 	return &peerv1.JoinResponse{ClusterId: to.cluster, Admitted: true}, nil
@@ -316,7 +316,7 @@ func TestFormationReportsWhyItIsRefused(t *testing.T) {
 		synctest.Wait()
 		const why = "the node at 10.0.0.2:1: the cluster secrets differ"
 		wantNoCluster(t, n, why, 1)
-		const silent = "; 10.0.0.1:1: connection refused: does sentineld run there, with this grpc-port?"
+		const silent = "; 10.0.0.1:1: connection refused: is sentineld running there with this grpc-port?"
 		if got := n.formation.Waiting(); got != why+silent || !strings.Contains(n.log.String(), "level=WARN") {
 			t.Errorf("waiting: got %q, want %q", got, why+silent)
 		}
@@ -368,7 +368,7 @@ func TestFormationWaitsForDiskSpace(t *testing.T) {
 			h.mu.Lock()
 			wantNoCluster(t, n, "no space left on device", 1)
 			h.mu.Unlock()
-			if why := n.formation.waiting.Load(); why == nil || !strings.Contains(*why, "this node cannot write to its dir: ") {
+			if why := n.formation.waiting.Load(); why == nil || !strings.Contains(*why, "this node cannot write to its data directory: ") {
 				t.Errorf("waiting: got %v, want that it cannot write", why)
 			}
 			release()
@@ -541,7 +541,7 @@ func TestFormationBetweenTwoClusters(t *testing.T) {
 		n.start()
 		time.Sleep(time.Hour)
 		synctest.Wait()
-		wantNoCluster(t, n, "belong to two clusters, "+all[0].cluster+" and "+all[2].cluster, 1)
+		wantNoCluster(t, n, "belong to different clusters, "+all[0].cluster+" and "+all[2].cluster, 1)
 		if !strings.Contains(n.log.String(), "level=WARN") || n.founded > 0 {
 			t.Errorf("got %d foundings; want none, and a warning:\n%s", n.founded, n.log.String())
 		}
@@ -605,13 +605,13 @@ func TestFormationFounderCrashesBeforeFounding(t *testing.T) {
 				// The nodes that promised wait, however long, and log once what an operator can do.
 				time.Sleep(time.Hour)
 				synctest.Wait()
-				wantNoCluster(t, all[1], "has promised to follow the founder n1-", 1)
+				wantNoCluster(t, all[1], "has agreed to join the cluster that n1-", 1)
 				// They do so after a restart too.
 				all[1].crash()
 				all[1].start()
 				time.Sleep(time.Minute)
 				synctest.Wait()
-				wantNoCluster(t, all[1], "has promised to follow the founder n1-", 2)
+				wantNoCluster(t, all[1], "has agreed to join the cluster that n1-", 2)
 				h.mu.Lock()
 				h.after = nil
 				h.mu.Unlock()
@@ -791,16 +791,16 @@ func TestPromiseIsRefused(t *testing.T) {
 	}{
 		{"given", 3, nil, nil, ""},
 		{"given again", 3, func(i *identity.Identity) error { _, err := i.Promise("n1-x"); return err }, nil, ""},
-		{"given to another", 3, func(i *identity.Identity) error { _, err := i.Promise("n9-x"); return err }, nil, "follows the founder n9-x"},
+		{"given to another", 3, func(i *identity.Identity) error { _, err := i.Promise("n9-x"); return err }, nil, "has agreed to join the cluster that n9-x is bootstrapping"},
 		{"has state", 3, func(i *identity.Identity) error { return i.Join("c1") }, nil, "belongs to cluster c1"},
 		{"removed", 3, func(i *identity.Identity) error { return i.Remove() }, nil, "removed"},
 		{"other expect", 3, nil, func(r *peerv1.PromiseRequest) { r.BootstrapExpect = 2 }, "bootstrap-expect is 3 here and 2 there"},
-		{"joiner", 0, nil, nil, "only joins"},
+		{"joiner", 0, nil, nil, "can only join an existing cluster"},
 		{"other cluster", 3, nil, func(r *peerv1.PromiseRequest) { r.ClusterName = "staging" }, "cluster-name"},
 		{"same node-id", 3, nil, func(r *peerv1.PromiseRequest) { r.FounderNodeId = "n2" }, "node-id"},
 		{"a clock hours off", 3, nil, func(r *peerv1.PromiseRequest) { r.NowMs = time.Now().Add(3 * time.Hour).UnixMilli() }, "the clocks of n2 and n1 are too far apart: "},
 		{"a clock minutes off", 3, nil, func(r *peerv1.PromiseRequest) { r.NowMs = time.Now().Add(-3 * time.Minute).UnixMilli() }, ""},
-		{"a founder without a raft id", 3, nil, func(r *peerv1.PromiseRequest) { r.FounderRaftId = "" }, "does not name itself"},
+		{"a founder without a raft id", 3, nil, func(r *peerv1.PromiseRequest) { r.FounderRaftId = "" }, "the bootstrap request has no Raft ID"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			id, err := identity.Open("", "n2", "prod")
@@ -824,7 +824,7 @@ func TestPromiseIsRefused(t *testing.T) {
 			if err != nil || resp.GetGiven() != (tc.want == "") || !strings.Contains(resp.GetReason(), tc.want) {
 				t.Errorf("got %v, %v, want %q", resp, err, tc.want)
 			}
-			if logged := strings.Contains(log.String(), `level=WARN msg="no promise given to a founder"`); logged == resp.GetGiven() {
+			if logged := strings.Contains(log.String(), `level=WARN msg="refused a bootstrap request"`); logged == resp.GetGiven() {
 				t.Errorf("promise given: %v, log: %s; want a warning where none was given, and only there", resp.GetGiven(), log.String())
 			}
 			if resp.GetGiven() && id.Get().PromisedTo != "n1-x" {
@@ -853,7 +853,7 @@ func TestReasonsAreForgotten(t *testing.T) {
 		if got := strings.Count(log.String(), "no leader"); got != 1 {
 			t.Errorf("a reason that lasts: %d lines; want 1", got)
 		}
-		if got := strings.Count(log.String(), "peer does not answer"); got != 100 {
+		if got := strings.Count(log.String(), "peer is unreachable"); got != 100 {
 			t.Errorf("%d lines for 100 peers; want one each", got)
 		}
 		if len(f.reasons) > 4 {

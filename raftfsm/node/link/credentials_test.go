@@ -77,8 +77,8 @@ func TestCredentialsIdentifyNodes(t *testing.T) {
 		{"node of the same machine, no secret", credsOf("n2-b", ""), credsOf("n1-a", ""), "n1-a", ""},
 		{"application, no secret", credsOf("n2-b", ""), insecure.NewCredentials(), "", ""},
 		{"other secret", credsOf("n2-b", "s3cret"), credsOf("n1-a", "other"), "", "cluster secrets differ"},
-		{"without a raft id", credsOf("n2-b", "s3cret"), credsOf("", "s3cret"), "", "names no raft id"},
-		{"a server that is no node", insecure.NewCredentials(), credsOf("n1-a", "s3cret"), "", "not a node's"},
+		{"without a raft id", credsOf("n2-b", "s3cret"), credsOf("", "s3cret"), "", "has no Raft ID"},
+		{"a server that is no node", insecure.NewCredentials(), credsOf("n1-a", "s3cret"), "", ErrNotANode.Error()},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			got, err := askCaller(t, serveCaller(t, tc.server), tc.client)

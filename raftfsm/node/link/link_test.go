@@ -97,10 +97,10 @@ func TestHandshake(t *testing.T) {
 		{"no secret there", authOf("n1-a", ""), authOf("n2-b", "s3cret"), purposeRaft, near, "no cluster-secret-file"},
 		{"no secret here", authOf("n1-a", "s3cret"), authOf("n2-b", ""), purposeRaft, near, "no cluster-secret-file"},
 		{"no secret, same machine", authOf("n1-a", ""), authOf("n2-b", ""), purposeRaft, near, ""},
-		{"no secret, far away", authOf("n1-a", ""), authOf("n2-b", ""), purposeRaft, far, "only nodes of the same machine"},
+		{"no secret, far away", authOf("n1-a", ""), authOf("n2-b", ""), purposeRaft, far, "only nodes on the same machine"},
 		{"other cluster name", other, authOf("n2-b", "s3cret"), purposeRaft, far, `cluster-name is prod on n2-b and staging on n1-a`},
 		{"other purpose", authOf("n1-a", "s3cret"), authOf("n2-b", "s3cret"), purposeGRPC, far, "grpc port"},
-		{"the node itself", authOf("n2-b", "s3cret"), authOf("n2-b", "s3cret"), purposeRaft, far, "this node itself"},
+		{"the node itself", authOf("n2-b", "s3cret"), authOf("n2-b", "s3cret"), purposeRaft, far, "this node connected to itself"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tap, derr, aerr := handshake(t, tc.dialler, tc.acceptor, helloMsg{Purpose: purposeRaft}, tc.purpose, tc.remote)
@@ -401,7 +401,7 @@ func TestLinkBoundsConnectionsOfOneNode(t *testing.T) {
 			}
 			_ = conn.Close()
 		}
-		if _, err := dialling.Dial("n2-b@n2:1", time.Second); err == nil || !strings.Contains(err.Error(), "log store may hang") {
+		if _, err := dialling.Dial("n2-b@n2:1", time.Second); err == nil || !strings.Contains(err.Error(), "log store may be stalled") {
 			t.Errorf("%d connections are open; one more: got %v, want a refusal", inboundPerNode, err)
 		}
 		synctest.Wait()
@@ -423,7 +423,7 @@ func TestLinkDialHonoursTimeout(t *testing.T) {
 			return near, nil
 		}
 		begun := time.Now()
-		if _, err := link.Dial("n2-b@n2:1", time.Second); err == nil || !strings.Contains(err.Error(), "did not answer") {
+		if _, err := link.Dial("n2-b@n2:1", time.Second); err == nil || !strings.Contains(err.Error(), "did not respond") {
 			t.Errorf("a silent peer: got %v, want \"did not answer\"", err)
 		}
 		if took := time.Since(begun); took != time.Second {
