@@ -96,9 +96,9 @@ func TestApply(t *testing.T) {
 	}
 }
 
-// TestApplyInPart: what could not be done is named, nothing is removed then, and the exit status is that of a partial change.
+// TestApplyInPart: what could not be done is named, nothing is removed then, and the exit code is that of a partial change.
 func TestApplyInPart(t *testing.T) {
-	rejected := refusalFor(t, codes.FailedPrecondition, "AUTH_REJECTED", "the login is rejected by 10.0.0.1:6379", nil)
+	rejected := refusalFor(t, codes.FailedPrecondition, "AUTH_REJECTED", "authentication failed on 10.0.0.1:6379", nil)
 	for _, c := range []struct {
 		name   string
 		refuse map[string]error
@@ -111,30 +111,30 @@ func TestApplyInPart(t *testing.T) {
 			map[string]error{"cache": rejected},
 			[]string{"--prune", "--yes"},
 			exitFailed,
-			[]string{"failed", "the login is rejected by 10.0.0.1:6379", "created", "not done: cache, old; the others are", "nothing is removed while"},
+			[]string{"failed", "authentication failed on 10.0.0.1:6379", "created", "failed: cache, old; everything else is up to date", "masters are not removed if another change fails"},
 		},
 		{
 			"all that differ",
 			map[string]error{"cache": rejected, "fresh": rejected},
 			nil, exitRefused,
-			[]string{"not done: cache, fresh; nothing was changed", "left as they are (--prune removes them): old"},
+			[]string{"failed: cache, fresh; nothing was changed", "were not changed (use --prune to remove them): old"},
 		},
 		{
 			"in a dry run",
 			map[string]error{"cache": rejected},
 			[]string{"--dry-run"},
 			exitCheck,
-			[]string{"would fail", "the login is rejected", "; nothing was changed"},
+			[]string{"would fail", "authentication failed", "; nothing was changed"},
 		},
 		{
 			"no leader",
 			map[string]error{"cache": refusalFor(t, codes.Unavailable, "NO_LEADER", "no leader", nil)},
 			[]string{"--prune", "--yes"},
 			exitUnreachable,
-			[]string{"not tried: "},
+			[]string{"skipped: "},
 		},
 		{
-			"removal", map[string]error{"old": rejected}, []string{"--prune", "--yes"}, exitFailed, []string{"not done: old; the others are"},
+			"removal", map[string]error{"old": rejected}, []string{"--prune", "--yes"}, exitFailed, []string{"failed: old; everything else is up to date"},
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -183,8 +183,8 @@ func TestApplyMovesNoAddress(t *testing.T) {
 			args = append(args, "--dry-run")
 		}
 		r := ctl(t.Context(), t, endpoint, nil, args...)
-		if r.status != exitCheck || !strings.Contains(r.stderr, "the file says 10.0.0.7:6379") || !strings.Contains(r.stderr, "never moves an address") {
-			t.Errorf("dry run %t: got exit %d, %s%s; want %d, with %q, with %q", dry, r.status, r.stdout, r.stderr, exitCheck, "the file says 10.0.0.7:6379", "never moves an address")
+		if r.status != exitCheck || !strings.Contains(r.stderr, "the address in the file, 10.0.0.7:6379") || !strings.Contains(r.stderr, "never changes the address of a master") {
+			t.Errorf("dry run %t: got exit %d, %s%s; want %d, with %q, with %q", dry, r.status, r.stdout, r.stderr, exitCheck, "the address in the file, 10.0.0.7:6379", "never changes the address of a master")
 		}
 	}
 	if m, _ := k.find("cache"); m.GetOptions().GetQuorum() != 3 || m.GetAddress().GetHost() != "10.0.0.1" {
@@ -212,7 +212,7 @@ func TestApplyReadsTheFileFirst(t *testing.T) {
 
 // TestResume: one, or all that are paused; what stands in the way of one leaves the others alone.
 func TestResume(t *testing.T) {
-	active := refusalFor(t, codes.FailedPrecondition, "SENTINELS_ACTIVE", "Sentinels are still active on b: 10.0.0.8", nil)
+	active := refusalFor(t, codes.FailedPrecondition, "SENTINELS_ACTIVE", "Redis Sentinels are still monitoring b: 10.0.0.8", nil)
 	paused := func() *statefulNode {
 		k := newStatefulNode(watchedAt("a", "10.0.0.1", 2), watchedAt("b", "10.0.0.2", 2), watchedAt("c", "10.0.0.3", 2))
 		for _, m := range k.masters[:2] {
@@ -227,14 +227,14 @@ func TestResume(t *testing.T) {
 		out    string
 		err    string
 	}{
-		{[]string{"--all"}, false, exitDone, "a is resumed, master 10.0.0.1:6379\nb is resumed, master 10.0.0.2:6379\n", ""},
-		{[]string{"--all"}, true, exitFailed, "a is resumed, master 10.0.0.1:6379\n", "not resumed: b; the others are"},
-		{[]string{"b"}, true, exitRefused, "", "Sentinels are still active on b: 10.0.0.8"},
-		{[]string{"b", "--force"}, true, exitDone, "b is resumed, master 10.0.0.2:6379\n", ""},
-		{[]string{"c"}, false, exitDone, "c is not paused; nothing changed\n", ""},
-		{[]string{"b", "--all"}, false, exitUsage, "", "give a name or --all"},
-		{[]string{"--all", "--adopt", "10.0.0.1:6379"}, false, exitUsage, "", "exclude it"},
-		{[]string{"--all", "--enforce"}, false, exitUsage, "", "every instance of a, b follow"},
+		{[]string{"--all"}, false, exitDone, "a was resumed; its master is 10.0.0.1:6379\nb was resumed; its master is 10.0.0.2:6379\n", ""},
+		{[]string{"--all"}, true, exitFailed, "a was resumed; its master is 10.0.0.1:6379\n", "could not resume b; all other masters were resumed"},
+		{[]string{"b"}, true, exitRefused, "", "Redis Sentinels are still monitoring b: 10.0.0.8"},
+		{[]string{"b", "--force"}, true, exitDone, "b was resumed; its master is 10.0.0.2:6379\n", ""},
+		{[]string{"c"}, false, exitDone, "c is not paused; nothing was changed\n", ""},
+		{[]string{"b", "--all"}, false, exitUsage, "", "specify either a master name or --all"},
+		{[]string{"--all", "--adopt", "10.0.0.1:6379"}, false, exitUsage, "", "cannot be combined with --enforce or --all"},
+		{[]string{"--all", "--enforce"}, false, exitUsage, "", "every instance of a, b replicate from"},
 	} {
 		k := paused()
 		if c.refuse {
@@ -249,7 +249,7 @@ func TestResume(t *testing.T) {
 
 // TestPauseAllForATime: a master whose pause has no end is left with it and named; alone, that is a refusal.
 func TestPauseAllForATime(t *testing.T) {
-	endless := refusalFor(t, codes.FailedPrecondition, "MASTER_PAUSED", "master a is paused until it is resumed", nil)
+	endless := refusalFor(t, codes.FailedPrecondition, "MASTER_PAUSED", "master a is paused indefinitely", nil)
 	other := refusalFor(t, codes.NotFound, "MASTER_NOT_FOUND", "no master named a", nil)
 	for _, c := range []struct {
 		arg    string
@@ -258,9 +258,9 @@ func TestPauseAllForATime(t *testing.T) {
 		out    string
 		err    string
 	}{
-		{"--all", endless, exitDone, "b is paused until resumed\n", "skipped: master a is paused until it is resumed"},
+		{"--all", endless, exitDone, "b is paused until resumed\n", "skipped: master a is paused indefinitely"},
 		{"--all", other, exitRefused, "", "no master named a"},
-		{"a", endless, exitRefused, "", "master a is paused until it is resumed"},
+		{"a", endless, exitRefused, "", "master a is paused indefinitely"},
 	} {
 		k := newStatefulNode(watchedAt("a", "10.0.0.1", 2), watchedAt("b", "10.0.0.2", 2))
 		k.refuse["a"] = c.refuse
@@ -273,7 +273,7 @@ func TestPauseAllForATime(t *testing.T) {
 
 // TestApplyRenameFails: the Redis of a master that gets another name is never left unwatched, and what is put back is what it was.
 func TestApplyRenameFails(t *testing.T) {
-	rejected := refusalFor(t, codes.FailedPrecondition, "AUTH_REJECTED", "the login is rejected by 10.0.0.9:6379", nil)
+	rejected := refusalFor(t, codes.FailedPrecondition, "AUTH_REJECTED", "authentication failed on 10.0.0.9:6379", nil)
 	taken := refusalFor(t, codes.AlreadyExists, "ADDRESS_TAKEN", "address belongs to master old", nil)
 	unknown := refusalFor(t, codes.DeadlineExceeded, "UNKNOWN_OUTCOME", "the outcome is unknown", nil)
 	end := timestamppb.New(time.Now().Add(time.Hour).Truncate(time.Millisecond))
@@ -288,18 +288,18 @@ func TestApplyRenameFails(t *testing.T) {
 		status  int
 		says    string
 	}{
-		{"the login", func(k *statefulNode) { k.rehearsal = rejected }, "10.0.0.9", false, false, "", exitRefused, "old, which is not removed: the login is rejected"},
-		{"the creation", func(k *statefulNode) { k.refuse["fresh"] = taken }, "10.0.0.9", true, false, "", exitFailed, "removed, and put back: fresh could not"},
-		{"of another", func(k *statefulNode) { k.refuse["fresh"] = taken }, "10.0.0.8", false, false, "", exitRefused, "nothing is removed while"},
+		{"the login", func(k *statefulNode) { k.rehearsal = rejected }, "10.0.0.9", false, false, "", exitRefused, "old, so old was not removed: authentication failed"},
+		{"the creation", func(k *statefulNode) { k.refuse["fresh"] = taken }, "10.0.0.9", true, false, "", exitFailed, "removed, then added back because fresh could not"},
+		{"of another", func(k *statefulNode) { k.refuse["fresh"] = taken }, "10.0.0.8", false, false, "", exitRefused, "masters are not removed if another change fails"},
 		{
 			"and the old one cannot be put back as it is", func(k *statefulNode) { k.dropped, k.objects = errors("fresh", taken), errors("old", rejected) },
-			"10.0.0.9", true, true, "", exitFailed, "removed, and put back",
+			"10.0.0.9", true, true, "", exitFailed, "removed, then added back",
 		},
 		{"the answer was lost", func(k *statefulNode) { k.lost = errors("fresh", unknown) }, "10.0.0.9", true, false, "fresh", exitDone, "created"},
-		{"unknown, and not made", func(k *statefulNode) { k.dropped = errors("fresh", unknown) }, "10.0.0.9", true, false, "", exitUnknown, "removed, and put back: fresh could not"},
+		{"unknown, and not made", func(k *statefulNode) { k.dropped = errors("fresh", unknown) }, "10.0.0.9", true, false, "", exitUnknown, "removed, then added back because fresh could not"},
 		{
 			"the answer to the removal was lost", func(k *statefulNode) { k.lost, k.dropped = errors("old", unknown), errors("fresh", rejected) },
-			"10.0.0.9", true, false, "", exitUnknown, "it is not known whether it was put back",
+			"10.0.0.9", true, false, "", exitUnknown, "may not have been added back",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -110,8 +110,8 @@ func TestBackup(t *testing.T) {
 	if err := os.WriteFile(file, []byte("mine"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if r := ctl(t.Context(), t, at, nil, "backup", file); r.status != exitRefused || !strings.Contains(r.stderr, "exists: give another name, or --force") {
-		t.Errorf("got %+v; want with %q", r, "exists: give another name, or --force")
+	if r := ctl(t.Context(), t, at, nil, "backup", file); r.status != exitRefused || !strings.Contains(r.stderr, "already exists; specify a different file, or use --force") {
+		t.Errorf("got %+v; want with %q", r, "already exists; specify a different file, or use --force")
 	}
 	if got, _ := os.ReadFile(file); string(got) != "mine" {
 		t.Errorf("a refused backup wrote %q; want the file as it was", got)
@@ -136,11 +136,11 @@ func TestBackupWithoutALeader(t *testing.T) {
 	fake.backup, fake.fail = sampleBackup(t, true), status.Error(codes.Unavailable, "no leader")
 	file := filepath.Join(t.TempDir(), "a.backup")
 	r := ctl(t.Context(), t, fake.serve(t), nil, "backup", file)
-	if r.status != exitDone || r.stderr != "sentinelctl: local, 2500 ms old\n" {
+	if r.status != exitDone || r.stderr != "sentinelctl: showing the node's local state, which is 2500 ms old\n" {
 		t.Fatalf("got %+v; want exit code %d, and that the copy is 2500 ms old", r, exitDone)
 	}
-	if r := ctl(t.Context(), t, "127.0.0.1:1", nil, "inspect", file); r.status != exitDone || !strings.Contains(r.stdout, "without a leader: that node's own copy, 2500 ms old") {
-		t.Errorf("got %+v; want with %q", r, "without a leader: that node's own copy, 2500 ms old")
+	if r := ctl(t.Context(), t, "127.0.0.1:1", nil, "inspect", file); r.status != exitDone || !strings.Contains(r.stdout, "from that node's local state (no leader), 2500 ms old") {
+		t.Errorf("got %+v; want with %q", r, "from that node's local state (no leader), 2500 ms old")
 	}
 }
 
@@ -241,10 +241,10 @@ func TestRestore(t *testing.T) {
 		replace bool
 	}{
 		{name: "done", args: []string{"--yes"}, stdout: "restored: " + what + "\n", stderr: "resume --all", asked: 2},
-		{name: "replacing", args: []string{"--yes", "--replace"}, stdout: "restored: " + what + "\n", stderr: "watched no more: spare\n", asked: 2, replace: true},
-		{name: "dry run", args: []string{"--dry-run"}, stdout: "would be restored: " + what + "\n", stderr: "the masters would be paused", asked: 1},
-		{name: "again", args: []string{"--yes"}, same: true, stdout: "the cluster was restored from this backup already; nothing changed\n", asked: 1},
-		{name: "unasked", status: exitUsage, stderr: "this will bring back " + what + ", taken on 2023-11-14T22:13:20.000Z, paused; watched no more: spare; there is no terminal to ask on", asked: 1},
+		{name: "replacing", args: []string{"--yes", "--replace"}, stdout: "restored: " + what + "\n", stderr: "masters that the restore removes: spare\n", asked: 2, replace: true},
+		{name: "dry run", args: []string{"--dry-run"}, stdout: "would be restored: " + what + "\n", stderr: "the masters would stay paused", asked: 1},
+		{name: "again", args: []string{"--yes"}, same: true, stdout: "the cluster was already restored from this backup; nothing was changed\n", asked: 1},
+		{name: "unasked", status: exitUsage, stderr: "this will restore " + what + ", taken at 2023-11-14T22:13:20.000Z, with all masters paused. It will also stop monitoring spare; stdin is not a terminal", asked: 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fake := sample()

@@ -18,7 +18,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// TestVerdict: what is said, and the exit status, claim no more than is known.
+// TestVerdict: what is said, and the exit code, claim no more than is known.
 func TestVerdict(t *testing.T) {
 	made := func(name string, code codes.Code) *plan.Change {
 		d := &plan.Change{Name: name, Action: "set"}
@@ -36,25 +36,25 @@ func TestVerdict(t *testing.T) {
 		says    string
 		not     string
 	}{
-		{"unknown", []*plan.Change{made("m", codes.DeadlineExceeded)}, false, exitUnknown, "outcome unknown: m", "nothing was changed"},
+		{"unknown", []*plan.Change{made("m", codes.DeadlineExceeded)}, false, exitUnknown, "the changes to m may or may not have been applied", "nothing was changed"},
 		{
 			"unknown and refused",
 			[]*plan.Change{made("m", codes.DeadlineExceeded), made("n", codes.NotFound), made("o", codes.OK)},
-			false, exitUnknown, "not done for certain: n", "the others are",
+			false, exitUnknown, "definitely failed: n", "everything else",
 		},
-		{"one refused", []*plan.Change{made("m", codes.NotFound), made("o", codes.OK)}, false, exitFailed, "the others are as they should be", ""},
+		{"one refused", []*plan.Change{made("m", codes.NotFound), made("o", codes.OK)}, false, exitFailed, "everything else is up to date", ""},
 		{
 			"one refused, one left",
 			[]*plan.Change{made("m", codes.NotFound), made("o", codes.OK), left},
-			false, exitFailed, "and differ: left", "the others are",
+			false, exitFailed, "differences remain in: left", "everything else",
 		},
-		{"dry, refused", []*plan.Change{made("m", codes.NotFound)}, true, exitCheck, "would fail: m; nothing was changed", "nothing is wrong"},
-		{"dry, differs", []*plan.Change{made("m", codes.OK)}, true, exitCheck, "nothing is wrong, and nothing was changed; to do: m", ""},
-		{"dry, one of each", []*plan.Change{made("m", codes.OK), made("n", codes.NotFound), left}, true, exitCheck, "to do: m; would be left as they are, and differ: left; would fail: n; nothing was changed", "nothing is wrong"},
-		{"dry, no leader", []*plan.Change{made("m", codes.Unavailable)}, true, exitUnreachable, "could not be tried: m", ""},
-		{"dry, forbidden", []*plan.Change{made("o", codes.OK), made("m", codes.PermissionDenied)}, true, exitForbidden, "could not be tried", ""},
-		{"dry, no answer", []*plan.Change{made("m", codes.DeadlineExceeded)}, true, exitUnknown, "could not be tried: m", ""},
-		{"dry, broken off", []*plan.Change{made("m", codes.Canceled)}, true, exitInterrupted, "could not be tried: m", ""},
+		{"dry, refused", []*plan.Change{made("m", codes.NotFound)}, true, exitCheck, "would fail: m; nothing was changed", "the dry run found no errors"},
+		{"dry, differs", []*plan.Change{made("m", codes.OK)}, true, exitCheck, "the dry run found no errors, and nothing was changed; pending changes: m", ""},
+		{"dry, one of each", []*plan.Change{made("m", codes.OK), made("n", codes.NotFound), left}, true, exitCheck, "pending changes: m; differences would remain in: left; would fail: n; nothing was changed", "the dry run found no errors"},
+		{"dry, no leader", []*plan.Change{made("m", codes.Unavailable)}, true, exitUnreachable, "could not check: m", ""},
+		{"dry, forbidden", []*plan.Change{made("o", codes.OK), made("m", codes.PermissionDenied)}, true, exitForbidden, "could not check", ""},
+		{"dry, no answer", []*plan.Change{made("m", codes.DeadlineExceeded)}, true, exitUnknown, "could not check: m", ""},
+		{"dry, broken off", []*plan.Change{made("m", codes.Canceled)}, true, exitInterrupted, "could not check: m", ""},
 	} {
 		err := verdict(c.changes, c.dry)
 		if err == nil {
@@ -91,7 +91,7 @@ func TestAttemptAll(t *testing.T) {
 			return true, nil
 		}
 		new(app).attemptAll(t.Context(), try, changes, false)
-		tried := slices.IndexFunc(changes, func(d *plan.Change) bool { return strings.HasPrefix(d.Error, "not tried: no leader") })
+		tried := slices.IndexFunc(changes, func(d *plan.Change) bool { return strings.HasPrefix(d.Error, "skipped: no leader") })
 		if tried <= atOnce || tried > 2*atOnce {
 			t.Errorf("got %d tried, want more than %d and at most %d", tried, atOnce, 2*atOnce)
 		}

@@ -26,9 +26,9 @@ func TestDryDrainShowsWhereMastersMove(t *testing.T) {
 // TestNobodyIsAskedAboutARefusedFailover: the refusal comes before the question, which wants a terminal.
 func TestNobodyIsAskedAboutARefusedFailover(t *testing.T) {
 	c := sample()
-	c.fail = refusal(t, codes.FailedPrecondition, "a switchover moves it")
+	c.fail = refusal(t, codes.FailedPrecondition, "use a switchover to move it")
 	r := ctl(t.Context(), t, c.serve(t), nil, "failover", "cache")
-	if r.status != exitRefused || !strings.Contains(r.stderr, "a switchover moves it") || strings.Contains(r.stderr, "--yes") {
+	if r.status != exitRefused || !strings.Contains(r.stderr, "use a switchover to move it") || strings.Contains(r.stderr, "--yes") {
 		t.Errorf("got exit %d, %q; want %d and the refusal alone", r.status, r.stderr, exitRefused)
 	}
 }
@@ -77,9 +77,9 @@ func TestProxyCommands(t *testing.T) {
 	endpoint := c.serve(t)
 	r := ctl(t.Context(), t, endpoint, nil, "proxy", "list")
 	want := "" +
-		"MASTER  PORT           TO        OF              CLIENTS  STATE\n" +
-		"cache   6379           master    the cluster     12       open\n" +
-		"cache   10.0.0.1:6380  replicas  the file of n1  0        port 10.0.0.1:6380 is in use\n"
+		"MASTER  PORT           TO        SOURCE             CLIENTS  STATE\n" +
+		"cache   6379           master    cluster            12       open\n" +
+		"cache   10.0.0.1:6380  replicas  config file of n1  0        port 10.0.0.1:6380 is in use\n"
 	if r.status != exitDone || r.stdout != want {
 		t.Errorf("got exit %d,\n%swant\n%s", r.status, r.stdout, want)
 	}
@@ -113,7 +113,7 @@ func TestEventsAtATerminal(t *testing.T) {
 // TestTopWantsATerminal: a pipe gets no screen full of control characters, and is told what to use.
 func TestTopWantsATerminal(t *testing.T) {
 	r := ctl(t.Context(), t, sample().serve(t), nil, "top")
-	if r.status != exitUsage || r.stdout != "" || !strings.Contains(r.stderr, "wants a terminal") || !strings.Contains(r.stderr, "status") {
+	if r.status != exitUsage || r.stdout != "" || !strings.Contains(r.stderr, "requires a terminal") || !strings.Contains(r.stderr, "status") {
 		t.Errorf("got exit %d, %q, %q; want %d and what to use instead", r.status, r.stdout, r.stderr, exitUsage)
 	}
 }

@@ -57,16 +57,16 @@ func diagnosed() *cluster {
 	c.diagnosis = []*sentinelv1.DiagnoseResponse{
 		part(
 			&sentinelv1.Finding{
-				Severity: sentinelv1.Severity_SEVERITY_OK, Code: "voters", Subject: "cluster", What: "3 voters: 1 may fail",
+				Severity: sentinelv1.Severity_SEVERITY_OK, Code: "voters", Subject: "cluster", What: "the cluster has 3 voters and tolerates 1 node failure",
 			},
 			&sentinelv1.Finding{
-				Severity: sentinelv1.Severity_SEVERITY_PROBLEM, Code: "node_silent", Subject: "node n3", NodeId: "n3", What: "does not answer",
-				Why: "it counts among the voters", Advice: "look whether sentineld runs there",
+				Severity: sentinelv1.Severity_SEVERITY_PROBLEM, Code: "node_silent", Subject: "node n3", NodeId: "n3", What: "does not respond",
+				Why: "the node still counts as a voter", Advice: "start sentineld on the host of node n3",
 			}),
 		part(&sentinelv1.Finding{
 			Severity: sentinelv1.Severity_SEVERITY_WARNING, Code: "version_mixed", Subject: "master cache", Master: "cache",
-			Instance: addr("10.0.0.2", 6379), What: "10.0.0.2:6379 is Redis 7.2.3\x1b[2J and the master 7.2.4", Why: "they differ",
-			Advice: "finish the upgrade of cache",
+			Instance: addr("10.0.0.2", 6379), What: "10.0.0.2:6379 runs Redis 7.2.3\x1b[2J, but the master runs 7.2.4", Why: "the versions differ",
+			Advice: "finish upgrading the instances of cache",
 		}),
 		last,
 	}
@@ -77,8 +77,8 @@ func TestDoctor(t *testing.T) {
 	c := diagnosed()
 	at := c.serve(t)
 	r := ctl(t.Context(), t, at, nil, "doctor", "cache", "--all")
-	if r.status != exitCheck || r.stderr != "sentinelctl: 1 problem\n" {
-		t.Errorf("got exit %d, stderr %q; want %d, %q", r.status, r.stderr, exitCheck, "sentinelctl: 1 problem\n")
+	if r.status != exitCheck || r.stderr != "sentinelctl: found 1 problem\n" {
+		t.Errorf("got exit %d, stderr %q; want %d, %q", r.status, r.stderr, exitCheck, "sentinelctl: found 1 problem\n")
 	}
 	golden(t, "doctor", r.stdout)
 	if got := string(sentinelv1.JSON(c.asked[0])); got != `{"consistency":"CONSISTENCY_LINEARIZABLE","names":["cache"],"include_passed":true}` {
@@ -92,8 +92,8 @@ func TestDoctor(t *testing.T) {
 
 	// Warnings alone end with 0; what has no leader's word is marked.
 	c.diagnosis[2].Summary.Problems, c.diagnosis[2].Local, c.diagnosis[2].AgeMs = 0, true, 2500
-	if r = ctl(t.Context(), t, at, nil, "doctor", "--local"); r.status != exitDone || r.stderr != "sentinelctl: local, 2500 ms old\n" {
-		t.Errorf("got exit %d, stderr %q; want %d, %q", r.status, r.stderr, exitDone, "sentinelctl: local, 2500 ms old\n")
+	if r = ctl(t.Context(), t, at, nil, "doctor", "--local"); r.status != exitDone || r.stderr != "sentinelctl: showing the node's local state, which is 2500 ms old\n" {
+		t.Errorf("got exit %d, stderr %q; want %d, %q", r.status, r.stderr, exitDone, "sentinelctl: showing the node's local state, which is 2500 ms old\n")
 	}
 	// A diagnosis that was broken off is none.
 	c.diagnosis = c.diagnosis[:2]
@@ -115,7 +115,7 @@ func TestBundle(t *testing.T) {
 	}
 	c.bundle = []*sentinelv1.CollectBundleResponse{
 		part("n1", "a.txt", "one ", ""), part("n1", "a.txt", "two", ""), part("n1", "b.txt", "", "disk gone"),
-		part("n2", "../../a.txt", "other", ""), part("n3", "", "", "no answer within 3s"),
+		part("n2", "../../a.txt", "other", ""), part("n3", "", "", "no response within 3s"),
 	}
 	at := c.serve(t)
 	file := filepath.Join(t.TempDir(), "out.tar.gz")
@@ -123,7 +123,7 @@ func TestBundle(t *testing.T) {
 	if r.status != exitDone {
 		t.Fatalf("got exit %d, %s; want %d", r.status, r.stderr, exitDone)
 	}
-	for _, want := range []string{"node n3: no answer within 3s", "node n1: b.txt: disk gone"} {
+	for _, want := range []string{"node n3: no response within 3s", "node n1: b.txt: disk gone"} {
 		if !strings.Contains(r.stderr, want) {
 			t.Errorf("stderr does not say %q: %s", want, r.stderr)
 		}
@@ -137,7 +137,7 @@ func TestBundle(t *testing.T) {
 	}
 	files := untar(t, file)
 	for name, want := range map[string]string{
-		"n1/a.txt": "one two", "n1/b.txt": "", "n2/.._.._a.txt": "other", "doctor.json": `"code":"node_silent"`, "manifest.json": `"no answer within 3s"`,
+		"n1/a.txt": "one two", "n1/b.txt": "", "n2/.._.._a.txt": "other", "doctor.json": `"code":"node_silent"`, "manifest.json": `"no response within 3s"`,
 	} {
 		if text, there := files[name]; !there || !strings.Contains(text, want) {
 			t.Errorf("%s: got there %v, %q; want with %q", name, there, text, want)
@@ -175,8 +175,8 @@ func TestBundle(t *testing.T) {
 	c.bundleErr = status.Error(codes.Internal, "out of paper")
 	file = filepath.Join(t.TempDir(), "torn.tar.gz")
 	r = ctl(t.Context(), t, at, nil, "debug", "bundle", file)
-	if m := untar(t, file)["manifest.json"]; r.status != exitDone || !strings.Contains(m, "it broke off: out of paper") {
-		t.Errorf("got exit %d, %s, %s; want %d, with %q", r.status, r.stderr, m, exitDone, "it broke off: out of paper")
+	if m := untar(t, file)["manifest.json"]; r.status != exitDone || !strings.Contains(m, "the transfer was interrupted: out of paper") {
+		t.Errorf("got exit %d, %s, %s; want %d, with %q", r.status, r.stderr, m, exitDone, "the transfer was interrupted: out of paper")
 	}
 	c.bundle = nil
 	none := filepath.Join(t.TempDir(), "none.tar.gz")

@@ -417,6 +417,7 @@ func sample() *cluster {
 		From: addr("10.0.0.3", 6379), To: addr("10.0.0.1", 6379), Switched: true, Reason: "objectively down, 2 of 2 votes",
 		Outcome: sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED, LossKind: sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND, LossBytes: new(int64(4200)),
 		KeptWrites:   "14 commands, 900 bytes, on n2 in /var/lib/sentineld/lost-writes/cache-3-10.0.0.3-6379-4100.resp",
+		KeptFiles:    []string{"/var/lib/sentineld/lost-writes/cache-3-10.0.0.3-6379-4100.resp"},
 		LeaderNodeId: "n2", BegunAt: at(1001), SwitchedAt: at(1012), EndedAt: at(1040), BegunRevision: 30, SwitchedRevision: 31, EndedRevision: 34,
 		Votes: []*sentinelv1.FailoverVote{{NodeId: "n1", Cause: sentinelv1.Cause_CAUSE_REFUSED, Since: at(0), ReportedAt: at(1000)}},
 		Candidates: []*sentinelv1.Candidate{
@@ -480,7 +481,7 @@ func sample() *cluster {
 					AgeMs: -1, BehindBytes: -1, BehindMs: -1,
 				},
 			},
-			SwitchoverBlockers: []*sentinelv1.Blocker{{Code: "master_busy", Detail: "master 10.0.0.1:6379 is in a FAILOVER that it was told by itself"}},
+			SwitchoverBlockers: []*sentinelv1.Blocker{{Code: "master_busy", Detail: "master 10.0.0.1:6379 is running a FAILOVER command that sentineld did not send"}},
 		},
 	}
 }

@@ -75,22 +75,22 @@ func TestMaintenanceCommands(t *testing.T) {
 	}{
 		{
 			[]string{"maintenance", "start", "10.0.0.2:6379", "--for", "60s", "--reason", "new memory", "--force"},
-			"10.0.0.2:6379 is in maintenance until 2026-11-22T12:01:00.000Z\n", "10.0.0.2:6379 is in maintenance already; nothing changed\n",
+			"10.0.0.2:6379 is in maintenance mode until 2026-11-22T12:01:00.000Z\n", "10.0.0.2:6379 is already in maintenance mode; nothing was changed\n",
 			&sentinelv1.StartMaintenanceRequest{Instance: addr("10.0.0.2", 6379), DurationMs: 60000, Reason: "new memory", Force: true},
 		},
 		{
 			[]string{"maintenance", "end", "10.0.0.2:6379"},
-			"the maintenance of 10.0.0.2:6379 has ended\n", "10.0.0.2:6379 is not in maintenance; nothing changed\n",
+			"10.0.0.2:6379 is no longer in maintenance mode\n", "10.0.0.2:6379 is not in maintenance mode; nothing was changed\n",
 			&sentinelv1.EndMaintenanceRequest{Instance: addr("10.0.0.2", 6379)},
 		},
 		{
 			[]string{"host", "undrain", "10.0.0.2", "--wait"},
-			"10.0.0.2 is undrained: 10.0.0.2:6379\n", "nothing on 10.0.0.2 is in maintenance; nothing changed\n",
+			"10.0.0.2 is undrained: 10.0.0.2:6379\n", "no instance on 10.0.0.2 is in maintenance mode; nothing was changed\n",
 			&sentinelv1.UndrainHostRequest{Host: "10.0.0.2"},
 		},
 		{
 			[]string{"host", "undrain", "10.0.0.2", "--reason", "host shutdown"},
-			"10.0.0.2 is undrained: 10.0.0.2:6379\n", "nothing on 10.0.0.2 is in maintenance for that reason; nothing changed\n",
+			"10.0.0.2 is undrained: 10.0.0.2:6379\n", "no instance on 10.0.0.2 is in maintenance mode with that reason; nothing was changed\n",
 			&sentinelv1.UndrainHostRequest{Host: "10.0.0.2", Reason: new("host shutdown")},
 		},
 	} {
@@ -132,7 +132,7 @@ func TestUndrainWaitsInVain(t *testing.T) {
 	y := newDrainingNode()
 	y.masters[0].Instances[1].Observation.LinkUp = false
 	r := ctl(t.Context(), t, serveNode(t, y), nil, "host", "undrain", "10.0.0.2", "--wait", "--max-wait", "1ms")
-	if want := "not following after 1ms: 10.0.0.2:6379"; r.status != exitCheck || !strings.Contains(r.stderr, want) {
+	if want := "still not replicating from the master after 1ms: 10.0.0.2:6379"; r.status != exitCheck || !strings.Contains(r.stderr, want) {
 		t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exitCheck, want)
 	}
 }
@@ -141,8 +141,8 @@ func TestHostDrain(t *testing.T) {
 	y := newDrainingNode()
 	endpoint := serveNode(t, y)
 	r := ctl(t.Context(), t, endpoint, nil, "host", "drain", "10.0.0.1", "--for", "1h", "--reason", "kernel")
-	if r.status != exitRefused || !strings.Contains(r.stderr, "1 of 2 instances on 10.0.0.1: refused") {
-		t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exitRefused, "1 of 2 instances on 10.0.0.1: refused")
+	if r.status != exitRefused || !strings.Contains(r.stderr, "1 of 2 instances on 10.0.0.1 could not be drained") {
+		t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exitRefused, "1 of 2 instances on 10.0.0.1 could not be drained")
 	}
 	golden(t, "host-drain", r.stdout)
 	q, ok := y.asked[0].(*sentinelv1.DrainHostRequest)

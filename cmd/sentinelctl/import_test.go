@@ -176,8 +176,8 @@ func TestImport(t *testing.T) {
 		o.GetRenameCommand()["config"] != "GUESSME" || k.passwords["cache"] != "sesame" || o.GetNotificationScript() != "" {
 		t.Errorf("cache %v; want the epoch, options, password and renamed commands of the file", cache)
 	}
-	if p := plain(cache.GetPause().GetReason()); p != "imported from the Sentinels SENTINEL-1, SENTINEL-2, SENTINEL-3, which are in charge until they are stopped; then resume it" {
-		t.Errorf("paused %q; want %q", p, "imported from the Sentinels SENTINEL-1, SENTINEL-2, SENTINEL-3, which are in charge until they are stopped; then resume it")
+	if p := plain(cache.GetPause().GetReason()); p != "imported from the Sentinels SENTINEL-1, SENTINEL-2, SENTINEL-3, which still handle failovers; stop them, then resume this master" {
+		t.Errorf("paused %q; want %q", p, "imported from the Sentinels SENTINEL-1, SENTINEL-2, SENTINEL-3, which still handle failovers; stop them, then resume this master")
 	}
 	var brought []string
 	for _, q := range k.asked {
@@ -193,7 +193,7 @@ func TestImport(t *testing.T) {
 	}
 	for _, more := range [][]string{nil, {"--dry-run"}} {
 		r = ctl(t.Context(), t, endpoint, nil, append(args, more...)...)
-		if r.status != exitDone || strings.Count(r.stdout, " same ") != 2 {
+		if r.status != exitDone || strings.Count(r.stdout, " unchanged ") != 2 {
 			t.Errorf("again %v: got exit %d, %s%s; want %d", more, r.status, r.stdout, r.stderr, exitDone)
 		}
 	}
@@ -206,8 +206,8 @@ func TestImport(t *testing.T) {
 	// A master that is not paused is only compared.
 	cache.Pause, cache.Options.Quorum = nil, new(int32(1))
 	if r = ctl(t.Context(), t, endpoint, nil, args...); r.status != exitCheck || cache.GetOptions().GetQuorum() != 1 ||
-		!strings.Contains(r.stderr, "left as they are, and differ: cache") || !strings.Contains(r.stdout, "quorum 1 -> 2") {
-		t.Errorf("got exit %d, %s%s; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exitCheck, "left as they are, and differ: cache", "quorum 1 -> 2")
+		!strings.Contains(r.stderr, "differences remain in: cache") || !strings.Contains(r.stdout, "quorum 1 -> 2") {
+		t.Errorf("got exit %d, %s%s; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exitCheck, "differences remain in: cache", "quorum 1 -> 2")
 	}
 }
 
@@ -252,7 +252,7 @@ func TestImportWithAnotherAddress(t *testing.T) {
 	endpoint := serveNode(t, k)
 	for _, out := range []string{"table", "json"} {
 		r := ctl(t.Context(), t, endpoint, nil, "import", "--from-sentinel", from, "--with", with, "--dry-run", "-o", out)
-		says := "cache: the file and the Sentinels disagree on the master's address: " + with + ":2 says 10.0.0.77:6379, every Sentinel says 10.0.0.1:6379; taken is 10.0.0.1:6379"
+		says := "cache: the file and the Sentinels disagree on the master's address: " + with + ":2 reports 10.0.0.77:6379, every Sentinel reports 10.0.0.1:6379; imported value: 10.0.0.1:6379"
 		if out == "json" {
 			says = `"value": "10.0.0.77:6379"`
 		}
@@ -276,14 +276,14 @@ func TestImportRefuses(t *testing.T) {
 		status int
 		says   string
 	}{
-		{"none named", nil, exitUsage, "name the Sentinels"},
+		{"none named", nil, exitUsage, "--from-sentinel is required"},
 		{"no address", []string{"--from-sentinel", "h"}, exitUsage, `address "h"`},
-		{"one twice", []string{"--from-sentinel", first + "," + first}, exitUsage, "is named twice"},
-		{"one does not answer", []string{"--from-sentinel", first + "," + gone}, exitUnreachable, "the Sentinel " + gone + " cannot be asked"},
-		{"one wants a password", []string{"--from-sentinel", from}, exitForbidden, "--sentinel-password-file; nothing was imported"},
+		{"one twice", []string{"--from-sentinel", first + "," + first}, exitUsage, "is listed twice"},
+		{"one does not answer", []string{"--from-sentinel", first + "," + gone}, exitUnreachable, "cannot query the Sentinel at " + gone},
+		{"one wants a password", []string{"--from-sentinel", from}, exitForbidden, "nothing was imported; provide its password with --sentinel-password-file"},
 		{"another password", []string{"--from-sentinel", from, "--sentinel-password-file", wrong}, exitForbidden, "WRONGPASS"},
 		{"no file of the password", []string{"--from-sentinel", from, "--sentinel-password-file", "/none/x"}, exitUsage, "/none/x"},
-		{"a file with a misspelt name", []string{"--from-sentinel", first, "--with", fileOf(t, "sentinel auth-pass cahce sesame")}, exitUsage, `no master that is monitored`},
+		{"a file with a misspelt name", []string{"--from-sentinel", first, "--with", fileOf(t, "sentinel auth-pass cahce sesame")}, exitUsage, `is not a monitored master`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			k := newStatefulNode()
@@ -303,10 +303,10 @@ func TestImportRefuses(t *testing.T) {
 	}
 	// A master that is refused is named, and the others are imported.
 	k = newStatefulNode()
-	k.refuse["cache"] = refusalFor(t, codes.FailedPrecondition, "AUTH_REJECTED", "the login is rejected by 10.0.0.1:6379 (WRONGPASS)", nil)
+	k.refuse["cache"] = refusalFor(t, codes.FailedPrecondition, "AUTH_REJECTED", "authentication failed on 10.0.0.1:6379 (WRONGPASS)", nil)
 	r := ctl(t.Context(), t, serveNode(t, k), nil, "import", "--from-sentinel", first)
-	if r.status != exitFailed || !strings.Contains(r.stdout, "the login is rejected by 10.0.0.1:6379") || !strings.Contains(r.stderr, "not done: cache; the others are") {
-		t.Errorf("got exit %d, %s%s; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exitFailed, "the login is rejected by 10.0.0.1:6379", "not done: cache; the others are")
+	if r.status != exitFailed || !strings.Contains(r.stdout, "authentication failed on 10.0.0.1:6379") || !strings.Contains(r.stderr, "failed: cache; everything else is up to date") {
+		t.Errorf("got exit %d, %s%s; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exitFailed, "authentication failed on 10.0.0.1:6379", "failed: cache; everything else is up to date")
 	}
 }
 
@@ -316,7 +316,7 @@ func TestImportOfOddNames(t *testing.T) {
 	s.masters = map[string]map[string]string{"a b\x1b[31m": s.masters["cache"]}
 	s.masters["a b\x1b[31m"]["name"] = "a b\x1b[31m"
 	r := ctl(t.Context(), t, serveNode(t, newStatefulNode()), nil, "import", "--from-sentinel", s.serve(t))
-	if r.status == exitDone || !strings.Contains(r.stdout, "sentinelctl monitor NAME 10.0.0.1 6379 2, and have its clients ask for that") {
+	if r.status == exitDone || !strings.Contains(r.stdout, "(sentinelctl monitor NAME 10.0.0.1 6379 2), and configure its clients to use that name") {
 		t.Errorf("got exit %d, %s; want a refusal with the way out", r.status, r.stdout)
 	}
 	if strings.Contains(r.stdout+r.stderr, "\x1b") || !strings.Contains(r.stderr, "a b?[31m") {

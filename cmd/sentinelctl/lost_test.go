@@ -112,23 +112,23 @@ func TestPlay(t *testing.T) {
 	g := newRealGroup(t, 0)
 	g.do(0, "SET n 10", "HSET h a 1 b 2 c 3 d 4", "SET session new", "SET a old")
 	file := g.file("SELECT 0", "MULTI", "incrby n 5", "HSET h b 7", "EXEC", "MSET a 1 \xff\x1b 2", "PEXPIREAT session 1", "SELECT 3", "RPUSH l x y")
-	play := "play " + file
+	play := "replay " + file
 	g.lost("show "+file, exitDone, "INCRBY n 5", `SET "\xff\x1b" 2`, "3         RPUSH l x y")
-	g.lost(play+" --dry-run", exitDone, "n\n  now       string 10\n  would be  string 15\n", "hash of 4 with b 2\n  would be  hash of 4 with b 7\n",
-		"string new\n  would be  missing\n", "l (database 3)\n  now       missing\n  would be  list of 2: x, y\n")
-	g.lost(play+" --yes", exitUsage, "lacks 2 keys", "--missing skip")
-	g.lost(play+" --missing play", exitUsage, "confirm by --yes")
+	g.lost(play+" --dry-run", exitDone, "n\n  now       string 10\n  would be  string 15\n", "hash of size 4, including b 2\n  would be  hash of size 4, including b 7\n",
+		"string new\n  would be  missing\n", "l (database 3)\n  now       missing\n  would be  list of size 2: x, y\n")
+	g.lost(play+" --yes", exitUsage, "is missing 2 keys", "--missing skip")
+	g.lost(play+" --missing play", exitUsage, "use --yes to confirm")
 	g.lost(play+" < y\nn\n", exitFailed, "write 6 keys", "not confirmed")
-	g.lost(play+" n nobody --yes", exitUsage, "no write to nobody")
+	g.lost(play+" n nobody --yes", exitUsage, "no writes left to replay for nobody")
 	g.do(0, "GET n = 10", "DBSIZE = 4", "SELECT 3", "DBSIZE = 0")
 
 	g.lost(play+" n a --yes -o json", exitDone, `"played": 2`, `"left": 4`)
-	g.lost(play+" < n\ny\n", exitDone, "played 2 writes", "2 left", "lost-writes done "+file)
+	g.lost(play+" < n\ny\n", exitDone, "replayed 2 writes", "2 left", "lost-writes done "+file)
 	g.do(0, "GET n = 15", "HGET h b = 7", "DBSIZE = 3")
 	g.lost(play+` "\xff\x1b" < `+"y\ny\n", exitDone, "1 left")
-	g.lost(play+" --yes --missing play", exitDone, "played 1 write", "dealt with")
-	g.lost(play, exitFailed, "was dealt with")
-	g.lost(play+".done", exitDone, "played 0 writes")
+	g.lost(play+" --yes --missing play", exitDone, "replayed 1 write", "the file is resolved")
+	g.lost(play, exitFailed, "is already resolved")
+	g.lost(play+".done", exitDone, "replayed 0 writes")
 	g.do(0, "GET n = 15", "GET \xff\x1b = 2", "SELECT 3", "LRANGE l 0 -1 = [x y]")
 }
 
@@ -136,33 +136,62 @@ func TestPlayRefused(t *testing.T) {
 	g := newRealGroup(t, 0)
 	g.do(0, "SET s text", "SET to old")
 	const all = " --yes --missing play"
-	play := "play " + g.file("FLUSHALL", "INCR s", "INCR n") + all
+	play := "replay " + g.file("FLUSHALL", "INCR s", "INCR n") + all
 	for _, password := range []string{"", "wrong"} {
 		t.Setenv("REDISCLI_AUTH", password)
 		g.lost(play, exitForbidden, "REDISCLI_AUTH")
 	}
 	t.Setenv("REDISCLI_AUTH", "secret")
 	g.do(0, "ACL SETUSER alone on >secret ~* +@all -multi")
-	g.lost(play+" --redis-user alone", exitForbidden, "refuses MULTI")
+	g.lost(play+" --redis-user alone", exitForbidden, "rejected MULTI")
 	g.do(0, "CONFIG SET min-replicas-to-write 1")
-	g.lost(play, exitFailed, "NOREPLICAS", "played 0 writes")
+	g.lost(play, exitFailed, "NOREPLICAS", "replayed 0 writes")
 	g.do(0, "DBSIZE = 2", "CONFIG SET min-replicas-to-write 0")
-	g.lost(play, exitFailed, "no key of them: FLUSHALL", "refused INCR s", "played 1 write")
+	g.lost(play, exitFailed, "reports no key: FLUSHALL", "rejected INCR s", "replayed 1 write")
 	g.do(0, "SET s 1")
-	g.lost(play, exitDone, "played 1 write", "1 left")
-	g.lost("play "+g.file("SELECT 99", "INCR n")+all, exitFailed, "refuses SELECT")
-	g.lost("play "+g.file("SELECT 99", "INCR n")+all+" --database 2", exitDone, "n (database 2)")
-	g.lost("play "+g.file("INCR n", "MULTI", "INCR n")+all, exitFailed, "is damaged")
+	g.lost(play, exitDone, "replayed 1 write", "1 left")
+	g.lost("replay "+g.file("SELECT 99", "INCR n")+all, exitFailed, "rejected SELECT")
+	g.lost("replay "+g.file("SELECT 99", "INCR n")+all+" --database 2", exitDone, "n (database 2)")
+	g.lost("replay "+g.file("INCR n", "MULTI", "INCR n")+all, exitFailed, "is corrupt")
 
-	play = "play " + g.file("SET from new", "RENAME from to")
+	play = "replay " + g.file("SET from new", "RENAME from to")
 	g.lost(play+" to --yes", exitUsage, "together with other keys")
-	g.lost(play+" --yes --missing skip", exitDone, "changed by RENAME from to", "played 0 writes")
-	g.lost(play+all, exitDone, "played 2 writes")
+	g.lost(play+" --yes --missing skip", exitDone, "changed by RENAME from to", "replayed 0 writes")
+	g.lost(play+all, exitDone, "replayed 2 writes")
 	g.do(0, "MGET s n to = [2 1 new]", "DBSIZE = 3")
 
 	other := filepath.Join(t.TempDir(), "cache-1-1-127.0.0.1-1-7.resp")
 	g.must(os.Rename(g.file("INCR n"), other))
-	g.lost("play "+other+all, exitUsage, "--master NAME")
+	g.lost("replay "+other+all, exitUsage, "--master NAME")
+}
+
+// TestNamesKeptFile checks that the typed fields take precedence, and that kept_writes is parsed only if an older server omitted them.
+func TestNamesKeptFile(t *testing.T) {
+	const (
+		file = "cache-3-10.0.0.3-6379-4100.resp"
+		dir  = "/var/lib/sentineld/lost-writes/"
+		// The wording of released versions.
+		oldNamed   = "14 commands, 900 bytes, on n2 in " + dir + file
+		oldUnknown = oldNamed + "; the database of the first 2 commands is unknown"
+	)
+	for _, c := range []struct {
+		name           string
+		failover       *sentinelv1.Failover
+		named, unknown bool
+	}{
+		{"typed", &sentinelv1.Failover{KeptFiles: []string{dir + "other.resp", dir + file}}, true, false},
+		{"typed, unknown database", &sentinelv1.Failover{KeptFiles: []string{dir + file}, KeptDatabaseUnknown: true}, true, true},
+		{"typed, longer name", &sentinelv1.Failover{KeptFiles: []string{dir + "my" + file}}, false, false},
+		{"typed fields override the text", &sentinelv1.Failover{KeptFiles: []string{dir + "other.resp"}, KeptWrites: oldUnknown}, false, false},
+		{"older server", &sentinelv1.Failover{KeptWrites: oldNamed}, true, false},
+		{"older server, unknown database", &sentinelv1.Failover{KeptWrites: oldUnknown}, true, true},
+		{"older server, longer name", &sentinelv1.Failover{KeptWrites: oldNamed + ".done"}, false, false},
+		{"no saved writes", &sentinelv1.Failover{}, false, false},
+	} {
+		if named, unknown := namesKeptFile(c.failover, file); named != c.named || unknown != c.unknown {
+			t.Errorf("%s: got named %t, database unknown %t; want %t, %t", c.name, named, unknown, c.named, c.unknown)
+		}
+	}
 }
 
 func TestCopy(t *testing.T) {
@@ -174,7 +203,7 @@ func TestCopy(t *testing.T) {
 	g.do(0, "SET both master", "SET deleted 1", "SADD same"+members.String(), "WAIT 1 30000 = 1")
 	g.do(1, "SET both replica", "MSET"+members.String(), "SELECT 5", "HSET h a 1", "EXPIRE h 1000")
 	line := "copy cache " + g.servers[1].Addr()
-	g.lost("copy cache "+g.servers[0].Addr(), exitRefused, "is no replica")
+	g.lost("copy cache "+g.servers[0].Addr(), exitRefused, "is not a replica")
 
 	// A client takes and frees locks meanwhile: none may come back.
 	ctx, stop := context.WithCancel(t.Context())
@@ -189,7 +218,7 @@ func TestCopy(t *testing.T) {
 			c.Del(ctx, fmt.Sprint("lock", (i+10)%20))
 		}
 	})
-	if out := g.lost(line, exitDone, "copied 301 keys", "on both: both\n"); strings.Count(out, "differs") != 1 {
+	if out := g.lost(line, exitDone, "copied 301 keys", "on both instances: both\n"); strings.Count(out, "differs") != 1 {
 		t.Errorf("one key differs:\n%s", out)
 	}
 	stop()

@@ -102,12 +102,12 @@ func TestExplainPlanned(t *testing.T) {
 		{
 			"another", next,
 			[]*sentinelv1.Candidate{{Address: next, Chosen: true}, maintained, unlinked},
-			"by switchover  10.0.0.3:6379\nby switchover  not 10.0.0.2:6379: its link to the master is down\n",
+			"switchover target  10.0.0.3:6379\nswitchover target  not 10.0.0.2:6379: its link to the master is down\n",
 		},
 		{
 			"nobody", nil,
 			[]*sentinelv1.Candidate{maintained, unlinked, {Address: next, Rejection: "outranked"}},
-			"by switchover  nobody\nby switchover  not 10.0.0.2:6379: its link to the master is down\n",
+			"switchover target  none\nswitchover target  not 10.0.0.2:6379: its link to the master is down\n",
 		},
 		{"the same", best, []*sentinelv1.Candidate{{Address: best, Chosen: true}, {Address: next, Rejection: "outranked"}, maintained}, ""},
 		{"a node that does not report it", nil, nil, ""},
@@ -118,7 +118,7 @@ func TestExplainPlanned(t *testing.T) {
 		r := ctl(t.Context(), t, fake.serve(t), nil, "explain", "cache")
 		got := ""
 		for line := range strings.Lines(r.stdout) {
-			if strings.HasPrefix(line, "by switchover") {
+			if strings.HasPrefix(line, "switchover target") {
 				got += line
 			}
 		}
@@ -138,7 +138,7 @@ func TestChanges(t *testing.T) {
 	}{
 		{
 			[]string{"monitor", "m", "10.0.0.9", "6379", "2", "--set", "down-after-milliseconds=900", "--set", "tls=yes", "--force"},
-			"monitoring m at 10.0.0.9:6379; a crash or silence counts after 900 ms (down-after-milliseconds)\n", "m is monitored already, at 10.0.0.9:6379; nothing changed\n",
+			"monitoring m at 10.0.0.9:6379; it is considered down after 900 ms without a response (down-after-milliseconds)\n", "m is already monitored at 10.0.0.9:6379; nothing was changed\n",
 			`{"name":"m","address":{"host":"10.0.0.9","port":6379},"options":{"quorum":2,"down_after_ms":900,"failover_timeout_ms":null,` +
 				`"parallel_syncs":null,"auth_user":null,"auth_pass":null,"auth_pass_set":false,"notification_script":null,` +
 				`"client_reconfig_script":null,"master_reboot_down_after_ms":null,"rename_command":{},"tls":"TLS_MODE_YES","failover_cooldown_ms":null,"restart_guard":null,"crash_after_ms":null,"fence":null,"keep_lost_writes":null,"max_failover_loss_ms":null,"quarantine":null},` +
@@ -146,7 +146,7 @@ func TestChanges(t *testing.T) {
 		},
 		{
 			[]string{"set", "cache", "auth-pass=", "quorum=1", "rename-command=KEYS NOKEYS", "rename-command=bgsave bgsave"},
-			"options of cache set\n", "cache has these options already; nothing changed\n",
+			"updated the options of cache\n", "cache already has these options; nothing was changed\n",
 			`{"name":"cache","options":{"quorum":1,"down_after_ms":null,"failover_timeout_ms":null,"parallel_syncs":null,` +
 				`"auth_user":null,"auth_pass":"","auth_pass_set":false,"notification_script":null,"client_reconfig_script":null,` +
 				`"master_reboot_down_after_ms":null,"rename_command":{"config":"CFG","keys":"NOKEYS"},"tls":null,"failover_cooldown_ms":null,"restart_guard":null,"crash_after_ms":null,"fence":null,"keep_lost_writes":null,"max_failover_loss_ms":null,"quarantine":null},` +
@@ -154,65 +154,65 @@ func TestChanges(t *testing.T) {
 		},
 		{
 			[]string{"remove", "cache", "--yes", "--if-exists"},
-			"cache is watched no more\n", "cache is not watched; nothing changed\n",
+			"cache is no longer monitored\n", "cache is not monitored; nothing was changed\n",
 			`{"name":"cache","allow_missing":true,"expected_revision":0,"validate_only":false}`,
 		},
 		{
 			[]string{"reset", "*"},
-			"reset 2: a, b\n", "no name matches \"*\"; nothing changed\n",
+			"reset 2 masters: a, b\n", "no master name matches \"*\"; nothing was changed\n",
 			`{"pattern":"*","validate_only":false,"expected_revision":0}`,
 		},
 		{
 			[]string{"forget", "[fe80::1]:6380"},
-			"[fe80::1]:6380 forgotten\n", "[fe80::1]:6380 is not known; nothing changed\n",
+			"removed replica [fe80::1]:6380\n", "[fe80::1]:6380 is not a known replica; nothing was changed\n",
 			`{"name":"","address":{"host":"fe80::1","port":6380},"expected_revision":0,"validate_only":false}`,
 		},
 		{
 			[]string{"pause", "cache", "--for", "90s", "--reason", "update"},
-			"cache is paused until resumed\n", "cache is paused already; nothing changed\n",
+			"cache is paused until resumed\n", "cache is already paused; nothing was changed\n",
 			`{"name":"cache","reason":"update","duration_ms":90000,"expected_revision":0,"validate_only":false}`,
 		},
 		{
 			[]string{"resume", "cache", "--adopt", "10.0.0.2:6379"},
-			"cache is resumed, master 10.0.0.1:6379\n", "cache is not paused; nothing changed\n",
+			"cache was resumed; its master is 10.0.0.1:6379\n", "cache is not paused; nothing was changed\n",
 			`{"name":"cache","adopt":{"host":"10.0.0.2","port":6379},"enforce":false,"expected_revision":0,"validate_only":false,"force":false,"incomplete":false}`,
 		},
 		{
 			[]string{"proxy", "add", "cache", "[::1]:6380", "Replicas"},
-			"port [::1]:6380 of every node leads to cache (replicas)\n", "port [::1]:6380 leads there already; nothing changed\n",
+			"port [::1]:6380 on every node routes to cache (replicas)\n", "port [::1]:6380 already has this proxy; nothing was changed\n",
 			`{"proxy":{"name":"cache","host":"::1","port":6380,"to":"replicas","from_file":false,"error":"","connections":0},"validate_only":false}`,
 		},
 		{
 			[]string{"proxy", "remove", "6380"},
-			"proxy at port 6380 removed\n", "there is no proxy at port 6380; nothing changed\n",
+			"proxy at port 6380 removed\n", "there is no proxy at port 6380; nothing was changed\n",
 			`{"host":"","port":6380,"validate_only":false}`,
 		},
 		{
 			[]string{"node", "remove", "n3", "--yes"},
-			"node n3 is removed\n", "there is no node n3; nothing changed\n",
+			"removed node n3\n", "node n3 does not exist; nothing was changed\n",
 			`{"node":"n3","validate_only":false,"allow_missing":false,"force":false}`,
 		},
 		{
 			[]string{"node", "remove", "--force", "--if-exists", "--yes", "n3"},
-			"node n3 is removed\n", "there is no node n3; nothing changed\n",
+			"removed node n3\n", "node n3 does not exist; nothing was changed\n",
 			`{"node":"n3","validate_only":false,"allow_missing":true,"force":true}`,
 		},
 		{
 			[]string{"node", "drain", "n1", "--reason", "slow disk"},
-			"node n1 is drained; n2 leads\n", "node n1 is drained already; nothing changed\n",
+			"node n1 is drained; n2 is the leader\n", "node n1 is already drained; nothing was changed\n",
 			`{"node":"n1","reason":"slow disk","validate_only":false}`,
 		},
 		{
 			[]string{"node", "drain", "n2"},
-			"node n2 is drained; it leads until another voter takes over\n", "node n2 is drained already; nothing changed\n",
+			"node n2 is drained; it remains the leader until another voter takes over\n", "node n2 is already drained; nothing was changed\n",
 			`{"node":"n2","reason":"","validate_only":false}`,
 		},
 		{
 			[]string{"node", "undrain", "n1"},
-			"node n1 may lead again\n", "node n1 is not drained; nothing changed\n", `{"node":"n1","validate_only":false}`,
+			"node n1 can become the leader again\n", "node n1 is not drained; nothing was changed\n", `{"node":"n1","validate_only":false}`,
 		},
 		{
-			[]string{"node", "transfer-leadership", "n2"}, "n2 leads\n", "n2 leads already; nothing changed\n", `{"node":"n2"}`,
+			[]string{"node", "transfer-leadership", "n2"}, "n2 is the leader\n", "n2 is already the leader; nothing was changed\n", `{"node":"n2"}`,
 		},
 	} {
 		t.Run(strings.Join(c.args[:2], " "), func(t *testing.T) {
@@ -259,7 +259,7 @@ func TestFailoverWaitsAndPrintsTheSteps(t *testing.T) {
 	}
 }
 
-// TestExitStatus is the table of exit statuses, by what goes wrong.
+// TestExitStatus is the table of exit codes, by what goes wrong.
 func TestExitStatus(t *testing.T) {
 	refused := func(c codes.Code) error { return status.Error(c, "because of "+c.String()) }
 	for _, c := range []struct {
@@ -305,7 +305,7 @@ func TestExitStatusOfCommands(t *testing.T) {
 		want int
 		says string
 	}{
-		{"no command", nil, nil, 2, "name a command"},
+		{"no command", nil, nil, 2, "a command is required"},
 		{"unknown command", nil, []string{"mastrs"}, 2, "did you mean masters"},
 		{"another word for a command", nil, []string{"list"}, 2, "did you mean masters?"},
 		{"a flag cut short", nil, []string{"masters", "--endpoint", "h"}, 2, "did you mean --endpoints?"},
@@ -314,39 +314,39 @@ func TestExitStatusOfCommands(t *testing.T) {
 		{"unknown flag", nil, []string{"masters", "--nonsense"}, 2, "unknown flag"},
 		{"too few", nil, []string{"master"}, 2, "usage: sentinelctl master NAME"},
 		{"too many", nil, []string{"masters", "x"}, 2, "usage"},
-		{"bad output", nil, []string{"masters", "-o", "yaml"}, 2, "want table or json"},
-		{"bad timeout", nil, []string{"masters", "--timeout", "0s"}, 2, "more than 0"},
+		{"bad output", nil, []string{"masters", "-o", "yaml"}, 2, "must be table or json"},
+		{"bad timeout", nil, []string{"masters", "--timeout", "0s"}, 2, "must be greater than 0"},
 		{"bad endpoint", nil, []string{"masters", "--endpoints", "host:0"}, 2, "port from 1 to 65535"},
 		{"bad option", nil, []string{"set", "cache", "colour=red"}, 2, "unknown option"},
-		{"bad value", nil, []string{"set", "cache", "quorum=two"}, 2, "want a whole number"},
+		{"bad value", nil, []string{"set", "cache", "quorum=two"}, 2, "expected a whole number"},
 		{"no value", nil, []string{"set", "cache", "quorum"}, 2, "OPTION=VALUE"},
-		{"given twice", nil, []string{"set", "cache", "quorum=1", "auth-user=a", "quorum=2"}, 2, "option quorum: is given twice"},
-		{"given twice by monitor", nil, []string{"monitor", "m", "h", "1", "2", "--set", "quorum=2"}, 2, "option quorum: is given twice"},
-		{"negative", nil, []string{"monitor", "m", "10.0.0.9", "6379", "-1"}, 2, "-1: no argument may be negative; usage: sentinelctl monitor NAME"},
-		{"not text", nil, []string{"master", "a\xff"}, 2, "is not UTF-8 text"},
-		{"not text in a flag", nil, []string{"pause", "cache", "--reason", "\xfe"}, 2, "is not UTF-8 text"},
+		{"given twice", nil, []string{"set", "cache", "quorum=1", "auth-user=a", "quorum=2"}, 2, "option quorum is specified twice"},
+		{"given twice by monitor", nil, []string{"monitor", "m", "h", "1", "2", "--set", "quorum=2"}, 2, "option quorum is specified twice"},
+		{"negative", nil, []string{"monitor", "m", "10.0.0.9", "6379", "-1"}, 2, "-1: arguments cannot be negative; usage: sentinelctl monitor NAME"},
+		{"not text", nil, []string{"master", "a\xff"}, 2, "is not valid UTF-8"},
+		{"not text in a flag", nil, []string{"pause", "cache", "--reason", "\xfe"}, 2, "is not valid UTF-8"},
 		{"too large", nil, []string{"set", "cache", "quorum=99999999999"}, 2, "at most 2147483647"},
 		{"missing file", nil, []string{"set", "cache", "auth-pass=@/nonexistent"}, 2, "no such file"},
 		{"bad address", nil, []string{"forget", "host"}, 2, "HOST:PORT"},
-		{"bad port", nil, []string{"monitor", "m", "h", "70000", "2"}, 2, "1 to 65535"},
+		{"bad port", nil, []string{"monitor", "m", "h", "70000", "2"}, 2, "between 1 and 65535"},
 		{"bad since", nil, []string{"events", "--since", "yesterday"}, 2, "--since"},
 		{"all and a name", nil, []string{"ckquorum", "--all", "cache"}, 2, "name or --all"},
-		{"adopt and enforce", nil, []string{"resume", "cache", "--adopt", "h:1", "--enforce"}, 2, "exclude"},
+		{"adopt and enforce", nil, []string{"resume", "cache", "--adopt", "h:1", "--enforce"}, 2, "cannot be combined with --enforce"},
 		{"bad shell", nil, []string{"completion", "tcsh"}, 2, "bash, zsh or fish"},
-		{"unconfirmed remove", nil, []string{"remove", "cache"}, 2, "confirm by --yes"},
-		{"unconfirmed failover", nil, []string{"failover", "cache"}, 2, "confirm by --yes"},
-		{"unconfirmed node remove", nil, []string{"node", "remove", "n1"}, 2, "confirm by --yes"},
-		{"unconfirmed enforce", nil, []string{"resume", "cache", "--enforce"}, 2, "confirm by --yes"},
+		{"unconfirmed remove", nil, []string{"remove", "cache"}, 2, "use --yes to confirm"},
+		{"unconfirmed failover", nil, []string{"failover", "cache"}, 2, "use --yes to confirm"},
+		{"unconfirmed node remove", nil, []string{"node", "remove", "n1"}, 2, "use --yes to confirm"},
+		{"unconfirmed enforce", nil, []string{"resume", "cache", "--enforce"}, 2, "use --yes to confirm"},
 		{"no node", nil, []string{"masters", "--endpoints", "127.0.0.1:1"}, 3, "no node reachable: 127.0.0.1:1"},
 		{"no node for events", nil, []string{"events", "--endpoints", "127.0.0.1:1"}, 3, "no node reachable"},
 		{"no leader for a change", func(c *cluster) { c.fail = refusal(t, codes.Unavailable, "no leader") }, []string{"reset", "*"}, 3, "no leader"},
 		{"not found", nil, []string{"master", "none"}, 4, `no master named "none"`},
 		{"refused", func(c *cluster) { c.fail = status.Error(codes.FailedPrecondition, "paused") }, []string{"failover", "cache", "--yes"}, 4, "paused"},
-		{"no other leader", func(c *cluster) { c.fail = refusal(t, codes.FailedPrecondition, "no voter beside") }, []string{"node", "drain", "n1"}, 4, "no voter beside"},
+		{"no other leader", func(c *cluster) { c.fail = refusal(t, codes.FailedPrecondition, "no voter other than") }, []string{"node", "drain", "n1"}, 4, "no voter other than"},
 		{"drain of nobody", nil, []string{"node", "drain"}, 2, "usage"},
-		{"no quorum", func(c *cluster) { c.quorumOK = false }, []string{"ckquorum", "cache"}, 5, "no failover could succeed now for 1 of 1"},
-		{"no failover", func(c *cluster) { c.explain.CanFailover = false }, []string{"explain", "cache"}, 5, "no automatic failover of cache"},
-		{"not healthy", nil, []string{"status", "--wait", "healthy", "--max-wait", "1ms"}, 5, "not healthy within"},
+		{"no quorum", func(c *cluster) { c.quorumOK = false }, []string{"ckquorum", "cache"}, 5, "a failover would not succeed now for 1 of 1 master"},
+		{"no failover", func(c *cluster) { c.explain.CanFailover = false }, []string{"explain", "cache"}, 5, "an automatic failover of cache is not possible"},
+		{"not healthy", nil, []string{"status", "--wait", "healthy", "--max-wait", "1ms"}, 5, "did not become healthy within"},
 		{"forbidden", func(c *cluster) { c.fail = status.Error(codes.PermissionDenied, "protected mode") }, []string{"reset", "*"}, 7, "protected mode"},
 		{"unimplemented", func(c *cluster) { c.fail = status.Error(codes.Unimplemented, "unknown method Reset") }, []string{"reset", "*"}, 1, "unknown method Reset"},
 	} {
@@ -369,10 +369,10 @@ func TestUnknownOutcome(t *testing.T) {
 		args []string
 		says string
 	}{
-		{[]string{"remove", "cache", "--yes"}, "outcome unknown: no answer within the time allowed"},
-		{[]string{"reset", "*"}, "asked: ENDPOINT; ask again"}, // somebody must know which nodes to look at
-		{[]string{"failover", "cache", "--yes"}, "the operation is [0-9a-f]{32}; ask for it: sentinelctl operation "},
-		{[]string{"switchover", "cache"}, "operation [0-9a-f]{32} --wait\nsentinelctl: outcome unknown: no answer"},
+		{[]string{"remove", "cache", "--yes"}, "outcome unknown: timed out waiting for a response"},
+		{[]string{"reset", "*"}, "endpoints: ENDPOINT; check the result"}, // somebody must know which nodes to look at
+		{[]string{"failover", "cache", "--yes"}, "the operation ID is [0-9a-f]{32}; to check the outcome, run: sentinelctl operation "},
+		{[]string{"switchover", "cache"}, "operation [0-9a-f]{32} --wait\nsentinelctl: outcome unknown: timed out"},
 	} {
 		t.Run(c.args[0], func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -396,8 +396,8 @@ func TestInterrupt(t *testing.T) {
 		fake := sample()
 		fake.hang = true
 		r := execute(interruptAfter(t, 50*time.Millisecond), memoryApp(t, fake), "reset", "*")
-		if r.status != exitInterrupted || !strings.Contains(r.stderr, "the operation goes on") {
-			t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exitInterrupted, "the operation goes on")
+		if r.status != exitInterrupted || !strings.Contains(r.stderr, "the operation continues in the cluster") {
+			t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exitInterrupted, "the operation continues in the cluster")
 		}
 	})
 }
@@ -427,7 +427,7 @@ func TestLocal(t *testing.T) {
 					if r.status != exitDone || !strings.Contains(r.stdout, `"local": true`) {
 						t.Errorf("%v: got exit %d, %s %s; want %d, with %q", args, r.status, r.stdout, r.stderr, exitDone, `"local": true`)
 					}
-					if args[0] != "explain" && r.stderr != "sentinelctl: local, 2500 ms old\n" {
+					if args[0] != "explain" && r.stderr != "sentinelctl: showing the node's local state, which is 2500 ms old\n" {
 						t.Errorf("%v: stderr %q; want a word that the answer is local and 2500 ms old", args, r.stderr)
 					}
 				}
@@ -435,8 +435,8 @@ func TestLocal(t *testing.T) {
 		})
 	}
 	r := ctl(t.Context(), t, sample().serve(t), nil, "get-master-addr", "cache", "--local")
-	if r.stdout != "10.0.0.1 6379\n" || r.stderr != "sentinelctl: local, 2500 ms old\n" {
-		t.Errorf("--local: got %q %q; want %q, %q", r.stdout, r.stderr, "10.0.0.1 6379\n", "sentinelctl: local, 2500 ms old\n")
+	if r.stdout != "10.0.0.1 6379\n" || r.stderr != "sentinelctl: showing the node's local state, which is 2500 ms old\n" {
+		t.Errorf("--local: got %q %q; want %q, %q", r.stdout, r.stderr, "10.0.0.1 6379\n", "sentinelctl: showing the node's local state, which is 2500 ms old\n")
 	}
 }
 
@@ -511,8 +511,8 @@ func TestSettings(t *testing.T) {
 		t.Errorf("second endpoint: got exit %d, %q; want %d", code, text, 0)
 	}
 	put("endpoints " + endpoint + "\ncolour red\n")
-	if code, _, text := do("masters"); code != 2 || !strings.Contains(text, config+`:2: unknown name "colour"`) {
-		t.Errorf("unknown name: got exit %d, %q; want %d, with %q", code, text, 2, config+`:2: unknown name "colour"`)
+	if code, _, text := do("masters"); code != 2 || !strings.Contains(text, config+`:2: unknown setting "colour"`) {
+		t.Errorf("unknown name: got exit %d, %q; want %d, with %q", code, text, 2, config+`:2: unknown setting "colour"`)
 	}
 	put("\ufeffendpoints " + endpoint + "\r\noutput json\r\n")
 	if code, _, text := do("masters"); code != 0 {
@@ -573,9 +573,9 @@ func TestCompletion(t *testing.T) {
 
 // TestHowToLogIn: a refusal for want of a password names the flags, unless one was given.
 func TestHowToLogIn(t *testing.T) {
-	err := status.Error(codes.Unauthenticated, "this node wants a password")
+	err := status.Error(codes.Unauthenticated, "authentication required")
 	for file, want := range map[string]string{
-		"": "this node wants a password: --password-file FILE, and --user NAME", "/a/file": "this node wants a password",
+		"": "authentication required; authenticate with --password-file FILE and --user NAME", "/a/file": "authentication required",
 	} {
 		if got := (&app{set: settings{passwordFile: file}}).words(err); got != want {
 			t.Errorf("with password file %q: %q; want %q", file, got, want)

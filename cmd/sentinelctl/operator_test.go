@@ -26,7 +26,7 @@ func TestNotesOfAMaster(t *testing.T) {
 		{status: sentinelv1.MasterStatus_MASTER_STATUS_OK, want: ""},
 		{status: sentinelv1.MasterStatus_MASTER_STATUS_UNKNOWN, want: "never reached"},
 		{
-			status: sentinelv1.MasterStatus_MASTER_STATUS_SDOWN, want: "the asked node sees it as down (timeout)",
+			status: sentinelv1.MasterStatus_MASTER_STATUS_SDOWN, want: "the queried node considers it down (timeout)",
 			in: &sentinelv1.Instance{Observation: &sentinelv1.Observation{Down: true, Cause: sentinelv1.Cause_CAUSE_TIMEOUT}},
 		},
 		{
@@ -34,19 +34,19 @@ func TestNotesOfAMaster(t *testing.T) {
 			in: &sentinelv1.Instance{Observation: &sentinelv1.Observation{LastError: "connection refused"}},
 		},
 		{
-			status: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, want: "wants a password and none is set (n1, n3)",
+			status: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, want: "requires a password, but auth-pass is not set (n1, n3)",
 			in: &sentinelv1.Instance{Votes: auth, Observation: &sentinelv1.Observation{Down: true, AuthRejected: true}},
 		},
 		{
-			status: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, want: "TLS handshake fails: it ended (n1, n3)", pass: true,
-			in: &sentinelv1.Instance{Votes: auth, Observation: &sentinelv1.Observation{AuthRejected: true, TlsError: "it ended"}},
+			status: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, want: "TLS handshake failed: connection closed (n1, n3)", pass: true,
+			in: &sentinelv1.Instance{Votes: auth, Observation: &sentinelv1.Observation{AuthRejected: true, TlsError: "connection closed"}},
 		},
 		{
-			status: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, want: "rejects the login, or TLS fails (n1, n3)", // the asked node is let in
+			status: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, want: "authentication or TLS handshake failed (n1, n3)", // the asked node is let in
 			in: &sentinelv1.Instance{Votes: auth, Observation: &sentinelv1.Observation{}},
 		},
 		{
-			status: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, pass: true, want: "rejects the password (the asked node)",
+			status: sentinelv1.MasterStatus_MASTER_STATUS_AUTH_REJECTED, pass: true, want: "authentication failed: password rejected (the queried node)",
 			in: &sentinelv1.Instance{Observation: &sentinelv1.Observation{Down: true, AuthRejected: true}},
 		},
 	} {
@@ -65,14 +65,14 @@ func TestNotesOfAMaster(t *testing.T) {
 }
 
 func TestTheReasonOfAHoldIsToldOnce(t *testing.T) {
-	const reason = "h:1 and h:2 both say that they are masters"
+	const reason = "h:1 and h:2 both report that they are masters"
 	m := &sentinelv1.Master{Address: addr("h", 1), Status: sentinelv1.MasterStatus_MASTER_STATUS_OK, Hold: &sentinelv1.Pause{Reason: reason}}
 	held := &sentinelv1.FailoverCheck{Blockers: []*sentinelv1.Blocker{{Code: "held", Detail: "the master is held: " + reason}}}
 	for _, problem := range []*sentinelv1.Finding{
 		nil,
 		{Code: "held", Text: "master m is held: " + reason},
-		{Code: "master_down", Text: "master m at h:1 is down; it is not replaced: the master is held: " + reason},
-		{Code: "master_silent", Text: "master m at h:1 gives no answer"},
+		{Code: "master_down", Text: "master m at h:1 is down; failover is blocked: the master is held: " + reason},
+		{Code: "master_silent", Text: "master m at h:1 has sent no valid reply"},
 	} {
 		for _, check := range []*sentinelv1.FailoverCheck{nil, held} {
 			if got := render.MasterNote(m, check, problem); strings.Count(got, reason) != 1 {
@@ -95,8 +95,8 @@ func TestUnknownIsAQuestionMark(t *testing.T) {
 		t.Errorf("got %q; want ? in the fifth and the seventh", cells)
 	}
 	out.Reset()
-	if err := statusTable(&sentinelv1.GetStatusResponse{}).Write(&out); err != nil || !strings.Contains(out.String(), "fsync p50       ?\n") {
-		t.Errorf("got %q, %v; want no error, with %q", out.String(), err, "fsync p50       ?\n")
+	if err := statusTable(&sentinelv1.GetStatusResponse{}).Write(&out); err != nil || !strings.Contains(out.String(), "fsync p50         ?\n") {
+		t.Errorf("got %q, %v; want no error, with %q", out.String(), err, "fsync p50         ?\n")
 	}
 }
 
@@ -124,8 +124,8 @@ func TestLocalAccounts(t *testing.T) {
 	endpoint := fake.serve(t)
 	for _, args := range [][]string{{"status"}, {"events"}} {
 		r := ctl(t.Context(), t, endpoint, nil, args...)
-		if r.status != exitDone || r.stderr != "sentinelctl: local, 61000 ms old\n" {
-			t.Errorf("%v: got exit %d, %q; want %d, %q", args, r.status, r.stderr, exitDone, "sentinelctl: local, 61000 ms old\n")
+		if r.status != exitDone || r.stderr != "sentinelctl: showing the node's local state, which is 61000 ms old\n" {
+			t.Errorf("%v: got exit %d, %q; want %d, %q", args, r.status, r.stderr, exitDone, "sentinelctl: showing the node's local state, which is 61000 ms old\n")
 		}
 		r = ctl(t.Context(), t, endpoint, nil, append(args, "-o", "json")...)
 		if !strings.Contains(strings.ReplaceAll(r.stdout, " ", ""), `"local":true`) {
@@ -154,8 +154,8 @@ func TestFailoverEndsWithoutTheDead(t *testing.T) {
 		fake.failovers[0].Outcome = 0
 		fake.masters[0].Instances[2].Observation = &sentinelv1.Observation{Down: true}
 		r := execute(t.Context(), memoryApp(t, fake), "failover", "cache", "--force", "--yes")
-		if r.status != exitDone || !strings.Contains(r.stderr, "will follow when back: [fe80::1]:6380") {
-			t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exitDone, "will follow when back: [fe80::1]:6380")
+		if r.status != exitDone || !strings.Contains(r.stderr, "will be reconfigured when they return: [fe80::1]:6380") {
+			t.Errorf("got exit %d, %q; want %d, with %q", r.status, r.stderr, exitDone, "will be reconfigured when they return: [fe80::1]:6380")
 		}
 	})
 }
@@ -164,7 +164,7 @@ func TestFailoverEndsWithoutTheDead(t *testing.T) {
 func TestFailoverToTheMaster(t *testing.T) {
 	fake := sample()
 	endpoint := fake.serve(t)
-	const same = "10.0.0.1:6379 is the master of cache already; nothing changed\n"
+	const same = "10.0.0.1:6379 is already the master of cache; nothing was changed\n"
 	if r := ctl(t.Context(), t, endpoint, nil, "failover", "cache", "--to", "10.0.0.1:6379"); r.status != exitDone || r.stdout != same {
 		t.Errorf("got exit %d, %q %q; want %d, %q", r.status, r.stdout, r.stderr, exitDone, same)
 	}
@@ -179,8 +179,8 @@ func TestFailoverToTheMaster(t *testing.T) {
 // TestAnswerNamesNobodyElse: who was asked is named only where nobody answered.
 func TestAnswerNamesNobodyElse(t *testing.T) {
 	fake := sample()
-	fake.fail = refusal(t, codes.DeadlineExceeded, "no majority answered in time")
-	if r := ctl(t.Context(), t, fake.serve(t), nil, "reset", "*"); strings.Contains(r.stderr, "asked:") {
+	fake.fail = refusal(t, codes.DeadlineExceeded, "a majority of the nodes did not respond in time")
+	if r := ctl(t.Context(), t, fake.serve(t), nil, "reset", "*"); strings.Contains(r.stderr, "endpoints:") {
 		t.Errorf("a node that answered: %q; want no list of whom it asked", r.stderr)
 	}
 }
@@ -204,8 +204,8 @@ func TestFilesThatAreNoText(t *testing.T) {
 	endpoint := sample().serve(t)
 	for _, value := range []string{"@" + file, "-"} {
 		r := ctl(t.Context(), t, endpoint, strings.NewReader("\xff"), "set", "cache", "auth-pass="+value)
-		if r.status != exitUsage || !strings.Contains(r.stderr, "is not UTF-8 text") {
-			t.Errorf("%s: got exit %d, %q; want %d, with %q", value, r.status, r.stderr, exitUsage, "is not UTF-8 text")
+		if r.status != exitUsage || !strings.Contains(r.stderr, "does not contain valid UTF-8") {
+			t.Errorf("%s: got exit %d, %q; want %d, with %q", value, r.status, r.stderr, exitUsage, "does not contain valid UTF-8")
 		}
 	}
 }

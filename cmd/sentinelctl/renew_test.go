@@ -18,7 +18,7 @@ func TestRenew(t *testing.T) {
 			t.Helper()
 			var out strings.Builder
 			got := run(t.Context(), append([]string{"tls", "init"}, args...), nil, &out, &out)
-			if got != status || strings.Count(out.String(), "renewed until") != renewed || !strings.Contains(out.String(), says) {
+			if got != status || strings.Count(out.String(), ", now valid until") != renewed || !strings.Contains(out.String(), says) {
 				t.Fatalf("%v: exit %d:\n%swant %d, %d renewed, and %q", args, got, &out, status, renewed, says)
 			}
 		}
@@ -42,13 +42,13 @@ func TestRenew(t *testing.T) {
 		}
 		tlsInit(exitUsage, 0, "usage")
 		tlsInit(exitUsage, 0, "usage", "--renew", "a")
-		tlsInit(exitFailed, 0, "where tls init was run", "--renew")
-		tlsInit(exitDone, 0, "run chown -R sentineld: /etc/sentineld/tls", "a,10.0.0.1")
+		tlsInit(exitFailed, 0, "where you ran tls init", "--renew")
+		tlsInit(exitDone, 0, "run\n  chown -R sentineld: /etc/sentineld/tls", "a,10.0.0.1")
 		made, first := files()
 		accepted(made, first)
 		time.Sleep(794 * day)
-		tlsInit(exitDone, 0, "made", "b")
-		tlsInit(exitDone, 0, "Nothing here ends", "--renew")
+		tlsInit(exitDone, 0, "created sentineld-tls/b/node.crt", "b")
+		tlsInit(exitDone, 0, "No certificate in this directory expires", "--renew")
 		time.Sleep(2 * day)
 		tlsInit(exitDone, 2, "sentineld-tls/a/node.crt to /etc/sentineld/tls on a\n  sentineld-tls/client/client.crt to", "--renew")
 		time.Sleep(2830 * day) // these have ended, and the authority is about to
@@ -63,6 +63,6 @@ func TestRenew(t *testing.T) {
 		if err := os.Remove("sentineld-tls/ca.key"); err != nil {
 			t.Fatal(err)
 		}
-		tlsInit(exitFailed, 0, "put the authority's key back", "--renew")
+		tlsInit(exitFailed, 0, "restore the CA key", "--renew")
 	})
 }

@@ -68,7 +68,7 @@ func (k *statefulNode) denies(o *sentinelv1.MasterOptions) error {
 	if k.scripts || o.GetNotificationScript() == "" && o.GetClientReconfigScript() == "" {
 		return nil
 	}
-	s, err := status.New(codes.PermissionDenied, "scripts cannot be changed while this node runs").WithDetails(
+	s, err := status.New(codes.PermissionDenied, "scripts cannot be changed at runtime").WithDetails(
 		&errdetails.ErrorInfo{Domain: "sentineld", Reason: "SCRIPTS_DENIED"})
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ func (k *statefulNode) MonitorMaster(ctx context.Context, q *sentinelv1.MonitorM
 	}
 	r := &sentinelv1.MonitorMasterResponse{Changed: true}
 	if k.wants[client.HostPort(q.GetAddress())] && q.GetOptions().GetAuthPass() == "" {
-		r.Warnings = append(r.Warnings, client.HostPort(q.GetAddress())+" wants a password (NOAUTH): sentinelctl set "+q.GetName()+" auth-pass=-")
+		r.Warnings = append(r.Warnings, client.HostPort(q.GetAddress())+" requires a password (NOAUTH): sentinelctl set "+q.GetName()+" auth-pass=-")
 	}
 	if q.GetValidateOnly() {
 		return r, nil

@@ -17,7 +17,7 @@ func planned() *cluster {
 	fake := sample()
 	fake.failovers = []*sentinelv1.Failover{{
 		OperationId: "OP4", Master: "cache", Epoch: 4, Kind: sentinelv1.FailoverKind_FAILOVER_KIND_PLANNED, From: addr("10.0.0.1", 6379),
-		To: addr("10.0.0.2", 6379), Switched: true, Reason: "ordered by 127.0.0.1", Outcome: sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED,
+		To: addr("10.0.0.2", 6379), Switched: true, Reason: "requested by 127.0.0.1", Outcome: sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED,
 		LossKind: sentinelv1.LossKind_LOSS_KIND_EXACT, LossBytes: new(int64), LeaderNodeId: "n2", BegunAt: at(2001), SwitchedAt: at(2010), EndedAt: at(2021),
 		BegunRevision: 43, SwitchedRevision: 45, EndedRevision: 47, MaxWaitMs: 5000,
 		Candidates: []*sentinelv1.Candidate{
@@ -36,11 +36,11 @@ func planned() *cluster {
 // rolledBack makes of it one that came to nothing.
 func rolledBack(f *sentinelv1.Failover) {
 	f.Switched, f.SwitchedAt, f.Steps = false, nil, f.GetSteps()[:1]
-	f.Outcome, f.EndReason = sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED, "10.0.0.2:6379 lacks 12 bytes after 5000 ms"
+	f.Outcome, f.EndReason = sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED, "10.0.0.2:6379 is still 12 bytes behind after 5000 ms"
 	f.LossKind, f.LossBytes = sentinelv1.LossKind_LOSS_KIND_UNSPECIFIED, nil
 }
 
-// TestSwitchoverOutput holds what is printed of operations, and the exit status for each end.
+// TestSwitchoverOutput holds what is printed of operations, and the exit code for each end.
 func TestSwitchoverOutput(t *testing.T) {
 	removed := func(f *sentinelv1.Failover) {
 		rolledBack(f)
@@ -103,7 +103,7 @@ func TestSwitchoverExitStatus(t *testing.T) {
 		want int
 		says string
 	}{
-		{"bad wait", nil, []string{"--max-wait", "0s"}, exitUsage, "100ms to 1m"},
+		{"bad wait", nil, []string{"--max-wait", "0s"}, exitUsage, "between 100ms and 1m"},
 		{"bad address", nil, []string{"--to", "host"}, exitUsage, "HOST:PORT"},
 		{"refused", func(c *cluster) { c.fail = refusal(t, codes.FailedPrecondition, "is objectively down") }, nil, exitRefused, "is objectively down"},
 		{"no leader", func(c *cluster) { c.fail = refusal(t, codes.Unavailable, "no leader") }, nil, exitUnreachable, "no leader"},
@@ -119,7 +119,7 @@ func TestSwitchoverExitStatus(t *testing.T) {
 			if r.status != c.want || !strings.Contains(r.stderr, c.says) {
 				t.Errorf("exit %d, stderr %q; want %d, %q", r.status, r.stderr, c.want, c.says)
 			}
-			ask := regexp.MustCompile(`the operation is ([0-9a-f]{32}); ask for it: sentinelctl operation ([0-9a-f]{32}) --wait\n`)
+			ask := regexp.MustCompile(`the operation ID is ([0-9a-f]{32}); to check the outcome, run: sentinelctl operation ([0-9a-f]{32}) --wait\n`)
 			if found := ask.MatchString(r.stderr); found != (c.want == exitUnknown) {
 				t.Errorf("got the command that asks for the operation: %t, want %t; stderr %q", found, !found, r.stderr)
 			}
@@ -133,8 +133,8 @@ func TestInterruptedSwitchover(t *testing.T) {
 		fake := planned()
 		fake.silent = true
 		r := execute(interruptAfter(t, 100*time.Millisecond), memoryApp(t, fake), "switchover", "cache")
-		if r.status != exitInterrupted || !strings.Contains(r.stderr, "sentinelctl operation ") || !strings.Contains(r.stderr, "the operation goes on") {
-			t.Errorf("got exit %d, %q; want %d, with %q, with %q", r.status, r.stderr, exitInterrupted, "sentinelctl operation ", "the operation goes on")
+		if r.status != exitInterrupted || !strings.Contains(r.stderr, "sentinelctl operation ") || !strings.Contains(r.stderr, "the operation continues in the cluster") {
+			t.Errorf("got exit %d, %q; want %d, with %q, with %q", r.status, r.stderr, exitInterrupted, "sentinelctl operation ", "the operation continues in the cluster")
 		}
 	})
 }
@@ -150,8 +150,8 @@ func TestOperationThatWaitsForTheDead(t *testing.T) {
 		}
 		fake.masters[0].Instances[2].Observation = &sentinelv1.Observation{Down: true}
 		r := execute(t.Context(), memoryApp(t, fake), "operation", "OP4", "--wait")
-		if r.status != exitDone || !strings.Contains(r.stderr, "will follow when back: [fe80::1]:6380") || !strings.Contains(r.stdout, "open") {
-			t.Errorf("got exit %d, %s, stderr %q; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exitDone, "will follow when back: [fe80::1]:6380", "open")
+		if r.status != exitDone || !strings.Contains(r.stderr, "will be reconfigured when they return: [fe80::1]:6380") || !strings.Contains(r.stdout, "in-progress") {
+			t.Errorf("got exit %d, %s, stderr %q; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exitDone, "will be reconfigured when they return: [fe80::1]:6380", "in-progress")
 		}
 	})
 }

@@ -179,7 +179,7 @@ func TestUsers(t *testing.T) {
 		t.Errorf("the same users in another order: %v, %v", again.Lines(), err)
 	}
 	_, err = Parse("user ada on\nuser ada on\nada on\nuser a +get\nuser\nuser b on hush +@all")
-	for i, want := range []string{"line 2: user ada: Duplicate user found", "line 3: want lines", "line 4: user a: Error in ACL SETUSER modifier '+get'", "line 5: want lines", "line 6: user b: rule 2 is none"} {
+	for i, want := range []string{"line 2: user ada: Duplicate user found", "line 3: expected lines", "line 4: user a: Error in ACL SETUSER modifier '+get'", "line 5: expected lines", "line 6: user b: rule 2 is not a valid ACL rule"} {
 		if lines := strings.Split(err.Error(), "\n"); len(lines) != 5 || strings.Contains(lines[i], "hush") || !strings.Contains(lines[i], want) {
 			t.Errorf("got %v, want %q in line %d", err, want, i+1)
 		}

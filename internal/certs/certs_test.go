@@ -232,8 +232,8 @@ func TestEndedCertificate(t *testing.T) {
 	if err := errors.Join(err, os.Remove(files.Server.Cert), os.Remove(files.Server.Key), write(files.Server.Cert, files.Server.Key, cert, key)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Refresh(); err == nil || !strings.Contains(err.Error(), "ended on") || !s.Ends().Equal(good) {
-		t.Errorf("got %v, and the certificate ends %v; want with %q", err, s.Ends(), "ended on")
+	if _, err := s.Refresh(); err == nil || !strings.Contains(err.Error(), "expired on") || !s.Ends().Equal(good) {
+		t.Errorf("got %v, and the certificate ends %v; want with %q", err, s.Ends(), "expired on")
 	}
 	if _, err := New(files); err != nil {
 		t.Errorf("a node with no other certificate: got %v; want no error", err)
@@ -259,7 +259,7 @@ func TestEncryptedKey(t *testing.T) {
 	if err := os.WriteFile(files.Server.Key, pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: der}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for password, want := range map[string]string{"sesame": "", "": "no password is configured", "guess": "does not open it"} {
+	for password, want := range map[string]string{"sesame": "", "": "no password is configured", "guess": "does not decrypt the key"} {
 		files.Server.Password = password
 		if _, err := New(files); want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("password %q: %v; want %q", password, err, want)

@@ -19,20 +19,20 @@ func TestProxies(t *testing.T) {
 		t.Errorf("got %+v, %v; want %+v", c.Proxy, warnings, want)
 	}
 	for text, want := range map[string]string{
-		"proxy a":                      "want NAME [ADDRESS:]PORT",
-		"proxy a 0":                    "port 0: want 1 to 65535",
-		"proxy a [::]:6379":            "give the port alone",
-		"proxy a *:6379":               "give the port alone",
-		"proxy a 6379 slaves":          "want NAME [ADDRESS:]PORT",
-		"proxy a 6379 # the cache":     "a comment needs a line of its own",
+		"proxy a":                      "expected NAME [ADDRESS:]PORT",
+		"proxy a 0":                    "port 0: expected 1 to 65535",
+		"proxy a [::]:6379":            "specify only the port",
+		"proxy a *:6379":               "specify only the port",
+		"proxy a 6379 slaves":          "expected NAME [ADDRESS:]PORT",
+		"proxy a 6379 # the cache":     "comments must be on their own line",
 		"proxy a 10.0.0.300:6379":      "10.0.0.300 is neither an IP address nor a host name",
-		"proxy a 6379\nproxy b 6379":   "a.conf:2: proxy b 6379: the port is that of proxy a too",
-		"proxy a h:6379\nproxy b 6379": "a.conf:2: proxy b 6379: the port is that of proxy a too",
-		"proxy a 26379":                "the port is port; each needs a port of its own",
-		"proxy-wait 5s":                "want a whole number of seconds",
-		"proxy-allow 10.0.0.1/8":       "write 10.0.0.0/8",
-		"proxy-allow all":              "want networks",
-		"proxy-max-lag 10mb":           "want a whole number of bytes",
+		"proxy a 6379\nproxy b 6379":   "a.conf:2: proxy b 6379: the port is already used by proxy a",
+		"proxy a h:6379\nproxy b 6379": "a.conf:2: proxy b 6379: the port is already used by proxy a",
+		"proxy a 26379":                "the port is already used as port; choose a different port",
+		"proxy-wait 5s":                "expected a whole number of seconds",
+		"proxy-allow 10.0.0.1/8":       "use 10.0.0.0/8",
+		"proxy-allow all":              "expected networks",
+		"proxy-max-lag 10mb":           "expected a whole number of bytes",
 		"proxy a 6379\ntls-proxy yes":  "tls-proxy needs a certificate",
 	} {
 		if _, _, err := Parse(input(text)); err == nil || !strings.Contains(err.Error(), want) {
@@ -50,7 +50,7 @@ func TestProxyAlone(t *testing.T) {
 	for text, want := range map[string]string{
 		"proxy a 6379":    "add: --endpoints",
 		"cluster-peers a": "add: --proxy",
-		"cluster-peers a\nproxy a 1\nhttp-port 1": "the port is http-port",
+		"cluster-peers a\nproxy a 1\nhttp-port 1": "the port is already used as http-port",
 	} {
 		if _, _, err := ParseProxy(input(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v; want %q", text, err, want)

@@ -36,7 +36,7 @@ func TestFilesOfSentinels(t *testing.T) {
 		{
 			// Redis 7.0 with all its options, after a failover.
 			"failed-over.conf",
-			[]string{"a.conf:20: this line means"},
+			[]string{"a.conf:20: this line requires a cluster"},
 			cluster + "cluster-secret-file s\n", 8,
 			"10.0.0.13:6379", time.Second,
 			func(o raftfsm.Options, c *Config) bool {
@@ -48,7 +48,7 @@ func TestFilesOfSentinels(t *testing.T) {
 		},
 		{
 			"valkey.conf",
-			[]string{"a.conf:12: this line means"},
+			[]string{"a.conf:12: this line requires a cluster"},
 			cluster, 6, "redis-1.example.org:6379", 5 * time.Second,
 			func(o raftfsm.Options, c *Config) bool {
 				return o.MasterRebootDownAfter == 3*time.Second && o.RenameCommand["config"] == "GUESSME" && !c.ScriptsReconfig &&
@@ -153,8 +153,8 @@ func TestUnknownNamesAreListedOnce(t *testing.T) {
 		t.Fatalf("got %v; want six faults", err)
 	}
 	for i, want := range []string{
-		"; known are include, sentinel", "; see above for what is known", "did you mean port?", "; known are monitor", "; see above for what is known",
-		"neither the command's name nor its new name may be empty",
+		"; valid directives are include, sentinel", "; see the list of valid directives above", "did you mean port?", "; valid directives are monitor", "; see the list of valid directives above",
+		"command names must not be empty",
 	} {
 		if !strings.Contains(faults[i].Text, want) {
 			t.Errorf("%v does not say %q", faults[i], want)

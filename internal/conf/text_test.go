@@ -43,13 +43,13 @@ func TestSavedAgain(t *testing.T) {
 				return regexp.MustCompile(`(?m)^(sentinel +)?[a-z-]+`).ReplaceAllStringFunc(s, strings.ToUpper)
 			}, ""},
 			{"a comment in a code page", func(s string) string { return strings.TrimSuffix(s, "\n") + "\n# caf\xe9 \x93prod\x94\xa0\n" }, ""},
-			{"blanks of a web page", func(s string) string { return "port\u00a026379\n" + s }, "a.conf:1: the line holds a non-breaking space"},
-			{"the same in a code page", func(s string) string { return "port\xa026379\n" + s }, "a.conf:1: the line holds a non-breaking space"},
-			{"quotes of a document", func(s string) string { return "logfile “”\n" + s }, "a.conf:1: the line holds the quote “"},
-			{"the same in a code page", func(s string) string { return "logfile \x93\x94\n" + s }, "a.conf:1: the line begins with a quote"},
+			{"blanks of a web page", func(s string) string { return "port\u00a026379\n" + s }, "a.conf:1: the line contains a non-breaking space"},
+			{"the same in a code page", func(s string) string { return "port\xa026379\n" + s }, "a.conf:1: the line contains a non-breaking space"},
+			{"quotes of a document", func(s string) string { return "logfile “”\n" + s }, "a.conf:1: the line contains the typographic quote “"},
+			{"the same in a code page", func(s string) string { return "logfile \x93\x94\n" + s }, "a.conf:1: the line has a value that starts with a typographic quote"},
 			{"UTF-16", utf16As(binary.LittleEndian, "\xff\xfe"), "a.conf: the file is UTF-16 text; save it as UTF-8"},
 			{"UTF-16, big end first", utf16As(binary.BigEndian, "\xfe\xff"), "a.conf: the file is UTF-16 text; save it as UTF-8"},
-			{"UTF-16 without a mark", utf16As(binary.LittleEndian, ""), "a.conf: the file holds NUL bytes: it is UTF-16 text, or damaged; save it as UTF-8"},
+			{"UTF-16 without a mark", utf16As(binary.LittleEndian, ""), "a.conf: the file contains NUL bytes, so it is either UTF-16 or corrupt; save it as UTF-8"},
 		} {
 			got, warnings, err := Parse(input(tt.save(string(text) + more)))
 			if tt.fault != "" {
@@ -72,7 +72,7 @@ func TestStateDirectoryWins(t *testing.T) {
 	}{
 		{
 			"dir /tmp", "STATE_DIRECTORY=/var/lib/sentineld:/x", "/var/lib/sentineld",
-			"a.conf:1: dir /tmp is no place where the state is safe; it is kept in /var/lib/sentineld, which STATE_DIRECTORY names",
+			"a.conf:1: dir /tmp is not safe for the node's state; using /var/lib/sentineld from STATE_DIRECTORY instead",
 		},
 		{"dir /srv/state", "STATE_DIRECTORY=/var/lib/sentineld", "/srv/state", ""},
 		{"", "STATE_DIRECTORY=/var/lib/sentineld", "/var/lib/sentineld", ""},
@@ -94,9 +94,9 @@ func TestStateDirectoryWins(t *testing.T) {
 func TestOneWarningForAKind(t *testing.T) {
 	_, warnings := mustParse(t, input("daemonize yes\nhz 10\npidfile /x\nmaxmemory 1\nhz 20\nsentinel known-replica m h 1\nsentinel known-replica m h 2"))
 	want := []string{
-		"a.conf:1: daemonize, pidfile have no meaning here and are ignored: run it in the foreground, under a service manager",
-		"a.conf:2: hz, maxmemory have no meaning here and are ignored: it is no Redis server",
-		"a.conf:6: sentinel known-replica has no meaning here and is ignored: it wants NAME HOST PORT, of a monitored master, at most 200 of each",
+		"a.conf:1: daemonize, pidfile do not apply to sentineld and are ignored: run sentineld in the foreground, under a service manager",
+		"a.conf:2: hz, maxmemory do not apply to sentineld and are ignored: sentineld is not a Redis server",
+		"a.conf:6: sentinel known-replica does not apply to sentineld and is ignored: expected NAME HOST PORT for a monitored master, with at most 200 replicas per master",
 	}
 	for i, w := range warnings {
 		if i >= len(want) || w.String() != want[i] || !w.PassedOver {

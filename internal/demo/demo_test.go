@@ -41,14 +41,14 @@ func TestTimeline(t *testing.T) {
 		line.event(e)
 	}
 	const want = `        +0 ms                SIGKILL
-     +1000 ms         +0 ms  node-2 reports the replica 127.0.0.1:7001 down: refused
+     +1000 ms         +0 ms  node-2 reports replica 127.0.0.1:7001 down: refused
      +1003 ms         +3 ms  objectively down: quorum 2/2
-     +1004 ms         +4 ms  failover 1 begins: 2 of 2 votes
-     +1004 ms         +4 ms  127.0.0.1:7002 is chosen to be promoted
+     +1004 ms         +4 ms  failover 1 started: 2 of 2 votes
+     +1004 ms         +4 ms  127.0.0.1:7002 selected for promotion
      +1009 ms         +9 ms  promoted 127.0.0.1:7002, 4.8 ms after the decision
-     +1009 ms         +9 ms  switched: the master is 127.0.0.1:7002
-     +1021 ms        +21 ms  127.0.0.1:7003 follows the new master, 16.2 ms after the decision
-     +1025 ms        +25 ms  every replica that is up follows; failover closed
+     +1009 ms         +9 ms  switched: the new master is 127.0.0.1:7002
+     +1021 ms        +21 ms  127.0.0.1:7003 replicates from the new master, 16.2 ms after the decision
+     +1025 ms        +25 ms  failover finished; all available replicas are reconfigured
       +999 ms                +hold master demo 127.0.0.1 7002 (two masters)
 `
 	if out.String() != want {
@@ -160,7 +160,7 @@ func TestDemo(t *testing.T) {
 	if err != nil {
 		t.Fatalf("got %v, want no error; %s", err, log)
 	}
-	for _, want := range []string{"All green", "SIGKILL", "candidate", "switched: the master is", "What clients saw", "as a replica of", "The record of switchover", " was restarted and came back with ", "nobody waits for down-after", "All of it happened"} {
+	for _, want := range []string{"All green", "SIGKILL", "candidate", "switched: the new master is", "What clients saw", "as a replica of", "Steps of switchover", " was restarted and came back with ", "without waiting for down-after", "The demo succeeded"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the output lacks %q", want)
 		}
@@ -173,10 +173,10 @@ func TestDemoWithoutANode(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, _, err := run(t, broken)
-	if err == nil || !strings.Contains(err.Error(), "ended at once") {
-		t.Errorf("got error %v, want one with %q", err, "ended at once")
+	if err == nil || !strings.Contains(err.Error(), "exited immediately") {
+		t.Errorf("got error %v, want one with %q", err, "exited immediately")
 	}
-	if strings.Contains(out, "All of it happened") {
+	if strings.Contains(out, "The demo succeeded") {
 		t.Errorf("a failed demonstration claims success: %s", out)
 	}
 }

@@ -51,7 +51,7 @@ func TestApply(t *testing.T) {
 		},
 		{"the same password", "sentinel monitor m 10.0.0.1 6379 2\nsentinel auth-pass m sesame", false, None, "", nil},
 		{
-			"another password", "sentinel monitor m 10.0.0.1 6379 2\nsentinel auth-pass m sesame", true, set, "auth-pass is another",
+			"another password", "sentinel monitor m 10.0.0.1 6379 2\nsentinel auth-pass m sesame", true, set, "auth-pass differs",
 			&sentinelv1.UpdateMasterRequest{Name: "m", Options: &sentinelv1.MasterOptions{AuthPass: new("sesame")}},
 		},
 		{
@@ -95,8 +95,8 @@ func TestRestoreKeepsPause(t *testing.T) {
 		reason string
 	}{
 		{"run out", timestamppb.New(now.Add(-time.Second)), ""},
-		{"running", timestamppb.New(now.Add(time.Second)), "it was paused before"},
-		{"endless", nil, "it was paused before"},
+		{"running", timestamppb.New(now.Add(time.Second)), "the master was already paused before it was added back"},
+		{"endless", nil, "the master was already paused before it was added back"},
 	} {
 		m := master("old", "10.0.0.9")
 		m.Instances = []*sentinelv1.Instance{{Address: m.GetAddress()}, {Address: &sentinelv1.Address{Host: "10.0.0.8", Port: 6379}}}

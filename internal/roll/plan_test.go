@@ -126,14 +126,14 @@ func TestNew(t *testing.T) {
 
 		{"a quarantined instance is not restarted", []string{"m a1 b1,quarantined c1"}, Options{}, "", "b:1 of m is quarantined"},
 		{"nor is its host", []string{"m a1 b1 c1", "n d2 b2,quarantined e2"}, Options{Names: []string{"m"}}, "", "b:2 of n is quarantined"},
-		{"an older replica would be left", []string{"m a1 b1,redis=8.0.2 c1,priority=0"}, Options{Host: []string{"a"}}, "", "c:1 of m runs Redis 7.0.15 and could load no full copy of b:1"},
+		{"an older replica would be left", []string{"m a1 b1,redis=8.0.2 c1,priority=0"}, Options{Host: []string{"a"}}, "", "c:1 of m runs Redis 7.0.15, which is too old for a full resync from b:1"},
 		{"so with Valkey", []string{"m a1,valkey=8.1.1 b1,valkey=9.0.0 c1,valkey=8.1.1,priority=0"}, Options{Host: []string{"a"}}, "", "runs Valkey 8.1.1"},
-		{"no replica", []string{"m a1"}, Options{}, "", "no replica of m can be the master"},
-		{"all on one host", []string{"m a1 a2 a3"}, Options{}, "", "no replica of m can be the master"},
+		{"no replica", []string{"m a1"}, Options{}, "", "no replica of m can take over"},
+		{"all on one host", []string{"m a1 a2 a3"}, Options{}, "", "no replica of m can take over"},
 		{"another master on the host has no replica", []string{"m a1 b1 c1", "n b2"}, Options{Names: []string{"m"}}, "", "no replica of n"},
-		{"a dead replica", []string{"m a1 b1 c1,down"}, Options{}, "", "c:1 of m gives no answer"},
-		{"a young process that has died", []string{"m a1 b1 c1,young,down"}, Options{Since: since}, "", "c:1 of m gives no answer"},
-		{"somebody else's maintenance", []string{"m a1 b1 c1,maintenance=disk"}, Options{}, "", "c:1 of m is in maintenance (disk)"},
+		{"a dead replica", []string{"m a1 b1 c1,down"}, Options{}, "", "c:1 of m does not respond"},
+		{"a young process that has died", []string{"m a1 b1 c1,young,down"}, Options{Since: since}, "", "c:1 of m does not respond"},
+		{"somebody else's maintenance", []string{"m a1 b1 c1,maintenance=disk"}, Options{}, "", "c:1 of m is in maintenance mode (disk)"},
 		{"paused", []string{"m a1,paused b1 c1"}, Options{}, "", "master m is paused"},
 		{"an older node", []string{"m a1,old-node b1 c1"}, Options{}, "", "upgrade the nodes"},
 	} {
@@ -161,7 +161,7 @@ func TestCheckVersions(t *testing.T) {
 	if err := CheckVersions(m, "b:1", leaving); err != nil {
 		t.Errorf("both are restarted: got %v; want no error", err)
 	}
-	if err := CheckVersions(m, "b:1", slices.Clip(leaving[:1])); err == nil || !strings.HasPrefix(err.Error(), "c:1 of m runs Redis 7.0.15") {
+	if err := CheckVersions(m, "b:1", slices.Clip(leaving[:1])); err == nil || !strings.HasPrefix(err.Error(), "instance c:1 of m runs Redis 7.0.15") {
 		t.Errorf("c:1 stays: got %v; want it named", err)
 	}
 	if err := CheckVersions(m, "d:1", leaving); err == nil {

@@ -10,8 +10,8 @@ func TestConfirm(t *testing.T) {
 	for answer, want := range map[string]bool{"y\n": true, "YES\n": true, "yes": true, "n\n": false, "\n": false, "": false, "yesterday\n": false} {
 		var out strings.Builder
 		got, err := Confirm(strings.NewReader(answer), &out, "do it")
-		if err != nil || got != want || out.String() != "This will do it.\nGo on? [y/N] " {
-			t.Errorf("%q: got %t, %v, %q; want no error, %t, %q", answer, got, err, out.String(), want, "This will do it.\nGo on? [y/N] ")
+		if err != nil || got != want || out.String() != "This will do it.\nContinue? [y/N] " {
+			t.Errorf("%q: got %t, %v, %q; want no error, %t, %q", answer, got, err, out.String(), want, "This will do it.\nContinue? [y/N] ")
 		}
 	}
 }

@@ -44,7 +44,7 @@ var (
 	times  = regexp.MustCompile(`(\d\d-\d\d )?\d\d:\d\d:\d\d(\.\d{3})?`)
 	cut    = regexp.MustCompile(`(?m)\S*\.\.$`) // an address that the line has no room for
 	// The words of advice and of warnings are tested where they are made. Warnings also depend on the machine.
-	advice    = regexp.MustCompile(`(?m)^   clients .*\n(   \S.*\n)+|^ F5 has \d+ more: warning.*\n`)
+	advice    = regexp.MustCompile(`(?m)^   no client impact\n(   \S.*\n)+|^ \d+ more \(F5\): warning.*\n`)
 	durations = regexp.MustCompile(`\d+(\.\d+)? ms`)
 )
 
@@ -85,53 +85,54 @@ func (m *terminal) matches(t *testing.T, what, end, want string, is func(string)
 }
 
 const list = `
-Nothing needs you
+No problems found
 sentineld: 1 of 1 masters ok, 0 down, 0 failing over; leader LEADER; TIME UTC`
 
 const before = `
-Nothing needs you
+No problems found
 orders ok A epoch 0 quorum 2 of 3
-INSTANCE ROLE STATUS FOLLOWS LINK LAG PING
+INSTANCE ROLE STATUS REPLICA OF LINK LAG PING
 A master ok - - - N ms
 B replica ok A up 0 B N ms
 C replica ok A up 0 B N ms
-WHO WOULD TAKE OVER
+FAILOVER CANDIDATE
 B; writes lost: unknown
-not C: priority 100; B has 10
+not chosen: C: its replica-priority is 100; B has
+10, and the lower value wins
 FAILOVERS
-none is kept`
+none recorded`
 
 const crashed = `
-1 problem needs you
+1 problem needs attention
 orders problem B epoch 1 quorum 2 of 3
 problem: master orders: replica A is down: connection refused
 redis-cli A PING
-INSTANCE ROLE STATUS FOLLOWS LINK LAG PING
+INSTANCE ROLE STATUS REPLICA OF LINK LAG PING
 A replica sdown - - - ?
 seen as down by n1 (refused), n2 (refused), n3 (refused)
 B master ok - - - N ms
 C replica ok B up 0 B N ms
-WHO WOULD TAKE OVER
+FAILOVER CANDIDATE
 C; writes lost: unknown
 warning: replica A is down: connection refused
-not A: no acceptable reply: connection refused
+not chosen: A: it is down: connection refused
 FAILOVERS EPOCH KIND TO OUTCOME TOOK LOST FROM
 TIME 1 automatic B completed N ms unknown ..`
 
 const moved = `
-1 problem needs you
+1 problem needs attention
 orders problem C epoch 2 quorum 2 of 3
 problem: master orders: replica A is down: connection refused
 redis-cli A PING
-INSTANCE ROLE STATUS FOLLOWS LINK LAG PING
+INSTANCE ROLE STATUS REPLICA OF LINK LAG PING
 A replica sdown - - - ?
 seen as down by n1 (refused), n2 (refused), n3 (refused)
 B replica ok C up 0 B N ms
 C master ok - - - N ms
-WHO WOULD TAKE OVER
+FAILOVER CANDIDATE
 B; writes lost: unknown
 warning: replica A is down: connection refused
-not A: no acceptable reply: connection refused
+not chosen: A: it is down: connection refused
 FAILOVERS EPOCH KIND TO OUTCOME TOOK LOST FROM
 TIME 2 planned C completed N ms 0 B ..
 TIME 1 automatic B completed N ms unknown ..`
@@ -213,11 +214,11 @@ func TestTerminal(t *testing.T) {
 	if err := lab.Each(nodes.Nodes, (*lab.Node).Stop); err != nil {
 		t.Fatal(err)
 	}
-	m.begins(t, "no node left", "No answer for ")
+	m.begins(t, "no node left", "No response for ")
 	if err := nodes.Start(ctx); err != nil {
 		t.Fatal(err)
 	}
-	m.begins(t, "an answer again", "1 problem needs you")
+	m.begins(t, "an answer again", "1 problem needs attention")
 	// The new processes have never read anything of the dead instance.
 	m.shows(t, "the nodes are back", "EVENTS", strings.Replace(moved, "sdown - - -", "sdown ? ? ?", 1))
 	m.do(t, "send-keys", "q")

@@ -16,7 +16,7 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 // noon is when the pictures were taken.
 var noon = time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)
@@ -48,9 +48,9 @@ func at(ms int) *timestamppb.Timestamp {
 // only is a verdict with one problem, of the master orders.
 func only(f *sentinelv1.Finding) *sentinelv1.Verdict {
 	f.Severity, f.Master = sentinelv1.Severity_SEVERITY_PROBLEM, "orders"
-	v := &sentinelv1.Verdict{Headline: "1 problem needs you", Problems: 1, NeedOperator: 1, Findings: []*sentinelv1.Finding{f}}
+	v := &sentinelv1.Verdict{Headline: "1 problem needs attention", Problems: 1, NeedOperator: 1, Findings: []*sentinelv1.Finding{f}}
 	if f.GetSettling() {
-		v.Headline, v.NeedOperator = "1 problem, which the cluster is at work on", 0
+		v.Headline, v.NeedOperator = "1 problem, which the cluster is resolving automatically", 0
 	}
 	return v
 }
@@ -59,7 +59,7 @@ func only(f *sentinelv1.Finding) *sentinelv1.Verdict {
 func healthy() News {
 	a := &Answers{Status: &sentinelv1.GetStatusResponse{
 		ClusterName: "prod", LeaderNodeId: "n1", Masters: 3, MastersOk: 3, Healthy: true, UptimeMs: 3_600_000,
-		Verdict: &sentinelv1.Verdict{Headline: "Nothing needs you"},
+		Verdict: &sentinelv1.Verdict{Headline: "No problems found"},
 	}}
 	for i := range 3 {
 		a.Nodes = append(a.Nodes, &sentinelv1.Node{
@@ -110,7 +110,7 @@ func switched() News {
 	n := healthy()
 	n.Masters = map[string]*sentinelv1.Master{"orders": m}
 	n.Answers.Status.Verdict = only(&sentinelv1.Finding{
-		Code: "instance_silent", Text: "instance 10.0.2.1:6379 of orders does not answer", Advice: "start it; if it is gone for good, forget it",
+		Code: "instance_silent", Text: "instance 10.0.2.1:6379 of orders does not respond", Advice: "start Redis, or forget the instance if it is permanently gone",
 		Commands: []string{"sentinelctl forget 10.0.2.1:6379"},
 	})
 	n.Answers.Checks = []*sentinelv1.FailoverCheck{{
@@ -126,7 +126,7 @@ func switched() News {
 		Explain: &sentinelv1.ExplainMasterResponse{
 			Winner: addr("10.0.2.2", 6379), PredictedLossKind: sentinelv1.LossKind_LOSS_KIND_LOWER_BOUND, PredictedLossBytes: new(int64(42)),
 			Candidates: []*sentinelv1.Candidate{
-				{Address: addr("10.0.2.1", 6379), Rejection: "down", Detail: "no acceptable reply: refused"}, {Address: addr("10.0.2.2", 6379), Chosen: true},
+				{Address: addr("10.0.2.1", 6379), Rejection: "down", Detail: "it is down: refused"}, {Address: addr("10.0.2.2", 6379), Chosen: true},
 			},
 		},
 		Failovers: []*sentinelv1.Failover{{
@@ -141,7 +141,7 @@ func switched() News {
 func held() News {
 	n := switched()
 	m := n.Masters["orders"]
-	m.Hold = &sentinelv1.Pause{Reason: "10.0.2.2:6379 says that it is a master"}
+	m.Hold = &sentinelv1.Pause{Reason: "10.0.2.2:6379 reports that it is a master"}
 	m.Instances[0].Votes = nil
 	blockers := []*sentinelv1.Blocker{{Code: "held", Detail: "the master is held: " + m.GetHold().GetReason()}}
 	n.Answers.Checks = []*sentinelv1.FailoverCheck{{Name: "orders", Blockers: blockers}}
@@ -270,11 +270,11 @@ func TestFirstLine(t *testing.T) {
 		news News
 		want string
 	}{
-		{healthy(), " Nothing needs you\n"},
-		{switched(), " 1 problem needs you\n"},
-		{News{Answers: &Answers{Err: "no node reachable"}}, " No answer for 4.0 s, what is shown is old: no node reachable\n"},
-		{healthy(), " Nothing needs you\n"},
-		{old, " Problems known to this node's older version: 1\n problem: node n2 is not heard\n"},
+		{healthy(), " No problems found\n"},
+		{switched(), " 1 problem needs attention\n"},
+		{News{Answers: &Answers{Err: "no node reachable"}}, " No response for 4.0 s, showing stale data: no node reachable\n"},
+		{healthy(), " No problems found\n"},
+		{old, " Problems reported by this node (which runs an older version): 1\n problem: node n2 is not heard\n"},
 	} {
 		m.Learn(tt.news)
 		m.Tick(noon.Add(time.Duration(i) * 4 * time.Second))

@@ -45,8 +45,8 @@ func TestBounds(t *testing.T) {
 		text, want string
 		most       int
 	}{
-		{"\x00", "line 1 has more than 64 KiB", 1 << 20},
-		{strings.Repeat("x", 1023) + "\n", "more than 64 MiB", 65 << 20},
+		{"\x00", "line 1 is longer than the limit of 64 KiB", 1 << 20},
+		{strings.Repeat("x", 1023) + "\n", "larger than the limit of 64 MiB", 65 << 20},
 	} {
 		device := &endless{text: tt.text}
 		got, err := Read(device)
