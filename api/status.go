@@ -28,6 +28,9 @@ func (s *Server) GetStatus(ctx context.Context, req *sentinelv1.GetStatusRequest
 	if !req.GetAllFindings() {
 		list.Bound()
 	}
+	if forwarded(ctx) && s.node.State().FeatureLevel() < raftfsm.TypedReasonsLevel {
+		list.UseFrozenEffects()
+	}
 	out.Verdict = verdictOf(list, out.GetHealthy())
 	return out, nil
 }

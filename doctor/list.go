@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -80,6 +81,14 @@ func (f *Finding) rank() int {
 		return 3
 	}
 	return 4
+}
+
+// UseFrozenEffects words the effects as older nodes need them to sort the list.
+func (l *List) UseFrozenEffects() {
+	former := map[string]string{noWrites: frozen.EffectNoWrites, lostWrites: frozen.EffectLostWrites, nothing: frozen.EffectNone}
+	for i, f := range l.Findings {
+		l.Findings[i].Effect = cmp.Or(former[f.Effect], f.Effect)
+	}
 }
 
 // MostOfCode bounds the findings of one code in a status, so that a thousand paused masters hide none that is down.

@@ -89,5 +89,12 @@ func DatabaseUnknown(commands int64) string {
 // HasDatabaseUnknown reports whether kept_writes contains the clause of [DatabaseUnknown].
 func HasDatabaseUnknown(kept string) bool { return strings.Contains(kept, databaseUnknown) }
 
+// Effects of findings by which a node of v0.13.0 sorts the findings of other nodes. They are sent below raftfsm.TypedReasonsLevel.
+const (
+	EffectNoWrites   = "clients cannot write"
+	EffectLostWrites = "clients lose what they have written"
+	EffectNone       = "clients feel nothing"
+)
+
 // NoState is the refusal that a newly admitted node sends to a leader. The leader recognises it and does not log it as an error.
 const NoState = "this node has no state yet"

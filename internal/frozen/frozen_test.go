@@ -45,3 +45,24 @@ func TestResponsesOfAReleaseAreRecognised(t *testing.T) {
 		t.Error("an unknown database is not recognised")
 	}
 }
+
+// TestTextsOfARelease keeps a second copy of the texts of v0.13.0, so that they cannot be reworded by accident.
+func TestTextsOfARelease(t *testing.T) {
+	for _, c := range []struct{ got, want string }{
+		{frozen.AwaitCommand, "%s lacks the writes of the last %v, and is promoted by order alone"},
+		{frozen.AwaitDeadline, "%s lacks the writes of the last %v, and is promoted at %s"},
+		{frozen.SecondAddress, "is another address of an instance of this set"},
+		{frozen.GroupFull, "is not taken in: the set has %d instances, and no replica is down"},
+		{frozen.MadeRoom, "makes room for %s: it has been down longest"},
+		{frozen.SharedInstance, "%s is an instance of master %s too, under another address; remove one of the two masters or forget the replica"},
+		{frozen.RestoredMidway, "a backup that was taken in its midst was restored"},
+		{frozen.EffectNoWrites, "clients cannot write"},
+		{frozen.EffectLostWrites, "clients lose what they have written"},
+		{frozen.EffectNone, "clients feel nothing"},
+		{frozen.NoState, "this node has no state yet"},
+	} {
+		if c.got != c.want {
+			t.Errorf("got %q, want %q", c.got, c.want)
+		}
+	}
+}
