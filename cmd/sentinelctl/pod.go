@@ -185,7 +185,7 @@ func (a *app) podStop(ctx context.Context, name, addr string) error {
 	}
 	for possible := time.Now(); ; {
 		refused := a.drain(ctx, &sentinelv1.DrainHostRequest{
-			Host: self.GetHost(), Reason: "its pod stops", DurationMs: podMaintenance.Milliseconds(), RequestId: newOperation(),
+			Host: self.GetHost(), Reason: "its pod is stopping", DurationMs: podMaintenance.Milliseconds(), RequestId: newOperation(),
 		})
 		if refused == nil {
 			return nil

@@ -280,7 +280,7 @@ func (o *Options) complete(h hooks) error {
 		o.Timing = TimingDefault
 	}
 	if t := o.Timing; t.Lease > t.Heartbeat || t.Heartbeat > t.Election || t.Lease < 5*time.Millisecond {
-		errs = append(errs, fmt.Errorf("raft timing %v: want 5ms ≤ lease ≤ heartbeat ≤ election", t))
+		errs = append(errs, fmt.Errorf("raft timing %v: expected 5ms ≤ lease ≤ heartbeat ≤ election", t))
 	}
 	if o.StallLimit <= 0 {
 		o.StallLimit = time.Second

@@ -181,7 +181,7 @@ func parseRecord(text []byte) (Record, error) {
 		return Record{}, fmt.Errorf("format version %d, but this sentineld supports version %d", env.Version, version)
 	}
 	if sum := crc32.ChecksumIEEE(env.Record); sum != env.CRC32 {
-		return Record{}, fmt.Errorf("checksum is %08x, want %08x", sum, env.CRC32)
+		return Record{}, fmt.Errorf("checksum is %08x, expected %08x", sum, env.CRC32)
 	}
 	var rec Record
 	if err := unmarshalStrict(env.Record, &rec); err != nil {

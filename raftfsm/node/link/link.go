@@ -243,11 +243,11 @@ func (l *Link) Close() error {
 func (l *Link) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	id, target, ok := cutTarget(address)
 	if !ok {
-		return nil, fmt.Errorf("raft address %q: want ID@HOST:PORT", address)
+		return nil, fmt.Errorf("raft address %q: expected ID@HOST:PORT", address)
 	}
 	cluster := l.cluster()
 	if cluster == "" {
-		return nil, fmt.Errorf("dial node %s: this node has no state yet", id)
+		return nil, fmt.Errorf("dial node %s: %s", id, frozen.NoState)
 	}
 	ctx, cancel := context.WithTimeout(l.closing, timeout)
 	defer cancel()
