@@ -194,10 +194,10 @@ func (d *drill) report(ctx context.Context, failed error) error {
 	}
 	d.Passed, d.Result = failed == nil, "passed: no acknowledged write was lost"
 	if failed != nil {
-		d.Result = "failed: " + words(failed)
+		d.Result = "not passed: " + words(failed)
 	}
 	if exitStatus(failed, false, false) == exitInterrupted {
-		d.Result = "failed: interrupted"
+		d.Result = "not passed: interrupted"
 	}
 	story.Add("result", d.Result)
 	var err error

@@ -193,7 +193,7 @@ func TestImport(t *testing.T) {
 	}
 	for _, more := range [][]string{nil, {"--dry-run"}} {
 		r = ctl(t.Context(), t, endpoint, nil, append(args, more...)...)
-		if r.status != exitDone || strings.Count(r.stdout, " unchanged ") != 2 {
+		if r.status != exitDone || strings.Count(r.stdout, " same ") != 2 {
 			t.Errorf("again %v: got exit %d, %s%s; want %d", more, r.status, r.stdout, r.stderr, exitDone)
 		}
 	}

@@ -128,7 +128,7 @@ func statusTable(s *sentinelv1.GetStatusResponse) *render.Table {
 		t.Add("drained", strings.Join(s.GetDrained(), ", "))
 	}
 	t.Add("masters", mastersWord(s))
-	t.Add("active failovers", s.GetFailoversOpen())
+	t.Add("failovers open", s.GetFailoversOpen())
 	t.Add("highest epoch", s.GetEpoch())
 	t.Add("revision", fmt.Sprintf("%d applied, %d committed, term %d", s.GetAppliedIndex(), s.GetCommitIndex(), s.GetTerm()))
 	fsync := "?" // nothing was written since the start

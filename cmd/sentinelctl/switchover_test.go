@@ -150,8 +150,8 @@ func TestOperationThatWaitsForTheDead(t *testing.T) {
 		}
 		fake.masters[0].Instances[2].Observation = &sentinelv1.Observation{Down: true}
 		r := execute(t.Context(), memoryApp(t, fake), "operation", "OP4", "--wait")
-		if r.status != exitDone || !strings.Contains(r.stderr, "will be reconfigured when they return: [fe80::1]:6380") || !strings.Contains(r.stdout, "in-progress") {
-			t.Errorf("got exit %d, %s, stderr %q; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exitDone, "will be reconfigured when they return: [fe80::1]:6380", "in-progress")
+		if r.status != exitDone || !strings.Contains(r.stderr, "will be reconfigured when they return: [fe80::1]:6380") || !strings.Contains(r.stdout, "open") {
+			t.Errorf("got exit %d, %s, stderr %q; want %d, with %q, with %q", r.status, r.stdout, r.stderr, exitDone, "will be reconfigured when they return: [fe80::1]:6380", "open")
 		}
 	})
 }

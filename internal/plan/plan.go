@@ -75,7 +75,7 @@ func (c *Change) Result(dryRun bool) string {
 	case c.Err != nil:
 		return "failed"
 	case c.Action == None:
-		return "unchanged"
+		return "same"
 	case c.Done:
 		return map[string]string{create: "created", set: "set", remove: "removed"}[c.Action]
 	}

@@ -55,7 +55,7 @@ func Kind(f *sentinelv1.Failover) string {
 	return Enum(f.GetKind())
 }
 
-// Outcome is how a failover ended, or "in-progress".
+// Outcome is how a failover ended, or "open".
 func Outcome(o sentinelv1.FailoverOutcome) string {
 	if o == sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_UNSPECIFIED {
 		return "in-progress"

@@ -120,7 +120,7 @@ func TestMovingALiveSystem(t *testing.T) {
 	m.must(os.WriteFile(with, []byte("sentinel auth-pass guarded opensesame\n"), 0o600))
 	importing = append(importing, "--with="+with)
 	m.ctl(0, []string{"auth-pass"}, importing...)
-	m.ctl(0, []string{"unchanged"}, append(importing, "--dry-run")...)
+	m.ctl(0, []string{"same"}, append(importing, "--dry-run")...)
 	m.ctl(4, []string{"Sentinels are still monitoring guarded: 127.0.0.1:", "Sentinels are still monitoring gap: 127.0.0.1:", "no master was resumed"}, "resume", "--all")
 	m.reload()
 	m.eventually("the port is in use", soon, func(context.Context) error {
