@@ -95,8 +95,8 @@ func TestUnknownIsAQuestionMark(t *testing.T) {
 		t.Errorf("got %q; want ? in the fifth and the seventh", cells)
 	}
 	out.Reset()
-	if err := statusTable(&sentinelv1.GetStatusResponse{}).Write(&out); err != nil || !strings.Contains(out.String(), "fsync p50         ?\n") {
-		t.Errorf("got %q, %v; want no error, with %q", out.String(), err, "fsync p50         ?\n")
+	if err := statusTable(&sentinelv1.GetStatusResponse{}).Write(&out); err != nil || !strings.Contains(out.String(), "fsync p50       ?\n") {
+		t.Errorf("got %q, %v; want no error, with %q", out.String(), err, "fsync p50       ?\n")
 	}
 }
 

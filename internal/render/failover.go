@@ -58,7 +58,7 @@ func Kind(f *sentinelv1.Failover) string {
 // Outcome is how a failover ended, or "open".
 func Outcome(o sentinelv1.FailoverOutcome) string {
 	if o == sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_UNSPECIFIED {
-		return "in-progress"
+		return "open"
 	}
 	return Enum(o)
 }
