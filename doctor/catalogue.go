@@ -120,8 +120,8 @@ var Catalogue = map[string]Entry{
 	},
 	"bootstrap_expect_differs": {
 		Severity: Warning, Effect: nothing,
-		Condition: "`bootstrap-expect` is not the same on all nodes.",
-		Why:       "nodes with different values refuse to form a cluster together",
+		Condition: "`bootstrap-expect` is not the same on all nodes. This includes a node that joined with the value 0.",
+		Why:       "nodes with different nonzero values refuse to form a cluster together",
 		Advice:    "set the same bootstrap-expect on every node. The change takes effect after a restart",
 	},
 	"cluster_peers_differ": {
@@ -176,8 +176,8 @@ var Catalogue = map[string]Entry{
 	"foreign_node": {
 		Severity: Problem, Effect: nothing,
 		Condition: "A node of another cluster responds at an address that is listed in `cluster-peers`.",
-		Why:       "two clusters may be managing the same masters",
-		Advice: "remove the node from cluster-peers. If it should be a member, stop it and empty its data directory, which deletes its copy of the other cluster's " +
+		Why:       "two clusters may be managing the same masters, which can affect clients at the next failover",
+		Advice: "remove the node from cluster-peers. If it should be a member, stop it and empty its data directory. This deletes its copy of the other cluster's " +
 			"state",
 		Commands: run("sentinelctl nodes"),
 	},
@@ -243,9 +243,10 @@ var Catalogue = map[string]Entry{
 	},
 	"verdicts_withheld": {
 		Severity: Problem, Effect: nothing,
-		Condition: "A node suspects a fault on its own side. Either so many masters became unresponsive at the same time that `failover-brake` engaged, and the node " +
-			"votes on no master. Or the node cannot open connections, because it has run out of file descriptors or is not permitted to connect, and it does not " +
-			"vote on the instances that it cannot reach.",
+		Condition: "A node has stopped voting because it suspects a local fault. " +
+			"If many masters become unresponsive at the same time, `failover-brake` engages and the node votes on no master. " +
+			"If the node cannot open connections, it does not vote on the instances that it cannot reach. " +
+			"This happens if it has run out of file descriptors or is not permitted to connect.",
 		Why:      "the node does not vote on the affected masters, so their quorum is harder to reach",
 		Advice:   "check the network of node {node}. The failover-brake setting determines when a node assumes that it is partitioned",
 		Commands: run("sentinelctl masters"),
@@ -253,7 +254,7 @@ var Catalogue = map[string]Entry{
 	"node_not_probing": {
 		Severity: Problem, Effect: nothing,
 		Condition: "A node has not yet received a probe result from some of the masters.",
-		Why:       "the node cannot detect a failure of these masters, or vote on it",
+		Why:       "the node cannot detect a failure of these masters, or vote them down",
 		Advice:    "wait. If this persists, check the network between node {node} and the masters",
 		Commands:  run("sentinelctl masters"),
 	},
@@ -352,13 +353,13 @@ var Catalogue = map[string]Entry{
 	"disk_low": {
 		Severity: Warning, Effect: nothing,
 		Condition: "The file system of a node's data directory has less than 512 MiB free.",
-		Why:       "a node stops when it has no space for its Raft log",
+		Why:       "if the disk fills up, the node cannot write to its Raft log until space is freed",
 		Advice:    "free disk space, or move the data directory (dir) to a larger file system",
 	},
 	"disk_full": {
 		Severity: Problem, Effect: nothing,
 		Condition: "The file system of a node's data directory has less than 64 MiB free.",
-		Why:       "a node stops when it has no space for its Raft log",
+		Why:       "if the disk fills up, the node cannot write to its Raft log until space is freed",
 		Advice:    "free disk space on the host of node {node} now, or move its data directory (dir) to a larger file system. Do not delete files in the data directory",
 		Commands:  run("df -h {value}"),
 	},
@@ -416,7 +417,7 @@ var Catalogue = map[string]Entry{
 	"quorum_unheard": {
 		Severity: Problem, Effect: noFailover,
 		Condition: "A majority of the voters is reachable, but the quorum of a master requires more votes than that.",
-		Why:       "while those nodes are unreachable, the master cannot be marked objectively down (ODOWN) or failed over",
+		Why:       "until more voters are reachable, the master cannot be marked objectively down (ODOWN) or failed over",
 		Advice:    "lower the quorum to a majority of the voters",
 		Commands:  run("sentinelctl set {master} quorum={value}"),
 	},
@@ -430,8 +431,9 @@ var Catalogue = map[string]Entry{
 	"held": {
 		Severity: Problem, Effect: lostWrites,
 		Condition: "The instances of a group contradict the cluster state, for example because two of them accept writes as masters (split-brain). " +
-			"The cluster holds the group: it suspends automatic action until an operator chooses the master.",
-		Why:      "the cluster takes no automatic action on this group until you choose the master",
+			"The cluster holds the group: it stops reconfiguring the instances until an operator chooses the master. " +
+			"If the recorded master fails, a replica that has its data is still promoted.",
+		Why:      "the cluster does not reconfigure this group until you choose the master, and writes to the other instances are at risk",
 		Advice:   "inspect and back up the data of each instance. Then choose the master. Data that exists only on the other instances is lost",
 		Commands: run("sentinelctl explain {master}"),
 	},
@@ -474,7 +476,7 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: noWrites,
 		Condition: "A failover or switchover has not switched the master within 10 seconds, plus any time that it is allowed to wait. " +
 			"The finding also appears if the replicas are not reconfigured within `failover-timeout` after the switch.",
-		Why:      "either no new master has been promoted, or some replicas do not replicate from it yet",
+		Why:      "if no new master has been promoted, clients cannot write. Otherwise, the new master accepts writes, but some replicas do not replicate from it yet",
 		Advice:   "check which step has not finished",
 		Commands: run("sentinelctl history --steps {master}"),
 	},
@@ -498,7 +500,7 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: noFailover,
 		Condition: "Redis Sentinel processes are monitoring an instance of a group that this cluster manages. Paused and held groups are not reported.",
 		Why:       "two systems manage the same master. They undo each other's failovers, and writes are lost",
-		Advice:    "stop Redis Sentinel on those hosts. This also stops it from monitoring any other masters",
+		Advice:    "stop Redis Sentinel on those hosts. Any other masters that these Sentinels monitor lose their monitoring too",
 		Commands:  run("systemctl disable --now redis-sentinel"),
 	},
 	"replica_foreign": {
@@ -514,7 +516,7 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: nothing,
 		Condition: "A replica was pointed to a master outside its group twice within an hour. The cluster has put it into maintenance mode.",
 		Why:       "another cluster keeps pointing this replica to a different master. Pointing it back each time would cause repeated full resyncs",
-		Advice:    "remove the replica from the other cluster. Then take it out of maintenance mode, which replaces its data",
+		Advice:    "remove the replica from the other cluster. Then end its maintenance mode. The resync that follows replaces its data",
 		Commands:  run("sentinelctl maintenance end {instance}"),
 	},
 	"no_replica": {
@@ -547,7 +549,7 @@ var Catalogue = map[string]Entry{
 	},
 	"copies_repeat": {
 		Severity: Problem, Effect: noFailover,
-		Condition: "A replica's replication link is still down after the master has started at least as many full resyncs as the group has instances. " +
+		Condition: "Full resyncs of a replica keep failing. This is reported when the number of attempts reaches the number of instances in the group. " +
 			"If `client-output-buffer-limit` or `repl-timeout` is the likely cause, the finding suggests a new value.",
 		Why:      "the replica never receives the data, and each full resync costs the master a fork and extra memory",
 		Advice:   "check the master's log to see why each full resync fails",
@@ -556,7 +558,7 @@ var Catalogue = map[string]Entry{
 	"replication_down": {
 		Severity: Problem, Effect: noFailover,
 		Condition: "No replica is keeping up with the master. " +
-			"A replica is not keeping up if its replication link has been down for more than 10 seconds, or if its replication lag is too high.",
+			"A replica is not keeping up if its replication link has been down for more than 10 seconds, or if it lags by more than 10 seconds (or `max-failover-loss-milliseconds`, if lower).",
 		Why:      "new writes are not replicated, so a failover would lose them",
 		Advice:   "check the replica's log. The replica must be able to reach its master's address, and to authenticate with its masterauth and masteruser",
 		Commands: run("sentinelctl replicas {master}"),
@@ -564,14 +566,14 @@ var Catalogue = map[string]Entry{
 	"module_missing": {
 		Severity: Problem, Effect: afterFailover,
 		Condition: "A replica has not loaded a module that the master has loaded.",
-		Why:       "the replica drops the writes of those modules, so data is lost if it is promoted",
+		Why:       "the replica drops the writes of each missing module, so promoting the replica would lose data",
 		Advice: "add the master's loadmodule lines to the replica's configuration. Then, while the master is up, restart the replica without its RDB and AOF files: " +
 			"only a full resync restores the dropped writes",
 		Commands: run("sentinelctl diff {master}"),
 	},
 	"replica_link_down": {
 		Severity: Warning, Effect: nothing,
-		Condition: "A replica's replication link has been down for more than 10 seconds, or its replication lag is too high. Another replica can still take over.",
+		Condition: "A replica's replication link has been down for more than 10 seconds, or it lags by more than 10 seconds (or `max-failover-loss-milliseconds`, if lower). Another replica can still take over.",
 		Why:       "the replica is missing recent writes, so a failover depends on another replica",
 		Advice:    "check the replica's log. The replica must be able to reach its master's address, and to authenticate with its masterauth and masteruser",
 	},
@@ -579,14 +581,14 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: noFailover,
 		Condition: "A replica's replication link is down, and its `masterauth` differs from the master's `requirepass`. Replicas that set `masteruser` are not checked.",
 		Why:       "the replica cannot authenticate with the master, so it receives no data",
-		Advice:    "set masterauth on the replica to the master's password, also in its configuration file. Then check the replication link",
+		Advice:    "set masterauth on the replica to the master's password, and update its configuration file. Then check the replication link",
 		Commands:  run("sentinelctl replicas {master}"),
 	},
 	"maxmemory_smaller": {
 		Severity: Problem, Effect: afterFailover,
 		Condition: "A replica has a lower `maxmemory` than the master, or has a limit although the master has none.",
-		Why:       "if promoted, the replica may reject writes or evict keys that fit on the current master",
-		Advice:    "if the replica's host has enough memory, set maxmemory to the master's value, also in the configuration file",
+		Why:       "if promoted, the replica may reject writes or evict keys, although the current master has room for the data",
+		Advice:    "if the replica's host has enough memory, set maxmemory to the master's value, and update the configuration file",
 		Commands:  run("{redis-cli} CONFIG SET maxmemory {value}"),
 	},
 	"master_full": {
@@ -601,8 +603,8 @@ var Catalogue = map[string]Entry{
 		Condition: "After a failover, the new master has reached `maxmemory`. " +
 			"The former master had a higher limit, or used `noeviction` whereas the new master evicts keys. " +
 			"A newly elected leader detects this only if the former master responds.",
-		Why: "the new master evicts keys or rejects writes that fit on the former master",
-		Advice: "if the host has enough memory, apply the former master's settings, also in the configuration file. " +
+		Why: "the new master evicts keys or rejects writes, although the former master had room for the data",
+		Advice: "if the host has enough memory, apply the former master's settings, and update the configuration file. " +
 			"With noeviction, the master rejects writes while it is full",
 	},
 	"maxmemory_differs": {
@@ -615,7 +617,7 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: afterFailover,
 		Condition: "The master uses `maxmemory-policy noeviction`, and a replica uses another policy.",
 		Why:       "if promoted, the replica evicts keys when it is full, whereas the current master rejects writes",
-		Advice:    "set the replica's maxmemory-policy to the master's value, also in the configuration file",
+		Advice:    "set the replica's maxmemory-policy to the master's value, and update the configuration file",
 		Commands:  run("{redis-cli} CONFIG SET maxmemory-policy noeviction"),
 	},
 	"eviction_differs": {
@@ -628,19 +630,19 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: afterFailover,
 		Condition: "The master has persistence enabled, and a replica has neither `appendonly` nor `save` enabled.",
 		Why:       "if the replica is promoted and later restarts, it loses all data, and so do its replicas",
-		Advice:    "enable the same persistence as on the master, also in the replica's configuration file",
+		Advice:    "enable the same persistence as on the master, and update the replica's configuration file",
 		Commands:  run("{redis-cli} CONFIG SET {value}"),
 	},
 	"persistence_differs": {
 		Severity: Warning, Effect: nothing,
-		Condition: "A replica has persistence enabled, but differs from the master in whether `appendonly` or `save` is enabled.",
+		Condition: "A replica has persistence enabled, but does not use the same methods (`appendonly`, `save`) as the master.",
 		Why:       "if promoted, the replica may lose more data in a crash than the current master, or write more to disk",
 		Advice:    "use the same appendonly and save settings on all instances of {master}",
 	},
 	"restart_unsafe": {
 		Severity: Warning, Effect: nothing,
 		Condition: "A master with replicas has no persistence, and starts a full resync without delay. " +
-			"There is no delay if `repl-diskless-sync` is `no`, if `repl-diskless-sync-delay` is 0, or if enough replicas are waiting to reach " +
+			"There is no delay if `repl-diskless-sync` is `no`, if `repl-diskless-sync-delay` is 0, or if the number of waiting replicas reaches " +
 			"`repl-diskless-sync-max-replicas`.",
 		Why:    "if the master restarts, it comes back empty, and its replicas may resync from it before one of them can be promoted",
 		Advice: "enable appendonly or save. Alternatively, set repl-diskless-sync yes, repl-diskless-sync-delay 5 and repl-diskless-sync-max-replicas 0",
@@ -648,7 +650,7 @@ var Catalogue = map[string]Entry{
 	"version_older": {
 		Severity: Problem, Effect: afterFailover,
 		Condition: "A replica runs an older major or minor version of Redis than the master.",
-		Why:       "the replica may not understand data from newer instances. If it is promoted, they may be unable to replicate from it",
+		Why:       "the replica may be unable to load data from a newer Redis version. If it is promoted, newer instances may be unable to replicate from it",
 		Advice:    "upgrade the replicas before the master, then perform a switchover",
 		Commands:  run("{redis-cli} INFO server"),
 	},
@@ -662,7 +664,7 @@ var Catalogue = map[string]Entry{
 		Severity: Warning, Effect: nothing,
 		Condition: "A replica has `replica-read-only no`. No writes to it have been detected.",
 		Why:       "writes to the replica never reach the master, and are lost at the next full resync",
-		Advice:    "if any keys exist only on the replica, copy them to the master. Then make the replica read-only, also in its configuration file",
+		Advice:    "if any keys exist only on the replica, copy them to the master. Then make the replica read-only, and update its configuration file",
 		Commands:  run("sentinelctl lost-writes copy {master} {instance}", "{redis-cli} CONFIG SET replica-read-only yes"),
 	},
 	"replica_written": {
@@ -670,7 +672,7 @@ var Catalogue = map[string]Entry{
 		Condition: "Clients are writing to a replica, or a replica has more keys than replication lag can explain. " +
 			"A client counts as a writer if its last command was a write, a transaction or a script.",
 		Why: "these writes are missing from the master, and the next full resync deletes them",
-		Advice: "copy the replica's extra keys to the master, which overwrites nothing. Make the replica read-only, also in its configuration file. " +
+		Advice: "copy the replica's extra keys to the master, which overwrites nothing. Make the replica read-only, and update its configuration file. " +
 			"Copy again to catch the latest writes, and point those clients to the master",
 		Commands: run("sentinelctl lost-writes copy {master} {instance}", "{redis-cli} CONFIG SET replica-read-only yes", "sentinelctl lost-writes copy {master} {instance}"),
 	},
@@ -697,15 +699,15 @@ var Catalogue = map[string]Entry{
 	"masterauth_missing": {
 		Severity: Problem, Effect: afterFailover,
 		Condition: "An instance has no `masterauth`, although an instance of the group has `requirepass` set. This also applies to the current master.",
-		Why:       "the instance cannot replicate from a master that requires a password, so it cannot rejoin the group after a failover",
-		Advice:    "set masterauth on the instance to the password of the other instances, also in its configuration file. Then run the checks again",
+		Why:       "the instance cannot replicate from a master that requires a password, so it cannot rejoin the group as a replica after a failover",
+		Advice:    "set masterauth on the instance to the password of the other instances, and update its configuration file. Then run the checks again",
 		Commands:  run("sentinelctl doctor {master}"),
 	},
 	"master_silent": {
 		Severity: Problem, Effect: noWrites,
 		Condition: "A master has sent no valid reply for more than 5 seconds but is not considered down yet, or it did not respond to a health check.",
 		Why:       "either clients cannot reach the master, or the queried node has a network problem of its own",
-		Advice:    "check that Redis is running at that address, and what each node reports about it",
+		Advice:    "check that Redis is running at that address. Then check each node's view of the master",
 		Commands:  run("{redis-cli} PING", "sentinelctl explain {master}"),
 	},
 	"instance_silent": {
@@ -733,7 +735,7 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: noFailover,
 		Condition: "An instance rejects the credentials that a node uses, or requires a password although none is configured.",
 		Why:       "the nodes can tell that the instance is running, but cannot promote or reconfigure it",
-		Advice:    "fix the user on the Redis instance, or give the cluster the correct password on standard input",
+		Advice:    "correct the ACL user on the instance, or update auth-pass with this command, which reads the password from standard input",
 		Commands:  run("sentinelctl set {master} auth-pass=-"),
 	},
 	"tls_refused": {
@@ -751,9 +753,9 @@ var Catalogue = map[string]Entry{
 	},
 	"former_login": {
 		Severity: Warning, Effect: nothing,
-		Condition: "An instance rejects the credentials that are currently configured for its group, so the nodes still use the previous credentials for it.",
-		Why:       "once the previous credentials are removed from the instance, it cannot be promoted or reconfigured",
-		Advice:    "update the credentials on the Redis instance, or give the cluster a password that the instance accepts, on standard input",
+		Condition: "An instance rejects the credentials that are currently configured for its group, so the nodes still connect with the previous credentials.",
+		Why:       "once the previous credentials are removed, the instance cannot be promoted or reconfigured",
+		Advice:    "update the credentials on the Redis instance, or update auth-pass with this command, which reads the password from standard input",
 		Commands:  run("sentinelctl set {master} auth-pass=-"),
 	},
 	"not_redis": {
@@ -774,7 +776,7 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: nothing,
 		Condition: "The `fence` option is enabled, and the ACL user of sentineld is not permitted to run a command that the option needs.",
 		Why: "the fence option does not work on this instance. " +
-			"If it is a fenced master and loses a replica, it rejects writes, and the cluster cannot lift the fence",
+			"A master that already has a fence keeps rejecting writes after it loses a replica, because sentineld cannot lower min-replicas-to-write",
 		Advice:   "grant the permission to sentineld's user on the instance, and persist it with ACL SAVE or CONFIG REWRITE. Then run the checks again",
 		Commands: run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
 	},

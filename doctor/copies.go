@@ -79,7 +79,7 @@ func judgeCopies(say *reporter, s Group, now time.Time) {
 			f.Advice = "the master's host has too little memory for a higher limit. Add memory, or reduce the write load until the full resync has finished"
 			return
 		}
-		f.advise(fmt.Sprintf("raise the limit to %s, also in the configuration file. The host has %s that Redis does not use, but other programs or a container limit may reduce that",
+		f.advise(fmt.Sprintf("raise the limit to %s, and update the configuration file. The host has %s that Redis does not use, but other programs or a container limit may reduce that",
 			size(want), size(free)), say.with(fmt.Sprintf("replica %d 0 0", want)).fill(master.Addr, "{redis-cli} CONFIG SET client-output-buffer-limit {value}"))
 	case len(ends) > 0 && took >= replTimeout(ends[0])/2:
 		timeout := replTimeout(ends[0])
@@ -91,7 +91,7 @@ func judgeCopies(say *reporter, s Group, now time.Time) {
 			}
 		}
 		say.of(master.Addr, "copies_repeat", "%s; each attempt takes %v, and the repl-timeout of %s is %v", what, took.Round(time.Second), ends[0].Addr, timeout).
-			advise("raise repl-timeout, also in the configuration files. Redis then takes longer to detect a dead replication link", commands...)
+			advise("raise repl-timeout, and update the configuration files. Redis then takes longer to detect a dead replication link", commands...)
 	default:
 		say.of(master.Addr, "copies_repeat", "%s", what)
 	}

@@ -138,7 +138,7 @@ func judgeBlocker(say *reporter, w Watched, b failover.Blocker) {
 	f := say.with(majority(w.State.Voters())).line(raftfsm.Addr{}, code, "failover_blocked", format, m.Name, b.Detail)
 	f.Settling = passes(b)
 	if a := w.withoutPriority(); code == "no_promotable" && !a.IsZero() {
-		f.advise("set replica-priority above 0 on a replica, also in its configuration file", say.fill(a, givePriority))
+		f.advise("set replica-priority above 0 on a replica, and update its configuration file", say.fill(a, givePriority))
 	}
 }
 

@@ -154,19 +154,19 @@ var optionTable = []Option{
 	{
 		// Redis Sentinel waits twice failover-timeout.
 		Name: "failover-cooldown", Field: "failover_cooldown_ms", Default: "10000", Level: 3, off: true, At: func(o *Options) any { return &o.FailoverCooldown },
-		Help: "Minimum time between automatic failovers of this master, in milliseconds. It applies once two failovers have happened in quick succession. 0 disables it.",
+		Help: "Minimum time between automatic failovers of this master, in milliseconds. It applies only if the last two failovers were less than twice this time apart. 0 disables it.",
 	},
 	{
 		Name: CrashAfterOption, Field: "crash_after_ms", Default: "0", Level: CrashAfterLevel, least: 100, off: true, Detection: true,
 		At: func(o *Options) any { return &o.CrashAfter },
-		Help: "How long the master's port can refuse connections before the master is considered down, in milliseconds (minimum 100). This applies regardless of down-after-milliseconds, " +
-			"but only if the replicas also report that they have lost the master. If there is an in-sync replica, loading time also counts, so a slow restart causes a failover. " +
-			"If there is no in-sync replica, a master with persistence still has down-after-milliseconds to come back. 0 disables it. " +
+		Help: "How long the master's port can refuse connections before the master is considered down, in milliseconds (minimum 100). 0 disables it. " +
+			"The replicas must confirm the crash, and a slow restart can also cause a failover (see Failure detection in the documentation). " +
 			"The default is 0 for a master that is imported, or that is added with down-after-milliseconds above 30000.",
 	},
 	{
 		Name: "max-failover-loss-milliseconds", Field: "max_failover_loss_ms", Default: "0", Level: 9, off: true, At: func(o *Options) any { return &o.MaxFailoverLoss },
-		Help: "Maximum replication lag of a replica that is promoted automatically, in milliseconds, measured from its first missing write to the master's last response. " +
+		Help: "Maximum replication lag of a replica that is promoted automatically, in milliseconds. " +
+			"Lag is the time between the first write that the replica missed and the master's last response. " +
 			"If the best replica lags by more, the group has no master until the master comes back or an operator forces a failover. 0 disables the limit.",
 	},
 	{

@@ -77,7 +77,8 @@ const aboutConfiguration = `The configuration file uses the same syntax as redis
 directive and its values. Quote values that contain spaces. A line that begins with # is a comment.
 To insert other files, use include PATTERN.
 
-You can use an existing sentinel.conf without changes. Redis server directives that do not apply to
+sentineld accepts an existing sentinel.conf. Add the cluster directives, such as cluster-peers, to it.
+Redis server directives that do not apply to
 sentineld cause a warning. An unknown directive prevents sentineld from starting. If a directive
 appears twice, sentineld uses the last value and logs a warning.
 

@@ -88,7 +88,7 @@ Exit codes:
 	}
 	f := cmd.Flags()
 	f.StringVar(&d.crash, "crash", "", "kill the master's process with this shell `COMMAND` instead of switching over")
-	f.DurationVar(&d.limit, "max-wait", 5*time.Second, "with --crash: how long to pause writes while replicas and disk catch up; the command then gets the same time")
+	f.DurationVar(&d.limit, "max-wait", 5*time.Second, "with --crash: time limit for replicas to catch up and the master to save; the crash command has the same limit")
 	f.BoolVar(&d.noSave, "no-save", false, "with --crash: do not save an RDB file first; data is lost if Redis restarts before the failover")
 	f.StringSliceVar(&d.sentinels, "sentinel", nil, "query Sentinel at `HOST:PORT,...` instead of the ports that the nodes announce; '' for none")
 	f.StringSliceVar(&d.proxies, "proxy", nil, "write through `HOST:PORT,...` instead of the nodes' proxies; '' for none")

@@ -21,7 +21,7 @@ func (a *app) historyCmd() *cobra.Command {
 
 Unless you use --limit or JSON output, the command also reports two kinds of events on stderr:
 masters that restarted without being failed over, which can lose writes, and masters that were
-chosen by key count.`,
+chosen because they had the most keys, when no offsets were available.`,
 		Example: `  sentinelctl history
 
   # Show the last failover of a master in detail

@@ -52,8 +52,8 @@ func (a *app) hostDrainCmd() *cobra.Command {
 switched over to a replica on another host, without losing writes. Then every instance on the host
 is put into maintenance mode.
 
-The command skips a master that cannot be switched over, and a replica that is the last one of its
-master eligible for promotion. It drains the other instances and exits with status 4.
+The command skips any master that cannot be switched over. It also skips a group's last promotable
+replica. In these cases, it drains the other instances and exits with status 4.
 
 If a drain is interrupted, run the command again.`,
 		Example: `  # Show what would happen to each instance

@@ -226,9 +226,9 @@ func yesFlag(cmd *cobra.Command, yes *bool) {
 func (a *app) resetCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "reset PATTERN",
-		Short: "Reset the discovered state of masters and rediscover their replicas",
-		Long: `Reset the discovered state of every master whose name matches the glob-style PATTERN, and discover
-its replicas again.`,
+		Short: "Rediscover the replicas of masters",
+		Long: `Discover the replicas again for every master whose name matches the glob-style PATTERN. Replicas
+that the master no longer lists are removed, unless they are quarantined. Down votes are cleared.`,
 		Example: `  sentinelctl reset mymaster
 
   # Reset every master whose name begins with cache-

@@ -82,7 +82,7 @@ func (a *app) nodeRemoveCmd() *cobra.Command {
 		Long: `Remove a node from the cluster. The node cannot join again until you empty its data directory (the
 dir directive).
 
-The command is refused if a majority of the remaining voters would not be reachable. Unless you use
+A majority of the remaining voters must be reachable, or the command is refused. Unless you use
 --force, it is also refused if fewer voters would remain than the quorum of any master.`,
 		Example:           "  sentinelctl node remove n3",
 		Args:              args(1, 1),

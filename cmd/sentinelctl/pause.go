@@ -22,7 +22,10 @@ reconfigure its instances.
 
 If the master is already paused, the new pause replaces the old one. However, a timed pause (--for)
 cannot replace an indefinite pause, because the safety checks of resume are skipped when a timed
-pause expires.`,
+pause expires.
+
+If two operators pause a master at the same moment, the later command wins, even if it replaces an
+indefinite pause with a timed one. Check sentinelctl master NAME before you rely on a pause.`,
 		Example: `  # Pause one master for 30 minutes
   sentinelctl pause mymaster --for 30m --reason 'kernel update'
 

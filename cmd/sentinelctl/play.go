@@ -50,8 +50,8 @@ command first shows each key's current value and its value after the replay, and
 confirmation.
 
 A key that is missing on the master may be new, or may have been deleted since the failover. The
-command therefore asks about missing keys separately. Without a terminal, answer both questions with
---yes and --missing.
+command therefore asks about missing keys separately. In a script, pass --yes to confirm, and
+--missing play or --missing skip for the missing keys.
 
 No write is replayed twice, so you can safely run the command again with other keys. Commands
 without a key, such as FLUSHALL, are never replayed. When all writes have been replayed, the file is

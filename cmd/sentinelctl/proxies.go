@@ -101,8 +101,8 @@ func (a *app) proxyRemoveCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove [ADDRESS:]PORT",
 		Short: "Close a proxy port on every node",
-		Long: `Close a proxy port on every node. Open connections have until the node's proxy-grace period expires
-to finish. To remove a proxy that is defined in a node's configuration file, edit that file.`,
+		Long: `Close a proxy port on every node. Open connections are closed after the node's proxy-grace period.
+To remove a proxy that is defined in a node's configuration file, edit that file.`,
 		Example:     `  sentinelctl proxy remove 6400`,
 		Args:        args(1, 1),
 		Annotations: changes,

@@ -30,9 +30,11 @@ each node, for example during an upgrade. It exits with code 5 if the cluster is
 --max-wait. The cluster is healthy when all of these conditions are met:
 
   - There is a leader, and it can reach every node.
-  - Every node responds, is up to date, probes the masters and votes.
+  - If the cluster has just been formed, all nodes that agreed to join it have joined.
+  - Every node responds, can serve lookups and has caught up with the Raft log.
+  - Every node, except for observers, probes the masters and votes.
   - Every master is up, and a replica could take over if the master failed now.
-  - No failover is in progress.
+  - No failover or switchover is in progress.
   - No node reports anything else wrong.
 
 A paused master would not be failed over, so it makes the cluster unhealthy. A master that has no

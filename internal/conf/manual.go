@@ -61,7 +61,7 @@ var manual = []Chapter{
 			"resolved again on every attempt. Without this directive, the node forms a single-node cluster."),
 		example("bootstrap-expect", "3", "Number of nodes without existing state that must find each other before they form a new cluster. "+
 			"It must be more than half of the peers, at most 99, and the same on every node. Required with cluster-peers. "+
-			"If set to 0, the node never forms a cluster and only joins an existing one."),
+			"If set to 0, the node never forms a cluster and only joins an existing one. A node with 0 can join whatever value the other nodes have."),
 		initial("cluster-name", "sentineld", "Name of the cluster: 1 to 64 letters, digits, dots, dashes and underscores. Nodes and backups with a different cluster name are rejected."),
 		example("cluster-secret-file", "/etc/sentineld/secret", "File with the shared secret that nodes use to authenticate each other. "+
 			"The secret must be the same on every node. Required if nodes communicate over any address other than loopback. "+
@@ -134,7 +134,7 @@ var manual = []Chapter{
 	{"Scripts and webhooks", "", []Entry{
 		example("scripts-dir", "/etc/sentineld/scripts", "Directory for notification and client reconfiguration scripts. "+
 			"If set, scripts must be in this directory, and any script in it is allowed to run. "+
-			"If not set, only the scripts named in this configuration file are allowed to run."),
+			"If not set, only the scripts named in this configuration file are allowed to run, unless deny-scripts-reconfig is no."),
 		initial("deny-scripts-reconfig", "yes", "If set to yes, script paths cannot be changed at runtime."),
 		example("webhook", "https://example.org/sentineld", "One or more HTTP or HTTPS URLs. The leader posts every cluster event to each URL. Use the same list on every node."),
 		example("webhook-secret-file", "/etc/sentineld/webhook.secret", "File with the secret used to sign webhook requests. Required with webhook."),
