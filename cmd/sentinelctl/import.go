@@ -31,8 +31,8 @@ are paused, so the Sentinels remain responsible for failovers. After you stop th
 
 The command queries every listed Sentinel and prints any disagreements. If the Sentinels disagree on
 the address of a master, that master is not imported. If they disagree on an option, the import
-uses the highest quorum, down-after-milliseconds and failover-timeout, and the lowest parallel-syncs.
-A script on which they disagree is not imported.
+uses the highest quorum, down-after-milliseconds and failover-timeout, and the lowest
+parallel-syncs. A script on which they disagree is not imported.
 
 Sentinels do not report auth-user, auth-pass or rename-command. To import these options, pass a file
 in sentinel.conf syntax with --with. Values in the file override values from the Sentinels.
