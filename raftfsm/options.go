@@ -125,7 +125,7 @@ var optionTable = []Option{
 	},
 	{
 		Name: "auth-pass", Field: "auth_pass", Secret: true, want: wantPass, At: func(o *Options) any { return &o.AuthPass },
-		Help: "The password that sentineld uses to authenticate with the master and its replicas. If it is in a configuration file, make sure that other users cannot read the file.", Example: "a-password",
+		Help: "The password that sentineld uses to authenticate with the master and its replicas. If you put the password in a configuration file, make sure that other users cannot read the file.", Example: "a-password",
 	},
 	{
 		Name: "former-auth-user", Note: true, want: wantUser, At: func(o *Options) any { return &o.FormerAuthUser },
@@ -135,7 +135,7 @@ var optionTable = []Option{
 	},
 	{
 		Name: "notification-script", Field: "notification_script", want: wantPath, At: func(o *Options) any { return &o.NotificationScript },
-		Help: "A script that every node runs for each event that Redis Sentinel classifies as a warning.", Example: "/etc/sentineld/scripts/notify.sh",
+		Help: "A script that every node runs for each warning-level event. These are the events that Redis Sentinel classifies as warnings.", Example: "/etc/sentineld/scripts/notify.sh",
 	},
 	{
 		Name: "client-reconfig-script", Field: "client_reconfig_script", want: wantPath, At: func(o *Options) any { return &o.ClientReconfigScript },
@@ -154,28 +154,31 @@ var optionTable = []Option{
 	{
 		// Redis Sentinel waits twice failover-timeout.
 		Name: "failover-cooldown", Field: "failover_cooldown_ms", Default: "10000", Level: 3, off: true, At: func(o *Options) any { return &o.FailoverCooldown },
-		Help: "Minimum time between automatic failovers of this master, in milliseconds. It applies only if the last two failovers were less than twice this time apart. 0 disables it.",
+		Help: "Minimum time between automatic failovers of this master, in milliseconds. " +
+			"The cooldown applies only after two failovers in quick succession, which means within twice the cooldown time (20 seconds by default). 0 disables the cooldown.",
 	},
 	{
 		Name: CrashAfterOption, Field: "crash_after_ms", Default: "0", Level: CrashAfterLevel, least: 100, off: true, Detection: true,
 		At: func(o *Options) any { return &o.CrashAfter },
-		Help: "How long the master's port can refuse connections before the master is considered down, in milliseconds (minimum 100). 0 disables it. " +
-			"The replicas must confirm the crash, and a slow restart can also cause a failover (see Failure detection in the documentation). " +
-			"The default is 0 for a master that is imported, or that is added with down-after-milliseconds above 30000.",
+		Help: "How long the master's port can refuse connections before the master is considered down, in milliseconds (minimum 100). 0 disables crash detection. " +
+			"The replicas must confirm the crash by reporting that their link to the master is down. " +
+			"A master that restarts slowly can also be failed over (see Failure detection in the documentation). " +
+			"The default is 0 instead of 2000 if you import the master from Redis Sentinel, or add it with down-after-milliseconds above 30000.",
 	},
 	{
 		Name: "max-failover-loss-milliseconds", Field: "max_failover_loss_ms", Default: "0", Level: 9, off: true, At: func(o *Options) any { return &o.MaxFailoverLoss },
 		Help: "Maximum replication lag of a replica that is promoted automatically, in milliseconds. " +
-			"Lag is the time between the first write that the replica missed and the master's last response. " +
-			"If the best replica lags by more, the group has no master until the master comes back or an operator forces a failover. 0 disables the limit.",
+			"The lag is measured from the first write that the replica missed until the master last responded. " +
+			"If even the best replica exceeds this limit, no replica is promoted. " +
+			"There is then no master until the failed master comes back or an operator forces a failover. 0 disables the limit.",
 	},
 	{
 		Name: "fence", Field: "fence", Default: "off", Level: 7, words: onOff, At: func(o *Options) any { return &o.Fence },
-		Help: "If on, a master that is partitioned from its replicas rejects writes, because a failover would lose them.",
+		Help: "If on, a master that is partitioned from its replicas rejects writes. Otherwise, those writes would be lost in a failover.",
 	},
 	{
 		Name: "keep-lost-writes", Field: "keep_lost_writes", Default: "off", Level: 7, words: onOff, At: func(o *Options) any { return &o.KeepLostWrites },
-		Help: "If on, the unreplicated writes of the old master are saved to a file after a failover, before a resync replaces its data.",
+		Help: "If on, sentineld saves the old master's unreplicated writes to a file after a failover. The writes are saved before a resync replaces the old master's data.",
 	},
 	{
 		Name: "restart-guard", Field: "restart_guard", Default: "yes", Level: 6, words: yesNo, At: func(o *Options) any { return &o.RestartGuard },
@@ -184,11 +187,11 @@ var optionTable = []Option{
 	{
 		Name: "quarantine", Field: "quarantine", Default: "yes", Level: QuarantineLevel, words: yesNo, At: func(o *Options) any { return &o.Quarantine },
 		Help: "If yes, an instance with significant data that the master never had is kept read-only instead of being resynced. " +
-			"Setting it to no ends all quarantines of this master, which discards their data.",
+			"If you set the option to no, all quarantined instances of this master are resynced, and their own data is lost.",
 	},
 	{
 		Name: "tls", Field: "tls", words: []string{"", "no", "yes"}, want: "yes, no, or empty for the node's tls-replication", At: func(o *Options) any { return &o.TLS },
-		Help: "Whether to connect to the instances over TLS: yes or no. If unset, the node's tls-replication applies.", Example: "no",
+		Help: "Whether to connect to the instances over TLS: yes or no. If this option is not set, each node uses its own tls-replication setting.", Example: "no",
 	},
 }
 

@@ -43,7 +43,7 @@ The backup contains passwords in plain text, so the file is created with mode 06
 verified first and then written atomically. An existing file is replaced only if you use --force.
 
 Any node can provide a backup. If no leader responds, the backup contains that node's local state,
-which may be stale. The command reports when this happens.`,
+which may be stale. The command reports when it has used local state.`,
 		Example:           "  sentinelctl backup sentineld-$(date +%F).backup",
 		Args:              args(1, 1),
 		ValidArgsFunction: completeFile,
@@ -93,15 +93,17 @@ func (a *app) restoreCmd() *cobra.Command {
 		Use:   "restore FILE",
 		Short: "Restore the cluster state from a backup",
 		Long: `Restore the masters with their options, replicas, epochs, failover history and settings in one
-atomic step. Then add the proxies and users that the cluster does not have yet. Existing proxies and
-users are not changed, and cluster membership is never restored. Use - as FILE to read from stdin.
+atomic step. The command then adds any proxies and users from the backup that the cluster does not
+have yet. Existing proxies and users are not changed, and cluster membership is never restored.
+Use - as FILE to read from stdin.
 
-All restored masters start paused. Each one is compared with its Redis instances before any instance
-is reconfigured, so that an outdated backup cannot demote the current master. Check the masters,
-then run "sentinelctl resume".
+All restored masters start paused. Before sentineld reconfigures any instance, it compares the roles
+in the backup with the instances' actual roles. An outdated backup therefore cannot demote the
+current master. Check the masters, then run "sentinelctl resume".
 
-The cluster must have no masters, unless you use --replace. The restore is refused if the backup
-comes from a cluster with a different name, or has a higher feature level than this cluster.`,
+If the cluster already monitors masters, you must use --replace. The restore is refused if the
+backup comes from a cluster with a different name. It is also refused if the backup has a higher
+feature level (Raft log format version) than this cluster.`,
 		Example: `  # Preview the restore
   sentinelctl restore sentineld.backup --dry-run
 

@@ -24,8 +24,9 @@ func (a *app) compareCmd() *cobra.Command {
 comparison covers memory, persistence, limits, timeouts, modules, versions, passwords and users.
 Nothing is changed, and no password or password hash is shown.
 
-Run the printed commands in order, with the Redis password in REDISCLI_AUTH. If a command could
-delete data, disconnect clients or remove a protection, it is commented out, below a warning.
+Set the environment variable REDISCLI_AUTH to the Redis password, then run the printed commands in
+order. Risky commands are printed as comments, each with a warning. A command is risky if it could
+delete data, disconnect clients or remove a protection.
 
 The exit code is 5 if differences are found.`,
 		Example:           "  sentinelctl diff mymaster\n  sentinelctl diff mymaster --redis-cli 'valkey-cli --user admin --cacert ca.pem'",
@@ -53,7 +54,7 @@ The exit code is 5 if differences are found.`,
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&q.RedisCli, "redis-cli", "redis-cli", "`COMMAND` that the printed commands start with, including any user and TLS options")
+	cmd.Flags().StringVar(&q.RedisCli, "redis-cli", "redis-cli", "client `COMMAND` to use in the printed commands, including any user and TLS options")
 	return cmd
 }
 

@@ -20,8 +20,8 @@ func (a *app) completionCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "completion bash|zsh|fish",
 		Short: "Print a shell completion script",
-		Long: `Print the completion script for bash, zsh or fish. It completes commands, flags and options, and
-looks up the names of masters and nodes in the cluster.`,
+		Long: `Print the completion script for bash, zsh or fish. The script completes commands, flags and options.
+It also completes the names of masters and nodes by querying the cluster.`,
 		Example: `  # Enable completion in the current bash session
   source <(sentinelctl completion bash)
 

@@ -39,7 +39,7 @@ func (a *app) bundleCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bundle [FILE]",
 		Short: "Write a diagnostic archive for a bug report",
-		Long: `Write a tar.gz archive to attach to a bug report. For every node, it contains the version,
+		Long: `Write a tar.gz archive to attach to a bug report. For every node, the archive contains the version,
 configuration, state, events, failover history, metrics, Raft statistics, goroutine and heap
 profiles, and the most recent log lines. It also contains the findings of "sentinelctl doctor", and
 a manifest that lists the included and missing files.
@@ -47,9 +47,9 @@ a manifest that lists the included and missing files.
 The archive contains no passwords, secrets or webhook URL paths. It does contain the names and
 addresses of nodes, masters and instances.
 
-FILE defaults to sentineld-debug-TIME.tar.gz and must not exist yet. Only its owner can read it. The
-command works without a leader. With --local, it collects data only from the node that handles the
-request.`,
+FILE defaults to sentineld-debug-TIME.tar.gz and must not exist yet. Only the file's owner can read
+it. The command works even if the cluster has no leader. With --local, the command collects data
+only from the node that handles the request.`,
 		Example: `  sentinelctl debug bundle
 
   # Collect data from a single node

@@ -24,8 +24,8 @@ func (a *app) demoCmd() *cobra.Command {
 master, shows the failover, restarts the old master, and performs a switchover without losing
 writes. Then it cleans up. The exit code is 0 only if every step succeeded.
 
-In a terminal, the demo shows a live view of the cluster, like "sentinelctl top". The report is
-printed at the end, or when you press q.`,
+In a terminal, the demo shows a live view of the cluster, like "sentinelctl top". A report of the
+steps is printed when the demo ends, or when you press q.`,
 		Example: `  sentinelctl demo
 
   # Keep the cluster running afterwards, to try other commands on it

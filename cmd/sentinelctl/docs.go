@@ -75,12 +75,12 @@ func commandsPage(root *cobra.Command) string {
 // aboutConfiguration is what holds for every directive.
 const aboutConfiguration = `The configuration file uses the same syntax as redis.conf and sentinel.conf. Each line contains one
 directive and its values. Quote values that contain spaces. A line that begins with # is a comment.
-To insert other files, use include PATTERN.
+To include other files, add the line "include PATTERN".
 
-sentineld accepts an existing sentinel.conf. Add the cluster directives, such as cluster-peers, to it.
-Redis server directives that do not apply to
-sentineld cause a warning. An unknown directive prevents sentineld from starting. If a directive
-appears twice, sentineld uses the last value and logs a warning.
+sentineld accepts an existing sentinel.conf. Add the cluster directives, such as cluster-peers. If a
+Redis server directive does not apply to sentineld, sentineld logs a warning. An unknown directive
+prevents sentineld from starting. If a directive appears twice, sentineld uses the last value and
+logs a warning.
 
 You can also set every directive with a flag, such as --grpc-port 26479, or with an environment
 variable, such as SENTINELD_CONF_GRPC_PORT. A flag overrides the environment, which overrides the

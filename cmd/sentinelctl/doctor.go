@@ -23,8 +23,8 @@ func (a *app) doctorCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "doctor [NAME...]",
 		Short: "Run health checks on the cluster, its nodes and the monitored masters",
-		Long: `Run health checks on the cluster, its nodes and the monitored masters. The command changes nothing
-and works without a leader. It checks:
+		Long: `Run health checks on the cluster, its nodes and the monitored masters. The command changes nothing,
+and works even if the cluster has no leader. It checks:
 
   - The configuration, clock, disk, host names and certificates of every node.
   - Whether every port is reachable from every node.
@@ -32,11 +32,12 @@ and works without a leader. It checks:
   - Redis settings that would make a replica unsuitable as a master.
   - Whether the quorum of every master can be reached.
 
-If you specify names, only those masters are checked. All nodes are always checked.
+If you specify master names, the other masters are skipped. The sentineld nodes are always checked.
 
-A problem means that something does not work, or will not work when it is needed. A warning means
-that something works now, but is degraded or could fail in some situations. The command exits with
-code 5 if it finds a problem, and with code 0 if it finds only warnings.`,
+Each finding is a problem or a warning. A problem means that something does not work, or will not
+work when it is needed. A warning means that something works now, but is degraded or could fail in
+some situations. The command exits with code 5 if it finds a problem, and with code 0 if it finds
+only warnings.`,
 		Example: `  sentinelctl doctor
 
   # Check one master, and also list the checks that passed

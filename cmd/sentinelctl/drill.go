@@ -56,13 +56,15 @@ func (a *app) drillCmd() *cobra.Command {
 		Use:   "drill NAME",
 		Short: "Test a failover and measure the impact on clients",
 		Long: `Test that a master can be replaced, and measure the impact on clients. The drill performs a
-switchover and then switches back. Meanwhile, one Sentinel client and one client per proxy write to
-keys named sentineld:drill:*. The drill is refused if explain reports a problem, blocker or warning.
+switchover and then switches back. During the drill, test clients write to keys named
+sentineld:drill:*. One client finds the master through the Sentinel protocol, and one client
+connects through each proxy. The drill is refused if "sentinelctl explain" reports a problem,
+blocker or warning.
 
 With --crash, the drill runs your command to kill the master's process, and the cluster fails over
-as it would in a real outage. The command has HOST and PORT in its environment. To avoid losing
-acknowledged writes, the drill first pauses writes and waits until the replicas have caught up and
-the master has saved its data to disk.
+as it would in a real outage. Your command receives the master's address in the environment
+variables HOST and PORT. To avoid losing acknowledged writes, the drill pauses writes before the
+crash. It then waits until the replicas have caught up and the master has saved its data to disk.
 
 Exit codes:
   0  the drill passed
@@ -88,10 +90,10 @@ Exit codes:
 	}
 	f := cmd.Flags()
 	f.StringVar(&d.crash, "crash", "", "kill the master's process with this shell `COMMAND` instead of switching over")
-	f.DurationVar(&d.limit, "max-wait", 5*time.Second, "with --crash: time limit for replicas to catch up and the master to save; the crash command has the same limit")
+	f.DurationVar(&d.limit, "max-wait", 5*time.Second, "with --crash: time limit for the replicas to catch up and the master to save its data; your command then has the same amount of time to kill the master")
 	f.BoolVar(&d.noSave, "no-save", false, "with --crash: do not save an RDB file first; data is lost if Redis restarts before the failover")
-	f.StringSliceVar(&d.sentinels, "sentinel", nil, "query Sentinel at `HOST:PORT,...` instead of the ports that the nodes announce; '' for none")
-	f.StringSliceVar(&d.proxies, "proxy", nil, "write through `HOST:PORT,...` instead of the nodes' proxies; '' for none")
+	f.StringSliceVar(&d.sentinels, "sentinel", nil, "look up the master at `HOST:PORT,...` instead of the Sentinel ports that the nodes announce; pass '' to skip the Sentinel client")
+	f.StringSliceVar(&d.proxies, "proxy", nil, "send test writes through the proxies at `HOST:PORT,...` instead of the nodes' proxies; pass '' to skip the proxy clients")
 	d.login.register(cmd)
 	yesFlag(cmd, &d.yes)
 	return cmd

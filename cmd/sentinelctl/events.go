@@ -26,8 +26,8 @@ func (a *app) eventsCmd() *cobra.Command {
 		Long: `Show all events that the cluster has retained. Any node can serve them, even if there is no leader.
 
 With --follow, the command prints new events until you interrupt it. On a terminal, it prints the
-last ten events first. With both --follow and --since, it prints past events and then new events,
-without a gap.`,
+last ten events first. With both --follow and --since, it prints the past events and then the new
+events. No event is missed in between.`,
 		Example: `  # Show the events of the last 10 minutes
   sentinelctl events --since 10m
 

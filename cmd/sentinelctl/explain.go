@@ -19,7 +19,8 @@ func (a *app) ckquorumCmd() *cobra.Command {
 		Use:   "ckquorum NAME | --all",
 		Short: "Check whether a failover would succeed if the master failed now",
 		Long: `Check whether a failover would succeed if the master failed now. The command checks that enough
-nodes are reachable to agree on the failover, and that nothing else blocks it.
+nodes are reachable to agree on the failover, and that nothing else, such as a pause, blocks the
+failover.
 
 Exits with code 5 if a failover would not succeed.`,
 		Example: `  sentinelctl ckquorum mymaster
@@ -97,8 +98,8 @@ func (a *app) explainCmd() *cobra.Command {
 		Use:   "explain NAME",
 		Short: "Show which replica would be promoted now, and why",
 		Long: `Show which replica would be promoted if the master failed now, and why each of the other replicas
-would not be. The output also shows the predicted data loss and anything that blocks a failover or a
-switchover. Nothing is changed.
+would not be chosen. The output also shows the predicted data loss and anything that blocks a
+failover or a switchover. Nothing is changed.
 
 LAG is the replication lag in bytes. LAST I/O is the time since the replica last received data from
 the master. An idle master sends data only every 10 seconds, so LAST I/O is not a measure of lag.

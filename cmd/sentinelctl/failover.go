@@ -27,11 +27,11 @@ func (a *app) failoverCmd() *cobra.Command {
 		Long: `Promote a replica to master. Writes that have not reached the replica are lost, and the result
 reports how much was lost. If the master is healthy, use switchover instead, which loses no writes.
 
-Without --force, the command is refused unless the master is objectively down (ODOWN). It prints
-each step, and exits when every running replica replicates from the new master.
+The master must be objectively down (ODOWN), unless you use --force. The command prints each step,
+and exits when every running replica replicates from the new master.
 
-A quarantined instance is promoted only if --to names it. Its data then replaces the data of the
-current master and of the replicas.`,
+A quarantined instance is promoted only if you select it with --to. That instance's data then
+replaces the data of the current master and of the replicas.`,
 		Example: `  # Promote the best replica of a master that is down
   sentinelctl failover mymaster
 

@@ -19,9 +19,12 @@ func (a *app) historyCmd() *cobra.Command {
 		Short: "List past failovers and switchovers, newest first",
 		Long: `List the failovers and switchovers of one master or of all masters, newest first.
 
-Unless you use --limit or JSON output, the command also reports two kinds of events on stderr:
-masters that restarted without being failed over, which can lose writes, and masters that were
-chosen because they had the most keys, when no offsets were available.`,
+The command also reports two kinds of events on stderr:
+
+  - A master restarted and was not failed over. Such a restart can lose writes.
+  - An instance was chosen as master by key count, because no replication offsets were available.
+
+These events are omitted if you use --limit or JSON output.`,
 		Example: `  sentinelctl history
 
   # Show the last failover of a master in detail

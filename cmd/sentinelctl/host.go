@@ -52,8 +52,9 @@ func (a *app) hostDrainCmd() *cobra.Command {
 switched over to a replica on another host, without losing writes. Then every instance on the host
 is put into maintenance mode.
 
-The command skips any master that cannot be switched over. It also skips a group's last promotable
-replica. In these cases, it drains the other instances and exits with status 4.
+The command skips any master that cannot be switched over. It also skips a replica if no other
+replica of the same master is eligible for promotion. If the command skips an instance, it still
+drains the other instances, and exits with code 4.
 
 If a drain is interrupted, run the command again.`,
 		Example: `  # Show what would happen to each instance
@@ -202,9 +203,9 @@ func (a *app) hostUndrainCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "undrain ADDR",
 		Short: "Take the instances on a host out of maintenance mode",
-		Long: `Take every instance on the host ADDR out of maintenance mode, including instances that were put into
-it with maintenance start. With --reason, only instances whose maintenance has exactly that reason
-are affected.`,
+		Long: `End maintenance mode for every instance on the host ADDR. It does not matter whether the maintenance
+was started by "sentinelctl host drain" or by "sentinelctl maintenance start". With --reason, the
+command ends only maintenance that was started with exactly the same reason.`,
 		Example: `  # Return a host to service, and wait until its instances replicate again
   sentinelctl host undrain 10.0.0.1 --wait
 

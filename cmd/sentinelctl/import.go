@@ -30,16 +30,17 @@ are paused, so the Sentinels remain responsible for failovers. After you stop th
 "sentinelctl resume NAME".
 
 The command queries every listed Sentinel and prints any disagreements. If the Sentinels disagree on
-the address of a master, that master is not imported. If they disagree on an option, the import
-uses the highest quorum, down-after-milliseconds and failover-timeout, and the lowest
-parallel-syncs. A script on which they disagree is not imported.
+the address of a master, that master is not imported. If they disagree on an option, the import uses
+the highest quorum, down-after-milliseconds and failover-timeout, and the lowest parallel-syncs. If
+they report different paths for a script, that script option is not imported.
 
-Sentinels do not report auth-user, auth-pass or rename-command. To import these options, pass a file
-in sentinel.conf syntax with --with. Values in the file override values from the Sentinels.
+Sentinels do not report auth-user, auth-pass or rename-command. To import these options, put them in
+a file in sentinel.conf syntax and pass --with FILE. Values in the file override values from the
+Sentinels.
 
-If a master already exists and is paused, it is updated. If it is not paused, the command only
-reports the differences. With --dry-run, nothing is changed, and the command exits with code 5 if
-there are changes to make.`,
+A master that sentineld already monitors is updated only if it is paused. For a master that is not
+paused, the command only reports the differences. With --dry-run, nothing is changed, and the
+command exits with code 5 if there are changes to make.`,
 		Example: `  # Preview the import
   sentinelctl import --from-sentinel 10.0.0.1:26379,10.0.0.2:26379,10.0.0.3:26379 --dry-run
 

@@ -43,7 +43,7 @@ func (a *app) lostWritesCmd() *cobra.Command {
 		Args: args(0, 0),
 		RunE: func(*cobra.Command, []string) error { return onItsNode(a.listLost(dir)) },
 	}
-	list.Flags().StringVar(&dir, "dir", "/var/lib/sentineld", "data directory `DIR` of the node")
+	list.Flags().StringVar(&dir, "dir", "/var/lib/sentineld", "look for the files in the node's data directory `DIR`")
 	cmd.AddCommand(list, a.playCmd(), a.copyCmd(), &cobra.Command{
 		Use:     "show FILE",
 		Short:   "Print the writes in a file; long values are truncated unless you use -o json",
@@ -177,14 +177,14 @@ func (a *app) copyCmd() *cobra.Command {
 		Use:   "copy NAME HOST:PORT",
 		Short: "Copy keys that exist only on a writable or quarantined replica to its master",
 		Long: `Copy the keys that exist only on the replica at HOST:PORT to the master. Keys are copied from all
-databases, with their TTLs. No key on the master is overwritten, and replication lag does not cause
-deleted keys to be restored. After the copy, the command lists the keys whose values differ between
-the two instances.
+databases, with their TTLs. No key on the master is overwritten. If a key was deleted on the master
+and the deletion has not reached the replica yet, that key is not copied. After the copy, the
+command lists the keys whose values differ between the two instances.
 
-If the replica is quarantined, the command asks for confirmation, because the copy restores keys
-that were deleted on the master. After a complete copy, the quarantine ends and the replica resyncs.
-The resync deletes the replica's values of the keys that differ. To review those keys first, use
---keep-quarantine.`,
+If the replica is quarantined, the command asks for confirmation, because keys that were deleted on
+the master are then copied too. After a complete copy, the quarantine ends and the replica resyncs.
+If a key has different values on the two instances, the resync overwrites the replica's value. To
+review those keys first, use --keep-quarantine.`,
 		Example: `  sentinelctl lost-writes copy mymaster 10.0.0.2:6379
 
   # Copy from a quarantined replica, and keep it quarantined

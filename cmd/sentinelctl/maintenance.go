@@ -16,9 +16,11 @@ func (a *app) maintenanceCmd() *cobra.Command {
 		Use:   "maintenance",
 		Short: "Manage maintenance mode for an instance",
 		Long: `Manage maintenance mode. An instance in maintenance mode is not promoted, reconfigured or reported
-as down, and clients that ask for replicas are not sent to it. It is still probed and listed.
+as down. Clients that ask for replicas are not directed to the instance. The nodes still probe the
+instance, and sentinelctl still lists it.
 
-Only replicas can enter maintenance mode. To work on a master, run switchover first.`,
+Only replicas can enter maintenance mode. To do maintenance on a master, first make it a replica
+with "sentinelctl switchover".`,
 		Example: `  sentinelctl maintenance start 10.0.0.2:6379 --for 2h --reason 'memory upgrade'
   sentinelctl maintenance end 10.0.0.2:6379`,
 		Args: args(0, -1),
@@ -55,7 +57,7 @@ func (a *app) maintenanceStartCmd() *cobra.Command {
 		Long: `Put an instance into maintenance mode. If it is already in maintenance mode, the command updates the
 reason and the expiry time.
 
-Without --force, the command is refused for the last replica that is eligible for promotion.`,
+If the instance is the only replica that is eligible for promotion, you must use --force.`,
 		Example:           "  sentinelctl maintenance start 10.0.0.2:6379 --for 2h --reason 'memory upgrade'",
 		Args:              args(1, 1),
 		Annotations:       changes,

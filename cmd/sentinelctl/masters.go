@@ -25,17 +25,17 @@ func (a *app) mastersCmd() *cobra.Command {
 		Use:        "masters",
 		SuggestFor: []string{"list", "ls"},
 		Short:      "List the monitored masters",
-		Long: `List the monitored masters. If there are problems, a line on stderr first reports how many. The NOTE
-column gives the reason for the STATUS. Common values of STATUS are:
+		Long: `List the monitored masters. If there are problems, the command first prints the number of problems
+to stderr. The NOTE column gives the reason for the STATUS. Common values of STATUS are:
 
-  ok           The master is up, has no problems, and could be failed over now.
-  no-failover  The master is up, but could not be failed over if it failed now.
+  ok           The master is up and has no problems. If it failed now, a replica could take over.
+  no-failover  The master is up, but if it failed now, no automatic failover would be possible.
   silent       The master does not respond, but is not yet considered down.
   sdown        At least one node considers the master down (subjectively down).
   odown        A quorum of nodes considers the master down (objectively down).
   problem      The master or one of its replicas has some other problem.
 
-A master that has no replicas at all is shown as ok, with a note.`,
+A master that has no replicas at all is shown as ok, with a note, although it cannot be failed over.`,
 		Example: `  sentinelctl masters
 
   # Print the list as JSON for a script
@@ -140,7 +140,7 @@ func (a *app) replicasCmd() *cobra.Command {
 		Use:   "replicas NAME",
 		Short: "List the replicas of a master",
 		Long: `List the replicas of a master, with their status, replication link, replication lag and priority.
-The values are those observed by the node that handles the request.`,
+The values come from the sentineld node that handles the request.`,
 		Example:           "  sentinelctl replicas mymaster",
 		Args:              args(1, 1),
 		ValidArgsFunction: a.completeMaster,

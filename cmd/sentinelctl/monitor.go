@@ -30,7 +30,7 @@ number of nodes that must consider the master down before a failover starts.
 By default, a master is considered down 2 seconds after its process exits
 (crash-after-milliseconds), or after it has been unresponsive for 30 seconds
 (down-after-milliseconds). If you set down-after-milliseconds above 30000, crash-after-milliseconds
-defaults to 0, which disables it.`,
+defaults to 0, which disables crash detection.`,
 		Example: `  sentinelctl monitor mymaster 10.0.0.5 6379 2
 
   # Use a shorter timeout, and read the Redis password from a file
@@ -60,7 +60,7 @@ defaults to 0, which disables it.`,
 		},
 	}
 	cmd.Flags().StringArrayVar(&pairs, "set", nil, "set an option, as `OPTION=VALUE` (repeatable); OPTION=@FILE reads the value from a file, and OPTION=- from stdin")
-	cmd.Flags().BoolVar(&force, "force", false, "continue even if the instance is a replica, rejects the password, or has a loopback address while its replicas are remote")
+	cmd.Flags().BoolVar(&force, "force", false, "add the master even if it is actually a replica, rejects the password, or has a loopback address although its replicas are on other hosts")
 	_ = cmd.RegisterFlagCompletionFunc("set", completeOption)
 	return cmd
 }
@@ -110,8 +110,9 @@ Use OPTION=@FILE to read a value from a file, or OPTION=- to read it from stdin.
 syntax of SENTINEL SET also works.
 
 A change to auth-user, auth-pass or tls is first tested on every instance. If an instance rejects
-it, the change is refused unless you use --force. It is also refused if the test finds Redis
-Sentinels that are active on a master that is not paused. In that case, pause the master first.
+the new value, the change is refused unless you use --force. The test also looks for Redis Sentinels
+that still monitor the master. If it finds any, you must pause the master before you can make the
+change.
 
 ` + wrap("Options: "+strings.Join(options.Names(), ", ")),
 		Example: `  sentinelctl set mymaster down-after-milliseconds=5000 quorum=2
@@ -228,7 +229,8 @@ func (a *app) resetCmd() *cobra.Command {
 		Use:   "reset PATTERN",
 		Short: "Rediscover the replicas of masters",
 		Long: `Discover the replicas again for every master whose name matches the glob-style PATTERN. Replicas
-that the master no longer lists are removed, unless they are quarantined. Down votes are cleared.`,
+that the master no longer lists are removed, unless they are quarantined. The nodes' votes that the
+master is down are also cleared.`,
 		Example: `  sentinelctl reset mymaster
 
   # Reset every master whose name begins with cache-
@@ -253,7 +255,7 @@ func (a *app) forgetCmd() *cobra.Command {
 		Use:   "forget HOST:PORT",
 		Short: "Stop monitoring a replica",
 		Long: `Remove a replica from the known replicas of its master, for example after you decommission it. If
-the master still lists the replica, it is discovered again.`,
+the master still lists the replica in INFO replication, sentineld discovers the replica again.`,
 		Example:     "  sentinelctl forget 10.0.0.7:6379",
 		Args:        args(1, 1),
 		Annotations: changes,
@@ -270,7 +272,7 @@ the master still lists the replica, it is discovered again.`,
 			return do(cmd.Context(), a, calls.ForgetReplica, &sentinelv1.ForgetReplicaRequest{Address: addr}, "removed replica "+args[0], args[0]+" is not a known replica; nothing was changed")
 		},
 	}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation if the replica is quarantined")
+	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt that is shown for a quarantined replica")
 	return cmd
 }
 

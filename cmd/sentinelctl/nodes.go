@@ -16,9 +16,10 @@ func (a *app) nodesCmd() *cobra.Command {
 		Short: "List the nodes of the cluster",
 		Long: `List the nodes of the cluster, with their roles, Raft progress, versions and addresses.
 
-REACHABLE shows whether the leader has had recent contact with the node, and LAST CONTACT shows how
-long ago. LAG is in Raft log entries. PROBES is the number of Redis instances that the node probes,
-and SEES DOWN is the number that it considers down.`,
+REACHABLE shows whether the leader has had recent contact with the node, and LAST CONTACT shows the
+time since that contact. LAG is the number of Raft log entries that the node is behind. PROBES is
+the number of Redis instances that the node probes, and SEES DOWN is the number of instances that
+the node considers down.`,
 		Example: "  sentinelctl nodes",
 		Args:    args(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -82,8 +83,8 @@ func (a *app) nodeRemoveCmd() *cobra.Command {
 		Long: `Remove a node from the cluster. The node cannot join again until you empty its data directory (the
 dir directive).
 
-A majority of the remaining voters must be reachable, or the command is refused. Unless you use
---force, it is also refused if fewer voters would remain than the quorum of any master.`,
+A majority of the remaining voters must be reachable, or the command is refused. The remaining
+voters must also be enough to reach the quorum of every master. --force overrides this quorum check.`,
 		Example:           "  sentinelctl node remove n3",
 		Args:              args(1, 1),
 		Annotations:       changes,

@@ -31,8 +31,8 @@ func (a *app) operationCmd() *cobra.Command {
 		Long: `Show the progress or outcome of a failover or switchover, given its operation ID. The exit code is
 4 if the operation does not exist.
 
-With --wait, the command prints each step and waits for the operation to finish. It then exits with
-the same status as the command that started the operation.`,
+With --wait, the command prints each step and waits for the operation to finish. The exit code is
+then the same as for the failover or switchover command that started the operation.`,
 		Example:           `  sentinelctl operation 3f9c2a7e5b1d48c6a0e4f7b29d6c8135 --wait`,
 		Args:              args(1, 1),
 		ValidArgsFunction: a.completeOperation,

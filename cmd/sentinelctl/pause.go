@@ -21,11 +21,12 @@ func (a *app) pauseCmd() *cobra.Command {
 reconfigure its instances.
 
 If the master is already paused, the new pause replaces the old one. However, a timed pause (--for)
-cannot replace an indefinite pause, because the safety checks of resume are skipped when a timed
-pause expires.
+cannot replace an indefinite pause. This is because a timed pause expires without the safety checks
+that "sentinelctl resume" runs.
 
-If two operators pause a master at the same moment, the later command wins, even if it replaces an
-indefinite pause with a timed one. Check sentinelctl master NAME before you rely on a pause.`,
+If two operators pause a master at the same moment, the later command wins. In this case, a timed
+pause can replace an indefinite pause. To confirm which pause is in effect, run
+"sentinelctl master NAME".`,
 		Example: `  # Pause one master for 30 minutes
   sentinelctl pause mymaster --for 30m --reason 'kernel update'
 

@@ -63,8 +63,8 @@ func (a *app) proxyAddCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "add NAME [ADDRESS:]PORT [master | replicas [master]]",
 		Short: "Open a proxy port for a master on every node",
-		Long: `Open a port on every node that routes any Redis client to the current master of NAME. This has the
-same effect as a proxy directive in each node's configuration file.
+		Long: `Open a proxy port on every node. The port routes any Redis client to the current master of NAME.
+This has the same effect as a proxy directive in each node's configuration file.
 
 With "replicas", the port routes to the replicas instead. With "replicas master", it routes to the
 replicas and falls back to the master while no replica is healthy.

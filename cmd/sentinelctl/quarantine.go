@@ -21,10 +21,12 @@ func (a *app) quarantineCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "quarantine",
 		Short: "Manage quarantined instances",
-		Long: `An instance is quarantined if it has significant data that the master never had. It keeps that data
-and gets no client traffic. sentinelctl status lists quarantined instances.
+		Long: `An instance is quarantined if it has significant data that the master never had. The instance is not
+resynced, so it keeps that data. It gets no client traffic. To list quarantined instances, run
+"sentinelctl status".
 
-To keep the data, use lost-writes copy or failover --force --to. To delete it, use discard.`,
+To keep the data, copy it to the master with "sentinelctl lost-writes copy", or promote the instance
+with "sentinelctl failover --force --to". To delete the data, run "sentinelctl quarantine discard".`,
 		Example: `  sentinelctl quarantine discard mymaster 10.0.0.2:6379`,
 		Args:    args(0, -1),
 		RunE:    group,
@@ -33,8 +35,9 @@ To keep the data, use lost-writes copy or failover --force --to. To delete it, u
 	discard := &cobra.Command{
 		Use:   "discard NAME HOST:PORT",
 		Short: "Delete the data of a quarantined instance and resync it from the master",
-		Long: `End the quarantine of the instance at HOST:PORT. The instance resyncs from the master, which deletes
-any data that exists only on that instance. The command is refused while the master is down.`,
+		Long: `End the quarantine of the instance at HOST:PORT. The instance then resyncs from the master. The
+resync deletes any data that exists only on that instance. The command is refused while the master
+is down.`,
 		Example:           `  sentinelctl quarantine discard mymaster 10.0.0.2:6379`,
 		Args:              args(2, 2),
 		Annotations:       changes,

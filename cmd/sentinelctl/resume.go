@@ -22,22 +22,25 @@ func (a *app) resumeCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "resume NAME | --all",
 		Short: "Resume a paused or held master",
-		Long: `Resume a master that is paused or held. A master is held when its instances contradict the state
-that the cluster has committed. To resolve a hold, choose which instance is the master:
+		Long: `Resume a master that is paused or held. sentineld puts a master on hold when the actual roles of its
+instances differ from the recorded roles, for example after a split-brain. sentineld then waits for
+you to choose which instance is the master:
 
-  --adopt HOST:PORT  accept that instance, which must already have the master role
-  --enforce          keep the master that the cluster has committed
+  --adopt HOST:PORT  accept the instance at HOST:PORT, which must already have the master role
+  --enforce          keep the master that sentineld has recorded
 
 In both cases, all other instances become replicas, and data that exists only on them is lost.
 
-The command is refused if Redis Sentinel is still active on the master, or if that cannot be checked
-because no instance responds. --force overrides only this check.
+The command is refused if Redis Sentinel still monitors the master. It is also refused if no
+instance responds, because sentineld then cannot check for Redis Sentinel. --force overrides these
+two refusals, but no others.
 
-The command is also refused if instances fail authentication, or do not recognize the failover
-commands under the names set by rename-command. --incomplete overrides this check, unless every
-responding instance fails authentication.
+Each instance must also accept sentineld's credentials and recognize the commands that a failover
+needs. For renamed commands, sentineld uses the names set by rename-command. To resume although some
+instances fail these checks, use --incomplete. That flag has no effect if every responding instance
+rejects the credentials.
 
-Any overridden check is printed, and is recorded in the resume event.`,
+If you override a check, the command prints that check and records it in the resume event.`,
 		Example: `  sentinelctl resume mymaster
 
   # Resolve a hold by accepting a replica that was promoted manually

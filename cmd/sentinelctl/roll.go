@@ -44,11 +44,12 @@ func (a *app) rollCmd() *cobra.Command {
 starts maintenance mode, runs the --exec command, and waits until the replica has restarted and
 caught up. The master is switched over before it is restarted.
 
-The --exec command is run by sh, with HOST and PORT in its environment. If the command does not
-contain $PORT, roll assumes that it affects the whole host. In that case every master on the host is
-switched over first, including masters that you did not name.
+The --exec command is run by sh, with the instance's address in the environment variables HOST and
+PORT. If the command does not contain $PORT, roll assumes that the command affects every instance on
+the host. In that case every master on the host is switched over first, including masters that you
+did not name.
 
-If the rolling restart stops early, roll prints the command to resume it.
+If the rolling restart stops early, roll prints a command that continues where it stopped.
 
 Exit codes:
   0  all instances were restarted
@@ -74,10 +75,10 @@ Exit codes:
 	f.StringVar(&r.command, "exec", "", "shell `COMMAND` that restarts Redis")
 	f.StringVar(&r.host, "host", "", "restart only the instances on the host `ADDR`")
 	f.BoolVar(&r.all, "all", false, "restart the instances of all masters")
-	f.IntVar(&r.Parallel, "parallel", 1, "maximum number of commands to run at once; never more than one per master")
+	f.IntVar(&r.Parallel, "parallel", 1, "maximum number of --exec commands to run in parallel; instances of the same master are always restarted one at a time")
 	f.BoolVar(&r.Return, "return", false, "switch each master back to its original instance at the end")
 	f.StringVar(&r.since, "since", "", "skip instances that started at or after `TIME`, such as 2026-01-31T08:00:00Z")
-	f.DurationVar(&r.limit, "max-wait", 10*time.Minute, "time limit for each step; the step's maintenance mode also expires after this time")
+	f.DurationVar(&r.limit, "max-wait", 10*time.Minute, "time limit for each step; the maintenance mode that roll starts for an instance also expires after this time")
 	f.BoolVar(&r.force, "force", false, "proceed even if no replica could take over during a step")
 	f.BoolVar(&r.dryRun, "dry-run", false, "print the plan without changing anything")
 	return cmd

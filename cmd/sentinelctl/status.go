@@ -23,22 +23,23 @@ func (a *app) statusCmd() *cobra.Command {
 		Short: "Show cluster status",
 		Long: `Show the status of the cluster, as reported by its nodes. The first line gives the number of
 problems. Each problem is then listed with its client impact, the fix and the commands to run next.
-For the same details about warnings, run "sentinelctl doctor".
+To see the impact and the fix for warnings as well, run "sentinelctl doctor".
 
 With --wait healthy, the command waits until it is safe to stop one node. Use it before you stop
-each node, for example during an upgrade. It exits with code 5 if the cluster is not healthy within
---max-wait. The cluster is healthy when all of these conditions are met:
+each node, for example during an upgrade. The command exits with code 5 if the cluster is not
+healthy within --max-wait. The cluster is healthy when all of these conditions are met:
 
   - There is a leader, and it can reach every node.
-  - If the cluster has just been formed, all nodes that agreed to join it have joined.
-  - Every node responds, can serve lookups and has caught up with the Raft log.
+  - In a newly formed cluster, every node that took part in the bootstrap has finished joining.
+  - Every node responds, can serve master lookups and has caught up with the Raft log.
   - Every node, except for observers, probes the masters and votes.
   - Every master is up, and a replica could take over if the master failed now.
   - No failover or switchover is in progress.
-  - No node reports anything else wrong.
+  - No node reports another blocking problem, such as clock skew or rejected Redis credentials.
 
-A paused master would not be failed over, so it makes the cluster unhealthy. A master that has no
-replicas at all counts as healthy. The "masters" row shows how many masters have no replica.`,
+The cluster is not healthy while a master is paused, because automatic failover is disabled for that
+master. As an exception, a master that has no replicas at all does not make the cluster unhealthy.
+The "masters" row of the output shows how many masters have no replica.`,
 		Example: `  sentinelctl status
 
   # Wait up to 5 minutes until it is safe to stop the next node

@@ -24,7 +24,7 @@ the replica has caught up. If the switchover cannot be completed within --max-wa
 back. The command exits when every running replica replicates from the new master.
 
 Exit codes:
-  0    the switchover succeeded, or the replica is already the master
+  0    the switchover succeeded, or the requested instance is already the master
   3    the cluster has no leader
   4    the switchover was refused or rolled back; nothing was changed
   6    the outcome is unknown; check it with sentinelctl operation

@@ -63,8 +63,8 @@ func (a *app) userSetCmd() *cobra.Command {
 		Use:   "set NAME [RULE...]",
 		Short: "Create or update a cluster-wide user",
 		Long: `Create or update a user on every node. The rules use the Redis ACL syntax: on, off, +COMMAND,
-+@CATEGORY, &CHANNEL, >PASSWORD and so on. They are applied on top of the user's existing rules. A
-new user starts disabled and without any permissions.
++@CATEGORY, &CHANNEL, >PASSWORD and so on. The rules are applied on top of the user's existing
+rules. A new user starts disabled and without any permissions.
 
 A password on the command line is visible to other users of the host. To avoid this, use --generate
 to create and print a strong password, or --new-password-file to read one from a file. Both flags
