@@ -54,14 +54,14 @@ var Catalogue = map[string]Entry{
 	// The cluster.
 	"no_leader": {
 		Severity: Problem, Effect: noFailover,
-		Condition: "The queried node belongs to a cluster, but knows of no Raft leader.",
+		Condition: "The queried node is a member of a cluster, but does not know which node is the Raft leader.",
 		Why:       "without a leader, the cluster cannot fail over a master or accept changes",
-		Advice:    "restart or reconnect nodes until a majority of the voters can reach each other. The node findings show which nodes are affected",
+		Advice:    "restart or reconnect nodes until a majority of the voters can reach each other. The other findings in the list name the affected nodes",
 		Commands:  run("sentinelctl --local nodes"),
 	},
 	"no_majority": {
 		Severity: Problem, Effect: noFailover,
-		Condition: "So many voters have a full disk, or are down, that no majority can write to the Raft log. At least one voter has a full disk.",
+		Condition: "At least one voter has a full disk. The voters that are running and can still write to the Raft log are not a majority.",
 		Why:       "the cluster cannot commit anything, so it cannot fail over a master or accept changes",
 		Advice:    "start the nodes that are down, and free space on the full disks. The cluster then resumes with its state intact",
 		Commands:  run("sentinelctl --local nodes"),
@@ -69,27 +69,28 @@ var Catalogue = map[string]Entry{
 	"not_examined": {
 		Severity: Warning, Effect: nothing,
 		Condition: "The leader has not yet checked the instances of some masters. This is normal after a leader change, after a failover, and after a master is added.",
-		Why:       "problems with the settings or ACL permissions of these instances may be missing from this list",
+		Why:       "problems with the settings or ACL permissions of these instances may be missing from the list of findings",
 		Advice:    "wait, or run the checks now",
 		Commands:  run("sentinelctl doctor"),
 	},
 	"voters_one": {
 		Severity: Warning, Effect: nothing,
 		Condition: "The cluster has only one voter.",
-		Why:       "if this node goes down, the masters are not monitored. Its disk also has the only copy of the cluster state",
+		Why:       "if the only voter goes down, the masters are not monitored. That node's disk also has the only copy of the cluster state",
 		Advice:    "run three nodes, on hosts that fail independently",
 	},
 	"voters_even": {
 		Severity: Warning, Effect: nothing,
 		Condition: "The cluster has an even number of voters.",
-		Why:       "an even number of voters tolerates no more failures than the odd number below it, and needs one more vote for a majority",
-		Advice:    "add or remove one voter",
+		Why: "the extra voter adds no fault tolerance. " +
+			"For example, three voters and four voters both tolerate one failure, but four voters need one more vote for a majority",
+		Advice: "add or remove one voter",
 	},
 	"member_missing": {
 		Severity: Warning, Effect: nothing,
 		Condition: "`cluster-peers` lists more nodes than the cluster has members.",
 		Why:       "an expected node has not joined, so the cluster tolerates fewer failures than you planned for",
-		Advice:    "check the log of the missing node. If it should not be a member, remove it from cluster-peers",
+		Advice:    "check the log of the missing node. If that node is not meant to be a member, remove it from cluster-peers",
 	},
 	"versions_differ": {
 		Severity: Warning, Effect: nothing,
@@ -99,7 +100,7 @@ var Catalogue = map[string]Entry{
 	},
 	"level_too_low": {
 		Severity: Problem, Effect: nothing,
-		Condition: "The cluster's feature level is higher than the highest level that a node supports.",
+		Condition: "A node runs a version of sentineld that is too old for the cluster's feature level (the set of features that the cluster has enabled).",
 		Why:       "the node cannot apply the log entries that the other nodes write, and will stop",
 		Advice:    "upgrade node {node} to the version that the other nodes run",
 		Commands:  run("sentinelctl nodes"),
@@ -114,13 +115,13 @@ var Catalogue = map[string]Entry{
 	"raft_timing_differs": {
 		Severity: Problem, Effect: nothing,
 		Condition: "`raft-timing` is not the same on all nodes.",
-		Why:       "nodes with shorter timeouts start elections although the leader is healthy",
+		Why:       "nodes with shorter timeouts can start an election even when the leader is healthy",
 		Advice:    "set the same raft-timing on every node, and restart the nodes one at a time",
 		Commands:  run("sentinelctl nodes"),
 	},
 	"bootstrap_expect_differs": {
 		Severity: Warning, Effect: nothing,
-		Condition: "`bootstrap-expect` is not the same on all nodes. This includes a node that joined with the value 0.",
+		Condition: "`bootstrap-expect` is not the same on all nodes. The finding also appears if the only difference is that a node joined with `bootstrap-expect 0`.",
 		Why:       "nodes with different nonzero values refuse to form a cluster together",
 		Advice:    "set the same bootstrap-expect on every node. The change takes effect after a restart",
 	},
@@ -134,8 +135,8 @@ var Catalogue = map[string]Entry{
 		Severity: Warning, Effect: nothing,
 		Condition: "A TLS certificate of a node expires in less than 30 days.",
 		Why:       "after the certificate expires, clients and other nodes cannot connect to the node over TLS",
-		Advice: "renew the certificate in the directory where you ran sentinelctl tls init, and copy the files as the command instructs. " +
-			"Running nodes reload them automatically",
+		Advice: "go to the directory where you ran sentinelctl tls init, and renew the certificate. Then copy the new files to the nodes, as the command's output describes. " +
+			"Running nodes reload the files automatically",
 		Commands: run("sentinelctl tls init --renew"),
 	},
 
@@ -144,8 +145,9 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: nothing,
 		Condition: "A member does not respond on its gRPC port.",
 		Why:       "the node still counts as a voter but cannot vote, so the cluster tolerates fewer failures",
-		Advice:    "start sentineld on the host of node {node}. If it is already running, open its gRPC port. The node remains a member while it is down",
-		Commands:  run("systemctl start sentineld"),
+		Advice: "start sentineld on the host of node {node}. If sentineld is already running, open its gRPC port in the firewall. " +
+			"The node remains a member while it is down",
+		Commands: run("systemctl start sentineld"),
 	},
 	"node_unheard": {
 		Severity: Problem, Effect: nothing,
@@ -169,29 +171,30 @@ var Catalogue = map[string]Entry{
 	},
 	"node_awaited": {
 		Severity: Warning, Effect: nothing,
-		Condition: "The cluster has just formed, and a node that agreed to join is not a member yet.",
+		Condition: "The cluster has just formed, and one of the nodes that agreed to form it has not become a member yet.",
 		Why:       "the cluster tolerates fewer failures than you planned for",
 		Advice:    "wait. If this persists, check the log of node {node}",
 	},
 	"foreign_node": {
 		Severity: Problem, Effect: nothing,
 		Condition: "A node of another cluster responds at an address that is listed in `cluster-peers`.",
-		Why:       "two clusters may be managing the same masters, which can affect clients at the next failover",
-		Advice: "remove the node from cluster-peers. If it should be a member, stop it and empty its data directory. This deletes its copy of the other cluster's " +
+		Why:       "two clusters may be managing the same masters. If so, clients can be affected during the next failover",
+		Advice: "remove the node from cluster-peers. If the node is meant to join this cluster, stop it and empty its data directory instead. " +
+			"This deletes its copy of the other cluster's " +
 			"state",
 		Commands: run("sentinelctl nodes"),
 	},
 	"leader_unanswered": {
 		Severity: Problem, Effect: nothing,
-		Condition: "The queried node knows the leader, but the leader did not send its findings within half a second.",
-		Why:       "this list is incomplete: it omits failover readiness and the results of the leader's instance checks",
+		Condition: "The queried node asked the leader for its findings, and received no response within half a second.",
+		Why:       "the list of findings is incomplete. It does not show whether the masters can be failed over, or the results of the leader's instance checks",
 		Advice:    "try again. If this persists, check the gRPC port of node {node}",
 		Commands:  run("sentinelctl nodes"),
 	},
 	"node_not_examined": {
 		Severity: Warning, Effect: nothing,
 		Condition: "A node runs a version of sentineld that has no health checks.",
-		Why:       "problems on this node may be missing from this list, because its version has no health checks",
+		Why:       "problems on this node may be missing from the list of findings, because the node's version has no health checks",
 		Advice:    "upgrade node {node}, then run the checks again",
 	},
 	"node_unregistered": {
@@ -217,7 +220,7 @@ var Catalogue = map[string]Entry{
 	},
 	"node_no_leader": {
 		Severity: Problem, Effect: someClients,
-		Condition: "A node knows of no leader, or has had no contact with the leader for more than 3 seconds.",
+		Condition: "A node does not know which node is the leader, or has had no contact with the leader for more than 3 seconds.",
 		Why:       "the node's responses may be stale, and its down votes do not reach the cluster",
 		Advice:    "check the node's connections to the Raft ports of the other nodes",
 		Commands:  run("sentinelctl nodes"),
@@ -243,38 +246,38 @@ var Catalogue = map[string]Entry{
 	},
 	"verdicts_withheld": {
 		Severity: Problem, Effect: nothing,
-		Condition: "A node has stopped voting because it suspects a local fault. " +
-			"If many masters become unresponsive at the same time, `failover-brake` engages and the node votes on no master. " +
-			"If the node cannot open connections, it does not vote on the instances that it cannot reach. " +
-			"This happens if it has run out of file descriptors or is not permitted to connect.",
+		Condition: "A node is withholding its down votes because it suspects a fault on its own host or network. " +
+			"If many masters become unresponsive at the same time, the node assumes that it is partitioned (see `failover-brake`), and withholds its down votes for all masters. " +
+			"If the node cannot open new connections, it withholds its votes only for the instances that it cannot reach. " +
+			"A node cannot open connections if it has run out of file descriptors, or if the operating system does not permit it to connect.",
 		Why:      "the node does not vote on the affected masters, so their quorum is harder to reach",
 		Advice:   "check the network of node {node}. The failover-brake setting determines when a node assumes that it is partitioned",
 		Commands: run("sentinelctl masters"),
 	},
 	"node_not_probing": {
 		Severity: Problem, Effect: nothing,
-		Condition: "A node has not yet received a probe result from some of the masters.",
+		Condition: "A node does not have a first probe result yet for some of the masters.",
 		Why:       "the node cannot detect a failure of these masters, or vote them down",
 		Advice:    "wait. If this persists, check the network between node {node} and the masters",
 		Commands:  run("sentinelctl masters"),
 	},
 	"config_fault": {
 		Severity: Problem, Effect: nothing,
-		Condition: "The configuration file of a node, as it is on disk now, has an error.",
+		Condition: "The configuration file on a node's disk has an error.",
 		Why:       "the node keeps running with its previous configuration, but would fail to restart",
 		Advice:    "fix the configuration file on the host of node {node}, then validate it",
 		Commands:  run("sentineld --check-config {value}"),
 	},
 	"config_warning": {
 		Severity: Warning, Effect: nothing,
-		Condition: "The configuration file of a node, as it is on disk now, causes a warning, for example because a directive appears twice.",
+		Condition: "The configuration file on a node's disk causes a warning, for example because a directive appears twice.",
 		Why:       "the effective configuration may differ from what you intended",
 		Advice:    "correct the line, or ignore this warning if the line is intentional",
 	},
 	"proxy_closed": {
 		Severity: Problem, Effect: someClients,
 		Condition: "A node cannot listen on the port of a proxy.",
-		Why:       "clients of the proxy cannot connect, or reach a different program",
+		Why:       "clients of the proxy cannot connect, or they reach another program that listens on that port",
 		Advice:    "on the host of node {node}, find the process that uses the port and stop it, or move the proxy to another port. The node retries automatically",
 		Commands:  run("ss -ltnp"),
 	},
@@ -282,7 +285,7 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: someClients,
 		Condition: "A proxy routes to a master name that the cluster does not monitor.",
 		Why:       "clients of the proxy wait for a master that does not exist",
-		Advice:    "start monitoring the master, or remove the proxy from the cluster or from the node's configuration file",
+		Advice:    "start monitoring the master, or remove the proxy. The proxy is defined either in the cluster or in the node's configuration file",
 		Commands:  run("sentinelctl proxy list"),
 	},
 	"reload_pending": {
@@ -306,7 +309,7 @@ var Catalogue = map[string]Entry{
 	"clock_wrong": {
 		Severity: Problem, Effect: nothing,
 		Condition: "The clock of a node differs from the clock of the queried node by 1 minute or more, after allowing for network delay. " +
-			"The leader also reports a difference of more than 5 minutes without waiting for a health check.",
+			"If a node's clock differs from the leader's clock by more than 5 minutes, the leader reports this finding without waiting for a health check.",
 		Why:      "while this node is the leader, pauses, cooldowns and maintenance mode expire at the wrong time",
 		Advice:   "check time synchronization on the host of node {node}",
 		Commands: run("timedatectl"),
@@ -314,23 +317,24 @@ var Catalogue = map[string]Entry{
 	"port_unreachable": {
 		Severity: Problem, Effect: someClients,
 		Condition: "A node cannot connect to the Sentinel, gRPC, Raft or HTTP port of another node that is running.",
-		Why:       "this node, and clients on its side of the network, cannot use that port",
-		Advice:    "open the port in the firewall, and check that this node can reach the other node's announce-ip",
+		Why:       "the node that reports this finding cannot use the port, and neither can clients in the same part of the network",
+		Advice:    "open the port in the firewall, and check that the reporting node can reach the other node's announce-ip address",
 		Commands:  run("sentinelctl nodes"),
 	},
 	"name_unresolved": {
 		Severity: Problem, Effect: nothing,
 		Condition: "A node cannot resolve the host name of a Redis instance, or a host name in `cluster-peers`.",
-		Why:       "the host is unreachable now, or becomes unreachable when its IP address changes",
+		Why:       "either the node cannot reach that host now, or it will lose contact when the host's IP address changes",
 		Advice:    "fix the DNS record, or the resolver on the host of node {node}",
 		Commands:  run("getent hosts {value}"),
 	},
 	"misses_instance": {
 		Severity: Problem, Effect: nothing,
 		Condition: "A node cannot reach a Redis instance that other nodes can reach.",
-		Why:       "this node considers a running instance down. If enough nodes do the same, a healthy master is failed over",
-		Advice:    "test the connection from the host of node {node}. Check the network, and the bind and protected-mode settings of the instance",
-		Commands:  run("{redis-cli} PING"),
+		Why: "the node considers the instance down, although it is running. " +
+			"If the instance is a master and a quorum of nodes cannot reach it, it is failed over unnecessarily",
+		Advice:   "test the connection from the host of node {node}. Check the network. Also check the instance's bind and protected-mode settings",
+		Commands: run("{redis-cli} PING"),
 	},
 	"dir_memory": {
 		Severity: Warning, Effect: nothing,
@@ -373,8 +377,9 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: nothing,
 		Condition: "The file system of a node's data directory has fewer than 50 free inodes.",
 		Why:       "the node needs free inodes to write a Raft snapshot",
-		Advice:    "delete unneeded files from that file system on the host of node {node} now. Do not delete files in the data directory (dir)",
-		Commands:  run("df -i {value}"),
+		Advice: "on the host of node {node}, delete unneeded files now from the file system that contains the data directory (dir). " +
+			"Do not delete files in the data directory itself",
+		Commands: run("df -i {value}"),
 	},
 	"fsync_slow": {
 		Severity: Warning, Effect: nothing,
@@ -393,15 +398,15 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: someClients,
 		Condition: "A TLS certificate of a node has expired.",
 		Why:       "clients and other nodes cannot connect to the node over TLS",
-		Advice: "renew the certificate in the directory where you ran sentinelctl tls init, and copy the files as the command instructs. " +
-			"Running nodes reload them automatically",
+		Advice: "go to the directory where you ran sentinelctl tls init, and renew the certificate. Then copy the new files to the nodes, as the command's output describes. " +
+			"Running nodes reload the files automatically",
 		Commands: run("sentinelctl tls init --renew"),
 	},
 	"lost_writes": {
 		Severity: Problem, Effect: lostWrites,
-		Condition: "A node has saved writes that were lost in a failover (option `keep-lost-writes`), and the file has not been replayed or marked as done.",
+		Condition: "Writes were lost in a failover, and a node saved them to a file (see the `keep-lost-writes` option). The file has not been replayed or marked as done yet.",
 		Why:       "these writes were acknowledged to clients, but are missing from the master",
-		Advice: "on the host of node {node}, review the writes, then replay them. Replaying overwrites newer values of the same keys. " +
+		Advice: "on the host of node {node}, review the writes, then replay them. If a key has changed since the failover, replaying overwrites its newer value. " +
 			"To clear this finding without replaying, run sentinelctl lost-writes done",
 		Commands: run("sentinelctl lost-writes show {value}", "sentinelctl lost-writes replay {value}"),
 	},
@@ -416,7 +421,7 @@ var Catalogue = map[string]Entry{
 	},
 	"quorum_unheard": {
 		Severity: Problem, Effect: noFailover,
-		Condition: "A majority of the voters is reachable, but the quorum of a master requires more votes than that.",
+		Condition: "A majority of the voters is reachable, but the number of reachable voters is lower than the quorum of a master.",
 		Why:       "until more voters are reachable, the master cannot be marked objectively down (ODOWN) or failed over",
 		Advice:    "lower the quorum to a majority of the voters",
 		Commands:  run("sentinelctl set {master} quorum={value}"),
@@ -430,11 +435,12 @@ var Catalogue = map[string]Entry{
 	},
 	"held": {
 		Severity: Problem, Effect: lostWrites,
-		Condition: "The instances of a group contradict the cluster state, for example because two of them accept writes as masters (split-brain). " +
+		Condition: "The actual roles or data of a group's instances conflict with what the cluster has recorded. " +
+			"For example, two instances accept writes as masters (split-brain). " +
 			"The cluster holds the group: it stops reconfiguring the instances until an operator chooses the master. " +
-			"If the recorded master fails, a replica that has its data is still promoted.",
-		Why:      "the cluster does not reconfigure this group until you choose the master, and writes to the other instances are at risk",
-		Advice:   "inspect and back up the data of each instance. Then choose the master. Data that exists only on the other instances is lost",
+			"If the recorded master fails during the hold, the cluster still promotes a replica that has that master's data.",
+		Why:      "the cluster does not reconfigure this group until you choose the master, and writes to any instance that you do not choose are at risk",
+		Advice:   "inspect and back up the data of each instance. Then choose the master. Data that exists only on the instances that you do not choose is lost",
 		Commands: run("sentinelctl explain {master}"),
 	},
 	"quarantined": {
@@ -442,7 +448,7 @@ var Catalogue = map[string]Entry{
 		Condition: "An instance has significant data that the master never had, so the cluster isolated the instance instead of resyncing it.",
 		Why:       "the master is missing data that this instance has. The instance gets no client traffic and is not promoted automatically",
 		Advice: "choose one of these commands: copy the missing keys to the master, make this instance the master, or discard its data. " +
-			"Each command shows what it destroys, and asks first",
+			"Each command shows which data it would destroy, and asks for confirmation",
 		Commands: run("sentinelctl lost-writes copy {master} {instance}", "sentinelctl failover {master} --force --to {instance}", "sentinelctl quarantine discard {master} {instance}"),
 	},
 	"paused": {
@@ -454,7 +460,7 @@ var Catalogue = map[string]Entry{
 	},
 	"master_down": {
 		Severity: Problem, Effect: noWrites,
-		Condition: "At least one node considers a master down (SDOWN), or the quorum does (ODOWN). If something blocks the failover, the finding names it.",
+		Condition: "A master is considered down by at least one node (SDOWN), or by a quorum of nodes (ODOWN). If the failover is blocked, the finding gives the reason.",
 		Why:       "the group accepts no writes until the master recovers or is failed over",
 		Advice:    "check what is blocking the failover",
 		Commands:  run("sentinelctl explain {master}"),
@@ -469,12 +475,13 @@ var Catalogue = map[string]Entry{
 	"failover_open": {
 		Severity: Warning, Effect: nothing,
 		Condition: "A failover or switchover is in progress, and is within its expected duration.",
-		Why:       "until it finishes, some replicas do not replicate from the master",
+		Why:       "until the failover or switchover finishes, some replicas do not replicate from the master",
 		Advice:    "wait for it to finish",
 	},
 	"failover_stuck": {
 		Severity: Problem, Effect: noWrites,
-		Condition: "A failover or switchover has not switched the master within 10 seconds, plus any time that it is allowed to wait. " +
+		Condition: "A failover or switchover is overdue: it has not switched to the new master in time. " +
+			"The limit is 10 seconds, plus any waiting time that the operation is allowed. " +
 			"The finding also appears if the replicas are not reconfigured within `failover-timeout` after the switch.",
 		Why:      "if no new master has been promoted, clients cannot write. Otherwise, the new master accepts writes, but some replicas do not replicate from it yet",
 		Advice:   "check which step has not finished",
@@ -482,9 +489,10 @@ var Catalogue = map[string]Entry{
 	},
 	"failovers_repeat": {
 		Severity: Problem, Effect: lostWrites,
-		Condition: "A master had three or more automatic failovers within an hour, and its detection options have not been changed since the last one. " +
+		Condition: "A master had three or more automatic failovers within an hour. " +
+			"The finding clears if you then change one of the master's failure detection options, such as `down-after-milliseconds`. " +
 			"Failover drills do not count. The finding lists slow commands from `SLOWLOG` that may be the cause.",
-		Why:      "each failover interrupts writes and may lose some, and the next master is likely to have the same problem",
+		Why:      "each failover interrupts writes, and may lose some of them. The next master is likely to fail for the same reason",
 		Advice:   "check why the nodes considered each master down, and read the Redis log",
 		Commands: run("sentinelctl history --steps {master}"),
 	},
@@ -492,38 +500,39 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: afterFailover,
 		Condition: "A master lists a replica whose address belongs to another monitored group.",
 		Why:       "an instance that belongs to two groups would receive conflicting commands",
-		Advice: "check which master the instance replicates from, and remove it from the other group. " +
-			"Either run REPLICAOF on the instance, which replaces its data, or use sentinelctl forget",
+		Advice: "decide which group the instance belongs to by checking which master it replicates from. Then remove the instance from the wrong group. " +
+			"To do so, either run REPLICAOF on the instance, which replaces its data, or use sentinelctl forget",
 		Commands: run("{redis-cli} ROLE"),
 	},
 	"sentinels_active": {
 		Severity: Problem, Effect: noFailover,
-		Condition: "Redis Sentinel processes are monitoring an instance of a group that this cluster manages. Paused and held groups are not reported.",
+		Condition: "Redis Sentinel processes are monitoring an instance of a group that this cluster manages. This finding does not appear while the group is paused or held.",
 		Why:       "two systems manage the same master. They undo each other's failovers, and writes are lost",
-		Advice:    "stop Redis Sentinel on those hosts. Any other masters that these Sentinels monitor lose their monitoring too",
+		Advice:    "stop Redis Sentinel on the hosts that the finding names. If these Sentinels also monitor other masters, they stop monitoring those masters too",
 		Commands:  run("systemctl disable --now redis-sentinel"),
 	},
 	"replica_foreign": {
 		Severity: Problem, Effect: nothing,
-		Condition: "A master lists a replica, but the instance at that address has never been seen with data of this group. " +
-			"A wrong announced address is one possible cause.",
+		Condition: "A master lists a replica, but sentineld has never seen this group's data on the instance at that address. " +
+			"One possible cause is that the replica announces a wrong address.",
 		Why: "the address may belong to an unrelated Redis server, so the instance is never reconfigured or promoted",
-		Advice: "identify the instance. If it should be a replica, run REPLICAOF on it, which replaces its data. " +
+		Advice: "identify the instance. If it is meant to be a replica of this master, run REPLICAOF on it, which replaces its data. " +
 			"If the real replica is elsewhere, set replica-announce-ip and replica-announce-port on that replica",
 		Commands: run("{redis-cli} INFO replication"),
 	},
 	"replica_taken": {
 		Severity: Problem, Effect: nothing,
-		Condition: "A replica was pointed to a master outside its group twice within an hour. The cluster has put it into maintenance mode.",
+		Condition: "Twice within an hour, a replica was reconfigured to replicate from a master outside its group. The cluster has put the replica into maintenance mode.",
 		Why:       "another cluster keeps pointing this replica to a different master. Pointing it back each time would cause repeated full resyncs",
-		Advice:    "remove the replica from the other cluster. Then end its maintenance mode. The resync that follows replaces its data",
-		Commands:  run("sentinelctl maintenance end {instance}"),
+		Advice: "remove the replica from the other cluster. Then take the replica out of maintenance mode. " +
+			"It then resyncs from this group's master, which replaces its data",
+		Commands: run("sentinelctl maintenance end {instance}"),
 	},
 	"no_replica": {
 		Severity: Warning, Effect: noFailover,
 		Condition: "A master has no replicas.",
 		Why:       "there is no replica to fail over to",
-		Advice:    "add a replica by running REPLICAOF on it. The cluster discovers it automatically",
+		Advice:    "start another Redis instance, and run REPLICAOF on it. The cluster discovers the new replica automatically",
 	},
 	"no_promotable": {
 		Severity: Problem, Effect: noFailover,
@@ -535,7 +544,8 @@ var Catalogue = map[string]Entry{
 	},
 	"failover_blocked": {
 		Severity: Problem, Effect: noFailover,
-		Condition: "A master is up, but a failover would be blocked for a reason that has no code of its own, such as a cooldown after recent failovers. " +
+		Condition: "A master is up, but something currently prevents a failover, such as a cooldown after recent failovers. " +
+			"This code covers all reasons that have no finding code of their own. " +
 			"The finding names the reason.",
 		Why:      "if the master failed now, it would not be failed over",
 		Advice:   "check what is blocking a failover",
@@ -549,7 +559,8 @@ var Catalogue = map[string]Entry{
 	},
 	"copies_repeat": {
 		Severity: Problem, Effect: noFailover,
-		Condition: "Full resyncs of a replica keep failing. This is reported when the number of attempts reaches the number of instances in the group. " +
+		Condition: "Full resyncs of a replica keep failing. " +
+			"The finding appears once the master has started as many full resyncs as the group has instances, for example three for a master with two replicas. " +
 			"If `client-output-buffer-limit` or `repl-timeout` is the likely cause, the finding suggests a new value.",
 		Why:      "the replica never receives the data, and each full resync costs the master a fork and extra memory",
 		Advice:   "check the master's log to see why each full resync fails",
@@ -558,7 +569,8 @@ var Catalogue = map[string]Entry{
 	"replication_down": {
 		Severity: Problem, Effect: noFailover,
 		Condition: "No replica is keeping up with the master. " +
-			"A replica is not keeping up if its replication link has been down for more than 10 seconds, or if it lags by more than 10 seconds (or `max-failover-loss-milliseconds`, if lower).",
+			"On each replica, either the replication link has been down for more than 10 seconds, or the replication lag is too high. " +
+			"The lag limit is 10 seconds or `max-failover-loss-milliseconds`, whichever is lower.",
 		Why:      "new writes are not replicated, so a failover would lose them",
 		Advice:   "check the replica's log. The replica must be able to reach its master's address, and to authenticate with its masterauth and masteruser",
 		Commands: run("sentinelctl replicas {master}"),
@@ -566,16 +578,17 @@ var Catalogue = map[string]Entry{
 	"module_missing": {
 		Severity: Problem, Effect: afterFailover,
 		Condition: "A replica has not loaded a module that the master has loaded.",
-		Why:       "the replica drops the writes of each missing module, so promoting the replica would lose data",
+		Why:       "the replica discards replicated commands that belong to a missing module, so promoting the replica would lose data",
 		Advice: "add the master's loadmodule lines to the replica's configuration. Then, while the master is up, restart the replica without its RDB and AOF files: " +
 			"only a full resync restores the dropped writes",
 		Commands: run("sentinelctl diff {master}"),
 	},
 	"replica_link_down": {
 		Severity: Warning, Effect: nothing,
-		Condition: "A replica's replication link has been down for more than 10 seconds, or it lags by more than 10 seconds (or `max-failover-loss-milliseconds`, if lower). Another replica can still take over.",
-		Why:       "the replica is missing recent writes, so a failover depends on another replica",
-		Advice:    "check the replica's log. The replica must be able to reach its master's address, and to authenticate with its masterauth and masteruser",
+		Condition: "A replica's replication link has been down for more than 10 seconds, or its replication lag is too high. " +
+			"The lag limit is 10 seconds or `max-failover-loss-milliseconds`, whichever is lower. Another replica can still take over.",
+		Why:    "the replica is missing recent writes, so a failover depends on another replica",
+		Advice: "check the replica's log. The replica must be able to reach its master's address, and to authenticate with its masterauth and masteruser",
 	},
 	"masterauth_wrong": {
 		Severity: Problem, Effect: noFailover,
@@ -601,16 +614,17 @@ var Catalogue = map[string]Entry{
 	"master_smaller": {
 		Severity: Problem, Effect: lostWrites,
 		Condition: "After a failover, the new master has reached `maxmemory`. " +
-			"The former master had a higher limit, or used `noeviction` whereas the new master evicts keys. " +
-			"A newly elected leader detects this only if the former master responds.",
+			"Either the former master had a higher limit, or the former master used `noeviction` and the new master uses a policy that evicts keys. " +
+			"The check compares the settings of the two instances. " +
+			"After a different sentineld node becomes the leader, the finding appears only if that node can reach the former master.",
 		Why: "the new master evicts keys or rejects writes, although the former master had room for the data",
-		Advice: "if the host has enough memory, apply the former master's settings, and update the configuration file. " +
+		Advice: "if the host has enough memory, give the new master the former master's maxmemory and maxmemory-policy, and update its configuration file. " +
 			"With noeviction, the master rejects writes while it is full",
 	},
 	"maxmemory_differs": {
 		Severity: Warning, Effect: nothing,
 		Condition: "A replica has a higher `maxmemory` than the master, or has no limit although the master has one.",
-		Why:       "after a failover, the current master would be a replica with a lower memory limit than its master",
+		Why:       "after a failover to this replica, the former master would have a lower maxmemory than the new master",
 		Advice:    "set the same maxmemory on all instances of {master}",
 	},
 	"eviction_worse": {
@@ -629,7 +643,7 @@ var Catalogue = map[string]Entry{
 	"persistence_missing": {
 		Severity: Problem, Effect: afterFailover,
 		Condition: "The master has persistence enabled, and a replica has neither `appendonly` nor `save` enabled.",
-		Why:       "if the replica is promoted and later restarts, it loses all data, and so do its replicas",
+		Why:       "if the replica is promoted and later restarts, it comes back empty. The other instances then resync from it, and lose their data too",
 		Advice:    "enable the same persistence as on the master, and update the replica's configuration file",
 		Commands:  run("{redis-cli} CONFIG SET {value}"),
 	},
@@ -641,22 +655,23 @@ var Catalogue = map[string]Entry{
 	},
 	"restart_unsafe": {
 		Severity: Warning, Effect: nothing,
-		Condition: "A master with replicas has no persistence, and starts a full resync without delay. " +
-			"There is no delay if `repl-diskless-sync` is `no`, if `repl-diskless-sync-delay` is 0, or if the number of waiting replicas reaches " +
+		Condition: "A master has replicas but no persistence, and is configured to start a full resync as soon as a replica requests one. " +
+			"Redis does this if `repl-diskless-sync` is `no`, or if `repl-diskless-sync-delay` is 0. It also skips the delay once the number of waiting replicas reaches " +
 			"`repl-diskless-sync-max-replicas`.",
-		Why:    "if the master restarts, it comes back empty, and its replicas may resync from it before one of them can be promoted",
+		Why:    "if the master restarts, it comes back empty. Its replicas may then resync from it and lose their data before sentineld can promote one of them",
 		Advice: "enable appendonly or save. Alternatively, set repl-diskless-sync yes, repl-diskless-sync-delay 5 and repl-diskless-sync-max-replicas 0",
 	},
 	"version_older": {
 		Severity: Problem, Effect: afterFailover,
 		Condition: "A replica runs an older major or minor version of Redis than the master.",
-		Why:       "the replica may be unable to load data from a newer Redis version. If it is promoted, newer instances may be unable to replicate from it",
-		Advice:    "upgrade the replicas before the master, then perform a switchover",
-		Commands:  run("{redis-cli} INFO server"),
+		Why: "the replica may be unable to load data from a newer Redis version. " +
+			"If the replica is promoted, instances with a newer version may be unable to replicate from it",
+		Advice:   "upgrade the replicas before the master, then perform a switchover",
+		Commands: run("{redis-cli} INFO server"),
 	},
 	"version_mixed": {
 		Severity: Warning, Effect: nothing,
-		Condition: "A replica runs a newer version of Redis than the master, or a different patch release.",
+		Condition: "A replica runs a newer version of Redis than the master, or a different patch release of the same version.",
 		Why:       "instances of different versions support different features",
 		Advice:    "finish upgrading the instances of {master}",
 	},
@@ -672,47 +687,51 @@ var Catalogue = map[string]Entry{
 		Condition: "Clients are writing to a replica, or a replica has more keys than replication lag can explain. " +
 			"A client counts as a writer if its last command was a write, a transaction or a script.",
 		Why: "these writes are missing from the master, and the next full resync deletes them",
-		Advice: "copy the replica's extra keys to the master, which overwrites nothing. Make the replica read-only, and update its configuration file. " +
-			"Copy again to catch the latest writes, and point those clients to the master",
+		Advice: "copy the replica's extra keys to the master. Keys that exist on the master are not overwritten. " +
+			"Make the replica read-only, and update its configuration file. " +
+			"Copy the keys again to include the latest writes. Then point the clients that wrote to the replica to the master",
 		Commands: run("sentinelctl lost-writes copy {master} {instance}", "{redis-cli} CONFIG SET replica-read-only yes", "sentinelctl lost-writes copy {master} {instance}"),
 	},
 	"min_replicas_unmet": {
 		Severity: Problem, Effect: noWrites,
 		Condition: "The master has fewer replicas in sync than its `min-replicas-to-write` requires. " +
-			"The finding also appears if any instance requires more replicas than the group has.",
-		Why:      "as a master, the instance rejects writes (NOREPLICAS) because it has too few replicas",
+			"The finding also appears for any instance, including a replica, whose `min-replicas-to-write` is higher than the number of replicas in the group.",
+		Why:      "whenever this instance is the master, it rejects writes (NOREPLICAS) because it has too few replicas",
 		Advice:   "restore the replicas. Alternatively, allow writes without replicas, at the risk of losing those writes in a failover",
 		Commands: run("{redis-cli} CONFIG SET min-replicas-to-write 0"),
 	},
 	"min_replicas_at_risk": {
 		Severity: Warning, Effect: nothing,
 		Condition: "The master has `min-replicas-to-write` enabled, and some of its replicas are not in sync.",
-		Why:       "the master may reject writes (NOREPLICAS) because it has too few replicas",
+		Why:       "if the number of replicas in sync falls below min-replicas-to-write, the master rejects writes (NOREPLICAS)",
 		Advice:    "restore the replicas",
 	},
 	"min_replicas_after_failover": {
 		Severity: Warning, Effect: nothing,
-		Condition: "The `min-replicas-to-write` of an instance equals the number of other instances in the group. Groups with the `fence` option are not checked.",
-		Why:       "after a failover, the new master has too few replicas and rejects writes until the former master returns",
-		Advice:    "lower min-replicas-to-write by one, or add a replica",
+		Condition: "The `min-replicas-to-write` of an instance equals the number of other instances in the group, for example 2 in a group of three instances. " +
+			"Groups with the `fence` option are not checked.",
+		Why:    "after a failover, the new master has too few replicas and rejects writes until the former master returns",
+		Advice: "lower min-replicas-to-write by one, or add a replica",
 	},
 	"masterauth_missing": {
 		Severity: Problem, Effect: afterFailover,
-		Condition: "An instance has no `masterauth`, although an instance of the group has `requirepass` set. This also applies to the current master.",
-		Why:       "the instance cannot replicate from a master that requires a password, so it cannot rejoin the group as a replica after a failover",
-		Advice:    "set masterauth on the instance to the password of the other instances, and update its configuration file. Then run the checks again",
-		Commands:  run("sentinelctl doctor {master}"),
+		Condition: "At least one instance of the group has `requirepass` set, but this instance has no `masterauth`. " +
+			"The current master is checked too, because it becomes a replica after a failover.",
+		Why:      "the instance cannot replicate from a master that requires a password, so it cannot rejoin the group as a replica after a failover",
+		Advice:   "set masterauth on the instance to the password of the other instances, and update its configuration file. Then run the checks again",
+		Commands: run("sentinelctl doctor {master}"),
 	},
 	"master_silent": {
 		Severity: Problem, Effect: noWrites,
-		Condition: "A master has sent no valid reply for more than 5 seconds but is not considered down yet, or it did not respond to a health check.",
-		Why:       "either clients cannot reach the master, or the queried node has a network problem of its own",
-		Advice:    "check that Redis is running at that address. Then check each node's view of the master",
-		Commands:  run("{redis-cli} PING", "sentinelctl explain {master}"),
+		Condition: "A master has sent no valid reply for more than 5 seconds, but is not considered down yet. " +
+			"The finding also appears if a master did not respond to a health check.",
+		Why:      "either clients cannot reach the master, or the queried node has a network problem of its own",
+		Advice:   "check that Redis is running at that address. Then check each node's view of the master",
+		Commands: run("{redis-cli} PING", "sentinelctl explain {master}"),
 	},
 	"instance_silent": {
 		Severity: Problem, Effect: nothing,
-		Condition: "A replica is down, or did not respond to a health check. It is not in maintenance mode.",
+		Condition: "A replica that is not in maintenance mode is down, or did not respond to a health check.",
 		Why:       "the instance cannot be monitored or promoted",
 		Advice:    "start Redis at that address, or fix the network. If the instance is permanently gone, remove it with sentinelctl forget {instance}",
 		Commands:  run("{redis-cli} PING"),
@@ -727,15 +746,15 @@ var Catalogue = map[string]Entry{
 	"instance_unvisited": {
 		Severity: Warning, Effect: nothing,
 		Condition: "`sentinelctl doctor` reached its time limit before it could check an instance.",
-		Why:       "problems on this instance may be missing from this list, because the time limit was reached",
+		Why:       "problems on this instance may be missing from the list of findings, because the time limit was reached",
 		Advice:    "check fewer masters at a time, or raise --max-wait",
 		Commands:  run("sentinelctl doctor {master}"),
 	},
 	"login_rejected": {
 		Severity: Problem, Effect: noFailover,
-		Condition: "An instance rejects the credentials that a node uses, or requires a password although none is configured.",
+		Condition: "An instance rejects the credentials that a node uses, or it requires a password and sentineld has none configured for the group.",
 		Why:       "the nodes can tell that the instance is running, but cannot promote or reconfigure it",
-		Advice:    "correct the ACL user on the instance, or update auth-pass with this command, which reads the password from standard input",
+		Advice:    "correct the ACL user on the instance, or update auth-pass with the command below, which reads the password from standard input",
 		Commands:  run("sentinelctl set {master} auth-pass=-"),
 	},
 	"tls_refused": {
@@ -755,14 +774,14 @@ var Catalogue = map[string]Entry{
 		Severity: Warning, Effect: nothing,
 		Condition: "An instance rejects the credentials that are currently configured for its group, so the nodes still connect with the previous credentials.",
 		Why:       "once the previous credentials are removed, the instance cannot be promoted or reconfigured",
-		Advice:    "update the credentials on the Redis instance, or update auth-pass with this command, which reads the password from standard input",
+		Advice:    "update the credentials on the Redis instance, or update auth-pass with the command below, which reads the password from standard input",
 		Commands:  run("sentinelctl set {master} auth-pass=-"),
 	},
 	"not_redis": {
 		Severity: Problem, Effect: nothing,
 		Condition: "The address of an instance belongs to a Sentinel, not to a Redis server.",
 		Why:       "a Sentinel stores no data, and cannot be a master or a replica",
-		Advice:    "remove this address, and monitor the Redis master behind that Sentinel instead",
+		Advice:    "remove this address. Instead, use the address of the Redis master that the Sentinel monitors",
 		Commands:  run("sentinelctl forget {instance}"),
 	},
 	"command_denied": {
@@ -776,14 +795,15 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: nothing,
 		Condition: "The `fence` option is enabled, and the ACL user of sentineld is not permitted to run a command that the option needs.",
 		Why: "the fence option does not work on this instance. " +
-			"A master that already has a fence keeps rejecting writes after it loses a replica, because sentineld cannot lower min-replicas-to-write",
+			"If the option has already raised min-replicas-to-write on the master, sentineld cannot lower it again. " +
+			"The next time that master loses a replica, it keeps rejecting writes",
 		Advice:   "grant the permission to sentineld's user on the instance, and persist it with ACL SAVE or CONFIG REWRITE. Then run the checks again",
 		Commands: run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
 	},
 	"switchover_limited": {
 		Severity: Warning, Effect: nothing,
 		Condition: "A command that only switchovers use, such as `CLIENT PAUSE`, is denied, renamed or disabled on an instance.",
-		Why:       "failovers are not affected. During a switchover, writes fail briefly instead of waiting, and all clients are disconnected at the same time",
+		Why:       "during the next switchover, writes will fail briefly instead of waiting, and all clients will be disconnected at the same time. Failovers are not affected",
 		Advice:    "grant the permission to sentineld's user on the instance, and persist it with ACL SAVE or CONFIG REWRITE. Then run the checks again",
 		Commands:  run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
 	},
@@ -791,8 +811,9 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: noFailover,
 		Condition: "An instance does not recognize a required command, because the command is renamed or disabled.",
 		Why:       "monitoring, failovers or switchovers fail without this command",
-		Advice:    "set the rename-command option to the command's name on the instance, or restore the command. Then run the checks again",
-		Commands:  run("sentinelctl doctor {master}"),
+		Advice: "if the command is renamed, give sentineld the new name with the master's rename-command option. Otherwise, enable the command on the instance again. " +
+			"Then run the checks again",
+		Commands: run("sentinelctl doctor {master}"),
 	},
 	"saving_fails": {
 		Severity: Problem, Effect: noWrites,
@@ -810,7 +831,7 @@ var Catalogue = map[string]Entry{
 	"settings_unknown": {
 		Severity: Warning, Effect: nothing,
 		Condition: "sentineld cannot read some settings of an instance, usually because `CONFIG GET` is not permitted.",
-		Why:       "settings that would cause problems after a promotion could not be checked",
+		Why:       "sentineld cannot check whether the instance's settings would cause problems after a promotion",
 		Advice:    "grant the permission to sentineld's user on the instance, and persist it with ACL SAVE or CONFIG REWRITE. Then run the checks again",
 		Commands:  run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
 	},

@@ -24,9 +24,15 @@ Codes keep their meaning from release to release, but the texts may change.
 - A **problem** means that something does not work, or will not work when it is needed.
 - A **warning** means that the system works now, but is degraded or may fail in some situations.
 
-The client impact and the fix on this page are the defaults for each code. If sentineld knows the specific cause, the
-finding itself gives more precise advice. It also fills in the placeholders, such as NAME (the master), NODE and
-HOST:PORT (the instance). The *queried node* is the node that ~sentinelctl~ is connected to.
+In each entry, *Current client impact* describes the effect on clients right now. *Why it matters* also covers harm that
+may occur later, for example during the next failover.
+
+This page shows the default client impact and fix for each code. If sentineld knows the specific cause, the finding in
+the command output gives more precise advice. The output also has real values in place of NAME (the master), NODE,
+HOST:PORT (the instance) and the other placeholders.
+
+A *node* is a sentineld process, and the *leader* is the node that is the Raft leader. The *queried node* is the node that
+~sentinelctl~ is connected to. An *instance* is a Redis server, and a *group* is a master with its replicas.
 
 See [Health checks](../guides/health-checks.md) for how and when the checks run, and
 [Troubleshooting](../troubleshooting.md) to search by symptom.
@@ -123,7 +129,8 @@ func reference() string {
 		item := func(label, text string) { fmt.Fprintln(&b, wrap("- **"+label+":** "+text, "  ")) }
 		item("Severity", names[e.Severity])
 		item("Condition", e.Condition)
-		item("Impact", sentence(e.Why)+" "+sentence(e.Effect))
+		item("Current client impact", sentence(e.Effect))
+		item("Why it matters", sentence(e.Why))
 		item("Fix", sentence(fill(e.Advice)))
 		if len(e.Commands) > 0 {
 			fmt.Fprintf(&b, "\n```\n%s\n```\n", fill(strings.Join(e.Commands, "\n")))
