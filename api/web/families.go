@@ -164,7 +164,7 @@ var nodeFamilies = []*family{
 		func(r *masterView) float64 { return float64(len(r.m.Disputed())) }),
 	ofMaster("sentineld_master_paused", "1 if automatic actions are paused for the master.",
 		func(r *masterView) float64 { return truth(r.m.Pause != nil) }),
-	ofMaster("sentineld_master_held", "1 if the master is held: its instances contradict the committed state, and an operator must decide how to proceed.",
+	ofMaster("sentineld_master_held", "1 if the master is held: the cluster cannot tell which instance has the data to keep, and an operator must decide.",
 		func(r *masterView) float64 { return truth(r.m.Hold != nil) }),
 	ofMaster("sentineld_master_failover_in_progress", "1 while a failover or switchover of the master is in progress.",
 		func(r *masterView) float64 { return truth(r.m.Failover != nil) }),

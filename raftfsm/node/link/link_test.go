@@ -246,7 +246,7 @@ func TestLinkChecksTheTarget(t *testing.T) {
 		{"without state", "", "n2-b@n2:1", "no state yet"},
 		{"other cluster", "c9", "n2-b@n2:1", "belongs to cluster c9"},
 		{"other node at this address", "c1", "n3-c@n2:1", "this is node n2-b"},
-		{"no id", "c1", "n2:1", "want ID@HOST:PORT"},
+		{"no id", "c1", "n2:1", "expected ID@HOST:PORT"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
