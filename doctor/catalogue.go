@@ -61,7 +61,7 @@ var Catalogue = map[string]Entry{
 	},
 	"no_majority": {
 		Severity: Problem, Effect: noFailover,
-		Condition: "At least one voter has a full disk. The voters that are running and can still write to the Raft log are not a majority.",
+		Condition: "At least one voter has a full disk. Too few voters are running and able to write to the Raft log to form a majority.",
 		Why:       "the cluster cannot commit anything, so it cannot fail over a master or accept changes",
 		Advice:    "start the nodes that are down, and free space on the full disks. The cluster then resumes with its state intact",
 		Commands:  run("sentinelctl --local nodes"),
@@ -121,14 +121,14 @@ var Catalogue = map[string]Entry{
 	},
 	"bootstrap_expect_differs": {
 		Severity: Warning, Effect: nothing,
-		Condition: "`bootstrap-expect` is not the same on all nodes. The finding also appears if the only difference is that a node joined with `bootstrap-expect 0`.",
+		Condition: "`bootstrap-expect` is not the same on all nodes. The value 0 counts as a difference too, for example on a node that joined the cluster later.",
 		Why:       "nodes with different nonzero values refuse to form a cluster together",
 		Advice:    "set the same bootstrap-expect on every node. The change takes effect after a restart",
 	},
 	"cluster_peers_differ": {
 		Severity: Warning, Effect: nothing,
 		Condition: "`cluster-peers` does not list the same addresses on all nodes. The order does not matter.",
-		Why:       "a node may not find the cluster if it restarts with an empty data directory, or if its peers change their addresses",
+		Why:       "if a node restarts with an empty data directory, or if the other nodes change their addresses, the node may be unable to find the cluster",
 		Advice:    "set the same cluster-peers on every node. The change takes effect after a restart",
 	},
 	"node_certificate_ends": {
@@ -177,17 +177,16 @@ var Catalogue = map[string]Entry{
 	},
 	"foreign_node": {
 		Severity: Problem, Effect: nothing,
-		Condition: "A node of another cluster responds at an address that is listed in `cluster-peers`.",
-		Why:       "two clusters may be managing the same masters. If so, clients can be affected during the next failover",
-		Advice: "remove the node from cluster-peers. If the node is meant to join this cluster, stop it and empty its data directory instead. " +
-			"This deletes its copy of the other cluster's " +
-			"state",
+		Condition: "An address in `cluster-peers` belongs to a node of a different sentineld cluster.",
+		Why:       "two sentineld clusters may be managing the same masters. If so, they may promote different replicas in the next failover",
+		Advice: "remove the node from cluster-peers. If you want the node to join this cluster instead, stop the node and empty its data directory. " +
+			"This deletes the node's copy of the other cluster's state",
 		Commands: run("sentinelctl nodes"),
 	},
 	"leader_unanswered": {
 		Severity: Problem, Effect: nothing,
-		Condition: "The queried node asked the leader for its findings, and received no response within half a second.",
-		Why:       "the list of findings is incomplete. It does not show whether the masters can be failed over, or the results of the leader's instance checks",
+		Condition: "The queried node requested the leader's findings, and the leader did not respond within half a second.",
+		Why:       "the list of findings is incomplete. It omits the leader's checks of the Redis instances, and does not show whether the masters can be failed over",
 		Advice:    "try again. If this persists, check the gRPC port of node {node}",
 		Commands:  run("sentinelctl nodes"),
 	},
@@ -221,7 +220,7 @@ var Catalogue = map[string]Entry{
 	"node_no_leader": {
 		Severity: Problem, Effect: someClients,
 		Condition: "A node does not know which node is the leader, or has had no contact with the leader for more than 3 seconds.",
-		Why:       "the node's responses may be stale, and its down votes do not reach the cluster",
+		Why:       "the node may return stale master addresses. If it detects that a master is down, its vote does not count toward the quorum",
 		Advice:    "check the node's connections to the Raft ports of the other nodes",
 		Commands:  run("sentinelctl nodes"),
 	},
@@ -234,7 +233,7 @@ var Catalogue = map[string]Entry{
 	"node_drained": {
 		Severity: Warning, Effect: nothing,
 		Condition: "A node is drained, for example by `sentinelctl node drain`.",
-		Why:       "the node is not a candidate for leadership until it is undrained",
+		Why:       "the node is not a candidate for Raft leadership until it is undrained",
 		Advice:    "undrain the node when your maintenance work is done",
 		Commands:  run("sentinelctl node undrain {node}"),
 	},
@@ -246,18 +245,18 @@ var Catalogue = map[string]Entry{
 	},
 	"verdicts_withheld": {
 		Severity: Problem, Effect: nothing,
-		Condition: "A node is withholding its down votes because it suspects a fault on its own host or network. " +
-			"If many masters become unresponsive at the same time, the node assumes that it is partitioned (see `failover-brake`), and withholds its down votes for all masters. " +
+		Condition: "A node suspects a fault on its own host or network, so it does not vote that unresponsive instances are down. " +
+			"If many masters become unresponsive at the same time, the node assumes that it is partitioned (see `failover-brake`), and withholds its votes for all masters. " +
 			"If the node cannot open new connections, it withholds its votes only for the instances that it cannot reach. " +
-			"A node cannot open connections if it has run out of file descriptors, or if the operating system does not permit it to connect.",
-		Why:      "the node does not vote on the affected masters, so their quorum is harder to reach",
+			"This happens when the node runs out of file descriptors, or when the operating system denies its connection attempts.",
+		Why:      "if an affected master really fails, the other nodes must reach the quorum without this node. Otherwise, the master is not failed over",
 		Advice:   "check the network of node {node}. The failover-brake setting determines when a node assumes that it is partitioned",
 		Commands: run("sentinelctl masters"),
 	},
 	"node_not_probing": {
 		Severity: Problem, Effect: nothing,
-		Condition: "A node does not have a first probe result yet for some of the masters.",
-		Why:       "the node cannot detect a failure of these masters, or vote them down",
+		Condition: "A node has not yet determined whether some of the masters are up or down, because its first probes of them have no result yet.",
+		Why:       "if one of these masters fails, the node does not detect the failure, and does not count toward the quorum for a failover",
 		Advice:    "wait. If this persists, check the network between node {node} and the masters",
 		Commands:  run("sentinelctl masters"),
 	},
@@ -276,7 +275,7 @@ var Catalogue = map[string]Entry{
 	},
 	"proxy_closed": {
 		Severity: Problem, Effect: someClients,
-		Condition: "A node cannot listen on the port of a proxy.",
+		Condition: "A node cannot listen on the port that is configured for one of its built-in proxies.",
 		Why:       "clients of the proxy cannot connect, or they reach another program that listens on that port",
 		Advice:    "on the host of node {node}, find the process that uses the port and stop it, or move the proxy to another port. The node retries automatically",
 		Commands:  run("ss -ltnp"),
@@ -285,13 +284,13 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: someClients,
 		Condition: "A proxy routes to a master name that the cluster does not monitor.",
 		Why:       "clients of the proxy wait for a master that does not exist",
-		Advice:    "start monitoring the master, or remove the proxy. The proxy is defined either in the cluster or in the node's configuration file",
+		Advice:    "start monitoring the master, or remove the proxy. The proxy is defined either cluster-wide or in the node's configuration file",
 		Commands:  run("sentinelctl proxy list"),
 	},
 	"reload_pending": {
 		Severity: Warning, Effect: nothing,
 		Condition: "The configuration file of a node has changes that take effect at the next reload.",
-		Why:       "the configuration file differs from the running configuration",
+		Why:       "the configuration file differs from the running configuration, so the next reload may change the node's behavior unexpectedly",
 		Advice:    "reload the node (SIGHUP), or revert the change",
 	},
 	"restart_pending": {
@@ -310,7 +309,7 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: nothing,
 		Condition: "The clock of a node differs from the clock of the queried node by 1 minute or more, after allowing for network delay. " +
 			"If a node's clock differs from the leader's clock by more than 5 minutes, the leader reports this finding without waiting for a health check.",
-		Why:      "while this node is the leader, pauses, cooldowns and maintenance mode expire at the wrong time",
+		Why:      "if this node is the leader, timers expire early or late. This affects timed pauses, failover cooldowns and maintenance mode",
 		Advice:   "check time synchronization on the host of node {node}",
 		Commands: run("timedatectl"),
 	},
@@ -332,7 +331,7 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: nothing,
 		Condition: "A node cannot reach a Redis instance that other nodes can reach.",
 		Why: "the node considers the instance down, although it is running. " +
-			"If the instance is a master and a quorum of nodes cannot reach it, it is failed over unnecessarily",
+			"If a quorum of nodes cannot reach a running master, the master is failed over unnecessarily",
 		Advice:   "test the connection from the host of node {node}. Check the network. Also check the instance's bind and protected-mode settings",
 		Commands: run("{redis-cli} PING"),
 	},
@@ -384,13 +383,13 @@ var Catalogue = map[string]Entry{
 	"fsync_slow": {
 		Severity: Warning, Effect: nothing,
 		Condition: "The median fsync time in a node's data directory is 20 ms or more.",
-		Why:       "every change and every failover waits for a disk write on a majority of the nodes",
+		Why:       "slow disks delay failovers and configuration changes, because each one waits for a disk write on a majority of the nodes",
 		Advice:    "move the data directory (dir) to a dedicated or faster disk",
 	},
 	"fsync_too_slow": {
 		Severity: Problem, Effect: nothing,
 		Condition: "The median fsync time in a node's data directory is 250 ms or more.",
-		Why:       "elections and failovers take seconds, and slow fsync can trigger leader elections",
+		Why:       "slow fsync can trigger unnecessary Raft leader elections. It also makes each election and each failover take seconds",
 		Advice:    "move the data directory (dir) of node {node} to a dedicated or faster disk",
 		Commands:  run("df -h {value}"),
 	},
@@ -421,7 +420,7 @@ var Catalogue = map[string]Entry{
 	},
 	"quorum_unheard": {
 		Severity: Problem, Effect: noFailover,
-		Condition: "A majority of the voters is reachable, but the number of reachable voters is lower than the quorum of a master.",
+		Condition: "Fewer voters are reachable than a master's quorum requires, although a majority is reachable. For example, the quorum is 3, and only two of three voters are reachable.",
 		Why:       "until more voters are reachable, the master cannot be marked objectively down (ODOWN) or failed over",
 		Advice:    "lower the quorum to a majority of the voters",
 		Commands:  run("sentinelctl set {master} quorum={value}"),
@@ -437,10 +436,10 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: lostWrites,
 		Condition: "The actual roles or data of a group's instances conflict with what the cluster has recorded. " +
 			"For example, two instances accept writes as masters (split-brain). " +
-			"The cluster holds the group: it stops reconfiguring the instances until an operator chooses the master. " +
-			"If the recorded master fails during the hold, the cluster still promotes a replica that has that master's data.",
-		Why:      "the cluster does not reconfigure this group until you choose the master, and writes to any instance that you do not choose are at risk",
-		Advice:   "inspect and back up the data of each instance. Then choose the master. Data that exists only on the instances that you do not choose is lost",
+			"The cluster puts the group into the `held` state, and stops reconfiguring the instances until an operator chooses the master. " +
+			"Automatic failover still works: if the recorded master fails, the cluster promotes a replica that has the failed master's data.",
+		Why:      "the cluster does not reconfigure this group until you choose the master. Until then, clients may write to several instances, and only the chosen instance keeps its writes",
+		Advice:   "inspect and back up the data of each instance. Then choose the master. Any data that is not on the chosen master is lost",
 		Commands: run("sentinelctl explain {master}"),
 	},
 	"quarantined": {
@@ -475,57 +474,57 @@ var Catalogue = map[string]Entry{
 	"failover_open": {
 		Severity: Warning, Effect: nothing,
 		Condition: "A failover or switchover is in progress, and is within its expected duration.",
-		Why:       "until the failover or switchover finishes, some replicas do not replicate from the master",
+		Why:       "until the failover or switchover finishes, some replicas do not replicate from the new master",
 		Advice:    "wait for it to finish",
 	},
 	"failover_stuck": {
 		Severity: Problem, Effect: noWrites,
 		Condition: "A failover or switchover is overdue: it has not switched to the new master in time. " +
-			"The limit is 10 seconds, plus any waiting time that the operation is allowed. " +
+			"The limit is 10 seconds. For a switchover, it is 10 seconds plus the value of `--max-wait`. " +
 			"The finding also appears if the replicas are not reconfigured within `failover-timeout` after the switch.",
-		Why:      "if no new master has been promoted, clients cannot write. Otherwise, the new master accepts writes, but some replicas do not replicate from it yet",
+		Why:      "until a replica is promoted, clients cannot write. After the promotion, the new master accepts writes, but some replicas do not replicate from it yet",
 		Advice:   "check which step has not finished",
 		Commands: run("sentinelctl history --steps {master}"),
 	},
 	"failovers_repeat": {
 		Severity: Problem, Effect: lostWrites,
-		Condition: "A master had three or more automatic failovers within an hour. " +
+		Condition: "A master had three or more automatic failovers within an hour, not counting failover drills. " +
 			"The finding clears if you then change one of the master's failure detection options, such as `down-after-milliseconds`. " +
-			"Failover drills do not count. The finding lists slow commands from `SLOWLOG` that may be the cause.",
+			"The finding lists slow commands from `SLOWLOG` that may be the cause.",
 		Why:      "each failover interrupts writes, and may lose some of them. The next master is likely to fail for the same reason",
 		Advice:   "check why the nodes considered each master down, and read the Redis log",
 		Commands: run("sentinelctl history --steps {master}"),
 	},
 	"address_conflict": {
 		Severity: Problem, Effect: afterFailover,
-		Condition: "A master lists a replica whose address belongs to another monitored group.",
+		Condition: "A master reports a replica, but sentineld already monitors the same address as part of another master's group.",
 		Why:       "an instance that belongs to two groups would receive conflicting commands",
 		Advice: "decide which group the instance belongs to by checking which master it replicates from. Then remove the instance from the wrong group. " +
-			"To do so, either run REPLICAOF on the instance, which replaces its data, or use sentinelctl forget",
+			"To do so, use sentinelctl forget, or run REPLICAOF on the instance. REPLICAOF replaces the instance's data",
 		Commands: run("{redis-cli} ROLE"),
 	},
 	"sentinels_active": {
 		Severity: Problem, Effect: noFailover,
-		Condition: "Redis Sentinel processes are monitoring an instance of a group that this cluster manages. This finding does not appear while the group is paused or held.",
+		Condition: "Redis Sentinel is monitoring a master or replica that sentineld also manages. This finding does not appear while the group is paused or held.",
 		Why:       "two systems manage the same master. They undo each other's failovers, and writes are lost",
-		Advice:    "stop Redis Sentinel on the hosts that the finding names. If these Sentinels also monitor other masters, they stop monitoring those masters too",
+		Advice:    "stop Redis Sentinel on the hosts that the finding names. Check first whether these Sentinels monitor other masters, because those masters will lose Sentinel monitoring too",
 		Commands:  run("systemctl disable --now redis-sentinel"),
 	},
 	"replica_foreign": {
 		Severity: Problem, Effect: nothing,
-		Condition: "A master lists a replica, but sentineld has never seen this group's data on the instance at that address. " +
+		Condition: "A master reports the address of a replica, but sentineld has never seen the instance at that address hold the master's data. " +
 			"One possible cause is that the replica announces a wrong address.",
 		Why: "the address may belong to an unrelated Redis server, so the instance is never reconfigured or promoted",
 		Advice: "identify the instance. If it is meant to be a replica of this master, run REPLICAOF on it, which replaces its data. " +
-			"If the real replica is elsewhere, set replica-announce-ip and replica-announce-port on that replica",
+			"If the real replica runs at a different address, set replica-announce-ip and replica-announce-port on the real replica",
 		Commands: run("{redis-cli} INFO replication"),
 	},
 	"replica_taken": {
 		Severity: Problem, Effect: nothing,
 		Condition: "Twice within an hour, a replica was reconfigured to replicate from a master outside its group. The cluster has put the replica into maintenance mode.",
-		Why:       "another cluster keeps pointing this replica to a different master. Pointing it back each time would cause repeated full resyncs",
-		Advice: "remove the replica from the other cluster. Then take the replica out of maintenance mode. " +
-			"It then resyncs from this group's master, which replaces its data",
+		Why:       "another sentineld or Redis Sentinel deployment probably manages this replica too. If both deployments kept reconfiguring the replica, each change would cause a full resync",
+		Advice: "remove the replica from the other deployment. Then take the replica out of maintenance mode. " +
+			"The replica then resyncs from this group's master, and loses its current data",
 		Commands: run("sentinelctl maintenance end {instance}"),
 	},
 	"no_replica": {
@@ -545,7 +544,7 @@ var Catalogue = map[string]Entry{
 	"failover_blocked": {
 		Severity: Problem, Effect: noFailover,
 		Condition: "A master is up, but something currently prevents a failover, such as a cooldown after recent failovers. " +
-			"This code covers all reasons that have no finding code of their own. " +
+			"This code is used only if no more specific finding code applies. " +
 			"The finding names the reason.",
 		Why:      "if the master failed now, it would not be failed over",
 		Advice:   "check what is blocking a failover",
@@ -560,7 +559,8 @@ var Catalogue = map[string]Entry{
 	"copies_repeat": {
 		Severity: Problem, Effect: noFailover,
 		Condition: "Full resyncs of a replica keep failing. " +
-			"The finding appears once the master has started as many full resyncs as the group has instances, for example three for a master with two replicas. " +
+			"The finding appears when the number of full resyncs that the master has started reaches the number of instances in the group. " +
+			"For a master with two replicas, that is three full resyncs. " +
 			"If `client-output-buffer-limit` or `repl-timeout` is the likely cause, the finding suggests a new value.",
 		Why:      "the replica never receives the data, and each full resync costs the master a fork and extra memory",
 		Advice:   "check the master's log to see why each full resync fails",
@@ -579,8 +579,8 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: afterFailover,
 		Condition: "A replica has not loaded a module that the master has loaded.",
 		Why:       "the replica discards replicated commands that belong to a missing module, so promoting the replica would lose data",
-		Advice: "add the master's loadmodule lines to the replica's configuration. Then, while the master is up, restart the replica without its RDB and AOF files: " +
-			"only a full resync restores the dropped writes",
+		Advice: "add the master's loadmodule lines to the replica's configuration. Then, while the master is up, restart the replica without its RDB and AOF files. " +
+			"This forces a full resync, which is the only way to restore the discarded writes",
 		Commands: run("sentinelctl diff {master}"),
 	},
 	"replica_link_down": {
@@ -614,9 +614,9 @@ var Catalogue = map[string]Entry{
 	"master_smaller": {
 		Severity: Problem, Effect: lostWrites,
 		Condition: "After a failover, the new master has reached `maxmemory`. " +
-			"Either the former master had a higher limit, or the former master used `noeviction` and the new master uses a policy that evicts keys. " +
+			"The new master either has a lower limit than the former master, or evicts keys although the former master used `noeviction`. " +
 			"The check compares the settings of the two instances. " +
-			"After a different sentineld node becomes the leader, the finding appears only if that node can reach the former master.",
+			"If the sentineld leader changes, the new leader must read these settings again, so it reports the finding only if it can reach the former master.",
 		Why: "the new master evicts keys or rejects writes, although the former master had room for the data",
 		Advice: "if the host has enough memory, give the new master the former master's maxmemory and maxmemory-policy, and update its configuration file. " +
 			"With noeviction, the master rejects writes while it is full",
@@ -624,20 +624,20 @@ var Catalogue = map[string]Entry{
 	"maxmemory_differs": {
 		Severity: Warning, Effect: nothing,
 		Condition: "A replica has a higher `maxmemory` than the master, or has no limit although the master has one.",
-		Why:       "after a failover to this replica, the former master would have a lower maxmemory than the new master",
+		Why:       "if this replica is promoted, the dataset can grow beyond the former master's maxmemory. If the former master is later promoted again, it may evict keys or reject writes",
 		Advice:    "set the same maxmemory on all instances of {master}",
 	},
 	"eviction_worse": {
 		Severity: Problem, Effect: afterFailover,
 		Condition: "The master uses `maxmemory-policy noeviction`, and a replica uses another policy.",
-		Why:       "if promoted, the replica evicts keys when it is full, whereas the current master rejects writes",
+		Why:       "if the replica is promoted and reaches maxmemory, it deletes keys to free memory. The current master would keep all keys and reject writes instead",
 		Advice:    "set the replica's maxmemory-policy to the master's value, and update the configuration file",
 		Commands:  run("{redis-cli} CONFIG SET maxmemory-policy noeviction"),
 	},
 	"eviction_differs": {
 		Severity: Warning, Effect: nothing,
 		Condition: "The master uses an eviction policy other than `noeviction`, and a replica has a different `maxmemory-policy`.",
-		Why:       "if promoted, the replica does not evict the same keys as the current master",
+		Why:       "if the replica is promoted and reaches maxmemory, it may evict keys that the current master would keep, or reject writes",
 		Advice:    "set the same maxmemory-policy on all instances of {master}",
 	},
 	"persistence_missing": {
@@ -650,13 +650,13 @@ var Catalogue = map[string]Entry{
 	"persistence_differs": {
 		Severity: Warning, Effect: nothing,
 		Condition: "A replica has persistence enabled, but does not use the same methods (`appendonly`, `save`) as the master.",
-		Why:       "if promoted, the replica may lose more data in a crash than the current master, or write more to disk",
+		Why:       "if promoted, the replica may lose more data in a crash than the current master would, or it may cause more disk I/O",
 		Advice:    "use the same appendonly and save settings on all instances of {master}",
 	},
 	"restart_unsafe": {
 		Severity: Warning, Effect: nothing,
 		Condition: "A master has replicas but no persistence, and is configured to start a full resync as soon as a replica requests one. " +
-			"Redis does this if `repl-diskless-sync` is `no`, or if `repl-diskless-sync-delay` is 0. It also skips the delay once the number of waiting replicas reaches " +
+			"Redis starts the resync without delay if `repl-diskless-sync` is `no`, if `repl-diskless-sync-delay` is 0, or if the number of waiting replicas reaches " +
 			"`repl-diskless-sync-max-replicas`.",
 		Why:    "if the master restarts, it comes back empty. Its replicas may then resync from it and lose their data before sentineld can promote one of them",
 		Advice: "enable appendonly or save. Alternatively, set repl-diskless-sync yes, repl-diskless-sync-delay 5 and repl-diskless-sync-max-replicas 0",
@@ -672,7 +672,7 @@ var Catalogue = map[string]Entry{
 	"version_mixed": {
 		Severity: Warning, Effect: nothing,
 		Condition: "A replica runs a newer version of Redis than the master, or a different patch release of the same version.",
-		Why:       "instances of different versions support different features",
+		Why:       "Redis versions differ in their features, so clients may see different behavior after a failover",
 		Advice:    "finish upgrading the instances of {master}",
 	},
 	"replica_writable": {
@@ -685,17 +685,17 @@ var Catalogue = map[string]Entry{
 	"replica_written": {
 		Severity: Problem, Effect: lostWrites,
 		Condition: "Clients are writing to a replica, or a replica has more keys than replication lag can explain. " +
-			"A client counts as a writer if its last command was a write, a transaction or a script.",
+			"sentineld assumes that a client is writing if the client's last command was a write, a transaction or a script.",
 		Why: "these writes are missing from the master, and the next full resync deletes them",
 		Advice: "copy the replica's extra keys to the master. Keys that exist on the master are not overwritten. " +
 			"Make the replica read-only, and update its configuration file. " +
-			"Copy the keys again to include the latest writes. Then point the clients that wrote to the replica to the master",
+			"Copy the keys again to include the latest writes. Then reconfigure the clients to write to the master",
 		Commands: run("sentinelctl lost-writes copy {master} {instance}", "{redis-cli} CONFIG SET replica-read-only yes", "sentinelctl lost-writes copy {master} {instance}"),
 	},
 	"min_replicas_unmet": {
 		Severity: Problem, Effect: noWrites,
 		Condition: "The master has fewer replicas in sync than its `min-replicas-to-write` requires. " +
-			"The finding also appears for any instance, including a replica, whose `min-replicas-to-write` is higher than the number of replicas in the group.",
+			"The finding also appears if `min-replicas-to-write` on the master or on a replica is higher than the total number of replicas in the group.",
 		Why:      "whenever this instance is the master, it rejects writes (NOREPLICAS) because it has too few replicas",
 		Advice:   "restore the replicas. Alternatively, allow writes without replicas, at the risk of losing those writes in a failover",
 		Commands: run("{redis-cli} CONFIG SET min-replicas-to-write 0"),
@@ -725,7 +725,7 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: noWrites,
 		Condition: "A master has sent no valid reply for more than 5 seconds, but is not considered down yet. " +
 			"The finding also appears if a master did not respond to a health check.",
-		Why:      "either clients cannot reach the master, or the queried node has a network problem of its own",
+		Why:      "clients probably cannot reach the master either, unless the cause is a network problem on the queried node",
 		Advice:   "check that Redis is running at that address. Then check each node's view of the master",
 		Commands: run("{redis-cli} PING", "sentinelctl explain {master}"),
 	},
@@ -739,7 +739,7 @@ var Catalogue = map[string]Entry{
 	"instance_silent_maintained": {
 		Severity: Warning, Effect: nothing,
 		Condition: "An instance in maintenance mode did not respond to a health check.",
-		Why:       "the instance is in maintenance mode, so the cluster takes no action",
+		Why:       "the instance may be down. Because it is in maintenance mode, the cluster takes no action",
 		Advice:    "take the instance out of maintenance mode when it is running again",
 		Commands:  run("sentinelctl maintenance end {instance}"),
 	},
@@ -752,7 +752,7 @@ var Catalogue = map[string]Entry{
 	},
 	"login_rejected": {
 		Severity: Problem, Effect: noFailover,
-		Condition: "An instance rejects the credentials that a node uses, or it requires a password and sentineld has none configured for the group.",
+		Condition: "An instance rejects sentineld's credentials. The finding also appears if the instance requires a password, but no password is configured in sentineld for the group.",
 		Why:       "the nodes can tell that the instance is running, but cannot promote or reconfigure it",
 		Advice:    "correct the ACL user on the instance, or update auth-pass with the command below, which reads the password from standard input",
 		Commands:  run("sentinelctl set {master} auth-pass=-"),
@@ -766,14 +766,14 @@ var Catalogue = map[string]Entry{
 	},
 	"copied_address": {
 		Severity: Warning, Effect: nothing,
-		Condition: "A replica announces the address of another instance.",
+		Condition: "A replica announces another instance's address as its own, for example because its configuration file was copied from that instance.",
 		Why:       "the replica is not monitored, and is never promoted",
 		Advice:    "correct replica-announce-ip and replica-announce-port on the replica",
 	},
 	"former_login": {
 		Severity: Warning, Effect: nothing,
 		Condition: "An instance rejects the credentials that are currently configured for its group, so the nodes still connect with the previous credentials.",
-		Why:       "once the previous credentials are removed, the instance cannot be promoted or reconfigured",
+		Why:       "once the previous credentials are removed, sentineld cannot authenticate with the instance, and cannot promote or reconfigure it",
 		Advice:    "update the credentials on the Redis instance, or update auth-pass with the command below, which reads the password from standard input",
 		Commands:  run("sentinelctl set {master} auth-pass=-"),
 	},
@@ -796,14 +796,14 @@ var Catalogue = map[string]Entry{
 		Condition: "The `fence` option is enabled, and the ACL user of sentineld is not permitted to run a command that the option needs.",
 		Why: "the fence option does not work on this instance. " +
 			"If the option has already raised min-replicas-to-write on the master, sentineld cannot lower it again. " +
-			"The next time that master loses a replica, it keeps rejecting writes",
+			"If the master then loses a replica, the master rejects writes for as long as it has too few replicas",
 		Advice:   "grant the permission to sentineld's user on the instance, and persist it with ACL SAVE or CONFIG REWRITE. Then run the checks again",
 		Commands: run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
 	},
 	"switchover_limited": {
 		Severity: Warning, Effect: nothing,
 		Condition: "A command that only switchovers use, such as `CLIENT PAUSE`, is denied, renamed or disabled on an instance.",
-		Why:       "during the next switchover, writes will fail briefly instead of waiting, and all clients will be disconnected at the same time. Failovers are not affected",
+		Why:       "during the next switchover, writes will fail briefly instead of being paused, and all clients will be disconnected at the same time. Failovers are not affected",
 		Advice:    "grant the permission to sentineld's user on the instance, and persist it with ACL SAVE or CONFIG REWRITE. Then run the checks again",
 		Commands:  run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
 	},
@@ -811,7 +811,7 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: noFailover,
 		Condition: "An instance does not recognize a required command, because the command is renamed or disabled.",
 		Why:       "monitoring, failovers or switchovers fail without this command",
-		Advice: "if the command is renamed, give sentineld the new name with the master's rename-command option. Otherwise, enable the command on the instance again. " +
+		Advice: "if the command is renamed, set the rename-command option for this master in sentineld. If the command is disabled, enable it on the instance. " +
 			"Then run the checks again",
 		Commands: run("sentinelctl doctor {master}"),
 	},
