@@ -144,7 +144,7 @@ var optionTable = []Option{
 	{
 		Name: "master-reboot-down-after-period", Field: "master_reboot_down_after_ms", Default: "0", off: true, Detection: true,
 		At:   func(o *Options) any { return &o.MasterRebootDownAfter },
-		Help: "How long a restarted master can spend loading its data before it is considered down, in milliseconds. Further restarts do not reset the timer. 0 disables this limit.",
+		Help: "How long a restarted master can spend loading its data before it is considered down, in milliseconds. If the master restarts again while loading, the timer is not reset. 0 disables this limit.",
 	},
 	{
 		Name: "rename-command", Field: "rename_command", Repeated: true, want: "COMMAND NEWNAME; COMMAND COMMAND removes the renaming",
@@ -155,26 +155,26 @@ var optionTable = []Option{
 		// Redis Sentinel waits twice failover-timeout.
 		Name: "failover-cooldown", Field: "failover_cooldown_ms", Default: "10000", Level: 3, off: true, At: func(o *Options) any { return &o.FailoverCooldown },
 		Help: "Minimum time between automatic failovers of this master, in milliseconds. " +
-			"The cooldown applies only after two failovers in quick succession, which means within twice the cooldown time (20 seconds by default). 0 disables the cooldown.",
+			"The cooldown applies only if the last two automatic failovers were close together: less than twice this value apart (20 seconds by default). 0 disables the cooldown.",
 	},
 	{
 		Name: CrashAfterOption, Field: "crash_after_ms", Default: "0", Level: CrashAfterLevel, least: 100, off: true, Detection: true,
 		At: func(o *Options) any { return &o.CrashAfter },
 		Help: "How long the master's port can refuse connections before the master is considered down, in milliseconds (minimum 100). 0 disables crash detection. " +
 			"The replicas must confirm the crash by reporting that their link to the master is down. " +
-			"A master that restarts slowly can also be failed over (see Failure detection in the documentation). " +
+			"A slow restart can also trigger a failover, because the timer can keep running while the master loads its data (see Failure detection in the documentation). " +
 			"The default is 0 instead of 2000 if you import the master from Redis Sentinel, or add it with down-after-milliseconds above 30000.",
 	},
 	{
 		Name: "max-failover-loss-milliseconds", Field: "max_failover_loss_ms", Default: "0", Level: 9, off: true, At: func(o *Options) any { return &o.MaxFailoverLoss },
-		Help: "Maximum replication lag of a replica that is promoted automatically, in milliseconds. " +
-			"The lag is measured from the first write that the replica missed until the master last responded. " +
+		Help: "Maximum replication lag that a replica can have and still be promoted automatically, in milliseconds. " +
+			"The lag is the time between the first write that the replica missed and the master's last response. " +
 			"If even the best replica exceeds this limit, no replica is promoted. " +
 			"There is then no master until the failed master comes back or an operator forces a failover. 0 disables the limit.",
 	},
 	{
 		Name: "fence", Field: "fence", Default: "off", Level: 7, words: onOff, At: func(o *Options) any { return &o.Fence },
-		Help: "If on, a master that is partitioned from its replicas rejects writes. Otherwise, those writes would be lost in a failover.",
+		Help: "If on, a master that is partitioned from its replicas rejects writes. If off, the master accepts the writes, and a failover loses them.",
 	},
 	{
 		Name: "keep-lost-writes", Field: "keep_lost_writes", Default: "off", Level: 7, words: onOff, At: func(o *Options) any { return &o.KeepLostWrites },
@@ -182,12 +182,12 @@ var optionTable = []Option{
 	},
 	{
 		Name: "restart-guard", Field: "restart_guard", Default: "yes", Level: 6, words: yesNo, At: func(o *Options) any { return &o.RestartGuard },
-		Help: "If yes, a master that restarts with less data than it had is replaced by a replica that still has the data.",
+		Help: "If yes, and the master loses data in a restart, sentineld promotes a replica that still has the data.",
 	},
 	{
 		Name: "quarantine", Field: "quarantine", Default: "yes", Level: QuarantineLevel, words: yesNo, At: func(o *Options) any { return &o.Quarantine },
-		Help: "If yes, an instance with significant data that the master never had is kept read-only instead of being resynced. " +
-			"If you set the option to no, all quarantined instances of this master are resynced, and their own data is lost.",
+		Help: "If yes, sentineld does not resync an instance if the resync would delete a significant amount of data that the master never had. The instance is quarantined (kept read-only) instead. " +
+			"If you set the option to no, all quarantined instances of this master are resynced, and data that exists only on them is lost.",
 	},
 	{
 		Name: "tls", Field: "tls", words: []string{"", "no", "yes"}, want: "yes, no, or empty for the node's tls-replication", At: func(o *Options) any { return &o.TLS },

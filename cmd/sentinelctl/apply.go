@@ -28,8 +28,8 @@ in the file but not in the cluster are added. Options that differ are set to the
 With --prune, masters that are not in the file are removed. Use - as FILE to read from stdin.
 
 Options that the file does not mention keep their current values. The address of an existing master
-is never changed. Cluster-wide settings in the file are applied. Directives that configure a single
-node are ignored.
+is never changed. Cluster-wide settings in the file are applied. Per-node directives, such as bind
+and port, are ignored.
 
 With --dry-run, the command only prints the differences, and exits with code 5 if there are any.`,
 		Example: `  # Preview the changes

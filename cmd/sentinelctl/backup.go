@@ -43,7 +43,7 @@ The backup contains passwords in plain text, so the file is created with mode 06
 verified first and then written atomically. An existing file is replaced only if you use --force.
 
 Any node can provide a backup. If no leader responds, the backup contains that node's local state,
-which may be stale. The command reports when it has used local state.`,
+which may be stale. In that case, the command reports that the backup was taken from local state.`,
 		Example:           "  sentinelctl backup sentineld-$(date +%F).backup",
 		Args:              args(1, 1),
 		ValidArgsFunction: completeFile,
@@ -97,9 +97,9 @@ atomic step. The command then adds any proxies and users from the backup that th
 have yet. Existing proxies and users are not changed, and cluster membership is never restored.
 Use - as FILE to read from stdin.
 
-All restored masters start paused. Before sentineld reconfigures any instance, it compares the roles
-in the backup with the instances' actual roles. An outdated backup therefore cannot demote the
-current master. Check the masters, then run "sentinelctl resume".
+All restored masters start paused. Before sentineld reconfigures any instance, it checks whether
+each instance still has the role (master or replica) recorded in the backup. An outdated backup
+therefore cannot demote the current master. Check the masters, then run "sentinelctl resume".
 
 If the cluster already monitors masters, you must use --replace. The restore is refused if the
 backup comes from a cluster with a different name. It is also refused if the backup has a higher

@@ -32,7 +32,7 @@ and works even if the cluster has no leader. It checks:
   - Redis settings that would make a replica unsuitable as a master.
   - Whether the quorum of every master can be reached.
 
-If you specify master names, the other masters are skipped. The sentineld nodes are always checked.
+If you specify master names, only those masters are checked. The sentineld nodes are always checked.
 
 Each finding is a problem or a warning. A problem means that something does not work, or will not
 work when it is needed. A warning means that something works now, but is degraded or could fail in

@@ -90,7 +90,7 @@ Exit codes:
 	}
 	f := cmd.Flags()
 	f.StringVar(&d.crash, "crash", "", "kill the master's process with this shell `COMMAND` instead of switching over")
-	f.DurationVar(&d.limit, "max-wait", 5*time.Second, "with --crash: time limit for the replicas to catch up and the master to save its data; your command then has the same amount of time to kill the master")
+	f.DurationVar(&d.limit, "max-wait", 5*time.Second, "with --crash: time limit for the replicas to catch up and the master to save its data; the same limit then applies separately to your --crash command")
 	f.BoolVar(&d.noSave, "no-save", false, "with --crash: do not save an RDB file first; data is lost if Redis restarts before the failover")
 	f.StringSliceVar(&d.sentinels, "sentinel", nil, "look up the master at `HOST:PORT,...` instead of the Sentinel ports that the nodes announce; pass '' to skip the Sentinel client")
 	f.StringSliceVar(&d.proxies, "proxy", nil, "send test writes through the proxies at `HOST:PORT,...` instead of the nodes' proxies; pass '' to skip the proxy clients")

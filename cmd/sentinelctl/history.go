@@ -22,9 +22,9 @@ func (a *app) historyCmd() *cobra.Command {
 The command also reports two kinds of events on stderr:
 
   - A master restarted and was not failed over. Such a restart can lose writes.
-  - An instance was chosen as master by key count, because no replication offsets were available.
+  - No replication offsets were available, so sentineld chose the master by comparing key counts.
 
-These events are omitted if you use --limit or JSON output.`,
+With --limit or JSON output, these restart and key-count events are not reported.`,
 		Example: `  sentinelctl history
 
   # Show the last failover of a master in detail

@@ -52,9 +52,9 @@ func (a *app) hostDrainCmd() *cobra.Command {
 switched over to a replica on another host, without losing writes. Then every instance on the host
 is put into maintenance mode.
 
-The command skips any master that cannot be switched over. It also skips a replica if no other
-replica of the same master is eligible for promotion. If the command skips an instance, it still
-drains the other instances, and exits with code 4.
+The command skips any master that cannot be switched over. It also skips a replica that is its
+master's only promotable replica. If the command skips an instance, it still drains the other
+instances, and exits with code 4.
 
 If a drain is interrupted, run the command again.`,
 		Example: `  # Show what would happen to each instance

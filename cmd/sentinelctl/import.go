@@ -32,15 +32,17 @@ are paused, so the Sentinels remain responsible for failovers. After you stop th
 The command queries every listed Sentinel and prints any disagreements. If the Sentinels disagree on
 the address of a master, that master is not imported. If they disagree on an option, the import uses
 the highest quorum, down-after-milliseconds and failover-timeout, and the lowest parallel-syncs. If
-they report different paths for a script, that script option is not imported.
+they report different paths for notification-script or client-reconfig-script, that option is not
+imported.
 
 Sentinels do not report auth-user, auth-pass or rename-command. To import these options, put them in
 a file in sentinel.conf syntax and pass --with FILE. Values in the file override values from the
 Sentinels.
 
-A master that sentineld already monitors is updated only if it is paused. For a master that is not
-paused, the command only reports the differences. With --dry-run, nothing is changed, and the
-command exits with code 5 if there are changes to make.`,
+If sentineld already monitors a master, the import updates that master only if it is paused. If the
+master is not paused, the command only reports how the imported configuration differs from the
+current one. With --dry-run, nothing is changed, and the command exits with code 5 if there are
+changes to make.`,
 		Example: `  # Preview the import
   sentinelctl import --from-sentinel 10.0.0.1:26379,10.0.0.2:26379,10.0.0.3:26379 --dry-run
 
@@ -71,7 +73,7 @@ command exits with code 5 if there are changes to make.`,
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&from, "from-sentinel", nil, "addresses of the running Sentinels, as `HOST:PORT,...`")
-	f.StringVar(&with, "with", "", "read the options that Sentinels do not report from `FILE`, in sentinel.conf syntax")
+	f.StringVar(&with, "with", "", "`FILE` in sentinel.conf syntax with the options that Sentinels do not report, such as auth-pass")
 	f.StringVar(&login.user, "sentinel-user", "", "authenticate to the Sentinels as the ACL user `NAME`")
 	f.StringVar(&passFile, "sentinel-password-file", "", "read the password for the Sentinels from `FILE`")
 	f.BoolVar(&dryRun, "dry-run", false, "show the planned changes without applying them")

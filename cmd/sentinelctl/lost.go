@@ -46,13 +46,13 @@ func (a *app) lostWritesCmd() *cobra.Command {
 	list.Flags().StringVar(&dir, "dir", "/var/lib/sentineld", "look for the files in the node's data directory `DIR`")
 	cmd.AddCommand(list, a.playCmd(), a.copyCmd(), &cobra.Command{
 		Use:     "show FILE",
-		Short:   "Print the writes in a file; long values are truncated unless you use -o json",
+		Short:   "Print the writes in a lost-writes file; use -o json to see long values in full",
 		Example: `  sentinelctl lost-writes show /var/lib/sentineld/lost-writes/mymaster-7-10.0.0.1-6379-451634.resp`,
 		Args:    args(1, 1),
 		RunE:    func(_ *cobra.Command, args []string) error { return onItsNode(a.showLost(args[0])) },
 	}, &cobra.Command{
 		Use:     "done FILE",
-		Short:   "Mark a file as resolved by renaming it to FILE.done",
+		Short:   "Mark a lost-writes file as resolved by renaming it to FILE.done",
 		Example: `  sentinelctl lost-writes done /var/lib/sentineld/lost-writes/mymaster-7-10.0.0.1-6379-451634.resp`,
 		Args:    args(1, 1),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -177,14 +177,14 @@ func (a *app) copyCmd() *cobra.Command {
 		Use:   "copy NAME HOST:PORT",
 		Short: "Copy keys that exist only on a writable or quarantined replica to its master",
 		Long: `Copy the keys that exist only on the replica at HOST:PORT to the master. Keys are copied from all
-databases, with their TTLs. No key on the master is overwritten. If a key was deleted on the master
-and the deletion has not reached the replica yet, that key is not copied. After the copy, the
+databases, with their TTLs. No key on the master is overwritten. The command skips keys that were
+deleted on the master but still exist on the replica because of replication lag. After the copy, the
 command lists the keys whose values differ between the two instances.
 
-If the replica is quarantined, the command asks for confirmation, because keys that were deleted on
-the master are then copied too. After a complete copy, the quarantine ends and the replica resyncs.
+Copying from a quarantined replica can bring back keys that were deleted on the master, so the
+command asks for confirmation. After a complete copy, the quarantine ends and the replica resyncs.
 If a key has different values on the two instances, the resync overwrites the replica's value. To
-review those keys first, use --keep-quarantine.`,
+postpone the resync and review those keys, use --keep-quarantine.`,
 		Example: `  sentinelctl lost-writes copy mymaster 10.0.0.2:6379
 
   # Copy from a quarantined replica, and keep it quarantined

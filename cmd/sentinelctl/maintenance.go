@@ -57,7 +57,7 @@ func (a *app) maintenanceStartCmd() *cobra.Command {
 		Long: `Put an instance into maintenance mode. If it is already in maintenance mode, the command updates the
 reason and the expiry time.
 
-If the instance is the only replica that is eligible for promotion, you must use --force.`,
+To put the only promotable replica of a master into maintenance mode, you must use --force.`,
 		Example:           "  sentinelctl maintenance start 10.0.0.2:6379 --for 2h --reason 'memory upgrade'",
 		Args:              args(1, 1),
 		Annotations:       changes,

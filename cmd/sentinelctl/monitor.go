@@ -60,7 +60,7 @@ defaults to 0, which disables crash detection.`,
 		},
 	}
 	cmd.Flags().StringArrayVar(&pairs, "set", nil, "set an option, as `OPTION=VALUE` (repeatable); OPTION=@FILE reads the value from a file, and OPTION=- from stdin")
-	cmd.Flags().BoolVar(&force, "force", false, "add the master even if it is actually a replica, rejects the password, or has a loopback address although its replicas are on other hosts")
+	cmd.Flags().BoolVar(&force, "force", false, "add the master even if a check fails: the instance is a replica, it rejects the password, or its address is loopback while its replicas are on other hosts")
 	_ = cmd.RegisterFlagCompletionFunc("set", completeOption)
 	return cmd
 }
@@ -110,9 +110,9 @@ Use OPTION=@FILE to read a value from a file, or OPTION=- to read it from stdin.
 syntax of SENTINEL SET also works.
 
 A change to auth-user, auth-pass or tls is first tested on every instance. If an instance rejects
-the new value, the change is refused unless you use --force. The test also looks for Redis Sentinels
-that still monitor the master. If it finds any, you must pause the master before you can make the
-change.
+the new value, the change is refused unless you use --force. sentineld also checks whether Redis
+Sentinel still monitors the master. If so, you must pause the master before you can change these
+three options.
 
 ` + wrap("Options: "+strings.Join(options.Names(), ", ")),
 		Example: `  sentinelctl set mymaster down-after-milliseconds=5000 quorum=2
@@ -151,7 +151,7 @@ change.
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "set a password even if instances reject it")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation before quarantine=no discards quarantined data")
+	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation for quarantine=no, which discards the data of quarantined instances")
 	return cmd
 }
 
@@ -229,8 +229,8 @@ func (a *app) resetCmd() *cobra.Command {
 		Use:   "reset PATTERN",
 		Short: "Rediscover the replicas of masters",
 		Long: `Discover the replicas again for every master whose name matches the glob-style PATTERN. Replicas
-that the master no longer lists are removed, unless they are quarantined. The nodes' votes that the
-master is down are also cleared.`,
+that the master no longer lists are removed, unless they are quarantined. The command also clears
+any SDOWN votes that the nodes have cast for the master.`,
 		Example: `  sentinelctl reset mymaster
 
   # Reset every master whose name begins with cache-

@@ -21,11 +21,11 @@ func (a *app) pauseCmd() *cobra.Command {
 reconfigure its instances.
 
 If the master is already paused, the new pause replaces the old one. However, a timed pause (--for)
-cannot replace an indefinite pause. This is because a timed pause expires without the safety checks
-that "sentinelctl resume" runs.
+cannot replace an indefinite pause. Otherwise, failovers would resume when the timer expires,
+without the safety checks of "sentinelctl resume".
 
-If two operators pause a master at the same moment, the later command wins. In this case, a timed
-pause can replace an indefinite pause. To confirm which pause is in effect, run
+If two operators pause a master at the same moment, the later command wins, even if it replaces an
+indefinite pause with a timed pause. To confirm which pause is in effect, run
 "sentinelctl master NAME".`,
 		Example: `  # Pause one master for 30 minutes
   sentinelctl pause mymaster --for 30m --reason 'kernel update'

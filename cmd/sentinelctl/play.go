@@ -49,10 +49,10 @@ func (a *app) playCmd() *cobra.Command {
 command first shows each key's current value and its value after the replay, and then asks for
 confirmation.
 
-A key can be missing on the master for two reasons: a lost write created the key, or the key was
-deleted after the failover. The command therefore asks about missing keys separately. In a script,
-pass --yes to confirm the replay. Also pass --missing play to replay the missing keys, or --missing
-skip to skip them.
+A key in FILE may not exist on the current master. Either the write that created the key was lost,
+or the key was deleted after the failover. A replay could bring back a deleted key, so the command
+asks about missing keys separately. In a script, pass --yes to confirm the replay. Also pass
+--missing play to replay the missing keys, or --missing skip to skip them.
 
 No write is replayed twice, so you can safely run the command again with other keys. Commands
 without a key, such as FLUSHALL, are never replayed. When all writes have been replayed, the file is
@@ -79,8 +79,8 @@ renamed to FILE.done.`,
 	f := cmd.Flags()
 	f.StringVar(&p.missing, "missing", "ask", "`ACTION` for keys that are missing on the master: ask, play (replay them) or skip")
 	f.StringVar(&p.name, "master", "", "replay on the master `NAME`; needed only if the file name does not identify the master")
-	f.IntVar(&p.limit, "limit", 100, "preview at most this many existing keys and this many missing keys; 0 = all")
-	f.IntVar(&p.database, "database", -1, "Redis database number for the first writes in the file; set it if \"sentinelctl history\" reports the database as unknown (-1 = use the number in the file)")
+	f.IntVar(&p.limit, "limit", 100, "maximum number of keys in the preview, counted separately for existing and missing keys; 0 = all")
+	f.IntVar(&p.database, "database", -1, "Redis database for the writes before the first SELECT in the file; needed if \"sentinelctl history\" reports the database as unknown (-1 = use the number in the file)")
 	f.BoolVar(&p.dryRun, "dry-run", false, "preview the keys without replaying anything")
 	yesFlag(cmd, &p.yes)
 	p.redis.register(cmd)

@@ -69,7 +69,7 @@ This has the same effect as a proxy directive in each node's configuration file.
 With "replicas", the port routes to the replicas instead. With "replicas master", it routes to the
 replicas and falls back to the master while no replica is healthy.
 
-The command is refused if a reachable node cannot open the port.`,
+Every reachable node must be able to open the port, or the command is refused.`,
 		Example: `  # Route port 6400 to the master
   sentinelctl proxy add mymaster 6400
 

@@ -29,18 +29,20 @@ you to choose which instance is the master:
   --adopt HOST:PORT  accept the instance at HOST:PORT, which must already have the master role
   --enforce          keep the master that sentineld has recorded
 
-In both cases, all other instances become replicas, and data that exists only on them is lost.
+With either --adopt or --enforce, every instance except the chosen master becomes a replica. Data
+that exists only on those replicas is lost.
 
 The command is refused if Redis Sentinel still monitors the master. It is also refused if no
-instance responds, because sentineld then cannot check for Redis Sentinel. --force overrides these
-two refusals, but no others.
+instance responds, because sentineld then cannot check for Redis Sentinel. Use --force to resume in
+either case. --force does not override any other check.
 
-Each instance must also accept sentineld's credentials and recognize the commands that a failover
-needs. For renamed commands, sentineld uses the names set by rename-command. To resume although some
-instances fail these checks, use --incomplete. That flag has no effect if every responding instance
-rejects the credentials.
+Before it resumes a master, sentineld checks that each instance accepts sentineld's credentials and
+recognizes the commands needed for a failover. For renamed commands, sentineld uses the names set by
+rename-command. To resume even if some instances fail these checks, use --incomplete. If every
+responding instance rejects the credentials, the command is refused even with --incomplete.
 
-If you override a check, the command prints that check and records it in the resume event.`,
+If you override a failed check with --force or --incomplete, the command prints which check failed.
+The overridden check is also recorded in the resume event.`,
 		Example: `  sentinelctl resume mymaster
 
   # Resolve a hold by accepting a replica that was promoted manually
@@ -75,7 +77,7 @@ If you override a check, the command prints that check and records it in the res
 	cmd.Flags().BoolVar(&all, "all", false, "resume all masters that are paused or held")
 	cmd.Flags().StringVar(&adopt, "adopt", "", "for a held master: accept the instance at `HOST:PORT` as the master")
 	cmd.Flags().BoolVar(&enforce, "enforce", false, "for a held master: make all instances replicate from the recorded master")
-	cmd.Flags().BoolVar(&force, "force", false, "resume even if Redis Sentinel is, or may be, active on the master")
+	cmd.Flags().BoolVar(&force, "force", false, "resume even if Redis Sentinel may still be monitoring the master")
 	cmd.Flags().BoolVar(&incomplete, "incomplete", false, "resume even if some instances fail authentication or are missing required commands")
 	yesFlag(cmd, &yes)
 	return cmd

@@ -42,12 +42,12 @@ func (a *app) rollCmd() *cobra.Command {
 		Short: "Restart or upgrade instances one at a time, without losing writes",
 		Long: `Restart or upgrade Redis instances one at a time, without losing writes. For each replica, roll
 starts maintenance mode, runs the --exec command, and waits until the replica has restarted and
-caught up. The master is switched over before it is restarted.
+caught up. Before roll restarts a master, it switches over to a replica.
 
 The --exec command is run by sh, with the instance's address in the environment variables HOST and
-PORT. If the command does not contain $PORT, roll assumes that the command affects every instance on
-the host. In that case every master on the host is switched over first, including masters that you
-did not name.
+PORT. If the --exec command does not contain $PORT, roll assumes that it restarts every instance on
+the host. In that case, roll first switches over every master on the host, including masters that
+you did not list on the command line.
 
 If the rolling restart stops early, roll prints a command that continues where it stopped.
 
@@ -77,9 +77,9 @@ Exit codes:
 	f.BoolVar(&r.all, "all", false, "restart the instances of all masters")
 	f.IntVar(&r.Parallel, "parallel", 1, "maximum number of --exec commands to run in parallel; instances of the same master are always restarted one at a time")
 	f.BoolVar(&r.Return, "return", false, "switch each master back to its original instance at the end")
-	f.StringVar(&r.since, "since", "", "skip instances that started at or after `TIME`, such as 2026-01-31T08:00:00Z")
-	f.DurationVar(&r.limit, "max-wait", 10*time.Minute, "time limit for each step; the maintenance mode that roll starts for an instance also expires after this time")
-	f.BoolVar(&r.force, "force", false, "proceed even if no replica could take over during a step")
+	f.StringVar(&r.since, "since", "", "skip instances that were already restarted at or after `TIME`, such as 2026-01-31T08:00:00Z")
+	f.DurationVar(&r.limit, "max-wait", 10*time.Minute, "time limit for each step, and for how long each instance stays in maintenance mode")
+	f.BoolVar(&r.force, "force", false, "proceed even if a restart temporarily leaves a master without a promotable replica")
 	f.BoolVar(&r.dryRun, "dry-run", false, "print the plan without changing anything")
 	return cmd
 }

@@ -39,7 +39,7 @@ func (s *settings) register(root *cobra.Command) {
 	f := root.PersistentFlags()
 	f.StringVar(&s.endpoints, "endpoints", "127.0.0.1:26479", "gRPC addresses of the nodes, as `HOST:PORT,...`")
 	f.DurationVar(&s.timeout, "timeout", 5*time.Second, "timeout for each request")
-	f.BoolVar(&s.local, "local", false, "read the node's local copy of the state, which may be stale")
+	f.BoolVar(&s.local, "local", false, "read the cluster state from the contacted node's local copy, which may be stale")
 	f.StringVarP(&s.output, "output", "o", "table", "output `FORMAT`: table or json")
 	f.StringVar(&s.user, "user", "", "authenticate as the sentineld user `NAME` instead of the default user")
 	f.StringVar(&s.passwordFile, "password-file", "", "read the user's password from `FILE`")

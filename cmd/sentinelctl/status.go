@@ -32,14 +32,15 @@ healthy within --max-wait. The cluster is healthy when all of these conditions a
   - There is a leader, and it can reach every node.
   - In a newly formed cluster, every node that took part in the bootstrap has finished joining.
   - Every node responds, can serve master lookups and has caught up with the Raft log.
-  - Every node, except for observers, probes the masters and votes.
+  - Every voting node probes the masters and votes on whether they are down.
   - Every master is up, and a replica could take over if the master failed now.
   - No failover or switchover is in progress.
-  - No node reports another blocking problem, such as clock skew or rejected Redis credentials.
+  - No node reports a blocking problem, such as clock skew or rejected Redis credentials.
 
-The cluster is not healthy while a master is paused, because automatic failover is disabled for that
-master. As an exception, a master that has no replicas at all does not make the cluster unhealthy.
-The "masters" row of the output shows how many masters have no replica.`,
+A paused master makes the cluster unhealthy, because automatic failover is disabled for that master.
+
+A master that has no replicas at all does not make the cluster unhealthy, although it cannot be
+failed over. The "masters" row of the output shows how many masters have no replica.`,
 		Example: `  sentinelctl status
 
   # Wait up to 5 minutes until it is safe to stop the next node

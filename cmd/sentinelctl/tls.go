@@ -60,8 +60,9 @@ local files and does not contact the cluster. It creates these files in --dir:
   client/          client.crt, client.key and ca.crt, for sentinelctl and applications.
 
 HOST is an IP address or a host name. If a host has several names or addresses, separate them with
-commas. The first name or address in the list is used as the name of the host's directory. If you
-run the command again, it creates only the missing certificates and signs them with the same CA.
+commas. Each host's certificate is written to a directory named after the host's first name or
+address. If you run the command again, it creates only the missing certificates and signs them with
+the same CA.
 
 With --renew, the command renews the certificates in --dir that have expired or will expire within
 30 days, including the CA certificate. It then lists the files to copy to each host. The renewed

@@ -16,11 +16,11 @@ func (a *app) topCmd() *cobra.Command {
 		Short: "Show a live view of masters, nodes and events",
 		Long: `Show a live view of problems, masters, nodes and events in the terminal. The view is read-only.
 
-Select a master, or pass its NAME, to see its instances and recent failovers. That page also shows
-which replica a failover would promote, and why the others would not be chosen.
+Select a master, or pass its NAME, to see its instances and recent failovers. The master's page also
+shows which replica a failover would promote, and why the other replicas would not be chosen.
 
-The keys are the same as in htop; press F1 or ? to list them. To turn off colors, set the
-environment variable NO_COLOR.`,
+The keyboard shortcuts are the same as in htop; press F1 or ? to list them. To turn off colors, set
+the environment variable NO_COLOR.`,
 		Example: `  sentinelctl top
 
   # Open the page of one master

@@ -61,8 +61,8 @@ var manual = []Chapter{
 			"Use the same list on every node, and include the node itself. A host name that resolves to several addresses counts as several peers. "+
 			"Host names are resolved again on every attempt to contact the peers. Without this directive, the node forms a single-node cluster."),
 		example("bootstrap-expect", "3", "Number of new nodes (nodes without saved Raft state) that must find each other before they form a cluster. "+
-			"The number must be more than half of the peers, and at most 99. Use the same number on every node. Required with cluster-peers. "+
-			"If set to 0, the node never forms a cluster and only joins an existing one. Such a node can join regardless of the bootstrap-expect value on the other nodes."),
+			"The number must be more than half the number of nodes in cluster-peers, and at most 99. Use the same number on every node. Required with cluster-peers. "+
+			"If set to 0, the node never forms a cluster and only joins an existing one. The value 0 is allowed even if the other nodes use a different number."),
 		initial("cluster-name", "sentineld", "Name of the cluster: 1 to 64 letters, digits, dots, dashes and underscores. Nodes and backups with a different cluster name are rejected."),
 		example("cluster-secret-file", "/etc/sentineld/secret", "File with the shared secret that nodes use to authenticate each other. "+
 			"The secret must be the same on every node. Required if nodes communicate over any address other than loopback. "+
@@ -74,11 +74,11 @@ var manual = []Chapter{
 			"On a stable network, the lan profile elects a new sentineld leader faster after the leader fails. "+
 			"Use wan if the nodes are far apart, or if they monitor thousands of masters on busy "+
 			"machines. With wan, a leader that stalls for half a second stays the leader. "+
-			"In return, replacing a failed leader takes one second longer than with the default profile."),
+			"The drawback of wan is that replacing a failed leader takes one second longer than with the default profile."),
 	}},
 	{"Network", "All ports listen on the addresses set by bind.", []Entry{
 		initial("bind", "127.0.0.1 -::1", "Addresses to listen on. * means all IPv4 addresses, and ::* means all IPv6 addresses. "+
-			"If an address has the prefix -, the node skips that address when it is not available. "+
+			"A leading dash, as in -::1, makes an address optional: the node skips the address if it is not available. "+
 			"If the nodes run on different hosts, they must listen on a non-loopback address. For example, \"bind * -::*\" listens on all addresses."),
 		initial("protected-mode", "yes", "If set to yes and the default user has no password, the node accepts only loopback clients, regardless of bind. "+
 			"Other nodes that have the cluster secret can still connect."),
@@ -86,13 +86,13 @@ var manual = []Chapter{
 			"The same password is used by Redis clients (AUTH), sentinelctl (--password-file) and gRPC clients."),
 		example("user", "ada on >a-long-secret +@all", "Defines a user and its permissions in Redis ACL syntax. Use one line per user. "+
 			"A user without +@all needs a permission for each command, such as +sentinel|get-master-addr-by-name. To subscribe to channels, the user also needs &*. "+
-			"The same users apply on every port."),
+			"These users can authenticate on the Sentinel protocol, gRPC and HTTP ports."),
 		example("aclfile", "/etc/sentineld/users.acl", "Path of an ACL file with user lines. If you set aclfile, the configuration file itself must not contain user lines. "+
 			"ACL LOAD and a configuration reload both read the ACL file again."),
 		initial("metrics-login", "no", "If set to yes, /metrics requires HTTP basic authentication as a user with permission to run INFO. "+
 			"Health checks and load balancer checks never require authentication."),
 		initial("port", "26379", "Port for the Sentinel protocol, used by Redis clients and redis-cli. 0 disables it. "+
-			"By default, grpc-port, raft-port and http-port are this port number plus 100, 200 and 300, respectively."),
+			"By default, grpc-port is this port number plus 100, raft-port is this number plus 200, and http-port is this number plus 300."),
 		initial("grpc-port", "26479", "Port for the gRPC API, used by sentinelctl, applications and other nodes."),
 		initial("raft-port", "26579", "Port for Raft replication between nodes."),
 		initial("http-port", "26679", "Port for the dashboard, metrics, health checks and load balancer checks. 0 disables it."),
@@ -102,7 +102,7 @@ var manual = []Chapter{
 	}},
 	{"TLS", "TLS is configured with the same directives as in Redis. To create a CA and a certificate for each node, run sentinelctl tls init. " +
 		"When the certificate files change, the node reloads them without dropping any connections.", []Entry{
-		initial("tls-port", "0", "Port for the Sentinel protocol over TLS. 0 disables it. The plaintext port stays open as well. "+
+		initial("tls-port", "0", "Port for the Sentinel protocol over TLS. 0 disables it. Setting tls-port does not close the plaintext port. "+
 			"To accept only TLS connections for the Sentinel protocol, set the directive named port to 0."),
 		example("tls-cert-file", "/etc/sentineld/tls/node.crt", "The node's certificate in PEM format, including any intermediate certificates."),
 		example("tls-key-file", "/etc/sentineld/tls/node.key", "Private key for tls-cert-file, in PEM format."),
@@ -121,8 +121,8 @@ var manual = []Chapter{
 		example("tls-protocols", "\"TLSv1.2 TLSv1.3\"", "TLS versions to allow. By default, both TLS 1.2 and TLS 1.3 are allowed."),
 		example("tls-ciphers", "ECDHE-RSA-AES128-GCM-SHA256", "Colon-separated list of TLS 1.2 ciphers, using OpenSSL names. "+
 			"OpenSSL expressions such as HIGH:!aNULL are ignored, and Go's default ciphers are used instead."),
-		initial("tls-verify-hostnames", "no", "If set to yes, the certificate of a Redis instance or another node must match the host that this node connects to. "+
-			"If no CA is configured, host names are always verified."),
+		initial("tls-verify-hostnames", "no", "If set to yes, this node verifies host names when it connects to a Redis instance or another node: the server's certificate must match the server's address. "+
+			"If neither tls-ca-cert-file nor tls-ca-cert-dir is set, host names are verified regardless of this directive."),
 		initial("tls-replication", "no", "If set to yes, the node connects to Redis instances over TLS. The tls option of a master overrides this setting."),
 		initial("tls-cluster", "no", "Whether gRPC and Raft connections use TLS: no, optional or yes. With optional, the node supports both TLS and plaintext, and "+
 			"tries TLS first. To enable TLS in a running cluster, first set tls-cluster to optional on every node, one node at a time. "+
@@ -140,8 +140,8 @@ var manual = []Chapter{
 	{"Scripts and webhooks", "", []Entry{
 		example("scripts-dir", "/etc/sentineld/scripts", "Directory for notification and client reconfiguration scripts. "+
 			"If set, scripts must be in this directory, and any script in it is allowed to run. "+
-			"If scripts-dir is not set, deny-scripts-reconfig decides which scripts can run. With yes, only the scripts named in this configuration file can run. "+
-			"With no, any script can run."),
+			"If scripts-dir is not set, deny-scripts-reconfig decides which scripts can run. If deny-scripts-reconfig is yes, only the scripts named in this configuration file can run. "+
+			"If it is no, any script can run."),
 		initial("deny-scripts-reconfig", "yes", "If set to yes, script paths cannot be changed at runtime."),
 		example("webhook", "https://example.org/sentineld", "One or more HTTP or HTTPS URLs. The leader posts every cluster event to each URL. Use the same list on every node."),
 		example("webhook-secret-file", "/etc/sentineld/webhook.secret", "File with the secret used to sign webhook requests. Required with webhook."),
@@ -155,20 +155,20 @@ var manual = []Chapter{
 			"If ADDRESS is omitted, the proxy listens on the bind addresses. "+
 			"If the line ends with \"replicas\", the proxy routes each client to the healthy replica with the fewest connections. "+
 			"If the line ends with \"replicas master\", the proxy also falls back to the master when no replica is healthy."),
-		initial("proxy-wait", "5", "Number of seconds that the proxy keeps a client waiting when there is no master or replica to route the client to. "+
+		initial("proxy-wait", "5", "How long a client connection waits if no master or replica is available, in seconds. "+
 			"After that, the proxy closes the connection."),
-		initial("proxy-grace", "2", "Number of seconds that existing connections stay open after you stop the node or remove their proxy port from the configuration."),
-		initial("proxy-max-lag", "0", "Maximum replication lag, in bytes. The proxy does not route clients to a replica that lags by more. "+
+		initial("proxy-grace", "2", "Grace period for open proxy connections, in seconds. The period starts when you stop the node or remove the proxy port from the configuration."),
+		initial("proxy-max-lag", "0", "Maximum replication lag, in bytes. The proxy does not route clients to a replica whose lag exceeds this limit. "+
 			"The lag measurement can be up to 20 seconds old. 0 means no limit."),
 		example("proxy-allow", "10.0.0.0/8 127.0.0.1", "Networks that are allowed to connect to the proxy ports. By default, all networks are allowed. "+
-			"Clients authenticate with the users and passwords of Redis itself."),
+			"Proxy clients authenticate with their Redis credentials, not with sentineld credentials."),
 		initial("tls-proxy", "no", "If set to yes, the proxy ports terminate TLS with the node's certificate. "+
 			"If set to no, traffic is forwarded unchanged, including TLS between the client and Redis."),
 	}},
 	{"Masters", "These directives use the same syntax as sentinel.conf. Each master is added to the cluster only once, either from this file when the cluster is " +
 		"created or with sentinelctl monitor. After that, the cluster's replicated state takes precedence over the file. " +
 		"To change a master, use sentinelctl set or SENTINEL SET, or edit the file and run sentinelctl apply. " +
-		"The instance in a sentinel monitor line does not have to be running yet, and it can be a replica. " +
+		"The address in a \"sentinel monitor\" line can point to a replica, or to an instance that is not running yet. " +
 		"sentineld reconfigures no instance until it has found the actual master. Meanwhile, sentinelctl status shows what the cluster is waiting for. " +
 		"If the file has known-replica lines written by Redis Sentinel, sentineld also uses those replicas to find the master.", append([]Entry{
 		example("sentinel monitor", "mymaster 10.0.0.11 6379 2", "Monitors a master: NAME HOST PORT QUORUM. A failover starts only if at least QUORUM voting nodes "+
@@ -181,8 +181,8 @@ var manual = []Chapter{
 		initial("announce-hostnames", "no", "If set to yes, clients receive the host name of each instance that was configured with a host name. "+
 			"If set to no, clients receive the resolved IP addresses."),
 		initial("failover-brake", "50", "Prevents mass failovers caused by a node's own network failure. The value is a percentage of all masters. "+
-			"The brake engages on a node when two conditions are met. First, more than this percentage of the masters, and at least ten masters, are unresponsive at the "+
-			"same time. Second, the node cannot reach any other Redis instance. "+
+			"The brake engages on a node when two conditions are met. First, at least ten masters are unresponsive at the same time, and their share of all masters "+
+			"exceeds this percentage. Second, the node cannot reach any of the remaining Redis instances either. "+
 			"The node then assumes that it is partitioned, and does not report any further instances as down. 0 disables the brake."),
 		initial("remove-dead-nodes-after", "0", "Number of seconds (60 or more) after which an unreachable node is removed automatically. "+
 			"The node is removed only if a majority of the remaining nodes is reachable and every master's quorum can still be met. 0 disables automatic removal."),
