@@ -332,6 +332,10 @@ func (s *Server) ForgetReplica(ctx context.Context, req *sentinelv1.ForgetReplic
 // PauseMaster has the cluster observe a master and not act on it. Pausing again, until another time or for another reason, replaces
 // the pause; but a pause without an end is not given one.
 func (s *Server) PauseMaster(ctx context.Context, req *sentinelv1.PauseMasterRequest) (*sentinelv1.PauseMasterResponse, error) {
+	return RetryStale(func() (*sentinelv1.PauseMasterResponse, error) { return s.pauseMaster(ctx, req) })
+}
+
+func (s *Server) pauseMaster(ctx context.Context, req *sentinelv1.PauseMasterRequest) (*sentinelv1.PauseMasterResponse, error) {
 	if err := checkWords("reason", req.GetReason(), maxReason); err != nil {
 		return nil, err
 	}

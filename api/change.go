@@ -55,7 +55,10 @@ func (s *Server) carryOut(ctx context.Context, base *raftfsm.State, c change) (o
 		after, _ := raftfsm.Apply(base, base.Index()+1, c.command)
 		return outcome{st: after, index: base.Index(), changed: true}, nil
 	}
-	res, err := s.node.Propose(ctx, c.command)
+	// The precondition is added to a copy, because lookAgain tries the command on a later state.
+	res, err := s.node.Propose(ctx, &raftlogv1.Command{
+		Header: c.command.GetHeader(), Op: c.command.GetOp(), Precondition: base.PreconditionFor(c.command, c.name, c.expected),
+	})
 	if err != nil {
 		return s.lookAgain(ctx, c, err)
 	}
@@ -63,6 +66,20 @@ func (s *Server) carryOut(ctx context.Context, base *raftfsm.State, c change) (o
 		return outcome{}, s.readError(err)
 	}
 	return outcome{st: s.node.State(), index: res.Index, changed: res.Changed}, nil
+}
+
+// maxAttempts limits how often [RetryStale] attempts a change.
+const maxAttempts = 5
+
+// RetryStale repeats a change if it is refused because the state that it was derived from is
+// outdated. Each attempt must read the state again.
+func RetryStale[R any](attempt func() (R, error)) (R, error) {
+	for n := 1; ; n++ {
+		resp, err := attempt()
+		if n == maxAttempts || ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH {
+			return resp, err
+		}
+	}
 }
 
 // lookAgain finds out whether a change was made whose proposal failed, as it may when the leader is lost meanwhile: it was where

@@ -29,15 +29,19 @@ func (s *Server) UndrainHost(ctx context.Context, req *sentinelv1.UndrainHostReq
 				continue
 			}
 			known = true
-			if in.Maintenance == nil || req.Reason != nil && in.Maintenance.Reason != req.GetReason() {
+			if !inMaintenanceFor(in, req.Reason) {
 				continue
 			}
-			out, err := s.endMaintenance(ctx, st, m, in.Addr, req.GetValidateOnly())
+			out, err := s.EndMaintenance(ctx, &sentinelv1.EndMaintenanceRequest{
+				Instance: address(in.Addr), Reason: req.Reason, ValidateOnly: req.GetValidateOnly(),
+			})
 			if err != nil {
 				return nil, err
 			}
-			resp.Changed, resp.Revision = resp.GetChanged() || out.changed, max(resp.GetRevision(), out.index)
-			resp.Instances = append(resp.Instances, address(in.Addr))
+			resp.Revision = max(resp.GetRevision(), out.GetRevision())
+			if out.GetChanged() {
+				resp.Changed, resp.Instances = true, append(resp.Instances, address(in.Addr))
+			}
 		}
 	}
 	if !known {

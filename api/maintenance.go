@@ -14,9 +14,6 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// judgedAnew is how often the begin of a maintenance is tried anew because the master or its replicas have changed meanwhile.
-const judgedAnew = 5
-
 // StartMaintenance puts an instance into maintenance: the cluster leaves it alone. The same maintenance, for the same reason and
 // until the same time, is no change, whoever asked for it.
 func (s *Server) StartMaintenance(ctx context.Context, req *sentinelv1.StartMaintenanceRequest) (*sentinelv1.StartMaintenanceResponse, error) {
@@ -24,12 +21,13 @@ func (s *Server) StartMaintenance(ctx context.Context, req *sentinelv1.StartMain
 	if err != nil {
 		return nil, err
 	}
-	for tries := 1; ; tries++ {
-		resp, err := s.startMaintenance(ctx, req, until, same(req.GetReason(), until))
-		if tries == judgedAnew || ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH {
-			return resp, err
-		}
+	stands := same(req.GetReason(), until)
+	if req.GetKeepExisting() {
+		stands = func(*raftfsm.Pause) bool { return true }
 	}
+	return RetryStale(func() (*sentinelv1.StartMaintenanceResponse, error) {
+		return s.startMaintenance(ctx, req, until, stands)
+	})
 }
 
 // startMaintenance judges whether the master can spare the instance. The state machine refuses the command if the group has changed
@@ -83,31 +81,38 @@ func outlasts(until int64) func(*raftfsm.Pause) bool {
 	return func(p *raftfsm.Pause) bool { return p.UntilMs == 0 || until != 0 && p.UntilMs >= until }
 }
 
-// EndMaintenance has the cluster take care of an instance again.
+// EndMaintenance takes an instance out of maintenance mode. If the request has a reason, a
+// maintenance with a different reason is not changed.
 func (s *Server) EndMaintenance(ctx context.Context, req *sentinelv1.EndMaintenanceRequest) (*sentinelv1.EndMaintenanceResponse, error) {
+	return RetryStale(func() (*sentinelv1.EndMaintenanceResponse, error) { return s.endMaintenance(ctx, req) })
+}
+
+func (s *Server) endMaintenance(ctx context.Context, req *sentinelv1.EndMaintenanceRequest) (*sentinelv1.EndMaintenanceResponse, error) {
 	base, m, in, err := s.instance(ctx, req.GetInstance())
 	if err != nil {
 		return nil, err
 	}
-	out, err := s.endMaintenance(ctx, base, m, in.Addr, req.GetValidateOnly())
-	if err != nil {
-		return nil, err
+	out := outcome{st: base, index: base.Index()}
+	if inMaintenanceFor(in, req.Reason) {
+		end := &raftlogv1.Maintain{Instance: in.Addr.Proto(), End: true}
+		out, err = s.carryOut(ctx, base, change{
+			command: &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: end}},
+			name:    m.Name, validate: req.GetValidateOnly(),
+		})
+		if err != nil {
+			return nil, err
+		}
 	}
+	s.record(ctx, "end of maintenance of "+in.Addr.String(), m.Name, out, req.GetValidateOnly())
 	return &sentinelv1.EndMaintenanceResponse{
 		ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Master: s.masterAfter(out, m.Name),
 	}, nil
 }
 
-func (s *Server) endMaintenance(ctx context.Context, base *raftfsm.State, m *raftfsm.Master, a raftfsm.Addr, validate bool) (outcome, error) {
-	out, err := s.carryOut(ctx, base, change{
-		command: &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{Instance: a.Proto(), End: true}}},
-		name:    m.Name, validate: validate,
-	})
-	if err != nil {
-		return out, err
-	}
-	s.record(ctx, "end of maintenance of "+a.String(), m.Name, out, validate)
-	return out, nil
+// inMaintenanceFor reports whether an instance is in maintenance mode for a reason. A nil reason
+// matches every maintenance.
+func inMaintenanceFor(in raftfsm.Instance, reason *string) bool {
+	return in.Maintenance != nil && (reason == nil || in.Maintenance.Reason == *reason)
 }
 
 // maintenanceEnd checks reason and duration of a maintenance, and returns its end in Unix milliseconds; 0 for none.

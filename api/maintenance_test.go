@@ -240,7 +240,7 @@ func TestTheLastReplicaIsNotTakenTwice(t *testing.T) {
 	t.Run("something else changes", func(t *testing.T) {
 		r, p := drainHarness(t, group)
 		p.explained = func(n int32) {
-			if n < judgedAnew {
+			if n < maxAttempts {
 				r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: fmt.Sprint(n)}}})
 			}
 		}

@@ -47,6 +47,10 @@ func (s *Server) userMessage(u acl.User) *sentinelv1.User {
 
 // SetUser adds a user, or changes one.
 func (s *Server) SetUser(ctx context.Context, req *sentinelv1.SetUserRequest) (*sentinelv1.SetUserResponse, error) {
+	return RetryStale(func() (*sentinelv1.SetUserResponse, error) { return s.setUser(ctx, req) })
+}
+
+func (s *Server) setUser(ctx context.Context, req *sentinelv1.SetUserRequest) (*sentinelv1.SetUserResponse, error) {
 	name := req.GetName()
 	if err := acl.CheckName(name); err != nil {
 		return nil, invalid("%v", err)
@@ -83,6 +87,10 @@ func (s *Server) SetUser(ctx context.Context, req *sentinelv1.SetUserRequest) (*
 
 // RemoveUser removes a user. An unknown name is no error.
 func (s *Server) RemoveUser(ctx context.Context, req *sentinelv1.RemoveUserRequest) (*sentinelv1.RemoveUserResponse, error) {
+	return RetryStale(func() (*sentinelv1.RemoveUserResponse, error) { return s.removeUser(ctx, req) })
+}
+
+func (s *Server) removeUser(ctx context.Context, req *sentinelv1.RemoveUserRequest) (*sentinelv1.RemoveUserResponse, error) {
 	if err := s.ofCluster(req.GetName()); err != nil {
 		return nil, err
 	}

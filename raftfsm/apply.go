@@ -76,6 +76,9 @@ func (d *draft) apply(c *raftlogv1.Command) verdict {
 	if err := d.s.CheckLevel(c); err != nil {
 		return refuse(LevelTooHigh, "%v", err)
 	}
+	if v := d.checkPrecondition(c); v.code != OK {
+		return v
+	}
 	switch op := c.GetOp().(type) {
 	case *raftlogv1.Command_Mark:
 		d.s.term = max(d.s.term, op.Mark.GetTerm())

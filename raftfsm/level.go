@@ -11,6 +11,9 @@ import (
 // Level is the feature level of this build: the highest command level it can apply.
 const Level = 12
 
+// PreconditionLevel is the feature level from which a command can have a precondition.
+const PreconditionLevel = 12
+
 // LevelOf returns the lowest feature level at which a command may be proposed. Nodes of every release that knows the level apply
 // it alike, so that a command is never given a higher one.
 func LevelOf(c *raftlogv1.Command) uint32 {
@@ -20,6 +23,15 @@ func LevelOf(c *raftlogv1.Command) uint32 {
 
 // featureOf returns the level that a command needs, and in words what for.
 func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
+	level, feature = featureOfOp(c)
+	if c.GetPrecondition() != nil && level < PreconditionLevel {
+		return PreconditionLevel, "a change with a precondition"
+	}
+	return level, feature
+}
+
+// featureOfOp is featureOf for a command without a precondition.
+func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 	switch op := c.GetOp().(type) {
 	case *raftlogv1.Command_DrainNode:
 		return 4, "draining a node"

@@ -67,6 +67,11 @@ func TestCommandsAboveTheLevelAreRefused(t *testing.T) {
 			}
 			return markDrill("m", l.master("m").Failover.Epoch)
 		}},
+		{"a precondition", raftfsm.PreconditionLevel, func(*log) *raftlogv1.Command {
+			c := maintain(902, "why")
+			c.Precondition = &raftlogv1.Precondition{Replaces: new("")}
+			return c
+		}},
 		{"delivered", 2, func(*log) *raftlogv1.Command { return deliver(1, 0) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -99,6 +99,9 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 	case 23:
 		c := maintain(port, "work")
 		c.GetMaintain().End = x > 128
+		if x%7 == 6 {
+			c.Precondition = &raftlogv1.Precondition{Replaces: new("0 work")}
+		}
 		return c
 	case 28:
 		switch x / 10 % 6 {

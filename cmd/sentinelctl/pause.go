@@ -22,11 +22,7 @@ reconfigure its instances.
 
 If the master is already paused, the new pause replaces the old one. However, a timed pause (--for)
 cannot replace an indefinite pause. Otherwise, failovers would resume when the timer expires,
-without the safety checks of "sentinelctl resume".
-
-If two operators pause a master at the same moment, the later command wins, even if it replaces an
-indefinite pause with a timed pause. To confirm which pause is in effect, run
-"sentinelctl master NAME".`,
+without the safety checks of "sentinelctl resume".`,
 		Example: `  # Pause one master for 30 minutes
   sentinelctl pause mymaster --for 30m --reason 'kernel update'
 

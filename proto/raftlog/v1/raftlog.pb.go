@@ -556,6 +556,8 @@ func (Waiver) EnumDescriptor() ([]byte, []int) {
 type Command struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	// Level 12. If set, the command is refused unless the precondition is met.
+	Precondition *Precondition `protobuf:"bytes,2,opt,name=precondition,proto3" json:"precondition,omitempty"`
 	// Types that are valid to be assigned to Op:
 	//
 	//	*Command_Mark
@@ -632,6 +634,13 @@ func (*Command) Descriptor() ([]byte, []int) {
 func (x *Command) GetHeader() *Header {
 	if x != nil {
 		return x.Header
+	}
+	return nil
+}
+
+func (x *Command) GetPrecondition() *Precondition {
+	if x != nil {
+		return x.Precondition
 	}
 	return nil
 }
@@ -1269,6 +1278,71 @@ func (x *Header) GetTerm() uint64 {
 	return 0
 }
 
+// Precondition is the part of the state that a command was derived from. It prevents the command from overwriting a
+// change that was committed after the proposer read the state. Level 12.
+type Precondition struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The user, pause or maintenance that the command replaces, as encoded in raftfsm/precondition.go. It is empty if
+	// there was none, and unset for other commands.
+	Replaces *string `protobuf:"bytes,1,opt,name=replaces,proto3,oneof" json:"replaces,omitempty"`
+	// If revision is not 0, this master must be at that revision.
+	Master        string `protobuf:"bytes,2,opt,name=master,proto3" json:"master,omitempty"`
+	Revision      uint64 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Precondition) Reset() {
+	*x = Precondition{}
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Precondition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Precondition) ProtoMessage() {}
+
+func (x *Precondition) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Precondition.ProtoReflect.Descriptor instead.
+func (*Precondition) Descriptor() ([]byte, []int) {
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Precondition) GetReplaces() string {
+	if x != nil && x.Replaces != nil {
+		return *x.Replaces
+	}
+	return ""
+}
+
+func (x *Precondition) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *Precondition) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
 // Address names a Redis instance or a node.
 type Address struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1280,7 +1354,7 @@ type Address struct {
 
 func (x *Address) Reset() {
 	*x = Address{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[2]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1292,7 +1366,7 @@ func (x *Address) String() string {
 func (*Address) ProtoMessage() {}
 
 func (x *Address) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[2]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1305,7 +1379,7 @@ func (x *Address) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Address.ProtoReflect.Descriptor instead.
 func (*Address) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{2}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Address) GetHost() string {
@@ -1335,7 +1409,7 @@ type OptionValue struct {
 
 func (x *OptionValue) Reset() {
 	*x = OptionValue{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[3]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1347,7 +1421,7 @@ func (x *OptionValue) String() string {
 func (*OptionValue) ProtoMessage() {}
 
 func (x *OptionValue) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[3]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1360,7 +1434,7 @@ func (x *OptionValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OptionValue.ProtoReflect.Descriptor instead.
 func (*OptionValue) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{3}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *OptionValue) GetName() string {
@@ -1395,7 +1469,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[4]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1407,7 +1481,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[4]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1420,7 +1494,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{4}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Mark) GetNode() string {
@@ -1448,7 +1522,7 @@ type FoundCluster struct {
 
 func (x *FoundCluster) Reset() {
 	*x = FoundCluster{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[5]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1460,7 +1534,7 @@ func (x *FoundCluster) String() string {
 func (*FoundCluster) ProtoMessage() {}
 
 func (x *FoundCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[5]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1473,7 +1547,7 @@ func (x *FoundCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundCluster.ProtoReflect.Descriptor instead.
 func (*FoundCluster) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{5}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *FoundCluster) GetClusterId() string {
@@ -1509,7 +1583,7 @@ type RegisterNode struct {
 
 func (x *RegisterNode) Reset() {
 	*x = RegisterNode{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[6]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1521,7 +1595,7 @@ func (x *RegisterNode) String() string {
 func (*RegisterNode) ProtoMessage() {}
 
 func (x *RegisterNode) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[6]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1534,7 +1608,7 @@ func (x *RegisterNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNode.ProtoReflect.Descriptor instead.
 func (*RegisterNode) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{6}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RegisterNode) GetRaftId() string {
@@ -1603,7 +1677,7 @@ type SetFeatureLevel struct {
 
 func (x *SetFeatureLevel) Reset() {
 	*x = SetFeatureLevel{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[7]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1615,7 +1689,7 @@ func (x *SetFeatureLevel) String() string {
 func (*SetFeatureLevel) ProtoMessage() {}
 
 func (x *SetFeatureLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[7]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1628,7 +1702,7 @@ func (x *SetFeatureLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFeatureLevel.ProtoReflect.Descriptor instead.
 func (*SetFeatureLevel) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{7}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SetFeatureLevel) GetLevel() uint32 {
@@ -1652,7 +1726,7 @@ type DrainNode struct {
 
 func (x *DrainNode) Reset() {
 	*x = DrainNode{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[8]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1664,7 +1738,7 @@ func (x *DrainNode) String() string {
 func (*DrainNode) ProtoMessage() {}
 
 func (x *DrainNode) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[8]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1677,7 +1751,7 @@ func (x *DrainNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNode.ProtoReflect.Descriptor instead.
 func (*DrainNode) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{8}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DrainNode) GetNode() string {
@@ -1728,7 +1802,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[9]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1740,7 +1814,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[9]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1753,7 +1827,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{9}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Restore) GetEra() string {
@@ -1857,7 +1931,7 @@ type Monitor struct {
 
 func (x *Monitor) Reset() {
 	*x = Monitor{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[10]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1869,7 +1943,7 @@ func (x *Monitor) String() string {
 func (*Monitor) ProtoMessage() {}
 
 func (x *Monitor) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[10]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1882,7 +1956,7 @@ func (x *Monitor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Monitor.ProtoReflect.Descriptor instead.
 func (*Monitor) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{10}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Monitor) GetName() string {
@@ -1958,7 +2032,7 @@ type Remove struct {
 
 func (x *Remove) Reset() {
 	*x = Remove{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[11]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2044,7 @@ func (x *Remove) String() string {
 func (*Remove) ProtoMessage() {}
 
 func (x *Remove) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[11]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2057,7 @@ func (x *Remove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remove.ProtoReflect.Descriptor instead.
 func (*Remove) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{11}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Remove) GetName() string {
@@ -2008,7 +2082,7 @@ type Set struct {
 
 func (x *Set) Reset() {
 	*x = Set{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[12]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2020,7 +2094,7 @@ func (x *Set) String() string {
 func (*Set) ProtoMessage() {}
 
 func (x *Set) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[12]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2033,7 +2107,7 @@ func (x *Set) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Set.ProtoReflect.Descriptor instead.
 func (*Set) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{12}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Set) GetName() string {
@@ -2074,7 +2148,7 @@ type Reset struct {
 
 func (x *Reset) Reset() {
 	*x = Reset{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[13]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2086,7 +2160,7 @@ func (x *Reset) String() string {
 func (*Reset) ProtoMessage() {}
 
 func (x *Reset) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[13]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2099,7 +2173,7 @@ func (x *Reset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reset.ProtoReflect.Descriptor instead.
 func (*Reset) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{13}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Reset) GetPattern() string {
@@ -2120,7 +2194,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[14]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2132,7 +2206,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[14]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2145,7 +2219,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{14}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Forget) GetName() string {
@@ -2175,7 +2249,7 @@ type Pause struct {
 
 func (x *Pause) Reset() {
 	*x = Pause{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[15]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2187,7 +2261,7 @@ func (x *Pause) String() string {
 func (*Pause) ProtoMessage() {}
 
 func (x *Pause) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[15]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2200,7 +2274,7 @@ func (x *Pause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pause.ProtoReflect.Descriptor instead.
 func (*Pause) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{15}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Pause) GetName() string {
@@ -2242,7 +2316,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[16]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2254,7 +2328,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[16]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2267,7 +2341,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{16}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Resume) GetName() string {
@@ -2319,7 +2393,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[17]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2331,7 +2405,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[17]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2344,7 +2418,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{17}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Hold) GetName() string {
@@ -2390,7 +2464,7 @@ type Settle struct {
 
 func (x *Settle) Reset() {
 	*x = Settle{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[18]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2402,7 +2476,7 @@ func (x *Settle) String() string {
 func (*Settle) ProtoMessage() {}
 
 func (x *Settle) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[18]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2415,7 +2489,7 @@ func (x *Settle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settle.ProtoReflect.Descriptor instead.
 func (*Settle) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{18}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Settle) GetName() string {
@@ -2464,7 +2538,7 @@ type Maintain struct {
 
 func (x *Maintain) Reset() {
 	*x = Maintain{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[19]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2476,7 +2550,7 @@ func (x *Maintain) String() string {
 func (*Maintain) ProtoMessage() {}
 
 func (x *Maintain) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[19]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2489,7 +2563,7 @@ func (x *Maintain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Maintain.ProtoReflect.Descriptor instead.
 func (*Maintain) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{19}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Maintain) GetInstance() *Address {
@@ -2541,7 +2615,7 @@ type Configure struct {
 
 func (x *Configure) Reset() {
 	*x = Configure{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[20]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2553,7 +2627,7 @@ func (x *Configure) String() string {
 func (*Configure) ProtoMessage() {}
 
 func (x *Configure) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[20]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2566,7 +2640,7 @@ func (x *Configure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Configure.ProtoReflect.Descriptor instead.
 func (*Configure) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{20}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Configure) GetSettings() []*OptionValue {
@@ -2595,7 +2669,7 @@ type SetUser struct {
 
 func (x *SetUser) Reset() {
 	*x = SetUser{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[21]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2607,7 +2681,7 @@ func (x *SetUser) String() string {
 func (*SetUser) ProtoMessage() {}
 
 func (x *SetUser) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[21]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2620,7 +2694,7 @@ func (x *SetUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUser.ProtoReflect.Descriptor instead.
 func (*SetUser) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{21}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SetUser) GetName() string {
@@ -2653,7 +2727,7 @@ type SetProxy struct {
 
 func (x *SetProxy) Reset() {
 	*x = SetProxy{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[22]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2665,7 +2739,7 @@ func (x *SetProxy) String() string {
 func (*SetProxy) ProtoMessage() {}
 
 func (x *SetProxy) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[22]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2678,7 +2752,7 @@ func (x *SetProxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetProxy.ProtoReflect.Descriptor instead.
 func (*SetProxy) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{22}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SetProxy) GetHost() string {
@@ -2725,7 +2799,7 @@ type Verdict struct {
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[23]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2737,7 +2811,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[23]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2750,7 +2824,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{23}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Verdict) GetMaster() string {
@@ -2803,7 +2877,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[24]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2815,7 +2889,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[24]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2828,7 +2902,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{24}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Report) GetNode() string {
@@ -2870,7 +2944,7 @@ type ExpireReports struct {
 
 func (x *ExpireReports) Reset() {
 	*x = ExpireReports{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[25]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2882,7 +2956,7 @@ func (x *ExpireReports) String() string {
 func (*ExpireReports) ProtoMessage() {}
 
 func (x *ExpireReports) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[25]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2895,7 +2969,7 @@ func (x *ExpireReports) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireReports.ProtoReflect.Descriptor instead.
 func (*ExpireReports) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{25}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ExpireReports) GetNode() string {
@@ -2933,7 +3007,7 @@ type InstanceFacts struct {
 
 func (x *InstanceFacts) Reset() {
 	*x = InstanceFacts{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[26]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2945,7 +3019,7 @@ func (x *InstanceFacts) String() string {
 func (*InstanceFacts) ProtoMessage() {}
 
 func (x *InstanceFacts) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[26]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2958,7 +3032,7 @@ func (x *InstanceFacts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceFacts.ProtoReflect.Descriptor instead.
 func (*InstanceFacts) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{26}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *InstanceFacts) GetAddress() *Address {
@@ -3034,7 +3108,7 @@ type StateFacts struct {
 
 func (x *StateFacts) Reset() {
 	*x = StateFacts{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[27]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3046,7 +3120,7 @@ func (x *StateFacts) String() string {
 func (*StateFacts) ProtoMessage() {}
 
 func (x *StateFacts) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[27]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3059,7 +3133,7 @@ func (x *StateFacts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateFacts.ProtoReflect.Descriptor instead.
 func (*StateFacts) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{27}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *StateFacts) GetMaster() string {
@@ -3108,7 +3182,7 @@ type ResolvedHost struct {
 
 func (x *ResolvedHost) Reset() {
 	*x = ResolvedHost{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[28]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3120,7 +3194,7 @@ func (x *ResolvedHost) String() string {
 func (*ResolvedHost) ProtoMessage() {}
 
 func (x *ResolvedHost) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[28]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3133,7 +3207,7 @@ func (x *ResolvedHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolvedHost.ProtoReflect.Descriptor instead.
 func (*ResolvedHost) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{28}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ResolvedHost) GetAddress() *Address {
@@ -3162,7 +3236,7 @@ type ResolveHosts struct {
 
 func (x *ResolveHosts) Reset() {
 	*x = ResolveHosts{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[29]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3174,7 +3248,7 @@ func (x *ResolveHosts) String() string {
 func (*ResolveHosts) ProtoMessage() {}
 
 func (x *ResolveHosts) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[29]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3187,7 +3261,7 @@ func (x *ResolveHosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveHosts.ProtoReflect.Descriptor instead.
 func (*ResolveHosts) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{29}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ResolveHosts) GetMaster() string {
@@ -3234,7 +3308,7 @@ type Candidate struct {
 
 func (x *Candidate) Reset() {
 	*x = Candidate{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[30]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3246,7 +3320,7 @@ func (x *Candidate) String() string {
 func (*Candidate) ProtoMessage() {}
 
 func (x *Candidate) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[30]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3259,7 +3333,7 @@ func (x *Candidate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Candidate.ProtoReflect.Descriptor instead.
 func (*Candidate) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{30}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Candidate) GetAddress() *Address {
@@ -3348,7 +3422,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[31]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3360,7 +3434,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[31]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3373,7 +3447,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{31}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Step) GetName() string {
@@ -3447,7 +3521,7 @@ type BeginFailover struct {
 
 func (x *BeginFailover) Reset() {
 	*x = BeginFailover{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[32]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3459,7 +3533,7 @@ func (x *BeginFailover) String() string {
 func (*BeginFailover) ProtoMessage() {}
 
 func (x *BeginFailover) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[32]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3472,7 +3546,7 @@ func (x *BeginFailover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginFailover.ProtoReflect.Descriptor instead.
 func (*BeginFailover) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{32}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *BeginFailover) GetMaster() string {
@@ -3614,7 +3688,7 @@ type SwitchMaster struct {
 
 func (x *SwitchMaster) Reset() {
 	*x = SwitchMaster{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[33]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3626,7 +3700,7 @@ func (x *SwitchMaster) String() string {
 func (*SwitchMaster) ProtoMessage() {}
 
 func (x *SwitchMaster) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[33]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3639,7 +3713,7 @@ func (x *SwitchMaster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchMaster.ProtoReflect.Descriptor instead.
 func (*SwitchMaster) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{33}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SwitchMaster) GetMaster() string {
@@ -3710,7 +3784,7 @@ type RecordStep struct {
 
 func (x *RecordStep) Reset() {
 	*x = RecordStep{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[34]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3722,7 +3796,7 @@ func (x *RecordStep) String() string {
 func (*RecordStep) ProtoMessage() {}
 
 func (x *RecordStep) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[34]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3735,7 +3809,7 @@ func (x *RecordStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordStep.ProtoReflect.Descriptor instead.
 func (*RecordStep) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{34}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RecordStep) GetMaster() string {
@@ -3770,7 +3844,7 @@ type MarkDrill struct {
 
 func (x *MarkDrill) Reset() {
 	*x = MarkDrill{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3782,7 +3856,7 @@ func (x *MarkDrill) String() string {
 func (*MarkDrill) ProtoMessage() {}
 
 func (x *MarkDrill) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[35]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3795,7 +3869,7 @@ func (x *MarkDrill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkDrill.ProtoReflect.Descriptor instead.
 func (*MarkDrill) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{35}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MarkDrill) GetMaster() string {
@@ -3823,7 +3897,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3835,7 +3909,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[36]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3848,7 +3922,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{36}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Loss) GetKind() LossKind {
@@ -3879,7 +3953,7 @@ type EndFailover struct {
 
 func (x *EndFailover) Reset() {
 	*x = EndFailover{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3891,7 +3965,7 @@ func (x *EndFailover) String() string {
 func (*EndFailover) ProtoMessage() {}
 
 func (x *EndFailover) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[37]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3904,7 +3978,7 @@ func (x *EndFailover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndFailover.ProtoReflect.Descriptor instead.
 func (*EndFailover) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{37}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *EndFailover) GetMaster() string {
@@ -3955,7 +4029,7 @@ type Adopt struct {
 
 func (x *Adopt) Reset() {
 	*x = Adopt{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3967,7 +4041,7 @@ func (x *Adopt) String() string {
 func (*Adopt) ProtoMessage() {}
 
 func (x *Adopt) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[38]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3980,7 +4054,7 @@ func (x *Adopt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adopt.ProtoReflect.Descriptor instead.
 func (*Adopt) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{38}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Adopt) GetMaster() string {
@@ -4034,7 +4108,7 @@ type Correct struct {
 
 func (x *Correct) Reset() {
 	*x = Correct{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4046,7 +4120,7 @@ func (x *Correct) String() string {
 func (*Correct) ProtoMessage() {}
 
 func (x *Correct) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[39]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4059,7 +4133,7 @@ func (x *Correct) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Correct.ProtoReflect.Descriptor instead.
 func (*Correct) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{39}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Correct) GetMaster() string {
@@ -4144,7 +4218,7 @@ type KeptFiles struct {
 
 func (x *KeptFiles) Reset() {
 	*x = KeptFiles{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4156,7 +4230,7 @@ func (x *KeptFiles) String() string {
 func (*KeptFiles) ProtoMessage() {}
 
 func (x *KeptFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[40]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4169,7 +4243,7 @@ func (x *KeptFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeptFiles.ProtoReflect.Descriptor instead.
 func (*KeptFiles) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{40}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *KeptFiles) GetPaths() []string {
@@ -4205,7 +4279,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4217,7 +4291,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[41]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4230,7 +4304,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{41}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Fence) GetMaster() string {
@@ -4288,7 +4362,7 @@ type WriteLimits struct {
 
 func (x *WriteLimits) Reset() {
 	*x = WriteLimits{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4300,7 +4374,7 @@ func (x *WriteLimits) String() string {
 func (*WriteLimits) ProtoMessage() {}
 
 func (x *WriteLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[42]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4313,7 +4387,7 @@ func (x *WriteLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteLimits.ProtoReflect.Descriptor instead.
 func (*WriteLimits) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{42}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *WriteLimits) GetInstance() *Address {
@@ -4355,7 +4429,7 @@ type Await struct {
 
 func (x *Await) Reset() {
 	*x = Await{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4367,7 +4441,7 @@ func (x *Await) String() string {
 func (*Await) ProtoMessage() {}
 
 func (x *Await) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4380,7 +4454,7 @@ func (x *Await) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Await.ProtoReflect.Descriptor instead.
 func (*Await) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Await) GetMaster() string {
@@ -4452,7 +4526,7 @@ type Branch struct {
 
 func (x *Branch) Reset() {
 	*x = Branch{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4464,7 +4538,7 @@ func (x *Branch) String() string {
 func (*Branch) ProtoMessage() {}
 
 func (x *Branch) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4477,7 +4551,7 @@ func (x *Branch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Branch.ProtoReflect.Descriptor instead.
 func (*Branch) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Branch) GetReplId() string {
@@ -4574,7 +4648,7 @@ type QuarantineRecord struct {
 
 func (x *QuarantineRecord) Reset() {
 	*x = QuarantineRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4586,7 +4660,7 @@ func (x *QuarantineRecord) String() string {
 func (*QuarantineRecord) ProtoMessage() {}
 
 func (x *QuarantineRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4599,7 +4673,7 @@ func (x *QuarantineRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuarantineRecord.ProtoReflect.Descriptor instead.
 func (*QuarantineRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *QuarantineRecord) GetCause() QuarantineCause {
@@ -4650,7 +4724,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4662,7 +4736,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4675,7 +4749,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Quarantine) GetMaster() string {
@@ -4720,7 +4794,7 @@ type EndQuarantine struct {
 
 func (x *EndQuarantine) Reset() {
 	*x = EndQuarantine{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4732,7 +4806,7 @@ func (x *EndQuarantine) String() string {
 func (*EndQuarantine) ProtoMessage() {}
 
 func (x *EndQuarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4745,7 +4819,7 @@ func (x *EndQuarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndQuarantine.ProtoReflect.Descriptor instead.
 func (*EndQuarantine) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *EndQuarantine) GetMaster() string {
@@ -4789,7 +4863,7 @@ type Guess struct {
 
 func (x *Guess) Reset() {
 	*x = Guess{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4801,7 +4875,7 @@ func (x *Guess) String() string {
 func (*Guess) ProtoMessage() {}
 
 func (x *Guess) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4814,7 +4888,7 @@ func (x *Guess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guess.ProtoReflect.Descriptor instead.
 func (*Guess) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Guess) GetMaster() string {
@@ -4856,7 +4930,7 @@ type Delivered struct {
 
 func (x *Delivered) Reset() {
 	*x = Delivered{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4868,7 +4942,7 @@ func (x *Delivered) String() string {
 func (*Delivered) ProtoMessage() {}
 
 func (x *Delivered) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4881,7 +4955,7 @@ func (x *Delivered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivered.ProtoReflect.Descriptor instead.
 func (*Delivered) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Delivered) GetIndex() uint64 {
@@ -4935,7 +5009,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4947,7 +5021,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4960,7 +5034,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -5099,7 +5173,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5111,7 +5185,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5124,7 +5198,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Backup) GetTakenAtMs() int64 {
@@ -5174,7 +5248,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5186,7 +5260,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5199,7 +5273,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RaftServer) GetId() string {
@@ -5240,7 +5314,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5252,7 +5326,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5265,7 +5339,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -5367,7 +5441,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5379,7 +5453,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5392,7 +5466,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SnapshotTrailer) GetRecords() uint64 {
@@ -5424,7 +5498,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5436,7 +5510,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5449,7 +5523,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *NodeRecord) GetRegistration() *RegisterNode {
@@ -5491,7 +5565,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5503,7 +5577,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5516,7 +5590,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *TombstoneRecord) GetName() string {
@@ -5569,7 +5643,7 @@ type EventRecord struct {
 
 func (x *EventRecord) Reset() {
 	*x = EventRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5581,7 +5655,7 @@ func (x *EventRecord) String() string {
 func (*EventRecord) ProtoMessage() {}
 
 func (x *EventRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5594,7 +5668,7 @@ func (x *EventRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventRecord.ProtoReflect.Descriptor instead.
 func (*EventRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *EventRecord) GetIndex() uint64 {
@@ -5766,7 +5840,7 @@ type VoteRecord struct {
 
 func (x *VoteRecord) Reset() {
 	*x = VoteRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5778,7 +5852,7 @@ func (x *VoteRecord) String() string {
 func (*VoteRecord) ProtoMessage() {}
 
 func (x *VoteRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5791,7 +5865,7 @@ func (x *VoteRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRecord.ProtoReflect.Descriptor instead.
 func (*VoteRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *VoteRecord) GetNode() string {
@@ -5863,7 +5937,7 @@ type InstanceRecord struct {
 
 func (x *InstanceRecord) Reset() {
 	*x = InstanceRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5875,7 +5949,7 @@ func (x *InstanceRecord) String() string {
 func (*InstanceRecord) ProtoMessage() {}
 
 func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5888,7 +5962,7 @@ func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceRecord.ProtoReflect.Descriptor instead.
 func (*InstanceRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *InstanceRecord) GetFacts() *InstanceFacts {
@@ -6012,7 +6086,7 @@ type FailoverRecord struct {
 
 func (x *FailoverRecord) Reset() {
 	*x = FailoverRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6024,7 +6098,7 @@ func (x *FailoverRecord) String() string {
 func (*FailoverRecord) ProtoMessage() {}
 
 func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6037,7 +6111,7 @@ func (x *FailoverRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverRecord.ProtoReflect.Descriptor instead.
 func (*FailoverRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FailoverRecord) GetOperationId() string {
@@ -6299,7 +6373,7 @@ type PauseRecord struct {
 
 func (x *PauseRecord) Reset() {
 	*x = PauseRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6311,7 +6385,7 @@ func (x *PauseRecord) String() string {
 func (*PauseRecord) ProtoMessage() {}
 
 func (x *PauseRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6324,7 +6398,7 @@ func (x *PauseRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRecord.ProtoReflect.Descriptor instead.
 func (*PauseRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PauseRecord) GetActor() string {
@@ -6375,7 +6449,7 @@ type ConflictRecord struct {
 
 func (x *ConflictRecord) Reset() {
 	*x = ConflictRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6387,7 +6461,7 @@ func (x *ConflictRecord) String() string {
 func (*ConflictRecord) ProtoMessage() {}
 
 func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6400,7 +6474,7 @@ func (x *ConflictRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConflictRecord.ProtoReflect.Descriptor instead.
 func (*ConflictRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ConflictRecord) GetAddress() *Address {
@@ -6467,7 +6541,7 @@ type MasterRecord struct {
 
 func (x *MasterRecord) Reset() {
 	*x = MasterRecord{}
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6479,7 +6553,7 @@ func (x *MasterRecord) String() string {
 func (*MasterRecord) ProtoMessage() {}
 
 func (x *MasterRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_proto_raftlog_v1_raftlog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6492,7 +6566,7 @@ func (x *MasterRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterRecord.ProtoReflect.Descriptor instead.
 func (*MasterRecord) Descriptor() ([]byte, []int) {
-	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
+	return file_proto_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *MasterRecord) GetName() string {
@@ -6675,9 +6749,10 @@ var File_proto_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"\x1eproto/raftlog/v1/raftlog.proto\x12\n" +
-	"raftlog.v1\"\xad\x0f\n" +
+	"raftlog.v1\"\xeb\x0f\n" +
 	"\aCommand\x12*\n" +
-	"\x06header\x18\x01 \x01(\v2\x12.raftlog.v1.HeaderR\x06header\x12&\n" +
+	"\x06header\x18\x01 \x01(\v2\x12.raftlog.v1.HeaderR\x06header\x12<\n" +
+	"\fprecondition\x18\x02 \x01(\v2\x18.raftlog.v1.PreconditionR\fprecondition\x12&\n" +
 	"\x04mark\x18\n" +
 	" \x01(\v2\x10.raftlog.v1.MarkH\x00R\x04mark\x12?\n" +
 	"\rfound_cluster\x18\v \x01(\v2\x18.raftlog.v1.FoundClusterH\x00R\ffoundCluster\x12?\n" +
@@ -6727,7 +6802,12 @@ const file_proto_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\bproposer\x18\x02 \x01(\tR\bproposer\x12$\n" +
 	"\x0eproposed_at_ms\x18\x03 \x01(\x03R\fproposedAtMs\x12\x14\n" +
 	"\x05actor\x18\x04 \x01(\tR\x05actor\x12\x12\n" +
-	"\x04term\x18\x05 \x01(\x04R\x04term\"1\n" +
+	"\x04term\x18\x05 \x01(\x04R\x04term\"p\n" +
+	"\fPrecondition\x12\x1f\n" +
+	"\breplaces\x18\x01 \x01(\tH\x00R\breplaces\x88\x01\x01\x12\x16\n" +
+	"\x06master\x18\x02 \x01(\tR\x06master\x12\x1a\n" +
+	"\brevision\x18\x03 \x01(\x04R\brevisionB\v\n" +
+	"\t_replaces\"1\n" +
 	"\aAddress\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\"I\n" +
@@ -7309,7 +7389,7 @@ func file_proto_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_raftlog_v1_raftlog_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
+var file_proto_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(Cause)(0),               // 0: raftlog.v1.Cause
 	(InstanceRole)(0),        // 1: raftlog.v1.InstanceRole
@@ -7322,221 +7402,223 @@ var file_proto_raftlog_v1_raftlog_proto_goTypes = []any{
 	(Waiver)(0),              // 8: raftlog.v1.Waiver
 	(*Command)(nil),          // 9: raftlog.v1.Command
 	(*Header)(nil),           // 10: raftlog.v1.Header
-	(*Address)(nil),          // 11: raftlog.v1.Address
-	(*OptionValue)(nil),      // 12: raftlog.v1.OptionValue
-	(*Mark)(nil),             // 13: raftlog.v1.Mark
-	(*FoundCluster)(nil),     // 14: raftlog.v1.FoundCluster
-	(*RegisterNode)(nil),     // 15: raftlog.v1.RegisterNode
-	(*SetFeatureLevel)(nil),  // 16: raftlog.v1.SetFeatureLevel
-	(*DrainNode)(nil),        // 17: raftlog.v1.DrainNode
-	(*Restore)(nil),          // 18: raftlog.v1.Restore
-	(*Monitor)(nil),          // 19: raftlog.v1.Monitor
-	(*Remove)(nil),           // 20: raftlog.v1.Remove
-	(*Set)(nil),              // 21: raftlog.v1.Set
-	(*Reset)(nil),            // 22: raftlog.v1.Reset
-	(*Forget)(nil),           // 23: raftlog.v1.Forget
-	(*Pause)(nil),            // 24: raftlog.v1.Pause
-	(*Resume)(nil),           // 25: raftlog.v1.Resume
-	(*Hold)(nil),             // 26: raftlog.v1.Hold
-	(*Settle)(nil),           // 27: raftlog.v1.Settle
-	(*Maintain)(nil),         // 28: raftlog.v1.Maintain
-	(*Configure)(nil),        // 29: raftlog.v1.Configure
-	(*SetUser)(nil),          // 30: raftlog.v1.SetUser
-	(*SetProxy)(nil),         // 31: raftlog.v1.SetProxy
-	(*Verdict)(nil),          // 32: raftlog.v1.Verdict
-	(*Report)(nil),           // 33: raftlog.v1.Report
-	(*ExpireReports)(nil),    // 34: raftlog.v1.ExpireReports
-	(*InstanceFacts)(nil),    // 35: raftlog.v1.InstanceFacts
-	(*StateFacts)(nil),       // 36: raftlog.v1.StateFacts
-	(*ResolvedHost)(nil),     // 37: raftlog.v1.ResolvedHost
-	(*ResolveHosts)(nil),     // 38: raftlog.v1.ResolveHosts
-	(*Candidate)(nil),        // 39: raftlog.v1.Candidate
-	(*Step)(nil),             // 40: raftlog.v1.Step
-	(*BeginFailover)(nil),    // 41: raftlog.v1.BeginFailover
-	(*SwitchMaster)(nil),     // 42: raftlog.v1.SwitchMaster
-	(*RecordStep)(nil),       // 43: raftlog.v1.RecordStep
-	(*MarkDrill)(nil),        // 44: raftlog.v1.MarkDrill
-	(*Loss)(nil),             // 45: raftlog.v1.Loss
-	(*EndFailover)(nil),      // 46: raftlog.v1.EndFailover
-	(*Adopt)(nil),            // 47: raftlog.v1.Adopt
-	(*Correct)(nil),          // 48: raftlog.v1.Correct
-	(*KeptFiles)(nil),        // 49: raftlog.v1.KeptFiles
-	(*Fence)(nil),            // 50: raftlog.v1.Fence
-	(*WriteLimits)(nil),      // 51: raftlog.v1.WriteLimits
-	(*Await)(nil),            // 52: raftlog.v1.Await
-	(*Branch)(nil),           // 53: raftlog.v1.Branch
-	(*QuarantineRecord)(nil), // 54: raftlog.v1.QuarantineRecord
-	(*Quarantine)(nil),       // 55: raftlog.v1.Quarantine
-	(*EndQuarantine)(nil),    // 56: raftlog.v1.EndQuarantine
-	(*Guess)(nil),            // 57: raftlog.v1.Guess
-	(*Delivered)(nil),        // 58: raftlog.v1.Delivered
-	(*SnapshotHeader)(nil),   // 59: raftlog.v1.SnapshotHeader
-	(*Backup)(nil),           // 60: raftlog.v1.Backup
-	(*RaftServer)(nil),       // 61: raftlog.v1.RaftServer
-	(*SnapshotRecord)(nil),   // 62: raftlog.v1.SnapshotRecord
-	(*SnapshotTrailer)(nil),  // 63: raftlog.v1.SnapshotTrailer
-	(*NodeRecord)(nil),       // 64: raftlog.v1.NodeRecord
-	(*TombstoneRecord)(nil),  // 65: raftlog.v1.TombstoneRecord
-	(*EventRecord)(nil),      // 66: raftlog.v1.EventRecord
-	(*VoteRecord)(nil),       // 67: raftlog.v1.VoteRecord
-	(*InstanceRecord)(nil),   // 68: raftlog.v1.InstanceRecord
-	(*FailoverRecord)(nil),   // 69: raftlog.v1.FailoverRecord
-	(*PauseRecord)(nil),      // 70: raftlog.v1.PauseRecord
-	(*ConflictRecord)(nil),   // 71: raftlog.v1.ConflictRecord
-	(*MasterRecord)(nil),     // 72: raftlog.v1.MasterRecord
+	(*Precondition)(nil),     // 11: raftlog.v1.Precondition
+	(*Address)(nil),          // 12: raftlog.v1.Address
+	(*OptionValue)(nil),      // 13: raftlog.v1.OptionValue
+	(*Mark)(nil),             // 14: raftlog.v1.Mark
+	(*FoundCluster)(nil),     // 15: raftlog.v1.FoundCluster
+	(*RegisterNode)(nil),     // 16: raftlog.v1.RegisterNode
+	(*SetFeatureLevel)(nil),  // 17: raftlog.v1.SetFeatureLevel
+	(*DrainNode)(nil),        // 18: raftlog.v1.DrainNode
+	(*Restore)(nil),          // 19: raftlog.v1.Restore
+	(*Monitor)(nil),          // 20: raftlog.v1.Monitor
+	(*Remove)(nil),           // 21: raftlog.v1.Remove
+	(*Set)(nil),              // 22: raftlog.v1.Set
+	(*Reset)(nil),            // 23: raftlog.v1.Reset
+	(*Forget)(nil),           // 24: raftlog.v1.Forget
+	(*Pause)(nil),            // 25: raftlog.v1.Pause
+	(*Resume)(nil),           // 26: raftlog.v1.Resume
+	(*Hold)(nil),             // 27: raftlog.v1.Hold
+	(*Settle)(nil),           // 28: raftlog.v1.Settle
+	(*Maintain)(nil),         // 29: raftlog.v1.Maintain
+	(*Configure)(nil),        // 30: raftlog.v1.Configure
+	(*SetUser)(nil),          // 31: raftlog.v1.SetUser
+	(*SetProxy)(nil),         // 32: raftlog.v1.SetProxy
+	(*Verdict)(nil),          // 33: raftlog.v1.Verdict
+	(*Report)(nil),           // 34: raftlog.v1.Report
+	(*ExpireReports)(nil),    // 35: raftlog.v1.ExpireReports
+	(*InstanceFacts)(nil),    // 36: raftlog.v1.InstanceFacts
+	(*StateFacts)(nil),       // 37: raftlog.v1.StateFacts
+	(*ResolvedHost)(nil),     // 38: raftlog.v1.ResolvedHost
+	(*ResolveHosts)(nil),     // 39: raftlog.v1.ResolveHosts
+	(*Candidate)(nil),        // 40: raftlog.v1.Candidate
+	(*Step)(nil),             // 41: raftlog.v1.Step
+	(*BeginFailover)(nil),    // 42: raftlog.v1.BeginFailover
+	(*SwitchMaster)(nil),     // 43: raftlog.v1.SwitchMaster
+	(*RecordStep)(nil),       // 44: raftlog.v1.RecordStep
+	(*MarkDrill)(nil),        // 45: raftlog.v1.MarkDrill
+	(*Loss)(nil),             // 46: raftlog.v1.Loss
+	(*EndFailover)(nil),      // 47: raftlog.v1.EndFailover
+	(*Adopt)(nil),            // 48: raftlog.v1.Adopt
+	(*Correct)(nil),          // 49: raftlog.v1.Correct
+	(*KeptFiles)(nil),        // 50: raftlog.v1.KeptFiles
+	(*Fence)(nil),            // 51: raftlog.v1.Fence
+	(*WriteLimits)(nil),      // 52: raftlog.v1.WriteLimits
+	(*Await)(nil),            // 53: raftlog.v1.Await
+	(*Branch)(nil),           // 54: raftlog.v1.Branch
+	(*QuarantineRecord)(nil), // 55: raftlog.v1.QuarantineRecord
+	(*Quarantine)(nil),       // 56: raftlog.v1.Quarantine
+	(*EndQuarantine)(nil),    // 57: raftlog.v1.EndQuarantine
+	(*Guess)(nil),            // 58: raftlog.v1.Guess
+	(*Delivered)(nil),        // 59: raftlog.v1.Delivered
+	(*SnapshotHeader)(nil),   // 60: raftlog.v1.SnapshotHeader
+	(*Backup)(nil),           // 61: raftlog.v1.Backup
+	(*RaftServer)(nil),       // 62: raftlog.v1.RaftServer
+	(*SnapshotRecord)(nil),   // 63: raftlog.v1.SnapshotRecord
+	(*SnapshotTrailer)(nil),  // 64: raftlog.v1.SnapshotTrailer
+	(*NodeRecord)(nil),       // 65: raftlog.v1.NodeRecord
+	(*TombstoneRecord)(nil),  // 66: raftlog.v1.TombstoneRecord
+	(*EventRecord)(nil),      // 67: raftlog.v1.EventRecord
+	(*VoteRecord)(nil),       // 68: raftlog.v1.VoteRecord
+	(*InstanceRecord)(nil),   // 69: raftlog.v1.InstanceRecord
+	(*FailoverRecord)(nil),   // 70: raftlog.v1.FailoverRecord
+	(*PauseRecord)(nil),      // 71: raftlog.v1.PauseRecord
+	(*ConflictRecord)(nil),   // 72: raftlog.v1.ConflictRecord
+	(*MasterRecord)(nil),     // 73: raftlog.v1.MasterRecord
 }
 var file_proto_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	10,  // 0: raftlog.v1.Command.header:type_name -> raftlog.v1.Header
-	13,  // 1: raftlog.v1.Command.mark:type_name -> raftlog.v1.Mark
-	14,  // 2: raftlog.v1.Command.found_cluster:type_name -> raftlog.v1.FoundCluster
-	15,  // 3: raftlog.v1.Command.register_node:type_name -> raftlog.v1.RegisterNode
-	16,  // 4: raftlog.v1.Command.set_feature_level:type_name -> raftlog.v1.SetFeatureLevel
-	17,  // 5: raftlog.v1.Command.drain_node:type_name -> raftlog.v1.DrainNode
-	18,  // 6: raftlog.v1.Command.restore:type_name -> raftlog.v1.Restore
-	19,  // 7: raftlog.v1.Command.monitor:type_name -> raftlog.v1.Monitor
-	20,  // 8: raftlog.v1.Command.remove:type_name -> raftlog.v1.Remove
-	21,  // 9: raftlog.v1.Command.set:type_name -> raftlog.v1.Set
-	22,  // 10: raftlog.v1.Command.reset:type_name -> raftlog.v1.Reset
-	23,  // 11: raftlog.v1.Command.forget:type_name -> raftlog.v1.Forget
-	24,  // 12: raftlog.v1.Command.pause:type_name -> raftlog.v1.Pause
-	25,  // 13: raftlog.v1.Command.resume:type_name -> raftlog.v1.Resume
-	26,  // 14: raftlog.v1.Command.hold:type_name -> raftlog.v1.Hold
-	27,  // 15: raftlog.v1.Command.settle:type_name -> raftlog.v1.Settle
-	29,  // 16: raftlog.v1.Command.configure:type_name -> raftlog.v1.Configure
-	28,  // 17: raftlog.v1.Command.maintain:type_name -> raftlog.v1.Maintain
-	30,  // 18: raftlog.v1.Command.set_user:type_name -> raftlog.v1.SetUser
-	31,  // 19: raftlog.v1.Command.set_proxy:type_name -> raftlog.v1.SetProxy
-	33,  // 20: raftlog.v1.Command.report:type_name -> raftlog.v1.Report
-	34,  // 21: raftlog.v1.Command.expire_reports:type_name -> raftlog.v1.ExpireReports
-	36,  // 22: raftlog.v1.Command.state_facts:type_name -> raftlog.v1.StateFacts
-	38,  // 23: raftlog.v1.Command.resolve_hosts:type_name -> raftlog.v1.ResolveHosts
-	41,  // 24: raftlog.v1.Command.begin_failover:type_name -> raftlog.v1.BeginFailover
-	42,  // 25: raftlog.v1.Command.switch_master:type_name -> raftlog.v1.SwitchMaster
-	43,  // 26: raftlog.v1.Command.record_step:type_name -> raftlog.v1.RecordStep
-	46,  // 27: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
-	47,  // 28: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
-	48,  // 29: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
-	50,  // 30: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
-	52,  // 31: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
-	44,  // 32: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
-	58,  // 33: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
-	55,  // 34: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
-	56,  // 35: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
-	57,  // 36: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
-	11,  // 37: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
-	11,  // 38: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
-	11,  // 39: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
-	11,  // 40: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
-	12,  // 41: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
-	11,  // 42: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
-	12,  // 43: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
-	11,  // 44: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
-	12,  // 45: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
-	11,  // 46: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
-	11,  // 47: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
-	11,  // 48: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
-	11,  // 49: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
-	12,  // 50: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
-	11,  // 51: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
-	0,   // 52: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
-	32,  // 53: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
-	32,  // 54: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
-	11,  // 55: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
-	1,   // 56: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
-	35,  // 57: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
-	11,  // 58: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
-	53,  // 59: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
-	11,  // 60: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
-	37,  // 61: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
-	11,  // 62: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
-	11,  // 63: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
-	2,   // 64: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
-	11,  // 65: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
-	11,  // 66: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
-	39,  // 67: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
-	11,  // 68: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
-	11,  // 69: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
-	40,  // 70: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
-	35,  // 71: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
-	53,  // 72: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
-	40,  // 73: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
-	4,   // 74: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
-	3,   // 75: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
-	45,  // 76: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
-	11,  // 77: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
-	11,  // 78: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
-	5,   // 79: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
-	45,  // 80: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
-	49,  // 81: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
-	11,  // 82: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
-	51,  // 83: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
-	11,  // 84: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
-	11,  // 85: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
-	11,  // 86: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
-	11,  // 87: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
-	6,   // 88: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
-	11,  // 89: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
-	54,  // 90: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
-	11,  // 91: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
-	7,   // 92: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
-	11,  // 93: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
-	61,  // 94: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
-	66,  // 95: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
-	12,  // 96: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
-	58,  // 97: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
-	60,  // 98: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
-	30,  // 99: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
-	31,  // 100: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
-	64,  // 101: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
-	72,  // 102: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
-	65,  // 103: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
-	66,  // 104: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
-	63,  // 105: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
-	15,  // 106: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
-	70,  // 107: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
-	1,   // 108: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
-	11,  // 109: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
-	11,  // 110: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
-	11,  // 111: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
-	11,  // 112: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
-	0,   // 113: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
-	1,   // 114: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
-	11,  // 115: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
-	0,   // 116: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
-	35,  // 117: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
-	70,  // 118: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
-	1,   // 119: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
-	54,  // 120: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
-	8,   // 121: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
-	2,   // 122: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
-	11,  // 123: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
-	11,  // 124: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
-	67,  // 125: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
-	39,  // 126: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
-	40,  // 127: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
-	3,   // 128: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
-	45,  // 129: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
-	49,  // 130: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
-	11,  // 131: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
-	11,  // 132: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
-	12,  // 133: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
-	11,  // 134: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
-	68,  // 135: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
-	67,  // 136: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
-	69,  // 137: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
-	69,  // 138: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
-	70,  // 139: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
-	70,  // 140: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
-	71,  // 141: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
-	50,  // 142: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
-	51,  // 143: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
-	52,  // 144: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
-	53,  // 145: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
-	146, // [146:146] is the sub-list for method output_type
-	146, // [146:146] is the sub-list for method input_type
-	146, // [146:146] is the sub-list for extension type_name
-	146, // [146:146] is the sub-list for extension extendee
-	0,   // [0:146] is the sub-list for field type_name
+	11,  // 1: raftlog.v1.Command.precondition:type_name -> raftlog.v1.Precondition
+	14,  // 2: raftlog.v1.Command.mark:type_name -> raftlog.v1.Mark
+	15,  // 3: raftlog.v1.Command.found_cluster:type_name -> raftlog.v1.FoundCluster
+	16,  // 4: raftlog.v1.Command.register_node:type_name -> raftlog.v1.RegisterNode
+	17,  // 5: raftlog.v1.Command.set_feature_level:type_name -> raftlog.v1.SetFeatureLevel
+	18,  // 6: raftlog.v1.Command.drain_node:type_name -> raftlog.v1.DrainNode
+	19,  // 7: raftlog.v1.Command.restore:type_name -> raftlog.v1.Restore
+	20,  // 8: raftlog.v1.Command.monitor:type_name -> raftlog.v1.Monitor
+	21,  // 9: raftlog.v1.Command.remove:type_name -> raftlog.v1.Remove
+	22,  // 10: raftlog.v1.Command.set:type_name -> raftlog.v1.Set
+	23,  // 11: raftlog.v1.Command.reset:type_name -> raftlog.v1.Reset
+	24,  // 12: raftlog.v1.Command.forget:type_name -> raftlog.v1.Forget
+	25,  // 13: raftlog.v1.Command.pause:type_name -> raftlog.v1.Pause
+	26,  // 14: raftlog.v1.Command.resume:type_name -> raftlog.v1.Resume
+	27,  // 15: raftlog.v1.Command.hold:type_name -> raftlog.v1.Hold
+	28,  // 16: raftlog.v1.Command.settle:type_name -> raftlog.v1.Settle
+	30,  // 17: raftlog.v1.Command.configure:type_name -> raftlog.v1.Configure
+	29,  // 18: raftlog.v1.Command.maintain:type_name -> raftlog.v1.Maintain
+	31,  // 19: raftlog.v1.Command.set_user:type_name -> raftlog.v1.SetUser
+	32,  // 20: raftlog.v1.Command.set_proxy:type_name -> raftlog.v1.SetProxy
+	34,  // 21: raftlog.v1.Command.report:type_name -> raftlog.v1.Report
+	35,  // 22: raftlog.v1.Command.expire_reports:type_name -> raftlog.v1.ExpireReports
+	37,  // 23: raftlog.v1.Command.state_facts:type_name -> raftlog.v1.StateFacts
+	39,  // 24: raftlog.v1.Command.resolve_hosts:type_name -> raftlog.v1.ResolveHosts
+	42,  // 25: raftlog.v1.Command.begin_failover:type_name -> raftlog.v1.BeginFailover
+	43,  // 26: raftlog.v1.Command.switch_master:type_name -> raftlog.v1.SwitchMaster
+	44,  // 27: raftlog.v1.Command.record_step:type_name -> raftlog.v1.RecordStep
+	47,  // 28: raftlog.v1.Command.end_failover:type_name -> raftlog.v1.EndFailover
+	48,  // 29: raftlog.v1.Command.adopt:type_name -> raftlog.v1.Adopt
+	49,  // 30: raftlog.v1.Command.correct:type_name -> raftlog.v1.Correct
+	51,  // 31: raftlog.v1.Command.fence:type_name -> raftlog.v1.Fence
+	53,  // 32: raftlog.v1.Command.await:type_name -> raftlog.v1.Await
+	45,  // 33: raftlog.v1.Command.mark_drill:type_name -> raftlog.v1.MarkDrill
+	59,  // 34: raftlog.v1.Command.delivered:type_name -> raftlog.v1.Delivered
+	56,  // 35: raftlog.v1.Command.quarantine:type_name -> raftlog.v1.Quarantine
+	57,  // 36: raftlog.v1.Command.end_quarantine:type_name -> raftlog.v1.EndQuarantine
+	58,  // 37: raftlog.v1.Command.guess:type_name -> raftlog.v1.Guess
+	12,  // 38: raftlog.v1.RegisterNode.raft:type_name -> raftlog.v1.Address
+	12,  // 39: raftlog.v1.RegisterNode.grpc:type_name -> raftlog.v1.Address
+	12,  // 40: raftlog.v1.RegisterNode.resp:type_name -> raftlog.v1.Address
+	12,  // 41: raftlog.v1.RegisterNode.http:type_name -> raftlog.v1.Address
+	13,  // 42: raftlog.v1.Restore.settings:type_name -> raftlog.v1.OptionValue
+	12,  // 43: raftlog.v1.Monitor.address:type_name -> raftlog.v1.Address
+	13,  // 44: raftlog.v1.Monitor.options:type_name -> raftlog.v1.OptionValue
+	12,  // 45: raftlog.v1.Monitor.replicas:type_name -> raftlog.v1.Address
+	13,  // 46: raftlog.v1.Set.options:type_name -> raftlog.v1.OptionValue
+	12,  // 47: raftlog.v1.Forget.address:type_name -> raftlog.v1.Address
+	12,  // 48: raftlog.v1.Resume.adopt:type_name -> raftlog.v1.Address
+	12,  // 49: raftlog.v1.Settle.found:type_name -> raftlog.v1.Address
+	12,  // 50: raftlog.v1.Maintain.instance:type_name -> raftlog.v1.Address
+	13,  // 51: raftlog.v1.Configure.settings:type_name -> raftlog.v1.OptionValue
+	12,  // 52: raftlog.v1.Verdict.instance:type_name -> raftlog.v1.Address
+	0,   // 53: raftlog.v1.Verdict.cause:type_name -> raftlog.v1.Cause
+	33,  // 54: raftlog.v1.Report.down:type_name -> raftlog.v1.Verdict
+	33,  // 55: raftlog.v1.Report.up:type_name -> raftlog.v1.Verdict
+	12,  // 56: raftlog.v1.InstanceFacts.address:type_name -> raftlog.v1.Address
+	1,   // 57: raftlog.v1.InstanceFacts.role:type_name -> raftlog.v1.InstanceRole
+	36,  // 58: raftlog.v1.StateFacts.instances:type_name -> raftlog.v1.InstanceFacts
+	12,  // 59: raftlog.v1.StateFacts.gone:type_name -> raftlog.v1.Address
+	54,  // 60: raftlog.v1.StateFacts.branch:type_name -> raftlog.v1.Branch
+	12,  // 61: raftlog.v1.ResolvedHost.address:type_name -> raftlog.v1.Address
+	38,  // 62: raftlog.v1.ResolveHosts.hosts:type_name -> raftlog.v1.ResolvedHost
+	12,  // 63: raftlog.v1.Candidate.address:type_name -> raftlog.v1.Address
+	12,  // 64: raftlog.v1.Step.instance:type_name -> raftlog.v1.Address
+	2,   // 65: raftlog.v1.BeginFailover.kind:type_name -> raftlog.v1.FailoverKind
+	12,  // 66: raftlog.v1.BeginFailover.from:type_name -> raftlog.v1.Address
+	12,  // 67: raftlog.v1.BeginFailover.candidate:type_name -> raftlog.v1.Address
+	40,  // 68: raftlog.v1.BeginFailover.candidates:type_name -> raftlog.v1.Candidate
+	12,  // 69: raftlog.v1.SwitchMaster.from:type_name -> raftlog.v1.Address
+	12,  // 70: raftlog.v1.SwitchMaster.to:type_name -> raftlog.v1.Address
+	41,  // 71: raftlog.v1.SwitchMaster.steps:type_name -> raftlog.v1.Step
+	36,  // 72: raftlog.v1.SwitchMaster.promoted:type_name -> raftlog.v1.InstanceFacts
+	54,  // 73: raftlog.v1.SwitchMaster.branch:type_name -> raftlog.v1.Branch
+	41,  // 74: raftlog.v1.RecordStep.step:type_name -> raftlog.v1.Step
+	4,   // 75: raftlog.v1.Loss.kind:type_name -> raftlog.v1.LossKind
+	3,   // 76: raftlog.v1.EndFailover.outcome:type_name -> raftlog.v1.FailoverOutcome
+	46,  // 77: raftlog.v1.EndFailover.loss:type_name -> raftlog.v1.Loss
+	12,  // 78: raftlog.v1.Adopt.address:type_name -> raftlog.v1.Address
+	12,  // 79: raftlog.v1.Correct.instance:type_name -> raftlog.v1.Address
+	5,   // 80: raftlog.v1.Correct.kind:type_name -> raftlog.v1.CorrectionKind
+	46,  // 81: raftlog.v1.Correct.loss:type_name -> raftlog.v1.Loss
+	50,  // 82: raftlog.v1.Correct.kept_files:type_name -> raftlog.v1.KeptFiles
+	12,  // 83: raftlog.v1.Fence.replicas:type_name -> raftlog.v1.Address
+	52,  // 84: raftlog.v1.Fence.found:type_name -> raftlog.v1.WriteLimits
+	12,  // 85: raftlog.v1.Fence.put_back:type_name -> raftlog.v1.Address
+	12,  // 86: raftlog.v1.WriteLimits.instance:type_name -> raftlog.v1.Address
+	12,  // 87: raftlog.v1.Await.replica:type_name -> raftlog.v1.Address
+	12,  // 88: raftlog.v1.Branch.master:type_name -> raftlog.v1.Address
+	6,   // 89: raftlog.v1.QuarantineRecord.cause:type_name -> raftlog.v1.QuarantineCause
+	12,  // 90: raftlog.v1.Quarantine.instance:type_name -> raftlog.v1.Address
+	55,  // 91: raftlog.v1.Quarantine.evidence:type_name -> raftlog.v1.QuarantineRecord
+	12,  // 92: raftlog.v1.EndQuarantine.instance:type_name -> raftlog.v1.Address
+	7,   // 93: raftlog.v1.EndQuarantine.reason:type_name -> raftlog.v1.QuarantineEnd
+	12,  // 94: raftlog.v1.Guess.chosen:type_name -> raftlog.v1.Address
+	62,  // 95: raftlog.v1.SnapshotHeader.servers:type_name -> raftlog.v1.RaftServer
+	67,  // 96: raftlog.v1.SnapshotHeader.events_dropped:type_name -> raftlog.v1.EventRecord
+	13,  // 97: raftlog.v1.SnapshotHeader.settings:type_name -> raftlog.v1.OptionValue
+	59,  // 98: raftlog.v1.SnapshotHeader.delivered:type_name -> raftlog.v1.Delivered
+	61,  // 99: raftlog.v1.SnapshotHeader.backup:type_name -> raftlog.v1.Backup
+	31,  // 100: raftlog.v1.SnapshotHeader.users:type_name -> raftlog.v1.SetUser
+	32,  // 101: raftlog.v1.SnapshotHeader.proxies:type_name -> raftlog.v1.SetProxy
+	65,  // 102: raftlog.v1.SnapshotRecord.node:type_name -> raftlog.v1.NodeRecord
+	73,  // 103: raftlog.v1.SnapshotRecord.master:type_name -> raftlog.v1.MasterRecord
+	66,  // 104: raftlog.v1.SnapshotRecord.tombstone:type_name -> raftlog.v1.TombstoneRecord
+	67,  // 105: raftlog.v1.SnapshotRecord.event:type_name -> raftlog.v1.EventRecord
+	64,  // 106: raftlog.v1.SnapshotRecord.trailer:type_name -> raftlog.v1.SnapshotTrailer
+	16,  // 107: raftlog.v1.NodeRecord.registration:type_name -> raftlog.v1.RegisterNode
+	71,  // 108: raftlog.v1.NodeRecord.drain:type_name -> raftlog.v1.PauseRecord
+	1,   // 109: raftlog.v1.EventRecord.role:type_name -> raftlog.v1.InstanceRole
+	12,  // 110: raftlog.v1.EventRecord.instance:type_name -> raftlog.v1.Address
+	12,  // 111: raftlog.v1.EventRecord.master_address:type_name -> raftlog.v1.Address
+	12,  // 112: raftlog.v1.EventRecord.from:type_name -> raftlog.v1.Address
+	12,  // 113: raftlog.v1.EventRecord.to:type_name -> raftlog.v1.Address
+	0,   // 114: raftlog.v1.EventRecord.cause:type_name -> raftlog.v1.Cause
+	1,   // 115: raftlog.v1.EventRecord.reported_role:type_name -> raftlog.v1.InstanceRole
+	12,  // 116: raftlog.v1.VoteRecord.instance:type_name -> raftlog.v1.Address
+	0,   // 117: raftlog.v1.VoteRecord.cause:type_name -> raftlog.v1.Cause
+	36,  // 118: raftlog.v1.InstanceRecord.facts:type_name -> raftlog.v1.InstanceFacts
+	71,  // 119: raftlog.v1.InstanceRecord.maintenance:type_name -> raftlog.v1.PauseRecord
+	1,   // 120: raftlog.v1.InstanceRecord.role_before:type_name -> raftlog.v1.InstanceRole
+	55,  // 121: raftlog.v1.InstanceRecord.quarantine:type_name -> raftlog.v1.QuarantineRecord
+	8,   // 122: raftlog.v1.InstanceRecord.waiver:type_name -> raftlog.v1.Waiver
+	2,   // 123: raftlog.v1.FailoverRecord.kind:type_name -> raftlog.v1.FailoverKind
+	12,  // 124: raftlog.v1.FailoverRecord.from:type_name -> raftlog.v1.Address
+	12,  // 125: raftlog.v1.FailoverRecord.to:type_name -> raftlog.v1.Address
+	68,  // 126: raftlog.v1.FailoverRecord.votes:type_name -> raftlog.v1.VoteRecord
+	40,  // 127: raftlog.v1.FailoverRecord.candidates:type_name -> raftlog.v1.Candidate
+	41,  // 128: raftlog.v1.FailoverRecord.steps:type_name -> raftlog.v1.Step
+	3,   // 129: raftlog.v1.FailoverRecord.outcome:type_name -> raftlog.v1.FailoverOutcome
+	46,  // 130: raftlog.v1.FailoverRecord.loss:type_name -> raftlog.v1.Loss
+	50,  // 131: raftlog.v1.FailoverRecord.kept_files:type_name -> raftlog.v1.KeptFiles
+	12,  // 132: raftlog.v1.ConflictRecord.address:type_name -> raftlog.v1.Address
+	12,  // 133: raftlog.v1.ConflictRecord.of:type_name -> raftlog.v1.Address
+	13,  // 134: raftlog.v1.MasterRecord.options:type_name -> raftlog.v1.OptionValue
+	12,  // 135: raftlog.v1.MasterRecord.address:type_name -> raftlog.v1.Address
+	69,  // 136: raftlog.v1.MasterRecord.instances:type_name -> raftlog.v1.InstanceRecord
+	68,  // 137: raftlog.v1.MasterRecord.votes:type_name -> raftlog.v1.VoteRecord
+	70,  // 138: raftlog.v1.MasterRecord.failover:type_name -> raftlog.v1.FailoverRecord
+	70,  // 139: raftlog.v1.MasterRecord.history:type_name -> raftlog.v1.FailoverRecord
+	71,  // 140: raftlog.v1.MasterRecord.pause:type_name -> raftlog.v1.PauseRecord
+	71,  // 141: raftlog.v1.MasterRecord.hold:type_name -> raftlog.v1.PauseRecord
+	72,  // 142: raftlog.v1.MasterRecord.conflicts:type_name -> raftlog.v1.ConflictRecord
+	51,  // 143: raftlog.v1.MasterRecord.fence:type_name -> raftlog.v1.Fence
+	52,  // 144: raftlog.v1.MasterRecord.own_limits:type_name -> raftlog.v1.WriteLimits
+	53,  // 145: raftlog.v1.MasterRecord.await:type_name -> raftlog.v1.Await
+	54,  // 146: raftlog.v1.MasterRecord.lineage:type_name -> raftlog.v1.Branch
+	147, // [147:147] is the sub-list for method output_type
+	147, // [147:147] is the sub-list for method input_type
+	147, // [147:147] is the sub-list for extension type_name
+	147, // [147:147] is the sub-list for extension extendee
+	0,   // [0:147] is the sub-list for field type_name
 }
 
 func init() { file_proto_raftlog_v1_raftlog_proto_init() }
@@ -7582,24 +7664,25 @@ func file_proto_raftlog_v1_raftlog_proto_init() {
 		(*Command_EndQuarantine)(nil),
 		(*Command_Guess)(nil),
 	}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[30].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[32].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[44].OneofWrappers = []any{}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[53].OneofWrappers = []any{
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[2].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[31].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[33].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[45].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[54].OneofWrappers = []any{
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Master)(nil),
 		(*SnapshotRecord_Tombstone)(nil),
 		(*SnapshotRecord_Event)(nil),
 		(*SnapshotRecord_Trailer)(nil),
 	}
-	file_proto_raftlog_v1_raftlog_proto_msgTypes[60].OneofWrappers = []any{}
+	file_proto_raftlog_v1_raftlog_proto_msgTypes[61].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_raftlog_v1_raftlog_proto_rawDesc), len(file_proto_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   64,
+			NumMessages:   65,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -232,7 +232,8 @@ type UpdateMasterRequest struct {
 	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Options *MasterOptions         `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
 	// Paths are fields of MasterOptions. If the mask is empty, the fields that are set are updated. A path whose field is
-	// unset resets that option to its default.
+	// unset resets that option to its default. The path rename_command replaces the whole map. From v0.14.0, the path
+	// rename_command.KEY sets only that key, or removes it if the map in options does not contain it.
 	UpdateMask *fieldmaskpb.FieldMask `protobuf:"bytes,3,opt,name=update_mask,json=updateMask,proto3" json:"update_mask,omitempty"`
 	// The revision of the master that the caller last saw; 0 = any.
 	ExpectedRevision uint64 `protobuf:"varint,4,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`
@@ -1289,7 +1290,10 @@ type StartMaintenanceRequest struct {
 	ValidateOnly bool  `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	// Proceed even if no other replica of the master would be eligible for promotion. The call is always refused for a
 	// master.
-	Force         bool `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
+	Force bool `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
+	// If the instance is already in maintenance mode, keep its reason and expiry time. Nodes before v0.14.0 ignore this
+	// field.
+	KeepExisting  bool `protobuf:"varint,6,opt,name=keep_existing,json=keepExisting,proto3" json:"keep_existing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1355,6 +1359,13 @@ func (x *StartMaintenanceRequest) GetValidateOnly() bool {
 func (x *StartMaintenanceRequest) GetForce() bool {
 	if x != nil {
 		return x.Force
+	}
+	return false
+}
+
+func (x *StartMaintenanceRequest) GetKeepExisting() bool {
+	if x != nil {
+		return x.KeepExisting
 	}
 	return false
 }
@@ -1430,9 +1441,11 @@ func (x *StartMaintenanceResponse) GetMaster() *Master {
 
 // EndMaintenanceRequest names an instance of any master.
 type EndMaintenanceRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Instance      *Address               `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
-	ValidateOnly  bool                   `protobuf:"varint,2,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Instance     *Address               `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
+	ValidateOnly bool                   `protobuf:"varint,2,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	// If set, maintenance mode ends only if it has this reason. Nodes before v0.14.0 ignore this field.
+	Reason        *string `protobuf:"bytes,3,opt,name=reason,proto3,oneof" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1479,6 +1492,13 @@ func (x *EndMaintenanceRequest) GetValidateOnly() bool {
 		return x.ValidateOnly
 	}
 	return false
+}
+
+func (x *EndMaintenanceRequest) GetReason() string {
+	if x != nil && x.Reason != nil {
+		return *x.Reason
+	}
+	return ""
 }
 
 // EndMaintenanceResponse contains the master after the change.
@@ -4610,23 +4630,26 @@ const file_proto_sentinel_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x121\n" +
-	"\bfailover\x18\x03 \x01(\v2\x15.sentinel.v1.FailoverR\bfailover\"\xbf\x01\n" +
+	"\bfailover\x18\x03 \x01(\v2\x15.sentinel.v1.FailoverR\bfailover\"\xe4\x01\n" +
 	"\x17StartMaintenanceRequest\x120\n" +
 	"\binstance\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\binstance\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1f\n" +
 	"\vduration_ms\x18\x03 \x01(\x03R\n" +
 	"durationMs\x12#\n" +
 	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\x12\x14\n" +
-	"\x05force\x18\x05 \x01(\bR\x05force\"\x9c\x01\n" +
+	"\x05force\x18\x05 \x01(\bR\x05force\x12#\n" +
+	"\rkeep_existing\x18\x06 \x01(\bR\fkeepExisting\"\x9c\x01\n" +
 	"\x18StartMaintenanceResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
 	"\achanged\x18\x03 \x01(\bR\achanged\x12+\n" +
-	"\x06master\x18\x04 \x01(\v2\x13.sentinel.v1.MasterR\x06master\"n\n" +
+	"\x06master\x18\x04 \x01(\v2\x13.sentinel.v1.MasterR\x06master\"\x96\x01\n" +
 	"\x15EndMaintenanceRequest\x120\n" +
 	"\binstance\x18\x01 \x01(\v2\x14.sentinel.v1.AddressR\binstance\x12#\n" +
-	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\"\x9a\x01\n" +
+	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\x12\x1b\n" +
+	"\x06reason\x18\x03 \x01(\tH\x00R\x06reason\x88\x01\x01B\t\n" +
+	"\a_reason\"\x9a\x01\n" +
 	"\x16EndMaintenanceResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
@@ -5126,6 +5149,7 @@ func file_proto_sentinel_v1_admin_proto_init() {
 	file_proto_sentinel_v1_common_proto_init()
 	file_proto_sentinel_v1_failover_proto_init()
 	file_proto_sentinel_v1_master_proto_init()
+	file_proto_sentinel_v1_admin_proto_msgTypes[18].OneofWrappers = []any{}
 	file_proto_sentinel_v1_admin_proto_msgTypes[24].OneofWrappers = []any{}
 	file_proto_sentinel_v1_admin_proto_msgTypes[36].OneofWrappers = []any{}
 	file_proto_sentinel_v1_admin_proto_msgTypes[42].OneofWrappers = []any{}

@@ -113,7 +113,7 @@ type AdminServiceClient interface {
 	ListUsers(ctx context.Context, in *ListUsersRequest, opts ...grpc.CallOption) (*ListUsersResponse, error)
 	// SetUser adds or changes a user on all nodes.
 	SetUser(ctx context.Context, in *SetUserRequest, opts ...grpc.CallOption) (*SetUserResponse, error)
-	// RemoveUser removes a user from all nodes.
+	// RemoveUser removes a user from all nodes. The default user cannot be removed.
 	RemoveUser(ctx context.Context, in *RemoveUserRequest, opts ...grpc.CallOption) (*RemoveUserResponse, error)
 	// ListProxies lists the proxies of the queried node. A proxy is a port that routes clients to a master or its
 	// replicas.
@@ -503,7 +503,7 @@ type AdminServiceServer interface {
 	ListUsers(context.Context, *ListUsersRequest) (*ListUsersResponse, error)
 	// SetUser adds or changes a user on all nodes.
 	SetUser(context.Context, *SetUserRequest) (*SetUserResponse, error)
-	// RemoveUser removes a user from all nodes.
+	// RemoveUser removes a user from all nodes. The default user cannot be removed.
 	RemoveUser(context.Context, *RemoveUserRequest) (*RemoveUserResponse, error)
 	// ListProxies lists the proxies of the queried node. A proxy is a port that routes clients to a master or its
 	// replicas.
