@@ -35,8 +35,15 @@ func updates(now raftfsm.Options, o *sentinelv1.MasterOptions, mask []string) (o
 		paths = append(paths, opt.Field)
 	}
 	paths = append(paths, renamePath)
+	var renamed []*raftlogv1.OptionValue
 	for _, path := range mask {
-		if !slices.Contains(paths, path) {
+		if command, ok := strings.CutPrefix(path, renamePath+"."); ok {
+			name, set := o.GetRenameCommand()[command]
+			if !set {
+				name = command // removes the renaming
+			}
+			renamed = append(renamed, raftfsm.OptionValue(options.Rename, command+" "+name))
+		} else if !slices.Contains(paths, path) {
 			return nil, false, invalid("update_mask: unknown path %q; valid paths are %s", path, strings.Join(paths, ", "))
 		}
 	}
@@ -59,7 +66,7 @@ func updates(now raftfsm.Options, o *sentinelv1.MasterOptions, mask []string) (o
 	if len(out) == 0 && len(mask) == 0 {
 		return nil, false, invalid("options: nothing to set; valid fields are %s", strings.Join(paths, ", "))
 	}
-	return out, whole, nil
+	return append(out, renamed...), whole, nil
 }
 
 // renames turns one map of renamed commands into another.

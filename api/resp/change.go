@@ -158,7 +158,8 @@ func (s *Server) set(ctx context.Context, c *conn, args []string) reply {
 	if no != nil {
 		return no
 	}
-	wanted, given := m.Options, []string{}
+	wanted := m.Options
+	var given, renamed []string
 	for rest := args[1:]; len(rest) > 0; {
 		opt, known := raftfsm.LookupOption(rest[0])
 		words := 2
@@ -176,20 +177,44 @@ func (s *Server) set(ctx context.Context, c *conn, args []string) reply {
 			}
 			return failure(fmt.Sprintf("ERR Invalid argument '%s' for SENTINEL SET '%s'", value, rest[0]))
 		}
-		given, rest = append(given, opt.Name), rest[words:]
+		if opt.Name == options.Rename {
+			renamed = append(renamed, strings.ToLower(strings.Fields(value)[0]))
+		} else {
+			given = append(given, opt.Name)
+		}
+		rest = rest[words:]
 	}
-	// SENTINEL MONITOR takes no options, so a long down-after comes later than the default of crash-after, of which a tool for Redis Sentinel does not know.
-	if !m.Options.Patient() && wanted.Patient() && wanted.CrashAfter == raftfsm.UsualCrashAfter && !slices.Contains(given, raftfsm.CrashAfterOption) {
-		wanted.CrashAfter, given = 0, append(given, raftfsm.CrashAfterOption)
-	}
-	req := &sentinelv1.UpdateMasterRequest{Name: m.Name, Options: &sentinelv1.MasterOptions{}}
-	req.UpdateMask = &fieldmaskpb.FieldMask{Paths: options.Put(req.GetOptions(), wanted, given...)}
 	ctx, cancel := context.WithTimeout(ctx, changeLimit)
 	defer cancel()
-	if _, err := s.admin.UpdateMaster(ctx, req); err != nil {
+	_, err := api.RetryStale(func() (*sentinelv1.UpdateMasterResponse, error) {
+		if latest, ok := s.o.Node.State().Master(m.Name); ok {
+			m = latest
+		}
+		return s.admin.UpdateMaster(ctx, updateRequest(m, wanted, given, renamed))
+	})
+	if err != nil {
 		return refusal(err)
 	}
 	return simple("OK")
+}
+
+// updateRequest returns the request that sets the given options and the renamed commands to their
+// values in wanted. It names nothing else, because m is this node's copy and may be outdated.
+func updateRequest(m *raftfsm.Master, wanted raftfsm.Options, given, renamed []string) *sentinelv1.UpdateMasterRequest {
+	req := &sentinelv1.UpdateMasterRequest{Name: m.Name, Options: &sentinelv1.MasterOptions{}}
+	// SENTINEL MONITOR takes no options, so a long down-after is set when crash-after already has
+	// its default. Tools for Redis Sentinel do not know crash-after, so it is disabled for them.
+	if slices.Contains(given, "down-after-milliseconds") && !slices.Contains(given, raftfsm.CrashAfterOption) &&
+		!m.Options.Patient() && wanted.Patient() && m.Options.CrashAfter == raftfsm.UsualCrashAfter {
+		wanted.CrashAfter, given = 0, append(slices.Clip(given), raftfsm.CrashAfterOption)
+		req.ExpectedRevision = m.Revision
+	}
+	req.UpdateMask = &fieldmaskpb.FieldMask{Paths: options.Put(req.GetOptions(), wanted, given...)}
+	for _, command := range renamed {
+		req.Options.RenameCommand = wanted.RenameCommand
+		req.UpdateMask.Paths = append(req.UpdateMask.Paths, "rename_command."+command)
+	}
+	return req
 }
 
 const errScripts = failure("ERR Reconfiguration of scripts path is denied for security reasons. Check the " +

@@ -17,7 +17,8 @@ type Local interface {
 	// Announce is what is configured or was set: "" and 0 for what the node found out by itself.
 	Announce() (ip string, port int)
 	// SetAnnounce changes the address of the Sentinel port that this node announces to clients and nodes.
-	SetAnnounce(ctx context.Context, ip string, port int) error
+	// A nil argument keeps the current value.
+	SetAnnounce(ctx context.Context, ip *string, port *int) error
 	// LogLevel is one of Redis's words.
 	LogLevel() string
 	SetLogLevel(level string) error
@@ -143,12 +144,14 @@ func (s *Server) setSettings(ctx context.Context, values map[string]string) erro
 }
 
 func (s *Server) setAnnounce(ctx context.Context, values map[string]string) error {
-	ip, announced := s.o.Local.Announce()
+	var ip *string
+	var announced *int
 	if v, set := values[paramAnnounceIP]; set {
-		ip = v
+		ip = &v
 	}
 	if v, set := values[paramAnnouncePort]; set {
-		announced, _ = strconv.Atoi(v) // it was checked
+		n, _ := strconv.Atoi(v) // it was checked
+		announced = &n
 	}
 	return s.o.Local.SetAnnounce(ctx, ip, announced)
 }

@@ -161,6 +161,8 @@ type fakeLocal struct {
 	port  int
 	level string
 	err   error // of SetAnnounce
+	// meanwhile, if set, is called before SetAnnounce takes effect.
+	meanwhile func()
 }
 
 func (l *fakeLocal) Announce() (string, int) { return l.ip, l.port }
@@ -171,11 +173,20 @@ func (l *fakeLocal) SetLogLevel(level string) error {
 	return nil
 }
 
-func (l *fakeLocal) SetAnnounce(_ context.Context, ip string, port int) error {
-	if l.err == nil {
-		l.ip, l.port = ip, port
+func (l *fakeLocal) SetAnnounce(_ context.Context, ip *string, port *int) error {
+	if l.err != nil {
+		return l.err
 	}
-	return l.err
+	if l.meanwhile != nil {
+		l.meanwhile()
+	}
+	if ip != nil {
+		l.ip = *ip
+	}
+	if port != nil {
+		l.port = *port
+	}
+	return nil
 }
 
 // fakeAPI answers which members the leader hears, and passes everything else on to the real API.

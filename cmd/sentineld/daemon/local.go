@@ -9,6 +9,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/notify"
 	"github.com/raftsentinel/raftsentinel/api/resp"
 	"github.com/raftsentinel/raftsentinel/failover/executor"
+	"github.com/raftsentinel/raftsentinel/internal/conf"
 )
 
 // local is what the Sentinel protocol changes on this node alone, until it restarts or its configuration is read again.
@@ -38,21 +39,34 @@ func (l local) Announce() (ip string, port int) {
 }
 
 // SetAnnounce implements resp.Local. The addresses of Raft and of the API stay as they are.
-func (l local) SetAnnounce(ctx context.Context, ip string, port int) error {
-	wanted := *l.d.live.Load()
-	wanted.AnnounceIP = ip
-	host, err := l.d.hostOf(ctx, l.d.live.Load(), &wanted) // it may take a while, and other changes made meanwhile must stay
-	if err != nil {
-		return err
+func (l local) SetAnnounce(ctx context.Context, ip *string, port *int) error {
+	for {
+		before := l.d.live.Load()
+		after := *before
+		if ip != nil {
+			after.AnnounceIP = *ip
+		}
+		if port != nil {
+			after.AnnouncePort = cmp.Or(*port, after.Port)
+		}
+		host, err := l.d.hostOf(ctx, before, &after) // it can be slow, so the lock is not held
+		if err != nil || l.swapAnnounce(before, &after, host) {
+			return err
+		}
 	}
+}
+
+// swapAnnounce replaces the configuration before with after, and announces host. It returns false
+// and changes nothing if another change has replaced before in the meantime.
+func (l local) swapAnnounce(before, after *conf.Config, host string) bool {
 	l.d.changing.Lock()
 	defer l.d.changing.Unlock()
-	after := *l.d.live.Load()
-	after.AnnounceIP, after.AnnouncePort = ip, cmp.Or(port, after.Port)
-	l.d.node.AnnounceRESP(sentinelAddr(&after, host))
-	l.d.live.Store(&after)
+	if !l.d.live.CompareAndSwap(before, after) {
+		return false
+	}
+	l.d.node.AnnounceRESP(sentinelAddr(after, host))
 	l.d.host = host
-	return nil
+	return true
 }
 
 // jobs are the scripts as the Sentinel protocol shows them.
