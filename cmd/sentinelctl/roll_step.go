@@ -21,7 +21,7 @@ func (r *rolling) carryOut(ctx context.Context, plan roll.Plan, masters []*senti
 			if in.GetMaintenance().GetReason() != r.Reason {
 				continue
 			}
-			if err := r.endMaintenance(ctx, in.GetAddress()); err != nil {
+			if err := r.endMaintenance(ctx, m.GetName(), in.GetAddress()); err != nil {
 				return err
 			}
 		}
@@ -93,8 +93,8 @@ func (r *rolling) restart(ctx context.Context, s roll.Step) (err error) {
 	before := map[roll.Member]*sentinelv1.Instance{}
 	defer func() {
 		// The cluster has to take care of them again, for a restarted replica may not know its master.
-		for _, in := range before {
-			err = cmp.Or(err, r.endMaintenance(ctx, in.GetAddress()))
+		for member, in := range before {
+			err = cmp.Or(err, r.endMaintenance(ctx, member.Master, in.GetAddress()))
 		}
 	}()
 	for _, in := range s.Members {
@@ -113,9 +113,8 @@ func (r *rolling) restart(ctx context.Context, s roll.Step) (err error) {
 		if now.GetMaintenance() != nil || now.GetObservation().GetRunId() == "" {
 			return checkf("instance %s of %s was put into maintenance mode or forgotten during the rolling restart", in.Address, in.Master)
 		}
-		q := &sentinelv1.StartMaintenanceRequest{Instance: at, Reason: r.Reason, DurationMs: r.limit.Milliseconds(), Force: slices.Contains(s.Unprotected, in.Master)}
 		before[in] = now // a request without an answer may have been carried out
-		if err := await(ctx, func() error { _, err := call(ctx, r.app, calls.StartMaintenance, q); return err }); err != nil {
+		if err := r.startMaintenance(ctx, at, slices.Contains(s.Unprotected, in.Master)); err != nil {
 			return err
 		}
 	}
@@ -136,18 +135,48 @@ func (r *rolling) restart(ctx context.Context, s roll.Step) (err error) {
 	return nil
 }
 
-// endMaintenance ends one of this roll, also after an interrupt and during an election, or says that it is left.
-func (r *rolling) endMaintenance(ctx context.Context, at *sentinelv1.Address) error {
+// startMaintenance puts an instance into maintenance mode. It fails if the instance is already in
+// maintenance mode for another reason.
+func (r *rolling) startMaintenance(ctx context.Context, at *sentinelv1.Address, force bool) error {
+	q := &sentinelv1.StartMaintenanceRequest{
+		Instance: at, Reason: r.Reason, DurationMs: r.limit.Milliseconds(), Force: force, KeepExisting: true,
+	}
+	return await(ctx, func() error {
+		answer, err := call(ctx, r.app, calls.StartMaintenance, q)
+		return cmp.Or(err, r.checkMaintenance(answer.GetMaster(), at))
+	})
+}
+
+// endMaintenance ends the maintenance that this roll started, even after an interrupt or during an
+// election. If another maintenance has replaced it, that maintenance is kept and the roll stops.
+func (r *rolling) endMaintenance(ctx context.Context, name string, at *sentinelv1.Address) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.set.timeout)
 	defer cancel()
+	var replaced error
 	err := await(ctx, func() error {
-		_, err := call(ctx, r.app, calls.EndMaintenance, &sentinelv1.EndMaintenanceRequest{Instance: at})
+		// Nodes before v0.14.0 ignore the reason in the request, so it is also checked here.
+		now, err := call(ctx, r.app, calls.GetMaster, &sentinelv1.GetMasterRequest{Name: name})
+		if replaced = r.checkMaintenance(now.GetMaster(), at); err != nil || replaced != nil {
+			return err
+		}
+		answer, err := call(ctx, r.app, calls.EndMaintenance, &sentinelv1.EndMaintenanceRequest{Instance: at, Reason: &r.Reason})
+		replaced = r.checkMaintenance(answer.GetMaster(), at)
 		return err
 	})
 	if err != nil {
 		r.say("warning: %s may stay in maintenance mode for up to %v; to end it now, run: sentinelctl maintenance end %s", client.HostPort(at), r.limit, text.Args(client.HostPort(at)))
 	}
-	return err
+	return cmp.Or(err, replaced)
+}
+
+// checkMaintenance fails if an instance is in a maintenance that this roll did not start.
+func (r *rolling) checkMaintenance(m *sentinelv1.Master, at *sentinelv1.Address) error {
+	p := render.InstanceAt(m, at).GetMaintenance()
+	if p == nil || p.GetReason() == r.Reason {
+		return nil
+	}
+	return checkf("instance %s of %s was put into maintenance mode for another reason (%q), and stays in maintenance mode",
+		client.HostPort(at), m.GetName(), p.GetReason())
 }
 
 // awaitFree waits until no master needs a member of a step to take writes, as one with a fence does. It fails where the command is for a host, and

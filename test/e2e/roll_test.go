@@ -260,6 +260,30 @@ func TestRollIsKilled(t *testing.T) {
 	a.unharmed()
 }
 
+// TestRollKeepsOtherMaintenance checks that roll does not end a maintenance that an operator starts
+// during a step.
+func TestRollKeepsOtherMaintenance(t *testing.T) {
+	tier.Extended(t)
+	l := newLab(t)
+	s := l.newGroup("m", groupOptions{downAfter: 5 * time.Second})
+	command, counts := s.restarts(func(v *server) error {
+		out, err := exec.CommandContext(t.Context(), paths.ctl, "--endpoints", strings.Join(l.GRPCAddrs(), ","), "--timeout", "20s",
+			"maintenance", "start", v.At, "--reason", "bad memory").CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	})
+	l.start("roll", "m", "--exec", command).ends(5, `for another reason ("bad memory")`, "resume with")
+	broken := s.Servers[slices.Index(counts(), 1)]
+	if in, err := s.instance(t.Context(), l.leader(), broken); err != nil || in.GetMaintenance().GetReason() != "bad memory" {
+		t.Errorf("got %v, %v; want the maintenance for bad memory", in, err)
+	}
+	if got := s.failovers(); len(got) > 0 {
+		t.Errorf("got %v; want no switchover", got)
+	}
+}
+
 // TestRollStops where the command fails or does nothing, and where a replica does not come back. It goes on once that is mended.
 func TestRollStops(t *testing.T) {
 	tier.Extended(t)
