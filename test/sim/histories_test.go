@@ -50,10 +50,13 @@ func playHistory(t *testing.T, seed int, brief bool, sum *figures) {
 			own := r.fork()
 			operators.Go(func() { h.operate(ctx, w, id, own) })
 		}
+		races := r.fork()
+		operators.Go(func() { h.race(ctx, w, races) })
 		w.trouble(r)
 		h.events = watched.check()
 	})
 	h.check(t, brief, sum) // outside of the bubble, for its limit is in real time
+	h.checkRaces(t, sum)
 }
 
 // call is what an operator asks for. The value of a master is its failover-timeout, which no two calls give alike; 0 stands for no master.
@@ -124,6 +127,8 @@ type history struct {
 	values atomic.Int64
 	mu     sync.Mutex
 	all    []porcupine.Operation
+	// races has one history for each record that was edited concurrently.
+	races []*record
 	// events counts those that the watches were checked for.
 	events int
 }
