@@ -87,6 +87,11 @@ func (s *Server) setUser(ctx context.Context, req *sentinelv1.SetUserRequest) (*
 
 // RemoveUser removes a user. An unknown name is no error.
 func (s *Server) RemoveUser(ctx context.Context, req *sentinelv1.RemoveUserRequest) (*sentinelv1.RemoveUserResponse, error) {
+	if req.GetName() == acl.DefaultUser {
+		return nil, fail(codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED,
+			"the default user cannot be removed, because the cluster would then accept clients without a password; "+
+				"nothing was changed. To disable the user, first create another administrator, then run: sentinelctl user set default off")
+	}
 	return RetryStale(func() (*sentinelv1.RemoveUserResponse, error) { return s.removeUser(ctx, req) })
 }
 

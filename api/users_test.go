@@ -4,6 +4,8 @@ import (
 	"context"
 	"testing"
 
+	"google.golang.org/grpc/codes"
+
 	"github.com/raftsentinel/raftsentinel/api/access"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -46,5 +48,18 @@ func TestTwoChangesOfUsersAtOnce(t *testing.T) {
 	}
 	if r.server.access.Users().Defines("ada") {
 		t.Error("ada is removed from the cluster, and may log in on this node")
+	}
+}
+
+func TestDefaultUserCannotBeRemoved(t *testing.T) {
+	r := newHarness(t, func(o *Options) { o.Access = access.New(o.Log) })
+	r.node.SetFeatureLevel(t, raftfsm.Level)
+	if _, err := r.server.SetUser(t.Context(), &sentinelv1.SetUserRequest{Name: "default", Rules: []string{">hush"}}); err != nil {
+		t.Fatal(err)
+	}
+	_, err := r.server.RemoveUser(t.Context(), &sentinelv1.RemoveUserRequest{Name: "default"})
+	wantError(t, err, codes.FailedPrecondition, sentinelv1.ErrorReason_ERROR_REASON_UNSPECIFIED)
+	if r.server.access.Users().Default().Open() {
+		t.Error("the default user needs no password")
 	}
 }

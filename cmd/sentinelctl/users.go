@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 	"github.com/raftsentinel/raftsentinel/internal/render"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -68,7 +69,8 @@ rules. A new user starts disabled and without any permissions.
 
 A password on the command line is visible to other users of the host. To avoid this, use --generate
 to create and print a strong password, or --new-password-file to read one from a file. Both flags
-replace the user's existing passwords.
+replace the user's existing passwords. --generate also prints the password after an error, if the
+change may have been applied.
 
 To change a user that is defined in a node's configuration file, edit that file.`,
 		Example: `  # Create a user that can look up masters and subscribe to events
@@ -95,11 +97,14 @@ To change a user that is defined in a node's configuration file, edit that file.
 				rules = append(rules, "resetpass", "#"+acl.Hash(password))
 			}
 			answer, err := call(cmd.Context(), a, calls.SetUser, &sentinelv1.SetUserRequest{Name: args[0], Rules: rules})
+			if generate && mayBeApplied(err) {
+				a.say("generated password for %s (it will not be shown again): %s", args[0], password)
+				if err != nil {
+					a.say("the password may have been set despite the following error; keep both the old and the new password")
+				}
+			}
 			if err != nil {
 				return err
-			}
-			if generate {
-				a.say("generated password for %s (it will not be shown again): %s", args[0], password)
 			}
 			return a.printChange(answer, "user "+args[0]+": "+strings.Join(rulesShown(answer.GetUser()), " "), "user "+args[0]+" already has these rules; nothing was changed")
 		},
@@ -107,6 +112,17 @@ To change a user that is defined in a node's configuration file, edit that file.
 	cmd.Flags().BoolVar(&generate, "generate", false, "generate a password and print it")
 	cmd.Flags().StringVar(&file, "new-password-file", "", "read the user's new password from `FILE`")
 	return cmd
+}
+
+// mayBeApplied reports whether a change to a user may have taken effect. Even an authentication
+// error does not rule that out: if the response of one node is lost, the client repeats the
+// request at another node, which may already require the new password.
+func mayBeApplied(err error) bool {
+	if none, ok := errors.AsType[*client.NoNodeError](err); ok {
+		return none.Sent
+	}
+	code := exitStatus(err, true, false)
+	return code != exitUsage && code != exitRefused
 }
 
 // rulesShown are a user's rules without the hashes of passwords.
@@ -124,6 +140,7 @@ func (a *app) userRemoveCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:         "remove NAME",
 		Short:       "Remove a cluster-wide user",
+		Long:        "Remove a user from every node. The default user cannot be removed.",
 		Example:     "  sentinelctl user remove app",
 		Args:        args(1, 1),
 		Annotations: changes,

@@ -3,12 +3,15 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestUsersOfOneNode: one node's file names users and turns the default one off. The least of them looks masters up, asks for the quorum,
@@ -94,4 +97,28 @@ func TestUsersOfOneNode(t *testing.T) {
 	l.must(harness.KillAll(l.Nodes[0].Process, l.Nodes[1].Process))
 	says(least, ckquorum, "NOQUORUM ")
 	says(least, lookUp, where(next))
+}
+
+// TestDefaultUserKeepsItsPassword checks that a generated password works, and that the default user
+// cannot be removed.
+func TestDefaultUserKeepsItsPassword(t *testing.T) {
+	tier.Extended(t)
+	l := newLab(t)
+	n := l.Nodes[0]
+	var printed string
+	l.eventually("the feature level allows users", soon, func(context.Context) error {
+		var code int
+		if code, _, printed = execute(t, paths.ctl, "--endpoints", n.GRPCAddr(), "user", "set", "app", "off"); code != 0 {
+			return fmt.Errorf("exit %d: %s", code, printed)
+		}
+		return nil
+	})
+	_, printed, _ = strings.Cut(l.ctl(n, 0, "user", "set", "default", "--generate"), "shown again): ")
+	password, _, _ := strings.Cut(printed, "\n")
+	file := filepath.Join(t.TempDir(), "password")
+	l.must(os.WriteFile(file, []byte(password), 0o600))
+	if out := l.ctl(n, 4, "--password-file", file, "user", "remove", "default"); !strings.Contains(out, "cannot be removed") {
+		t.Errorf("got %q; want a refusal to remove the default user", out)
+	}
+	l.ctl(n, 7, "user", "list")
 }

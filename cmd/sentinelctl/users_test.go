@@ -1,0 +1,44 @@
+package main
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// userNode is a node that also handles SetUser.
+type userNode struct{ *cluster }
+
+func (n userNode) SetUser(ctx context.Context, q *sentinelv1.SetUserRequest) (*sentinelv1.SetUserResponse, error) {
+	return &sentinelv1.SetUserResponse{Changed: true}, n.note(ctx, q, 0)
+}
+
+func TestGeneratedPasswordIsPrintedIfItMayBeSet(t *testing.T) {
+	for name, c := range map[string]struct {
+		node    *cluster
+		status  int
+		printed bool
+	}{
+		"success":              {&cluster{}, exitDone, true},
+		"timeout":              {&cluster{hang: true}, exitUnknown, true},
+		"lost connection":      {&cluster{fail: status.Error(codes.Unavailable, "reset")}, exitUnknown, true},
+		"authentication error": {&cluster{fail: status.Error(codes.Unauthenticated, "no")}, exitForbidden, true},
+		"invalid rule":         {&cluster{fail: status.Error(codes.InvalidArgument, "no")}, exitUsage, false},
+		"refusal":              {&cluster{fail: status.Error(codes.FailedPrecondition, "no")}, exitRefused, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := execute(t.Context(), memoryApp(t, userNode{c.node}), "user", "set", "default", "--generate")
+				if r.status != c.status || strings.Contains(r.stderr, "generated password for default") != c.printed {
+					t.Errorf("got exit %d and %q; want exit %d, password printed: %t", r.status, r.stderr, c.status, c.printed)
+				}
+			})
+		})
+	}
+}
