@@ -120,15 +120,46 @@ func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 	case o.Info.AOF && !o.Info.AOFComplete:
 		f.advise(fmt.Sprintf("do not start Redis on %s. Its AOF was being rewritten or could not be written, so the replicas could resync from incomplete data. Instead, %s",
 			at, instead), commands...)
-	case o.Info.AOF, o.Info.Dump && !o.SavesNothing && o.Info.Written == 0:
-		f.Advice = fmt.Sprintf("start Redis on %s first, because its disk has the most recent data. Then fix each replica", at)
-	case o.Info.Dump && !o.SavesNothing: // without a right to CONFIG GET, the dump may be that of a full copy, and an orderly stop may save nothing
-		f.advise(fmt.Sprintf(`start Redis on %s only if it saved its data on shutdown (its log shows "Saving the final RDB snapshot", then "DB saved on disk"). `+
-			"If it did not, the RDB file is missing at least %s, which the replicas would also lose. In that case, %s",
-			at, text.Count(o.Info.Written, "change"), instead), commands...)
+	case o.Info.AOF:
+		f.Advice = fmt.Sprintf("start Redis on %s first, because its disk has the most recent data. Then fix each replica. "+
+			"If the host itself crashed and appendfsync is not always, the AOF may be missing the last writes, "+
+			"which the replicas would also lose", at)
+	case o.Info.Dump && !o.SavesNothing:
+		gap := w.rdbGap()
+		if gap == "" {
+			f.Advice = fmt.Sprintf("start Redis on %s first, because its disk has the most recent data. "+
+				"Then fix each replica", at)
+			return
+		}
+		// Without CONFIG GET, it is unknown whether a clean shutdown saves an RDB file.
+		f.advise(fmt.Sprintf(`start Redis on %s only if it saved its data on shutdown `+
+			`(its log shows "Saving the final RDB snapshot", then "DB saved on disk"). `+
+			"If it did not, the RDB file %s, which the replicas would also lose. In that case, %s",
+			at, gap, instead), commands...)
 	default:
 		f.advise(fmt.Sprintf("do not start Redis on %s. It has no known AOF or RDB file with its data, so the replicas would resync from it and lose their data. Instead, %s", at, instead), commands...)
 	}
+}
+
+// rdbGap describes the writes that the RDB file of a failed master may be missing. It returns ""
+// only if no replica can have newer data. The master's last INFO is not enough to tell, because
+// the master may have accepted and replicated writes after it.
+func (w Watched) rdbGap() string {
+	master := w.Seen(w.Master.Address)
+	if n := master.Info.Written; n > 0 {
+		return "is missing at least " + text.Count(n, "change")
+	}
+	for _, in := range w.Master.Replicas() {
+		switch o := w.Seen(in.Addr); {
+		case in.Quarantine != nil: // it does not resync
+		case o.Info != nil && o.Info.ReplID == master.Info.ReplID && o.Info.Offset > master.Info.Offset:
+			return fmt.Sprintf("may be missing the last %s of the replication stream that %s received",
+				size(o.Info.Offset-master.Info.Offset), in.Addr)
+		case o.Info == nil, o.Down, o.Info.MasterLinkUp: // its final offset is unknown
+			return "may be missing writes that " + in.Addr.String() + " received"
+		}
+	}
+	return ""
 }
 
 // withoutPriority returns the replica with the most data of those that answer, have the master's history and priority 0; zero for none.

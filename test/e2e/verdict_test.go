@@ -25,6 +25,7 @@ func TestVerdictOnGroups(t *testing.T) {
 	for name, incident := range map[string]func(*testLab){
 		"dead master that kept nothing":       deadWithoutDisk,
 		"dead master with its data on disk":   deadWithDisk,
+		"dead master with an outdated RDB":    deadWithOldRDB,
 		"paused master dies":                  pausedMasterDies,
 		"client writes to a former master":    writesToFormerMaster,
 		"full copies never finish":            copiesNeverFinish,
@@ -85,6 +86,22 @@ func deadWithDisk(l *testLab) {
 	l.must(s.Servers[0].Start(l.t.Context()))
 	s.ends("master_down")
 	s.has(s.Servers[0], "key")
+}
+
+// The master dies right after a write, so its last INFO usually shows no unsaved changes.
+func deadWithOldRDB(l *testLab) {
+	s := l.newServers("old-rdb", groupOptions{replicas: 1, config: []string{"replica-priority 0", "save 3600 1"}})
+	ctx, master := l.t.Context(), s.Servers[0]
+	l.must(master.Client.Save(ctx).Err())
+	s.monitor(l.Nodes[0], groupOptions{})
+	s.settled(master)
+	l.must(master.Client.Set(ctx, "newer", "x", 0).Err())
+	l.eventually("the replica has the write", soon, func(ctx context.Context) error {
+		return s.Servers[1].Client.Get(ctx, "newer").Err()
+	})
+	l.must(master.Kill())
+	s.resolve(s.finds("master_down", "only if it saved its data on shutdown", "replica-priority"))
+	s.has(s.switched(master), "newer")
 }
 
 func pausedMasterDies(l *testLab) {

@@ -1,0 +1,34 @@
+package doctor
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/raftsentinel/raftsentinel/failover"
+)
+
+// TestRestartAdvice checks that an RDB file is called current only if no replica can be ahead of it.
+func TestRestartAdvice(t *testing.T) {
+	const start, unknown = "start Redis on r1:6379 first", "may be missing writes that r2:6379 received"
+	for name, c := range map[string]struct {
+		change func(*scene)
+		want   string
+	}{
+		"same offset":       {func(*scene) {}, start},
+		"replica is behind": {func(s *scene) { s.replica.Info.Offset = 10 }, start},
+		"another history":   {func(s *scene) { s.replica.Info.ReplID, s.replica.Info.Offset = "b", 900 }, start},
+		"replica is ahead":  {func(s *scene) { s.replica.Info.Offset = 128 }, "may be missing the last 28 bytes"},
+		"outdated INFO":     {func(s *scene) { s.replica.Info.MasterLinkUp = true }, unknown},
+		"replica is down":   {func(s *scene) { s.replica.Down = true }, unknown},
+		"no INFO":           {func(s *scene) { s.replica.Info = nil }, unknown},
+	} {
+		got := watch(func(s *scene) {
+			s.ODown, s.ready.Blockers = 1, []failover.Blocker{{Code: failover.BlockNoGoodReplica}}
+			s.master.Info.Dump, s.master.Info.ReplID, s.master.Info.Offset = true, "a", 100
+			s.replica.Info.ReplID, s.replica.Info.Offset = "a", 100
+		}, c.change)[0].Advice
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q in it", name, got, c.want)
+		}
+	}
+}
