@@ -40,7 +40,7 @@ func JudgeMaster(w Watched) []Finding {
 	blockers := w.blockers()
 	down := judgeDown(say, w, blockers)
 	if m.Hold != nil {
-		judgeHold(say, m)
+		judgeHold(say, w)
 	}
 	for _, in := range m.Instances {
 		if in.Quarantine != nil {
@@ -139,21 +139,6 @@ func judgeBlocker(say *reporter, w Watched, b failover.Blocker) {
 	f.Settling = passes(b)
 	if a := w.withoutPriority(); code == "no_promotable" && !a.IsZero() {
 		f.advise("set replica-priority above 0 on a replica, and update its configuration file", say.fill(a, givePriority))
-	}
-}
-
-// judgeHold reports a held master. The orders that end a hold exclude each other and lose writes, so they stand in the advice, and the commands save first.
-func judgeHold(say *reporter, m *raftfsm.Master) {
-	f := say.line(raftfsm.Addr{}, "held", "held", "master %s is held: %s", m.Name, m.Hold.Reason)
-	f.Advice += fmt.Sprintf(". To keep %s as the master, run: sentinelctl resume %s", m.Address, text.Args(m.Name, "--enforce"))
-	for _, in := range m.Instances {
-		if in.Role != raftfsm.RoleMaster {
-			continue
-		}
-		f.Commands = append(f.Commands, say.with(fmt.Sprintf("%s-%d.rdb", in.Addr.Host, in.Addr.Port)).fill(in.Addr, "{redis-cli} --rdb {value}"))
-		if in.Addr != m.Address {
-			f.Advice += fmt.Sprintf("; to keep %s instead, run: sentinelctl resume %s", in.Addr, text.Args(m.Name, "--adopt", in.Addr.String()))
-		}
 	}
 }
 

@@ -122,7 +122,9 @@ func masterCases() []judged {
 		{"dead and paused", watch(down(time.Second), paused, by("paused")), dead + " paused/", "fails over to r2:6379 immediately; sentinelctl resume '$(x){node}'"},
 		{"a name that reads as a flag", watch(down(time.Minute), func(s *scene) { s.Name = "--all" }), dead, "sentinelctl explain -- --all"},
 		{"paused", watch(paused, by("paused")), "/failover_blocked paused/", ""},
-		{"held", watch(func(s *scene) { s.Hold, s.Instances[1].Role = &raftfsm.Pause{}, raftfsm.RoleMaster }, by("held")), "held/held", "resume m --adopt r2:6379; sentinelctl explain m; redis-cli -h r2 -p 6379 --rdb r2-6379.rdb"},
+		{"held", watch(func(s *scene) {
+			s.Hold, s.replica.Info = &raftfsm.Pause{}, &detector.Info{Role: raftfsm.RoleMaster, Keys: 1}
+		}, by("held")), "held/held", "resume m --adopt r2:6379; sentinelctl explain m; redis-cli -h r2 -p 6379 --rdb r2-6379.rdb"},
 		{"never reached", watch(func(s *scene) { s.master.Info = nil }), "master_unseen/master_unseen", ""},
 		{"nobody to promote", watch(by("no_good_replica")), "no_promotable/failover_blocked", "replica-priority 100"},
 		{"no replica", watch(by("no_replica")), "no_replica/", ""},

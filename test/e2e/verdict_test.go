@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -34,6 +36,7 @@ func TestVerdictOnGroups(t *testing.T) {
 		"command blocks each master":          commandBlocksMasters,
 		"new master is smaller":               newMasterIsSmaller,
 		"Sentinel knows the former master":    forgottenSentinel,
+		"held master is empty":                heldMasterIsEmpty,
 		"replica denies a command":            replicaDenies,
 		"replica saves nothing":               replicaSavesNothing,
 		"master needs a replica that is gone": masterNeedsReplica,
@@ -257,6 +260,33 @@ func forgottenSentinel(l *testLab) {
 		l.t.Errorf("found after %v, want 20 s at most", took)
 	}
 	s.resolve(s.shows("sentinels_active", sentinel.Addr()))
+}
+
+// The only copy of the data is on a replica whose link is down, so redis-cli --rdb does not work.
+func heldMasterIsEmpty(l *testLab) {
+	s := l.newServers("held-empty", groupOptions{replicas: 1, config: []string{"replica-priority 0"}})
+	ctx, master, replica := l.t.Context(), s.Servers[0], s.Servers[1]
+	s.fill(master)
+	s.monitor(l.Nodes[0], steady)
+	s.settled(master)
+	s.set("quarantine", &sentinelv1.MasterOptions{Quarantine: new(false)})
+	l.eventually("the replica has the keys", soon, func(ctx context.Context) error { return holds(ctx, replica) })
+	l.must(master.Kill())
+	l.must(replica.Client.Do(ctx, "REPLICAOF", "127.0.0.1", "0").Err())
+	l.must(master.Start(ctx))
+	adopt := "sentinelctl resume " + s.Name + " --adopt " + replica.At
+	f := s.finds("held", "When BGSAVE has finished on "+replica.At, adopt)
+	file := filepath.Join(replica.Dir(), "dump.rdb")
+	l.must(os.RemoveAll(file))
+	s.paste(f)
+	l.eventually("the replica has saved its data", soon, func(context.Context) error {
+		_, err := os.Stat(file)
+		return err
+	})
+	l.must(replica.Client.Do(ctx, "REPLICAOF", "NO", "ONE").Err())
+	s.sentinelctl("resume", s.Name, "--adopt", replica.At, "--yes")
+	s.settled(replica)
+	l.eventually("the former master has the keys", soon, func(ctx context.Context) error { return holds(ctx, master) })
 }
 
 // spoiled starts a group, has its replica spoiled, and only then watched: the first examination finds it.

@@ -1,0 +1,80 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// judgeHold reports a held master. Its commands only make backups. The commands that end a hold
+// exclude each other and lose data, so they appear in the advice.
+func judgeHold(say *reporter, w Watched) {
+	m := w.Master
+	f := say.line(raftfsm.Addr{}, "held", "held", "master %s is held: %s", m.Name, m.Hold.Reason)
+	choices := fmt.Sprintf(". To keep %s as the master, run: sentinelctl resume %s",
+		m.Address, text.Args(m.Name, "--enforce"))
+	var saved, unreachable []string
+	refusesStale := false
+	for _, in := range m.Instances {
+		o, atStake := w.Seen(in.Addr), w.hasOwnData(in)
+		switch {
+		case !atStake:
+		case o.Down, o.Info == nil && !w.isMaster(in):
+			unreachable = append(unreachable, in.Addr.String())
+		case w.isMaster(in) || o.Info.MasterLinkUp:
+			file := fmt.Sprintf("%s-%d.rdb", in.Addr.Host, in.Addr.Port)
+			f.Commands = append(f.Commands, say.with(file).fill(in.Addr, "{redis-cli} --rdb {value}"))
+		default: // a replica rejects --rdb while its link is down
+			f.Commands = append(f.Commands, say.fill(in.Addr, "{redis-cli} BGSAVE"))
+			saved = append(saved, in.Addr.String())
+			refusesStale = refusesStale || o.LastReplyClass == detector.ReplyMasterDown
+		}
+		adopt := "sentinelctl resume " + text.Args(m.Name, "--adopt", in.Addr.String())
+		switch {
+		case in.Addr == m.Address:
+		case w.isMaster(in):
+			choices += fmt.Sprintf("; to keep %s instead, run: %s", in.Addr, adopt)
+		case atStake && !o.Down && o.Info != nil && in.Quarantine == nil:
+			choices += fmt.Sprintf("; to keep %s instead, run REPLICAOF NO ONE on it, and then: %s", in.Addr, adopt)
+		}
+	}
+	if len(saved) > 0 {
+		f.Advice += ". When BGSAVE has finished on " + text.Few(saved, ", ") +
+			", copy the RDB file out of the Redis data directory, because the next resync overwrites it"
+	}
+	if refusesStale {
+		f.Advice += ". If BGSAVE fails with MASTERDOWN, set replica-serve-stale-data to yes first"
+	}
+	if len(unreachable) > 0 {
+		f.Advice += ". Copy the RDB and AOF files from the disk of each unreachable instance: " +
+			text.Few(unreachable, ", ")
+	}
+	f.Advice += choices
+}
+
+// isMaster reports whether an instance is a master, according to its last INFO or else the state.
+func (w Watched) isMaster(in raftfsm.Instance) bool {
+	if i := w.Seen(in.Addr).Info; i != nil {
+		return i.Role == raftfsm.RoleMaster
+	}
+	return in.Role == raftfsm.RoleMaster
+}
+
+// hasOwnData reports whether an instance may have data that a backup of the other instances would
+// miss. An empty instance must not be backed up: that could overwrite an older RDB file on its disk.
+func (w Watched) hasOwnData(in raftfsm.Instance) bool {
+	i := w.Seen(in.Addr).Info
+	switch {
+	case i == nil:
+		return true
+	case i.Keys == 0 && !i.Loading:
+		return false
+	}
+	return !i.MasterLinkUp || !slices.ContainsFunc(w.Master.Instances, func(other raftfsm.Instance) bool {
+		o := w.Seen(other.Addr)
+		return !o.Down && o.Info != nil && o.Info.Role == raftfsm.RoleMaster && o.Info.ReplID == i.ReplID
+	})
+}
