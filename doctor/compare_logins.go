@@ -34,22 +34,43 @@ func (c *comparer) copyPassword(from Instance, source string, to Instance, name,
 	c.pipe(c.at(from, "--csv", config, "GET", source), to, risk, `"`+source+`",`, config+" SET "+name+" ")
 }
 
-// takes reports whether the master takes the login by which a replica follows it. A link that is up may be older than the password.
-func (c *comparer) takes(in Instance) bool {
-	switch users := c.master.Setup.Users; {
-	case in.Masterauth.IsZero():
-		return false
-	case users != nil:
-		return slices.Contains(strings.Fields(users[cmp.Or(in.Masteruser, "default")].Reveal()), passwordRule(in.Masterauth))
+// mayAccept reports whether nothing shows that the master rejects the credentials of a replica.
+func (c *comparer) mayAccept(in Instance) bool {
+	if c.master.Setup.Users != nil {
+		return c.accepts(in.Masteruser, in.Masterauth)
 	}
-	return in.Masteruser != "" || c.master.Requirepass.IsZero() || in.Masterauth == c.master.Requirepass
+	required := c.master.Requirepass
+	return !in.Masterauth.IsZero() && (in.Masteruser != "" || required.IsZero() || in.Masterauth == required)
+}
+
+// accepts reports whether the master is known to accept credentials for replication. A link that
+// is up proves nothing, because it may be older than a password change. Neither does requirepass
+// alone, because ACL SETUSER does not update it.
+func (c *comparer) accepts(user string, pass raftfsm.Secret) bool {
+	user = cmp.Or(user, "default")
+	if pass.IsZero() {
+		return false
+	}
+	if c.master.Setup.Users == nil { // only the credentials that the node has just used are proven
+		o := c.group.Master.Options
+		return user == "default" && cmp.Or(o.AuthUser, "default") == user &&
+			pass == o.AuthPass && pass == c.master.Requirepass
+	}
+	root, _, _ := strings.Cut(c.master.Setup.Users[user].Reveal(), " (") // without selectors
+	rules, psync := strings.Fields(root), false
+	for _, rule := range rules {
+		if slices.Contains([]string{"psync", "@all", "@admin", "@dangerous", "@slow"}, rule[1:]) {
+			psync = rule[0] == '+' || psync && rule[0] != '-'
+		}
+	}
+	return psync && slices.Contains(rules, "on") && slices.Contains(rules, passwordRule(pass))
 }
 
 // replicationLogins gives every instance the login of a replica that follows the master, or else the master's requirepass. The master's own masterauth is
 // no model: it is not in use, and often missing.
 func (c *comparer) replicationLogins(all []Instance) {
 	from, source, user, pass := c.master, "requirepass", "", c.master.Requirepass
-	if i := slices.IndexFunc(all, func(in Instance) bool { return in.Role == raftfsm.RoleReplica && !in.LinkDown && c.takes(in) }); i >= 0 {
+	if i := slices.IndexFunc(all, func(in Instance) bool { return in.Role == raftfsm.RoleReplica && !in.LinkDown && c.mayAccept(in) }); i >= 0 {
 		from, source, user, pass = all[i], "masterauth", all[i].Masteruser, all[i].Masterauth
 	}
 	if _, known := from.Settings[source]; !known {
@@ -66,8 +87,13 @@ func (c *comparer) replicationLogins(all []Instance) {
 		if in.Masteruser != user {
 			c.differs(in, "masteruser", in.Masteruser, user)
 		}
-		if !c.takes(Instance{Masteruser: user, Masterauth: pass}) {
-			c.note("no command is suggested for masterauth of %s, because no instance has a password that the master is known to accept", in.Addr)
+		if !c.accepts(user, pass) {
+			why := "no replica has credentials that the master is known to accept"
+			if c.master.Setup.Users == nil {
+				why = "sentineld's user needs +acl|list to check which credentials the master accepts"
+			}
+			c.note("no command is suggested for masterauth of %s, because %s. "+
+				"The expected value may be outdated: test it with AUTH on the master before you copy it", in.Addr, why)
 			continue
 		}
 		if in.Masterauth != pass {

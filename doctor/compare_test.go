@@ -150,6 +150,38 @@ func TestCompare(t *testing.T) {
 	}
 }
 
+// TestCompareCopiesOnlyWorkingCredentials has a replica, r, whose link is up, and whose credentials
+// differ from those of the master.
+func TestCompareCopiesOnlyWorkingCredentials(t *testing.T) {
+	old := passwordRule(raftfsm.NewSecret("old"))
+	for name, c := range map[string]struct {
+		user, rules, nodePass string // without rules, ACL LIST is denied
+		copied                bool
+	}{
+		"valid user":                    {"repl", "on " + old + " -@all +psync +replconf", "", true},
+		"disabled user":                 {"repl", "off " + old + " -@all +psync +replconf", "", false},
+		"user without PSYNC":            {"repl", "on " + old + " +@all -@dangerous", "", false},
+		"unknown user":                  {"repl", "", "old", false},
+		"requirepass may be outdated":   {"", "", "new", false},
+		"requirepass that the node has": {"", "", "old", true},
+	} {
+		g := twins()
+		g.Master.Options.AuthPass = raftfsm.NewSecret(c.nodePass)
+		m, r := &g.Instances[0], &g.Instances[1]
+		r.Masteruser, r.Masterauth = c.user, raftfsm.NewSecret("old")
+		if m.Setup.Users[c.user] = raftfsm.NewSecret(c.rules); c.rules == "" {
+			m.Setup.Users, m.Requirepass = nil, r.Masterauth
+		}
+		got := Compare(g, "cli")
+		copied := slices.ContainsFunc(got.Steps, func(s Step) bool {
+			return strings.Contains(s.Command, "CONFIG GET masterauth")
+		})
+		if copied != c.copied {
+			t.Errorf("%s: got %+v, want copied = %t", name, got, c.copied)
+		}
+	}
+}
+
 func TestCompareReachesInstancesAsTheNodesDo(t *testing.T) {
 	g := twins()
 	g.Master.Options.RenameCommand = map[string]string{"config": "a/b"}

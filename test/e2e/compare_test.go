@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
 // TestCompare: the commands that are printed make the instances alike as they are pasted, also after a restart. They lose no key and no link.
@@ -88,4 +89,41 @@ func TestCompare(t *testing.T) {
 		l.must(v.Client.Do(ctx, "ACL", "SETUSER", "default", "-config", "-acl").Err())
 	}
 	compare(0, "+config|get", "+acl|list")
+}
+
+// TestCompareDuringPasswordChange checks that diff does not copy the credentials of a replica whose
+// link is older than a password change.
+func TestCompareDuringPasswordChange(t *testing.T) {
+	tier.Extended(t)
+	l := newLab(t)
+	ctx, o := t.Context(), groupOptions{downAfter: steady.downAfter, config: []string{
+		"user old on >old +psync +replconf +ping", "user new on >new +psync +replconf +ping",
+		"masteruser old", "masterauth old",
+	}}
+	s := l.newGroup("rotated", o)
+	master, outdated, current := s.Servers[0], s.Servers[1], s.Servers[2]
+	if current.Port() < outdated.Port() { // diff considers the lower address first
+		outdated, current = current, outdated
+	}
+	for _, v := range s.Servers {
+		l.must(v.Client.Do(ctx, "ACL", "SETUSER", "old", "off").Err())
+	}
+	s.configure(current, "masteruser", "new", "masterauth", "new")
+	l.must(current.Client.ConfigRewrite(ctx).Err())
+
+	l.must(master.Client.Do(ctx, "ACL", "SETUSER", "default", "-acl", "+acl|setuser").Err())
+	out := l.ctl(l.Nodes[0], 5, "diff", s.Name)
+	if strings.Contains(out, "CONFIG SET") || !strings.Contains(out, "no command is suggested for masterauth") {
+		t.Fatalf("without ACL LIST, want a warning and no command:\n%s", out)
+	}
+
+	l.must(master.Client.Do(ctx, "ACL", "SETUSER", "default", "+@all").Err())
+	out = l.ctl(l.Nodes[0], 5, "diff", s.Name)
+	commands := out[strings.Index(out, "# Run these commands in order"):strings.LastIndex(out, "sentinelctl: ")]
+	l.must(exec.CommandContext(ctx, "sh", "-c", commands).Run())
+	for _, v := range []*server{outdated, current} {
+		l.must(v.Stop())
+		l.must(v.Restart(ctx))
+	}
+	s.settled(master)
 }
