@@ -594,8 +594,9 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: noFailover,
 		Condition: "A replica's replication link is down, and its `masterauth` differs from the master's `requirepass`. Replicas that set `masteruser` are not checked.",
 		Why:       "the replica cannot authenticate with the master, so it receives no data",
-		Advice:    "set masterauth on the replica to the master's password, and update its configuration file. Then check the replication link",
-		Commands:  run("sentinelctl replicas {master}"),
+		Advice: "set masterauth on the replica to the master's password, and update its configuration file. " +
+			"sentinelctl diff prints the commands if it can verify the password. Then check the replication link",
+		Commands: run("sentinelctl diff {master}", "sentinelctl replicas {master}"),
 	},
 	"maxmemory_smaller": {
 		Severity: Problem, Effect: afterFailover,

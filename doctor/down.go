@@ -103,12 +103,18 @@ func adviseOnDown(f *Finding, say *reporter, w Watched, blockers []failover.Bloc
 
 const givePriority = "{redis-cli} CONFIG SET replica-priority 100"
 
+// overridePriority is the advice to make a replica with priority 0 eligible for promotion.
+func overridePriority(a raftfsm.Addr) string {
+	return "set replica-priority above 0 on " + a.String() +
+		" so that it can be promoted. This overrides a setting that is usually deliberate"
+}
+
 // adviseWithoutSuccessor says whether to start a dead master again that no replica can replace: its replicas will copy what it has on its disk.
 func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 	at := w.Master.Address
 	instead, commands := "fix a replica so that it can be promoted", f.Commands
 	if a := w.withoutPriority(); !a.IsZero() {
-		instead, commands = "set replica-priority above 0 on "+a.String()+" so that it can be promoted", []string{say.fill(a, givePriority)}
+		instead, commands = overridePriority(a), []string{say.fill(a, givePriority)}
 	} else if allReplicasQuarantined(w.Master) {
 		instead = "promote a quarantined instance with sentinelctl failover --force --to"
 	}

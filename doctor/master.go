@@ -138,8 +138,29 @@ func judgeBlocker(say *reporter, w Watched, b failover.Blocker) {
 	f := say.with(majority(w.State.Voters())).line(raftfsm.Addr{}, code, "failover_blocked", format, m.Name, b.Detail)
 	f.Settling = passes(b)
 	if a := w.withoutPriority(); code == "no_promotable" && !a.IsZero() {
-		f.advise("set replica-priority above 0 on a replica, and update its configuration file", say.fill(a, givePriority))
+		adviseOnPriority(f, say, w, a)
 	}
+}
+
+// adviseOnPriority advises on a running master that has no eligible replica, although the replica
+// at excluded only needs a priority. If another replica can be repaired, the override is not among
+// the commands, so that pasting them does not undo a deliberate setting.
+func adviseOnPriority(f *Finding, say *reporter, w Watched, excluded raftfsm.Addr) {
+	var broken []string
+	for _, in := range w.Master.Replicas() {
+		i := w.Seen(in.Addr).Info
+		barred := i != nil && i.Role == raftfsm.RoleReplica && i.Priority == 0
+		if !barred && in.Maintenance == nil && in.Quarantine == nil {
+			broken = append(broken, in.Addr.String())
+		}
+	}
+	if len(broken) == 0 {
+		f.advise("add a replica that may be promoted, or "+overridePriority(excluded), say.fill(excluded, givePriority))
+		return
+	}
+	f.advise(fmt.Sprintf("fix %s first: the replica must be running, reach the master, and have the right masterauth. "+
+		"Only as a last resort, %s", text.Few(broken, ", "), overridePriority(excluded)),
+		say.fill(excluded, "sentinelctl doctor {master}"))
 }
 
 // majority returns the bare majority of so many voters, as a word of a command.

@@ -44,6 +44,7 @@ func TestVerdictOnGroups(t *testing.T) {
 		"master is full":                      masterIsFull,
 		"replica has keys of its own":         keysOfAReplica,
 		"no replica has a priority":           noPriority,
+		"broken replica and priority 0":       brokenReplicaAndNoPriority,
 	} {
 		t.Run(name, func(t *testing.T) {
 			turn(t)
@@ -311,7 +312,24 @@ func replicaSavesNothing(l *testLab) {
 
 func noPriority(l *testLab) {
 	s := l.spoiled("barred", func(s *group, _, replica *server) { s.configure(replica, "replica-priority", "0") })
-	s.resolve(s.shows("no_promotable", "set replica-priority above 0 on a replica"))
+	s.resolve(s.shows("no_promotable", "set replica-priority above 0 on "+s.Servers[1].At, "usually deliberate"))
+}
+
+func brokenReplicaAndNoPriority(l *testLab) {
+	s := l.newGroup("broken", groupOptions{downAfter: steady.downAfter})
+	barred, broken := s.Servers[1], s.Servers[2]
+	s.configure(barred, "replica-priority", "0")
+	s.configure(broken, "masterauth", "wrong")
+	l.must(broken.Client.ConfigRewrite(l.t.Context()).Err())
+	l.must(broken.Kill())
+	l.must(os.RemoveAll(filepath.Join(broken.Dir(), "dump.rdb")))
+	l.must(broken.Start(l.t.Context()))
+	s.paste(s.finds("no_promotable", "fix "+broken.At+" first", "last resort", barred.At))
+	if got := barred.Client.ConfigGet(l.t.Context(), "replica-priority").Val()["replica-priority"]; got != "0" {
+		l.t.Errorf("replica-priority is %q, want 0 as before", got)
+	}
+	s.configure(broken, "masterauth", "")
+	s.ends("no_promotable")
 }
 
 func masterNeedsReplica(l *testLab) {
