@@ -139,6 +139,8 @@ func (i *Info) set(name, value []byte) {
 		i.RunID = word(value)
 	case "role":
 		i.Role = roleOf(string(value))
+	case "config_file":
+		i.NoConfigFile = len(value) == 0
 	case "uptime_in_seconds":
 		i.Uptime = max(0, seconds(value, 0))
 	case "used_memory_dataset":

@@ -137,6 +137,8 @@ type Info struct {
 	RunID   string
 	Role    raftfsm.Role
 	Uptime  time.Duration
+	// NoConfigFile is true if the server runs without a configuration file, so CONFIG REWRITE fails.
+	NoConfigFile bool
 
 	Loading      bool
 	AsyncLoading bool

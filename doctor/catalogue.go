@@ -26,6 +26,13 @@ const (
 // effects lists the constants above.
 var effects = []string{noWrites, lostWrites, someClients, noFailover, noSuccessor, afterFailover, nothing}
 
+// rewrite persists a CONFIG SET. It is omitted for an instance without a configuration file.
+const rewrite = "{redis-cli} CONFIG REWRITE"
+
+// permanent ends the advice for a CONFIG SET, because CONFIG REWRITE is not enough in every setup.
+const permanent = ". If the Redis settings come from chart values, configuration management or a command line, " +
+	"change them there too"
+
 func run(commands ...string) []string { return commands }
 
 // causes lists, by code, the findings about the same subject or about the cluster that say the same better. One cause is reported once.
@@ -602,15 +609,16 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: afterFailover,
 		Condition: "A replica has a lower `maxmemory` than the master, or has a limit although the master has none.",
 		Why:       "if promoted, the replica may reject writes or evict keys, although the current master has room for the data",
-		Advice:    "if the replica's host has enough memory, set maxmemory to the master's value, and update the configuration file",
-		Commands:  run("{redis-cli} CONFIG SET maxmemory {value}"),
+		Advice:    "if the replica's host has enough memory, set maxmemory to the master's value" + permanent,
+		Commands:  run("{redis-cli} CONFIG SET maxmemory {value}", rewrite),
 	},
 	"master_full": {
 		Severity: Problem, Effect: noWrites,
 		Condition: "A master has reached `maxmemory` and does not evict keys.",
 		Why:       "the master rejects every write that needs memory (OOM)",
-		Advice:    "if the hosts have enough memory, raise maxmemory on the master and its replicas. Otherwise, delete keys that you do not need",
-		Commands:  run("{redis-cli} CONFIG SET maxmemory {value}"),
+		Advice: "if the hosts have enough memory, raise maxmemory on the master and its replicas. " +
+			"Otherwise, delete keys that you do not need" + permanent,
+		Commands: run("{redis-cli} CONFIG SET maxmemory {value}", rewrite),
 	},
 	"master_smaller": {
 		Severity: Problem, Effect: lostWrites,
@@ -619,8 +627,8 @@ var Catalogue = map[string]Entry{
 			"The check compares the settings of the two instances. " +
 			"If the sentineld leader changes, the new leader must read these settings again, so it reports the finding only if it can reach the former master.",
 		Why: "the new master evicts keys or rejects writes, although the former master had room for the data",
-		Advice: "if the host has enough memory, give the new master the former master's maxmemory and maxmemory-policy, and update its configuration file. " +
-			"With noeviction, the master rejects writes while it is full",
+		Advice: "if the host has enough memory, give the new master the former master's maxmemory and maxmemory-policy. " +
+			"With noeviction, the master rejects writes while it is full" + permanent,
 	},
 	"maxmemory_differs": {
 		Severity: Warning, Effect: nothing,
@@ -632,8 +640,8 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: afterFailover,
 		Condition: "The master uses `maxmemory-policy noeviction`, and a replica uses another policy.",
 		Why:       "if the replica is promoted and reaches maxmemory, it deletes keys to free memory. The current master would keep all keys and reject writes instead",
-		Advice:    "set the replica's maxmemory-policy to the master's value, and update the configuration file",
-		Commands:  run("{redis-cli} CONFIG SET maxmemory-policy noeviction"),
+		Advice:    "set the replica's maxmemory-policy to the master's value" + permanent,
+		Commands:  run("{redis-cli} CONFIG SET maxmemory-policy noeviction", rewrite),
 	},
 	"eviction_differs": {
 		Severity: Warning, Effect: nothing,
@@ -645,8 +653,8 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: afterFailover,
 		Condition: "The master has persistence enabled, and a replica has neither `appendonly` nor `save` enabled.",
 		Why:       "if the replica is promoted and later restarts, it comes back empty. The other instances then resync from it, and lose their data too",
-		Advice:    "enable the same persistence as on the master, and update the replica's configuration file",
-		Commands:  run("{redis-cli} CONFIG SET {value}"),
+		Advice:    "enable the same persistence as on the master" + permanent,
+		Commands:  run("{redis-cli} CONFIG SET {value}", rewrite),
 	},
 	"persistence_differs": {
 		Severity: Warning, Effect: nothing,
@@ -680,8 +688,9 @@ var Catalogue = map[string]Entry{
 		Severity: Warning, Effect: nothing,
 		Condition: "A replica has `replica-read-only no`. No writes to it have been detected.",
 		Why:       "writes to the replica never reach the master, and are lost at the next full resync",
-		Advice:    "if any keys exist only on the replica, copy them to the master. Then make the replica read-only, and update its configuration file",
-		Commands:  run("sentinelctl lost-writes copy {master} {instance}", "{redis-cli} CONFIG SET replica-read-only yes"),
+		Advice: "if any keys exist only on the replica, copy them to the master. Then make the replica read-only" +
+			permanent,
+		Commands: run("sentinelctl lost-writes copy {master} {instance}", "{redis-cli} CONFIG SET replica-read-only yes", rewrite),
 	},
 	"replica_written": {
 		Severity: Problem, Effect: lostWrites,
@@ -689,16 +698,19 @@ var Catalogue = map[string]Entry{
 			"sentineld assumes that a client is writing if the client's last command was a write, a transaction or a script.",
 		Why: "these writes are missing from the master, and the next full resync deletes them",
 		Advice: "copy the replica's extra keys to the master. Keys that exist on the master are not overwritten. " +
-			"Make the replica read-only, and update its configuration file. " +
-			"Copy the keys again to include the latest writes. Then reconfigure the clients to write to the master",
-		Commands: run("sentinelctl lost-writes copy {master} {instance}", "{redis-cli} CONFIG SET replica-read-only yes", "sentinelctl lost-writes copy {master} {instance}"),
+			"Make the replica read-only. " +
+			"Copy the keys again to include the latest writes. Then reconfigure the clients to write to the master" + permanent,
+		Commands: run("sentinelctl lost-writes copy {master} {instance}", "{redis-cli} CONFIG SET replica-read-only yes", rewrite,
+			"sentinelctl lost-writes copy {master} {instance}"),
 	},
 	"min_replicas_unmet": {
 		Severity: Problem, Effect: noWrites,
 		Condition: "The master has fewer replicas in sync than its `min-replicas-to-write` requires. " +
 			"The finding also appears if `min-replicas-to-write` on the master or on a replica is higher than the total number of replicas in the group.",
-		Why:      "whenever this instance is the master, it rejects writes (NOREPLICAS) because it has too few replicas",
-		Advice:   "restore the replicas. Alternatively, allow writes without replicas, at the risk of losing those writes in a failover",
+		Why: "whenever this instance is the master, it rejects writes (NOREPLICAS) because it has too few replicas",
+		Advice: "restore the replicas. Alternatively, allow writes without replicas, at the risk of losing those writes in a failover. " +
+			"Set the value back when the replicas have recovered. To keep it at 0 after a restart, " +
+			"also change redis.conf, or the chart values or configuration management that generate it",
 		Commands: run("{redis-cli} CONFIG SET min-replicas-to-write 0"),
 	},
 	"min_replicas_at_risk": {

@@ -79,19 +79,26 @@ func judgeCopies(say *reporter, s Group, now time.Time) {
 			f.Advice = "the master's host has too little memory for a higher limit. Add memory, or reduce the write load until the full resync has finished"
 			return
 		}
-		f.advise(fmt.Sprintf("raise the limit to %s, and update the configuration file. The host has %s that Redis does not use, but other programs or a container limit may reduce that",
-			size(want), size(free)), say.with(fmt.Sprintf("replica %d 0 0", want)).fill(master.Addr, "{redis-cli} CONFIG SET client-output-buffer-limit {value}"))
+		var commands []string
+		for _, in := range s.configurable() {
+			if own := replicaBuffer(in); own > 0 && own < want {
+				value := fmt.Sprintf("replica %d 0 0", want)
+				commands = append(commands, say.configure(in.Addr, "client-output-buffer-limit", value)...)
+			}
+		}
+		f.advise(fmt.Sprintf("raise the limit to %s. The master's host has %s that Redis does not use, "+
+			"but other programs or a container limit may reduce that", size(want), size(free))+permanent, commands...)
 	case len(ends) > 0 && took >= replTimeout(ends[0])/2:
 		timeout := replTimeout(ends[0])
 		want := max(10*timeout, time.Minute)
 		var commands []string
-		for _, in := range ends {
-			if replTimeout(in) < want {
-				commands = append(commands, say.with(strconv.Itoa(int(want.Seconds()))).fill(in.Addr, "{redis-cli} CONFIG SET repl-timeout {value}"))
+		for _, in := range s.configurable() {
+			if own := replTimeout(in); own > 0 && own < want {
+				commands = append(commands, say.configure(in.Addr, "repl-timeout", strconv.Itoa(int(want.Seconds())))...)
 			}
 		}
 		say.of(master.Addr, "copies_repeat", "%s; each attempt takes %v, and the repl-timeout of %s is %v", what, took.Round(time.Second), ends[0].Addr, timeout).
-			advise("raise repl-timeout, and update the configuration files. Redis then takes longer to detect a dead replication link", commands...)
+			advise("raise repl-timeout. Redis then takes longer to detect a dead replication link"+permanent, commands...)
 	default:
 		say.of(master.Addr, "copies_repeat", "%s", what)
 	}

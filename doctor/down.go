@@ -114,7 +114,7 @@ func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 	at := w.Master.Address
 	instead, commands := "fix a replica so that it can be promoted", f.Commands
 	if a := w.withoutPriority(); !a.IsZero() {
-		instead, commands = overridePriority(a), []string{say.fill(a, givePriority)}
+		instead, commands = overridePriority(a), say.commands(a, givePriority, rewrite)
 	} else if allReplicasQuarantined(w.Master) {
 		instead = "promote a quarantined instance with sentinelctl failover --force --to"
 	}

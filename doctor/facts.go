@@ -155,6 +155,8 @@ type Instance struct {
 	Role raftfsm.Role
 	// Version and Valkey are those of [detector.Info].
 	Version, Valkey string
+	// NoConfigFile is that of [detector.Info].
+	NoConfigFile bool
 	// Priority is what a replica says; -1 for unknown.
 	Priority int
 	// Denied are commands that a failover needs and that the user may not use, Missing those that it needs and that are not known

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -88,6 +89,8 @@ type reporter struct {
 	subject Subject
 	// master, not nil, says how its instances are reached.
 	master *raftfsm.Master
+	// noConfigFile reports whether an instance is known to have no configuration file. It may be nil.
+	noConfigFile func(raftfsm.Addr) bool
 	// value stands for {value}.
 	value []string
 	// unmade: the check had nothing to look at, and has not passed.
@@ -132,11 +135,31 @@ func (s *reporter) line(a raftfsm.Addr, code, unhealthy, format string, args ...
 		Severity: entry.Severity, Code: code, Subject: s.subject, Instance: a, What: what, Text: what, Effect: entry.Effect, Why: entry.Why,
 		Advice: s.fill(a, entry.Advice), Unhealthy: unhealthy,
 	}
-	for _, command := range entry.Commands {
-		f.Commands = append(f.Commands, s.fill(a, command))
-	}
+	f.Commands = s.commands(a, entry.Commands...)
 	s.report.findings = append(s.report.findings, f)
 	return &s.report.findings[len(s.report.findings)-1]
+}
+
+// commands fills in the commands for an instance. It omits CONFIG REWRITE if that would fail.
+func (s *reporter) commands(a raftfsm.Addr, templates ...string) (out []string) {
+	for _, template := range templates {
+		if template != rewrite || s.noConfigFile == nil || !s.noConfigFile(a) {
+			out = append(out, s.fill(a, template))
+		}
+	}
+	return out
+}
+
+// configure returns the commands that change settings of an instance and persist them. The
+// arguments are pairs of a name and a value; without any, there are no commands.
+func (s *reporter) configure(a raftfsm.Addr, settings ...string) (out []string) {
+	if len(settings) == 0 {
+		return nil
+	}
+	for setting := range slices.Chunk(settings, 2) {
+		out = append(out, s.with(setting...).fill(a, "{redis-cli} CONFIG SET {value}"))
+	}
+	return append(out, s.commands(a, rewrite)...)
 }
 
 // fill replaces the names in braces that an [Entry] may have. What it has put in is not looked at again: a name may have braces.

@@ -15,7 +15,7 @@ func judgeGroup(r *report, f Facts, s Group) {
 	m := s.Master
 	check := func(name, passed string, look func(say *reporter)) {
 		r.check(Subject{Master: m.Name}, name, passed, func(say *reporter) {
-			say.master = m
+			say.master, say.noConfigFile = m, s.noConfigFile
 			look(say)
 		})
 	}
@@ -119,6 +119,20 @@ func (s Group) at(a raftfsm.Addr) Instance {
 		}
 	}
 	return Instance{Addr: a, Unvisited: true}
+}
+
+func (s Group) noConfigFile(a raftfsm.Addr) bool { return s.at(a).NoConfigFile }
+
+// configurable returns the master and then the replicas whose settings a fix should change too,
+// because any of them may become the master. Quarantined and unreachable replicas are omitted.
+func (s Group) configurable() []Instance {
+	all := []Instance{s.master()}
+	for _, in := range s.Instances {
+		if in.Addr != s.Master.Address && in.met() && !s.Master.Quarantined(in.Addr) {
+			all = append(all, in)
+		}
+	}
+	return all
 }
 
 // linkBroken reports whether a replica has no link to its master, although it should have one.

@@ -36,7 +36,7 @@ const failoverTakes = 10 * time.Second
 // JudgeMaster finds what is wrong with a master without asking anybody. It is cheap where nothing is.
 func JudgeMaster(w Watched) []Finding {
 	m := w.Master
-	say := &reporter{report: &report{}, subject: Subject{Master: m.Name}, master: m}
+	say := &reporter{report: &report{}, subject: Subject{Master: m.Name}, master: m, noConfigFile: w.noConfigFile}
 	blockers := w.blockers()
 	down := judgeDown(say, w, blockers)
 	if m.Hold != nil {
@@ -82,6 +82,11 @@ func JudgeMaster(w Watched) []Finding {
 		}
 	}
 	return say.report.findings
+}
+
+func (w Watched) noConfigFile(a raftfsm.Addr) bool {
+	i := w.Seen(a).Info
+	return i != nil && i.NoConfigFile
 }
 
 // blockers returns what stands in the way of a failover as far as this node can know. What lasts comes before what passes, whose end would change nothing.
@@ -155,7 +160,8 @@ func adviseOnPriority(f *Finding, say *reporter, w Watched, excluded raftfsm.Add
 		}
 	}
 	if len(broken) == 0 {
-		f.advise("add a replica that may be promoted, or "+overridePriority(excluded), say.fill(excluded, givePriority))
+		f.advise("add a replica that may be promoted, or "+overridePriority(excluded)+permanent,
+			say.commands(excluded, givePriority, rewrite)...)
 		return
 	}
 	f.advise(fmt.Sprintf("fix %s first: the replica must be running, reach the master, and have the right masterauth. "+

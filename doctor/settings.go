@@ -27,7 +27,7 @@ func judgeSettings(say *reporter, s Group) {
 		if in.Addr == s.Master.Address {
 			judgeRestart(say, s, in)
 			judgeSmaller(say, s, in)
-			judgeFull(say, in)
+			judgeFull(say, s, in)
 			continue
 		}
 		if s.Master.Quarantined(in.Addr) {
@@ -86,11 +86,26 @@ func (in Instance) full() bool {
 	return above && keeps || in.OutOfMemory
 }
 
-func judgeFull(say *reporter, master Instance) {
-	if limit := bytesOf(master.Settings["maxmemory"]); master.full() {
-		more := max(limit, master.Figures["used_memory"]) / 4 * 5
-		say.with(strconv.FormatInt(more>>20+1, 10)+"mb").of(master.Addr, "master_full", "has reached maxmemory %s (policy %s)", memory(limit), master.Settings["maxmemory-policy"])
+func judgeFull(say *reporter, s Group, master Instance) {
+	if !master.full() {
+		return
 	}
+	limit := bytesOf(master.Settings["maxmemory"])
+	megabytes := (max(limit, master.Figures["used_memory"])/4*5)>>20 + 1
+	more := strconv.FormatInt(megabytes, 10) + "mb"
+	f := say.with(more).of(master.Addr, "master_full", "has reached maxmemory %s (policy %s)",
+		memory(limit), master.Settings["maxmemory-policy"])
+	for _, in := range s.configurable()[1:] {
+		if in.limitBelow(megabytes << 20) {
+			f.Commands = append(f.Commands, say.configure(in.Addr, "maxmemory", more)...)
+		}
+	}
+}
+
+// limitBelow reports whether the instance has a maxmemory below limit. A limit of 0 is unlimited.
+func (in Instance) limitBelow(limit int64) bool {
+	own := bytesOf(in.Settings["maxmemory"])
+	return own != 0 && (limit == 0 || own < limit)
 }
 
 // judgeSmaller looks whether a master is at a limit that the one before it did not have.
@@ -101,17 +116,24 @@ func judgeSmaller(say *reporter, s Group, master Instance) {
 		return
 	}
 	former := s.at(all[0].From)
-	var commands []string
 	had, _, known := both(former, master, "maxmemory")
-	if known && (bytesOf(had) == 0 || bytesOf(had) > limit) {
-		commands = append(commands, say.with(had).fill(master.Addr, "{redis-cli} CONFIG SET maxmemory {value}"))
+	hadPolicy, policy, _ := both(former, master, "maxmemory-policy")
+	fix := func(in Instance) []string {
+		var settings []string
+		if known && in.limitBelow(bytesOf(had)) {
+			settings = append(settings, "maxmemory", had)
+		}
+		if own, read := in.Settings["maxmemory-policy"]; read && hadPolicy == "noeviction" && own != hadPolicy {
+			settings = append(settings, "maxmemory-policy", hadPolicy)
+		}
+		return say.configure(in.Addr, settings...)
 	}
-	hadPolicy, policy, known := both(former, master, "maxmemory-policy")
-	if known && hadPolicy == "noeviction" && policy != hadPolicy {
-		commands = append(commands, say.fill(master.Addr, "{redis-cli} CONFIG SET maxmemory-policy noeviction"))
-	}
-	if len(commands) == 0 {
+	if len(fix(master)) == 0 {
 		return
+	}
+	var commands []string
+	for _, in := range s.configurable() {
+		commands = append(commands, fix(in)...)
 	}
 	f := say.of(master.Addr, "master_smaller", "has reached maxmemory %s (policy %s) and evicted %s; the former master %s has maxmemory %s (policy %s)",
 		memory(limit), policy, text.Count(evicted, "key"), former.Addr, memory(bytesOf(had)), hadPolicy)
@@ -124,6 +146,7 @@ func judgeSmaller(say *reporter, s Group, master Instance) {
 // JudgeSuccessors returns the problems that the visited replicas would bring as the master.
 func JudgeSuccessors(s Group) []Finding {
 	say := &reporter{report: &report{}, subject: Subject{Master: s.Master.Name}, master: s.Master}
+	say.noConfigFile = s.noConfigFile
 	for _, in := range s.Instances {
 		if in.Priority != 0 && !s.Master.Quarantined(in.Addr) {
 			judgePair(say, s.master(), in)

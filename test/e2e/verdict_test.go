@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -347,10 +348,22 @@ func quorumAboveVoters(l *testLab) {
 }
 
 func masterIsFull(l *testLab) {
-	s := l.spoiled("full", func(s *group, master, _ *server) {
+	s := l.spoiled("full", func(s *group, master, replica *server) {
 		l.must(master.Client.SetRange(l.t.Context(), "big", 8<<20, "x").Err())
 		s.configure(master, "maxmemory", "4mb")
+		s.configure(replica, "maxmemory", "4mb")
 	})
 	s.resolve(s.shows("master_full", s.Servers[0].At))
 	l.must(s.Servers[0].Client.Set(l.t.Context(), "key", "new", 0).Err())
+	want := s.Servers[0].Client.ConfigGet(l.t.Context(), "maxmemory").Val()["maxmemory"]
+	for _, v := range slices.Backward(s.Servers) {
+		l.must(v.Kill())
+		l.must(v.Start(l.t.Context()))
+		l.eventually(v.Name()+" keeps the new limit after a restart", soon, func(ctx context.Context) error {
+			if got := v.Client.ConfigGet(ctx, "maxmemory").Val()["maxmemory"]; got != want {
+				return fmt.Errorf("maxmemory is %q, want %s", got, want)
+			}
+			return nil
+		})
+	}
 }

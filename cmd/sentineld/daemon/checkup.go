@@ -90,6 +90,7 @@ func (c *checkUp) ask(ctx context.Context, conn *instance.Conn) error {
 		return err
 	}
 	out.Role, out.Version, out.Valkey, out.Offset, out.Keys = info.Role, info.Version, info.Valkey, info.Offset, info.Keys
+	out.NoConfigFile = info.NoConfigFile
 	out.Copying = info.SyncInProgress || info.Loading || slices.ContainsFunc(info.Replicas, func(r detector.ReplicaLine) bool { return r.State != "online" })
 	if info.Role == raftfsm.RoleReplica {
 		out.Priority, out.LinkDown = info.Priority, !info.MasterLinkUp
