@@ -349,6 +349,17 @@ func TestFindings(t *testing.T) {
 	}
 }
 
+func TestSentinelRemoveFlags(t *testing.T) {
+	f := well()
+	in := &f.Groups[0].Instances[0]
+	in.Sentinels, in.CertificateEnds = []Sentinel{{Master: "old", Addr: at("s")}}, now.AddDate(1, 0, 0)
+	found := JudgeGroups(f)
+	got := found[slices.IndexFunc(found, func(x Finding) bool { return x.Code == "sentinels_active" })].Commands
+	if want := "redis-cli -h s -p 6379 --askpass --tls SENTINEL REMOVE old"; !slices.Equal(got, []string{want}) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 // TestUnmade: a check that had nothing to look at does not count as passed.
 func TestUnmade(t *testing.T) {
 	f := well()

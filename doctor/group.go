@@ -96,15 +96,24 @@ func judgeSentinels(say *reporter, s Group) {
 	if len(all) == 0 {
 		return
 	}
+	// The nodes never connect to a Sentinel, so they cannot tell whether it has a password. A
+	// Sentinel that uses TLS for Redis announces its own TLS port.
+	flags := []string{"--askpass"}
+	if slices.ContainsFunc(s.Instances, func(in Instance) bool { return !in.CertificateEnds.IsZero() }) {
+		flags = append(flags, "--tls")
+	}
 	var commands []string
 	for _, one := range all {
 		if one.Master != "" {
-			commands = append(commands, shell(append(redisCLI(nil, one.Addr), "SENTINEL", "REMOVE", one.Master)...))
+			words := append(redisCLI(nil, one.Addr), flags...)
+			commands = append(commands, shell(append(words, "SENTINEL", "REMOVE", one.Master)...))
 		}
 	}
 	f := say.that("sentinels_active", "Redis Sentinel is also monitoring this group: %s", who)
 	if len(commands) > 0 {
-		f.advise("remove this master from each Redis Sentinel. They keep monitoring their other masters", commands...)
+		f.advise("remove this master from each Redis Sentinel. They keep monitoring their other masters. "+
+			"Each command asks for the Sentinel's password; if it has none, press Enter and ignore the AUTH error",
+			commands...)
 	}
 }
 

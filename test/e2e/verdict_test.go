@@ -34,6 +34,7 @@ func TestVerdictOnGroups(t *testing.T) {
 		"full copies never finish":            copiesNeverFinish,
 		"full copies time out":                copiesTimeOut,
 		"writable replica hides its settings": hiddenWritable,
+		"Sentinel has a password":             sentinelWithPassword,
 		"command blocks each master":          commandBlocksMasters,
 		"new master is smaller":               newMasterIsSmaller,
 		"Sentinel knows the former master":    forgottenSentinel,
@@ -248,12 +249,19 @@ func newMasterIsSmaller(l *testLab) {
 	s.resolve(s.shows("master_smaller", small.At, "evicted", "allkeys-lru"))
 }
 
-func forgottenSentinel(l *testLab) {
-	s := l.newGroup("guarded", steady)
+func forgottenSentinel(l *testLab) { removeSentinel(l, "") }
+
+func sentinelWithPassword(l *testLab) { removeSentinel(l, "hush") }
+
+func removeSentinel(l *testLab, password string) {
+	s := l.newGroup("guarded"+password, steady)
 	s.sentinelctl("switchover", s.Name, "--to", s.Servers[1].At)
 	s.settled(s.Servers[1])
 	s.ends("not_examined")
-	sentinel, err := l.stage.Sentinel(harness.SentinelOptions{Config: []string{fmt.Sprintf("sentinel monitor old-name 127.0.0.1 %d 2", s.Servers[0].Port())}})
+	sentinel, err := l.stage.Sentinel(harness.SentinelOptions{Config: []string{
+		fmt.Sprintf("sentinel monitor old-name 127.0.0.1 %d 2", s.Servers[0].Port()),
+		fmt.Sprintf("requirepass %q", password),
+	}})
 	l.must(err)
 	l.must(sentinel.Start(l.t.Context()))
 	began := time.Now()
@@ -261,7 +269,11 @@ func forgottenSentinel(l *testLab) {
 	if took := time.Since(began); took > 20*time.Second {
 		l.t.Errorf("found after %v, want 20 s at most", took)
 	}
-	s.resolve(s.shows("sentinels_active", sentinel.Addr()))
+	f := s.shows("sentinels_active", sentinel.Addr())
+	ctx, cancel := context.WithTimeout(l.t.Context(), soon)
+	defer cancel()
+	l.must(s.atTerminal(ctx, f.GetCommands()[0], "password:", password+"\r"))
+	s.ends("sentinels_active")
 }
 
 // The only copy of the data is on a replica whose link is down, so redis-cli --rdb does not work.
