@@ -108,7 +108,10 @@ func judgeCluster(r *report, f Facts) {
 			case !end.After(f.Now):
 				say.unmade = true // the node says so itself
 			case end.Sub(f.Now) < certificateWarn:
-				say.that("node_certificate_ends", "the certificate of node %s expires on %s", n.ID, date(end))
+				x := say.that("node_certificate_ends", "the certificate of node %s expires on %s", n.ID, date(end))
+				if n.Config.File != "" {
+					x.Advice += ". The paths for node " + n.ID + " are set in " + n.Config.File
+				}
 			}
 		}
 	})

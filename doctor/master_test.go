@@ -171,6 +171,10 @@ func memberCases() []judged {
 		{"not examined", []Finding{NotExamined(2)}, "not_examined/~", "2 masters"},
 		{"lost writes", JudgeFiles("b", Files{Disk: roomy, LostWrites: []string{"/my dir/m"}}, now), "lost_writes/", "lost-writes replay '/my dir/m'"},
 		{"its own certificate", JudgeFiles("b", Files{Disk: roomy, CertificateEnds: now}, now), "node_certificate_expired/", "expired on 2026-11-28 12:00 UTC"},
+		{
+			"its certificate files", JudgeFiles("b", Files{Disk: roomy, CertificateEnds: now, Certificates: []string{"/b.crt"}}, now),
+			"node_certificate_expired/", "Node b reads /b.crt",
+		},
 		{"another's certificate", JudgeAnswers(Answers{State: st, Silent: map[string]string{"b": expired}})[1:], "node_certificate_expired/", "expired on 2026-11-27 10:00 UTC"},
 		{"the leader is silent", JudgeAnswers(Answers{State: st, Asker: NodeStatus{LeaderID: "a"}}), "leader_unanswered/leader_unanswered", ""},
 		{

@@ -131,6 +131,8 @@ type Files struct {
 	Disk Disk
 	// CertificateEnds is when the first of its certificates does; zero without TLS.
 	CertificateEnds time.Time
+	// Certificates are the paths of the certificate files in its configuration.
+	Certificates []string
 	// LostWrites are the paths of the files of lost writes that nobody has dealt with.
 	LostWrites []string
 }
@@ -140,7 +142,10 @@ func JudgeFiles(node string, f Files, now time.Time) []Finding {
 	say := &reporter{report: &report{}, subject: Subject{Node: node}}
 	judgeDisk(say, f.Disk)
 	if end := f.CertificateEnds; !end.IsZero() && !end.After(now) {
-		say.that("node_certificate_expired", "its certificate expired on %s", date(end))
+		x := say.that("node_certificate_expired", "its certificate expired on %s", date(end))
+		if len(f.Certificates) > 0 {
+			x.Advice += ". Node " + node + " reads " + text.Few(f.Certificates, ", ")
+		}
 	}
 	for _, path := range f.LostWrites {
 		say.with(path).that("lost_writes", "writes lost in a failover are saved in %s", path)

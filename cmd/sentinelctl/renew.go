@@ -39,9 +39,11 @@ func (a *app) renewCertificates(dir string) error {
 	entries, err := os.ReadDir(dir)
 	errs, copies := []error{err}, ""
 	for _, e := range entries {
-		file, to := filepath.Join(dir, e.Name(), "node.crt"), "/etc/sentineld/tls on "+e.Name()
+		file := filepath.Join(dir, e.Name(), "node.crt")
+		to, caTo := "tls-cert-file on "+e.Name(), "tls-ca-cert-file on "+e.Name()
 		if e.Name() == "client" {
-			file, to = filepath.Join(dir, "client", "client.crt"), "/etc/sentineld/client on each host that runs sentinelctl, and to your applications"
+			const clients = " on each host that runs sentinelctl, and to your applications"
+			file, to, caTo = filepath.Join(dir, "client", "client.crt"), "cert"+clients, "cacert"+clients
 		}
 		if _, err := os.Stat(file); !e.IsDir() || errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -53,15 +55,17 @@ func (a *app) renewCertificates(dir string) error {
 		own := filepath.Join(dir, e.Name(), "ca.crt")
 		if has, _ := os.ReadFile(own); err == nil && !bytes.Contains(has, ca) {
 			err = certs.Replace(own, ca)
-			copies += "\n  " + own + " to " + to
+			copies += "\n  " + own + " to " + caTo
 		}
 		errs = append(errs, err)
 	}
 	if err = errors.Join(errs...); copies != "" {
-		a.line("\nCopy these files, in any order:%s\nThe private keys have not changed. Nodes load the new files within ten seconds, without a restart.", copies)
+		a.line("\nCopy each file to the path that the named setting has in the configuration file on that host, "+
+			"in any order:%s\n"+
+			"The private keys have not changed. Nodes load the new files within ten seconds, without a restart.", copies)
 	} else if err == nil {
 		a.line("\nNo certificate in this directory expires within 30 days. If a node reports an expiring certificate, it has outdated files.\n" +
-			"Copy the files from that node's directory to /etc/sentineld/tls on the node.")
+			"Copy the files from that node's directory to the paths in its tls-cert-file and tls-ca-cert-file.")
 	}
 	return err
 }

@@ -65,6 +65,12 @@ func (h process) Config() doctor.Config {
 // Files implements [diagnosis.Process].
 func (h process) Files() doctor.Files {
 	out := doctor.Files{CertificateEnds: h.d.certs.Ends()}
+	tls := h.d.live.Load().TLS
+	for _, file := range []string{tls.Cert, tls.ClientCert, tls.CAFile} {
+		if file != "" {
+			out.Certificates = append(out.Certificates, file)
+		}
+	}
 	if dir := h.d.config.Dir; dir != "" {
 		out.Disk, out.LostWrites = diskOf(dir), lostWritesIn(dir).waiting()
 	}
