@@ -128,7 +128,7 @@ var Catalogue = map[string]Entry{
 	},
 	"bootstrap_expect_differs": {
 		Severity: Warning, Effect: nothing,
-		Condition: "`bootstrap-expect` is not the same on all nodes. The value 0 counts as a difference too, for example on a node that joined the cluster later.",
+		Condition: "`bootstrap-expect` is not the same on all nodes. Nodes with the value 0, which only join a cluster, are ignored.",
 		Why:       "nodes with different nonzero values refuse to form a cluster together",
 		Advice:    "set the same bootstrap-expect on every node. The change takes effect after a restart",
 	},

@@ -67,6 +67,16 @@ func TestWell(t *testing.T) {
 	}
 }
 
+func TestJoinOnlyNodeIsNoDrift(t *testing.T) {
+	f := well()
+	f.Nodes[2].Config.BootstrapExpect = 0
+	for _, x := range JudgeNodes(f) {
+		if x.Severity != OK {
+			t.Errorf("got %s: %s", x.Code, x.What)
+		}
+	}
+}
+
 // TestFindings: each fault is found, and nothing else is.
 func TestFindings(t *testing.T) {
 	hour := raftfsm.Pause{Actor: "eve", Reason: "disks"}

@@ -125,19 +125,21 @@ func judgeSame(say *reporter, nodes []Node) {
 	}{
 		{"cluster_name_differs", "cluster-name", func(c Config) string { return c.ClusterName }},
 		{"raft_timing_differs", "raft-timing", func(c Config) string { return c.RaftTiming }},
-		{"bootstrap_expect_differs", "bootstrap-expect", func(c Config) string { return fmt.Sprint(c.BootstrapExpect) }},
+		{"bootstrap_expect_differs", "bootstrap-expect", func(c Config) string {
+			if c.BootstrapExpect == 0 {
+				return "" // the node only joins, so it cannot conflict with the others
+			}
+			return fmt.Sprint(c.BootstrapExpect)
+		}},
 		{"cluster_peers_differ", "cluster-peers", func(c Config) string {
-			return strings.Join(slices.Sorted(slices.Values(c.Peers)), " ")
+			return cmp.Or(strings.Join(slices.Sorted(slices.Values(c.Peers)), " "), "none")
 		}},
 	} {
 		by := group(nodes, func(n Node) string {
 			if n.Config.ClusterName == "" {
 				return "" // nothing is known of it
 			}
-			if v := c.value(n.Config); v != "" {
-				return v
-			}
-			return "none"
+			return c.value(n.Config)
 		})
 		if len(by) > 1 {
 			say.that(c.code, "%s differs between nodes: %s", c.directive, words(by))
