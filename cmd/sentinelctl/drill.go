@@ -66,6 +66,10 @@ as it would in a real outage. Your command receives the master's address in the 
 variables HOST and PORT. To avoid losing acknowledged writes, the drill pauses writes before the
 crash. It then waits until the replicas have caught up and the master has saved its data to disk.
 
+If your command does not contain $PORT, it may kill every instance on the host. The drill refuses
+such a command if another master runs on that host, or if no replica on another host could take
+over.
+
 Exit codes:
   0  the drill passed
   4  the drill was refused; nothing was changed

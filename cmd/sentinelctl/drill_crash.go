@@ -25,13 +25,8 @@ func (d *drill) crashMaster(ctx context.Context) error {
 	down := ms(min(cmp.Or(o.GetCrashAfterMs(), o.GetDownAfterMs()), o.GetDownAfterMs()))
 	what := fmt.Sprintf("kill the process of %s, the master of %s. Clients will be unable to write for about %v, and for up to %v longer if the replicas, the disk or the command are slow",
 		client.HostPort(d.m.GetAddress()), d.Master, down, 2*d.limit)
-	others, err := d.otherMasters(ctx)
-	if err != nil {
+	if err := d.checkHost(ctx); err != nil {
 		return err
-	}
-	if len(others) > 0 && !usesPort.MatchString(d.crash) {
-		return &exitError{exitRefused, fmt.Errorf("drill refused, nothing was changed: a command without $PORT may affect the whole host. The master of %s is on the same host, "+
-			"and its writes would not be paused. Switch that master over first, or use $PORT in the command to kill only one instance", text.Few(others, ", "))}
 	}
 	if err := d.confirm(d.yes, "%s", what); err != nil {
 		return err
@@ -48,6 +43,9 @@ func (d *drill) crashMaster(ctx context.Context) error {
 	}
 	d.m = now.GetMaster()
 	if _, err := d.successor(ctx); err != nil {
+		return err
+	}
+	if err := d.checkHost(ctx); err != nil {
 		return err
 	}
 	return d.measure(ctx, "crash", func(ctx context.Context, s *stage) error {
@@ -91,16 +89,53 @@ func (d *drill) crashMaster(ctx context.Context) error {
 	})
 }
 
-// otherMasters names the masters that share the host of the drill's.
-func (d *drill) otherMasters(ctx context.Context) (names []string, err error) {
+// checkHost refuses a crash command that may affect the whole host, unless that is safe.
+func (d *drill) checkHost(ctx context.Context) error {
+	if usesPort.MatchString(d.crash) {
+		return nil
+	}
 	all, err := d.reading().masters(ctx)
-	host := roll.Host(render.InstanceAt(d.m, d.m.GetAddress()))
-	for _, m := range all.GetMasters() {
-		if m.GetName() != d.Master && roll.IsOn(render.InstanceAt(m, m.GetAddress()), host) {
-			names = append(names, m.GetName())
+	if err != nil {
+		return err
+	}
+	if risk := hostCrashRisk(d.m, all.GetMasters()); risk != "" {
+		return &exitError{exitRefused, fmt.Errorf("drill refused, nothing was changed: "+
+			"a command without $PORT may affect the whole host. %s, "+
+			"or use $PORT in the command to kill only one instance", risk)}
+	}
+	return nil
+}
+
+// hostCrashRisk explains why killing every instance on the host of m could lose data, and how to
+// avoid that. It returns "" if there is no such risk.
+func hostCrashRisk(m *sentinelv1.Master, all []*sentinelv1.Master) string {
+	host := roll.Host(render.InstanceAt(m, m.GetAddress()))
+	var others []string
+	for _, other := range all {
+		if other.GetName() != m.GetName() && roll.IsOn(render.InstanceAt(other, other.GetAddress()), host) {
+			others = append(others, other.GetName())
 		}
 	}
-	return names, err
+	if len(others) > 0 {
+		return fmt.Sprintf("The master of %s is on the same host, and its writes would not be paused. "+
+			"Switch that master over first", text.Few(others, ", "))
+	}
+	survives := func(in *sentinelv1.Instance) bool {
+		return isCandidate(in) && in.GetQuarantine() == nil && !roll.IsOn(in, host)
+	}
+	if !slices.ContainsFunc(m.GetInstances(), survives) {
+		return fmt.Sprintf("Every replica of %s that could take over is also on %s, so all data could be lost. "+
+			"Add a replica on another host", m.GetName(), host)
+	}
+	return ""
+}
+
+// isCandidate reports whether an instance is a replica that its priority and maintenance mode allow
+// to be promoted. The priority is known only after the node has observed the instance as a replica.
+func isCandidate(in *sentinelv1.Instance) bool {
+	o := in.GetObservation()
+	return in.GetRole() != sentinelv1.Role_ROLE_MASTER && in.GetMaintenance() == nil &&
+		(o.GetFollows() == nil || o.GetPriority() > 0)
 }
 
 // runID is that of the master's process at the first master's address; "" where none answers as a master.
@@ -125,8 +160,7 @@ func (d *drill) awaitCopies(ctx context.Context, master *replay.Server) error {
 	}
 	goal, _ := strconv.ParseInt(has["master_repl_offset"], 10, 64)
 	for _, in := range d.m.GetInstances() {
-		o := in.GetObservation() // which has no priority unless the node has read the instance as a replica
-		if in.GetRole() == sentinelv1.Role_ROLE_MASTER || in.GetMaintenance() != nil || o.GetFollows() != nil && o.GetPriority() == 0 {
+		if !isCandidate(in) {
 			continue
 		}
 		replica, err := d.dialRedis(ctx, &d.login, d.m, in.GetAddress(), "slave")

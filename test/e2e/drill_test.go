@@ -89,8 +89,9 @@ func TestDrill(t *testing.T) {
 	other := l.emptyGroup("other")
 	drill("--proxy", other.add(redisOptions("other", "", "user drill on >its-own ~* +@all")).At).ends(4, "is missing")
 	drill("--sentinel", "", "--proxy", "").ends(2, "no node has a Sentinel port")
-	drill("--crash", "true").ends(2, "unable to write for about", "--yes")
-	drill("--crash", "true", "--yes").ends(4, "nothing was changed", "client|pause")
+	drill("--crash", "true", "--yes").ends(4, "nothing was changed", "Every replica of m that could take over is also on")
+	drill("--crash", "true $PORT").ends(2, "unable to write for about", "--yes")
+	drill("--crash", "true $PORT", "--yes").ends(4, "nothing was changed", "client|pause")
 	l.start("pause", "m").ends(0)
 	drill().ends(4, "drill refused", "paused")
 	l.start("resume", "m").ends(0)
@@ -130,7 +131,8 @@ func TestDrillCrash(t *testing.T) {
 		}
 		front := s.withProxy(follower, master)
 		a := s.newApp(l.GRPCAddrs()...)
-		r := l.start("drill", "m", "--crash", "kill -KILL "+strings.Join(victims, " "), "--proxy", front.at, "--yes", "-o", "json").ends(0)
+		kill := "true $PORT; kill -KILL " + strings.Join(victims, " ") // $PORT: the replicas are on the same host
+		r := l.start("drill", "m", "--crash", kill, "--proxy", front.at, "--yes", "-o", "json").ends(0)
 		report := r.report()
 		a.goesOn()
 		outage, successor := a.outage(), s.switched(master)
@@ -175,9 +177,9 @@ func TestDrillWithoutFailover(t *testing.T) {
 	master := s.Servers[0]
 	a := s.newApp(l.GRPCAddrs()...)
 	for _, tt := range []struct{ command, limit, says string }{
-		{"exit 3", "20s", "failed: exit status 3"},
-		{"true", "3s", "was still running 3s after the command"},
-		{l.manager("", func(string) error { return master.Restart(t.Context()) }), "20s", "the service manager restarted Redis first"},
+		{"true $PORT; exit 3", "20s", "failed: exit status 3"},
+		{"true $PORT", "3s", "was still running 3s after the command"},
+		{l.manager("$PORT", func(string) error { return master.Restart(t.Context()) }), "20s", "the service manager restarted Redis first"},
 	} {
 		s.free(master)
 		report := l.start("drill", "m", "--crash", tt.command, "--max-wait", tt.limit, "--yes", "-o", "json").ends(5, tt.says, "saved an RDB file").report()
