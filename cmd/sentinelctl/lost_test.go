@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -21,6 +23,8 @@ type realGroup struct {
 	t        *testing.T
 	endpoint string
 	servers  []*harness.Redis
+	// onPrompt, if set, runs before the first typed answer is read.
+	onPrompt func()
 }
 
 func newRealGroup(t *testing.T, replicas int) *realGroup {
@@ -95,6 +99,9 @@ func (g *realGroup) lost(line string, status int, says ...string) string {
 	line, typed, asked := strings.Cut(line, " < ")
 	var out strings.Builder
 	a := &app{stdin: strings.NewReader(typed), stdout: &out, stderr: &out, isTerminal: func(any) bool { return asked }}
+	if g.onPrompt != nil {
+		a.stdin, g.onPrompt = io.MultiReader(onRead(g.onPrompt), a.stdin), nil
+	}
 	defer a.close()
 	root := a.root()
 	root.SetArgs(strings.Fields("--timeout 30s --endpoints " + g.endpoint + " lost-writes " + line))
@@ -106,6 +113,14 @@ func (g *realGroup) lost(line string, status int, says ...string) string {
 		}
 	}
 	return out.String()
+}
+
+// onRead is an empty reader that calls a function when it is read.
+type onRead func()
+
+func (f onRead) Read([]byte) (int, error) {
+	f()
+	return 0, io.EOF
 }
 
 func TestPlay(t *testing.T) {
@@ -130,6 +145,63 @@ func TestPlay(t *testing.T) {
 	g.lost(play, exitFailed, "is already resolved")
 	g.lost(play+".done", exitDone, "replayed 0 writes")
 	g.do(0, "GET n = 15", "GET \xff\x1b = 2", "SELECT 3", "LRANGE l 0 -1 = [x y]")
+}
+
+func TestPlayFiltered(t *testing.T) {
+	g := newRealGroup(t, 0)
+	g.do(0, "SET cart:1 new", "SET total 10", "SET live new")
+	file := g.file("SET cart:1 old", "MULTI", "SET cart:2 old", "INCR total", "EXEC",
+		"SET cart:tmp old", "RENAME cart:tmp live", "SET user:1 old", "SET late old", "SELECT 3", "SET cart:3 old")
+	play := "replay " + file
+	g.lost(play+" --only-missing --missing skip", exitUsage, "cannot be used with --missing skip")
+	g.lost(play+" --match cart:* --match none:* --yes", exitUsage, "no writes left to replay for --match 'none:*'")
+	g.lost(play+" --match cart:* --dry-run", exitDone, "with a key that does not match: cart:tmp\n", "write 3 keys")
+	g.lost(play+" live --match cart:* --dry-run", exitDone, "write 5 keys", "2 existing keys: cart:1, live\n")
+
+	g.lost(play+" --only-missing --match cart:* --yes", exitDone, "skipping 1 existing key: cart:1\n",
+		"only in part, because these keys are skipped: total\n", "replayed 2 writes", "6 left")
+	g.do(0, "MGET cart:1 cart:2 total = [new old 10]", "DBSIZE = 4", "SELECT 3", "GET cart:3 = old")
+
+	g.onPrompt = func() { g.do(0, "SET late new") }
+	g.lost(play+" --only-missing < y\n", exitDone, "share a command with an existing key: cart:tmp\n",
+		"overwriting no existing key", "with such a key: late\n", "replayed 1 write", "5 left")
+	g.do(0, "MGET late live user:1 = [new new old]")
+	g.lost(play+" --only-missing --yes", exitDone, "replayed 0 writes", "5 left")
+
+	g.lost(play+" --yes --missing play", exitDone, "replayed 5 writes", "the file is resolved")
+	g.do(0, "MGET cart:1 total live late = [old 11 old old]")
+
+	// The writes to a missing key can span batches. If an earlier run stopped halfway, that is reported.
+	file = g.file(slices.Repeat([]string{"INCR count"}, 600)...)
+	g.lost("replay "+file+" --only-missing --yes", exitDone, "replayed 600 writes")
+	file = g.file("INCR count", "INCR count")
+	g.must(os.WriteFile(file+".played", []byte("1\n"), 0o600))
+	g.lost("replay "+file+" --only-missing --yes", exitDone, "replay them without --only-missing: count\n", "1 left")
+	g.do(0, "GET count = 600")
+}
+
+// The overwritten keys and the warnings must be on the screen when the operator answers.
+func TestPlayQuestion(t *testing.T) {
+	g := newRealGroup(t, 0)
+	g.do(0, "SET a new", "RPUSH jobs new")
+	writes := []string{"SET flushed 1", "FLUSHDB", "SET a old", "LPOP jobs"}
+	for i := range 150 {
+		writes = append(writes, fmt.Sprintf("SET key:%d old", i))
+	}
+	out := g.lost("replay "+g.file(writes...)+" --missing play < n\n", exitFailed, "not confirmed")
+	lines := strings.Split(out, "\n")
+	screen := strings.Join(lines[len(lines)-24:], "\n")
+	for _, want := range []string{
+		"a\n  now       string new\n  would be  string old\n",
+		"reports no key: FLUSHDB\n",
+		"restores deleted data: flushed\n",
+		"than on the old master: LPOP jobs\n",
+		"overwriting 2 existing keys: a, jobs.\nContinue?",
+	} {
+		if !strings.Contains(screen, want) {
+			t.Errorf("want %q in the last lines:\n%s", want, screen)
+		}
+	}
 }
 
 func TestPlayRefused(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/terminal"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // player is one run of lost-writes replay.
@@ -25,12 +26,18 @@ type player struct {
 	*app
 	path, name, missing string
 	limit, database     int
+	patterns            []string
 	yes, dryRun         bool
+	onlyMissing         bool
 	redis               redisLogin
 
 	server  *replay.Server
 	journal *lostwrites.Journal
 	plan    *replay.Plan
+	// existing and absent are the selected keys, divided by whether the master had them at the preview.
+	existing, absent []replay.Key
+	// notes report skipped keys. They are printed after the preview, so that they do not scroll away.
+	notes []string
 	// out is the outcome as JSON. Left counts the writes of the file that were never played.
 	out struct {
 		Keys   []map[string]string `json:"keys"`
@@ -45,9 +52,12 @@ func (a *app) playCmd() *cobra.Command {
 		Use:     "replay FILE [KEY...]",
 		Aliases: []string{"play"},
 		Short:   "Replay the lost writes in a file on the current master",
-		Long: `Replay the writes in FILE on the current master. To replay only some keys, list them after FILE. The
-command first shows each key's current value and its value after the replay, and then asks for
-confirmation.
+		Long: `Replay the writes in FILE on the current master. The command first shows each key's current value
+and its value after the replay. It then names the existing keys that it would overwrite, and asks
+for confirmation.
+
+To replay only some keys, list them after FILE or use --match. To keep the keys that exist on the
+master, use --only-missing. Skipped writes stay in the file for a later run.
 
 A key in FILE may not exist on the current master. Either the write that created the key was lost,
 or the key was deleted after the failover. A replay could bring back a deleted key, so the command
@@ -62,12 +72,21 @@ renamed to FILE.done.`,
   # Preview the changes
   sentinelctl lost-writes replay mymaster-7-10.0.0.1-6379-451634.resp --dry-run
 
+  # Restore the missing jobs, and keep the existing ones
+  sentinelctl lost-writes replay mymaster-7-10.0.0.1-6379-451634.resp --only-missing --match 'job:*'
+
   # Replay one key without prompting, even if it is missing on the master
   sentinelctl lost-writes replay mymaster-7-10.0.0.1-6379-451634.resp cart:42 --yes --missing play`,
 		Args: args(1, -1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !slices.Contains([]string{"ask", "play", "skip"}, p.missing) {
 				return usagef("--missing %q: must be ask, play or skip", p.missing)
+			}
+			if p.onlyMissing {
+				if cmd.Flags().Changed("missing") && p.missing != "play" {
+					return usagef("--only-missing replays the missing keys, so it cannot be used with --missing %s", p.missing)
+				}
+				p.missing = "play"
 			}
 			if p.limit < 0 || p.database < -1 {
 				return usagef("--limit and --database must be 0 or greater")
@@ -78,6 +97,8 @@ renamed to FILE.done.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&p.missing, "missing", "ask", "`ACTION` for keys that are missing on the master: ask, play (replay them) or skip")
+	f.BoolVar(&p.onlyMissing, "only-missing", false, "replay only the keys that are missing on the master")
+	f.StringArrayVar(&p.patterns, "match", nil, "replay only the keys that match a glob `PATTERN`, as in SCAN; repeatable")
 	f.StringVar(&p.name, "master", "", "replay on the master `NAME`; needed only if the file name does not identify the master")
 	f.IntVar(&p.limit, "limit", 100, "maximum number of keys in the preview, counted separately for existing and missing keys; 0 = all")
 	f.IntVar(&p.database, "database", -1, "Redis database for the writes before the first SELECT in the file; needed if \"sentinelctl history\" reports the database as unknown (-1 = use the number in the file)")
@@ -96,6 +117,7 @@ func (p *player) run(ctx context.Context, keys []string) error {
 		return onItsNode(err)
 	}
 	defer func() { _ = p.journal.Close() }()
+	played := slices.DeleteFunc(slices.Clone(writes), func(w lostwrites.Write) bool { return !p.journal.Played(w) })
 	writes = slices.DeleteFunc(writes, p.journal.Played)
 	p.out.Left = len(writes)
 	if p.name == "" {
@@ -113,15 +135,26 @@ func (p *player) run(ctx context.Context, keys []string) error {
 	if err := p.choose(keys); err != nil {
 		return err
 	}
-	missing, err := p.preview(ctx)
-	if err != nil {
+	if p.existing, p.absent, err = p.server.Has(ctx, p.plan.Keys); err != nil {
 		return redisError(err)
+	}
+	if p.onlyMissing {
+		if err := p.skipExisting(ctx, played); err != nil {
+			return redisError(err)
+		}
+	}
+	if err := p.preview(ctx); err != nil {
+		return redisError(err)
+	}
+	if err := p.decideMissing(); err != nil {
+		return err
+	}
+	p.warn()
+	if err := p.agree(); err != nil {
+		return err
 	}
 	if p.dryRun {
 		return p.printLines(p.out, "dry run: nothing was replayed")
-	}
-	if err := p.agree(missing); err != nil {
-		return err
 	}
 	return p.play(ctx)
 }
@@ -176,66 +209,102 @@ func (p *player) owner(ctx context.Context) (string, error) {
 	return "", usagef("cannot determine which master %s belongs to; specify --master NAME", file)
 }
 
-// choose leaves in the plan the keys that are named, as they are or as they are printed; all where none is.
+// note records a message about keys, unless there are none.
+func (p *player) note(message string, keys []replay.Key) {
+	if len(keys) > 0 {
+		p.notes = append(p.notes, message+": "+text.Few(named(keys), ", "))
+	}
+}
+
+// choose reduces the plan to the keys that match --match or are named, either literally or as they
+// are printed. Without names and patterns, it keeps all keys.
 func (p *player) choose(names []string) error {
-	if len(names) == 0 {
+	if len(names)+len(p.patterns) == 0 {
 		if len(p.plan.Keyless) > 0 {
-			p.say("skipping commands for which Redis reports no key: %s", text.Few(named(p.plan.Keyless), "; "))
+			p.notes = append(p.notes,
+				"skipping commands for which Redis reports no key: "+text.Few(named(p.plan.Keyless), "; "))
 		}
 		return nil
 	}
-	found := map[string]bool{}
+	found, matched, isNamed := map[string]bool{}, map[string]bool{}, map[replay.Key]bool{}
 	for _, name := range names {
 		found[name] = false
 	}
 	others := slices.DeleteFunc(slices.Clone(p.plan.Keys), func(k replay.Key) (chosen bool) {
 		for _, name := range []string{k.Name, k.String()} {
 			if _, is := found[name]; is {
-				found[name], chosen = true, true
+				found[name], isNamed[k], chosen = true, true, true
+			}
+		}
+		for _, pattern := range p.patterns {
+			if raftfsm.Glob(pattern, k.Name) {
+				matched[pattern], chosen = true, true
 			}
 		}
 		return chosen
 	})
-	if unknown := slices.DeleteFunc(names, func(name string) bool { return found[name] }); len(unknown) > 0 {
+	unknown := slices.DeleteFunc(names, func(name string) bool { return found[name] })
+	for _, pattern := range p.patterns {
+		if !matched[pattern] {
+			unknown = append(unknown, "--match "+text.Shell(pattern))
+		}
+	}
+	if len(unknown) > 0 {
 		return usagef("the file has no writes left to replay for %s; nothing was changed", text.Few(unknown, ", "))
 	}
-	if also := p.plan.Skip(others); len(also) > 0 {
+	also := p.plan.Skip(others)
+	if slices.ContainsFunc(also, func(k replay.Key) bool { return isNamed[k] }) {
 		return usagef("%s can be replayed only together with other keys that the same command uses; nothing was changed. List those keys too; see sentinelctl lost-writes show %s", text.Few(named(also), ", "), text.Args(p.path))
 	}
+	p.note("skipping keys that share a command with a key that does not match", also)
 	return nil
 }
 
-// preview shows the keys, and returns those that the master lacks.
-func (p *player) preview(ctx context.Context) ([]replay.Key, error) {
-	present, missing, err := p.server.Has(ctx, p.plan.Keys)
+// skipExisting removes the existing keys from the plan. played are the writes of earlier runs.
+func (p *player) skipExisting(ctx context.Context, played []lostwrites.Write) error {
+	earlier, err := p.server.Plan(ctx, played)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	for _, keys := range [][]replay.Key{present, missing} {
+	p.note("skipping "+text.Count(len(p.existing), "existing key"), p.existing)
+	p.note("also skipping keys that share a command with an existing key", p.plan.Skip(p.existing))
+	p.note("warning: an earlier run replayed only some writes to these keys. "+
+		"To complete the keys, replay them without --only-missing", earlier.Among(p.existing))
+	return nil
+}
+
+// preview shows the keys of the plan. Existing keys come last, so that they stay on the screen. JSON
+// lists them first, as released versions do.
+func (p *player) preview(ctx context.Context) error {
+	lists := [][]replay.Key{p.plan.Among(p.absent), p.plan.Among(p.existing)}
+	if p.set.json() {
+		slices.Reverse(lists)
+	}
+	for _, keys := range lists {
 		shown := min(len(keys), cmp.Or(p.limit, len(keys)))
 		for _, k := range keys[:shown] {
 			now, then, err := p.server.Preview(ctx, p.plan, k)
 			if err != nil {
-				return nil, err
+				return err
 			}
 			if p.set.json() {
 				p.out.Keys = append(p.out.Keys, map[string]string{"key": k.String(), "now": now, "would_be": then})
 			} else if err := p.printLines(nil, k.String(), "  now       "+now, "  would be  "+then); err != nil {
-				return nil, err
+				return err
 			}
 		}
 		if shown < len(keys) {
 			p.say("and %d more; use --limit 0 to show all keys", len(keys)-shown)
 		}
 	}
-	return missing, nil
+	return nil
 }
 
-// agree asks about the missing keys, and then about all that is left in the plan.
-func (p *player) agree(missing []replay.Key) (err error) {
-	wanted := p.missing == "play"
-	if len(missing) > 0 && p.missing == "ask" {
-		what := fmt.Sprintf("master %s is missing %s: %s. A missing key is either new or was deleted since the failover", p.name, text.Count(len(missing), "key"), text.Few(named(missing), ", "))
+// decideMissing removes the missing keys from the plan, unless the operator wants them replayed.
+func (p *player) decideMissing() (err error) {
+	wanted := p.missing != "skip"
+	if len(p.absent) > 0 && p.missing == "ask" && !p.dryRun {
+		what := fmt.Sprintf("master %s is missing %s: %s. A missing key is either new or was deleted since the failover", p.name, text.Count(len(p.absent), "key"), text.Few(named(p.absent), ", "))
 		if p.yes || !p.isTerminal(p.stdin) {
 			return usagef("%s; nothing was changed. Specify --yes together with --missing play or --missing skip", what)
 		}
@@ -245,14 +314,55 @@ func (p *player) agree(missing []replay.Key) (err error) {
 		}
 	}
 	if !wanted {
-		if also := p.plan.Skip(missing); len(also) > 0 {
-			p.say("also skipping keys that share a command with a missing key: %s", text.Few(named(also), ", "))
-		}
+		p.note("also skipping keys that share a command with a missing key", p.plan.Skip(p.absent))
 	}
+	return nil
+}
+
+// warn reports the skipped keys, and the writes whose effect may differ from that on the old master.
+func (p *player) warn() {
+	p.note("warning: some transactions will be replayed only in part, because these keys are skipped", p.plan.Split())
+	p.note("warning: a later FLUSHDB or FLUSHALL deleted the writes to these keys. "+
+		"The flush is not replayed, so the replay restores deleted data", p.plan.Flushed())
+	for _, note := range p.notes {
+		p.say("%s", note)
+	}
+	if commands := p.plan.Positional(p.existing); len(commands) > 0 {
+		p.say("warning: these commands act on the elements that a key has now, "+
+			"so they may remove or change other elements than on the old master: %s", text.Few(commands, ", "))
+	}
+}
+
+// agree asks for confirmation, and names the keys that will be overwritten. With --yes or --dry-run,
+// it only prints the same summary.
+func (p *player) agree() error {
 	if len(p.plan.Keys) == 0 {
 		return nil
 	}
-	return p.confirm(p.yes, "write %s on %s, the master of %s, overwriting any current values", text.Count(len(p.plan.Keys), "key"), p.server.Addr, p.name)
+	what := fmt.Sprintf("write %s on %s, the master of %s, %s",
+		text.Count(len(p.plan.Keys), "key"), p.server.Addr, p.name, overwriting(p.plan.Among(p.existing)))
+	switch {
+	case p.dryRun:
+		p.say("a replay would %s", what)
+	case p.yes:
+		p.say("this will %s", what)
+	default:
+		return p.confirm(false, "%s", what)
+	}
+	return nil
+}
+
+// overwriting describes the existing keys that a replay writes to.
+func overwriting(keys []replay.Key) string {
+	const most = 20
+	if len(keys) == 0 {
+		return "overwriting no existing key"
+	}
+	list := strings.Join(named(keys[:min(len(keys), most)]), ", ")
+	if len(keys) > most {
+		list += fmt.Sprintf(" and %d more", len(keys)-most)
+	}
+	return fmt.Sprintf("overwriting %s: %s", text.Count(len(keys), "existing key"), list)
 }
 
 func (p *player) play(ctx context.Context) error {
@@ -264,9 +374,18 @@ func (p *player) play(ctx context.Context) error {
 	if server.Addr != p.server.Addr {
 		return &exitError{exitRefused, fmt.Errorf("the master of %s is now %s; nothing was changed. Run the command again", p.name, server.Addr)}
 	}
-	played, refusals, err := server.Play(ctx, p.plan, p.journal)
-	p.out.Played, p.out.Left = played, p.out.Left-played
-	line := fmt.Sprintf("replayed %s on %s", text.Count(played, "write"), server.Addr)
+	// The operator has agreed to overwrite only the keys in the question. --yes agrees to any key.
+	var mustBeMissing []replay.Key
+	if p.onlyMissing || !p.yes {
+		mustBeMissing = p.absent
+	}
+	result, err := server.Play(ctx, p.plan, p.journal, mustBeMissing)
+	if len(result.Appeared) > 0 {
+		p.say("skipped keys that a client created after the preview, or that share a command with such a key: %s",
+			text.Few(named(result.Appeared), ", "))
+	}
+	p.out.Played, p.out.Left = result.Played, p.out.Left-result.Played
+	line := fmt.Sprintf("replayed %s on %s", text.Count(result.Played, "write"), server.Addr)
 	switch {
 	case errors.Is(err, replay.ErrUnknownOutcome):
 		err = &exitError{exitUnknown, err}
@@ -279,8 +398,8 @@ func (p *player) play(ctx context.Context) error {
 			defer p.sayDeletions(p.path)
 		}
 	}
-	if len(refusals) > 0 {
-		err = errors.Join(err, fmt.Errorf("%s rejected %s", server.Addr, text.Few(refusals, "; ")))
+	if len(result.Refusals) > 0 {
+		err = errors.Join(err, fmt.Errorf("%s rejected %s", server.Addr, text.Few(result.Refusals, "; ")))
 	}
 	return cmp.Or(redisError(err), p.printLines(p.out, line))
 }

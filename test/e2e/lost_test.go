@@ -149,6 +149,19 @@ func (s *group) playsBack(file string, master *server, want map[string]bool) {
 		return nil
 	})
 	s.paste(&sentinelv1.Finding{Commands: commands[:1]})
+	// A filtered replay restores one key, and leaves the file unresolved.
+	if has := s.keys(master); len(want) > len(has)+1 {
+		for key := range want {
+			if !has[key] {
+				_, name, _ := strings.Cut(key, " ")
+				s.ctl(n, 0, "lost-writes", "replay", file, "--only-missing", "--match", name, "--yes")
+				if now := s.keys(master); !now[key] || len(now) != len(has)+1 || !waits() {
+					s.t.Errorf("after the replay of %s: %q, and the file is listed: %t", key, differing(now, want), waits())
+				}
+				break
+			}
+		}
+	}
 	ctx, cancel := context.WithTimeout(s.t.Context(), soon)
 	defer cancel()
 	s.must(s.atTerminal(ctx, commands[1], "Replay the missing keys too?", "y\ny\n"))

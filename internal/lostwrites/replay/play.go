@@ -1,10 +1,13 @@
 package replay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/redis/go-redis/v9"
 
@@ -19,8 +22,10 @@ type Plan struct {
 	Keyless []lostwrites.Write
 
 	writes []lostwrites.Write
-	keys   map[int][]Key // by the number of the write
-	byKey  map[Key][]lostwrites.Write
+	// skipped are the writes that Skip has removed.
+	skipped []lostwrites.Write
+	keys    map[int][]Key // by the number of the write
+	byKey   map[Key][]lostwrites.Write
 }
 
 // Plan asks the server which keys the writes have.
@@ -36,34 +41,51 @@ func (s *Server) Plan(ctx context.Context, writes []lostwrites.Write) (*Plan, er
 	if err != nil {
 		return nil, err
 	}
-	p := &Plan{keys: map[int][]Key{}, byKey: map[Key][]lostwrites.Write{}}
+	p := newPlan()
 	for i, w := range writes {
 		if err, refused := replies[i].(error); refused && redis.HasErrorPrefix(err, "BUSY") {
 			return nil, fmt.Errorf("%s: %w", s.Addr, err)
 		}
-		names := flat(replies[i])
-		if len(names) == 0 {
-			p.Keyless = append(p.Keyless, w)
-			continue
-		}
-		p.writes = append(p.writes, w)
-		for _, name := range names {
-			k := Key{w.Database, name}
-			if p.byKey[k] == nil {
-				p.Keys = append(p.Keys, k)
-			}
-			p.keys[w.Number], p.byKey[k] = append(p.keys[w.Number], k), append(p.byKey[k], w)
-		}
+		p.add(w, flat(replies[i]))
 	}
 	return p, nil
 }
 
+func newPlan() *Plan { return &Plan{keys: map[int][]Key{}, byKey: map[Key][]lostwrites.Write{}} }
+
+// add appends a write, with the names of its keys.
+func (p *Plan) add(w lostwrites.Write, names []string) {
+	if len(names) == 0 {
+		p.Keyless = append(p.Keyless, w)
+		return
+	}
+	p.writes = append(p.writes, w)
+	for i, name := range names {
+		k := Key{databaseOfKey(w, i), name}
+		if p.byKey[k] == nil {
+			p.Keys = append(p.Keys, k)
+		}
+		p.keys[w.Number], p.byKey[k] = append(p.keys[w.Number], k), append(p.byKey[k], w)
+	}
+}
+
+// databaseOfKey returns the database of the i-th key of a write. COMMAND GETKEYS does not report
+// that the destination of COPY can be in another database.
+func databaseOfKey(w lostwrites.Write, i int) int {
+	database := w.Database
+	if w.Args[0] == "COPY" && i == 1 {
+		for at := 3; at+1 < len(w.Args); at++ {
+			if n, err := strconv.Atoi(w.Args[at+1]); err == nil && strings.EqualFold(w.Args[at], "DB") {
+				database = n
+			}
+		}
+	}
+	return database
+}
+
 // Skip takes keys out of the plan. It returns the keys that go with them, because a command such as RENAME has both.
 func (p *Plan) Skip(keys []Key) (also []Key) {
-	skipped := map[Key]bool{}
-	for _, k := range keys {
-		skipped[k] = true
-	}
+	skipped := setOf(keys)
 	for next := slices.Clone(keys); len(next) > 0; next = next[1:] {
 		for _, w := range p.byKey[next[0]] {
 			for _, k := range p.keys[w.Number] {
@@ -74,27 +96,110 @@ func (p *Plan) Skip(keys []Key) (also []Key) {
 		}
 	}
 	p.Keys = slices.DeleteFunc(p.Keys, func(k Key) bool { return skipped[k] })
-	p.writes = slices.DeleteFunc(p.writes, func(w lostwrites.Write) bool { return skipped[p.keys[w.Number][0]] })
+	var kept []lostwrites.Write
+	for _, w := range p.writes {
+		if skipped[p.keys[w.Number][0]] {
+			p.skipped = append(p.skipped, w)
+		} else {
+			kept = append(kept, w)
+		}
+	}
+	p.writes = kept
 	return also
+}
+
+// Among returns those of keys that are in the plan.
+func (p *Plan) Among(keys []Key) []Key {
+	planned := setOf(p.Keys)
+	return slices.DeleteFunc(slices.Clone(keys), func(k Key) bool { return !planned[k] })
+}
+
+// keysOf returns the keys of writes, each key once.
+func (p *Plan) keysOf(writes []lostwrites.Write) (keys []Key) {
+	seen := map[Key]bool{}
+	for _, w := range writes {
+		for _, k := range p.keys[w.Number] {
+			if !seen[k] {
+				seen[k], keys = true, append(keys, k)
+			}
+		}
+	}
+	return keys
+}
+
+func setOf(keys []Key) map[Key]bool {
+	set := make(map[Key]bool, len(keys))
+	for _, k := range keys {
+		set[k] = true
+	}
+	return set
 }
 
 // ErrUnknownOutcome is for writes that were sent and not answered.
 var ErrUnknownOutcome = errors.New("they are recorded as replayed and will not be sent again")
 
-// Play carries a plan out, in the order of the file and with its transactions whole. It returns how many writes the server took, and why not the others.
-func (s *Server) Play(ctx context.Context, p *Plan, j *lostwrites.Journal) (played int, refusals []string, err error) {
-	for rest := p.writes; len(rest) > 0; {
-		n := min(len(rest), batch)
-		for n < len(rest) && rest[n].Transaction == rest[n-1].Transaction {
+// errConflict means that Redis discarded a transaction because a watched key changed.
+var errConflict = errors.New("clients keep changing keys that were missing in the preview; " +
+	"run the command again to replay the remaining writes")
+
+// maxConflicts limits how often one batch is retried after errConflict.
+const maxConflicts = 10
+
+// Result is the outcome of [Server.Play].
+type Result struct {
+	// Played counts the writes that the server accepted. Refusals describe the rejected writes.
+	Played   int
+	Refusals []string
+	// Appeared are the keys that were skipped because they were no longer missing, followed by the
+	// keys that share a command with them.
+	Appeared []Key
+}
+
+// Play replays a plan in the order of the file, and never splits a transaction between batches. It
+// consumes the plan. A key in missing is skipped if it exists when its first write is due.
+func (s *Server) Play(ctx context.Context, p *Plan, j *lostwrites.Journal, missing []Key) (r Result, err error) {
+	unwritten := setOf(missing)
+	for conflicts := 0; len(p.writes) > 0; {
+		n := min(len(p.writes), batch)
+		for n < len(p.writes) && p.writes[n].Transaction == p.writes[n-1].Transaction {
 			n++
 		}
-		refused, err := s.playTogether(ctx, rest[:n], j)
+		first := slices.DeleteFunc(p.keysOf(p.writes[:n]), func(k Key) bool { return !unwritten[k] })
+		present, err := s.watchMissing(ctx, first)
 		if err != nil {
-			return played, refusals, err
+			return r, err
 		}
-		played, refusals, rest = played+n-len(refused), append(refusals, refused...), rest[n:]
+		if len(present) > 0 {
+			r.Appeared = slices.Concat(r.Appeared, present, p.Skip(present))
+			continue
+		}
+		refused, err := s.playTogether(ctx, p.writes[:n], j)
+		if errors.Is(err, errConflict) && conflicts < maxConflicts {
+			conflicts++
+			continue
+		}
+		if err != nil {
+			return r, err
+		}
+		for _, k := range first {
+			delete(unwritten, k)
+		}
+		r.Played, r.Refusals = r.Played+n-len(refused), append(r.Refusals, refused...)
+		p.writes, conflicts = p.writes[n:], 0
 	}
-	return played, refusals, nil
+	return r, nil
+}
+
+// watchMissing makes the next transaction fail if a client creates one of the keys first. If some of
+// the keys exist already, it returns them and watches nothing.
+func (s *Server) watchMissing(ctx context.Context, keys []Key) (present []Key, err error) {
+	if _, err := s.each(ctx, keys, "WATCH"); err != nil {
+		return nil, err
+	}
+	if present, _, err = s.Has(ctx, keys); err == nil && len(present) > 0 {
+		_, err = s.do(ctx, []string{"UNWATCH"})
+	}
+	return present, err
 }
 
 // playTogether plays writes in one transaction. The journal has them before the server does.
@@ -118,6 +223,9 @@ func (s *Server) playTogether(ctx context.Context, writes []lostwrites.Write, j 
 	}
 	if err != nil {
 		return nil, fmt.Errorf("writes %d to %d got no response (%w): %w", writes[0].Number, writes[len(writes)-1].Number, err, ErrUnknownOutcome)
+	}
+	if replies == nil {
+		return nil, cmp.Or(j.Record(writes, false), errConflict)
 	}
 	var refused []lostwrites.Write
 	for i, w := range writes {

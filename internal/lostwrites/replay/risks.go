@@ -1,0 +1,76 @@
+package replay
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
+)
+
+// Positional returns the planned commands that select elements by position or range instead of by
+// value, as "LPOP queue". A replay applies them to other elements than the old master did. Commands
+// on existing keys come first, because they can delete newer data.
+func (p *Plan) Positional(existing []Key) []string {
+	exists, seen := setOf(existing), map[string]bool{}
+	var onExisting, onMissing []string
+	for _, w := range p.writes {
+		if !isPositional(w.Args) {
+			continue
+		}
+		k := p.keys[w.Number][0]
+		switch name := w.Args[0] + " " + k.String(); {
+		case seen[name]:
+		case exists[k]:
+			seen[name], onExisting = true, append(onExisting, name)
+		default:
+			seen[name], onMissing = true, append(onMissing, name)
+		}
+	}
+	return append(onExisting, onMissing...)
+}
+
+func isPositional(args []string) bool {
+	switch args[0] {
+	case "LPOP", "RPOP", "LMPOP", "LMOVE", "RPOPLPUSH", "LTRIM", "LSET", "SPOP", "XTRIM",
+		"ZPOPMIN", "ZPOPMAX", "ZMPOP", "ZREMRANGEBYRANK", "ZREMRANGEBYSCORE", "ZREMRANGEBYLEX":
+		return true
+	case "XADD": // the options come before the ID, which starts with a digit
+		for _, arg := range args[min(2, len(args)):] {
+			if strings.EqualFold(arg, "MAXLEN") || strings.EqualFold(arg, "MINID") {
+				return true
+			}
+			if strings.IndexAny(arg, "0123456789*") == 0 {
+				break
+			}
+		}
+	}
+	return false
+}
+
+// Flushed returns the keys that have planned writes from before a FLUSHALL, or from before a FLUSHDB
+// of their database. The flush is never replayed, so those writes restore deleted data.
+func (p *Plan) Flushed() []Key {
+	lastAll, last := 0, map[int]int{}
+	for _, w := range p.Keyless {
+		switch w.Args[0] {
+		case "FLUSHALL":
+			lastAll = w.Number
+		case "FLUSHDB":
+			last[w.Database] = w.Number
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(p.Keys), func(k Key) bool {
+		return p.byKey[k][0].Number > max(lastAll, last[k.Database])
+	})
+}
+
+// Split returns the skipped keys that share a transaction with a planned write.
+func (p *Plan) Split() []Key {
+	planned := map[int]bool{}
+	for _, w := range p.writes {
+		planned[w.Transaction] = true
+	}
+	return p.keysOf(slices.DeleteFunc(slices.Clone(p.skipped), func(w lostwrites.Write) bool {
+		return !planned[w.Transaction]
+	}))
+}
