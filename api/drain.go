@@ -277,10 +277,9 @@ func (d *drain) take(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, abl
 	}
 	var out *sentinelv1.StartMaintenanceResponse
 	err = d.retry(ctx, func(ctx context.Context) (err error) {
-		// A maintenance that ends later, or never, was begun by somebody else: the drain must not shorten it.
 		out, err = d.startMaintenance(ctx, &sentinelv1.StartMaintenanceRequest{
 			Instance: address(a), Reason: d.req.GetReason(), ValidateOnly: d.req.GetValidateOnly(),
-		}, until, outlasts(until))
+		}, until, extendExisting)
 		return err
 	})
 	if result.Refusal = refusalOf(err); result.Refusal != "" {

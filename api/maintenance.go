@@ -21,20 +21,21 @@ func (s *Server) StartMaintenance(ctx context.Context, req *sentinelv1.StartMain
 	if err != nil {
 		return nil, err
 	}
-	stands := same(req.GetReason(), until)
+	merge := replaceExisting
 	if req.GetKeepExisting() {
-		stands = func(*raftfsm.Pause) bool { return true }
+		merge = keepExisting
 	}
 	return RetryStale(func() (*sentinelv1.StartMaintenanceResponse, error) {
-		return s.startMaintenance(ctx, req, until, stands)
+		return s.startMaintenance(ctx, req, until, merge)
 	})
 }
 
 // startMaintenance judges whether the master can spare the instance. The state machine refuses the command if the group has changed
-// since: another replica may be in maintenance by then, and this one be the last. stands reports whether a present maintenance stays as
-// it is.
+// since: another replica may be in maintenance by then, and this one be the last.
+// If the instance is already in maintenance mode, merge decides the resulting reason and expiry.
 func (s *Server) startMaintenance(
-	ctx context.Context, req *sentinelv1.StartMaintenanceRequest, until int64, stands func(*raftfsm.Pause) bool,
+	ctx context.Context, req *sentinelv1.StartMaintenanceRequest, until int64,
+	merge func(existing, requested maintenanceTerms) maintenanceTerms,
 ) (*sentinelv1.StartMaintenanceResponse, error) {
 	base, m, in, err := s.instance(ctx, req.GetInstance())
 	if err != nil {
@@ -45,10 +46,16 @@ func (s *Server) startMaintenance(
 			"%s is the master of %s and would not be monitored in maintenance mode; nothing was changed. Switch over first: sentinelctl switchover %s",
 			in.Addr, m.Name, text.Args(m.Name))
 	}
-	if in.Maintenance != nil && stands(in.Maintenance) {
-		return &sentinelv1.StartMaintenanceResponse{ClusterId: base.Cluster().PublicID, Revision: base.Index(), Master: s.view(base).master(m)}, nil
+	wanted := maintenanceTerms{req.GetReason(), until}
+	if p := in.Maintenance; p != nil {
+		existing := maintenanceTerms{p.Reason, p.UntilMs}
+		if wanted = merge(existing, wanted); wanted == existing {
+			return &sentinelv1.StartMaintenanceResponse{
+				ClusterId: base.Cluster().PublicID, Revision: base.Index(), Master: s.view(base).master(m),
+			}, nil
+		}
 	}
-	order := &raftlogv1.Maintain{Instance: in.Addr.Proto(), Reason: req.GetReason(), UntilMs: until}
+	order := &raftlogv1.Maintain{Instance: in.Addr.Proto(), Reason: wanted.reason, UntilMs: wanted.untilMs}
 	if !req.GetForce() {
 		order.ExpectedRevision = m.Revision
 	}
@@ -71,14 +78,23 @@ func (s *Server) startMaintenance(
 	}, nil
 }
 
-// same returns a function that reports whether a maintenance has this reason and end.
-func same(reason string, until int64) func(*raftfsm.Pause) bool {
-	return func(p *raftfsm.Pause) bool { return p.Reason == reason && p.UntilMs == until }
+// maintenanceTerms are the reason and the expiry time of a maintenance.
+type maintenanceTerms struct {
+	reason  string
+	untilMs int64 // 0 means no expiry
 }
 
-// outlasts returns a function that reports whether a maintenance ends no earlier than until, or never.
-func outlasts(until int64) func(*raftfsm.Pause) bool {
-	return func(p *raftfsm.Pause) bool { return p.UntilMs == 0 || until != 0 && p.UntilMs >= until }
+func replaceExisting(_, requested maintenanceTerms) maintenanceTerms { return requested }
+
+func keepExisting(existing, _ maintenanceTerms) maintenanceTerms { return existing }
+
+// extendExisting keeps the existing reason and uses the later expiry time. The reason identifies
+// the owner of a maintenance: roll and "host undrain --reason" end only their own.
+func extendExisting(existing, requested maintenanceTerms) maintenanceTerms {
+	if existing.untilMs != 0 && (requested.untilMs == 0 || requested.untilMs > existing.untilMs) {
+		existing.untilMs = requested.untilMs
+	}
+	return existing
 }
 
 // EndMaintenance takes an instance out of maintenance mode. If the request has a reason, a

@@ -348,8 +348,8 @@ func TestDrainHost(t *testing.T) {
 	}
 }
 
-// TestDrainLeavesALongerMaintenanceStanding: somebody else began it and counts on its end.
-func TestDrainLeavesALongerMaintenanceStanding(t *testing.T) {
+// A drain may extend an existing maintenance, but never shortens it or changes its reason.
+func TestDrainKeepsAnExistingMaintenance(t *testing.T) {
 	hour := time.Hour.Milliseconds()
 	now := time.Now().UnixMilli()
 	for _, c := range []struct {
@@ -377,8 +377,16 @@ func TestDrainLeavesALongerMaintenanceStanding(t *testing.T) {
 			if err != nil || !slices.Equal(got, []string{want}) {
 				t.Errorf("%q, %v; want %q", got, err, want)
 			}
-			if p := r.maintained("m", "10.0.0.1"); p == nil || (*p == was) != c.stands || was.Actor != "bob" || !c.stands && p.Reason != "kernel" {
-				t.Errorf("got maintenance %+v, was %+v; want it unchanged: %v", p, was, c.stands)
+			undrain := &sentinelv1.UndrainHostRequest{Host: "10.0.0.1", Reason: new("kernel")}
+			if _, err := r.admin.UndrainHost(t.Context(), undrain); err != nil {
+				t.Fatal(err)
+			}
+			p := r.maintained("m", "10.0.0.1")
+			if p == nil || p.Reason != was.Reason || (*p == was) != c.stands {
+				t.Fatalf("got maintenance %+v, was %+v; want the same reason, unchanged: %v", p, was, c.stands)
+			}
+			if p.UntilMs != 0 && (c.duration == 0 || p.UntilMs < now+c.duration) {
+				t.Errorf("got maintenance %+v; want it to last at least as long as the drain", p)
 			}
 		})
 	}

@@ -260,6 +260,36 @@ func TestRollIsKilled(t *testing.T) {
 	a.unharmed()
 }
 
+// TestRollWithHostDrain restarts a host that drains itself at shutdown, as the systemd units do.
+func TestRollWithHostDrain(t *testing.T) {
+	tier.Extended(t)
+	l := newLab(t)
+	s := l.emptyGroup("m")
+	master := s.add(harness.RedisOptions{Name: "m-0"})
+	s.add(harness.RedisOptions{Name: "m-1", ReplicaOf: master.At})
+	s.add(harness.RedisOptions{Name: "m-2", Host: "127.0.0.2", ReplicaOf: master.At})
+	s.monitor(l.Nodes[0], groupOptions{downAfter: 5 * time.Second})
+	s.settled(s.Servers[0])
+	command := l.manager("$HOST", func(host string) error {
+		return errors.Join(
+			l.tryCtl("host", "drain", host, "--for", "1h", "--reason", "host shutdown"),
+			s.Servers[2].Stop(), s.Servers[2].Start(t.Context()),
+			l.tryCtl("host", "undrain", host, "--reason", "host shutdown", "--wait"),
+		)
+	})
+	l.start("roll", "--host", "127.0.0.2", "--exec", command).ends(0)
+	s.untouched()
+}
+
+// tryCtl runs sentinelctl and returns its failure, so it can be called from any goroutine.
+func (l *testLab) tryCtl(args ...string) error {
+	args = append([]string{"--endpoints", strings.Join(l.GRPCAddrs(), ","), "--timeout", "20s"}, args...)
+	if out, err := exec.CommandContext(l.t.Context(), paths.ctl, args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%w: %s", err, out)
+	}
+	return nil
+}
+
 // TestRollKeepsOtherMaintenance checks that roll does not end a maintenance that an operator starts
 // during a step.
 func TestRollKeepsOtherMaintenance(t *testing.T) {
