@@ -28,7 +28,7 @@ func TestRollSaysWhichMaintenanceIsLeft(t *testing.T) {
 	r.set.endpoints = sample().serve(t) // which cannot answer within a time-out of 0
 	defer r.close()
 	err := r.endMaintenance(t.Context(), "cache", &sentinelv1.Address{Host: "10.0.0.2", Port: 6379})
-	if want := "up to 1m0s; to end it now, run: sentinelctl maintenance end 10.0.0.2:6379\n"; err == nil || !strings.HasSuffix(said.String(), want) {
+	if want := "even if another operator started it, run: sentinelctl maintenance end 10.0.0.2:6379\n"; err == nil || !strings.HasSuffix(said.String(), want) {
 		t.Errorf("got %v and %q; want an error and %q", err, &said, want)
 	}
 }

@@ -164,7 +164,9 @@ func (r *rolling) endMaintenance(ctx context.Context, name string, at *sentinelv
 		return err
 	})
 	if err != nil {
-		r.say("warning: %s may stay in maintenance mode for up to %v; to end it now, run: sentinelctl maintenance end %s", client.HostPort(at), r.limit, text.Args(client.HostPort(at)))
+		r.say("warning: %s may stay in maintenance mode for up to %v. "+
+			"To end its maintenance now, even if another operator started it, run: sentinelctl maintenance end %s",
+			client.HostPort(at), r.limit, text.Args(client.HostPort(at)))
 	}
 	return cmp.Or(err, replaced)
 }
@@ -175,7 +177,8 @@ func (r *rolling) checkMaintenance(m *sentinelv1.Master, at *sentinelv1.Address)
 	if p == nil || p.GetReason() == r.Reason {
 		return nil
 	}
-	return checkf("instance %s of %s was put into maintenance mode for another reason (%q), and stays in maintenance mode",
+	return checkf("instance %s of %s was put into maintenance mode for another reason (%q), and stays in maintenance mode. "+
+		"If the instance has not restarted or is unreachable, wait until that maintenance ends before you resume",
 		client.HostPort(at), m.GetName(), p.GetReason())
 }
 

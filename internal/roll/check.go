@@ -23,7 +23,10 @@ func (p *planner) check(g *group) error {
 		case in.GetQuarantine() != nil && (in.Restarts || in.turn != never):
 			return CheckQuarantine(g.GetName(), in.Instance)
 		case p.setAside(in.Instance) && in.Restarts:
-			return fmt.Errorf("instance %s of %s is in maintenance mode (%s); if that work is finished, run: sentinelctl maintenance end %s",
+			return fmt.Errorf("instance %s of %s is in maintenance mode (%s), which this rolling restart did not start. "+
+				"Wait until that maintenance ends, or use --host to restart other hosts. "+
+				"Ending it may undo another operator's change, and allows the instance to be restarted and promoted. "+
+				"If that operator agrees, run: sentinelctl maintenance end %s",
 				at, g.GetName(), in.GetMaintenance().GetReason(), text.Args(at))
 		case p.setAside(in.Instance):
 		case !o.GetConnected() || o.GetDown() || o.GetAuthRejected() || o.GetInfoAgeMs() < 0:

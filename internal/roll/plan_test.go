@@ -134,6 +134,12 @@ func TestNew(t *testing.T) {
 		{"a dead replica", []string{"m a1 b1 c1,down"}, Options{}, "", "c:1 of m does not respond"},
 		{"a young process that has died", []string{"m a1 b1 c1,young,down"}, Options{Since: since}, "", "c:1 of m does not respond"},
 		{"somebody else's maintenance", []string{"m a1 b1 c1,maintenance=disk"}, Options{}, "", "c:1 of m is in maintenance mode (disk)"},
+		{
+			"another maintenance of an instance that has restarted, but is down",
+			[]string{"m a1 b1 c1,young,down,maintenance=disk"},
+			Options{Since: since},
+			"", "may undo another operator's change",
+		},
 		{"paused", []string{"m a1,paused b1 c1"}, Options{}, "", "master m is paused"},
 		{"an older node", []string{"m a1,old-node b1 c1"}, Options{}, "", "upgrade the nodes"},
 	} {

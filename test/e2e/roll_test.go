@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -291,26 +292,38 @@ func (l *testLab) tryCtl(args ...string) error {
 }
 
 // TestRollKeepsOtherMaintenance checks that roll does not end a maintenance that an operator starts
-// during a step.
+// during a step, and that it can be resumed only if the instance has restarted.
 func TestRollKeepsOtherMaintenance(t *testing.T) {
 	tier.Extended(t)
 	l := newLab(t)
-	s := l.newGroup("m", groupOptions{downAfter: 5 * time.Second})
+	s := l.newGroup("m", groupOptions{replicas: 3, downAfter: 5 * time.Second})
+	s.aged()
+	var runs atomic.Int32
 	command, counts := s.restarts(func(v *server) error {
-		out, err := exec.CommandContext(t.Context(), paths.ctl, "--endpoints", strings.Join(l.GRPCAddrs(), ","), "--timeout", "20s",
-			"maintenance", "start", v.At, "--reason", "bad memory").CombinedOutput()
-		if err != nil {
-			return fmt.Errorf("%w: %s", err, out)
+		switch runs.Add(1) {
+		case 1:
+			return errors.Join(l.tryCtl("maintenance", "start", v.At, "--reason", "new disk"), errors.New("not restarted"))
+		case 2:
+			return l.tryCtl("maintenance", "start", v.At, "--reason", "bad memory")
 		}
 		return nil
 	})
-	l.start("roll", "m", "--exec", command).ends(5, `for another reason ("bad memory")`, "resume with")
+	r := l.start("roll", "m", "--exec", command).ends(1, "resume with")
+	refused := l.goOn(r).ends(4, "is in maintenance mode (new disk)", "may undo another operator's change")
+	_, end, _ := strings.Cut(refused.stderr.String(), "run: sentinelctl ")
+	l.start(strings.Fields(end)...).ends(0)
+
+	l.goOn(r).ends(5, `for another reason ("bad memory")`, "resume with")
 	broken := s.Servers[slices.Index(counts(), 1)]
-	if in, err := s.instance(t.Context(), l.leader(), broken); err != nil || in.GetMaintenance().GetReason() != "bad memory" {
-		t.Errorf("got %v, %v; want the maintenance for bad memory", in, err)
-	}
 	if got := s.failovers(); len(got) > 0 {
 		t.Errorf("got %v; want no switchover", got)
+	}
+	l.goOn(r).ends(0, broken.At+" was already restarted")
+	if got := counts(); !slices.Equal(got, []int{1, 1, 1, 1}) {
+		t.Errorf("got %v restarts; want one of each", got)
+	}
+	if in, err := s.instance(t.Context(), l.leader(), broken); err != nil || in.GetMaintenance().GetReason() != "bad memory" {
+		t.Errorf("got %v, %v; want the maintenance for bad memory", in, err)
 	}
 }
 
