@@ -229,12 +229,28 @@ func (s *Server) RemoveMaster(ctx context.Context, req *sentinelv1.RemoveMasterR
 			warnings = s.awaitLimits(ctx, name)
 			return nil
 		},
+		rebase: func() uint64 { return revisionAfterLimits(base, s.node.State(), name) },
 	})
 	if err != nil {
 		return nil, err
 	}
 	s.record(ctx, "remove", name, out, req.GetValidateOnly())
 	return &sentinelv1.RemoveMasterResponse{ClusterId: out.st.Cluster().PublicID, Revision: out.index, Changed: out.changed, Warnings: warnings}, nil
+}
+
+// revisionAfterLimits returns the revision to expect after [Server.awaitLimits]. Restoring the
+// settings of an instance raises the master's revision, but does not conflict with the caller's
+// request. A failover or a change of options during the wait is still a conflict.
+func revisionAfterLimits(before, after *raftfsm.State, name string) uint64 {
+	was, _ := before.Master(name)
+	m, ok := after.Master(name)
+	if !ok || slices.Equal(m.OwnLimits, was.OwnLimits) {
+		return was.Revision
+	}
+	if m.Generation != was.Generation || m.Epoch != was.Epoch || !m.Options.Equal(was.Options) {
+		return was.Revision
+	}
+	return m.Revision
 }
 
 // awaitLimits waits until the instances of a master have the settings again that its fence had changed. It warns of those that do not come to that.

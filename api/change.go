@@ -24,6 +24,9 @@ type change struct {
 	validate bool
 	// preflight asks the Redis instances, where the change would take effect. It may complete the command.
 	preflight func(ctx context.Context, st *raftfsm.State) error
+	// rebase, if set, returns the revision that replaces expected after the preflight. It is for a
+	// preflight that waits for changes to the master.
+	rebase func() uint64
 }
 
 // outcome is what became of a change that was made, or was not needed.
@@ -54,6 +57,9 @@ func (s *Server) carryOut(ctx context.Context, base *raftfsm.State, c change) (o
 	if c.validate {
 		after, _ := raftfsm.Apply(base, base.Index()+1, c.command)
 		return outcome{st: after, index: base.Index(), changed: true}, nil
+	}
+	if c.rebase != nil && c.expected != 0 {
+		c.expected = c.rebase()
 	}
 	// The precondition is added to a copy, because lookAgain tries the command on a later state.
 	res, err := s.node.Propose(ctx, &raftlogv1.Command{

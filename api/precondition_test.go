@@ -19,6 +19,16 @@ type racingNode struct {
 	Node
 	// first is called once, before the next proposal.
 	first func()
+	// waiting is called once, when a caller next waits for a change.
+	waiting func()
+}
+
+func (n *racingNode) Changed() <-chan struct{} {
+	if do := n.waiting; do != nil {
+		n.waiting = nil
+		do()
+	}
+	return n.Node.Changed()
 }
 
 func (n *racingNode) Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
@@ -146,4 +156,33 @@ func TestExpectedRevisionIsCheckedAtCommit(t *testing.T) {
 	n.first = func() { r.replica(t, "10.0.0.4") }
 	_, err := r.server.RemoveMaster(t.Context(), &sentinelv1.RemoveMasterRequest{Name: "m", ExpectedRevision: seen})
 	wantError(t, err, codes.Aborted, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH)
+}
+
+func TestRemoveMasterWithRevisionWaitsForLimits(t *testing.T) {
+	for name, conflict := range map[string]bool{"only the limits change": false, "an option changes too": true} {
+		t.Run(name, func(t *testing.T) {
+			r, n := racingHarness(t)
+			m := r.node.Master(t, "m")
+			limits := func(f *raftlogv1.Fence) {
+				f.Master, f.Generation = "m", m.Generation
+				r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Fence{Fence: f}})
+			}
+			limits(&raftlogv1.Fence{Found: []*raftlogv1.WriteLimits{{Instance: m.Address.Proto(), ToWrite: 1, MaxLag: 10}}})
+			n.waiting = func() {
+				limits(&raftlogv1.Fence{PutBack: []*raftlogv1.Address{m.Address.Proto()}})
+				if conflict {
+					r.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{
+						Name: "m", Options: []*raftlogv1.OptionValue{{Name: "parallel-syncs", Value: "7"}},
+					}}})
+				}
+			}
+			q := &sentinelv1.RemoveMasterRequest{Name: "m", ExpectedRevision: r.node.Master(t, "m").Revision}
+			resp, err := r.server.RemoveMaster(t.Context(), q)
+			if conflict {
+				wantError(t, err, codes.Aborted, sentinelv1.ErrorReason_ERROR_REASON_REVISION_MISMATCH)
+			} else if err != nil || !resp.GetChanged() || len(resp.GetWarnings()) > 0 {
+				t.Errorf("got %v, %v; want the master removed without warnings", resp, err)
+			}
+		})
+	}
 }
