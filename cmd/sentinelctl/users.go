@@ -114,15 +114,14 @@ To change a user that is defined in a node's configuration file, edit that file.
 	return cmd
 }
 
-// mayBeApplied reports whether a change to a user may have taken effect. Even an authentication
-// error does not rule that out: if the response of one node is lost, the client repeats the
-// request at another node, which may already require the new password.
+// mayBeApplied reports whether a change to a user may have taken effect. Even a refusal or an
+// authentication error does not rule that out: if one node commits the change and its response is
+// lost, the client repeats the request at another node, and returns only that node's error.
 func mayBeApplied(err error) bool {
 	if none, ok := errors.AsType[*client.NoNodeError](err); ok {
 		return none.Sent
 	}
-	code := exitStatus(err, true, false)
-	return code != exitUsage && code != exitRefused
+	return exitStatus(err, true, false) != exitUsage
 }
 
 // rulesShown are a user's rules without the hashes of passwords.

@@ -30,7 +30,8 @@ func TestGeneratedPasswordIsPrintedIfItMayBeSet(t *testing.T) {
 		"lost connection":      {&cluster{fail: status.Error(codes.Unavailable, "reset")}, exitUnknown, true},
 		"authentication error": {&cluster{fail: status.Error(codes.Unauthenticated, "no")}, exitForbidden, true},
 		"invalid rule":         {&cluster{fail: status.Error(codes.InvalidArgument, "no")}, exitUsage, false},
-		"refusal":              {&cluster{fail: status.Error(codes.FailedPrecondition, "no")}, exitRefused, false},
+		"refusal":              {&cluster{fail: status.Error(codes.FailedPrecondition, "no")}, exitRefused, true},
+		"conflict":             {&cluster{fail: status.Error(codes.Aborted, "no")}, exitRefused, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
