@@ -144,6 +144,13 @@ func (a *app) userRemoveCmd() *cobra.Command {
 		Args:        args(1, 1),
 		Annotations: changes,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			// Nodes before v0.14.0 would remove the default user, so it is also checked here.
+			if args[0] == acl.DefaultUser {
+				return &exitError{exitRefused, errors.New(
+					"the default user cannot be removed, because the cluster would then accept clients without a password; " +
+						"nothing was changed. To disable the user, first create another administrator, " +
+						"then run: sentinelctl user set default off")}
+			}
 			return do(cmd.Context(), a, calls.RemoveUser, &sentinelv1.RemoveUserRequest{Name: args[0]}, "user "+args[0]+" removed", "user "+args[0]+" does not exist; nothing was changed")
 		},
 	}
