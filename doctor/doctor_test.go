@@ -365,7 +365,9 @@ func TestSentinelRemoveFlags(t *testing.T) {
 	in.Sentinels, in.CertificateEnds = []Sentinel{{Master: "old", Addr: at("s")}}, now.AddDate(1, 0, 0)
 	found := JudgeGroups(f)
 	got := found[slices.IndexFunc(found, func(x Finding) bool { return x.Code == "sentinels_active" })].Commands
-	if want := "redis-cli -h s -p 6379 --askpass --tls SENTINEL REMOVE old"; !slices.Equal(got, []string{want}) {
+	const cli = "redis-cli -h s -p 6379 --tls"
+	want := cli + " $(" + cli + " PING 2>&1 | grep -q NOAUTH && echo --askpass) SENTINEL REMOVE old"
+	if !slices.Equal(got, []string{want}) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

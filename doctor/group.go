@@ -96,25 +96,32 @@ func judgeSentinels(say *reporter, s Group) {
 	if len(all) == 0 {
 		return
 	}
-	// The nodes never connect to a Sentinel, so they cannot tell whether it has a password. A
-	// Sentinel that uses TLS for Redis announces its own TLS port.
-	flags := []string{"--askpass"}
-	if slices.ContainsFunc(s.Instances, func(in Instance) bool { return !in.CertificateEnds.IsZero() }) {
-		flags = append(flags, "--tls")
-	}
+	// A Sentinel that uses TLS for Redis announces its own TLS port.
+	tls := slices.ContainsFunc(s.Instances, func(in Instance) bool { return !in.CertificateEnds.IsZero() })
 	var commands []string
 	for _, one := range all {
 		if one.Master != "" {
-			words := append(redisCLI(nil, one.Addr), flags...)
-			commands = append(commands, shell(append(words, "SENTINEL", "REMOVE", one.Master)...))
+			commands = append(commands, sentinelRemove(one, tls))
 		}
 	}
 	f := say.that("sentinels_active", "Redis Sentinel is also monitoring this group: %s", who)
 	if len(commands) > 0 {
 		f.advise("remove this master from each Redis Sentinel. They keep monitoring their other masters. "+
-			"Each command asks for the Sentinel's password; if it has none, press Enter and ignore the AUTH error",
+			"Run the commands one at a time, because a command prompts for a password if its Sentinel requires one",
 			commands...)
 	}
+}
+
+// sentinelRemove returns the shell command that makes a Sentinel stop monitoring the master. The
+// nodes never connect to a Sentinel, so the command itself checks whether a password is required.
+// It cannot always pass --askpass: redis-cli 6.2 exits if a server without a password rejects AUTH.
+func sentinelRemove(s Sentinel, tls bool) string {
+	cli := shell(redisCLI(nil, s.Addr)...)
+	if tls {
+		cli += " --tls"
+	}
+	return fmt.Sprintf("%s $(%s PING 2>&1 | grep -q NOAUTH && echo --askpass) SENTINEL REMOVE %s",
+		cli, cli, shell(s.Master))
 }
 
 // master returns what was found at the committed master.

@@ -272,7 +272,11 @@ func removeSentinel(l *testLab, password string) {
 	f := s.shows("sentinels_active", sentinel.Addr())
 	ctx, cancel := context.WithTimeout(l.t.Context(), soon)
 	defer cancel()
-	l.must(s.atTerminal(ctx, f.GetCommands()[0], "password:", password+"\r"))
+	shown, typed := "OK", "" // without a password, there is no prompt
+	if password != "" {
+		shown, typed = "password:", password+"\r"
+	}
+	l.must(s.atTerminal(ctx, f.GetCommands()[0], shown, typed))
 	s.ends("sentinels_active")
 }
 
