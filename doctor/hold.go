@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -16,21 +15,11 @@ func judgeHold(say *reporter, w Watched) {
 	f := say.line(raftfsm.Addr{}, "held", "held", "master %s is held: %s", m.Name, m.Hold.Reason)
 	choices := fmt.Sprintf(". To keep %s as the master, run: sentinelctl resume %s",
 		m.Address, text.Args(m.Name, "--enforce"))
-	var saved, unreachable []string
-	refusesStale := false
+	var b backups
 	for _, in := range m.Instances {
 		o, atStake := w.Seen(in.Addr), w.hasOwnData(in)
-		switch {
-		case !atStake:
-		case o.Down, o.Info == nil && !w.isMaster(in):
-			unreachable = append(unreachable, in.Addr.String())
-		case w.isMaster(in) || o.Info.MasterLinkUp:
-			file := fmt.Sprintf("%s-%d.rdb", in.Addr.Host, in.Addr.Port)
-			f.Commands = append(f.Commands, say.with(file).fill(in.Addr, "{redis-cli} --rdb {value}"))
-		default: // a replica rejects --rdb while its link is down
-			f.Commands = append(f.Commands, say.fill(in.Addr, "{redis-cli} BGSAVE"))
-			saved = append(saved, in.Addr.String())
-			refusesStale = refusesStale || o.LastReplyClass == detector.ReplyMasterDown
+		if atStake {
+			b.add(say, w, in)
 		}
 		adopt := "sentinelctl resume " + text.Args(m.Name, "--adopt", in.Addr.String())
 		switch {
@@ -41,18 +30,7 @@ func judgeHold(say *reporter, w Watched) {
 			choices += fmt.Sprintf("; to keep %s instead, run REPLICAOF NO ONE on it, and then: %s", in.Addr, adopt)
 		}
 	}
-	if len(saved) > 0 {
-		f.Advice += ". When BGSAVE has finished on " + text.Few(saved, ", ") +
-			", copy the RDB file out of the Redis data directory, because the next resync overwrites it"
-	}
-	if refusesStale {
-		f.Advice += ". If BGSAVE fails with MASTERDOWN, set replica-serve-stale-data to yes first"
-	}
-	if len(unreachable) > 0 {
-		f.Advice += ". Copy the RDB and AOF files from the disk of each unreachable instance: " +
-			text.Few(unreachable, ", ")
-	}
-	f.Advice += choices
+	f.advise(f.Advice+b.advice()+choices, append(f.Commands, b.commands...)...)
 }
 
 // isMaster reports whether an instance is a master, according to its last INFO or else the state.

@@ -23,6 +23,14 @@ func TestHoldBackups(t *testing.T) {
 			func(s *scene) { s.master.Info.Keys, s.replica.Info.MasterLinkUp = 0, false },
 			"redis-cli -h r2 -p 6379 BGSAVE", "REPLICAOF NO ONE on it, and then: sentinelctl resume m --adopt r2:6379",
 		},
+		"replica is loading": {
+			func(s *scene) { s.replica.Info.Loading, s.replica.Info.MasterLinkUp = true, false },
+			master, "copy the RDB and AOF files from the disk of r2:6379",
+		},
+		"master is loading": {
+			func(s *scene) { s.master.Info.Loading, s.replica.Info.MasterLinkUp = true, false },
+			"redis-cli -h r2 -p 6379 BGSAVE", "copy the RDB and AOF files from the disk of r1:6379",
+		},
 		"replica is down": {
 			func(s *scene) { s.replica.Down, s.replica.Info = true, nil }, master, "unreachable instance: r2:6379",
 		},

@@ -1,0 +1,52 @@
+package doctor
+
+import (
+	"fmt"
+
+	"github.com/raftsentinel/raftsentinel/detector"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// backups collects the steps that back up instances, each by a method that works in its state.
+type backups struct {
+	commands                    []string
+	saved, loading, unreachable []string
+	refusesStale                bool
+}
+
+func (b *backups) add(say *reporter, w Watched, in raftfsm.Instance) {
+	switch o := w.Seen(in.Addr); {
+	case o.Down, o.Info == nil && !w.isMaster(in):
+		b.unreachable = append(b.unreachable, in.Addr.String())
+	case o.LastReplyClass == detector.ReplyLoading, o.Info != nil && (o.Info.Loading || o.Info.AsyncLoading):
+		b.loading = append(b.loading, in.Addr.String()) // both --rdb and BGSAVE fail with LOADING
+	case w.isMaster(in) || o.Info.MasterLinkUp:
+		file := fmt.Sprintf("%s-%d.rdb", in.Addr.Host, in.Addr.Port)
+		b.commands = append(b.commands, say.with(file).fill(in.Addr, "{redis-cli} --rdb {value}"))
+	default: // a replica rejects --rdb while its link is down
+		b.commands = append(b.commands, say.fill(in.Addr, "{redis-cli} BGSAVE"))
+		b.saved = append(b.saved, in.Addr.String())
+		b.refusesStale = b.refusesStale || o.LastReplyClass == detector.ReplyMasterDown
+	}
+}
+
+// advice returns the steps that have no command, as sentences to append to other advice.
+func (b *backups) advice() (s string) {
+	if len(b.saved) > 0 {
+		s += ". When BGSAVE has finished on " + text.Few(b.saved, ", ") +
+			", copy the RDB file out of the Redis data directory, because the next resync overwrites it"
+	}
+	if b.refusesStale {
+		s += ". If BGSAVE fails with MASTERDOWN, set replica-serve-stale-data to yes first"
+	}
+	if len(b.loading) > 0 {
+		s += ". Redis cannot save while it is loading data, so copy the RDB and AOF files from the disk of " +
+			text.Few(b.loading, ", ")
+	}
+	if len(b.unreachable) > 0 {
+		s += ". Copy the RDB and AOF files from the disk of each unreachable instance: " +
+			text.Few(b.unreachable, ", ")
+	}
+	return s
+}
