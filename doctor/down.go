@@ -103,6 +103,11 @@ func adviseOnDown(f *Finding, say *reporter, w Watched, blockers []failover.Bloc
 
 const givePriority = "{redis-cli} CONFIG SET replica-priority 100"
 
+// restorePriority ends the advice for an emergency override. The promotion runs CONFIG REWRITE, so
+// a restart does not undo the override.
+const restorePriority = ". After the failover, set replica-priority back to 0 and run CONFIG REWRITE, " +
+	"because the promotion saves the temporary value to the configuration file"
+
 // overridePriority is the advice to make a replica with priority 0 eligible for promotion.
 func overridePriority(a raftfsm.Addr) string {
 	return "set replica-priority above 0 on " + a.String() +
@@ -114,7 +119,7 @@ func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 	at := w.Master.Address
 	instead, commands := "fix a replica so that it can be promoted", f.Commands
 	if a := w.withoutPriority(); !a.IsZero() {
-		instead, commands = overridePriority(a), say.commands(a, givePriority, rewrite)
+		instead, commands = overridePriority(a)+restorePriority, say.commands(a, givePriority)
 	} else if allReplicasQuarantined(w.Master) {
 		instead = "promote a quarantined instance with sentinelctl failover --force --to"
 	}

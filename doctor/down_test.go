@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -30,5 +31,15 @@ func TestRestartAdvice(t *testing.T) {
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q in it", name, got, c.want)
 		}
+	}
+}
+
+func TestEmergencyPriorityIsTemporary(t *testing.T) {
+	f := watch(func(s *scene) {
+		s.ODown, s.ready.Blockers = 1, []failover.Blocker{{Code: failover.BlockNoGoodReplica}}
+	})[0]
+	want := []string{"redis-cli -h r2 -p 6379 CONFIG SET replica-priority 100"}
+	if !slices.Equal(f.Commands, want) || !strings.Contains(f.Advice, "set replica-priority back to 0") {
+		t.Errorf("got %q and %q, want %q and the advice to restore the priority", f.Commands, f.Advice, want)
 	}
 }

@@ -117,7 +117,7 @@ func masterCases() []judged {
 		{"a replica that cannot save", watch(func(s *scene) { s.replica.Down, s.replica.Fault = true, "MISCONF" }), "saving_fails/", ""},
 		{"dead with an old dump", kept(&detector.Info{Dump: true, Written: 7}), dead, "only if it saved its data on shutdown"},
 		{"and what that lacks", kept(&detector.Info{Dump: true, Written: 7}), dead, "the RDB file is missing at least 7 changes"},
-		{"dead with nothing", kept(&detector.Info{}), dead, "lose their data. Instead, set replica-priority above 0 on r2:6379 so that it can be promoted. This overrides a setting that is usually deliberate; redis-cli -h r2 -p 6379 CONFIG SET replica-priority 100"},
+		{"dead with nothing", kept(&detector.Info{}), dead, "lose their data. Instead, set replica-priority above 0 on r2:6379 so that it can be promoted. This overrides a setting that is usually deliberate"},
 		{"dead before this node started", kept(nil), dead, "start Redis on r1:6379 only if it has an AOF"},
 		{"dead and paused", watch(down(time.Second), paused, by("paused")), dead + " paused/", "fails over to r2:6379 immediately; sentinelctl resume '$(x){node}'"},
 		{"a name that reads as a flag", watch(down(time.Minute), func(s *scene) { s.Name = "--all" }), dead, "sentinelctl explain -- --all"},
