@@ -123,6 +123,11 @@ func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 	} else if allReplicasQuarantined(w.Master) {
 		instead = "promote a quarantined instance with sentinelctl failover --force --to"
 	}
+	uncompared := w.uncomparedReplicas()
+	start := fmt.Sprintf("start Redis on %s first, because its disk has the most recent data", at)
+	if len(uncompared) > 0 {
+		start = "start Redis on " + at.String()
+	}
 	switch o := w.Seen(at); {
 	case o.Info == nil:
 		f.advise(fmt.Sprintf("start Redis on %s only if it has an AOF or a recent RDB file, because the replicas resync from the data that it loads. "+
@@ -131,16 +136,16 @@ func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 	case o.Info.AOF && !o.Info.AOFComplete:
 		f.advise(fmt.Sprintf("do not start Redis on %s. Its AOF was being rewritten or could not be written, so the replicas could resync from incomplete data. Instead, %s",
 			at, instead), commands...)
+		return
 	case o.Info.AOF:
-		f.Advice = fmt.Sprintf("start Redis on %s first, because its disk has the most recent data. Then fix each replica. "+
-			"If the host itself crashed and appendfsync is not always, the AOF may be missing the last writes, "+
-			"which the replicas would also lose", at)
+		f.Advice = start + ". Then fix each replica. " +
+			"If the host itself crashed and appendfsync is not always, the AOF may be missing the last writes, " +
+			"which the replicas would also lose"
 	case o.Info.Dump && !o.SavesNothing:
 		gap := w.rdbGap()
 		if gap == "" {
-			f.Advice = fmt.Sprintf("start Redis on %s first, because its disk has the most recent data. "+
-				"Then fix each replica", at)
-			return
+			f.Advice = start + ". Then fix each replica"
+			break
 		}
 		// Without CONFIG GET, it is unknown whether a clean shutdown saves an RDB file.
 		f.advise(fmt.Sprintf(`start Redis on %s only if it saved its data on shutdown `+
@@ -149,12 +154,52 @@ func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 			at, gap, instead), commands...)
 	default:
 		f.advise(fmt.Sprintf("do not start Redis on %s. It has no known AOF or RDB file with its data, so the replicas would resync from it and lose their data. Instead, %s", at, instead), commands...)
+		return
 	}
+	backUpFirst(f, say, w, uncompared)
+}
+
+// backUpFirst puts a backup of the replicas before the advice to start their master. The backups
+// replace the other commands, which could cause a resync before the files have been copied.
+func backUpFirst(f *Finding, say *reporter, w Watched, replicas []raftfsm.Instance) {
+	if len(replicas) == 0 {
+		return
+	}
+	var b backups
+	var names []string
+	for _, in := range replicas {
+		b.add(say, w, in)
+		names = append(names, in.Addr.String())
+	}
+	f.advise(fmt.Sprintf("back up %s first. A replica whose replication offset cannot be compared with the master's "+
+		"may have newer keys, which a resync would delete%s. After the backup, %s",
+		text.Few(names, ", "), b.advice(), f.Advice), b.commands...)
+}
+
+// uncomparedReplicas returns the replicas that may have keys, and whose offsets belong to another
+// replication history than the master's.
+func (w Watched) uncomparedReplicas() (all []raftfsm.Instance) {
+	master := w.Seen(w.Master.Address).Info
+	if master == nil {
+		recorded, _ := w.Master.Instance(w.Master.Address)
+		master = &detector.Info{ReplID: recorded.ReplID}
+	}
+	for _, in := range w.Master.Replicas() {
+		switch i := w.Seen(in.Addr).Info; {
+		case in.Quarantine != nil: // it does not resync
+		case i == nil, i.Keys == 0 && !i.Loading, i.ReplID == master.ReplID:
+		case i.ReplID == master.ReplID2 && i.Offset >= 0 && i.Offset < master.SecondOffset:
+			// The master had all of this replica's data when it was promoted.
+		default:
+			all = append(all, in)
+		}
+	}
+	return all
 }
 
 // rdbGap describes the writes that the RDB file of a failed master may be missing. It returns ""
-// only if no replica can have newer data. The master's last INFO is not enough to tell, because
-// the master may have accepted and replicated writes after it.
+// only if no replica can be ahead in the master's replication history. The master's last INFO is
+// not enough to tell, because the master may have accepted and replicated writes after it.
 func (w Watched) rdbGap() string {
 	master := w.Seen(w.Master.Address)
 	if n := master.Info.Written; n > 0 {

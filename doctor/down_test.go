@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/raftsentinel/raftsentinel/failover"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // TestRestartAdvice checks that an RDB file is called current only if no replica can be ahead of it.
@@ -17,7 +18,6 @@ func TestRestartAdvice(t *testing.T) {
 	}{
 		"same offset":       {func(*scene) {}, start},
 		"replica is behind": {func(s *scene) { s.replica.Info.Offset = 10 }, start},
-		"another history":   {func(s *scene) { s.replica.Info.ReplID, s.replica.Info.Offset = "b", 900 }, start},
 		"replica is ahead":  {func(s *scene) { s.replica.Info.Offset = 128 }, "may be missing the last 28 bytes"},
 		"outdated INFO":     {func(s *scene) { s.replica.Info.MasterLinkUp = true }, unknown},
 		"replica is down":   {func(s *scene) { s.replica.Down = true }, unknown},
@@ -30,6 +30,38 @@ func TestRestartAdvice(t *testing.T) {
 		}, c.change)[0].Advice
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q in it", name, got, c.want)
+		}
+	}
+}
+
+// TestBackupBeforeRestart has a replica with keys from another replication history.
+func TestBackupBeforeRestart(t *testing.T) {
+	promotedAt := func(offset int64) func(*scene) {
+		return func(s *scene) { s.master.Info.ReplID2, s.master.Info.SecondOffset = "b", offset+1 }
+	}
+	for name, c := range map[string]struct {
+		change func(*scene)
+		backup bool
+	}{
+		"RDB file":             {func(*scene) {}, true},
+		"outdated RDB file":    {func(s *scene) { s.master.Info.Written = 7 }, true},
+		"AOF":                  {func(s *scene) { s.master.Info.AOF, s.master.Info.AOFComplete = true, true }, true},
+		"unknown files":        {func(s *scene) { s.master.Info = nil }, true},
+		"diverged history":     {promotedAt(49), true},
+		"earlier history":      {promotedAt(50), false},
+		"empty replica":        {func(s *scene) { s.replica.Info.Keys = 0 }, false},
+		"quarantined instance": {func(s *scene) { s.Instances[1].Quarantine = &raftfsm.Quarantine{} }, false},
+	} {
+		found := watch(func(s *scene) {
+			s.ODown, s.ready.Blockers = 1, []failover.Blocker{{Code: failover.BlockNoGoodReplica}}
+			s.master.Info.Dump, s.master.Info.ReplID, s.master.Info.Offset = true, "a", 100
+			s.replica.Info.ReplID, s.replica.Info.Offset, s.replica.Info.Keys = "b", 50, 5
+		}, c.change)
+		f := found[slices.IndexFunc(found, func(f Finding) bool { return f.Code == "master_down" })]
+		if strings.HasPrefix(f.Advice, "back up r2:6379 first") != c.backup ||
+			strings.Contains(f.Advice, "most recent data") == c.backup ||
+			slices.Equal(f.Commands, []string{"redis-cli -h r2 -p 6379 BGSAVE"}) != c.backup {
+			t.Errorf("%s: got %q and %q, want backup = %t", name, f.Advice, f.Commands, c.backup)
 		}
 	}
 }
