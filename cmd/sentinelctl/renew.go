@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -40,34 +41,48 @@ func (a *app) renewCertificates(dir string) error {
 	errs, copies := []error{err}, ""
 	for _, e := range entries {
 		file := filepath.Join(dir, e.Name(), "node.crt")
-		to, caTo := "tls-cert-file on "+e.Name(), "tls-ca-cert-file on "+e.Name()
+		step, setting, caSetting := copyToNode(e.Name()), "tls-cert-file", "tls-ca-cert-file"
 		if e.Name() == "client" {
-			const clients = " on each host that runs sentinelctl, and to your applications"
-			file, to, caTo = filepath.Join(dir, "client", "client.crt"), "cert"+clients, "cacert"+clients
+			file = filepath.Join(dir, "client", "client.crt")
+			step, setting, caSetting = copyToClients, "cert", "cacert"
 		}
 		if _, err := os.Stat(file); !e.IsDir() || errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		renewed, err := a.renew(authority, file)
 		if renewed {
-			copies += "\n  " + file + " to " + to
+			copies += step(file, setting)
 		}
 		own := filepath.Join(dir, e.Name(), "ca.crt")
 		if has, _ := os.ReadFile(own); err == nil && !bytes.Contains(has, ca) {
 			err = certs.Replace(own, ca)
-			copies += "\n  " + own + " to " + caTo
+			copies += step(own, caSetting)
 		}
 		errs = append(errs, err)
 	}
 	if err = errors.Join(errs...); copies != "" {
-		a.line("\nCopy each file to the path that the named setting has in the configuration file on that host, "+
-			"in any order:%s\n"+
+		a.line("\nInstall the new files, in any order:%s\n"+
 			"The private keys have not changed. Nodes load the new files within ten seconds, without a restart.", copies)
 	} else if err == nil {
 		a.line("\nNo certificate in this directory expires within 30 days. If a node reports an expiring certificate, it has outdated files.\n" +
 			"Copy the files from that node's directory to the paths in its tls-cert-file and tls-ca-cert-file.")
 	}
 	return err
+}
+
+// copyToNode returns a function that describes how to install a file on the node at host.
+func copyToNode(host string) func(file, setting string) string {
+	return func(file, setting string) string {
+		return fmt.Sprintf("\n  Copy %s to host %s.\n    Replace the file that the node's %q setting points to.",
+			file, host, setting)
+	}
+}
+
+// copyToClients describes how to install a file for sentinelctl and for applications.
+func copyToClients(file, setting string) string {
+	return fmt.Sprintf("\n  Copy %s to each host that runs sentinelctl.\n"+
+		"    Replace the file that sentinelctl's %q setting (or --%s) points to.\n"+
+		"    If your applications use this certificate, replace their copies too.", file, setting, setting)
 }
 
 // renew renews one certificate if that is due, and reports whether it did.

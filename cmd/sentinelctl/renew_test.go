@@ -50,9 +50,18 @@ func TestRenew(t *testing.T) {
 		tlsInit(exitDone, 0, "created sentineld-tls/b/node.crt", "b")
 		tlsInit(exitDone, 0, "No certificate in this directory expires", "--renew")
 		time.Sleep(2 * day)
-		tlsInit(exitDone, 2, "sentineld-tls/a/node.crt to tls-cert-file on a\n  sentineld-tls/client/client.crt to", "--renew")
+		tlsInit(exitDone, 2, `
+  Copy sentineld-tls/a/node.crt to host a.
+    Replace the file that the node's "tls-cert-file" setting points to.
+  Copy sentineld-tls/client/client.crt to each host that runs sentinelctl.
+    Replace the file that sentinelctl's "cert" setting (or --cert) points to.
+`, "--renew")
 		time.Sleep(2830 * day) // these have ended, and the authority is about to
-		tlsInit(exitDone, 4, "sentineld-tls/b/ca.crt to tls-ca-cert-file on b", "--renew")
+		tlsInit(exitDone, 4, `
+  Copy sentineld-tls/b/ca.crt to host b.
+    Replace the file that the node's "tls-ca-cert-file" setting points to.
+  Copy sentineld-tls/client/client.crt to each host that runs sentinelctl.
+`, "--renew")
 		cert, _ := files()
 		accepted(cert, first)
 		time.Sleep(100 * day)
