@@ -30,8 +30,8 @@ var effects = []string{noWrites, lostWrites, someClients, noFailover, noSuccesso
 const rewrite = "{redis-cli} CONFIG REWRITE"
 
 // permanent ends the advice for a CONFIG SET, because CONFIG REWRITE is not enough in every setup.
-const permanent = ". If the Redis settings come from chart values, configuration management or a command line, " +
-	"change them there too"
+const permanent = ". If Redis gets its settings from Helm chart values, configuration management " +
+	"or command-line arguments, make the same change there"
 
 func run(commands ...string) []string { return commands }
 
@@ -63,15 +63,17 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: noFailover,
 		Condition: "The queried node is a member of a cluster, but does not know which node is the Raft leader.",
 		Why:       "without a leader, the cluster cannot fail over a master or accept changes",
-		Advice:    "restart or reconnect nodes until a majority of the voters can reach each other. The other findings in the list name the affected nodes",
-		Commands:  run("sentinelctl --local nodes"),
+		Advice: "restart or reconnect nodes until a majority of the voters can reach each other. sentinelctl " +
+			"status shows which nodes are unreachable",
+		Commands: run("sentinelctl --local nodes"),
 	},
 	"no_majority": {
 		Severity: Problem, Effect: noFailover,
-		Condition: "At least one voter has a full disk. Too few voters are running and able to write to the Raft log to form a majority.",
-		Why:       "the cluster cannot commit anything, so it cannot fail over a master or accept changes",
-		Advice:    "start the nodes that are down, and free space on the full disks. The cluster then resumes with its state intact",
-		Commands:  run("sentinelctl --local nodes"),
+		Condition: "At least one voter has a full disk, and cannot write to its Raft log. The remaining running " +
+			"voters are too few to form a majority.",
+		Why:      "the cluster cannot commit anything, so it cannot fail over a master or accept changes",
+		Advice:   "start the nodes that are down, and free space on the full disks. The cluster then resumes with its state intact",
+		Commands: run("sentinelctl --local nodes"),
 	},
 	"not_examined": {
 		Severity: Warning, Effect: nothing,
@@ -135,15 +137,17 @@ var Catalogue = map[string]Entry{
 	"cluster_peers_differ": {
 		Severity: Warning, Effect: nothing,
 		Condition: "`cluster-peers` does not list the same addresses on all nodes. The order does not matter.",
-		Why:       "if a node restarts with an empty data directory, or if the other nodes change their addresses, the node may be unable to find the cluster",
-		Advice:    "set the same cluster-peers on every node. The change takes effect after a restart",
+		Why: "a node uses cluster-peers to find the cluster after it loses its data directory, or after the " +
+			"other nodes change their addresses. With an outdated list, the node may be unable to rejoin",
+		Advice: "set the same cluster-peers on every node. The change takes effect after a restart",
 	},
 	"node_certificate_ends": {
 		Severity: Warning, Effect: nothing,
 		Condition: "A TLS certificate of a node expires in less than 30 days.",
 		Why:       "after the certificate expires, clients and other nodes cannot connect to the node over TLS",
-		Advice: "go to the directory where you ran sentinelctl tls init, and renew the certificate. Then copy the new files to the nodes, as the command's output describes. " +
-			"Running nodes reload the files automatically",
+		Advice: "go to the directory where you ran sentinelctl tls init, and renew the certificate. Then copy the " +
+			"new files to the nodes, as the output of the renewal describes. Running nodes reload the files " +
+			"automatically",
 		Commands: run("sentinelctl tls init --renew"),
 	},
 
@@ -178,7 +182,7 @@ var Catalogue = map[string]Entry{
 	},
 	"node_awaited": {
 		Severity: Warning, Effect: nothing,
-		Condition: "The cluster has just formed, and one of the nodes that agreed to form it has not become a member yet.",
+		Condition: "The cluster has just formed, but one of its initial nodes has not become a member yet.",
 		Why:       "the cluster tolerates fewer failures than you planned for",
 		Advice:    "wait. If this persists, check the log of node {node}",
 	},
@@ -186,8 +190,9 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: nothing,
 		Condition: "An address in `cluster-peers` belongs to a node of a different sentineld cluster.",
 		Why:       "two sentineld clusters may be managing the same masters. If so, they may promote different replicas in the next failover",
-		Advice: "remove the node from cluster-peers. If you want the node to join this cluster instead, stop the node and empty its data directory. " +
-			"This deletes the node's copy of the other cluster's state",
+		Advice: "remove the other cluster's node from cluster-peers. If you want that node to join this cluster " +
+			"instead, stop it and empty its data directory. Emptying the directory deletes the node's copy of " +
+			"the other cluster's state",
 		Commands: run("sentinelctl nodes"),
 	},
 	"leader_unanswered": {
@@ -252,20 +257,23 @@ var Catalogue = map[string]Entry{
 	},
 	"verdicts_withheld": {
 		Severity: Problem, Effect: nothing,
-		Condition: "A node suspects a fault on its own host or network, so it does not vote that unresponsive instances are down. " +
-			"If many masters become unresponsive at the same time, the node assumes that it is partitioned (see `failover-brake`), and withholds its votes for all masters. " +
-			"If the node cannot open new connections, it withholds its votes only for the instances that it cannot reach. " +
-			"This happens when the node runs out of file descriptors, or when the operating system denies its connection attempts.",
-		Why:      "if an affected master really fails, the other nodes must reach the quorum without this node. Otherwise, the master is not failed over",
+		Condition: "A node suspects a fault on its own host or network, so it does not vote that unresponsive " +
+			"instances are down. If many masters become unresponsive at the same time, the node assumes that " +
+			"it is partitioned (see `failover-brake`), and withholds its votes for all masters. If the node " +
+			"runs out of file descriptors, or the operating system denies its connection attempts, the node " +
+			"withholds its votes only for the instances that it cannot reach.",
+		Why: "this node does not vote that the affected masters are down. If one of them really fails, it is " +
+			"failed over only if the other nodes reach the quorum on their own",
 		Advice:   "check the network of node {node}. The failover-brake setting determines when a node assumes that it is partitioned",
 		Commands: run("sentinelctl masters"),
 	},
 	"node_not_probing": {
 		Severity: Problem, Effect: nothing,
-		Condition: "A node has not yet determined whether some of the masters are up or down, because its first probes of them have no result yet.",
-		Why:       "if one of these masters fails, the node does not detect the failure, and does not count toward the quorum for a failover",
-		Advice:    "wait. If this persists, check the network between node {node} and the masters",
-		Commands:  run("sentinelctl masters"),
+		Condition: "A node is still waiting for the results of its first probes of some masters, so it does not know " +
+			"yet whether those masters are up.",
+		Why:      "if one of these masters fails, the node does not detect the failure, and does not count toward the quorum for a failover",
+		Advice:   "wait. If this persists, check the network between node {node} and the masters",
+		Commands: run("sentinelctl masters"),
 	},
 	"config_fault": {
 		Severity: Problem, Effect: nothing,
@@ -278,7 +286,8 @@ var Catalogue = map[string]Entry{
 		Severity: Warning, Effect: nothing,
 		Condition: "The configuration file on a node's disk causes a warning, for example because a directive appears twice.",
 		Why:       "the effective configuration may differ from what you intended",
-		Advice:    "correct the line, or ignore this warning if the line is intentional",
+		Advice: "correct the reported line of the configuration file, or ignore this warning if the line is " +
+			"intentional",
 	},
 	"proxy_closed": {
 		Severity: Problem, Effect: someClients,
@@ -314,8 +323,9 @@ var Catalogue = map[string]Entry{
 	},
 	"clock_wrong": {
 		Severity: Problem, Effect: nothing,
-		Condition: "The clock of a node differs from the clock of the queried node by 1 minute or more, after allowing for network delay. " +
-			"If a node's clock differs from the leader's clock by more than 5 minutes, the leader reports this finding without waiting for a health check.",
+		Condition: "The clock of a node differs from the clock of the queried node by 1 minute or more, after " +
+			"allowing for network delay. Clocks are normally compared during health checks. The leader also " +
+			"reports this finding between health checks if a node's clock is more than 5 minutes off its own.",
 		Why:      "if this node is the leader, timers expire early or late. This affects timed pauses, failover cooldowns and maintenance mode",
 		Advice:   "check time synchronization on the host of node {node}",
 		Commands: run("timedatectl"),
@@ -323,16 +333,18 @@ var Catalogue = map[string]Entry{
 	"port_unreachable": {
 		Severity: Problem, Effect: someClients,
 		Condition: "A node cannot connect to the Sentinel, gRPC, Raft or HTTP port of another node that is running.",
-		Why:       "the node that reports this finding cannot use the port, and neither can clients in the same part of the network",
-		Advice:    "open the port in the firewall, and check that the reporting node can reach the other node's announce-ip address",
-		Commands:  run("sentinelctl nodes"),
+		Why: "the port is unreachable from the node that reports this finding, and probably also from clients " +
+			"in the same part of the network",
+		Advice:   "open the port in the firewall, and check that the reporting node can reach the other node's announce-ip address",
+		Commands: run("sentinelctl nodes"),
 	},
 	"name_unresolved": {
 		Severity: Problem, Effect: nothing,
 		Condition: "A node cannot resolve the host name of a Redis instance, or a host name in `cluster-peers`.",
-		Why:       "either the node cannot reach that host now, or it will lose contact when the host's IP address changes",
-		Advice:    "fix the DNS record, or the resolver on the host of node {node}",
-		Commands:  run("getent hosts {value}"),
+		Why: "the node may be unable to reach that host. Even if the node is still connected, it will lose " +
+			"contact when the host's IP address changes",
+		Advice:   "fix the DNS record, or the resolver on the host of node {node}",
+		Commands: run("getent hosts {value}"),
 	},
 	"misses_instance": {
 		Severity: Problem, Effect: nothing,
@@ -404,8 +416,9 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: someClients,
 		Condition: "A TLS certificate of a node has expired.",
 		Why:       "clients and other nodes cannot connect to the node over TLS",
-		Advice: "go to the directory where you ran sentinelctl tls init, and renew the certificate. Then copy the new files to the nodes, as the command's output describes. " +
-			"Running nodes reload the files automatically",
+		Advice: "go to the directory where you ran sentinelctl tls init, and renew the certificate. Then copy the " +
+			"new files to the nodes, as the output of the renewal describes. Running nodes reload the files " +
+			"automatically",
 		Commands: run("sentinelctl tls init --renew"),
 	},
 	"lost_writes": {
@@ -427,10 +440,11 @@ var Catalogue = map[string]Entry{
 	},
 	"quorum_unheard": {
 		Severity: Problem, Effect: noFailover,
-		Condition: "Fewer voters are reachable than a master's quorum requires, although a majority is reachable. For example, the quorum is 3, and only two of three voters are reachable.",
-		Why:       "until more voters are reachable, the master cannot be marked objectively down (ODOWN) or failed over",
-		Advice:    "lower the quorum to a majority of the voters",
-		Commands:  run("sentinelctl set {master} quorum={value}"),
+		Condition: "A majority of the voters is reachable, but a master's quorum requires more. For example, the " +
+			"quorum is 3, and only two of three voters are reachable.",
+		Why:      "until more voters are reachable, the master cannot be marked objectively down (ODOWN) or failed over",
+		Advice:   "lower the quorum to a majority of the voters",
+		Commands: run("sentinelctl set {master} quorum={value}"),
 	},
 	"quorum_all": {
 		Severity: Warning, Effect: nothing,
@@ -445,14 +459,16 @@ var Catalogue = map[string]Entry{
 			"For example, two instances accept writes as masters (split-brain). " +
 			"The cluster puts the group into the `held` state, and stops reconfiguring the instances until an operator chooses the master. " +
 			"Automatic failover still works: if the recorded master fails, the cluster promotes a replica that has the failed master's data.",
-		Why:      "the cluster does not reconfigure this group until you choose the master. Until then, clients may write to several instances, and only the chosen instance keeps its writes",
-		Advice:   "inspect and back up the data of each instance. Then choose the master. Any data that is not on the chosen master is lost",
+		Why: "the cluster does not reconfigure this group until you choose the master. Until then, clients may write to several instances, and only the chosen instance keeps its writes",
+		Advice: "inspect and back up the data of each instance. Then choose which instance is to be the master. " +
+			"Any data that is not on that instance is lost",
 		Commands: run("sentinelctl explain {master}"),
 	},
 	"quarantined": {
 		Severity: Problem, Effect: lostWrites,
-		Condition: "An instance has significant data that the master never had, so the cluster isolated the instance instead of resyncing it.",
-		Why:       "the master is missing data that this instance has. The instance gets no client traffic and is not promoted automatically",
+		Condition: "An instance has significant data that the master never had. A resync would delete that data, so " +
+			"the cluster has isolated the instance instead.",
+		Why: "the master is missing data that this instance has. The instance gets no client traffic and is not promoted automatically",
 		Advice: "choose one of these commands: copy the missing keys to the master, make this instance the master, or discard its data. " +
 			"Each command shows which data it would destroy, and asks for confirmation",
 		Commands: run("sentinelctl lost-writes copy {master} {instance}", "sentinelctl failover {master} --force --to {instance}", "sentinelctl quarantine discard {master} {instance}"),
@@ -482,23 +498,26 @@ var Catalogue = map[string]Entry{
 		Severity: Warning, Effect: nothing,
 		Condition: "A failover or switchover is in progress, and is within its expected duration.",
 		Why:       "until the failover or switchover finishes, some replicas do not replicate from the new master",
-		Advice:    "wait for it to finish",
+		Advice:    "wait for the failover or switchover to finish",
 	},
 	"failover_stuck": {
 		Severity: Problem, Effect: noWrites,
-		Condition: "A failover or switchover is overdue: it has not switched to the new master in time. " +
-			"The limit is 10 seconds. For a switchover, it is 10 seconds plus the value of `--max-wait`. " +
-			"The finding also appears if the replicas are not reconfigured within `failover-timeout` after the switch.",
-		Why:      "until a replica is promoted, clients cannot write. After the promotion, the new master accepts writes, but some replicas do not replicate from it yet",
-		Advice:   "check which step has not finished",
+		Condition: "A failover has not switched to the new master within 10 seconds, or a switchover has not done so " +
+			"within 10 seconds plus its `--max-wait`. The finding also appears if the replicas are not " +
+			"reconfigured within `failover-timeout` after the switch.",
+		Why: "clients cannot write until a replica is promoted. If a replica has already been promoted, " +
+			"clients can write, but the replicas that have not been reconfigured do not receive those writes",
+		Advice:   "check which step of the failover or switchover has not finished",
 		Commands: run("sentinelctl history --steps {master}"),
 	},
 	"failovers_repeat": {
 		Severity: Problem, Effect: lostWrites,
-		Condition: "A master had three or more automatic failovers within an hour, not counting failover drills. " +
-			"The finding clears if you then change one of the master's failure detection options, such as `down-after-milliseconds`. " +
-			"The finding lists slow commands from `SLOWLOG` that may be the cause.",
-		Why:      "each failover interrupts writes, and may lose some of them. The next master is likely to fail for the same reason",
+		Condition: "A master had three or more automatic failovers within an hour, not counting failover drills. The " +
+			"finding lists slow commands from `SLOWLOG` that may be the cause. Changing one of the master's " +
+			"failure detection options, such as `down-after-milliseconds`, clears the finding until the next " +
+			"failover.",
+		Why: "each failover interrupts clients, and may lose acknowledged writes. The next master is likely to " +
+			"fail for the same reason",
 		Advice:   "check why the nodes considered each master down, and read the Redis log",
 		Commands: run("sentinelctl history --steps {master}"),
 	},
@@ -519,19 +538,22 @@ var Catalogue = map[string]Entry{
 	},
 	"replica_foreign": {
 		Severity: Problem, Effect: nothing,
-		Condition: "A master reports the address of a replica, but sentineld has never seen the instance at that address hold the master's data. " +
-			"One possible cause is that the replica announces a wrong address.",
+		Condition: "A master lists a replica, but sentineld has never seen the master's data on the Redis server at " +
+			"the listed address. For example, the replica may announce a wrong address.",
 		Why: "the address may belong to an unrelated Redis server, so the instance is never reconfigured or promoted",
-		Advice: "identify the instance. If it is meant to be a replica of this master, run REPLICAOF on it, which replaces its data. " +
-			"If the real replica runs at a different address, set replica-announce-ip and replica-announce-port on the real replica",
+		Advice: "check which Redis server runs at this address. If that server should be a replica of this " +
+			"master, run REPLICAOF on it, which replaces its data. If the server is unrelated, one of the " +
+			"master's replicas announces a wrong address. Correct replica-announce-ip and " +
+			"replica-announce-port on that replica",
 		Commands: run("{redis-cli} INFO replication"),
 	},
 	"replica_taken": {
 		Severity: Problem, Effect: nothing,
 		Condition: "Twice within an hour, a replica was reconfigured to replicate from a master outside its group. The cluster has put the replica into maintenance mode.",
 		Why:       "another sentineld or Redis Sentinel deployment probably manages this replica too. If both deployments kept reconfiguring the replica, each change would cause a full resync",
-		Advice: "remove the replica from the other deployment. Then take the replica out of maintenance mode. " +
-			"The replica then resyncs from this group's master, and loses its current data",
+		Advice: "remove the replica from the other sentineld or Redis Sentinel deployment that manages it. Then " +
+			"take the replica out of maintenance mode. The replica resyncs from this group's master, and " +
+			"loses its current data",
 		Commands: run("sentinelctl maintenance end {instance}"),
 	},
 	"no_replica": {
@@ -565,10 +587,10 @@ var Catalogue = map[string]Entry{
 	},
 	"copies_repeat": {
 		Severity: Problem, Effect: noFailover,
-		Condition: "Full resyncs of a replica keep failing. " +
-			"The finding appears when the number of full resyncs that the master has started reaches the number of instances in the group. " +
-			"For a master with two replicas, that is three full resyncs. " +
-			"If `client-output-buffer-limit` or `repl-timeout` is the likely cause, the finding suggests a new value.",
+		Condition: "Full resyncs of a replica keep failing. The finding appears when the master has started more " +
+			"full resyncs than it has replicas, for example three resyncs for two replicas. If " +
+			"`client-output-buffer-limit` or `repl-timeout` is the likely cause, the finding suggests a new " +
+			"value.",
 		Why:      "the replica never receives the data, and each full resync costs the master a fork and extra memory",
 		Advice:   "check the master's log to see why each full resync fails",
 		Commands: run("{redis-cli} INFO replication"),
@@ -586,15 +608,16 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: afterFailover,
 		Condition: "A replica has not loaded a module that the master has loaded.",
 		Why:       "the replica discards replicated commands that belong to a missing module, so promoting the replica would lose data",
-		Advice: "add the master's loadmodule lines to the replica's configuration. Then, while the master is up, restart the replica without its RDB and AOF files. " +
-			"This forces a full resync, which is the only way to restore the discarded writes",
+		Advice: "add the master's loadmodule lines to the replica's configuration. Then, while the master is up, " +
+			"restart the replica without its RDB and AOF files. Starting without these files forces a full " +
+			"resync. Only a full resync restores the module writes that the replica has discarded",
 		Commands: run("sentinelctl diff {master}"),
 	},
 	"replica_link_down": {
 		Severity: Warning, Effect: nothing,
 		Condition: "A replica's replication link has been down for more than 10 seconds, or its replication lag is too high. " +
 			"The lag limit is 10 seconds or `max-failover-loss-milliseconds`, whichever is lower. Another replica can still take over.",
-		Why:    "the replica is missing recent writes, so a failover depends on another replica",
+		Why:    "the replica is missing recent writes, so a failover would have to promote a different replica",
 		Advice: "check the replica's log. The replica must be able to reach its master's address, and to authenticate with its masterauth and masteruser",
 	},
 	"masterauth_wrong": {
@@ -622,19 +645,22 @@ var Catalogue = map[string]Entry{
 	},
 	"master_smaller": {
 		Severity: Problem, Effect: lostWrites,
-		Condition: "After a failover, the new master has reached `maxmemory`. " +
-			"The new master either has a lower limit than the former master, or evicts keys although the former master used `noeviction`. " +
-			"The check compares the settings of the two instances. " +
-			"If the sentineld leader changes, the new leader must read these settings again, so it reports the finding only if it can reach the former master.",
+		Condition: "After a failover, the new master has reached `maxmemory`. The new master either has a lower " +
+			"limit than the former master, or evicts keys although the former master used `noeviction`. The " +
+			"sentineld leader needs the former master's settings for this check. A newly elected leader " +
+			"therefore reports the finding only if the former master is reachable.",
 		Why: "the new master evicts keys or rejects writes, although the former master had room for the data",
-		Advice: "if the host has enough memory, give the new master the former master's maxmemory and maxmemory-policy. " +
-			"With noeviction, the master rejects writes while it is full" + permanent,
+		Advice: "if the host has enough memory, give the new master the former master's maxmemory and " +
+			"maxmemory-policy. If that policy is noeviction, the new master will reject writes whenever it " +
+			"reaches maxmemory" + permanent,
 	},
 	"maxmemory_differs": {
 		Severity: Warning, Effect: nothing,
 		Condition: "A replica has a higher `maxmemory` than the master, or has no limit although the master has one.",
-		Why:       "if this replica is promoted, the dataset can grow beyond the former master's maxmemory. If the former master is later promoted again, it may evict keys or reject writes",
-		Advice:    "set the same maxmemory on all instances of {master}",
+		Why: "if this replica is promoted, the dataset can grow beyond the former master's maxmemory. If the " +
+			"former master is later promoted again, the dataset may exceed its lower limit, so it may evict " +
+			"keys or reject writes",
+		Advice: "set the same maxmemory on all instances of {master}",
 	},
 	"eviction_worse": {
 		Severity: Problem, Effect: afterFailover,
@@ -667,22 +693,25 @@ var Catalogue = map[string]Entry{
 		Condition: "A master has replicas but no persistence, and is configured to start a full resync as soon as a replica requests one. " +
 			"Redis starts the resync without delay if `repl-diskless-sync` is `no`, if `repl-diskless-sync-delay` is 0, or if the number of waiting replicas reaches " +
 			"`repl-diskless-sync-max-replicas`.",
-		Why:    "if the master restarts, it comes back empty. Its replicas may then resync from it and lose their data before sentineld can promote one of them",
-		Advice: "enable appendonly or save. Alternatively, set repl-diskless-sync yes, repl-diskless-sync-delay 5 and repl-diskless-sync-max-replicas 0",
+		Why: "if the master restarts, it comes back empty. Its replicas may then resync from it and lose their data before sentineld can promote one of them",
+		Advice: "enable persistence on the master (appendonly or save). Alternatively, delay full resyncs so that " +
+			"sentineld has time to fail over: set repl-diskless-sync yes, repl-diskless-sync-delay 5 and " +
+			"repl-diskless-sync-max-replicas 0",
 	},
 	"version_older": {
 		Severity: Problem, Effect: afterFailover,
 		Condition: "A replica runs an older major or minor version of Redis than the master.",
-		Why: "the replica may be unable to load data from a newer Redis version. " +
-			"If the replica is promoted, instances with a newer version may be unable to replicate from it",
+		Why: "the replica may be unable to load data from its master, which runs a newer Redis version. If the " +
+			"replica is promoted, instances with a newer version may be unable to replicate from it",
 		Advice:   "upgrade the replicas before the master, then perform a switchover",
 		Commands: run("{redis-cli} INFO server"),
 	},
 	"version_mixed": {
 		Severity: Warning, Effect: nothing,
-		Condition: "A replica runs a newer version of Redis than the master, or a different patch release of the same version.",
-		Why:       "Redis versions differ in their features, so clients may see different behavior after a failover",
-		Advice:    "finish upgrading the instances of {master}",
+		Condition: "A replica runs a newer version of Redis than the master. The finding also appears if the two " +
+			"versions differ only in the patch number, such as 7.2.4 and 7.2.5.",
+		Why:    "Redis versions differ in their features, so clients may see different behavior after a failover",
+		Advice: "finish upgrading the instances of {master}",
 	},
 	"replica_writable": {
 		Severity: Warning, Effect: nothing,
@@ -697,9 +726,9 @@ var Catalogue = map[string]Entry{
 		Condition: "Clients are writing to a replica, or a replica has more keys than replication lag can explain. " +
 			"sentineld assumes that a client is writing if the client's last command was a write, a transaction or a script.",
 		Why: "these writes are missing from the master, and the next full resync deletes them",
-		Advice: "copy the replica's extra keys to the master. Keys that exist on the master are not overwritten. " +
-			"Make the replica read-only. " +
-			"Copy the keys again to include the latest writes. Then reconfigure the clients to write to the master" + permanent,
+		Advice: "first copy the replica's extra keys to the master; the copy does not overwrite existing keys. " +
+			"Next, make the replica read-only, and repeat the copy to include keys written in the meantime. " +
+			"Finally, reconfigure the clients to write to the master" + permanent,
 		Commands: run("sentinelctl lost-writes copy {master} {instance}", "{redis-cli} CONFIG SET replica-read-only yes", rewrite,
 			"sentinelctl lost-writes copy {master} {instance}"),
 	},
@@ -708,38 +737,43 @@ var Catalogue = map[string]Entry{
 		Condition: "The master has fewer replicas in sync than its `min-replicas-to-write` requires. " +
 			"The finding also appears if `min-replicas-to-write` on the master or on a replica is higher than the total number of replicas in the group.",
 		Why: "whenever this instance is the master, it rejects writes (NOREPLICAS) because it has too few replicas",
-		Advice: "restore the replicas. Alternatively, allow writes without replicas, at the risk of losing those writes in a failover. " +
-			"Set the value back when the replicas have recovered. To keep it at 0 after a restart, " +
-			"also change redis.conf, or the chart values or configuration management that generate it",
+		Advice: "restore the replicas. Alternatively, set min-replicas-to-write to 0 until the replicas have " +
+			"recovered. The master then accepts writes without replicas, and a failover may lose those " +
+			"writes. To keep the value 0 after a restart, also set it in redis.conf. If chart values or " +
+			"configuration management generate that file, set it there",
 		Commands: run("{redis-cli} CONFIG SET min-replicas-to-write 0"),
 	},
 	"min_replicas_at_risk": {
 		Severity: Warning, Effect: nothing,
 		Condition: "The master has `min-replicas-to-write` enabled, and some of its replicas are not in sync.",
 		Why:       "if the number of replicas in sync falls below min-replicas-to-write, the master rejects writes (NOREPLICAS)",
-		Advice:    "restore the replicas",
+		Advice:    "start or reconnect the replicas that are not in sync",
 	},
 	"min_replicas_after_failover": {
 		Severity: Warning, Effect: nothing,
-		Condition: "The `min-replicas-to-write` of an instance equals the number of other instances in the group, for example 2 in a group of three instances. " +
-			"Groups with the `fence` option are not checked.",
+		Condition: "An instance's `min-replicas-to-write` can be met only while every other instance in the group is " +
+			"up. An example is the value 2 in a group of three instances. Groups with the `fence` option are " +
+			"not checked.",
 		Why:    "after a failover, the new master has too few replicas and rejects writes until the former master returns",
 		Advice: "lower min-replicas-to-write by one, or add a replica",
 	},
 	"masterauth_missing": {
 		Severity: Problem, Effect: afterFailover,
-		Condition: "At least one instance of the group has `requirepass` set, but this instance has no `masterauth`. " +
-			"The current master is checked too, because it becomes a replica after a failover.",
-		Why:      "the instance cannot replicate from a master that requires a password, so it cannot rejoin the group as a replica after a failover",
-		Advice:   "set masterauth on the instance to the password of the other instances, and update its configuration file. Then run the checks again",
+		Condition: "An instance has no `masterauth`, although at least one instance in its group has `requirepass` " +
+			"set. The current master is checked too, because it becomes a replica after a failover.",
+		Why: "the instance cannot replicate from a master that requires a password, so it cannot rejoin the group as a replica after a failover",
+		Advice: "set masterauth on the instance to the group's requirepass password, both at runtime and in the " +
+			"instance's configuration file. Then run the checks again",
 		Commands: run("sentinelctl doctor {master}"),
 	},
 	"master_silent": {
 		Severity: Problem, Effect: noWrites,
 		Condition: "A master has sent no valid reply for more than 5 seconds, but is not considered down yet. " +
 			"The finding also appears if a master did not respond to a health check.",
-		Why:      "clients probably cannot reach the master either, unless the cause is a network problem on the queried node",
-		Advice:   "check that Redis is running at that address. Then check each node's view of the master",
+		Why: "clients probably cannot reach the master either. However, the master may be healthy if only the " +
+			"queried node has a network problem",
+		Advice: "check that Redis is running at that address. Then check which sentineld nodes can reach the " +
+			"master",
 		Commands: run("{redis-cli} PING", "sentinelctl explain {master}"),
 	},
 	"instance_silent": {
@@ -807,9 +841,9 @@ var Catalogue = map[string]Entry{
 	"fence_denied": {
 		Severity: Problem, Effect: nothing,
 		Condition: "The `fence` option is enabled, and the ACL user of sentineld is not permitted to run a command that the option needs.",
-		Why: "the fence option does not work on this instance. " +
-			"If the option has already raised min-replicas-to-write on the master, sentineld cannot lower it again. " +
-			"If the master then loses a replica, the master rejects writes for as long as it has too few replicas",
+		Why: "the fence option does not work on this instance. If the option has already raised " +
+			"min-replicas-to-write on the master, sentineld cannot lower it again. The master then rejects " +
+			"writes whenever it has fewer replicas than that setting requires",
 		Advice:   "grant the permission to sentineld's user on the instance, and persist it with ACL SAVE or CONFIG REWRITE. Then run the checks again",
 		Commands: run("{redis-cli} ACL SETUSER {value}", "sentinelctl doctor {master}"),
 	},

@@ -93,7 +93,7 @@ func (c *comparer) replicationLogins(all []Instance) {
 				why = "sentineld's user needs +acl|list to check which credentials the master accepts"
 			}
 			c.note("no command is suggested for masterauth of %s, because %s. "+
-				"The expected value may be outdated: test it with AUTH on the master before you copy it", in.Addr, why)
+				"The password that diff expects may be outdated: test it with AUTH on the master before you copy it", in.Addr, why)
 			continue
 		}
 		if in.Masterauth != pass {

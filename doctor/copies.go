@@ -86,8 +86,9 @@ func judgeCopies(say *reporter, s Group, now time.Time) {
 				commands = append(commands, say.configure(in.Addr, "client-output-buffer-limit", value)...)
 			}
 		}
-		f.advise(fmt.Sprintf("raise the limit to %s. The master's host has %s that Redis does not use, "+
-			"but other programs or a container limit may reduce that", size(want), size(free))+permanent, commands...)
+		f.advise(fmt.Sprintf("raise client-output-buffer-limit for replicas to %s. "+
+			"The master's host has %s of memory that Redis does not use. "+
+			"Less may be available because of other programs or a container limit", size(want), size(free))+permanent, commands...)
 	case len(ends) > 0 && took >= replTimeout(ends[0])/2:
 		timeout := replTimeout(ends[0])
 		want := max(10*timeout, time.Minute)

@@ -123,6 +123,7 @@ func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 	} else if allReplicasQuarantined(w.Master) {
 		instead = "promote a quarantined instance with sentinelctl failover --force --to"
 	}
+	const fixReplicas = ". Then fix each replica so that it can be promoted in the future"
 	uncompared := w.uncomparedReplicas()
 	start := fmt.Sprintf("start Redis on %s first, because its disk has the most recent data", at)
 	if len(uncompared) > 0 {
@@ -131,26 +132,27 @@ func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 	switch o := w.Seen(at); {
 	case o.Info == nil:
 		f.advise(fmt.Sprintf("start Redis on %s only if it has an AOF or a recent RDB file, because the replicas resync from the data that it loads. "+
-			"This node does not know which files exist there. If there is no such file, %s",
+			"This node does not know which files exist on that host. If Redis has neither file, %s",
 			at, instead), commands...)
 	case o.Info.AOF && !o.Info.AOFComplete:
 		f.advise(fmt.Sprintf("do not start Redis on %s. Its AOF was being rewritten or could not be written, so the replicas could resync from incomplete data. Instead, %s",
 			at, instead), commands...)
 		return
 	case o.Info.AOF:
-		f.Advice = start + ". Then fix each replica. " +
+		f.Advice = start + fixReplicas + ". " +
 			"If the host itself crashed and appendfsync is not always, the AOF may be missing the last writes, " +
-			"which the replicas would also lose"
+			"and the replicas would lose those writes when they resync"
 	case o.Info.Dump && !o.SavesNothing:
 		gap := w.rdbGap()
 		if gap == "" {
-			f.Advice = start + ". Then fix each replica"
+			f.Advice = start + fixReplicas
 			break
 		}
 		// Without CONFIG GET, it is unknown whether a clean shutdown saves an RDB file.
 		f.advise(fmt.Sprintf(`start Redis on %s only if it saved its data on shutdown `+
 			`(its log shows "Saving the final RDB snapshot", then "DB saved on disk"). `+
-			"If it did not, the RDB file %s, which the replicas would also lose. In that case, %s",
+			"Otherwise, the RDB file %s, and the replicas would lose those writes when they resync. "+
+			"If Redis did not save its data, %s",
 			at, gap, instead), commands...)
 	default:
 		f.advise(fmt.Sprintf("do not start Redis on %s. It has no known AOF or RDB file with its data, so the replicas would resync from it and lose their data. Instead, %s", at, instead), commands...)

@@ -106,7 +106,8 @@ func judgeSentinels(say *reporter, s Group) {
 	}
 	f := say.that("sentinels_active", "Redis Sentinel is also monitoring this group: %s", who)
 	if len(commands) > 0 {
-		f.advise("remove this master from each Redis Sentinel. They keep monitoring their other masters. "+
+		f.advise("remove this master from each Redis Sentinel. "+
+			"The Sentinels keep monitoring their other masters. "+
 			"Run the commands one at a time, because a command prompts for a password if its Sentinel requires one",
 			commands...)
 	}

@@ -110,7 +110,7 @@ func judgeCluster(r *report, f Facts) {
 			case end.Sub(f.Now) < certificateWarn:
 				x := say.that("node_certificate_ends", "the certificate of node %s expires on %s", n.ID, date(end))
 				if n.Config.File != "" {
-					x.Advice += ". The paths for node " + n.ID + " are set in " + n.Config.File
+					x.Advice += ". The certificate paths of node " + n.ID + " are set in " + n.Config.File
 				}
 			}
 		}
