@@ -180,6 +180,24 @@ func TestPlayFiltered(t *testing.T) {
 	g.do(0, "GET count = 600")
 }
 
+// Only --only-missing needs the permission for WATCH, and no replay needs that for UNWATCH.
+func TestPlayWithoutWatch(t *testing.T) {
+	g := newRealGroup(t, 0)
+	g.do(0, "ACL SETUSER nowatch on >secret ~* +@all -watch -unwatch",
+		"ACL SETUSER nounwatch on >secret ~* +@all -unwatch")
+	play := "replay " + g.file("SET a old", "SET late old") + " --redis-user nowatch"
+	g.lost(play+" --only-missing --yes", exitForbidden, "+watch", "replayed 0 writes")
+	g.do(0, "DBSIZE = 0")
+	g.onPrompt = func() { g.do(0, "SET late new") }
+	g.lost(play+" < y\ny\n", exitDone, "with such a key: late\n", "replayed 1 write", "1 left")
+	g.do(0, "MGET a late = [old new]", "FLUSHALL")
+
+	play = "replay " + g.file("SET a old", "SET late old") + " --redis-user nounwatch"
+	g.onPrompt = func() { g.do(0, "SET late new") }
+	g.lost(play+" --only-missing < y\n", exitDone, "with such a key: late\n", "replayed 1 write")
+	g.do(0, "MGET a late = [old new]")
+}
+
 // The overwritten keys and the warnings must be on the screen when the operator answers.
 func TestPlayQuestion(t *testing.T) {
 	g := newRealGroup(t, 0)

@@ -375,11 +375,11 @@ func (p *player) play(ctx context.Context) error {
 		return &exitError{exitRefused, fmt.Errorf("the master of %s is now %s; nothing was changed. Run the command again", p.name, server.Addr)}
 	}
 	// The operator has agreed to overwrite only the keys in the question. --yes agrees to any key.
-	var mustBeMissing []replay.Key
+	guard := replay.Guard{RequireWatch: p.onlyMissing}
 	if p.onlyMissing || !p.yes {
-		mustBeMissing = p.absent
+		guard.Missing = p.absent
 	}
-	result, err := server.Play(ctx, p.plan, p.journal, mustBeMissing)
+	result, err := server.Play(ctx, p.plan, p.journal, guard)
 	if len(result.Appeared) > 0 {
 		p.say("skipped keys that a client created after the preview, or that share a command with such a key: %s",
 			text.Few(named(result.Appeared), ", "))

@@ -155,17 +155,28 @@ type Result struct {
 	Appeared []Key
 }
 
+// Guard protects keys that were missing in the preview. Such a key is skipped if it exists when its
+// first write is due.
+type Guard struct {
+	Missing []Key
+	// RequireWatch makes the replay fail if WATCH is denied or disabled. Otherwise the replay falls
+	// back to EXISTS, which is not atomic with the write.
+	RequireWatch bool
+
+	watchUnavailable bool
+}
+
 // Play replays a plan in the order of the file, and never splits a transaction between batches. It
-// consumes the plan. A key in missing is skipped if it exists when its first write is due.
-func (s *Server) Play(ctx context.Context, p *Plan, j *lostwrites.Journal, missing []Key) (r Result, err error) {
-	unwritten := setOf(missing)
+// consumes the plan.
+func (s *Server) Play(ctx context.Context, p *Plan, j *lostwrites.Journal, g Guard) (r Result, err error) {
+	unwritten := setOf(g.Missing)
 	for conflicts := 0; len(p.writes) > 0; {
 		n := min(len(p.writes), batch)
 		for n < len(p.writes) && p.writes[n].Transaction == p.writes[n-1].Transaction {
 			n++
 		}
 		first := slices.DeleteFunc(p.keysOf(p.writes[:n]), func(k Key) bool { return !unwritten[k] })
-		present, err := s.watchMissing(ctx, first)
+		present, err := s.watchMissing(ctx, first, &g)
 		if err != nil {
 			return r, err
 		}
@@ -192,12 +203,19 @@ func (s *Server) Play(ctx context.Context, p *Plan, j *lostwrites.Journal, missi
 
 // watchMissing makes the next transaction fail if a client creates one of the keys first. If some of
 // the keys exist already, it returns them and watches nothing.
-func (s *Server) watchMissing(ctx context.Context, keys []Key) (present []Key, err error) {
-	if _, err := s.each(ctx, keys, "WATCH"); err != nil {
-		return nil, err
+func (s *Server) watchMissing(ctx context.Context, keys []Key, g *Guard) (present []Key, err error) {
+	if !g.watchUnavailable {
+		_, err := s.each(ctx, keys, "WATCH")
+		g.watchUnavailable = redis.HasErrorPrefix(err, "NOPERM") || redis.HasErrorPrefix(err, "unknown command")
+		switch {
+		case g.watchUnavailable && g.RequireWatch:
+			return nil, fmt.Errorf("--only-missing needs the WATCH command (ACL permission +watch): %w", err)
+		case !g.watchUnavailable && err != nil:
+			return nil, err
+		}
 	}
 	if present, _, err = s.Has(ctx, keys); err == nil && len(present) > 0 {
-		_, err = s.do(ctx, []string{"UNWATCH"})
+		_, err = s.transact(ctx, nil) // like UNWATCH, but needs no further ACL permission
 	}
 	return present, err
 }

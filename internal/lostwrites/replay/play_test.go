@@ -61,15 +61,15 @@ func TestPlayConflict(t *testing.T) {
 	r.must(err)
 	defer func() { _ = journal.Close() }()
 
-	missing := p.Among(p.Keys)
-	_, err = s.watchMissing(t.Context(), missing)
+	guard := Guard{Missing: p.Among(p.Keys)}
+	_, err = s.watchMissing(t.Context(), guard.Missing, &guard)
 	r.must(err)
 	r.must(client.Set(t.Context(), "k", "new", 0).Err())
 	first := p.writes[0]
 	if _, err := s.playTogether(t.Context(), p.writes, journal); !errors.Is(err, errConflict) || journal.Played(first) {
 		t.Fatalf("got %v, recorded: %t; want a conflict, and no record", err, journal.Played(first))
 	}
-	result, err := s.Play(t.Context(), p, journal, missing)
+	result, err := s.Play(t.Context(), p, journal, guard)
 	r.must(err)
 	value := client.Get(t.Context(), "k").Val()
 	if value != "new" || result.Played != 1 || len(result.Appeared) != 1 || journal.Played(first) {
