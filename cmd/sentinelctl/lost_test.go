@@ -222,6 +222,15 @@ func TestPlayQuestion(t *testing.T) {
 	}
 }
 
+// An operator can exclude the keys of a warning only if all of them can be listed.
+func TestPlayListsAllWarnedKeys(t *testing.T) {
+	g := newRealGroup(t, 0)
+	play := "replay " + g.file("LPOP a", "LPOP b", "LPOP c", "LPOP d", "FLUSHDB") + " --dry-run"
+	g.lost(play, exitDone, "deleted data: a, b, c and 1 more (use --limit 0 to list all)\n",
+		"LPOP c and 1 more (use --limit 0 to list all)\n")
+	g.lost(play+" --limit 0", exitDone, "deleted data: a, b, c, d\n", ": LPOP a, LPOP b, LPOP c, LPOP d\n")
+}
+
 func TestPlayRefused(t *testing.T) {
 	g := newRealGroup(t, 0)
 	g.do(0, "SET s text", "SET to old")

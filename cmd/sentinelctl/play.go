@@ -100,7 +100,7 @@ renamed to FILE.done.`,
 	f.BoolVar(&p.onlyMissing, "only-missing", false, "replay only the keys that are missing on the master")
 	f.StringArrayVar(&p.patterns, "match", nil, "replay only the keys that match a glob `PATTERN`, as in SCAN; repeatable")
 	f.StringVar(&p.name, "master", "", "replay on the master `NAME`; needed only if the file name does not identify the master")
-	f.IntVar(&p.limit, "limit", 100, "maximum number of keys in the preview, counted separately for existing and missing keys; 0 = all")
+	f.IntVar(&p.limit, "limit", 100, "preview up to `N` existing and N missing keys; 0 = list all keys, also in warnings")
 	f.IntVar(&p.database, "database", -1, "Redis database for the writes before the first SELECT in the file; needed if \"sentinelctl history\" reports the database as unknown (-1 = use the number in the file)")
 	f.BoolVar(&p.dryRun, "dry-run", false, "preview the keys without replaying anything")
 	yesFlag(cmd, &p.yes)
@@ -212,8 +212,17 @@ func (p *player) owner(ctx context.Context) (string, error) {
 // note records a message about keys, unless there are none.
 func (p *player) note(message string, keys []replay.Key) {
 	if len(keys) > 0 {
-		p.notes = append(p.notes, message+": "+text.Few(named(keys), ", "))
+		p.notes = append(p.notes, message+": "+p.list(named(keys), ", "))
 	}
+}
+
+// list joins the items of a message. Unless --limit is 0, it shortens a long list.
+func (p *player) list(items []string, separator string) string {
+	all, few := strings.Join(items, separator), text.Few(items, separator)
+	if p.limit == 0 || few == all {
+		return all
+	}
+	return few + " (use --limit 0 to list all)"
 }
 
 // choose reduces the plan to the keys that match --match or are named, either literally or as they
@@ -222,7 +231,7 @@ func (p *player) choose(names []string) error {
 	if len(names)+len(p.patterns) == 0 {
 		if len(p.plan.Keyless) > 0 {
 			p.notes = append(p.notes,
-				"skipping commands for which Redis reports no key: "+text.Few(named(p.plan.Keyless), "; "))
+				"skipping commands for which Redis reports no key: "+p.list(named(p.plan.Keyless), "; "))
 		}
 		return nil
 	}
@@ -329,7 +338,7 @@ func (p *player) warn() {
 	}
 	if commands := p.plan.Positional(p.existing); len(commands) > 0 {
 		p.say("warning: these commands act on the elements that a key has now, "+
-			"so they may remove or change other elements than on the old master: %s", text.Few(commands, ", "))
+			"so they may remove or change other elements than on the old master: %s", p.list(commands, ", "))
 	}
 }
 
