@@ -180,6 +180,27 @@ func TestPlayFiltered(t *testing.T) {
 	g.do(0, "GET count = 600")
 }
 
+// A key that appears after the preview can stop the replay of a key that an earlier batch wrote.
+func TestPlayReportsPartialReplay(t *testing.T) {
+	g := newRealGroup(t, 0)
+	writes := slices.Concat([]string{"RPUSH whole x y", "RENAME whole a"}, slices.Repeat([]string{"INCR n"}, 300),
+		[]string{"RPOPLPUSH a b", "MULTI", "SET c old", "SET d old", "EXEC"})
+	clientWrites := func() { g.do(0, "RPUSH b new", "SET c new") }
+	play := "replay " + g.file(writes...)
+	g.onPrompt = clientWrites
+	g.lost(play+" --only-missing < y\n", exitDone, "with such a key: b, c\n", "after the preview: a. ",
+		"without their writes to these keys: c\n", "replayed 303 writes", "2 left")
+	g.do(0, "LRANGE a 0 -1 = [x y]", "LRANGE b 0 -1 = [new]", "MGET c d = [new old]")
+	g.lost(play+" --yes", exitDone, "replayed 2 writes", "the file is resolved")
+	g.do(0, "LRANGE b 0 -1 = [y new]", "FLUSHALL")
+
+	g.onPrompt = clientWrites
+	out := g.lost("replay "+g.file(writes...)+" --only-missing -o json < y\n", exitDone, `"left": 2`)
+	if !strings.Contains(strings.Join(strings.Fields(out), ""), `"partial_keys":["a"],"split_transaction_keys":["c"]`) {
+		t.Errorf("want a as a partial key, and c in a split transaction:\n%s", out)
+	}
+}
+
 // Only --only-missing needs the permission for WATCH, and no replay needs that for UNWATCH.
 func TestPlayWithoutWatch(t *testing.T) {
 	g := newRealGroup(t, 0)

@@ -43,6 +43,9 @@ type player struct {
 		Keys   []map[string]string `json:"keys"`
 		Played int                 `json:"played"`
 		Left   int                 `json:"left"`
+		// Partial and Split are those of [replay.Result].
+		Partial []string `json:"partial_keys,omitempty"`
+		Split   []string `json:"split_transaction_keys,omitempty"`
 	}
 }
 
@@ -392,6 +395,17 @@ func (p *player) play(ctx context.Context) error {
 	if len(result.Appeared) > 0 {
 		p.say("skipped keys that a client created after the preview, or that share a command with such a key: %s",
 			text.Few(named(result.Appeared), ", "))
+	}
+	// These lists ignore --limit, because the run cannot be repeated to see the rest.
+	p.out.Partial, p.out.Split = named(result.Partial), named(result.Split)
+	if len(p.out.Partial) > 0 {
+		p.say("warning: these keys were replayed only in part, because their remaining writes depend on a key "+
+			"that a client created after the preview: %s. To preview the remaining writes, "+
+			"run the command again with --dry-run and without --only-missing", strings.Join(p.out.Partial, ", "))
+	}
+	if len(p.out.Split) > 0 {
+		p.say("warning: some transactions were replayed only in part, without their writes to these keys: %s",
+			strings.Join(p.out.Split, ", "))
 	}
 	p.out.Played, p.out.Left = result.Played, p.out.Left-result.Played
 	line := fmt.Sprintf("replayed %s on %s", text.Count(result.Played, "write"), server.Addr)

@@ -14,7 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
 )
 
-// Plan is which writes of a file are to be played. A key gets all of its writes, or none.
+// Plan is which writes of a file are to be played. It has all writes of a key, or none.
 type Plan struct {
 	// Keys are in the order of their first writes.
 	Keys []Key
@@ -150,9 +150,13 @@ type Result struct {
 	// Played counts the writes that the server accepted. Refusals describe the rejected writes.
 	Played   int
 	Refusals []string
-	// Appeared are the keys that were skipped because they were no longer missing, followed by the
-	// keys that share a command with them.
+	// Appeared are the keys that were skipped entirely, because they were no longer missing or share
+	// a command with such a key.
 	Appeared []Key
+	// Partial are the keys whose remaining writes were skipped after an earlier batch wrote to them.
+	Partial []Key
+	// Split are the keys in Appeared and Partial that have a skipped write in a replayed transaction.
+	Split []Key
 }
 
 // Guard protects keys that were missing in the preview. Such a key is skipped if it exists when its
@@ -169,6 +173,19 @@ type Guard struct {
 // Play replays a plan in the order of the file, and never splits a transaction between batches. It
 // consumes the plan.
 func (s *Server) Play(ctx context.Context, p *Plan, j *lostwrites.Journal, g Guard) (r Result, err error) {
+	planned, skippedBefore := p.writes, len(p.skipped)
+	defer func() { // also after an error, because earlier batches stay applied
+		skipped := p.skipped[skippedBefore:]
+		for _, k := range p.keysOf(skipped) {
+			if slices.ContainsFunc(p.byKey[k], j.Played) {
+				r.Partial = append(r.Partial, k)
+			} else {
+				r.Appeared = append(r.Appeared, k)
+			}
+		}
+		played := slices.DeleteFunc(slices.Clone(planned), func(w lostwrites.Write) bool { return !j.Played(w) })
+		r.Split = p.split(played, skipped)
+	}()
 	unwritten := setOf(g.Missing)
 	for conflicts := 0; len(p.writes) > 0; {
 		n := min(len(p.writes), batch)
@@ -181,7 +198,7 @@ func (s *Server) Play(ctx context.Context, p *Plan, j *lostwrites.Journal, g Gua
 			return r, err
 		}
 		if len(present) > 0 {
-			r.Appeared = slices.Concat(r.Appeared, present, p.Skip(present))
+			p.Skip(present)
 			continue
 		}
 		refused, err := s.playTogether(ctx, p.writes[:n], j)

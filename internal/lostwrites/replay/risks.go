@@ -65,12 +65,15 @@ func (p *Plan) Flushed() []Key {
 }
 
 // Split returns the skipped keys that share a transaction with a planned write.
-func (p *Plan) Split() []Key {
+func (p *Plan) Split() []Key { return p.split(p.writes, p.skipped) }
+
+// split returns the keys of the skipped writes that share a transaction with one of the kept writes.
+func (p *Plan) split(kept, skipped []lostwrites.Write) []Key {
 	planned := map[int]bool{}
-	for _, w := range p.writes {
+	for _, w := range kept {
 		planned[w.Transaction] = true
 	}
-	return p.keysOf(slices.DeleteFunc(slices.Clone(p.skipped), func(w lostwrites.Write) bool {
+	return p.keysOf(slices.DeleteFunc(slices.Clone(skipped), func(w lostwrites.Write) bool {
 		return !planned[w.Transaction]
 	}))
 }
