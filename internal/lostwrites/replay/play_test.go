@@ -1,9 +1,11 @@
 package replay
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -74,5 +76,66 @@ func TestPlayConflict(t *testing.T) {
 	value := client.Get(t.Context(), "k").Val()
 	if value != "new" || result.Played != 1 || len(result.Appeared) != 1 || journal.Played(first) {
 		t.Errorf("got %+v and the value %q; want k skipped, and the other key replayed", result, value)
+	}
+}
+
+// beforeExec is a hook that runs before each EXEC is sent.
+type beforeExec func()
+
+func (beforeExec) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (beforeExec) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+func (f beforeExec) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, commands []redis.Cmder) error {
+		if commands[0].Name() == "exec" {
+			f()
+		}
+		return next(ctx, commands)
+	}
+}
+
+// A client that creates and deletes a watched key aborts the batch, although the key stays missing.
+func TestPlayRetriesConflicts(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		conflicts     [2]int // for each batch
+		execs, played int
+		err           error
+		values        string
+	}{
+		{"each batch has its own limit", [2]int{maxConflicts, maxConflicts}, 2*maxConflicts + 2, batch + 1, nil, "[250 1]"},
+		{"too many conflicts", [2]int{0, maxConflicts + 1}, maxConflicts + 2, batch, errConflict, "[250 <nil>]"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newRig(t)
+			s := r.start("master", harness.RedisOptions{})
+			client := redis.NewClient(&redis.Options{Addr: s.Addr})
+			defer func() { _ = client.Close() }()
+			journal, err := lostwrites.OpenJournal(filepath.Join(t.TempDir(), "m.resp"))
+			r.must(err)
+			defer func() { _ = journal.Close() }()
+			p := planOf(append(slices.Repeat([]string{"0 INCR a"}, batch), "0 INCR b")...)
+			last := p.writes[batch]
+
+			execs, current, keys := 0, 0, []string{"a", "b"}
+			s.conn.AddHook(beforeExec(func() {
+				execs++
+				if c.conflicts[current] == 0 {
+					current = 1
+					return
+				}
+				c.conflicts[current]--
+				r.must(client.Set(t.Context(), keys[current], "new", 0).Err())
+				r.must(client.Del(t.Context(), keys[current]).Err())
+			}))
+			result, err := s.Play(t.Context(), p, journal, Guard{Missing: p.Among(p.Keys)})
+			if !errors.Is(err, c.err) || execs != c.execs || result.Played != c.played {
+				t.Errorf("got %+v, %v after %d EXECs; want %d writes, %v after %d", result, err, execs, c.played, c.err, c.execs)
+			}
+			values := fmt.Sprint(client.MGet(t.Context(), keys...).Val())
+			if recorded := journal.Played(last); values != c.values || recorded != (c.err == nil) {
+				t.Errorf("got the values %s, last write recorded: %t; want %s", values, recorded, c.values)
+			}
+		})
 	}
 }
