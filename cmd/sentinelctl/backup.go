@@ -42,8 +42,8 @@ history and settings. The backup does not include Redis data. Use - as FILE to w
 The backup contains passwords in plain text, so the file is created with mode 0600. The backup is
 verified first and then written atomically. An existing file is replaced only if you use --force.
 
-Any node can provide a backup. If no leader responds, the backup contains that node's local state,
-which may be stale. In that case, the command reports that the backup was taken from local state.`,
+Any node can provide a backup. If no leader responds, the backup contains the contacted node's local
+copy of the cluster state, which may be stale. The command reports when it has used a local copy.`,
 		Example:           "  sentinelctl backup sentineld-$(date +%F).backup",
 		Args:              args(1, 1),
 		ValidArgsFunction: completeFile,
@@ -101,9 +101,9 @@ All restored masters start paused. Before sentineld reconfigures any instance, i
 each instance still has the role (master or replica) recorded in the backup. An outdated backup
 therefore cannot demote the current master. Check the masters, then run "sentinelctl resume".
 
-If the cluster already monitors masters, you must use --replace. The restore is refused if the
-backup comes from a cluster with a different name. It is also refused if the backup has a higher
-feature level (Raft log format version) than this cluster.`,
+If the cluster already monitors masters, you must use --replace to replace them with the masters in
+the backup. The restore is refused if the backup comes from a cluster with a different name. It is
+also refused if the backup has a higher feature level (Raft log format version) than this cluster.`,
 		Example: `  # Preview the restore
   sentinelctl restore sentineld.backup --dry-run
 

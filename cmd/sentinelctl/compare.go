@@ -25,8 +25,8 @@ comparison covers memory, persistence, limits, timeouts, modules, versions, pass
 Nothing is changed, and no password or password hash is shown.
 
 Set the environment variable REDISCLI_AUTH to the Redis password, then run the printed commands in
-order. Risky commands are printed as comments, each with a warning. A command is risky if it could
-delete data, disconnect clients or remove a protection.
+order. Commands that could delete data, disconnect clients or weaken a safety setting are commented
+out, each with a warning.
 
 The exit code is 5 if differences are found.`,
 		Example:           "  sentinelctl diff mymaster\n  sentinelctl diff mymaster --redis-cli 'valkey-cli --user admin --cacert ca.pem'",

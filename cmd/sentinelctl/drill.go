@@ -66,9 +66,9 @@ as it would in a real outage. Your command receives the master's address in the 
 variables HOST and PORT. To avoid losing acknowledged writes, the drill pauses writes before the
 crash. It then waits until the replicas have caught up and the master has saved its data to disk.
 
-If your command does not contain $PORT, it may kill every instance on the host. The drill refuses
-such a command if another master runs on that host, or if no replica on another host could take
-over.
+If your command does not contain $PORT, it may kill every instance on the host. The drill refuses a
+command without $PORT if another master runs on that host. It also refuses the command unless a
+replica on another host can take over.
 
 Exit codes:
   0  the drill passed
@@ -95,7 +95,7 @@ Exit codes:
 	f := cmd.Flags()
 	f.StringVar(&d.crash, "crash", "", "kill the master's process with this shell `COMMAND` instead of switching over")
 	f.DurationVar(&d.limit, "max-wait", 5*time.Second, "with --crash: time limit for the replicas to catch up and the master to save its data; the same limit then applies separately to your --crash command")
-	f.BoolVar(&d.noSave, "no-save", false, "with --crash: do not save an RDB file first; data is lost if Redis restarts before the failover")
+	f.BoolVar(&d.noSave, "no-save", false, "with --crash: do not save an RDB file before the crash; data is lost if Redis restarts before the failover")
 	f.StringSliceVar(&d.sentinels, "sentinel", nil, "look up the master at `HOST:PORT,...` instead of the Sentinel ports that the nodes announce; pass '' to skip the Sentinel client")
 	f.StringSliceVar(&d.proxies, "proxy", nil, "send test writes through the proxies at `HOST:PORT,...` instead of the nodes' proxies; pass '' to skip the proxy clients")
 	d.login.register(cmd)

@@ -27,7 +27,7 @@ func (a *app) eventsCmd() *cobra.Command {
 
 With --follow, the command prints new events until you interrupt it. On a terminal, it prints the
 last ten events first. With both --follow and --since, it prints the past events and then the new
-events. No event is missed in between.`,
+events. No event is lost between the past events and the new events.`,
 		Example: `  # Show the events of the last 10 minutes
   sentinelctl events --since 10m
 

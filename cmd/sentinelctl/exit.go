@@ -34,7 +34,7 @@ var exitCodes = []struct {
 	{exitFailed, "The command failed."},
 	{exitUsage, "Invalid arguments or flags."},
 	{exitUnreachable, "No node is reachable, or the cluster has no leader."},
-	{exitRefused, "The request was refused. Nothing changed, but \"host drain\" may have drained some instances."},
+	{exitRefused, "The request was refused and nothing changed. Exception: \"host drain\" may be partly complete."},
 	{exitCheck, "A check found a problem or a difference."},
 	{exitUnknown, "The outcome is unknown. The change may or may not have been applied."},
 	{exitForbidden, "Authentication failed, or permission was denied."},

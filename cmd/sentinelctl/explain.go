@@ -102,7 +102,8 @@ would not be chosen. The output also shows the predicted data loss and anything 
 failover or a switchover. Nothing is changed.
 
 LAG is the replication lag in bytes. LAST I/O is the time since the replica last received data from
-the master. An idle master sends data only every 10 seconds, so LAST I/O is not a measure of lag.
+the master. An idle master sends data only every 10 seconds, so a LAST I/O of several seconds does
+not mean that the replica lags.
 
 Exits with code 5 if an automatic failover is not possible now.`,
 		Example:           "  sentinelctl explain mymaster",

@@ -24,14 +24,15 @@ func (a *app) failoverCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "failover NAME",
 		Short: "Promote a replica to master; unreplicated writes are lost",
-		Long: `Promote a replica to master. Writes that have not reached the replica are lost, and the result
-reports how much was lost. If the master is healthy, use switchover instead, which loses no writes.
+		Long: `Promote a replica to master. Writes that have not reached the replica are lost, and the command
+reports the size of the loss. If the master is healthy, use switchover instead, which loses no
+writes.
 
 The master must be objectively down (ODOWN), unless you use --force. The command prints each step,
 and exits when every running replica replicates from the new master.
 
-A quarantined instance is promoted only if you select it with --to. That instance's data then
-replaces the data of the current master and of the replicas.`,
+A quarantined instance is promoted only if you select it with --to. The current master and the
+replicas then resync from that instance, which replaces their data.`,
 		Example: `  # Promote the best replica of a master that is down
   sentinelctl failover mymaster
 

@@ -24,7 +24,7 @@ The command also reports two kinds of events on stderr:
   - A master restarted and was not failed over. Such a restart can lose writes.
   - No replication offsets were available, so sentineld chose the master by comparing key counts.
 
-With --limit or JSON output, these restart and key-count events are not reported.`,
+With --limit or -o json, the command omits these stderr messages.`,
 		Example: `  sentinelctl history
 
   # Show the last failover of a master in detail
@@ -56,7 +56,7 @@ With --limit or JSON output, these restart and key-count events are not reported
 	}
 	cmd.Flags().IntVar(&limit, "limit", 0, "maximum number of failovers to show; 0 shows all")
 	cmd.Flags().BoolVar(&steps, "steps", false, "show the votes, candidates and steps of each failover")
-	cmd.Flags().BoolVar(&steps, "story", false, "alias for --steps, which had this name up to v0.6.0")
+	cmd.Flags().BoolVar(&steps, "story", false, "alias for --steps (named --story up to v0.6.0)")
 	_ = cmd.Flags().MarkHidden("story")
 	return cmd
 }

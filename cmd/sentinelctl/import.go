@@ -35,11 +35,11 @@ the highest quorum, down-after-milliseconds and failover-timeout, and the lowest
 they report different paths for notification-script or client-reconfig-script, that option is not
 imported.
 
-Sentinels do not report auth-user, auth-pass or rename-command. To import these options, put them in
-a file in sentinel.conf syntax and pass --with FILE. Values in the file override values from the
-Sentinels.
+Redis Sentinel does not report its auth-user, auth-pass and rename-command options. To import these
+options, put them in a file in sentinel.conf syntax and pass --with FILE. Values in the file
+override values from the Sentinels.
 
-If sentineld already monitors a master, the import updates that master only if it is paused. If the
+The import updates a master that already exists in sentineld only if that master is paused. If the
 master is not paused, the command only reports how the imported configuration differs from the
 current one. With --dry-run, nothing is changed, and the command exits with code 5 if there are
 changes to make.`,

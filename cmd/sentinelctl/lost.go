@@ -177,8 +177,8 @@ func (a *app) copyCmd() *cobra.Command {
 		Use:   "copy NAME HOST:PORT",
 		Short: "Copy keys that exist only on a writable or quarantined replica to its master",
 		Long: `Copy the keys that exist only on the replica at HOST:PORT to the master. Keys are copied from all
-databases, with their TTLs. No key on the master is overwritten. The command skips keys that were
-deleted on the master but still exist on the replica because of replication lag. After the copy, the
+databases, with their TTLs. No key on the master is overwritten. A lagging replica can still have
+keys that the master has just deleted. The command does not copy those keys. After the copy, the
 command lists the keys whose values differ between the two instances.
 
 Copying from a quarantined replica can bring back keys that were deleted on the master, so the

@@ -35,7 +35,8 @@ to stderr. The NOTE column gives the reason for the STATUS. Common values of STA
   odown        A quorum of nodes considers the master down (objectively down).
   problem      The master or one of its replicas has some other problem.
 
-A master that has no replicas at all is shown as ok, with a note, although it cannot be failed over.`,
+A master without replicas cannot be failed over, but its STATUS is still ok. The NOTE column points
+out that it has no replica.`,
 		Example: `  sentinelctl masters
 
   # Print the list as JSON for a script

@@ -27,9 +27,9 @@ func (a *app) monitorCmd() *cobra.Command {
 		Long: `Start monitoring a master on every node. Its replicas are discovered automatically. QUORUM is the
 number of nodes that must consider the master down before a failover starts.
 
-By default, a master is considered down 2 seconds after its process exits
-(crash-after-milliseconds), or after it has been unresponsive for 30 seconds
-(down-after-milliseconds). If you set down-after-milliseconds above 30000, crash-after-milliseconds
+By default, a master is considered down if it is unresponsive for 30 seconds
+(down-after-milliseconds). If its process exits, the master is considered down after only 2 seconds
+(crash-after-milliseconds). If you set down-after-milliseconds above 30000, crash-after-milliseconds
 defaults to 0, which disables crash detection.`,
 		Example: `  sentinelctl monitor mymaster 10.0.0.5 6379 2
 
@@ -60,7 +60,7 @@ defaults to 0, which disables crash detection.`,
 		},
 	}
 	cmd.Flags().StringArrayVar(&pairs, "set", nil, "set an option, as `OPTION=VALUE` (repeatable); OPTION=@FILE reads the value from a file, and OPTION=- from stdin")
-	cmd.Flags().BoolVar(&force, "force", false, "add the master even if a check fails: the instance is a replica, it rejects the password, or its address is loopback while its replicas are on other hosts")
+	cmd.Flags().BoolVar(&force, "force", false, "add the master even if a check fails: the instance is a replica, it rejects the password, or it has a loopback address although its replicas are on other hosts")
 	_ = cmd.RegisterFlagCompletionFunc("set", completeOption)
 	return cmd
 }
@@ -110,9 +110,8 @@ Use OPTION=@FILE to read a value from a file, or OPTION=- to read it from stdin.
 syntax of SENTINEL SET also works.
 
 A change to auth-user, auth-pass or tls is first tested on every instance. If an instance rejects
-the new value, the change is refused unless you use --force. sentineld also checks whether Redis
-Sentinel still monitors the master. If so, you must pause the master before you can change these
-three options.
+the new value, the change is refused unless you use --force. If Redis Sentinel still monitors the
+master, run "sentinelctl pause" before you change these three options.
 
 ` + wrap("Options: "+strings.Join(options.Names(), ", ")),
 		Example: `  sentinelctl set mymaster down-after-milliseconds=5000 quorum=2
@@ -229,8 +228,8 @@ func (a *app) resetCmd() *cobra.Command {
 		Use:   "reset PATTERN",
 		Short: "Rediscover the replicas of masters",
 		Long: `Discover the replicas again for every master whose name matches the glob-style PATTERN. Replicas
-that the master no longer lists are removed, unless they are quarantined. The command also clears
-any SDOWN votes that the nodes have cast for the master.`,
+that the master no longer lists are removed, unless they are quarantined. If any node has reported
+the master as down (SDOWN), the command also clears that report.`,
 		Example: `  sentinelctl reset mymaster
 
   # Reset every master whose name begins with cache-

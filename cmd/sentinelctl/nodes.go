@@ -83,9 +83,9 @@ func (a *app) nodeRemoveCmd() *cobra.Command {
 		Long: `Remove a node from the cluster. The node cannot join again until you empty its data directory (the
 dir directive).
 
-A majority of the remaining voters must be reachable, or the command is refused. The number of
-remaining voters must also be at least as high as each master's quorum. --force overrides this
-quorum check.`,
+A majority of the remaining voters must be reachable, or the command is refused. Enough voters must
+also remain to reach the quorum of every master. For example, a quorum of 3 needs three remaining
+voters. --force overrides only this quorum check.`,
 		Example:           "  sentinelctl node remove n3",
 		Args:              args(1, 1),
 		Annotations:       changes,

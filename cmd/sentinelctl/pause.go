@@ -21,8 +21,8 @@ func (a *app) pauseCmd() *cobra.Command {
 reconfigure its instances.
 
 If the master is already paused, the new pause replaces the old one. However, a timed pause (--for)
-cannot replace an indefinite pause. Otherwise, failovers would resume when the timer expires,
-without the safety checks of "sentinelctl resume".`,
+cannot replace an indefinite pause. The reason is that a timed pause expires without running the
+safety checks of "sentinelctl resume".`,
 		Example: `  # Pause one master for 30 minutes
   sentinelctl pause mymaster --for 30m --reason 'kernel update'
 

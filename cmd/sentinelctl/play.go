@@ -59,8 +59,8 @@ func (a *app) playCmd() *cobra.Command {
 and its value after the replay. It then names the existing keys that it would overwrite, and asks
 for confirmation.
 
-To replay only some keys, list them after FILE or use --match. To keep the keys that exist on the
-master, use --only-missing. Skipped writes stay in the file for a later run.
+To replay only some keys, list them after FILE or use --match. To avoid overwriting keys that exist
+on the master, use --only-missing. Skipped writes stay in the file for a later run.
 
 A key in FILE may not exist on the current master. Either the write that created the key was lost,
 or the key was deleted after the failover. A replay could bring back a deleted key, so the command
@@ -104,7 +104,7 @@ renamed to FILE.done.`,
 	f.StringArrayVar(&p.patterns, "match", nil, "replay only the keys that match a glob `PATTERN`, as in SCAN; repeatable")
 	f.StringVar(&p.name, "master", "", "replay on the master `NAME`; needed only if the file name does not identify the master")
 	f.IntVar(&p.limit, "limit", 100, "preview up to `N` existing and N missing keys; 0 = list all keys, also in warnings")
-	f.IntVar(&p.database, "database", -1, "Redis database for the writes before the first SELECT in the file; needed if \"sentinelctl history\" reports the database as unknown (-1 = use the number in the file)")
+	f.IntVar(&p.database, "database", -1, "replay the first writes of the file in database `N`; needed if \"sentinelctl history\" reports their database as unknown (-1 = use the number in the file)")
 	f.BoolVar(&p.dryRun, "dry-run", false, "preview the keys without replaying anything")
 	yesFlag(cmd, &p.yes)
 	p.redis.register(cmd)

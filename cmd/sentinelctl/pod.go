@@ -52,11 +52,11 @@ func (a *app) podCmd() *cobra.Command {
 		Example: "  sentinelctl pod init /tools",
 		RunE:    func(_ *cobra.Command, args []string) error { return podInit(args[0]) },
 	}, &cobra.Command{
-		Use: "start FILE", Short: "Write $REDIS_CONF to FILE and start the image's server as a replica without a master", Hidden: true, Args: args(1, 1),
+		Use: "start FILE", Short: "Write $REDIS_CONF to FILE, and start Redis as a replica that has no master yet", Hidden: true, Args: args(1, 1),
 		Example: "  REDIS_CONF='port 6379' sentinelctl pod start /run/redis/redis.conf",
 		RunE:    func(_ *cobra.Command, args []string) error { return podStart(args[0]) },
 	}, &cobra.Command{
-		Use: "ready NAME PORT", Short: "Exit 0 if the pod is the master, in sync or quarantined; point a new pod to the master", Hidden: true, Args: args(2, 2),
+		Use: "ready NAME PORT", Short: "Check that the pod is the master, in sync or quarantined; make a new pod a replica", Hidden: true, Args: args(2, 2),
 		Example: "  POD_HOST=redis-0.redis sentinelctl pod ready mymaster 6379",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.podReady(cmd.Context(), args[0], podAddress(args[1]))

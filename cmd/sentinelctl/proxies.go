@@ -66,8 +66,8 @@ func (a *app) proxyAddCmd() *cobra.Command {
 		Long: `Open a proxy port on every node. The port routes any Redis client to the current master of NAME.
 This has the same effect as a proxy directive in each node's configuration file.
 
-With "replicas", the port routes to the replicas instead. With "replicas master", it routes to the
-replicas and falls back to the master while no replica is healthy.
+To route the port to the replicas instead of the master, add the argument "replicas". To also fall
+back to the master while no replica is healthy, add "replicas master".
 
 Every reachable node must be able to open the port, or the command is refused.`,
 		Example: `  # Route port 6400 to the master
@@ -101,8 +101,9 @@ func (a *app) proxyRemoveCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove [ADDRESS:]PORT",
 		Short: "Close a proxy port on every node",
-		Long: `Close a proxy port on every node. Open connections are closed after the node's proxy-grace period.
-To remove a proxy that is defined in a node's configuration file, edit that file.`,
+		Long: `Close a proxy port on every node. Each node closes its open connections after the time set by its
+proxy-grace directive. To remove a proxy that is defined in a node's configuration file, edit that
+file.`,
 		Example:     `  sentinelctl proxy remove 6400`,
 		Args:        args(1, 1),
 		Annotations: changes,

@@ -21,9 +21,9 @@ func (a *app) quarantineCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "quarantine",
 		Short: "Manage quarantined instances",
-		Long: `An instance is quarantined if a resync would delete a significant amount of data that the master
-never had. The instance is not resynced, so it keeps that data. It gets no client traffic. To list
-quarantined instances, run "sentinelctl status".
+		Long: `sentineld quarantines an instance that has a significant amount of data that the master never had,
+because a resync would delete that data. A quarantined instance is not resynced and gets no client
+traffic. To list quarantined instances, run "sentinelctl status".
 
 To keep the data, copy it to the master with "sentinelctl lost-writes copy", or promote the instance
 with "sentinelctl failover --force --to". To delete the data, run "sentinelctl quarantine discard".`,

@@ -32,14 +32,15 @@ you to choose which instance is the master:
 With either --adopt or --enforce, every instance except the chosen master becomes a replica. Data
 that exists only on those replicas is lost.
 
-The command is refused if Redis Sentinel still monitors the master. It is also refused if no
-instance responds, because sentineld then cannot check for Redis Sentinel. Use --force to resume in
-either case. --force does not override any other check.
+The resume is refused if Redis Sentinel still monitors the master. It is also refused if no instance
+responds, because sentineld then cannot check whether Redis Sentinel is still running. Use --force
+to resume in either case. --force does not override any other check.
 
 Before it resumes a master, sentineld checks that each instance accepts sentineld's credentials and
-recognizes the commands needed for a failover. For renamed commands, sentineld uses the names set by
-rename-command. To resume even if some instances fail these checks, use --incomplete. If every
-responding instance rejects the credentials, the command is refused even with --incomplete.
+recognizes the commands needed for a failover. If you renamed commands in redis.conf, give sentineld
+the new names with "sentinelctl set NAME rename-command=...". To resume even if some instances fail
+these checks, use --incomplete. If every responding instance rejects the credentials, the resume is
+refused even with --incomplete.
 
 If you override a failed check with --force or --incomplete, the command prints which check failed.
 The overridden check is also recorded in the resume event.`,

@@ -30,7 +30,7 @@ each node, for example during an upgrade. The command exits with code 5 if the c
 healthy within --max-wait. The cluster is healthy when all of these conditions are met:
 
   - There is a leader, and it can reach every node.
-  - In a newly formed cluster, every node that took part in the bootstrap has finished joining.
+  - If the cluster is new, all of its initial nodes have finished joining.
   - Every node responds, can serve master lookups and has caught up with the Raft log.
   - Every voting node probes the masters and votes on whether they are down.
   - Every master is up, and a replica could take over if the master failed now.

@@ -55,7 +55,7 @@ func (a *app) tlsCmd() *cobra.Command {
 		Long: `Create a private CA, a certificate for each HOST, and a client certificate. The command only writes
 local files and does not contact the cluster. It creates these files in --dir:
 
-  ca.crt, ca.key   The CA. Keep its key on a host that does not run a node.
+  ca.crt, ca.key   The CA. Keep ca.key on a host that does not run sentineld.
   HOST/            node.crt, node.key and ca.crt. Copy them to /etc/sentineld/tls on that host.
   client/          client.crt, client.key and ca.crt, for sentinelctl and applications.
 
