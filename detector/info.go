@@ -25,8 +25,10 @@ const (
 // MaxInfoText bounds what is kept of a text, in bytes.
 const MaxInfoText = 4096
 
-// KeepText is what is kept of a text: whole lines of it, without the sections Persistence, which is as long as both others
-// together, Memory and Keyspace.
+// skippedSections are the sections of INFO whose text is not kept.
+var skippedSections = []string{"# Persistence", "# Memory", "# Keyspace", "# Clients", "# Stats", "# Errorstats"}
+
+// KeepText returns the whole lines of an INFO text that are kept: those outside the skipped sections.
 func KeepText(text []byte) string {
 	size := 0
 	for line := range kept(text) {
@@ -50,8 +52,7 @@ func kept(text []byte) iter.Seq[[]byte] {
 		skip, room := false, MaxInfoText
 		for line := range bytes.Lines(text) {
 			if bytes.HasPrefix(line, []byte("# ")) {
-				section := string(bytes.TrimRight(line, "\r\n"))
-				skip = section == "# Persistence" || section == "# Memory" || section == "# Keyspace"
+				skip = slices.Contains(skippedSections, string(bytes.TrimRight(line, "\r\n")))
 			}
 			if skip {
 				continue
@@ -66,7 +67,7 @@ func kept(text []byte) iter.Seq[[]byte] {
 // emptyAOF bounds the size of an append-only file without a key: from Redis 7.0 on it begins with an RDB file that holds nothing.
 const emptyAOF = 512
 
-// ParseInfo reads the text of INFO: sections server, replication, persistence, keyspace and memory, in any order, together with any
+// ParseInfo reads the text of INFO: the sections that [Info] names, in any order, together with any
 // others, which it skips. A field that is missing or cannot be read has its zero value, or -1 for offsets and times; it
 // fails only where the text does not say the role, because then nothing else in it can be judged. What it keeps of the text it copies.
 func ParseInfo(text []byte) (*Info, error) {
@@ -87,7 +88,7 @@ func ParseInfo(text []byte) (*Info, error) {
 		case "slave_repl_offset":
 			replicaOffset = number(value, -1)
 		default:
-			if !kept.set(name, value) {
+			if !kept.set(name, value) && !i.Clients.set(name, value) {
 				i.set(name, value)
 			}
 		}
@@ -147,6 +148,11 @@ func (i *Info) set(name, value []byte) {
 		i.Size = number(value, 0)
 	case "loading":
 		i.Loading = string(value) == "1"
+	case "loading_loaded_perc":
+		percent, _, _ := bytes.Cut(value, []byte("."))
+		i.LoadedPercent = int(min(number(percent, 0), 100))
+	case "loading_eta_seconds":
+		i.LoadingLeft = max(0, seconds(value, 0))
 	case "async_loading":
 		i.AsyncLoading = string(value) == "1"
 	case "rdb_bgsave_in_progress":

@@ -14,6 +14,11 @@ type Observation struct {
 	Down      bool
 	Cause     raftfsm.Cause
 	DownSince time.Time
+	// LatestCause is why the latest probe failed, even before the instance is down; zero if it
+	// succeeded. Cause, in contrast, stays as it was at the verdict. See [Observation.CurrentCause].
+	LatestCause raftfsm.Cause
+	// Refusal is the error with which the instance now answers PING; [ReplyNone] if it does not.
+	Refusal ReplyClass
 	// Unseen is why this node cannot look at the instance for a reason of its own, UnseenSince since when; "" where it can.
 	Unseen      string
 	UnseenSince time.Time
@@ -43,6 +48,8 @@ type Observation struct {
 	// Info is the last INFO read, nil for never; InfoAt is when it arrived, or was asked for where nobody waited for it.
 	Info   *Info
 	InfoAt time.Time
+	// Symptoms show whether its clients get errors or have to wait.
+	Symptoms *Symptoms
 	// Began is what its process said first.
 	Began Beginning
 	// Start describes its data at the last restart or promotion. It is nil only if Info is.
@@ -96,12 +103,16 @@ func (o Observation) Judged() bool {
 	return o.Down || o.Unseen == "" && (o.AuthRejected || !o.LastReply.IsZero() || !o.LastAnyReply.IsZero())
 }
 
-// Why says in words why the instance is held down.
+// CurrentCause returns why an instance that is down is failing now. Use it for people; decisions
+// use Cause.
+func (o Observation) CurrentCause() raftfsm.Cause { return cmp.Or(o.LatestCause, o.Cause) }
+
+// Why describes why an instance that is down is failing now.
 func (o Observation) Why() string {
-	if fault := o.LastReplyClass.Fault(); fault != "" && o.Cause == raftfsm.CauseError {
+	if fault := o.LastReplyClass.Fault(); fault != "" && o.CurrentCause() == raftfsm.CauseError {
 		return fault
 	}
-	return cmp.Or(o.Fault, raftfsm.CauseWord(o.Cause))
+	return cmp.Or(o.Fault, raftfsm.CauseWord(o.CurrentCause()))
 }
 
 // Rejects tells in words what an instance that lives has against us.
@@ -128,8 +139,8 @@ const (
 	ReplyOther                 // any other error: not acceptable
 )
 
-// Info is what an instance says of itself in INFO (sections server, replication, persistence, keyspace, memory; a missing field has its
-// zero value, -1 for offsets and times).
+// Info holds the INFO sections server, replication, persistence, keyspace, memory, clients, stats and
+// errorstats. A missing field has its zero value, or -1 for offsets and times.
 type Info struct {
 	// Version is the redis_version. A Valkey says 7.2.4 there for ever, and its own version in Valkey.
 	Version string
@@ -142,6 +153,10 @@ type Info struct {
 
 	Loading      bool
 	AsyncLoading bool
+	// LoadedPercent and LoadingLeft are Redis's estimates while it is loading.
+	LoadedPercent int
+	LoadingLeft   time.Duration
+	Clients       Clients
 	// LimitsWrites: as a master it refuses writes where fewer replicas are in sync than its min-replicas-to-write; GoodReplicas are in sync then.
 	LimitsWrites bool
 	GoodReplicas int

@@ -40,6 +40,9 @@ type Track struct {
 	silence time.Time
 	// cause is the last evidence within the silence.
 	cause raftfsm.Cause
+	// latest is why the latest probe failed, and refusal is the error that PING gets now.
+	latest  raftfsm.Cause
+	refusal ReplyClass
 	// pending is the sending of the oldest probe whose reply may still come; zero for none.
 	pending   time.Time
 	connected bool
@@ -91,7 +94,7 @@ func (t *Track) Broken(now time.Time, cause raftfsm.Cause) {
 	if t.silence.IsZero() {
 		t.silence = now
 	}
-	t.cause = cause
+	t.cause, t.latest, t.refusal = cause, cause, ReplyNone
 	t.noteOutage(now)
 	switch {
 	case cause == raftfsm.CauseRefused:
@@ -153,17 +156,18 @@ func (t *Track) Answered(now time.Time, kind ProbeKind, class ReplyClass) {
 	case class.Acceptable():
 		t.refused = t.refused && kind != ProbePing
 		t.lastReply = now
-		t.silence = time.Time{}
+		t.silence, t.latest, t.refusal = time.Time{}, 0, ReplyNone
 		t.rejected[kind] = false
 		if class == ReplyPong {
 			t.lastPong, t.rebooted = now, time.Time{}
 		}
 	case class == ReplyAuth:
 		t.silence, t.rebooted = time.Time{}, time.Time{}
+		t.latest, t.refusal = 0, ReplyNone
 		t.rejected[kind] = true
 	default:
 		t.refused = t.refused || kind == ProbePing
-		t.cause = raftfsm.CauseError
+		t.cause, t.latest, t.refusal = raftfsm.CauseError, raftfsm.CauseError, class
 	}
 }
 
@@ -219,6 +223,9 @@ func (t *Track) Outage() Outage {
 //
 // Silence counts by itself. A crash counts only once the port refuses a connection at the end of its time too: the process may be back since the last.
 func (t *Track) Judge(now time.Time, l Limits) bool {
+	if t.connected && !t.pending.IsZero() && now.Sub(t.pending) >= SilentFor {
+		t.latest, t.refusal = raftfsm.CauseTimeout, ReplyNone
+	}
 	since, cause := t.silence, t.cause
 	down := !since.IsZero() && now.Sub(since) >= l.DownAfter
 	if !down && !t.rebooted.IsZero() && l.Reboot > 0 && now.Sub(t.rebooted) >= l.Reboot {
@@ -269,6 +276,7 @@ func (t *Track) Observation(a raftfsm.Addr) Observation {
 		Unseen: t.unseen, UnseenSince: t.unseenSince,
 		Addr: a,
 		Down: t.down, Cause: t.downCause, DownSince: t.downSince,
+		LatestCause: t.latest, Refusal: t.refusal,
 		AuthRejected:   t.rejected != [probeKinds]bool{},
 		Connected:      t.connected,
 		LastReply:      t.lastReply,

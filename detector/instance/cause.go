@@ -26,6 +26,12 @@ func OwnFault(err error) bool {
 	return slices.ContainsFunc(own, func(e error) bool { return errors.Is(err, e) })
 }
 
+// AtMaxClients reports whether an instance rejected a connection because it has reached maxclients.
+func AtMaxClients(err error) bool {
+	reply, ok := errors.AsType[ReplyError](err)
+	return ok && strings.HasPrefix(reply.Text, "ERR max number of clients")
+}
+
 // maxWords bounds what an instance answers as people read it, in bytes: the beginning says what it is about.
 const maxWords = 160
 

@@ -145,16 +145,17 @@ func TestPartialReplyIsTakenUpAgain(t *testing.T) {
 // An INFO that comes in parts, with waits given up between them, is read from its first byte again, however its buffer has grown.
 func TestPartialInfoIsTakenUpAgain(t *testing.T) {
 	section := func(text string) string { return fmt.Sprintf("$%d\r\n%s\r\n", len(text), text) }
-	long := strings.Repeat("slave0:ip=10.0.0.9,port=6379,state=online,offset=1,lag=0\r\n", 200) // more than a pooled buffer
-	whole := section("# Server\r\nredis_version:6.2.0\r\nrun_id:abc\r\n") + section("# Replication\r\nrole:master\r\n"+long) +
-		section("# Persistence\r\nloading:0\r\n") + section("# Keyspace\r\n") + section("# Memory\r\n")
-	refused := section("# Server\r\nredis_version:6.2.0\r\n") + "-NOPERM no\r\n" + section("# Persistence\r\nloading:0\r\n") + section("# Keyspace\r\n") + section("# Memory\r\n")
+	long := strings.Repeat("slave0:ip=10.0.0.9,port=6379,state=online,offset=1,lag=0\r\n", 400) // more than a pooled buffer
+	rest := section("# Persistence\r\nloading:0\r\n") + section("# Keyspace\r\n") + section("# Clients\r\n") +
+		section("# Stats\r\n") + section("") + section("# Memory\r\n") // Redis 6.0 has no errorstats
+	whole := section("# Server\r\nredis_version:6.2.0\r\nrun_id:abc\r\n") + section("# Replication\r\nrole:master\r\n"+long) + rest
+	refused := section("# Server\r\nredis_version:6.2.0\r\n") + "-NOPERM no\r\n" + rest
 	for _, c := range []struct {
 		reply string
 		cut   []int // where it stops for a second
 		want  string
 	}{
-		{whole, []int{3, 20, 300, 5000, 9000}, ""},
+		{whole, []int{3, 20, 300, 5000, 18000}, ""},
 		{whole, []int{len(whole) - 1}, ""},
 		{refused, []int{2, len(refused) - 3}, "NOPERM no"},
 	} {
@@ -193,8 +194,8 @@ func TestPartialInfoIsTakenUpAgain(t *testing.T) {
 				}
 				return
 			}
-			if err != nil || info.RunID != "abc" || info.Role != raftfsm.RoleMaster || len(info.Replicas) != 200 {
-				t.Errorf("got %+v, %v; want master abc with 200 replicas, and no error", info, err)
+			if err != nil || info.RunID != "abc" || info.Role != raftfsm.RoleMaster || len(info.Replicas) != 400 {
+				t.Errorf("got %+v, %v; want master abc with 400 replicas, and no error", info, err)
 			}
 		})
 	}
@@ -252,7 +253,8 @@ func TestCancelledBeforeLeavesTheConnectionWhole(t *testing.T) {
 
 // All that a promotion asks goes out in one write: this server reads once.
 func TestPromotedAndDemotedAgainAtOnce(t *testing.T) {
-	_, err := scripted(t, "+OK\r\n$0\r\n\r\n$52\r\nrole:slave\r\nmaster_host:10.0.0.9\r\nmaster_port:6379\r\n\r\n$0\r\n\r\n$0\r\n\r\n$0\r\n\r\n", 100, false).Promote(bounded(t))
+	_, err := scripted(t, "+OK\r\n$0\r\n\r\n$52\r\nrole:slave\r\nmaster_host:10.0.0.9\r\nmaster_port:6379\r\n\r\n"+
+		strings.Repeat("$0\r\n\r\n", len(sizedCommands)-2), 100, false).Promote(bounded(t))
 	if err == nil || !strings.Contains(err.Error(), "replica of 10.0.0.9:6379") {
 		t.Error(err)
 	}
@@ -314,7 +316,7 @@ func FuzzReader(f *testing.F) {
 
 // From Redis 7.0 on one INFO has everything, once the version is known. The first reading asks for the size, too; with many keys no other reading of a master does.
 func TestInfoInOneCommand(t *testing.T) {
-	for version, want := range map[string]int{"6.2.7": 9, "7.0.15": 6, "8.0.0": 6, "?": 9} {
+	for version, want := range map[string]int{"6.2.7": 15, "7.0.15": 9, "8.0.0": 9, "?": 15} {
 		synctest.Test(t, func(t *testing.T) {
 			n, master, _ := pair(t)
 			master.Write(100 * fewKeys)

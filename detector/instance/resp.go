@@ -14,7 +14,7 @@ import (
 const (
 	firstBuffer = 128
 	keptBuffer  = 512 // a larger one is given back after its exchange
-	infoBuffer  = 8 << 10
+	infoBuffer  = 16 << 10
 	maxDepth    = 8
 	maxLine     = 64 << 10
 )

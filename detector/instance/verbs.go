@@ -16,13 +16,16 @@ import (
 )
 
 // What [detector.ParseInfo] wants. INFO takes several sections only from Redis 7.0 on, and all sections cost ten times as
-// much: four commands in one write work everywhere, and one is enough where the first reading showed that it will do.
+// much: one command per section in one write works everywhere, and one is enough where the first reading showed that it will do.
 var (
-	infoCommands = [][]string{{"INFO", "server"}, {"INFO", "replication"}, {"INFO", "persistence"}, {"INFO", "keyspace"}}
-	infoCommand  = [][]string{{"INFO", "server", "replication", "persistence", "keyspace"}}
+	infoCommands = [][]string{
+		{"INFO", "server"}, {"INFO", "replication"}, {"INFO", "persistence"}, {"INFO", "keyspace"},
+		{"INFO", "clients"}, {"INFO", "stats"}, {"INFO", "errorstats"},
+	}
+	infoCommand = [][]string{{"INFO", "server", "replication", "persistence", "keyspace", "clients", "stats", "errorstats"}}
 )
 
-// The section memory is half as long as all of those. It is read where the number of keys says little of how much data there is: up to fewKeys, and in the first
+// The section memory is long. It is read where the number of keys says little of how much data there is: up to fewKeys, and in the first
 // reading, which may be of a process that was restarted. It is also read from every replica with keys, which may have to be compared with such a process at once.
 var (
 	sizedCommands = append(slices.Clip(infoCommands), []string{"INFO", "memory"})
@@ -268,6 +271,9 @@ type Client struct {
 	Subscribed bool
 	// Replicates: it is the link to a replica or to the master.
 	Replicates bool
+	// Blocked is true if it is waiting in Command, and Idle is the time since it sent that command.
+	Blocked bool
+	Idle    time.Duration
 	// Command is the last one that it has sent, in lower case.
 	Command string
 }
@@ -302,7 +308,11 @@ func (c *Conn) clients(reply any, keep func(Client) bool) ([]Client, error) {
 				o.Host, _, _ = net.SplitHostPort(value)
 			case "cmd":
 				o.Command = value
+			case "idle":
+				seconds, _ := strconv.ParseInt(value, 10, 32)
+				o.Idle = time.Duration(seconds) * time.Second
 			case "flags":
+				o.Blocked = strings.Contains(value, "b")
 				o.Subscribed, o.Replicates = strings.Contains(value, "P"), strings.ContainsAny(value, "SM")
 			}
 		}

@@ -89,12 +89,14 @@ func (w *watch) read(now time.Time, asked *plan, sent time.Time, r reply) {
 			w.synced = ""
 		}
 		w.start = detector.Observation{Info: w.info, InfoAt: w.infoAt, Start: w.start, Outage: w.track.Outage()}.With(i, sent).Start
+		w.symptoms = w.symptoms.Next(w.info, i, now)
 		w.info, w.infoAt, w.infoPlan = i, sent, asked
 		w.writes = w.writes.Add(sent, i, w.plan.group.Options.FailoverTimeout)
 		switch {
 		case !asked.sameFacts(w.plan), w.loadsAsMaster():
 			w.infoDue = now
-		case i.Role == raftfsm.RoleReplica && !i.MasterLinkUp, i.Lags(), w.plan.primary && now.Sub(w.turnedAt) < turning,
+		case i.Role == raftfsm.RoleReplica && !i.MasterLinkUp, i.Lags(), w.symptoms.Unsettled(),
+			w.plan.primary && now.Sub(w.turnedAt) < turning,
 			w.plan.primary && w.plan.group.Options.MaxFailoverLoss > 0: // writes since its last reading would not count against that bound
 			w.infoDue = now.Add(infoSoon)
 		default:

@@ -43,6 +43,7 @@ type watch struct {
 	infoAt   time.Time // when info was asked for
 	infoPlan *plan     // the plan under which it was
 	writes   detector.Writes
+	symptoms *detector.Symptoms
 	roleAt   time.Time // since when it says the role that info says
 	turnedAt time.Time // when it was seen to change its role last
 	began    detector.Beginning
@@ -289,7 +290,9 @@ func (w *watch) broken(now time.Time, err error) {
 // answered records a reply, on whichever connection. The caller holds mu.
 func (w *watch) answered(now time.Time, kind detector.ProbeKind, class detector.ReplyClass) {
 	w.track.Answered(now, kind, class)
-	w.fault = class.Fault()
+	if !w.track.Refused() || !class.Acceptable() { // INFO succeeds although PING gets MISCONF
+		w.fault = class.Fault()
+	}
 	if class.Acceptable() {
 		w.failures = 0
 	}
@@ -323,6 +326,10 @@ func (w *watch) publish() {
 	next := &snapshot{obs: w.track.Observation(w.addr), plan: w.plan, infoPlan: w.infoPlan, rights: w.rights, synced: w.synced}
 	next.obs.PingTime, next.obs.Info, next.obs.InfoAt, next.obs.RoleSince, next.obs.Writes = w.pingTime, w.info, w.infoAt, w.roleAt, w.writes
 	next.obs.Began, next.obs.Start, next.obs.Handshake, next.obs.Fault = w.began, w.start, w.handshake, w.fault
+	next.obs.Symptoms = w.symptoms
+	if next.obs.Connected && next.obs.LatestCause == raftfsm.CauseTimeout {
+		next.obs.Fault = "" // the instance hangs now, whatever was wrong before
+	}
 	if w.rights != nil {
 		next.obs.Denied, next.obs.FormerLogin, next.obs.SavesNothing = w.rights.denied, w.rights.former, w.rights.savesNothing
 		next.obs.Modules = w.rights.modules

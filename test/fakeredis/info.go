@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// info answers the sections server, replication, persistence and keyspace, with the fields of Redis 7.0 that shows replication
-// or liveness, in its order. Several sections are an error before 7.0, as in Redis.
+// info answers the sections that probes read, with the fields of Redis 7.0 that show replication or
+// liveness, in its order. Several sections are an error before 7.0, as in Redis.
 func (c *client) info(args []string) string {
 	i := c.instance
 	sections := args[1:]
@@ -29,8 +29,16 @@ func (c *client) info(args []string) string {
 	if wants("server") {
 		i.infoServer(&b)
 	}
+	if wants("clients") {
+		b.section("Clients")
+		b.WriteString(idleClients)
+	}
 	if wants("persistence") {
 		i.infoPersistence(&b)
+	}
+	if wants("stats") {
+		b.section("Stats")
+		b.WriteString(idleStats)
 	}
 	if wants("replication") {
 		i.infoReplication(&b)
@@ -51,7 +59,7 @@ func (c *client) info(args []string) string {
 }
 
 // infoSize is about what all sections of a master with a few replicas take.
-const infoSize = 2048
+const infoSize = 4096
 
 type infoText struct{ strings.Builder }
 

@@ -1,0 +1,36 @@
+package detector
+
+import (
+	"testing"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// An instance answers MISCONF until it is down, and then fails in another way.
+func TestCurrentCause(t *testing.T) {
+	limits := Limits{DownAfter: time.Second}
+	for want, fail := range map[raftfsm.Cause]func(*Track, time.Time){
+		raftfsm.CauseRefused: func(track *Track, now time.Time) { track.Broken(now, raftfsm.CauseRefused) },
+		raftfsm.CauseTimeout: func(track *Track, now time.Time) {
+			track.Sent(now)
+			track.Judge(now.Add(SilentFor), limits)
+		},
+	} {
+		var track Track
+		now := time.Unix(1e9, 0)
+		track.Connected()
+		track.Sent(now)
+		track.Answered(now, ProbePing, ReplyMisconf)
+		track.Answered(now, ProbeInfo, ReplyPong)
+		track.Judge(now.Add(time.Second), limits)
+		if o := track.Observation(raftfsm.Addr{}); o.CurrentCause() != raftfsm.CauseError || o.Refusal != ReplyMisconf {
+			t.Fatalf("got %+v, want MISCONF", o)
+		}
+		fail(&track, now.Add(2*time.Second))
+		o := track.Observation(raftfsm.Addr{})
+		if o.CurrentCause() != want || o.Why() != raftfsm.CauseWord(want) || o.Refusal != ReplyNone || o.Cause != raftfsm.CauseError {
+			t.Errorf("got %+v (%s), want the current cause %v, and the verdict unchanged", o, o.Why(), want)
+		}
+	}
+}

@@ -1,0 +1,195 @@
+package detector
+
+import (
+	"bytes"
+	"time"
+)
+
+// Clients is the part of INFO that shows how an instance treats its clients.
+type Clients struct {
+	// Connected excludes replicas. Max is maxclients, which Redis 6.0 does not report.
+	Connected, Max int64
+	// Blocked counts the blocked clients, and Timed those among them that have a timeout.
+	Blocked, Timed int64
+	// Paused is true if Valkey 8.1 or later reports that writes are paused.
+	Paused bool
+	// Errors are cumulative counters. Redis 6.0 reports only that of [RejectedConnections].
+	Errors [errorKinds]int64
+}
+
+// Waiting returns the number of clients that are blocked without a timeout. A write pause blocks
+// clients in this way, but so does BLPOP with a timeout of 0.
+func (c Clients) Waiting() int64 { return max(0, c.Blocked-c.Timed) }
+
+// set reads an INFO field, and reports whether the field is one of those in c.
+func (c *Clients) set(name, value []byte) bool {
+	switch string(name) {
+	case "connected_clients":
+		c.Connected = number(value, 0)
+	case "maxclients":
+		c.Max = number(value, 0)
+	case "blocked_clients":
+		c.Blocked = number(value, 0)
+	case "clients_in_timeout_table":
+		c.Timed = number(value, 0)
+	case "paused_actions":
+		c.Paused = string(value) != "none"
+	case "rejected_connections":
+		c.Errors[RejectedConnections] = number(value, 0)
+	case "errorstat_OOM":
+		c.Errors[OutOfMemory] = errorCount(value)
+	case "errorstat_NOREPLICAS":
+		c.Errors[NoReplicas] = errorCount(value)
+	case "errorstat_READONLY":
+		c.Errors[ReadOnly] = errorCount(value)
+	default:
+		return false
+	}
+	return true
+}
+
+func errorCount(value []byte) int64 { return number(bytes.TrimPrefix(value, []byte("count=")), 0) }
+
+// AwaitsFailover reports whether the instance has paused writes because Redis's own FAILOVER
+// command is waiting for a replica.
+func (i *Info) AwaitsFailover() bool { return i.FailoverState == "waiting-for-sync" }
+
+// Symptom is a sign that the clients of an instance get errors or have to wait.
+type Symptom uint8
+
+// The symptoms. Errors that an application causes itself, such as WRONGTYPE, are not among them.
+const (
+	RejectedConnections Symptom = iota
+	OutOfMemory
+	NoReplicas
+	ReadOnly
+	// WritesPaused means that the instance itself reports a pause.
+	WritesPaused
+	// ClientsWaiting means that more clients wait than before. The episode continues for as long
+	// as clients wait and no write succeeds.
+	ClientsWaiting
+	symptomKinds
+
+	errorKinds = WritesPaused
+)
+
+// EpisodeGap is how long a symptom must be absent for its episode to end.
+const EpisodeGap = 10 * time.Second
+
+// Episode is a period in which the readings of an instance showed a symptom. The zero value means
+// that there is no such period now.
+type Episode struct {
+	// First and Last are the times of the first and the latest reading with the symptom.
+	First, Last time.Time
+	// Count is the number of errors. For [ClientsWaiting], it is how often more clients waited than before.
+	Count int64
+}
+
+// Open reports whether at least one recent reading showed the symptom.
+func (e Episode) Open() bool { return !e.First.IsZero() }
+
+// Confirmed reports whether the symptom appeared in readings that are a second or more apart. A
+// single reading is not enough, because the cause may have ended long before it.
+func (e Episode) Confirmed() bool { return e.Last.Sub(e.First) >= time.Second }
+
+// extend returns the episode after a reading with the symptom.
+func (e Episode) extend(now time.Time, count int64) Episode {
+	if !e.Open() {
+		e.First = now
+	}
+	e.Last, e.Count = now, count
+	return e
+}
+
+// Symptoms are the current episodes of one instance. The value is immutable, and nil is valid: it
+// means that the instance has never shown a symptom.
+type Symptoms struct {
+	episodes [symptomKinds]Episode
+	changed  time.Time
+}
+
+// Of returns the current episode of a symptom.
+func (s *Symptoms) Of(kind Symptom) Episode {
+	if s == nil {
+		return Episode{}
+	}
+	return s.episodes[kind]
+}
+
+// ChangedSince reports whether the symptoms have changed in a way that calls for a health check.
+func (s *Symptoms) ChangedSince(t time.Time) bool { return s != nil && s.changed.After(t) }
+
+// Unsettled reports whether the instance should be read again soon, to confirm or end an episode.
+// An idle queue has waiting clients all the time, so that episode counts only until it is confirmed.
+func (s *Symptoms) Unsettled() bool {
+	for kind := range ClientsWaiting {
+		if s.Of(kind).Open() {
+			return true
+		}
+	}
+	waiting := s.Of(ClientsWaiting)
+	return waiting.Open() && !waiting.Confirmed()
+}
+
+// Next returns the symptoms after the reading info, which arrived at now. The previous reading may
+// be nil. Next returns s itself if nothing has changed.
+func (s *Symptoms) Next(previous, info *Info, now time.Time) *Symptoms {
+	var before Symptoms
+	if s != nil {
+		before = *s
+	}
+	after := before
+	if previous == nil || previous.RunID != info.RunID || previous.Role != info.Role {
+		// Errors that were counted before this reading may be of any age.
+		previous = &Info{Written: info.Written, Clients: Clients{Errors: info.Clients.Errors}}
+		after.episodes = [symptomKinds]Episode{}
+	}
+	for kind := range symptomKinds {
+		after.episodes[kind] = nextEpisode(kind, after.episodes[kind], previous, info, now)
+		if noteworthy(kind, before.episodes[kind], after.episodes[kind]) {
+			after.changed = now
+		}
+	}
+	if after == before {
+		return s
+	}
+	return new(after)
+}
+
+// nextEpisode compares two consecutive readings of one process in one role.
+func nextEpisode(kind Symptom, e Episode, previous, info *Info, now time.Time) Episode {
+	switch kind {
+	case WritesPaused:
+		if info.Clients.Paused || info.AwaitsFailover() {
+			return e.extend(now, 0)
+		}
+		return Episode{}
+	case ClientsWaiting:
+		if info.Written != previous.Written {
+			e = Episode{}
+		}
+		switch waiting := info.Clients.Waiting(); {
+		case waiting > previous.Clients.Waiting():
+			return e.extend(now, e.Count+1)
+		case waiting > 0 && e.Open():
+			return e.extend(now, e.Count)
+		}
+	default:
+		// CONFIG RESETSTAT lowers a counter. The next reading then compares with the new value.
+		if errors := info.Clients.Errors[kind] - previous.Clients.Errors[kind]; errors > 0 {
+			return e.extend(now, e.Count+errors)
+		}
+	}
+	if now.Sub(e.Last) >= EpisodeGap {
+		return Episode{}
+	}
+	return e
+}
+
+// noteworthy reports whether a health check may find something new after an episode has changed.
+func noteworthy(kind Symptom, was, is Episode) bool {
+	if kind == ClientsWaiting { // on a busy queue, unconfirmed episodes come and go all the time
+		return is.Confirmed() != was.Confirmed() || is.Confirmed() && is.Count > was.Count
+	}
+	return is.Open() != was.Open() || is.Confirmed() != was.Confirmed()
+}
