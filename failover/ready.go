@@ -320,18 +320,25 @@ func copiedAddresses(v observed.View) []Blocker {
 // linkTimeout is for how long a replica may be without a link before somebody has to look at it: Redis connects anew every second.
 const linkTimeout = 10 * time.Second
 
-// cutOff returns for how long a replica has had no link to a master that answers; 0 where it has one, or nothing is known of it. A master
-// that is silent leaves none of them a link.
+// cutOff returns how long a replica has been disconnected from a master that serves; 0 if it is
+// connected, or if nothing is known. No replica can connect to an unresponsive or loading master.
 func cutOff(v observed.View, a raftfsm.Addr, o detector.Observation) time.Duration {
 	i := o.Info
 	if i == nil || i.Role != raftfsm.RoleReplica || i.MasterLinkUp || i.SyncInProgress || i.Loading || o.AuthRejected || candidates.AwaitsCopy(v, a) ||
 		!v.AnsweredLately(v.Master.Address) || v.Silent(v.Master.Address) {
 		return 0
 	}
-	age := v.Now.Sub(o.InfoAt)
-	if i.MasterLinkDown >= 0 {
-		return i.MasterLinkDown + age
+	master, _ := v.Observe(v.Master.Address)
+	if master.Info != nil && master.Info.Loading {
+		return 0
 	}
-	// It was never up since the process began, or since it was told to follow.
-	return min(i.Uptime+age, v.Now.Sub(o.RoleSince))
+	age := v.Now.Sub(o.InfoAt)
+	cut := i.MasterLinkDown + age
+	if i.MasterLinkDown < 0 { // it was never up since the process began, or since it was told to follow
+		cut = min(i.Uptime+age, v.Now.Sub(o.RoleSince))
+	}
+	if outage := master.Outage; !outage.Last.IsZero() && v.Now.Sub(outage.Since) >= cut-linkTimeout {
+		return min(cut, v.Now.Sub(outage.Last)) // the master's outage explains the time before
+	}
+	return cut
 }
