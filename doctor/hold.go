@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -13,8 +14,8 @@ import (
 func judgeHold(say *reporter, w Watched) {
 	m := w.Master
 	f := say.line(raftfsm.Addr{}, "held", "held", "master %s is held: %s", m.Name, m.Hold.Reason)
-	choices := fmt.Sprintf(". To keep %s as the master, run: sentinelctl resume %s",
-		m.Address, text.Args(m.Name, "--enforce"))
+	choices := []string{fmt.Sprintf(". To keep %s as the master, run: sentinelctl resume %s",
+		m.Address, text.Args(m.Name, "--enforce"))}
 	var b backups
 	for _, in := range m.Instances {
 		o, atStake := w.Seen(in.Addr), w.hasOwnData(in)
@@ -25,12 +26,12 @@ func judgeHold(say *reporter, w Watched) {
 		switch {
 		case in.Addr == m.Address:
 		case w.isMaster(in):
-			choices += fmt.Sprintf("; to keep %s instead, run: %s", in.Addr, adopt)
+			choices = append(choices, fmt.Sprintf("to keep %s instead, run: %s", in.Addr, adopt))
 		case atStake && !o.Down && o.Info != nil && in.Quarantine == nil:
-			choices += fmt.Sprintf("; to keep %s instead, run REPLICAOF NO ONE on it, and then: %s", in.Addr, adopt)
+			choices = append(choices, fmt.Sprintf("to keep %s instead, run REPLICAOF NO ONE on it, and then: %s", in.Addr, adopt))
 		}
 	}
-	f.advise(f.Advice+b.advice()+choices, append(f.Commands, b.commands...)...)
+	f.advise(f.Advice+b.advice()+strings.Join(choices, "; "), append(f.Commands, b.commands...)...)
 }
 
 // isMaster reports whether an instance is a master, according to its last INFO or else the state.
