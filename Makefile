@@ -192,7 +192,7 @@ test-kube: ## deploy/chart in a real Kubernetes while clients write; as root, on
 
 .PHONY: test-servers
 # Where versions differ: crashes and returns, lost writes, restarts of all, empty restarts, a forced failover, switchovers under writes.
-HEART = ^TestMasterEnds$$/^(sigkill|shutdown)$$|^TestCandidateDies$$|^TestGoRedisForced$$|^TestSwitchoverUnderWrites$$|^TestPowerLoss$$|^TestRestartWithoutRoles$$|^TestEmptyRestart$$|^TestEmptyRestartOfOneLargeKey$$|^TestLostWritesAreKept$$|^TestLateWritesAreKept$$|^TestReplicaThatLacksWrites$$|^TestWaitOutlivesLeaders$$|^TestNobodyHasAnyData$$|^TestNobodyIsTheMaster$$
+HEART = ^TestMasterEnds$$/^(sigkill|shutdown)$$|^TestCandidateDies$$|^TestGoRedisForced$$|^TestSwitchoverUnderWrites$$|^TestPowerLoss$$|^TestRestartWithoutRoles$$|^TestEmptyRestart$$|^TestEmptyRestartOfOneLargeKey$$|^TestLostWritesAreKept$$|^TestLateWritesAreKept$$|^TestReplicaThatLacksWrites$$|^TestWaitOutlivesLeaders$$|^TestNobodyHasAnyData$$|^TestNobodyIsTheMaster$$|^TestStatusReportsClientErrors$$
 test-servers: runner ## the heart of e2e with real servers of five versions, which are fetched into bin/servers
 	@set -e; servers=$$(scripts/get-servers.sh); for dir in $$servers; do \
 		$$dir/redis-server --version; \

@@ -148,7 +148,7 @@ func (v view) observation(m *raftfsm.Master, a raftfsm.Addr) *sentinelv1.Observa
 		PingPendingMs: ageMs(v.now, o.LastPingSent), LagBytes: -1, TlsError: o.Handshake, LastError: o.Fault, SavesNothing: o.SavesNothing,
 	}
 	if o.Down {
-		out.Cause, out.DownSince = sentinelv1.Cause(o.Cause), timestamppb.New(o.DownSince)
+		out.Cause, out.DownSince = sentinelv1.Cause(o.CurrentCause()), timestamppb.New(o.DownSince)
 	}
 	if o.Info == nil {
 		return out

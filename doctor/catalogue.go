@@ -15,6 +15,7 @@ type Entry struct {
 // What clients feel of a finding.
 const (
 	noWrites      = "clients cannot write"
+	noConnections = "clients cannot open new connections"
 	lostWrites    = "clients lose acknowledged writes"
 	someClients   = "affected clients get errors or stale responses"
 	noFailover    = "no client impact until a master fails"
@@ -24,7 +25,7 @@ const (
 )
 
 // effects lists the constants above.
-var effects = []string{noWrites, lostWrites, someClients, noFailover, noSuccessor, afterFailover, nothing}
+var effects = []string{noWrites, noConnections, lostWrites, someClients, noFailover, noSuccessor, afterFailover, nothing}
 
 // rewrite persists a CONFIG SET. It is omitted for an instance without a configuration file.
 const rewrite = "{redis-cli} CONFIG REWRITE"
@@ -32,6 +33,14 @@ const rewrite = "{redis-cli} CONFIG REWRITE"
 // permanent ends the advice for a CONFIG SET, because CONFIG REWRITE is not enough in every setup.
 const permanent = ". If Redis gets its settings from Helm chart values, configuration management " +
 	"or command-line arguments, make the same change there"
+
+// The advice at maxclients does without redis-cli, which cannot connect either.
+const (
+	freeConnections = "restart or fix the application that has the most connections; it may be leaking them. " +
+		"If all the connections are needed, raise maxclients as soon as redis-cli can connect again. " +
+		"To list the connections, run this command on the Redis host"
+	listConnections = "ss -tn sport = :{value}"
+)
 
 func run(commands ...string) []string { return commands }
 
@@ -51,6 +60,8 @@ var causes = map[string][]string{
 	"eviction_differs":     {"master_smaller"},
 	"min_replicas_at_risk": {"min_replicas_unmet"},
 	"master_silent":        {"master_down"},
+	"rights_unknown":       {"master_loading", "writes_blocked"},
+	"recent_failover":      {"failovers_repeat"},
 	"master_unseen":        {"master_silent"},
 	"login_rejected":       {"tls_refused", "certificate_expired"},
 	"tls_refused":          {"certificate_expired"},
@@ -63,9 +74,8 @@ var Catalogue = map[string]Entry{
 		Severity: Problem, Effect: noFailover,
 		Condition: "The queried node is a member of a cluster, but does not know which node is the Raft leader.",
 		Why:       "without a leader, the cluster cannot fail over a master or accept changes",
-		Advice: "restart or reconnect nodes until a majority of the voters can reach each other. sentinelctl " +
-			"status shows which nodes are unreachable",
-		Commands: run("sentinelctl --local nodes"),
+		Advice:    "restart or reconnect nodes until a majority of the voters can reach each other",
+		Commands:  run("sentinelctl --local nodes"),
 	},
 	"no_majority": {
 		Severity: Problem, Effect: noFailover,
@@ -642,6 +652,53 @@ var Catalogue = map[string]Entry{
 		Advice: "if the hosts have enough memory, raise maxmemory on the master and its replicas. " +
 			"Otherwise, delete keys that you do not need" + permanent,
 		Commands: run("{redis-cli} CONFIG SET maxmemory {value}", rewrite),
+	},
+	"writes_blocked": {
+		Severity: Problem, Effect: noWrites,
+		Condition: "Writes to the master have been paused for a second or more, by `CLIENT PAUSE WRITE` or by a " +
+			"`FAILOVER` command that is waiting for a replica. sentineld's own pauses are not reported.",
+		Why: "every write waits until the pause ends. The master still responds to PING, so it is not failed over",
+		Advice: "end the pause, unless a backup or migration tool still needs it. If that tool is copying data, " +
+			"its copy will miss the new writes",
+		Commands: run("{redis-cli} CLIENT UNPAUSE"),
+	},
+	"max_clients": {
+		Severity: Problem, Effect: noConnections,
+		Condition: "The master has reached `maxclients`, and rejects new connections.",
+		Why:       "existing connections keep working, but new and restarted clients get errors, and replicas cannot reconnect",
+		Advice:    freeConnections,
+		Commands:  run(listConnections),
+	},
+	"replica_max_clients": {
+		Severity: Warning, Effect: someClients,
+		Condition: "A replica has reached `maxclients`, and rejects new connections.",
+		Why:       "new clients cannot read from the replica. If it is promoted, they cannot write either",
+		Advice:    freeConnections,
+		Commands:  run(listConnections),
+	},
+	"master_loading": {
+		Severity: Problem, Effect: noWrites,
+		Condition: "The master is loading its data from disk. The finding shows Redis's estimate of the progress and of the remaining time.",
+		Why:       "the master rejects reads and writes (LOADING) until it has loaded all its data",
+		Advice:    "wait until loading has finished. Do not restart Redis, because loading would start again from the beginning",
+		Commands:  run("{redis-cli} INFO persistence"),
+	},
+	"readonly_errors": {
+		Severity: Warning, Effect: someClients,
+		Condition: "A replica keeps rejecting writes with `READONLY`. These errors are not reported in the first minute " +
+			"after a failover or a switchover.",
+		Why: "an application treats this replica as the master, so its writes fail",
+		Advice: "make the application look up the master through sentineld, or connect through a proxy. " +
+			"If it already does, restart it so that it reconnects",
+		Commands: run("sentinelctl get-master-addr {master}"),
+	},
+	"recent_failover": {
+		Severity: Warning, Effect: nothing,
+		Condition: "The master was failed over automatically within the last hour. The finding shows the time, the cause " +
+			"and the lost writes of each failover. Drills are not reported.",
+		Why:      "the fault may happen again, and the failover may have lost acknowledged writes",
+		Advice:   "check the Redis log of the former master. The warning disappears an hour after the failover",
+		Commands: run("sentinelctl history {master}"),
 	},
 	"master_smaller": {
 		Severity: Problem, Effect: lostWrites,

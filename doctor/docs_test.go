@@ -41,6 +41,7 @@ See [Health checks](../guides/health-checks.md) for how and when the checks run,
 // placeholders maps the text of {value} in the reference to the codes that use it.
 var placeholders = map[string][]string{
 	"FILE":          {"config_fault", "lost_writes"},
+	"PORT":          {"max_clients", "replica_max_clients"},
 	"HOST":          {"name_unresolved"},
 	"DIR":           {"disk_full", "inodes_out", "fsync_too_slow"},
 	"N":             {"quorum_unreachable", "quorum_unheard", "quorum_all"},
@@ -55,6 +56,7 @@ var guides = map[string][]string{
 	"[Adding and removing nodes](../guides/add-remove-nodes.md)":          {"voters_one", "voters_even", "member_missing", "foreign_node", "node_removed"},
 	"[Upgrading sentineld](../guides/upgrade.md)":                         {"versions_differ", "level_too_low", "node_not_examined"},
 	"[Security](../guides/security.md)":                                   {"node_certificate_ends", "node_certificate_expired", "tls_refused", "login_rejected", "former_login"},
+	"[Client errors](../guides/health-checks.md#client-errors)":           {"writes_blocked", "max_clients", "master_loading", "readonly_errors", "master_full"},
 	"[Proxy](../guides/proxy.md)":                                         {"proxy_closed", "proxy_unknown"},
 	"[Lost writes](../guides/lost-writes.md)":                             {"lost_writes", "replica_written"},
 	"[Quarantine](../guides/quarantine.md)":                               {"quarantined"},

@@ -62,7 +62,7 @@ func TestWell(t *testing.T) {
 		}
 	}
 	// Every check has a finding, for each subject: of nodes, all but the asked one's clock; of the master, all but TLS, which it has not.
-	if want := 6 + 3*9 - 1 + 7; len(found) != want {
+	if want := 6 + 3*9 - 1 + 8; len(found) != want {
 		t.Errorf("%d checks passed, want %d", len(found), want)
 	}
 }
@@ -264,9 +264,9 @@ func TestFindings(t *testing.T) {
 		{"min_replicas_unmet", "master m", "r1:6379 has min-replicas-to-write 3, but the group has only 2 other instances", func(f *Facts) {
 			f.Groups[0].Instances[0].Settings["min-replicas-to-write"] = "3"
 		}},
-		{"min_replicas_unmet", "master m", "r1:6379 has min-replicas-to-write 2, but only 1 connected replica", func(f *Facts) {
+		{"min_replicas_unmet", "master m", "it has 1 replica in sync, fewer than min-replicas-to-write requires (2)", func(f *Facts) {
 			f.Groups[0].Instances[0].Settings["min-replicas-to-write"] = "2"
-			f.Groups[0].Instances[2].LinkDown = true
+			f.Groups[0].Instances[0].LimitsWrites, f.Groups[0].Instances[0].GoodReplicas = true, 1
 		}},
 		{"min_replicas_after_failover", "master m", "r3:6379 has min-replicas-to-write 2", func(f *Facts) {
 			f.Groups[0].Instances[1].Settings["min-replicas-to-write"] = "1"
@@ -351,6 +351,9 @@ func TestFindings(t *testing.T) {
 		for _, x := range c.found {
 			tried[x.Code] = true
 		}
+	}
+	for _, c := range clientCases() {
+		tried[c.code] = true
 	}
 	for code := range Catalogue {
 		if !tried[code] {

@@ -93,7 +93,7 @@ func adviseOnDown(f *Finding, say *reporter, w Watched, blockers []failover.Bloc
 		f.advise("resume automatic failover. The master then fails over to "+w.Successor().String()+" immediately", resume)
 		return
 	}
-	if cause := w.Seen(m.Address).Cause; aboutRestart && (cause == raftfsm.CauseTimeout || cause == raftfsm.CauseError) {
+	if cause := w.Seen(m.Address).CurrentCause(); aboutRestart && (cause == raftfsm.CauseTimeout || cause == raftfsm.CauseError) {
 		f.Advice = "the Redis process may still be running with all its data. If so, do not kill it: unblock it or fix the network. If the process is gone, " + f.Advice
 	}
 	if has(failover.BlockPaused) {

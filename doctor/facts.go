@@ -137,6 +137,12 @@ type Call struct {
 	Took                 time.Duration
 }
 
+// Holder is a host with its number of connections to an instance.
+type Holder struct {
+	Client      string
+	Connections int
+}
+
 // Instance is what a visit found.
 type Instance struct {
 	Addr raftfsm.Addr
@@ -148,6 +154,10 @@ type Instance struct {
 	// Rejected is its error reply to the login; "" where it took it. Sentinel: it holds no data. All below is known only
 	// where it took the login and is none.
 	Rejected string
+	// AtMaxClients is set if it rejected the visit's connection. Only Clients and Holders are known then.
+	AtMaxClients bool
+	// Symptoms are from the probes of the visiting node.
+	Symptoms *detector.Symptoms
 	// TLSFailed is set if Rejected describes a failed TLS handshake.
 	TLSFailed bool
 	Sentinel  bool
@@ -155,8 +165,10 @@ type Instance struct {
 	Role raftfsm.Role
 	// Version and Valkey are those of [detector.Info].
 	Version, Valkey string
-	// NoConfigFile is that of [detector.Info].
-	NoConfigFile bool
+	// These fields are copied from [detector.Info].
+	NoConfigFile, Loading, AwaitsFailover, LimitsWrites bool
+	GoodReplicas                                        int
+	Clients                                             detector.Clients
 	// Priority is what a replica says; -1 for unknown.
 	Priority int
 	// Denied are commands that a failover needs and that the user may not use, Missing those that it needs and that are not known
@@ -189,7 +201,12 @@ type Instance struct {
 	// Figures are the numbers that [Figures] names.
 	Figures   map[string]int64
 	Sentinels []Sentinel
-	// Writers are the clients of a writable replica whose last command was a write. Slow are the entries of SLOWLOG, where [Repeated] has failovers.
+	// Blocked are the writes that are waiting on a master. Drill is set if a drill is connected to it.
+	Blocked []Call
+	Drill   bool
+	// Holders are sorted by their number of connections, the largest first.
+	Holders []Holder
+	// Writers are the clients of a replica whose last command was a write. Slow are the entries of SLOWLOG, where [Repeated] has failovers.
 	Writers, Slow []Call
 }
 

@@ -31,6 +31,11 @@ func judgeGroup(r *report, f Facts, s Group) {
 			judgeReach(say, f, m, in)
 		}
 	})
+	check("clients", "no instance is blocking writes or rejecting connections", func(say *reporter) {
+		say.unmade = !s.master().met()
+		say.unless("writes_blocked", "max_clients", "readonly_errors", "master_loading")
+		judgeClients(say, s)
+	})
 	met, readable := 0, 0
 	for _, in := range s.Instances {
 		if in.met() {
@@ -179,6 +184,8 @@ func judgeReach(say *reporter, f Facts, m *raftfsm.Master, in Instance) {
 	case in.Unvisited:
 		say.of(in.Addr, "instance_unvisited", "was not checked")
 	case in.Expired: // it has a finding of its own
+	case in.AtMaxClients: // likewise
+		say.unmade = true
 	case in.Silent != "" && known.Maintenance != nil:
 		say.of(in.Addr, "instance_silent_maintained", "does not respond: %s", in.Silent)
 	case in.Silent != "":
@@ -202,7 +209,7 @@ func judgeReach(say *reporter, f Facts, m *raftfsm.Master, in Instance) {
 
 // met reports whether a visit could read the instance.
 func (in Instance) met() bool {
-	return !in.Unvisited && in.Silent == "" && in.Rejected == "" && !in.Sentinel
+	return !in.Unvisited && in.Silent == "" && in.Rejected == "" && !in.Sentinel && !in.AtMaxClients
 }
 
 // allowing returns a reporter whose {value} is the user of the nodes and the rules that allow it the commands.

@@ -28,14 +28,12 @@ const (
 // Diagnose returns the list after an examination of nodes and groups: the cluster first, then each node, then each master. Of what the leader remembers
 // it keeps what there was no time to examine, and what one visit cannot show.
 func Diagnose(f Facts) *List {
-	unvisited, unmet := map[string]bool{}, map[string]bool{}
+	groups := map[string]Group{}
 	for _, s := range f.Groups {
-		unvisited[s.Master.Name] = slices.ContainsFunc(s.Instances, func(in Instance) bool { return in.Unvisited })
-		unmet[s.Master.Name] = slices.ContainsFunc(s.Instances, func(in Instance) bool { return !in.met() })
+		groups[s.Master.Name] = s
 	}
 	f.Known = slices.DeleteFunc(slices.Clone(f.Known), func(x Finding) bool {
-		kept := unvisited[x.Subject.Master] || x.Code == "copies_repeat" || x.Code == "master_smaller" && unmet[x.Subject.Master]
-		return x.Remembered && !kept
+		return x.Remembered && !groups[x.Subject.Master].keeps(x)
 	})
 	l := &List{}
 	l.Add(JudgeNodes(f))
@@ -46,6 +44,24 @@ func Diagnose(f Facts) *List {
 		return cmp.Or(cmp.Compare(a.Subject.Master, b.Subject.Master), cmp.Compare(a.Subject.Node, b.Subject.Node))
 	})
 	return l
+}
+
+// keeps reports whether a finding that the leader remembers says more than this visit can.
+func (s Group) keeps(f Finding) bool {
+	if slices.ContainsFunc(s.Instances, func(in Instance) bool { return in.Unvisited }) {
+		return true
+	}
+	switch f.Code {
+	case "copies_repeat", "readonly_errors":
+		return true
+	case "master_smaller":
+		return slices.ContainsFunc(s.Instances, func(in Instance) bool { return !in.met() })
+	case "max_clients", "replica_max_clients":
+		return s.at(f.Instance).AtMaxClients
+	case "writes_blocked":
+		return s.at(f.Instance).Paused()
+	}
+	return false
 }
 
 // JudgeNodes finds what the examination of the nodes shows: of the cluster first, then of each node, in the order of the facts.
@@ -189,6 +205,8 @@ func Lasting(found []Finding) (out []Finding) {
 // Urgent reports whether an examination is to be made again soon: somebody may be mending a problem, or one may come at any moment.
 func Urgent(found []Finding) bool {
 	return slices.ContainsFunc(found, func(f Finding) bool {
-		return f.Severity == Problem || slices.Contains([]string{"replica_writable", "maxmemory_differs", "eviction_differs", "rights_unknown"}, f.Code)
+		return f.Severity == Problem || slices.Contains([]string{
+			"replica_writable", "maxmemory_differs", "eviction_differs", "rights_unknown", "readonly_errors", "replica_max_clients",
+		}, f.Code)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/internal/text"
@@ -65,15 +66,17 @@ func (f *Finding) rank() int {
 		effect = Catalogue[f.Code].Effect
 	}
 	switch {
-	case f.Severity != Problem:
+	case f.Severity != Problem && f.leavesNoReplica():
 		return 7
+	case f.Severity != Problem:
+		return 8
 	case f.Settling:
 		return 6
 	case f.Code == "paused": // somebody has ordered it
 		return 5
 	case f.Code == "no_majority", f.Code == "no_leader":
 		return 0
-	case f.Code == "master_down", effect == noWrites:
+	case f.Code == "master_down", effect == noWrites, effect == noConnections:
 		return 1
 	case effect == lostWrites:
 		return 2
@@ -82,6 +85,11 @@ func (f *Finding) rank() int {
 	}
 	return 4
 }
+
+// withoutReplica are the warnings that a master has no replica that could take over.
+var withoutReplica = []string{"no_replica", "replica_syncing"}
+
+func (f *Finding) leavesNoReplica() bool { return slices.Contains(withoutReplica, f.Code) }
 
 // UseFrozenEffects words the effects as older nodes need them to sort the list.
 func (l *List) UseFrozenEffects() {
@@ -130,16 +138,57 @@ func (l *List) Count() Count {
 	return Count{Problems: by[Problem], NeedOperator: by[Problem] - settling, Warnings: by[Warning], Passed: by[OK]}
 }
 
-// Headline returns the first line that people read. A cluster that is not healthy and has no problem waits for something, such as a node that joins.
+// Headline returns the first line that people read: the problems, then the warnings.
 func (l *List) Headline(healthy bool) string {
 	c := l.Count()
+	line := l.summarizeProblems(c, healthy)
+	if c.Warnings > 0 {
+		line += "; " + text.Count(c.Warnings, "warning")
+	}
+	if c.Problems == 0 {
+		line += l.caveats()
+	}
+	if c.Problems == 0 && l.Partial {
+		line += "; run sentinelctl doctor for a full check"
+	}
+	return line
+}
+
+// caveats names the warnings that a reader must not miss when there is no problem.
+func (l *List) caveats() string {
+	masters, unchecked := 0, false
+	for _, code := range withoutReplica {
+		masters += l.Omitted[code]
+	}
+	for _, f := range l.Findings {
+		if f.leavesNoReplica() {
+			masters++
+		}
+		unchecked = unchecked || f.Code == "not_examined" || f.Code == "instance_unvisited"
+	}
+	var all []string
+	if masters > 0 {
+		all = append(all, "no usable replica for "+text.Count(masters, "master"))
+	}
+	if unchecked {
+		all = append(all, "some Redis instances not checked yet")
+	}
+	if len(all) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(all, ", ") + ")"
+}
+
+// summarizeProblems returns the first part of the headline. A cluster that is not healthy and has
+// no problem is waiting for something, such as a node that joins.
+func (l *List) summarizeProblems(c Count, healthy bool) string {
 	problems, need := text.Count(c.Problems, "problem"), "need"
 	if c.NeedOperator == 1 {
 		need = "needs"
 	}
 	switch {
 	case c.Problems == 0 && l.Partial:
-		return "No problems known to this node; run sentinelctl doctor for a full check"
+		return "No problems known to this node"
 	case c.Problems == 0 && (!healthy || slices.ContainsFunc(l.Findings, func(f Finding) bool { return f.Settling })):
 		return "No problems found so far"
 	case c.Problems == 0:

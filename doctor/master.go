@@ -39,6 +39,8 @@ func JudgeMaster(w Watched) []Finding {
 	say := &reporter{report: &report{}, subject: Subject{Master: m.Name}, master: m, noConfigFile: w.noConfigFile}
 	blockers := w.blockers()
 	down := judgeDown(say, w, blockers)
+	judgeLoading(say, w)
+	judgeRecent(say, w)
 	if m.Hold != nil {
 		judgeHold(say, w)
 	}
@@ -213,11 +215,11 @@ func judgeProbed(say *reporter, w Watched) {
 			continue
 		}
 		switch o := w.Seen(in.Addr); {
-		case o.Down && strings.Contains(o.Fault, "MISCONF"):
+		case o.Down && o.Refusal == detector.ReplyMisconf:
 			judgeSaving(say, in.Addr)
 		case o.Down && raftfsm.Counts(o.Cause):
 			f := say.line(in.Addr, "instance_silent", "", "master %s: replica %s is down: %s", m.Name, in.Addr, o.Why())
-			if o.Cause == raftfsm.CauseError {
+			if o.CurrentCause() == raftfsm.CauseError {
 				f.Advice = "the replica is running, but replies with an error. Fix the cause of that error"
 			}
 		case len(o.Denied) > 0:

@@ -106,6 +106,22 @@ func masterCases() []judged {
 	const dead = "master_down/master_down"
 	return append(quarantineCases(), []judged{
 		{"well", watch(), "", ""},
+		{"loading", watch(func(s *scene) {
+			s.master.Connected = true
+			s.master.Info = &detector.Info{Role: raftfsm.RoleMaster, Loading: true, LoadedPercent: 40, LoadingLeft: 30 * time.Second, Uptime: 20 * time.Second}
+		}), "master_loading/", "(40% done, about 30s left), and rejects commands with LOADING"},
+		{"died while loading", watch(down(time.Minute), func(s *scene) { s.master.Info.Loading = true }), dead, ""},
+		{"failed over", watch(func(s *scene) {
+			s.History = []*raftfsm.Failover{
+				{Kind: raftfsm.KindAutomatic, Switched: true, SwitchedAtMs: ago(61 * time.Minute)},
+				{Kind: raftfsm.KindPlanned, Switched: true, SwitchedAtMs: ago(40 * time.Minute)},
+				{Kind: raftfsm.KindAutomatic, Switched: true, SwitchedAtMs: ago(30 * time.Minute), Drill: true},
+				{
+					Kind: raftfsm.KindAutomatic, Switched: true, SwitchedAtMs: ago(time.Minute), From: at("r2"),
+					Votes: []raftfsm.Vote{{Cause: raftfsm.CauseTimeout}}, Loss: raftfsm.Loss{Kind: raftfsm.LossExact, Bytes: 300},
+				},
+			}
+		}), "recent_failover/", "master m failed over at 11:59:00 UTC from r2:6379 (it did not respond; 300 bytes of writes lost);"},
 		{"just down", watch(down(time.Second)), dead + "~", ""},
 		{"just down, and no replica", watch(down(time.Second), by("no_replica")), dead + " no_replica/", "start Redis on r1:6379"},
 		{"just down, and an instance is waited for", watch(down(time.Second), by("waiting")), dead + "~", ""},
@@ -114,7 +130,7 @@ func masterCases() []judged {
 		{"dead with an append-only file", kept(&detector.Info{AOF: true, AOFComplete: true}), dead, "start Redis on r1:6379 first"},
 		{"dead in its first rewrite", kept(&detector.Info{AOF: true}), dead, "do not start Redis"},
 		{"hung", watch(down(time.Second), by("no_replica"), func(s *scene) { s.master.Cause = raftfsm.CauseTimeout })[:1], dead, "do not kill it"},
-		{"a replica that cannot save", watch(func(s *scene) { s.replica.Down, s.replica.Fault = true, "MISCONF" }), "saving_fails/", ""},
+		{"a replica that cannot save", watch(func(s *scene) { s.replica.Down, s.replica.Refusal = true, detector.ReplyMisconf }), "saving_fails/", ""},
 		{"dead with an old dump", kept(&detector.Info{Dump: true, Written: 7}), dead, "only if it saved its data on shutdown"},
 		{"and what that lacks", kept(&detector.Info{Dump: true, Written: 7}), dead, "the RDB file is missing at least 7 changes"},
 		{"dead with nothing", kept(&detector.Info{}), dead, "lose their data. Instead, set replica-priority above 0 on r2:6379 so that it can be promoted. This overrides a setting that is usually deliberate"},
@@ -132,7 +148,7 @@ func masterCases() []judged {
 		{"first copy", watch(by("syncing")), "replica_syncing/failover_blocked~", ""},
 		{"not replicated", watch(by("replication")), "replication_down/failover_blocked", "has no up-to-date replica"},
 		{"failed over just now", watch(by("cooldown")), "failover_blocked/failover_blocked~", ""},
-		{"a cooldown is not the fault where failovers repeat", watch(by("cooldown"), func(s *scene) { s.History = flapped() }), "/failover_blocked~", ""},
+		{"a cooldown is not the fault where failovers repeat", watch(by("cooldown"), func(s *scene) { s.History = flapped() }), "recent_failover/ /failover_blocked~", ""},
 		{"a node of the quorum is away", watch(by("voters_unheard")), "quorum_unheard/failover_blocked", "sentinelctl set m quorum=2"},
 		{"quorum above the voters", watch(func(s *scene) { s.Options.Quorum = 4 }), "quorum_unreachable/quorum_impossible", "quorum=2"},
 		{"young failover", watch(down(2*time.Second), open(raftfsm.Failover{BegunAtMs: ago(time.Second)})), dead + "~ failover_open/failover_open~", ""},

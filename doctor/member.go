@@ -155,7 +155,7 @@ func JudgeFiles(node string, f Files, now time.Time) []Finding {
 
 // NotExamined is the finding that the leader has yet to visit the instances of so many masters.
 func NotExamined(masters int) Finding {
-	f := new(report).cluster("not_examined", "the leader has not yet checked the instances of %s", text.Count(masters, "master"))
+	f := new(report).cluster("not_examined", "the leader has not yet checked the Redis settings, ACL permissions and client errors of %s", text.Count(masters, "master"))
 	f.Settling = true
 	return *f
 }

@@ -31,12 +31,17 @@ func switches(m *raftfsm.Master) (all []*raftfsm.Failover) {
 	return all
 }
 
+// recentFailovers returns the automatic failovers of the last hour, the newest first, except drills.
+func recentFailovers(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
+	return slices.DeleteFunc(switches(m), func(f *raftfsm.Failover) bool {
+		return f.Kind != raftfsm.KindAutomatic || f.Drill || since(f.SwitchedAtMs, now) > RepeatWithin
+	})
+}
+
 // Repeated returns the automatic failovers of a master where they repeat, the newest first. An operator who has changed since how the master is
 // watched has dealt with them. Those of drills do not count.
 func Repeated(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
-	all := slices.DeleteFunc(switches(m), func(f *raftfsm.Failover) bool {
-		return f.Kind != raftfsm.KindAutomatic || f.Drill || since(f.SwitchedAtMs, now) > RepeatWithin
-	})
+	all := recentFailovers(m, now)
 	if len(all) < repeatFrom || m.Generation > all[0].SwitchedIndex {
 		return nil
 	}

@@ -1,10 +1,12 @@
 package doctor
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -58,17 +60,13 @@ func judgeRestart(say *reporter, s Group, master Instance) {
 
 // judgeWritable looks whether clients write to a replica that lets them. Their keys are at risk also once it is read-only.
 func judgeWritable(say *reporter, master, in Instance) {
-	var who []string
-	for _, c := range in.Writers {
-		who = append(who, c.Client+" ("+c.Command+")")
-	}
 	// Both were not read at one moment. Each key that came or went in between has taken some bytes of the stream.
 	const leastBytes = 7
 	more := in.Keys - master.Keys
 	surplus := master.met() && in.Role == raftfsm.RoleReplica && !in.LinkDown && more*leastBytes > max(in.Offset-master.Offset, master.Offset-in.Offset)
 	switch writable := in.Settings["replica-read-only"] == "no"; {
-	case len(who) > 0:
-		say.of(in.Addr, "replica_written", "is a replica with replica-read-only no, and clients are writing to it: %s", text.Few(who, ", "))
+	case writable && len(in.Writers) > 0:
+		say.of(in.Addr, "replica_written", "is a replica with replica-read-only no, and clients are writing to it: %s", callers(in.Writers))
 	case surplus && (writable || in.Offset >= master.Offset):
 		say.of(in.Addr, "replica_written", "is a replica, but has %s more than the master; no writing client is connected now",
 			text.Count(more, "key"))
@@ -79,11 +77,14 @@ func judgeWritable(say *reporter, master, in Instance) {
 
 // full reports whether an instance refuses writes for want of memory. Redis up to 7.0 then refuses the commands by which its rights are tried, too.
 // Redis 8 and Valkey queue them: they are full where they are above their limit and evict nothing.
+// An instance may also hover just below its limit, which the buffers of each write then exceed.
 func (in Instance) full() bool {
 	limit, policy := bytesOf(in.Settings["maxmemory"]), in.Settings["maxmemory-policy"]
-	above := limit > 0 && in.Figures["used_memory"]-in.Figures["mem_not_counted_for_evict"] > limit
+	used := in.Figures["used_memory"] - in.Figures["mem_not_counted_for_evict"]
+	rejected := in.Symptoms.Of(detector.OutOfMemory).Open()
+	hovering := rejected && used > limit/10*9 && !strings.HasPrefix(policy, "allkeys")
 	keeps := policy == "noeviction" || strings.HasPrefix(policy, "volatile") && in.Figures["evicted_keys"] == 0
-	return above && keeps || in.OutOfMemory
+	return limit > 0 && (used > limit && (keeps || rejected) || hovering) || in.OutOfMemory
 }
 
 func judgeFull(say *reporter, s Group, master Instance) {
@@ -93,7 +94,7 @@ func judgeFull(say *reporter, s Group, master Instance) {
 	limit := bytesOf(master.Settings["maxmemory"])
 	megabytes := (max(limit, master.Figures["used_memory"])/4*5)>>20 + 1
 	more := strconv.FormatInt(megabytes, 10) + "mb"
-	f := say.with(more).of(master.Addr, "master_full", "has reached maxmemory %s (policy %s)",
+	f := say.with(more).of(master.Addr, "master_full", "has reached maxmemory %s (policy %s), and rejects writes (OOM command not allowed)",
 		memory(limit), master.Settings["maxmemory-policy"])
 	for _, in := range s.configurable()[1:] {
 		if in.limitBelow(megabytes << 20) {
@@ -206,21 +207,22 @@ func judgeMinReplicas(say *reporter, s Group, in Instance) {
 		return // the cluster itself keeps it in step with the replicas
 	}
 	least, err := strconv.Atoi(in.Settings["min-replicas-to-write"])
-	others, linked := len(s.Instances)-1, 0
-	for _, other := range s.Instances {
-		if other.Addr != s.Master.Address && other.Silent == "" && !other.LinkDown {
-			linked++
-		}
-	}
+	others := len(s.Instances) - 1
+	limited := in.Addr == s.Master.Address && in.LimitsWrites
 	switch {
+	case limited && (least > in.GoodReplicas || err != nil && in.Symptoms.Of(detector.NoReplicas).Confirmed()):
+		required := "" // it is unknown without CONFIG GET
+		if err == nil {
+			required = fmt.Sprintf(" (%d)", least)
+		}
+		say.of(in.Addr, "min_replicas_unmet", "rejects all writes (NOREPLICAS): it has %s in sync, fewer than min-replicas-to-write requires%s",
+			text.Count(in.GoodReplicas, "replica"), required)
 	case err != nil || least == 0:
 	case least > others:
 		f := say.of(in.Addr, "min_replicas_unmet", "has min-replicas-to-write %d, but the group has only %s", least, text.Count(others, "other instance"))
 		if in.Addr != s.Master.Address {
 			f.Effect = afterFailover
 		}
-	case in.Addr == s.Master.Address && least > linked:
-		say.of(in.Addr, "min_replicas_unmet", "has min-replicas-to-write %d, but only %s", least, text.Count(linked, "connected replica"))
 	case least > others-1:
 		say.of(in.Addr, "min_replicas_after_failover", "has min-replicas-to-write %d, but after a failover the new master would have only %s",
 			least, text.Count(others-1, "replica"))

@@ -55,7 +55,7 @@ func (s *Service) Duties(ctx context.Context, _ uint64) error {
 	work.Go(func() { s.examineNodes(ctx) })
 	everySecond(ctx, func(now time.Time) {
 		st := s.node.State()
-		for _, t := range s.memory.due(st, now) {
+		for _, t := range s.memory.due(st, now, s.symptomsChanged) {
 			work.Go(func() {
 				next := s.examineGroup(ctx, st, t)
 				s.memory.change(func() { t.group.busy, t.group.last = false, next })
@@ -90,17 +90,27 @@ func (s *Service) examineNodes(ctx context.Context) {
 	})
 }
 
-// turn is a visit of a group. changed: the last examination may be wrong by now.
-type turn struct {
-	master  *raftfsm.Master
-	group   *group
-	last    examination
-	changed bool
+// symptomsChanged reports whether the probes have seen new symptoms in a group since a given time.
+func (s *Service) symptomsChanged(m *raftfsm.Master, since time.Time) bool {
+	return slices.ContainsFunc(m.Instances, func(in raftfsm.Instance) bool {
+		return s.seen(in.Addr).Symptoms.ChangedSince(since)
+	})
 }
 
-// due returns the visits to begin in this second: first of groups that have another master, then of those that have waited longest. A group whose
-// master is being replaced is left alone. Groups that were removed are forgotten.
-func (mem *memory) due(st *raftfsm.State, now time.Time) []turn {
+// turn is a visit of a group.
+type turn struct {
+	master *raftfsm.Master
+	group  *group
+	last   examination
+	// changed is set if the last examination may be wrong by now.
+	changed bool
+	// symptoms is set if clients may be getting errors, or may have stopped getting them.
+	symptoms bool
+}
+
+// due returns the visits to begin in this second, by [turn.rank] and then by waiting time. A group
+// whose master is being replaced is skipped. Groups that were removed are forgotten.
+func (mem *memory) due(st *raftfsm.State, now time.Time, symptomsChanged func(*raftfsm.Master, time.Time) bool) []turn {
 	mem.mu.Lock()
 	defer mem.mu.Unlock()
 	var all []turn
@@ -113,8 +123,10 @@ func (mem *memory) due(st *raftfsm.State, now time.Time) []turn {
 		groups[m.Name] = g
 		changed := g.outdated || !g.last.holds(m) || g.last.master.Revision != m.Revision
 		replacing := m.Failover != nil && !m.Failover.Switched || m.IsODown() && now.Sub(time.UnixMilli(m.ODownAtMs)).Abs() < visitEvery
-		if !g.busy && !replacing && (changed || now.Sub(g.visited) >= visitEvery) {
-			all = append(all, turn{master: m, group: g, changed: changed})
+		symptoms := symptomsChanged(m, g.visited)
+		if !g.busy && !replacing && (changed || symptoms || now.Sub(g.visited) >= visitEvery) {
+			symptoms = symptoms || doctor.HurtsClients(g.last.findings)
+			all = append(all, turn{master: m, group: g, changed: changed, symptoms: symptoms})
 		}
 	}
 	mem.groups = groups
@@ -138,8 +150,10 @@ func (t turn) rank() int {
 	switch last := t.group.last; {
 	case last.master != nil && !last.holds(t.master):
 		return 0
-	case t.changed:
+	case t.symptoms:
 		return 1
+	case t.changed:
+		return 2
 	}
-	return 2
+	return 3
 }

@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -122,6 +124,28 @@ func TestVisitsAreBounded(t *testing.T) {
 		h.node.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}})
 		if pass(time.Second); len(h.service.memory.groups) != 998 {
 			t.Error("a master that was removed is remembered")
+		}
+	})
+}
+
+// Even if a round of visits takes minutes, a group with new symptoms is examined in the next second.
+func TestSymptomsComeFirst(t *testing.T) {
+	leading(t, func(t *testing.T, h harness, c *countingInspector) {
+		for i := range 10_000 {
+			h.node.MustCommit(t, monitor(fmt.Sprint("master-", i), fmt.Sprint("10.2.", i/250, ".", i%250+1)))
+		}
+		pass(5 * time.Second)
+		before, after := &detector.Info{}, &detector.Info{}
+		after.Clients.Errors[detector.RejectedConnections] = 1
+		last := h.service.fleet.(fakeFleet)
+		last["10.2.39.249:6379"] = api.Observation{Symptoms: new(detector.Symptoms).Next(before, after, time.Now().Add(time.Millisecond))}
+		c.find(doctor.Instance{AtMaxClients: true})
+		visits := c.visits
+		pass(time.Second)
+		m, _ := h.node.State().Master("master-9998")
+		found := h.service.Remembered([]*raftfsm.Master{m})
+		if !slices.ContainsFunc(found, func(f doctor.Finding) bool { return f.Code == "max_clients" }) || c.visits-visits > visitsPerSecond+1 {
+			t.Errorf("got %+v after %d visits; want max_clients, within the rate limit", found, c.visits-visits)
 		}
 	})
 }

@@ -159,7 +159,8 @@ func (s *Service) unreached(masters []*raftfsm.Master) (out []*sentinelv1.Instan
 			case !probed: // it is new, and will be soon
 			case o.AuthRejected:
 				reason = "it " + o.Rejects()
-			case o.Down && o.Cause != raftfsm.CauseReboot && (o.Cause != raftfsm.CauseError || o.LastReplyClass == detector.ReplyProtected): // with any other cause it does answer
+			case o.Down && o.CurrentCause() != raftfsm.CauseReboot &&
+				(o.CurrentCause() != raftfsm.CauseError || o.LastReplyClass == detector.ReplyProtected): // with any other cause it does answer
 				reason = o.Why()
 			case o.LastAnyReply.IsZero():
 				reason = "it has never responded"

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/raftsentinel/raftsentinel/api"
+	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -24,24 +25,38 @@ func (s *Service) seen(a raftfsm.Addr) (o api.Observation) {
 func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t turn) examination {
 	m, facts := t.master, s.facts(st)
 	refused := map[raftfsm.Addr]instance.Refused{}
-	full := t.changed || t.last.again || facts.Now.Sub(t.last.at) >= examineEvery || doctor.Urgent(t.last.findings) || !t.last.copies.Since.IsZero()
+	full := t.changed || t.symptoms || t.last.again || facts.Now.Sub(t.last.at) >= examineEvery || doctor.Urgent(t.last.findings) || !t.last.copies.Since.IsZero()
 	for _, in := range m.Instances {
 		refused[in.Addr] = t.last.refusedAt(m, in.Addr)
-		i := s.seen(in.Addr).Info
-		full = full || i != nil && i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && in.Quarantine == nil
+		o := s.seen(in.Addr)
+		unlinked := o.Info != nil && o.Info.Role == raftfsm.RoleReplica && !o.Info.MasterLinkUp && in.Quarantine == nil
+		full = full || unlinked || o.Symptoms.Unsettled()
+	}
+	// A borrowed connection is lost if the instance stalls. At maxclients this node then votes that
+	// the instance is down, and that vote alone must not start a failover.
+	var borrow Borrow
+	if m.Options.Quorum > 1 {
+		borrow = s.borrow
 	}
 	look := func(scope Scope) doctor.Group {
 		return visit(ctx, m, func(a raftfsm.Addr) doctor.Instance {
-			switch o := s.seen(a); {
+			o := s.seen(a)
+			switch {
 			case o.AuthRejected && o.Handshake == "": // the probes try the login often enough
 				return doctor.Instance{Addr: a, Unvisited: true}
-			case o.Down && !o.AuthRejected && o.Cause != raftfsm.CauseError:
+			case o.Down && !o.AuthRejected && o.CurrentCause() != raftfsm.CauseError:
 				return doctor.Instance{Addr: a, Silent: o.Why()}
+			case o.Connected && o.Silence(facts.Now) > detector.SilentFor: // waiting for it would delay the other findings
+				return doctor.Instance{Addr: a, Silent: raftfsm.CauseWord(raftfsm.CauseTimeout)}
 			}
-			return s.inspector.CheckUp(ctx, m, a, Visit{Scope: scope, Slowlog: doctor.Repeated(m, facts.Now) != nil, Refused: refused[a]})
+			return s.inspector.CheckUp(ctx, m, a, Visit{
+				Scope: scope, Slowlog: doctor.Repeated(m, facts.Now) != nil, Refused: refused[a], Seen: o, Borrow: borrow,
+			})
 		})
 	}
-	amiss := func(in doctor.Instance) bool { return len(in.Sentinels) > 0 || in.Silent != "" || in.Rejected != "" }
+	amiss := func(in doctor.Instance) bool {
+		return len(in.Sentinels) > 0 || in.Silent != "" || in.Rejected != "" || in.AtMaxClients
+	}
 	if !full && !slices.ContainsFunc(look(SentinelsOnly).Instances, amiss) {
 		t.last.refused = refused
 		return t.last

@@ -112,7 +112,11 @@ func (s *Service) Remembered(masters []*raftfsm.Master) []doctor.Finding {
 			last = g.last
 		}
 		if last.holds(m) {
-			out = append(out, last.findings...)
+			for _, f := range last.findings {
+				if !doctor.Outdated(f, m, s.seen) {
+					out = append(out, f)
+				}
+			}
 			continue
 		}
 		missing++

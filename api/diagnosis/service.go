@@ -37,7 +37,14 @@ type Visit struct {
 	Slowlog bool
 	// Refused is not asked again, and takes what is refused now; nil asks everything.
 	Refused instance.Refused
+	// Seen is what this node's probes last saw of the instance.
+	Seen api.Observation
+	// Borrow, if not nil, may be used when the instance accepts no new connection.
+	Borrow Borrow
 }
+
+// Borrow returns the connection over which an instance is probed. The caller must call giveBack.
+type Borrow func(ctx context.Context, a raftfsm.Addr) (c *instance.Conn, giveBack func(), err error)
 
 // Scope is how much a visit asks.
 type Scope uint8
@@ -63,13 +70,14 @@ type Process interface {
 	BundleFiles() []api.BundleFile
 }
 
-// Options of a service. All but Fleet are required.
+// Options of a service. All but Fleet and Borrow are required.
 type Options struct {
 	// API answers what a diagnosis needs of the other services.
 	API  *api.Server
 	Node Node
 	// Fleet is nil on a node that probes nothing.
 	Fleet     api.Fleet
+	Borrow    Borrow
 	Inspector Inspector
 	Process   Process
 	// Version of this build.
@@ -84,6 +92,7 @@ type Service struct {
 	api       *api.Server
 	node      Node
 	fleet     api.Fleet
+	borrow    Borrow
 	inspector Inspector
 	process   Process
 	version   string
@@ -93,7 +102,10 @@ type Service struct {
 
 // New makes a service and has the API's verdicts include what it finds. It starts nothing: see [Service.Run] and [Service.Duties].
 func New(o Options) *Service {
-	s := &Service{api: o.API, node: o.Node, fleet: o.Fleet, inspector: o.Inspector, process: o.Process, version: o.Version, log: o.Log}
+	s := &Service{
+		api: o.API, node: o.Node, fleet: o.Fleet, borrow: o.Borrow, inspector: o.Inspector,
+		process: o.Process, version: o.Version, log: o.Log,
+	}
 	o.API.SetExaminer(s)
 	return s
 }

@@ -43,8 +43,10 @@ func (s *Service) groups(ctx context.Context, masters []*raftfsm.Master) []docto
 	}
 	atMost(checkUps, all, func(g *doctor.Group) {
 		m := g.Master
-		v := Visit{Slowlog: doctor.Repeated(m, time.Now()) != nil}
-		*g = visit(ctx, m, func(a raftfsm.Addr) doctor.Instance { return s.inspector.CheckUp(ctx, m, a, v) })
+		slowlog := doctor.Repeated(m, time.Now()) != nil
+		*g = visit(ctx, m, func(a raftfsm.Addr) doctor.Instance {
+			return s.inspector.CheckUp(ctx, m, a, Visit{Slowlog: slowlog, Seen: s.seen(a)})
+		})
 	})
 	return out
 }

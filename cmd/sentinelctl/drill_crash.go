@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites/replay"
 	"github.com/raftsentinel/raftsentinel/internal/render"
 	"github.com/raftsentinel/raftsentinel/internal/roll"
@@ -58,6 +59,8 @@ func (d *drill) crashMaster(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		// The name keeps the pause from being reported as a problem. The drill works without it.
+		_, _ = master.Do(ctx, "CLIENT", "SETNAME", doctor.DrillClientName)
 		// The pause ends by itself, should this program be killed.
 		lease := 2*d.limit + 2*time.Second
 		if _, err := master.Do(ctx, "CLIENT", "PAUSE", strconv.FormatInt(lease.Milliseconds(), 10), "WRITE"); err != nil {

@@ -216,7 +216,7 @@ groups:
           sum by (job, code) (job:sentineld_finding:max{
             severity="warning",
             code!~"versions_differ|node_not_examined|node_certificate_ends|replica_syncing",
-            code!~"no_replica|node_drained|instance_silent_maintained"
+            code!~"no_replica|node_drained|instance_silent_maintained|recent_failover"
           })
         for: 1h
         labels: {severity: warning}

@@ -26,7 +26,7 @@ const (
 
 // CheckUp implements [diagnosis.Inspector].
 func (i inspector) CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, v diagnosis.Visit) doctor.Instance {
-	c := checkUp{visit: v, acts: !m.Resting(), out: doctor.Instance{Addr: a, Priority: -1}}
+	c := checkUp{visit: v, acts: !m.Resting(), out: doctor.Instance{Addr: a, Priority: -1, Symptoms: v.Seen.Symptoms}}
 	target := instance.TargetOf(m, a)
 	asking, cancel := context.WithTimeout(ctx, checkUpLimit)
 	defer cancel()
@@ -35,12 +35,16 @@ func (i inspector) CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Add
 		conn.Spare(v.Refused)
 		err = c.ask(asking, conn)
 		_ = conn.Close() // there is no further question
-		if err != nil {
+		if err != nil && !c.atMaxClients(err) {
 			seen, _ := i.orSentinel(asking, target, err)
 			c.out.Sentinel = seen.Sentinel
 		}
 	}
-	if err != nil && !c.out.Sentinel {
+	switch {
+	case err == nil, c.out.Sentinel:
+	case c.atMaxClients(err):
+		c.askFull(ctx)
+	default:
 		c.failed(err)
 	}
 	if len(c.sentinels) > 0 && v.Scope == diagnosis.Everything {
@@ -90,7 +94,8 @@ func (c *checkUp) ask(ctx context.Context, conn *instance.Conn) error {
 		return err
 	}
 	out.Role, out.Version, out.Valkey, out.Offset, out.Keys = info.Role, info.Version, info.Valkey, info.Offset, info.Keys
-	out.NoConfigFile = info.NoConfigFile
+	out.NoConfigFile, out.Loading, out.AwaitsFailover = info.NoConfigFile, info.Loading, info.AwaitsFailover()
+	out.Clients, out.LimitsWrites, out.GoodReplicas = info.Clients, info.LimitsWrites, info.GoodReplicas
 	out.Copying = info.SyncInProgress || info.Loading || slices.ContainsFunc(info.Replicas, func(r detector.ReplicaLine) bool { return r.State != "online" })
 	if info.Role == raftfsm.RoleReplica {
 		out.Priority, out.LinkDown = info.Priority, !info.MasterLinkUp
@@ -110,8 +115,9 @@ func (c *checkUp) ask(ctx context.Context, conn *instance.Conn) error {
 		out.Setup, err = conn.Setup(ctx, doctor.Compared()...)
 		return err
 	}
+	c.askClients(ctx, conn)
 	c.askSentinels(ctx, conn)
-	c.askCalls(ctx, conn)
+	c.askSlow(ctx, conn)
 	c.askRights(ctx, conn) // the last: it leaves the connection useless
 	return nil
 }
@@ -124,7 +130,7 @@ func (c *checkUp) askRights(ctx context.Context, conn *instance.Conn) {
 
 // askSentinels looks whether anybody listens where Sentinels do, and only then who.
 func (c *checkUp) askSentinels(ctx context.Context, conn *instance.Conn) {
-	if !c.acts {
+	if !c.acts || c.out.Paused() { // the question may need PUBLISH, which waits for a pause to end
 		return
 	}
 	if listening, _ := conn.Subscribers(ctx, helloChannel); listening > 0 {
@@ -132,15 +138,8 @@ func (c *checkUp) askSentinels(ctx context.Context, conn *instance.Conn) {
 	}
 }
 
-// askCalls asks who writes to a writable replica, and for the slow commands. A finding does without what is refused.
-func (c *checkUp) askCalls(ctx context.Context, conn *instance.Conn) {
-	if c.out.Role == raftfsm.RoleReplica && c.out.Settings["replica-read-only"] == "no" {
-		for _, w := range fewClients(ctx, conn, mayWrite) {
-			if call := (doctor.Call{Command: strings.ToUpper(w.Command), Client: strings.TrimSpace(w.Host + " " + w.Name)}); !slices.Contains(c.out.Writers, call) {
-				c.out.Writers = append(c.out.Writers, call)
-			}
-		}
-	}
+// askSlow reads the slow commands. A finding does without them if SLOWLOG is denied.
+func (c *checkUp) askSlow(ctx context.Context, conn *instance.Conn) {
 	if !c.visit.Slowlog {
 		return
 	}
@@ -153,12 +152,6 @@ func (c *checkUp) askCalls(ctx context.Context, conn *instance.Conn) {
 			c.out.Slow = append(c.out.Slow, doctor.Call{Command: s.Command, Key: s.Key, Client: s.Client, Took: s.Took})
 		}
 	}
-}
-
-// mayWrite reports whether a client is an application whose last command was a write, a transaction or a script.
-func mayWrite(c instance.Client) bool {
-	return !c.Replicates && !strings.HasPrefix(c.Name, "sentinel") &&
-		(instance.IsWrite(c.Command) || slices.Contains([]string{"exec", "eval", "evalsha", "fcall"}, c.Command))
 }
 
 // fewClients lists the wanted clients of an instance that has few, and lets the user list them.

@@ -306,6 +306,7 @@ func (d *Daemon) wire(o Options) error {
 	}
 	d.diagnosis = diagnosis.New(diagnosis.Options{
 		API: d.api, Node: self, Fleet: d.observations(), Inspector: visits, Process: process{d}, Version: version.String(), Log: d.log,
+		Borrow: d.fleet.Lend,
 	})
 	d.seeds = &seeder{node: self, inspector: visits, log: d.log}
 	d.scripts, err = notify.NewScripts(notify.ScriptOptions{

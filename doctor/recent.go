@@ -1,0 +1,63 @@
+package doctor
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+// judgeRecent reports the automatic failovers of the last hour: when, why, and what was lost.
+func judgeRecent(say *reporter, w Watched) {
+	all := recentFailovers(w.Master, w.Now)
+	if len(all) == 0 {
+		return
+	}
+	var each []string
+	for _, f := range all {
+		at := time.UnixMilli(f.SwitchedAtMs).UTC().Format("15:04:05 UTC")
+		each = append(each, fmt.Sprintf("at %s from %s (%s; %s)", at, f.From, whyReplaced(f), lossOf(f)))
+	}
+	times := ""
+	if len(all) > 1 {
+		times = fmt.Sprintf(" %d times:", len(all))
+	}
+	say.line(raftfsm.Addr{}, "recent_failover", "", "master %s failed over%s %s", w.Master.Name, times, text.Few(each, ", "))
+}
+
+// whyReplaced describes the fault of the former master.
+func whyReplaced(f *raftfsm.Failover) string {
+	if f.LostRunID != "" {
+		return "it restarted with missing data"
+	}
+	for _, vote := range f.Votes {
+		switch vote.Cause {
+		case raftfsm.CauseRefused, raftfsm.CauseReset:
+			return "it refused connections"
+		case raftfsm.CauseTimeout:
+			return "it did not respond"
+		case raftfsm.CauseUnreachable:
+			return "its host was unreachable"
+		case raftfsm.CauseError:
+			return "it replied with errors"
+		case raftfsm.CauseReboot:
+			return "it restarted and did not recover in time"
+		default:
+		}
+	}
+	return f.OriginalReason()
+}
+
+// lossOf describes the writes that a failover lost, as sentinelctl history does.
+func lossOf(f *raftfsm.Failover) string {
+	switch loss := f.Loss; {
+	case loss.Kind == raftfsm.LossExact && loss.Bytes == 0:
+		return "no writes lost"
+	case loss.Kind == raftfsm.LossExact:
+		return size(loss.Bytes) + " of writes lost"
+	case loss.Kind == raftfsm.LossLowerBound && loss.Bytes > 0:
+		return "at least " + size(loss.Bytes) + " of writes lost"
+	}
+	return "data loss unknown"
+}

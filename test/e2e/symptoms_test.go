@@ -1,0 +1,305 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/lab"
+	"github.com/raftsentinel/raftsentinel/test/tier"
+)
+
+// usual has the default down-after, so that it is probed as rarely as in production.
+var usual = groupOptions{replicas: 1, downAfter: 30 * time.Second}
+
+// promised is how soon status must report that the clients of a master get errors.
+const promised = 15 * time.Second
+
+// TestStatusReportsClientErrors: status reports each incident in time, without a run of doctor.
+func TestStatusReportsClientErrors(t *testing.T) {
+	tier.Extended(t)
+	alone(t)
+	l := newLab(t)
+	for name, incident := range map[string]func(*testLab){
+		"maxmemory":                     reachesMaxmemory,
+		"min-replicas":                  lacksReplicas,
+		"CLIENT PAUSE":                  pauseIsNotLifted,
+		"FAILOVER":                      failoverCommandIsStuck,
+		"maxclients":                    reachesMaxClients,
+		"loading":                       loadsSlowly,
+		"READONLY":                      writesToReplica,
+		"two failovers":                 failsOverTwice,
+		"MISCONF and exit":              cannotSaveAndExits,
+		"resync":                        onlyReplicaResyncs,
+		"application errors and queues": makesOwnMistakes,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			incident(l.in(t))
+		})
+	}
+}
+
+// examined starts a group and waits for its first health check, which would find anything.
+func (l *testLab) examined(name string, o groupOptions) *group {
+	s := l.newGroup(name, o)
+	s.ends("not_examined")
+	return s
+}
+
+// needsErrorStats skips an incident that Redis 6.0 cannot report or cannot have.
+func (s *group) needsErrorStats() {
+	if version, _ := s.Servers[0].Info(s.t.Context(), "server", "redis_version"); strings.HasPrefix(version, "6.0.") {
+		s.t.Skip("NOT HERE: Redis 6.0 has no errorstats, no write pause and no FAILOVER")
+	}
+}
+
+// application repeats a command as the client "shop", with a timeout, until the test ends.
+func (s *group) application(v *server, command ...any) {
+	o := lab.Plain(v.At)
+	o.ClientName, o.ReadTimeout = "shop", time.Second
+	c := s.stage.Connect(o)
+	s.t.Cleanup(s.repeat(20*time.Millisecond, func(ctx context.Context) { c.Do(ctx, command...) }))
+}
+
+// reports waits, from now, until every node has a finding with these words. The finding must not
+// make the cluster unhealthy.
+func (s *group) reports(limit time.Duration, severity sentinelv1.Severity, code string, words ...string) (found *sentinelv1.Finding) {
+	s.t.Helper()
+	began := time.Now()
+	s.eventually("status reports "+code, limit, func(ctx context.Context) error {
+		for _, n := range s.Cluster.Running() {
+			v, err := s.verdict(ctx, n)
+			i := slices.IndexFunc(v.GetFindings(), func(f *sentinelv1.Finding) bool {
+				lacks := func(w string) bool { return !strings.Contains(f.GetText(), w) }
+				return f.GetCode() == code && f.GetSeverity() == severity && !slices.ContainsFunc(words, lacks)
+			})
+			if i < 0 {
+				return fmt.Errorf("%s reports %v, %w; want %q", n.Name(), v, err, words)
+			}
+			found = v.GetFindings()[i]
+		}
+		return nil
+	})
+	s.t.Logf("after %v: %s", time.Since(began).Round(100*time.Millisecond), found.GetText())
+	return found
+}
+
+// absent fails the test if the group has a finding with one of these codes, or if it is unhealthy.
+func (s *group) absent(codes ...string) {
+	s.t.Helper()
+	status, err := s.Nodes[0].Cluster.GetStatus(s.t.Context(), &sentinelv1.GetStatusRequest{Names: []string{s.Name}})
+	s.must(err)
+	for _, f := range status.GetVerdict().GetFindings() {
+		if slices.Contains(codes, f.GetCode()) {
+			s.t.Fatalf("got %v", f)
+		}
+	}
+	if !status.GetHealthy() {
+		s.t.Fatalf("the cluster is unhealthy: %q", status.GetProblems())
+	}
+}
+
+const (
+	problem = sentinelv1.Severity_SEVERITY_PROBLEM
+	warning = sentinelv1.Severity_SEVERITY_WARNING
+)
+
+func reachesMaxmemory(l *testLab) {
+	o := usual
+	o.config = []string{"maxmemory 6mb"}
+	s := l.examined("memory", o)
+	s.needsErrorStats()
+	master := s.Servers[0]
+	for n := 0; ; n++ {
+		err := master.Client.Set(l.t.Context(), fmt.Sprint("key", n), strings.Repeat("x", 10_000), 0).Err()
+		if redis.HasErrorPrefix(err, "OOM") {
+			break
+		}
+		l.must(err)
+	}
+	f := s.reports(promised, problem, "master_full", "OOM")
+	s.absent()
+	s.resolve(f)
+}
+
+// The user of the nodes may not read min-replicas-to-write, and one replica is still in sync.
+func lacksReplicas(l *testLab) {
+	s := l.examined("needs-two", usual)
+	s.needsErrorStats()
+	master := s.Servers[0]
+	s.hideSettings(master)
+	s.configure(master, "min-replicas-to-write", "2")
+	s.application(master, "SET", "key", "x")
+	f := s.reports(promised, problem, "min_replicas_unmet", "NOREPLICAS")
+	s.absent()
+	s.resolve(f)
+}
+
+// The application gives up each write after a second, so no client stays blocked for long.
+func pauseIsNotLifted(l *testLab) {
+	s := l.examined("pause", usual)
+	s.needsErrorStats()
+	master := s.Servers[0]
+	s.application(master, "INCR", "orders")
+	l.must(master.Client.Do(l.t.Context(), "CLIENT", "PAUSE", "600000", "WRITE").Err())
+	f := s.reports(promised, problem, "writes_blocked", "CLIENT PAUSE")
+	s.absent()
+	s.resolve(f)
+	l.must(master.Client.Set(l.t.Context(), "key", "new", 0).Err())
+}
+
+func failoverCommandIsStuck(l *testLab) {
+	s := l.examined("stuck", usual)
+	s.needsErrorStats()
+	master, replica := s.Servers[0], s.Servers[1]
+	l.must(replica.Freeze())
+	l.must(master.Client.Set(l.t.Context(), "key", "ahead", 0).Err())
+	l.must(master.Client.Do(l.t.Context(), "FAILOVER").Err())
+	s.resolve(s.reports(promised, problem, "writes_blocked", "FAILOVER command"))
+	l.must(master.Client.Set(l.t.Context(), "key", "new", 0).Err())
+}
+
+func reachesMaxClients(l *testLab) {
+	s := l.examined("clients", usual)
+	master := s.Servers[0]
+	o := lab.Plain(master.At)
+	o.ClientName = "leaky"
+	var leaked []*redis.Client
+	for range 20 {
+		c := l.stage.Connect(o)
+		l.must(c.Ping(l.t.Context()).Err())
+		leaked = append(leaked, c)
+	}
+	s.configure(master, "maxclients", "20")
+	s.application(master, "PING")
+	s.reports(promised, problem, "max_clients", "max number of clients reached", "127.0.0.1 (2")
+	s.absent("master_silent", "master_down")
+	for _, c := range leaked {
+		l.must(c.Close())
+	}
+	s.ends("max_clients")
+	s.switches(0)
+}
+
+// The master restarts while the group is paused, so that it stays the master.
+func loadsSlowly(l *testLab) {
+	o := usual
+	o.config = []string{"key-load-delay 20000", "loading-process-events-interval-bytes 1024", "rdbcompression no"}
+	s := l.examined("loading", o)
+	ctx, master := l.t.Context(), s.Servers[0]
+	if version, _ := master.Info(ctx, "server", "redis_version"); strings.HasPrefix(version, "6.0.") {
+		l.t.Skip("NOT HERE: Redis 6.0 cannot be made to respond while it loads a small file")
+	}
+	for n := range 1000 { // they take 20 s to load
+		l.must(master.Client.Set(ctx, fmt.Sprint("key", n), strings.Repeat("x", 200), 0).Err())
+	}
+	s.sentinelctl("pause", s.Name)
+	l.must(master.Client.Save(ctx).Err())
+	l.must(master.Kill())
+	l.must(master.Start(ctx))
+	s.reports(promised, problem, "master_loading", "LOADING", "% done, about")
+	s.eventually("loading has finished", 2*soon, func(ctx context.Context) error {
+		loading := master.Client.Ping(ctx).Err()
+		if v, _ := s.verdict(ctx, l.Nodes[0]); strings.Contains(v.String(), "masterauth") {
+			l.t.Fatalf("masterauth is blamed: %v", v)
+		}
+		return loading
+	})
+	s.ends("master_loading")
+}
+
+func writesToReplica(l *testLab) {
+	s := l.examined("readonly", usual)
+	s.needsErrorStats()
+	// go-redis closes its connection after READONLY, so CLIENT LIST would not show it.
+	conn, err := new(net.Dialer).DialContext(l.t.Context(), "tcp", s.Servers[1].At)
+	l.must(err)
+	l.stage.Own(conn)
+	defer l.repeat(500*time.Millisecond, func(context.Context) { _, _ = io.WriteString(conn, "CLIENT SETNAME shop\r\nSET key x\r\n") })()
+	f := s.reports(2*promised, warning, "readonly_errors", s.Servers[1].At, "127.0.0.1 shop (SET)")
+	s.absent()
+	s.paste(f)
+}
+
+func failsOverTwice(l *testLab) {
+	s := l.newGroup("twice", groupOptions{replicas: 1})
+	master := s.Servers[0]
+	for range 2 {
+		l.must(master.Kill())
+		next := s.switched(master)
+		l.must(master.Start(l.t.Context()))
+		s.settled(next)
+		master = next
+	}
+	s.paste(s.reports(promised, warning, "recent_failover", "2 times", " UTC from "+s.Servers[1].At, "refused connections", "data loss"))
+}
+
+func cannotSaveAndExits(l *testLab) {
+	s := l.newGroup("misconf", groupOptions{downAfter: 2 * time.Second})
+	replica := s.Servers[2]
+	s.configure(replica, "save", "3600 1")
+	file := filepath.Join(replica.Dir(), "dump.rdb")
+	l.must(os.RemoveAll(file))
+	l.must(os.Mkdir(file, 0o700))
+	l.must(replica.Client.BgSave(l.t.Context()).Err())
+	s.reports(promised, problem, "saving_fails", replica.At)
+	s.eventually("the replica is down", soon, func(ctx context.Context) error {
+		m, err := l.leader().Master(ctx, s.Name)
+		if len(replica.In(m).GetVotes()) < len(l.Nodes) {
+			return fmt.Errorf("got %v, %w", replica.In(m), err)
+		}
+		return nil
+	})
+	l.must(replica.Kill())
+	f := s.reports(promised, problem, "instance_silent", replica.At, "connection refused")
+	if !strings.Contains(f.GetAdvice(), "start Redis") {
+		l.t.Errorf("got the advice %q", f.GetAdvice())
+	}
+	s.absent("saving_fails")
+}
+
+func onlyReplicaResyncs(l *testLab) {
+	s := l.examined("resync", usual)
+	master, replica := s.Servers[0], s.Servers[1]
+	l.must(replica.Kill())
+	l.must(os.RemoveAll(filepath.Join(replica.Dir(), "dump.rdb")))
+	s.configure(master, "repl-diskless-sync", "yes", "repl-diskless-sync-delay", "50")
+	l.must(replica.Start(l.t.Context()))
+	s.eventually("the first line mentions the replica", soon, func(ctx context.Context) error {
+		v, err := s.verdict(ctx, l.Nodes[0])
+		if !strings.Contains(v.GetHeadline(), "no usable replica") || v.GetFindings()[0].GetCode() != "replica_syncing" {
+			return fmt.Errorf("got %v, %w", v, err)
+		}
+		return nil
+	})
+}
+
+// An idle queue has blocked clients and no writes, as a paused master has.
+func makesOwnMistakes(l *testLab) {
+	s := l.examined("mistakes", usual)
+	master := s.Servers[0]
+	s.application(master, "LLEN", "key")
+	s.application(master, "NOSUCHCOMMAND")
+	o := lab.Plain(master.At)
+	o.ReadTimeout = -1
+	worker := l.stage.Connect(o)
+	stop := l.repeat(time.Second, func(ctx context.Context) { worker.BLPop(ctx, 0, "jobs") })
+	defer stop()
+	defer worker.Close()
+	for end := time.Now().Add(promised); time.Now().Before(end); l.last(500 * time.Millisecond) {
+		if v, err := s.verdict(l.t.Context(), l.Nodes[0]); err != nil || v.GetProblems() > 0 {
+			l.t.Fatalf("got %v, %v", v, err)
+		}
+	}
+}
