@@ -715,8 +715,8 @@ var Catalogue = map[string]Entry{
 		Severity: Warning, Effect: nothing,
 		Condition: "A replica has a higher `maxmemory` than the master, or has no limit although the master has one.",
 		Why: "if this replica is promoted, the dataset can grow beyond the former master's maxmemory. If the " +
-			"former master is later promoted again, the dataset may exceed its lower limit, so it may evict " +
-			"keys or reject writes",
+			"former master is later promoted again, the dataset may be too large for it. That instance " +
+			"then evicts keys or rejects writes",
 		Advice: "set the same maxmemory on all instances of {master}",
 	},
 	"eviction_worse": {

@@ -67,8 +67,8 @@ variables HOST and PORT. To avoid losing acknowledged writes, the drill pauses w
 crash. It then waits until the replicas have caught up and the master has saved its data to disk.
 
 If your command does not contain $PORT, it may kill every instance on the host. The drill refuses a
-command without $PORT if another master runs on that host. It also refuses the command unless a
-replica on another host can take over.
+command without $PORT if another master runs on that host, or if no replica on another host can take
+over.
 
 Exit codes:
   0  the drill passed

@@ -45,9 +45,9 @@ starts maintenance mode, runs the --exec command, and waits until the replica ha
 caught up. Before roll restarts a master, it switches over to a replica.
 
 The --exec command is run by sh, with the instance's address in the environment variables HOST and
-PORT. If the --exec command does not contain $PORT, roll assumes that it restarts every instance on
-the host. In that case, roll first switches over every master on the host, including masters that
-you did not list on the command line.
+PORT. If your command does not contain $PORT, roll assumes that your command restarts every
+instance on the host. In that case, roll first switches over every master on the host, including
+masters that you did not list on the command line.
 
 If the rolling restart stops early, roll prints a command that continues where it stopped.
 
