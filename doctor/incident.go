@@ -1,0 +1,50 @@
+package doctor
+
+// Relation describes how a finding belongs to the incident of another finding, its cause.
+type Relation uint8
+
+// The relations between a finding and a cause.
+const (
+	// Unrelated findings are separate incidents.
+	Unrelated Relation = iota
+	// Related means that the finding is part of the incident, but has its own facts and its own fix.
+	Related
+	// Quoted is like Related, but the cause may quote the finding. If it does, its advice also covers the fix.
+	Quoted
+	// Restated means that the cause reports the same fact in other words.
+	Restated
+)
+
+// incidents lists, by the code of a cause, the findings about the same subject that belong to its incident.
+// Unlike [causes], it removes nothing from a [List]: only text output uses it. A code must not be both a cause and a
+// consequence.
+var incidents = map[string]map[string]Relation{
+	"master_down": {
+		"no_promotable":      Quoted,
+		"no_replica":         Restated,
+		"no_usable_replica":  Restated,
+		"paused":             Restated,
+		"quorum_unreachable": Restated,
+		"failover_open":      Related,
+		"failover_stuck":     Related,
+	},
+	"held": {
+		"no_promotable":    Related,
+		"replication_down": Related,
+	},
+	"master_loading": {"master_silent": Related},
+	"max_clients":    {"master_silent": Related},
+	"writes_blocked": {"master_silent": Related},
+	"node_silent":    {"leader_unanswered": Related},
+}
+
+// Relate returns the relation of f to a possible cause. It reads only their codes, subjects and instances.
+func Relate(cause, f Finding) Relation {
+	switch {
+	case f.Code == "quorum_unheard" && (cause.Code == "node_silent" || cause.Code == "node_unheard"):
+		return Related // an unreachable node affects the quorum of every master
+	case f.Subject != cause.Subject, !f.Instance.IsZero() && f.Instance != cause.Instance:
+		return Unrelated
+	}
+	return incidents[cause.Code][f.Code]
+}
