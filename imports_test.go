@@ -60,7 +60,7 @@ var allowed = map[string][]string{
 	"internal/options":    {"raftfsm", "proto/sentinel/v1"},
 	"internal/plan":       {"internal/conf", "internal/options", "proto/sentinel/v1", "raftfsm"},
 	"internal/roll":       {"proto/sentinel/v1"},
-	"internal/render":     {"api/client", "proto/sentinel/v1"},
+	"internal/render":     {"api/client", "doctor", "raftfsm", "proto/sentinel/v1"},
 	"internal/harness":    {},
 	"internal/top":        {"api/client", "internal/render", "proto/sentinel/v1"},
 	"internal/demo":       {"api/client", "internal/render", "internal/harness", "proto/sentinel/v1"},

@@ -18,6 +18,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/render"
+	"github.com/raftsentinel/raftsentinel/internal/terminal"
 )
 
 // app is one run of the program.
@@ -224,9 +225,24 @@ func (a *app) report(ctx context.Context, cmd *cobra.Command, err error) int {
 		}
 		a.say("outcome unknown: %s%s", a.words(err), hint)
 	default:
-		a.say("%s", a.words(err))
+		if absent(err) {
+			a.sayUnreachable(err)
+		} else {
+			a.say("%s", a.words(err))
+		}
 	}
 	return code
+}
+
+// sayUnreachable reports that no node was reached, and what to try next.
+func (a *app) sayUnreachable(err error) {
+	width := terminal.Width(a.stderr)
+	lines := slices.Concat(
+		render.Wrap("sentinelctl: ", a.words(err), width),
+		render.Wrap("  - ", "To use another node, pass --endpoints HOST:26479 or set SENTINELCTL_ENDPOINTS.", width),
+		render.Wrap("  - ", "On the node's host, check that sentineld is running: systemctl status sentineld", width),
+		render.Wrap("  - ", "If it is running, check its bind and grpc-port settings, and the firewall.", width))
+	_, _ = fmt.Fprintln(a.stderr, strings.Join(lines, "\n"))
 }
 
 // words are an error's, with what the user can do about it here: who was asked in vain, and how to log in.

@@ -63,7 +63,7 @@ only warnings.`,
 			if a.set.json() {
 				err = a.print(d, nil)
 			} else {
-				err = a.printDiagnosis(d)
+				err = a.printDiagnosis(d, args)
 			}
 			if n := d.GetSummary().GetProblems(); err == nil && n > 0 {
 				return checkf("found %s", text.Count(n, "problem"))
@@ -107,37 +107,29 @@ func (a *app) diagnose(ctx context.Context, q *sentinelv1.DiagnoseRequest, limit
 }
 
 // printDiagnosis writes the findings, grouped by their subjects, and what they come to.
-func (a *app) printDiagnosis(d *sentinelv1.DiagnoseResponse) error {
-	var b strings.Builder
-	if line := d.GetSummary().GetHeadline(); line != "" {
-		fmt.Fprintln(&b, render.Printable(line))
+func (a *app) printDiagnosis(d *sentinelv1.DiagnoseResponse, names []string) error {
+	screen, s := a.screen(), d.GetSummary()
+	screen.Redundant = func(f *sentinelv1.Finding, command string) bool { return repeatsDoctor(names, f, command) }
+	var lines []string
+	if s.GetHeadline() != "" {
+		lines = render.Wrap("", s.GetHeadline(), screen.Width)
 	}
-	width := 0
-	for _, f := range d.GetFindings() {
-		width = max(width, len(f.GetCode()))
-	}
-	subject := ""
-	for _, f := range d.GetFindings() {
-		if f.GetSubject() != subject {
-			subject = f.GetSubject()
-			fmt.Fprintf(&b, "%s\n", render.Printable(subject))
-		}
-		fmt.Fprintf(&b, "  %-7s  %-*s  %s\n", render.Enum(f.GetSeverity()), width, render.Printable(f.GetCode()), render.Printable(f.GetWhat()))
-		for _, more := range []struct{ word, text string }{{"impact:", f.GetEffect()}, {"why:", f.GetWhy()}, {"fix:", f.GetAdvice()}} {
-			if more.text != "" {
-				fmt.Fprintf(&b, "           %-7s %s\n", more.word, render.Printable(more.text))
-			}
-		}
-		for _, command := range f.GetCommands() {
-			fmt.Fprintf(&b, "                   %s\n", render.Printable(command))
-		}
-	}
-	s := d.GetSummary()
-	fmt.Fprintf(&b, "%s, %s, %s passed; %d of %s responded, %d of %s checked\n", text.Count(s.GetProblems(), "problem"),
-		text.Count(s.GetWarnings(), "warning"), text.Count(s.GetPassed(), "check"), s.GetNodesAnswered(), text.Count(s.GetNodes(), "node"),
+	totals := fmt.Sprintf("%s, %s, %s passed; %d of %s responded, %d of %s checked",
+		text.Count(s.GetProblems(), "problem"), text.Count(s.GetWarnings(), "warning"), text.Count(s.GetPassed(), "check"),
+		s.GetNodesAnswered(), text.Count(s.GetNodes(), "node"),
 		s.GetInstancesVisited(), text.Count(s.GetInstances(), "instance"))
-	_, err := io.WriteString(a.stdout, b.String())
+	lines = slices.Concat(lines, screen.Diagnosis(d.GetFindings()), render.Wrap("", totals, screen.Width))
+	_, err := fmt.Fprintln(a.stdout, strings.Join(lines, "\n"))
 	return err
+}
+
+// repeatsDoctor reports whether a command would only repeat the checks that doctor has just run for names.
+func repeatsDoctor(names []string, f *sentinelv1.Finding, command string) bool {
+	if command == "sentinelctl doctor "+text.Args(f.GetMaster()) {
+		// After a timeout, checking one master instead of several is a real fix.
+		return f.GetCode() != "instance_unvisited" || len(names) == 1
+	}
+	return command == "sentinelctl doctor" && len(names) == 0
 }
 
 // completeMasters offers the masters that are not named yet.

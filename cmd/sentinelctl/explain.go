@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -118,7 +119,7 @@ Exits with code 5 if an automatic failover is not possible now.`,
 			if v := r.verdict(cmd.Context(), args[0]); a.set.json() {
 				err = r.print(answer, nil, verdictKey(v))
 			} else {
-				err = r.printExplanation(answer, v)
+				err = r.printExplanation(args[0], answer, v)
 			}
 			if err != nil {
 				return err
@@ -131,12 +132,16 @@ Exits with code 5 if an automatic failover is not possible now.`,
 	}
 }
 
-func (r *reading) printExplanation(e *sentinelv1.ExplainMasterResponse, v *sentinelv1.Verdict) error {
+func (r *reading) printExplanation(name string, e *sentinelv1.ExplainMasterResponse, v *sentinelv1.Verdict) error {
 	defer r.mark()
-	if err := r.a.printVerdict(v); err != nil {
+	screen, self := r.a.screen(), "sentinelctl explain "+text.Args(name)
+	screen.Redundant = func(_ *sentinelv1.Finding, command string) bool { return command == self }
+	shown, err := r.a.printVerdict(v, screen)
+	if err != nil {
 		return err
 	}
-	if err := explainTable(e).Write(r.a.stdout); err != nil {
+	given := reasonsOf(name, shown)
+	if err := explainTable(e, given).WrapAt(screen.Width).Write(r.a.stdout); err != nil {
 		return err
 	}
 	if len(e.GetCandidates()) == 0 {
@@ -145,11 +150,49 @@ func (r *reading) printExplanation(e *sentinelv1.ExplainMasterResponse, v *senti
 	if _, err := fmt.Fprintln(r.a.stdout); err != nil {
 		return err
 	}
-	return candidateTable(e.GetCandidates()).Write(r.a.stdout)
+	return candidateTable(e.GetCandidates(), given).WrapAt(screen.Width).Write(r.a.stdout)
 }
 
-// explainTable says first what can be done and what cannot, and why.
-func explainTable(e *sentinelv1.ExplainMasterResponse) *render.Table {
+// seeAbove replaces a reason that the output has already given.
+const seeAbove = "see above"
+
+// reasons records what explain has printed about a master, so that it gives each reason once.
+type reasons struct {
+	texts []string
+	// states are the codes of the findings that report the same state as the blocker with that code.
+	states []string
+}
+
+func reasonsOf(master string, shown []*sentinelv1.Finding) *reasons {
+	r := &reasons{}
+	for _, f := range shown {
+		if f.GetMaster() != master {
+			continue
+		}
+		r.texts = append(r.texts, f.GetText())
+		if slices.Contains([]string{"held", "paused", "no_replica"}, f.GetCode()) {
+			r.states = append(r.states, f.GetCode())
+		}
+	}
+	return r
+}
+
+// has reports whether a reason has been printed.
+func (r *reasons) has(reason string) bool {
+	return slices.ContainsFunc(r.texts, func(t string) bool { return strings.Contains(t, reason) })
+}
+
+// add records the reason of a blocker, and reports whether it is new.
+func (r *reasons) add(b *sentinelv1.Blocker) bool {
+	if slices.Contains(r.states, b.GetCode()) || r.has(b.GetDetail()) {
+		return false
+	}
+	r.texts = append(r.texts, b.GetDetail())
+	return true
+}
+
+// explainTable shows whether a failover and a switchover are possible, and the reasons that have not been given yet.
+func explainTable(e *sentinelv1.ExplainMasterResponse, given *reasons) *render.Table {
 	t := render.NewTable()
 	winner := "none"
 	if e.GetWinner() != nil {
@@ -166,7 +209,11 @@ func explainTable(e *sentinelv1.ExplainMasterResponse) *render.Table {
 			t.Add(kind.name, "possible")
 		}
 		for _, b := range kind.blockers {
-			t.Add(kind.name, fmt.Sprintf("blocked (%s): %s", b.GetCode(), b.GetDetail()))
+			detail := seeAbove
+			if given.add(b) {
+				detail = b.GetDetail()
+			}
+			t.Add(kind.name, fmt.Sprintf("blocked (%s): %s", b.GetCode(), detail))
 		}
 	}
 	seen := e.GetNodeId()
@@ -174,7 +221,9 @@ func explainTable(e *sentinelv1.ExplainMasterResponse) *render.Table {
 		seen += " (leader)"
 	}
 	for _, b := range e.GetWarnings() {
-		t.Add("warning", b.GetDetail())
+		if given.add(b) {
+			t.Add("warning", b.GetDetail())
+		}
 	}
 	if need := e.GetWritesNeed(); len(need) > 0 {
 		at := make([]string, len(need))
@@ -209,7 +258,7 @@ func addPlanned(t *render.Table, e *sentinelv1.ExplainMasterResponse) {
 	}
 }
 
-func candidateTable(candidates []*sentinelv1.Candidate) *render.Table {
+func candidateTable(candidates []*sentinelv1.Candidate, given *reasons) *render.Table {
 	t := render.NewTable("REPLICA", "SELECTED", "LAG", "LAST I/O", "OFFSET", "PRIORITY", "MEASURED", "REASON")
 	for _, c := range candidates {
 		verdict := "no"
@@ -220,8 +269,12 @@ func candidateTable(candidates []*sentinelv1.Candidate) *render.Table {
 		if c.GetBehindMs() >= 0 {
 			silent = render.Age(ms(c.GetBehindMs()))
 		}
-		t.Add(client.HostPort(c.GetAddress()), verdict, render.Bytes(c.GetBehindBytes()), silent, c.GetOffsetBytes(), c.GetPriority(),
-			render.Ago(c.GetAgeMs()), render.WhyNot(c))
+		at, why := client.HostPort(c.GetAddress()), render.WhyNot(c)
+		if why != "" && given.has(" "+at+": "+why) {
+			why = seeAbove
+		}
+		t.Add(at, verdict, render.Bytes(c.GetBehindBytes()), silent, c.GetOffsetBytes(), c.GetPriority(),
+			render.Ago(c.GetAgeMs()), why)
 	}
 	return t
 }

@@ -18,12 +18,20 @@ import (
 func (a *app) statusCmd() *cobra.Command {
 	var wait string
 	var limit time.Duration
+	var verbose bool
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show cluster status",
 		Long: `Show the status of the cluster, as reported by its nodes. The first line gives the number of
 problems. Each problem is then listed with its client impact, the fix and the commands to run next.
 To see the impact and the fix for warnings as well, run "sentinelctl doctor".
+
+The findings of one incident are grouped under their cause, and a three-line summary follows them.
+With --verbose, each finding is listed separately, and the summary also shows the cluster ID, the
+versions, the feature level, the Raft indexes and the fsync time. JSON output is always complete.
+
+Text is wrapped to the width of the terminal, or to COLUMNS if that variable is set. Commands are
+never wrapped.
 
 With --wait healthy, the command waits until it is safe to stop one node. Use it before you stop
 each node, for example during an upgrade. The command exits with code 5 if the cluster is not
@@ -64,10 +72,15 @@ failed over. The "masters" row of the output shows how many masters have no repl
 			if s.GetLocal() {
 				defer a.marking(s.GetAgeMs()).mark()
 			}
-			if err := a.printVerdict(sentinelv1.VerdictOf(s)); err != nil {
+			screen, footer := a.screen(), statusSummary
+			if verbose {
+				screen.Ungrouped, footer = true, statusTable
+			}
+			screen.Redundant = func(_ *sentinelv1.Finding, command string) bool { return command == "sentinelctl status" }
+			if _, err := a.printVerdict(sentinelv1.VerdictOf(s), screen); err != nil {
 				return err
 			}
-			if err := a.print(s, func() *render.Table { return statusTable(s) }); err != nil {
+			if err := a.print(s, func() *render.Table { return footer(s).WrapAt(screen.Width) }); err != nil {
 				return err
 			}
 			if wait != "" && !s.GetHealthy() {
@@ -78,6 +91,7 @@ failed over. The "masters" row of the output shows how many masters have no repl
 	}
 	cmd.Flags().StringVar(&wait, "wait", "", "wait until the cluster is `healthy`")
 	cmd.Flags().DurationVar(&limit, "max-wait", time.Minute, "maximum time to wait with --wait")
+	cmd.Flags().BoolVar(&verbose, "verbose", false, "list each finding separately, and show all cluster details")
 	_ = cmd.RegisterFlagCompletionFunc("wait", cobra.FixedCompletions([]string{"healthy"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
@@ -118,6 +132,16 @@ func absent(err error) bool {
 	return is
 }
 
+// statusSummary is the default footer. Scripts read its healthy and leader rows.
+func statusSummary(s *sentinelv1.GetStatusResponse) *render.Table {
+	t := render.NewTable()
+	t.Add("healthy", healthyWord(s))
+	t.Add("leader", leaderWord(s))
+	t.Add("masters", mastersWord(s))
+	return t
+}
+
+// statusTable is the footer for --verbose.
 func statusTable(s *sentinelv1.GetStatusResponse) *render.Table {
 	t := render.NewTable()
 	t.Add("cluster", fmt.Sprintf("%s (%s)", s.GetClusterName(), s.GetClusterId()))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/client"
 	"github.com/raftsentinel/raftsentinel/internal/render"
+	"github.com/raftsentinel/raftsentinel/internal/terminal"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
@@ -31,13 +32,17 @@ func verdictKey(v *sentinelv1.Verdict) key {
 	return key{"verdict", json.RawMessage(sentinelv1.JSON(v))}
 }
 
-// printVerdict writes a verdict above a table.
-func (a *app) printVerdict(v *sentinelv1.Verdict) error {
+// screen returns the format for findings on stdout.
+func (a *app) screen() render.Screen { return render.Screen{Width: terminal.Width(a.stdout)} }
+
+// printVerdict writes a verdict above a table, and returns the findings whose text it wrote.
+func (a *app) printVerdict(v *sentinelv1.Verdict, screen render.Screen) ([]*sentinelv1.Finding, error) {
 	if v == nil || a.set.json() {
-		return nil
+		return nil, nil
 	}
-	_, err := fmt.Fprintln(a.stdout, render.Verdict(v))
-	return err
+	text, shown := screen.Verdict(v)
+	_, err := fmt.Fprintln(a.stdout, text)
+	return shown, err
 }
 
 // sayHeadline says on stderr that there are problems, and which command shows them.

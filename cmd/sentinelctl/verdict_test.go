@@ -36,7 +36,7 @@ warning  one\?voter
 	}}
 	at := fake.serve(t)
 	for _, c := range []struct{ command, stdout, stderr string }{
-		{"status --wait healthy", whole + "cluster .*\nhealthy +yes \\(safe to stop one node\\)", ""},
+		{"status --wait healthy", whole + "healthy +yes \\(safe to stop one node\\)", ""},
 		{"explain cache", whole + "would promote", ""},
 		{"masters", "^NAME .*\ncache +problem .* master cache evicts keys\n", "1 problem needs attention; for details, run: sentinelctl status\n"},
 		{"master cache", "\nstatus +problem\nnote +master cache evicts keys\n", "1 problem needs attention; for details, run: sentinelctl explain cache\n"},

@@ -13,6 +13,8 @@ import (
 type Table struct {
 	head []string
 	rows [][]string
+	// width is the number of columns at which the last cell of a row is wrapped. 0 disables wrapping.
+	width int
 }
 
 // NewTable begins a table; without headings it has rows alone.
@@ -25,6 +27,12 @@ func (t *Table) Add(cells ...any) {
 		row[i] = cell(fmt.Sprint(c))
 	}
 	t.rows = append(t.rows, row)
+}
+
+// WrapAt makes the table wrap its last column to a total width, and returns the table. 0 disables wrapping.
+func (t *Table) WrapAt(width int) *Table {
+	t.width = width
+	return t
 }
 
 // Write writes the table.
@@ -45,15 +53,32 @@ func (t *Table) Write(w io.Writer) error {
 	var b strings.Builder
 	for _, line := range lines {
 		var row strings.Builder
+		last := ""
 		for i, c := range line {
+			if i == len(line)-1 {
+				last = c
+				break
+			}
 			row.WriteString(c)
 			row.WriteString(strings.Repeat(" ", width[i]-ansi.StringWidth(c)+2))
 		}
-		b.WriteString(strings.TrimRight(row.String(), " "))
-		b.WriteByte('\n')
+		for _, l := range lastColumn(row.String(), "  ", last, t.width) {
+			b.WriteString(strings.TrimRight(l, " "))
+			b.WriteByte('\n')
+		}
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+// lastColumn wraps text after prefix. If prefix takes more than a third of the width and the text does not fit beside
+// it, the text starts on the next line, after margin.
+func lastColumn(prefix, margin, text string, width int) []string {
+	used := ansi.StringWidth(prefix)
+	if width <= 0 || used <= width/3 || used+ansi.StringWidth(text) <= width {
+		return Wrap(prefix, text, width)
+	}
+	return append([]string{Printable(strings.TrimRight(prefix, " "))}, Wrap(margin, text, width)...)
 }
 
 // cell keeps what a terminal would obey, or would break a line, out of a table; empty is a dash.

@@ -2,47 +2,124 @@ package render
 
 import (
 	"fmt"
+	"slices"
 	"strings"
+
+	"github.com/charmbracelet/x/ansi"
 
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
 const (
-	// screenful is the number of lines after which [Verdict] begins no further problem.
+	// screenful is the height of a standard terminal.
 	screenful = 24
-	// fewWarnings is how many warnings it shows at most.
+	// belowVerdict is the number of lines that follow the findings: the count of omitted findings, an empty line, and
+	// the footer of the status command.
+	belowVerdict = 5
+	// fewWarnings is the maximum number of warnings in a verdict.
 	fewWarnings = 5
+	// indent aligns a line with the text that follows a severity.
+	indent = "         "
 )
 
-// Verdict is the headline and a screenful of findings. A warning takes one line. Each command has a line of its own.
-func Verdict(v *sentinelv1.Verdict) string {
-	const indent = "         "
-	lines, shown, warnings := []string{v.GetHeadline()}, 0, 0
-	for _, f := range v.GetFindings() {
-		if len(lines) >= screenful || warnings == fewWarnings {
+// Screen formats findings as text.
+type Screen struct {
+	// Width is the number of columns at which text is wrapped. 0 disables wrapping.
+	Width int
+	// Ungrouped makes [Screen.Verdict] list each finding separately, instead of under its cause.
+	Ungrouped bool
+	// Redundant reports whether a command of a finding would only repeat the running command. It may be nil.
+	Redundant func(f *sentinelv1.Finding, command string) bool
+}
+
+// Verdict returns the headline and about a screenful of findings, and also the findings whose text it includes. It
+// never truncates a problem, but starts no further one after a screenful. Warnings are shown without advice, and
+// only while they fit the screen.
+func (s Screen) Verdict(v *sentinelv1.Verdict) (text string, shown []*sentinelv1.Finding) {
+	lines, repeated, warnings := Wrap("", v.GetHeadline(), s.Width), 0, 0
+	for _, in := range s.group(v.GetFindings()) {
+		next := s.finding(Enum(in.cause.GetSeverity())+"  ", in.cause, "")
+		if !in.cause.IsProblem() {
+			if warnings++; warnings > fewWarnings || len(lines)+len(next) > screenful-belowVerdict {
+				break
+			}
+		} else if len(lines) >= screenful {
 			break
 		}
-		shown++
-		lines = append(lines, Enum(f.GetSeverity())+"  "+f.GetText())
-		if !f.IsProblem() {
-			warnings++
+		lines, shown = append(lines, next...), append(shown, in.cause)
+		if len(in.repeated) > 0 {
+			lines = append(lines, Wrap(indent, "also reported as: "+codes(in.repeated), s.Width)...)
+			repeated += len(in.repeated)
+		}
+		for i, f := range in.related {
+			if i > 0 && len(lines) >= screenful {
+				break
+			}
+			lines, shown = append(lines, s.finding(indent+"also: ", f, in.cause.GetEffect())...), append(shown, f)
+		}
+	}
+	if more := More(v, len(shown)+repeated); more != "" {
+		lines = append(lines, Wrap("", more, s.Width)...)
+	}
+	return strings.Join(lines, "\n") + "\n", shown
+}
+
+// group returns the incidents to show.
+func (s Screen) group(findings []*sentinelv1.Finding) []*incident {
+	if !s.Ungrouped {
+		return incidents(findings)
+	}
+	all := make([]*incident, len(findings))
+	for i, f := range findings {
+		all[i] = &incident{cause: f}
+	}
+	return all
+}
+
+// finding returns the text of a finding after prefix. For a problem it adds the fix, the commands, and the impact
+// unless that is knownEffect.
+func (s Screen) finding(prefix string, f *sentinelv1.Finding, knownEffect string) []string {
+	lines := Wrap(prefix, f.GetText(), s.Width)
+	if !f.IsProblem() {
+		return lines
+	}
+	margin := strings.Repeat(" ", len(prefix))
+	for _, l := range Advice(f) {
+		if l != knownEffect {
+			lines = append(lines, Wrap(margin, l, s.Width)...)
+		}
+	}
+	return append(lines, s.commands(margin+"  ", f)...)
+}
+
+// commands returns the commands of a finding, one per line. They are never wrapped, so that they can be pasted. If one
+// is too long for the margin, all of them are indented less.
+func (s Screen) commands(margin string, f *sentinelv1.Finding) []string {
+	var lines []string
+	for _, c := range f.GetCommands() {
+		if s.Redundant != nil && s.Redundant(f, c) {
 			continue
 		}
-		for _, l := range Advice(f) {
-			lines = append(lines, indent+l)
-		}
-		for _, c := range f.GetCommands() {
-			lines = append(lines, indent+"  "+c)
+		lines = append(lines, Printable(c))
+		if s.Width > 0 && ansi.StringWidth(margin+Printable(c)) > s.Width {
+			margin = "  "
 		}
 	}
-	if more := More(v, shown); more != "" {
-		lines = append(lines, more)
+	for i := range lines {
+		lines[i] = margin + lines[i]
 	}
-	var b strings.Builder
-	for _, l := range lines {
-		b.WriteString(Printable(l) + "\n")
+	return lines
+}
+
+// codes lists the distinct codes of findings.
+func codes(findings []*sentinelv1.Finding) string {
+	var all []string
+	for _, f := range findings {
+		if !slices.Contains(all, f.GetCode()) {
+			all = append(all, f.GetCode())
+		}
 	}
-	return b.String()
+	return strings.Join(all, ", ")
 }
 
 // Advice is what stands between a finding and its commands: what clients feel, and what to do.

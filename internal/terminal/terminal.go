@@ -1,10 +1,11 @@
-// Package terminal asks the person at the terminal whether to go on.
+// Package terminal prompts the user for input, and reports the width of the terminal.
 package terminal
 
 import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
 	"strings"
 
 	"github.com/charmbracelet/x/term"
@@ -56,4 +57,20 @@ func Is(r any) bool {
 	}
 	null, err := os.Stat(os.DevNull)
 	return err != nil || !os.SameFile(info, null)
+}
+
+// minWidth is the narrowest width at which wrapped text is still readable.
+const minWidth = 40
+
+// Width returns the number of columns at which to wrap text for w: the value of COLUMNS, or else the width of the
+// terminal. It returns 0 if neither is known, so that scripts get unwrapped lines.
+func Width(w io.Writer) int {
+	width, err := strconv.Atoi(os.Getenv("COLUMNS"))
+	if f, isFile := w.(*os.File); isFile && (err != nil || width <= 0) {
+		width, _, err = term.GetSize(f.Fd())
+	}
+	if err != nil || width <= 0 {
+		return 0
+	}
+	return max(width, minWidth)
 }

@@ -26,3 +26,17 @@ func TestIs(t *testing.T) {
 		t.Error("no terminal was taken for one")
 	}
 }
+
+func TestWidth(t *testing.T) {
+	file, err := os.Create(t.TempDir() + "/out")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = file.Close() }()
+	for columns, want := range map[string]int{"": 0, "100": 100, "5": minWidth, "0": 0, "-1": 0, "wide": 0} {
+		t.Setenv("COLUMNS", columns)
+		if a, b := Width(file), Width(&strings.Builder{}); a != want || b != want {
+			t.Errorf("COLUMNS=%s: got %d for a file and %d for a buffer, want %d", columns, a, b, want)
+		}
+	}
+}

@@ -33,6 +33,7 @@ func TestMain(m *testing.M) {
 
 func prepare() (err error) {
 	flag.Parse()
+	_ = os.Unsetenv("COLUMNS") // tests search the unwrapped output of sentinelctl
 	// The number of labs is limited by slots. The limit of package testing must exceed the number of tests: otherwise tests
 	// that wait for a slot would use it up, and the parallel subtests of a test that has a slot could not start.
 	if err := flag.Set("test.parallel", "256"); err != nil {

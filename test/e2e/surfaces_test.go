@@ -67,7 +67,9 @@ func (s *group) agree(code string, commands ...[]string) {
 		}
 		for _, args := range commands {
 			_, out, errs := execute(s.t, paths.ctl, append([]string{"--endpoints", n.GRPCAddr()}, args...)...)
-			lacks := func(command string) bool { return !strings.Contains(out, command) }
+			lacks := func(command string) bool { // a command does not recommend itself
+				return !strings.HasPrefix(command, "sentinelctl "+args[0]) && !strings.Contains(out, command)
+			}
 			if !strings.HasPrefix(out, v.GetHeadline()+"\n") || slices.ContainsFunc(v.GetFindings()[i].GetCommands(), lacks) {
 				return fmt.Errorf("%s says:\n%s%s\nthe verdict is %v", args[0], out, errs, v)
 			}
