@@ -13,6 +13,9 @@ const (
 	Quoted
 	// Restated means that the cause reports the same fact in other words.
 	Restated
+	// Deferred means that the finding's own fix must wait until the cause is resolved. For example, reconnecting a
+	// replica of a held group starts the resync that the hold prevents.
+	Deferred
 )
 
 // incidents lists, by the code of a cause, the findings about the same subject that belong to its incident.
@@ -29,8 +32,8 @@ var incidents = map[string]map[string]Relation{
 		"failover_stuck":     Related,
 	},
 	"held": {
-		"no_promotable":    Related,
-		"replication_down": Related,
+		"no_promotable":    Deferred,
+		"replication_down": Deferred,
 	},
 	"master_loading": {"master_silent": Related},
 	"max_clients":    {"master_silent": Related},

@@ -27,7 +27,7 @@ func (s Screen) Diagnosis(findings []*sentinelv1.Finding) (lines []string) {
 			for _, f := range in.repeated {
 				lines = append(lines, s.heading(f, "see "+in.cause.GetCode()+" above", codeWidth)...)
 			}
-			for _, f := range in.related {
+			for _, f := range slices.Concat(in.related, in.deferred) {
 				lines = append(lines, s.details(f, codeWidth)...)
 			}
 		}

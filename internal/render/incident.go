@@ -12,8 +12,10 @@ import (
 // incident is a finding and the findings that are grouped under it.
 type incident struct {
 	cause *sentinelv1.Finding
-	// repeated are findings whose facts and fix the cause already gives. related are the others.
-	repeated, related []*sentinelv1.Finding
+	// repeated are findings whose facts and fix the cause already gives.
+	repeated []*sentinelv1.Finding
+	// related are findings with their own fix, and deferred are findings whose fix must wait for that of the cause.
+	related, deferred []*sentinelv1.Finding
 }
 
 // incidents groups findings under their causes. An incident takes the position of its first finding.
@@ -44,6 +46,8 @@ func incidents(findings []*sentinelv1.Finding) []*incident {
 		case cause == i:
 		case repeats(in.cause, f, relation):
 			in.repeated = append(in.repeated, f)
+		case relation == doctor.Deferred:
+			in.deferred = append(in.deferred, f)
 		default:
 			in.related = append(in.related, f)
 		}

@@ -20,6 +20,10 @@ const (
 	fewWarnings = 5
 	// indent aligns a line with the text that follows a severity.
 	indent = "         "
+	// minMargin replaces the usual indentation if space is short.
+	minMargin = "  "
+	// tallProblem is the number of lines that a problem can take between the headline and one line of repeated findings.
+	tallProblem = screenful - belowVerdict - 2
 )
 
 // Screen formats findings as text.
@@ -40,7 +44,7 @@ func (s Screen) Verdict(v *sentinelv1.Verdict) (text string, shown []*sentinelv1
 	for _, in := range s.group(v.GetFindings()) {
 		next := s.finding(Enum(in.cause.GetSeverity())+"  ", in.cause, "")
 		if !in.cause.IsProblem() {
-			if warnings++; warnings > fewWarnings || len(lines)+len(next) > screenful-belowVerdict {
+			if warnings++; warnings > fewWarnings || !fits(lines, next) {
 				break
 			}
 		} else if len(lines) >= screenful {
@@ -57,12 +61,23 @@ func (s Screen) Verdict(v *sentinelv1.Verdict) (text string, shown []*sentinelv1
 			}
 			lines, shown = append(lines, s.finding(indent+"also: ", f, in.cause.GetEffect())...), append(shown, f)
 		}
+		for _, f := range in.deferred {
+			next := Wrap(indent+"also: ", f.GetText()+" (fix the problem above first)", s.Width)
+			if s.Width <= 0 || fits(lines, next) {
+				lines, shown = append(lines, next...), append(shown, f)
+			} else {
+				warnings = fewWarnings // a warning must not take the place of an omitted problem
+			}
+		}
 	}
 	if more := More(v, len(shown)+repeated); more != "" {
 		lines = append(lines, Wrap("", more, s.Width)...)
 	}
 	return strings.Join(lines, "\n") + "\n", shown
 }
+
+// fits reports whether the next lines leave room for the footer on the first screen.
+func fits(lines, next []string) bool { return len(lines)+len(next) <= screenful-belowVerdict }
 
 // group returns the incidents to show.
 func (s Screen) group(findings []*sentinelv1.Finding) []*incident {
@@ -83,7 +98,15 @@ func (s Screen) finding(prefix string, f *sentinelv1.Finding, knownEffect string
 	if !f.IsProblem() {
 		return lines
 	}
-	margin := strings.Repeat(" ", len(prefix))
+	advice := s.advice(strings.Repeat(" ", len(prefix)), f, knownEffect)
+	if s.Width > 0 && len(lines)+len(advice) > tallProblem {
+		advice = s.advice(minMargin, f, knownEffect)
+	}
+	return append(lines, advice...)
+}
+
+// advice returns the lines below the text of a problem.
+func (s Screen) advice(margin string, f *sentinelv1.Finding, knownEffect string) (lines []string) {
 	for _, l := range Advice(f) {
 		if l != knownEffect {
 			lines = append(lines, Wrap(margin, l, s.Width)...)
@@ -101,8 +124,8 @@ func (s Screen) commands(margin string, f *sentinelv1.Finding) []string {
 			continue
 		}
 		lines = append(lines, Printable(c))
-		if s.Width > 0 && ansi.StringWidth(margin+Printable(c)) > s.Width {
-			margin = "  "
+		if room := s.Width - ansi.StringWidth(Printable(c)); s.Width > 0 && room < len(margin) {
+			margin = margin[:max(room, len(minMargin))]
 		}
 	}
 	for i := range lines {

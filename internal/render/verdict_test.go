@@ -45,6 +45,10 @@ func TestVerdictGroupsIncidents(t *testing.T) {
 			verdictOf(down, problem("paused", "m", "paused", "resume")),
 			cause + "         also: paused\n               fix: repair paused\n                 resume\n",
 		},
+		"fix that must wait": {
+			verdictOf(problem("held", "m", "m is held"), problem("replication_down", "m", "no link", "reconnect")),
+			"problem  m is held\n         fix: repair held\n         also: no link (fix the problem above first)\n",
+		},
 		"another master": {
 			verdictOf(down, problem("no_promotable", "other", "priority 0")),
 			cause + "problem  priority 0\n         fix: repair no_promotable\n",
@@ -92,5 +96,23 @@ func TestCommandsAreNotWrapped(t *testing.T) {
 	doctor := strings.Join(Screen{Width: 80}.Diagnosis(v.GetFindings()), "\n")
 	if !strings.Contains(status, command) || !strings.Contains(doctor, command) {
 		t.Errorf("got\n%s\n%s\nwant the command on one line", status, doctor)
+	}
+}
+
+func TestTallProblemIsIndentedLess(t *testing.T) {
+	f := problem("master_down", "m", "m is down")
+	f.Advice = strings.Repeat("some words ", 105)
+	if got, _ := (Screen{Width: 80}).Verdict(verdictOf(f)); strings.Count(got, "\n") > 18 {
+		t.Errorf("got\n%s\nwant at most 18 lines", got)
+	}
+}
+
+func TestWarningDoesNotReplaceOmittedProblem(t *testing.T) {
+	got, _ := Screen{Width: 80}.Verdict(verdictOf(
+		problem("held", "m", "m is held", slices.Repeat([]string{"command"}, 14)...),
+		problem("replication_down", "m", strings.Repeat("no link ", 30)),
+		&sentinelv1.Finding{Severity: sentinelv1.Severity_SEVERITY_WARNING, Text: "a warning"}))
+	if !strings.Contains(got, "command\nand 2 more;") {
+		t.Errorf("got\n%s\nwant the second problem and the warning omitted", got)
 	}
 }
