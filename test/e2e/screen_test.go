@@ -1,0 +1,120 @@
+package e2e
+
+import (
+	"context"
+	"os"
+	"strings"
+	"testing"
+
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/test/tier"
+)
+
+// TestIncidentFitsScreen checks that status shows one incident within 24 lines of 80 columns. Each incident has its own
+// cluster, because status shows all masters.
+func TestIncidentFitsScreen(t *testing.T) {
+	tier.Extended(t)
+	for name, incident := range map[string]func(*testLab){
+		"dead master": func(l *testLab) { screenOfDeadMaster(l, 1, (*server).Kill) },
+		"hung master": func(l *testLab) { screenOfDeadMaster(l, 2, (*server).Freeze) },
+		"paused":      screenOfPausedMaster,
+		"dead node":   screenOfDeadNode,
+		"held":        screenOfHeldGroup,
+	} {
+		t.Run(name, func(t *testing.T) { incident(newLab(t)) })
+	}
+}
+
+// An outdated RDB file gives the longest advice about persistence. A timeout adds a warning to it.
+func screenOfDeadMaster(l *testLab, replicas int, fail func(*server) error) {
+	s := l.newServers("orders", groupOptions{replicas: replicas, config: []string{"replica-priority 0", "save 3600 1"}})
+	ctx, master := l.t.Context(), s.Servers[0]
+	l.must(master.Client.Save(ctx).Err())
+	s.monitor(l.Nodes[0], groupOptions{})
+	s.settled(master)
+	l.must(master.Client.Set(ctx, "newer", "x", 0).Err())
+	l.eventually("the replica has the write", soon, func(ctx context.Context) error {
+		return s.Servers[1].Client.Get(ctx, "newer").Err()
+	})
+	l.must(fail(master))
+	s.finds("master_down", "only if it saved its data on shutdown", "replica-priority")
+	s.finds("no_promotable")
+	s.statusFits("only if it saved its data on shutdown", "CONFIG SET replica-priority 100")
+	for _, command := range []string{"status", "explain orders", "doctor orders"} {
+		out := unwrapped(s.onTerminal(command))
+		if strings.Count(out, "replica-priority is 0") != replicas || strings.Contains(out, "sentinelctl "+command) {
+			l.t.Errorf("%s: want the reason once per replica, and no recommendation of the same command", command)
+		}
+	}
+}
+
+func screenOfPausedMaster(l *testLab) {
+	s := l.newGroup("orders", groupOptions{replicas: 1})
+	s.sentinelctl("pause", s.Name, "--reason", "replacing disks")
+	l.must(s.Servers[0].Kill())
+	s.finds("master_down", "resume automatic failover")
+	s.statusFits("replacing disks", "sentinelctl resume orders")
+	if strings.Count(unwrapped(s.onTerminal("explain orders")), "replacing disks") != 1 {
+		l.t.Error("explain: want the reason once")
+	}
+}
+
+func screenOfDeadNode(l *testLab) {
+	s := l.newGroup("orders", groupOptions{replicas: 1, quorum: 3, downAfter: steady.downAfter})
+	l.must(l.follower().Kill())
+	s.finds("quorum_unheard")
+	s.finds("node_silent")
+	s.statusFits("systemctl start sentineld", "sentinelctl set orders quorum=2")
+}
+
+func screenOfHeldGroup(l *testLab) {
+	s := l.newServers("orders", groupOptions{replicas: 1, config: []string{"replica-priority 0"}})
+	ctx, master, replica := l.t.Context(), s.Servers[0], s.Servers[1]
+	s.fill(master)
+	s.monitor(l.Nodes[0], steady)
+	s.settled(master)
+	s.set("quarantine", &sentinelv1.MasterOptions{Quarantine: new(false)})
+	l.eventually("the replica has the keys", soon, func(ctx context.Context) error { return holds(ctx, replica) })
+	l.must(master.Kill())
+	l.must(replica.Client.Do(ctx, "REPLICAOF", "127.0.0.1", "0").Err())
+	l.must(master.Start(ctx))
+	adopt := "sentinelctl resume orders --adopt " + replica.At
+	s.finds("held", "When BGSAVE has finished", adopt)
+	if out := s.statusFits("Any data that is not on that instance is lost"); !strings.Contains(out, adopt) {
+		l.t.Errorf("want %q on one line", adopt)
+	}
+	s.onTerminal("explain orders")
+}
+
+// statusFits checks that the output of status has the phrases and at most 24 lines, and returns the output.
+func (s *group) statusFits(phrases ...string) string {
+	s.t.Helper()
+	out := s.onTerminal("status")
+	if n := strings.Count(out, "\n"); n > 24 {
+		s.t.Errorf("status prints %d lines, want at most 24", n)
+	}
+	for _, phrase := range append(phrases, " healthy no ", " leader ") {
+		if !strings.Contains(unwrapped(out), phrase) {
+			s.t.Errorf("status does not print %q", phrase)
+		}
+	}
+	return out
+}
+
+// onTerminal runs a sentinelctl command on a terminal with 80 columns, and checks that every line fits.
+func (s *group) onTerminal(command string) string {
+	s.t.Helper()
+	shell := "stty cols 80 rows 24; exec " + paths.ctl + " --endpoints " + s.Cluster.Running()[0].GRPCAddr() + " " + command
+	_, out, _ := execute(s.t, "script", "-qec", shell, os.DevNull)
+	out = strings.ReplaceAll(out, "\r", "")
+	s.t.Logf("$ sentinelctl %s\n%s", command, out)
+	for line := range strings.SplitSeq(out, "\n") {
+		if len(line) > 80 {
+			s.t.Errorf("%s: line has %d columns: %s", command, len(line), line)
+		}
+	}
+	return out
+}
+
+// unwrapped joins the lines of wrapped text.
+func unwrapped(text string) string { return strings.Join(strings.Fields(text), " ") }
