@@ -115,8 +115,8 @@ func (a *app) printDiagnosis(d *sentinelv1.DiagnoseResponse, names []string) err
 		lines = render.Wrap("", s.GetHeadline(), screen.Width)
 	}
 	totals := fmt.Sprintf("%s, %s, %s passed; %d of %s responded, %d of %s checked",
-		text.Count(s.GetProblems(), "problem"), text.Count(s.GetWarnings(), "warning"), text.Count(s.GetPassed(), "check"),
-		s.GetNodesAnswered(), text.Count(s.GetNodes(), "node"),
+		text.Count(s.GetProblems(), "problem"), text.Count(s.GetWarnings(), "warning"),
+		text.Count(s.GetPassed(), "check"), s.GetNodesAnswered(), text.Count(s.GetNodes(), "node"),
 		s.GetInstancesVisited(), text.Count(s.GetInstances(), "instance"))
 	lines = slices.Concat(lines, screen.Diagnosis(d.GetFindings()), render.Wrap("", totals, screen.Width))
 	_, err := fmt.Fprintln(a.stdout, strings.Join(lines, "\n"))

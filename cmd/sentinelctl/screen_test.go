@@ -33,7 +33,9 @@ func deadMaster() *cluster {
 		NodeId: "n1", FailoverBlockers: blockers, SwitchoverBlockers: blockers,
 		Candidates: []*sentinelv1.Candidate{{Address: addr("10.0.0.2", 6379), Detail: "replica-priority is 0"}},
 	}
-	c.diagnosis = []*sentinelv1.DiagnoseResponse{{Findings: findings, Summary: &sentinelv1.DiagnosisSummary{Problems: 2}}}
+	c.diagnosis = []*sentinelv1.DiagnoseResponse{
+		{Findings: findings, Summary: &sentinelv1.DiagnosisSummary{Problems: 2}},
+	}
 	return c
 }
 
@@ -66,7 +68,8 @@ func TestExplainWithoutVerdictGivesTheReason(t *testing.T) {
 
 func TestDoctorRecommendsFewerMastersAfterTimeout(t *testing.T) {
 	f := &sentinelv1.Finding{Code: "instance_unvisited", Master: "cache"}
-	if repeatsDoctor(nil, f, "sentinelctl doctor cache") || !repeatsDoctor([]string{"cache"}, f, "sentinelctl doctor cache") {
+	const command = "sentinelctl doctor cache"
+	if repeatsDoctor(nil, f, command) || !repeatsDoctor([]string{"cache"}, f, command) {
 		t.Error("want the command only if it checks fewer masters")
 	}
 }

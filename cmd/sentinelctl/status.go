@@ -76,7 +76,7 @@ failed over. The "masters" row of the output shows how many masters have no repl
 			if verbose {
 				screen.Ungrouped, footer = true, statusTable
 			}
-			screen.Redundant = func(_ *sentinelv1.Finding, command string) bool { return command == "sentinelctl status" }
+			screen.Redundant = func(_ *sentinelv1.Finding, c string) bool { return c == "sentinelctl status" }
 			if _, err := a.printVerdict(sentinelv1.VerdictOf(s), screen); err != nil {
 				return err
 			}

@@ -104,7 +104,8 @@ func (s *group) statusFits(phrases ...string) string {
 // onTerminal runs a sentinelctl command on a terminal with 80 columns, and checks that every line fits.
 func (s *group) onTerminal(command string) string {
 	s.t.Helper()
-	shell := "stty cols 80 rows 24; exec " + paths.ctl + " --endpoints " + s.Cluster.Running()[0].GRPCAddr() + " " + command
+	endpoint := s.Cluster.Running()[0].GRPCAddr()
+	shell := "stty cols 80 rows 24; exec " + paths.ctl + " --endpoints " + endpoint + " " + command
 	_, out, _ := execute(s.t, "script", "-qec", shell, os.DevNull)
 	out = strings.ReplaceAll(out, "\r", "")
 	s.t.Logf("$ sentinelctl %s\n%s", command, out)
