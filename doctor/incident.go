@@ -25,7 +25,6 @@ var incidents = map[string]map[string]Relation{
 	"master_down": {
 		"no_promotable":      Quoted,
 		"no_replica":         Restated,
-		"no_usable_replica":  Restated,
 		"paused":             Restated,
 		"quorum_unreachable": Restated,
 		"failover_open":      Related,
@@ -35,9 +34,8 @@ var incidents = map[string]map[string]Relation{
 		"no_promotable":    Deferred,
 		"replication_down": Deferred,
 	},
-	"master_loading": {"master_silent": Related},
+	"master_loading": {"min_replicas_unmet": Related, "no_promotable": Related, "replica_syncing": Related},
 	"max_clients":    {"master_silent": Related},
-	"writes_blocked": {"master_silent": Related},
 	"node_silent":    {"leader_unanswered": Related},
 }
 

@@ -247,7 +247,7 @@ func judgeRejection(say *reporter, w Watched, a raftfsm.Addr, node string) {
 	case seen.Handshake != "":
 		code, why = "tls_refused", fmt.Sprintf("fails the TLS handshake with node %s: %s", node, seen.Handshake)
 	case !seen.AuthRejected:
-		why = fmt.Sprintf("rejects the credentials or the TLS handshake of node %s; run sentinelctl doctor for details", node)
+		why = fmt.Sprintf("rejects the credentials or the TLS handshake of node %s; that node's log has the details", node)
 	case w.Master.Options.AuthPass.IsZero():
 		why = fmt.Sprintf("requires a password from node %s, but none is configured", node)
 	}
