@@ -51,8 +51,10 @@ func (c *Clients) set(name, value []byte) bool {
 func errorCount(value []byte) int64 { return number(bytes.TrimPrefix(value, []byte("count=")), 0) }
 
 // AwaitsFailover reports whether the instance has paused writes because Redis's own FAILOVER
-// command is waiting for a replica.
-func (i *Info) AwaitsFailover() bool { return i.FailoverState == "waiting-for-sync" }
+// command is waiting for a replica. In the second state, the instance already reports the replica role.
+func (i *Info) AwaitsFailover() bool {
+	return i.FailoverState == "waiting-for-sync" || i.FailoverState == "failover-in-progress"
+}
 
 // Symptom is a sign that the clients of an instance get errors or have to wait.
 type Symptom uint8
@@ -165,7 +167,7 @@ func nextEpisode(kind Symptom, e Episode, previous, info *Info, now time.Time) E
 		}
 		return Episode{}
 	case ClientsWaiting:
-		if info.Written != previous.Written {
+		if info.Written > previous.Written { // a save lowers the count
 			e = Episode{}
 		}
 		switch waiting := info.Clients.Waiting(); {

@@ -71,7 +71,7 @@ func TestApplicationErrorsAreNoSymptoms(t *testing.T) {
 }
 
 func TestReportedPause(t *testing.T) {
-	for _, field := range []string{"paused_actions:write", "master_failover_state:waiting-for-sync"} {
+	for _, field := range []string{"paused_actions:write", "master_failover_state:waiting-for-sync", "master_failover_state:failover-in-progress"} {
 		r := newReadings(t)
 		if r.read(0, field); r.symptoms.Of(WritesPaused).Confirmed() || !r.symptoms.Unsettled() {
 			t.Errorf("%s: got %+v after one reading, want it read again first", field, r.symptoms)
@@ -100,7 +100,8 @@ func TestWaitingClients(t *testing.T) {
 		{"a pause blocks a producer", "5", "30", true, false},
 		{"the producer times out", "4", "30", false, false},
 		{"the producer tries again", "5", "30", true, false},
-		{"the pause ends", "4", "31", true, false},
+		{"BGSAVE finishes", "5", "0", false, false},
+		{"the pause ends", "4", "1", true, false},
 	} {
 		check := r.read(2*time.Second, "blocked_clients:"+step.blocked+"\nrdb_changes_since_last_save:"+step.writes)
 		if check != step.check || r.symptoms.Unsettled() != step.unsettled {

@@ -61,7 +61,6 @@ var causes = map[string][]string{
 	"min_replicas_at_risk": {"min_replicas_unmet"},
 	"master_silent":        {"master_down"},
 	"rights_unknown":       {"master_loading", "writes_blocked"},
-	"recent_failover":      {"failovers_repeat"},
 	"master_unseen":        {"master_silent"},
 	"login_rejected":       {"tls_refused", "certificate_expired"},
 	"tls_refused":          {"certificate_expired"},
@@ -658,8 +657,8 @@ var Catalogue = map[string]Entry{
 		Condition: "Writes to the master have been paused for a second or more, by `CLIENT PAUSE WRITE` or by a " +
 			"`FAILOVER` command that is waiting for a replica. sentineld's own pauses are not reported.",
 		Why: "every write waits until the pause ends. The master still responds to PING, so it is not failed over",
-		Advice: "end the pause, unless a backup or migration tool still needs it. If that tool is copying data, " +
-			"its copy will miss the new writes",
+		Advice: "end the pause, unless a backup, a migration or a failover drill is running. " +
+			"Such a task relies on the pause, and may lose the writes that follow",
 		Commands: run("{redis-cli} CLIENT UNPAUSE"),
 	},
 	"max_clients": {

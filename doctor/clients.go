@@ -57,9 +57,13 @@ func judgePause(say *reporter, m *raftfsm.Master, in Instance) {
 		waiting = "; waiting clients: " + callers(in.Blocked)
 	}
 	if in.AwaitsFailover {
-		say.of(in.Addr, "writes_blocked", "blocks all writes, because a FAILOVER command is waiting for a replica%s", waiting).advise(
-			"cancel the FAILOVER command; no data is lost. To move the master, use sentinelctl switchover",
-			say.fill(in.Addr, "{redis-cli} FAILOVER ABORT"))
+		advice := "cancel the FAILOVER command; no data is lost. To move the master, use sentinelctl switchover"
+		if in.Role == raftfsm.RoleReplica {
+			advice = "cancel the FAILOVER command. Its target has already been asked to take over, " +
+				"so stop that replica first. Otherwise, both instances may become masters (split-brain)"
+		}
+		say.of(in.Addr, "writes_blocked", "blocks all writes, because a FAILOVER command is waiting for a replica%s", waiting).
+			advise(advice, say.fill(in.Addr, "{redis-cli} FAILOVER ABORT"))
 		return
 	}
 	say.of(in.Addr, "writes_blocked", "blocks all writes (CLIENT PAUSE)%s", waiting)
@@ -98,7 +102,8 @@ func judgeReadOnly(say *reporter, m *raftfsm.Master, in Instance) {
 // of the visit, the instance must be close to its limit: protected mode also raises the counter.
 func judgeMaxClients(say *reporter, s Group, in Instance) {
 	c := in.Clients
-	hovering := in.met() && in.Symptoms.Of(detector.RejectedConnections).Confirmed() && c.Connected >= c.Max/10*9
+	hovering := in.met() && in.Symptoms.Of(detector.RejectedConnections).Confirmed() &&
+		c.Max > 0 && c.Connected >= c.Max/10*9
 	if !in.AtMaxClients && !hovering {
 		return
 	}

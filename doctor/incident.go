@@ -34,9 +34,10 @@ var incidents = map[string]map[string]Relation{
 		"no_promotable":    Deferred,
 		"replication_down": Deferred,
 	},
-	"master_loading": {"min_replicas_unmet": Related, "no_promotable": Related, "replica_syncing": Related},
-	"max_clients":    {"master_silent": Related},
-	"node_silent":    {"leader_unanswered": Related},
+	"master_loading":   {"min_replicas_unmet": Deferred, "no_promotable": Deferred, "replica_syncing": Related},
+	"failovers_repeat": {"recent_failover": Related},
+	"max_clients":      {"master_silent": Related},
+	"node_silent":      {"leader_unanswered": Related},
 }
 
 // Relate returns the relation of f to a possible cause. It reads only their codes, subjects and instances.

@@ -75,16 +75,20 @@ func judgeWritable(say *reporter, master, in Instance) {
 	}
 }
 
+// writeBuffers is a generous estimate of the memory that Redis needs to receive an ordinary write.
+const writeBuffers = 1 << 20
+
 // full reports whether an instance refuses writes for want of memory. Redis up to 7.0 then refuses the commands by which its rights are tried, too.
 // Redis 8 and Valkey queue them: they are full where they are above their limit and evict nothing.
 // An instance may also hover just below its limit, which the buffers of each write then exceed.
 func (in Instance) full() bool {
 	limit, policy := bytesOf(in.Settings["maxmemory"]), in.Settings["maxmemory-policy"]
 	used := in.Figures["used_memory"] - in.Figures["mem_not_counted_for_evict"]
-	rejected := in.Symptoms.Of(detector.OutOfMemory).Open()
-	hovering := rejected && used > limit/10*9 && !strings.HasPrefix(policy, "allkeys")
+	oom := in.Symptoms.Of(detector.OutOfMemory) // a single error may come from one oversized write
+	hovering := oom.Confirmed() && used > limit/10*9 && !strings.HasPrefix(policy, "allkeys") ||
+		oom.Open() && used > limit-writeBuffers && policy == "noeviction"
 	keeps := policy == "noeviction" || strings.HasPrefix(policy, "volatile") && in.Figures["evicted_keys"] == 0
-	return limit > 0 && (used > limit && (keeps || rejected) || hovering) || in.OutOfMemory
+	return limit > 0 && (used > limit && (keeps || oom.Confirmed()) || hovering) || in.OutOfMemory
 }
 
 func judgeFull(say *reporter, s Group, master Instance) {

@@ -21,6 +21,15 @@ func cut(a raftfsm.Addr, since time.Duration) func(*scene) {
 	}
 }
 
+// outage gives the master an outage that began so long ago, and ended a second ago.
+func outage(ago time.Duration) func(*scene) {
+	return func(s *scene) {
+		s.see(addr(1), func(o *detector.Observation) {
+			o.Outage = detector.Outage{Since: s.now.Add(-ago), Last: s.now.Add(-time.Second)}
+		})
+	}
+}
+
 func all(do ...func(*scene)) func(*scene) {
 	return func(s *scene) {
 		for _, f := range do {
@@ -138,6 +147,11 @@ func TestReady(t *testing.T) {
 		{"a master that is silent leaves nobody a link", 1, all(cut(addr(2), 25*time.Second), func(s *scene) {
 			s.see(addr(1), func(o *detector.Observation) { o.LastReply = s.now.Add(-600 * time.Millisecond) })
 		}), nil, nil, well},
+		{"nor does one that is loading", 1, all(cut(addr(2), 25*time.Second), func(s *scene) {
+			s.see(addr(1), func(o *detector.Observation) { o.Info.Loading = true })
+		}), nil, nil, well},
+		{"nor one that has just finished loading", 1, all(cut(addr(2), 25*time.Second), outage(25*time.Second)), nil, nil, well},
+		{"the link broke long before the master's outage", 1, all(cut(addr(2), time.Minute), outage(25*time.Second)), list{"replication"}, nil, bad},
 		{"nor does one that is down", 1, all(cut(addr(2), 25*time.Second), func(s *scene) { s.down(addr(1), "a", "b") }), nil, nil, well},
 
 		{"no right at one", 2, deny(addr(2)), nil, list{"rights"}, well},

@@ -125,7 +125,8 @@ func (mem *memory) due(st *raftfsm.State, now time.Time, symptomsChanged func(*r
 		replacing := m.Failover != nil && !m.Failover.Switched || m.IsODown() && now.Sub(time.UnixMilli(m.ODownAtMs)).Abs() < visitEvery
 		symptoms := symptomsChanged(m, g.visited)
 		if !g.busy && !replacing && (changed || symptoms || now.Sub(g.visited) >= visitEvery) {
-			symptoms = symptoms || doctor.HurtsClients(g.last.findings)
+			// A lasting incident goes first only every other second, so that it cannot starve the rest.
+			symptoms = symptoms || now.Unix()%2 == 0 && doctor.HurtsClients(g.last.findings)
 			all = append(all, turn{master: m, group: g, changed: changed, symptoms: symptoms})
 		}
 	}

@@ -150,6 +150,21 @@ func TestSymptomsComeFirst(t *testing.T) {
 	})
 }
 
+func TestBorrowingCannotCompleteAQuorum(t *testing.T) {
+	n := newTestNode(t, "a", api.RoleLeader)
+	st := n.State()
+	m, _ := st.Master("m")
+	if !mayBorrow(st, m, m.Address) || mayBorrow(st, m, m.Replicas()[0].Addr) {
+		t.Error("want the connection of the master borrowed, and not that of the replica")
+	}
+	voted, single := *m, *m
+	voted.Votes = []raftfsm.Vote{{Node: "b-1", Instance: m.Address, Cause: raftfsm.CauseError}}
+	single.Options.Quorum = 1
+	if mayBorrow(st, &voted, m.Address) || mayBorrow(st, &single, m.Address) {
+		t.Error("the connection is borrowed although one more vote would start a failover")
+	}
+}
+
 // Sentinels that come back to a group are recorded once, until they were gone.
 func TestSentinelsAreRecordedOnce(t *testing.T) {
 	leading(t, func(t *testing.T, h harness, c *countingInspector) {

@@ -32,12 +32,6 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t turn) e
 		unlinked := o.Info != nil && o.Info.Role == raftfsm.RoleReplica && !o.Info.MasterLinkUp && in.Quarantine == nil
 		full = full || unlinked || o.Symptoms.Unsettled()
 	}
-	// A borrowed connection is lost if the instance stalls. At maxclients this node then votes that
-	// the instance is down, and that vote alone must not start a failover.
-	var borrow Borrow
-	if m.Options.Quorum > 1 {
-		borrow = s.borrow
-	}
 	look := func(scope Scope) doctor.Group {
 		return visit(ctx, m, func(a raftfsm.Addr) doctor.Instance {
 			o := s.seen(a)
@@ -49,9 +43,11 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t turn) e
 			case o.Connected && o.Silence(facts.Now) > detector.SilentFor: // waiting for it would delay the other findings
 				return doctor.Instance{Addr: a, Silent: raftfsm.CauseWord(raftfsm.CauseTimeout)}
 			}
-			return s.inspector.CheckUp(ctx, m, a, Visit{
-				Scope: scope, Slowlog: doctor.Repeated(m, facts.Now) != nil, Refused: refused[a], Seen: o, Borrow: borrow,
-			})
+			v := Visit{Scope: scope, Slowlog: doctor.Repeated(m, facts.Now) != nil, Refused: refused[a], Seen: o}
+			if t.last.holders == nil && mayBorrow(st, m, a) {
+				v.Borrow = s.borrow
+			}
+			return s.inspector.CheckUp(ctx, m, a, v)
 		})
 	}
 	amiss := func(in doctor.Instance) bool {
@@ -63,6 +59,7 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t turn) e
 	}
 	g := look(Everything)
 	limits := s.complete(&g, t.last)
+	holders := keepHolders(&g, t.last)
 	if t.last.holds(m) {
 		g.Copies = t.last.copies
 	}
@@ -71,9 +68,31 @@ func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t turn) e
 	_, who := g.Sentinels()
 	return examination{
 		at: facts.Now, master: m, findings: doctor.Lasting(doctor.JudgeGroups(facts)), copies: g.Copies, refused: refused, limits: limits,
+		holders:   holders,
 		again:     slices.ContainsFunc(g.Instances, func(in doctor.Instance) bool { return in.Unvisited }),
 		sentinels: who != "" && (t.last.sentinels || s.recordSentinels(ctx, st, m, who)),
 	}
+}
+
+// mayBorrow reports whether a visit may risk the probe's connection to an instance at maxclients. If
+// the instance stalls, the connection is lost, and this node votes that the instance is down. That
+// vote must not complete a quorum. A replica's connection is needed to promote it.
+func mayBorrow(st *raftfsm.State, m *raftfsm.Master, a raftfsm.Addr) bool {
+	return a == m.Address && m.Options.Quorum > 1 && st.DownVotes(m, a) == 0
+}
+
+// keepHolders returns the clients of a master at maxclients. They are listed once per incident, so it
+// takes them from the last examination if this visit has not listed them.
+func keepHolders(g *doctor.Group, last examination) []doctor.Holder {
+	for i := range g.Instances {
+		if in := &g.Instances[i]; in.Addr == g.Master.Address && in.AtMaxClients {
+			if in.Holders == nil && last.holds(g.Master) {
+				in.Holders = last.holders
+			}
+			return in.Holders
+		}
+	}
+	return nil
 }
 
 // complete gives an instance that does not answer the limit of memory that it had, as a former master that was stopped, and returns the limits of all.

@@ -39,6 +39,8 @@ type examination struct {
 	sentinels bool
 	refused   map[raftfsm.Addr]instance.Refused
 	limits    map[raftfsm.Addr]limit
+	// holders are the clients of a master at maxclients.
+	holders []doctor.Holder
 	// again: an instance was left out.
 	again bool
 }

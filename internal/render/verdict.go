@@ -56,10 +56,12 @@ func (s Screen) Verdict(v *sentinelv1.Verdict) (text string, shown []*sentinelv1
 			repeated += len(in.repeated)
 		}
 		for i, f := range in.related {
-			if i > 0 && len(lines) >= screenful {
+			next := s.finding(indent+"also: ", f, in.cause.GetEffect())
+			if i > 0 && !fits(lines, next) {
+				warnings = fewWarnings
 				break
 			}
-			lines, shown = append(lines, s.finding(indent+"also: ", f, in.cause.GetEffect())...), append(shown, f)
+			lines, shown = append(lines, next...), append(shown, f)
 		}
 		for _, f := range in.deferred {
 			next := Wrap(indent+"also: ", f.GetText()+" (fix the problem above first)", s.Width)

@@ -77,8 +77,8 @@ func TestVerdictGroupsIncidents(t *testing.T) {
 func TestVerdictCountsFindingsThatDoNotFit(t *testing.T) {
 	quorums := slices.Repeat([]*sentinelv1.Finding{problem("quorum_unheard", "m", "no quorum")}, 50)
 	got, _ := Screen{Width: 80}.Verdict(verdictOf(append(quorums, deadNode("n1"))...))
-	if !strings.Contains(got, "\nand 39 more;") {
-		t.Errorf("got\n%s\nwant 39 omitted findings", got)
+	if !strings.Contains(got, "\nand 42 more;") {
+		t.Errorf("got\n%s\nwant 42 omitted findings", got)
 	}
 
 	warning := &sentinelv1.Finding{Severity: sentinelv1.Severity_SEVERITY_WARNING, Text: "a warning"}

@@ -225,6 +225,32 @@ func (s *group) resolve(f *sentinelv1.Finding) {
 	s.ends(f.GetCode())
 }
 
+// configSet matches a printed command that changes a setting.
+var configSet = regexp.MustCompile(`-p (\d+) CONFIG SET (\S+)`)
+
+// survivesRestart restarts each instance whose settings the commands of a finding have changed, and
+// checks that it keeps them.
+func (s *group) survivesRestart(f *sentinelv1.Finding) {
+	s.t.Helper()
+	changes := configSet.FindAllStringSubmatch(strings.Join(f.GetCommands(), "\n"), -1)
+	if len(changes) == 0 {
+		s.t.Fatalf("%q change no setting", f.GetCommands())
+	}
+	for _, change := range changes {
+		v, name := s.Server("127.0.0.1:"+change[1]), change[2]
+		want, err := v.Client.ConfigGet(s.t.Context(), name).Result()
+		s.must(err)
+		s.must(v.Kill())
+		s.must(v.Start(s.t.Context()))
+		s.eventually(v.Name()+" keeps "+name+" after a restart", soon, func(ctx context.Context) error {
+			if got, err := v.Client.ConfigGet(ctx, name).Result(); err != nil || got[name] != want[name] {
+				return fmt.Errorf("got %v, %w; want %v", got, err, want)
+			}
+			return nil
+		})
+	}
+}
+
 // sentinelctl gives an order until it succeeds, and returns all that was printed.
 func (s *group) sentinelctl(args ...string) (printed string) {
 	s.t.Helper()

@@ -31,17 +31,18 @@ func TestStatusReportsClientErrors(t *testing.T) {
 	alone(t)
 	l := newLab(t)
 	for name, incident := range map[string]func(*testLab){
-		"maxmemory":                     reachesMaxmemory,
-		"min-replicas":                  lacksReplicas,
-		"CLIENT PAUSE":                  pauseIsNotLifted,
-		"FAILOVER":                      failoverCommandIsStuck,
-		"maxclients":                    reachesMaxClients,
-		"loading":                       loadsSlowly,
-		"READONLY":                      writesToReplica,
-		"two failovers":                 failsOverTwice,
-		"MISCONF and exit":              cannotSaveAndExits,
-		"resync":                        onlyReplicaResyncs,
-		"application errors and queues": makesOwnMistakes,
+		"maxmemory":                         reachesMaxmemory,
+		"min-replicas":                      lacksReplicas,
+		"CLIENT PAUSE":                      pauseIsNotLifted,
+		"CLIENT PAUSE with few permissions": pauseWithoutClientList,
+		"FAILOVER":                          failoverCommandIsStuck,
+		"maxclients":                        reachesMaxClients,
+		"loading":                           loadsSlowly,
+		"READONLY":                          writesToReplica,
+		"two failovers":                     failsOverTwice,
+		"MISCONF and exit":                  cannotSaveAndExits,
+		"resync":                            onlyReplicaResyncs,
+		"application errors and queues":     makesOwnMistakes,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -159,6 +160,17 @@ func pauseIsNotLifted(l *testLab) {
 	l.must(master.Client.Set(l.t.Context(), "key", "new", 0).Err())
 }
 
+func pauseWithoutClientList(l *testLab) {
+	s := l.examined("pause-acl", usual)
+	s.needsErrorStats()
+	master := s.Servers[0]
+	l.must(master.Client.Do(l.t.Context(), "ACL", "SETUSER", "default",
+		"-pubsub", "-client", "+client|setname", "+client|kill", "+client|pause", "+client|unpause").Err())
+	s.application(master, "INCR", "orders")
+	l.must(master.Client.Do(l.t.Context(), "CLIENT", "PAUSE", "600000", "WRITE").Err())
+	s.resolve(s.reports(promised, problem, "writes_blocked", "CLIENT PAUSE"))
+}
+
 func failoverCommandIsStuck(l *testLab) {
 	s := l.examined("stuck", usual)
 	s.needsErrorStats()
@@ -209,8 +221,11 @@ func loadsSlowly(l *testLab) {
 	l.must(master.Kill())
 	l.must(master.Start(ctx))
 	s.reports(promised, problem, "master_loading", "LOADING", "% done, about")
-	s.eventually("loading has finished", 2*soon, func(ctx context.Context) error {
+	s.eventually("the replica has reconnected", 3*soon, func(ctx context.Context) error {
 		loading := master.Client.Ping(ctx).Err()
+		if state, _ := s.Servers[1].Info(ctx, "replication", "master_link_status"); loading == nil && state != "up" {
+			loading = fmt.Errorf("the link is %s", state)
+		}
 		if v, _ := s.verdict(ctx, l.Nodes[0]); strings.Contains(v.String(), "masterauth") {
 			l.t.Fatalf("masterauth is blamed: %v", v)
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -195,8 +194,10 @@ func copiesTimeOut(l *testLab) {
 		l.must(master.Client.Set(l.t.Context(), key, strings.Repeat("x", 100_000), 0).Err())
 	}
 	s.join(replica)
-	s.resolve(s.shows("copies_repeat", "full resyncs since", "repl-timeout of "+replica.At+" is 1s"))
+	f := s.shows("copies_repeat", "full resyncs since", "repl-timeout of "+replica.At+" is 1s")
+	s.resolve(f)
 	s.settled(master)
+	s.survivesRestart(f)
 }
 
 func commandBlocksMasters(l *testLab) {
@@ -246,7 +247,9 @@ func newMasterIsSmaller(l *testLab) {
 	s.finds("master_smaller")
 	l.must(s.Servers[0].Stop()) // which is what the switchover was for
 	s.finds("instance_silent")
-	s.resolve(s.shows("master_smaller", small.At, "evicted", "allkeys-lru"))
+	f := s.shows("master_smaller", small.At, "evicted", "allkeys-lru")
+	s.resolve(f)
+	s.survivesRestart(f)
 }
 
 func forgottenSentinel(l *testLab) { removeSentinel(l, "") }
@@ -324,12 +327,16 @@ func replicaDenies(l *testLab) {
 
 func replicaSavesNothing(l *testLab) {
 	s := l.spoiled("unsaved", func(s *group, master, _ *server) { s.configure(master, "save", "3600 1 300 100") })
-	s.resolve(s.shows("persistence_missing", s.Servers[1].At))
+	f := s.shows("persistence_missing", s.Servers[1].At)
+	s.resolve(f)
+	s.survivesRestart(f)
 }
 
 func noPriority(l *testLab) {
 	s := l.spoiled("barred", func(s *group, _, replica *server) { s.configure(replica, "replica-priority", "0") })
-	s.resolve(s.shows("no_promotable", "set replica-priority above 0 on "+s.Servers[1].At, "usually deliberate"))
+	f := s.shows("no_promotable", "set replica-priority above 0 on "+s.Servers[1].At, "usually deliberate")
+	s.resolve(f)
+	s.survivesRestart(f)
 }
 
 func brokenReplicaAndNoPriority(l *testLab) {
@@ -369,17 +376,13 @@ func masterIsFull(l *testLab) {
 		s.configure(master, "maxmemory", "4mb")
 		s.configure(replica, "maxmemory", "4mb")
 	})
-	s.resolve(s.shows("master_full", s.Servers[0].At))
+	f := s.shows("master_full", s.Servers[0].At)
+	s.resolve(f)
 	l.must(s.Servers[0].Client.Set(l.t.Context(), "key", "new", 0).Err())
-	want := s.Servers[0].Client.ConfigGet(l.t.Context(), "maxmemory").Val()["maxmemory"]
-	for _, v := range slices.Backward(s.Servers) {
-		l.must(v.Kill())
-		l.must(v.Start(l.t.Context()))
-		l.eventually(v.Name()+" keeps the new limit after a restart", soon, func(ctx context.Context) error {
-			if got := v.Client.ConfigGet(ctx, "maxmemory").Val()["maxmemory"]; got != want {
-				return fmt.Errorf("maxmemory is %q, want %s", got, want)
-			}
-			return nil
-		})
+	for _, v := range s.Servers {
+		if got := v.Client.ConfigGet(l.t.Context(), "maxmemory").Val()["maxmemory"]; got == "4194304" {
+			l.t.Errorf("%s still has the old limit", v.Name())
+		}
 	}
+	s.survivesRestart(f)
 }

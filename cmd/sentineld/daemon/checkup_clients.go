@@ -3,9 +3,12 @@ package daemon
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
+	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/diagnosis"
 	"github.com/raftsentinel/raftsentinel/detector"
@@ -28,7 +31,11 @@ func (c *checkUp) askClients(ctx context.Context, conn *instance.Conn) {
 	if !paused && !written && !crowded {
 		return
 	}
-	list, _ := conn.Clients(ctx, func(o instance.Client) bool { return !o.Replicates }) // a finding does without the list
+	list, err := conn.Clients(ctx, func(o instance.Client) bool { return !o.Replicates })
+	if _, denied := errors.AsType[instance.ReplyError](err); denied && paused && !out.Paused() &&
+		symptoms.Of(detector.ClientsWaiting).Confirmed() {
+		c.testPause(ctx, conn)
+	}
 	if crowded {
 		out.Holders = holders(list)
 	}
@@ -43,6 +50,19 @@ func (c *checkUp) askClients(ctx context.Context, conn *instance.Conn) {
 		case written:
 			out.Writers = append(out.Writers, call)
 		}
+	}
+}
+
+// pauseTestLimit is how long a PUBLISH must wait to show that writes are paused.
+const pauseTestLimit = 500 * time.Millisecond
+
+// testPause finds a write pause without CLIENT LIST. A pause also blocks PUBLISH, which changes no
+// data and which the ACL user of a Redis Sentinel may run. If it blocks, the connection is spent.
+func (c *checkUp) testPause(ctx context.Context, conn *instance.Conn) {
+	test, cancel := context.WithTimeout(ctx, pauseTestLimit)
+	defer cancel()
+	if _, err := conn.Do(test, "PUBLISH", helloChannel, "sentineld"); errors.Is(err, os.ErrDeadlineExceeded) && ctx.Err() == nil {
+		c.out.Blocked = []doctor.Call{{Command: "PUBLISH", Client: "sentineld's own test"}}
 	}
 }
 
@@ -61,13 +81,17 @@ func (c *checkUp) atMaxClients(err error) bool {
 		clients.Max > 0 && clients.Connected+int64(len(o.Info.Replicas)) >= clients.Max
 }
 
+// mostHolders limits the clients that are listed over a probe's connection, so that the reply stays
+// far below the limits on its size and its time.
+const mostHolders = 20_000
+
 // askFull reads what it can of an instance at maxclients, over the probe's connection.
 func (c *checkUp) askFull(ctx context.Context) {
 	c.out.AtMaxClients = true
 	if info := c.visit.Seen.Info; info != nil {
 		c.out.Clients = info.Clients
 	}
-	if c.visit.Borrow == nil || c.visit.Scope != diagnosis.Everything {
+	if c.visit.Borrow == nil || c.visit.Scope != diagnosis.Everything || c.out.Clients.Connected > mostHolders {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkUpLimit)
