@@ -73,7 +73,7 @@ var allowed = map[string][]string{
 		"internal/version", "proxy", "api/client",
 	},
 	"cmd/sentineld":   {"api/client", "cmd/sentineld/daemon", "internal/conf", "internal/conf/files", "internal/terminal", "internal/text", "internal/version"},
-	"cmd/sentinelctl": {"api/client", "proto/sentinel/v1", "raftfsm", "internal/acl", "internal/certs", "internal/conf", "internal/conf/files", "internal/demo", "internal/lostwrites", "internal/lostwrites/replay", "internal/options", "internal/plan", "internal/render", "internal/roll", "internal/terminal", "internal/top", "internal/version", "internal/atomicfile", "internal/text"},
+	"cmd/sentinelctl": {"api/client", "doctor", "proto/sentinel/v1", "raftfsm", "internal/acl", "internal/certs", "internal/conf", "internal/conf/files", "internal/demo", "internal/lostwrites", "internal/lostwrites/replay", "internal/options", "internal/plan", "internal/render", "internal/roll", "internal/terminal", "internal/top", "internal/version", "internal/atomicfile", "internal/text"},
 
 	"internal/lostwrites/replay": {"internal/lostwrites"},
 

@@ -19,8 +19,13 @@ import (
 // much: one command per section in one write works everywhere, and one is enough where the first reading showed that it will do.
 var (
 	infoCommands = [][]string{
-		{"INFO", "server"}, {"INFO", "replication"}, {"INFO", "persistence"}, {"INFO", "keyspace"},
-		{"INFO", "clients"}, {"INFO", "stats"}, {"INFO", "errorstats"},
+		{"INFO", "server"},
+		{"INFO", "replication"},
+		{"INFO", "persistence"},
+		{"INFO", "keyspace"},
+		{"INFO", "clients"},
+		{"INFO", "stats"},
+		{"INFO", "errorstats"},
 	}
 	infoCommand = [][]string{{"INFO", "server", "replication", "persistence", "keyspace", "clients", "stats", "errorstats"}}
 )
