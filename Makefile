@@ -197,7 +197,7 @@ test-servers: runner ## the heart of e2e with real servers of five versions, whi
 	@set -e; servers=$$(scripts/get-servers.sh); for dir in $$servers; do \
 		$$dir/redis-server --version; \
 		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -timeout 6m -run '$(HEART)' ./test/e2e; \
-		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -run '^TestDemotionKeepsOffsets$$' ./detector/instance; \
+		$(RUN) TEST_EXTENDED=1 PATH=$$dir:$$PATH -run '^TestDemotionKeepsOffsets$$' ./internal/redisconn; \
 	done
 	@set -e; for upgrade in bookworm-redis:trixie-redis trixie-valkey:sid-valkey; do \
 		echo "roll from $${upgrade%:*} to $${upgrade#*:}"; \

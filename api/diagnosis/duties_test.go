@@ -11,8 +11,8 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -34,7 +34,7 @@ func (c *countingInspector) CheckUp(_ context.Context, _ *raftfsm.Master, a raft
 	}
 	if _, spared := v.Refused["SLOWLOG"]; !spared && v.Refused != nil {
 		c.refusals++
-		v.Refused["SLOWLOG"] = instance.ReplyError{}
+		v.Refused["SLOWLOG"] = redisconn.ReplyError{}
 	}
 	found := c.finds
 	found.Addr = a

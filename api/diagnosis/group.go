@@ -7,8 +7,8 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -24,7 +24,7 @@ func (s *Service) seen(a raftfsm.Addr) (o api.Observation) {
 // examineGroup makes a visit, and returns the examination that holds after it.
 func (s *Service) examineGroup(ctx context.Context, st *raftfsm.State, t turn) examination {
 	m, facts := t.master, s.facts(st)
-	refused := map[raftfsm.Addr]instance.Refused{}
+	refused := map[raftfsm.Addr]redisconn.Refused{}
 	full := t.changed || t.symptoms || t.last.again || facts.Now.Sub(t.last.at) >= examineEvery || doctor.Urgent(t.last.findings) || !t.last.copies.Since.IsZero()
 	for _, in := range m.Instances {
 		refused[in.Addr] = t.last.refusedAt(m, in.Addr)

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -37,7 +37,7 @@ type examination struct {
 	findings  []doctor.Finding
 	copies    doctor.Copies
 	sentinels bool
-	refused   map[raftfsm.Addr]instance.Refused
+	refused   map[raftfsm.Addr]redisconn.Refused
 	limits    map[raftfsm.Addr]limit
 	// holders are the clients of a master at maxclients.
 	holders []doctor.Holder
@@ -54,8 +54,8 @@ func (e examination) holds(m *raftfsm.Master) bool {
 }
 
 // refusedAt returns a copy of what an instance has refused, or nothing where the login or the process is another one now.
-func (e examination) refusedAt(m *raftfsm.Master, a raftfsm.Addr) instance.Refused {
-	out := instance.Refused{}
+func (e examination) refusedAt(m *raftfsm.Master, a raftfsm.Addr) redisconn.Refused {
+	out := redisconn.Refused{}
 	if e.master == nil {
 		return out
 	}
@@ -68,7 +68,7 @@ func (e examination) refusedAt(m *raftfsm.Master, a raftfsm.Addr) instance.Refus
 }
 
 // refused returns what an instance is not to be asked again.
-func (mem *memory) refused(m *raftfsm.Master, a raftfsm.Addr) instance.Refused {
+func (mem *memory) refused(m *raftfsm.Master, a raftfsm.Addr) redisconn.Refused {
 	mem.mu.Lock()
 	defer mem.mu.Unlock()
 	if g := mem.groups[m.Name]; g != nil {

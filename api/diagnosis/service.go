@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/raftsentinel/raftsentinel/api"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -36,7 +36,7 @@ type Visit struct {
 	// Slowlog: SLOWLOG is read, too.
 	Slowlog bool
 	// Refused is not asked again, and takes what is refused now; nil asks everything.
-	Refused instance.Refused
+	Refused redisconn.Refused
 	// Seen is what this node's probes last saw of the instance.
 	Seen api.Observation
 	// Borrow, if not nil, may be used when the instance accepts no new connection.
@@ -44,7 +44,7 @@ type Visit struct {
 }
 
 // Borrow returns the connection over which an instance is probed. The caller must call giveBack.
-type Borrow func(ctx context.Context, a raftfsm.Addr) (c *instance.Conn, giveBack func(), err error)
+type Borrow func(ctx context.Context, a raftfsm.Addr) (c *redisconn.Conn, giveBack func(), err error)
 
 // Scope is how much a visit asks.
 type Scope uint8

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
@@ -35,7 +35,7 @@ func BenchmarkInstance(b *testing.B) {
 	serving, served := servingCost(b, dial, ports)
 	for b.Loop() {
 		law := newFakeCluster()
-		f, err := New(Options{Cluster: law, Dialer: instance.Dialer{DialContext: dial}, Log: slog.New(slog.DiscardHandler)})
+		f, err := New(Options{Cluster: law, Dialer: redisconn.Dialer{DialContext: dial}, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			b.Fatal(err)
 		}

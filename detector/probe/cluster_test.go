@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
@@ -231,7 +231,7 @@ func withHarness(t *testing.T, dial func(*fakeredis.Net) func(context.Context, s
 		if dial != nil {
 			way = dial(r.net)
 		}
-		f, err := New(Options{Cluster: r.fakeCluster, Dialer: instance.Dialer{DialContext: way}, Log: slog.New(&r.verdicts)})
+		f, err := New(Options{Cluster: r.fakeCluster, Dialer: redisconn.Dialer{DialContext: way}, Log: slog.New(&r.verdicts)})
 		if err != nil {
 			t.Fatal(err)
 		}

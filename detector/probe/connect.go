@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -22,7 +22,7 @@ const (
 )
 
 // open gets a new connection, or takes the one that answered beside the last; nil where the attempt was aborted.
-func (w *watch) open(ctx context.Context) *instance.Conn {
+func (w *watch) open(ctx context.Context) *redisconn.Conn {
 	w.mu.Lock()
 	conn := w.spare
 	w.spare = nil
@@ -44,7 +44,7 @@ func (w *watch) open(ctx context.Context) *instance.Conn {
 }
 
 // connect tries until a connection stands, or the context ends.
-func (w *watch) connect(ctx context.Context) *instance.Conn {
+func (w *watch) connect(ctx context.Context) *redisconn.Conn {
 	for ctx.Err() == nil {
 		w.backOff(ctx)
 		if !w.slot(ctx) {
@@ -104,7 +104,7 @@ func (w *watch) retryDelay() time.Duration {
 }
 
 // attempt dials once; nil where that fails. The caller holds a slot, which is given back.
-func (w *watch) attempt(ctx context.Context) *instance.Conn {
+func (w *watch) attempt(ctx context.Context) *redisconn.Conn {
 	w.mu.Lock()
 	p := w.plan
 	now := time.Now()
@@ -128,18 +128,18 @@ func (w *watch) attempt(ctx context.Context) *instance.Conn {
 	done := time.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	cause := instance.CauseOf(err)
+	cause := redisconn.CauseOf(err)
 	w.gone = cause == raftfsm.CauseRefused || cause == raftfsm.CauseReset // as it dies, it takes connections that it never answers
-	class, refused := instance.Refusal(err)
+	class, refused := redisconn.Refusal(err)
 	switch {
 	case ctx.Err() != nil:
 		w.track.Dropped()
 	case refused:
 		w.track.Dropped()
-		w.handshake = instance.Handshake(err)
+		w.handshake = redisconn.Handshake(err)
 		w.answered(done, detector.ProbeLogin, class)
-		w.fault = instance.Words(err)
-	case instance.OwnFault(err):
+		w.fault = redisconn.Words(err)
+	case redisconn.OwnFault(err):
 		w.track.Unseen(done, err.Error())
 	case timedOut(err) && verdict:
 		w.track.Dropped() // cut short by the verdict, which stands on what was seen before
@@ -157,7 +157,7 @@ func (w *watch) attempt(ctx context.Context) *instance.Conn {
 }
 
 // dial connects. The caller holds a slot, which is given back.
-func (w *watch) dial(ctx context.Context, p *plan) (*instance.Conn, error) {
+func (w *watch) dial(ctx context.Context, p *plan) (*redisconn.Conn, error) {
 	free := sync.OnceFunc(func() { <-w.f.dials })
 	defer free()
 	defer time.AfterFunc(slotTime, free).Stop()
@@ -181,12 +181,12 @@ func (w *watch) second(ctx context.Context) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.seconding = false
-		said, refused := instance.Refusal(err)
+		said, refused := redisconn.Refusal(err)
 		switch {
 		case err == nil:
 			w.answered(time.Now(), detector.ProbePing, class)
 		case refused:
-			w.handshake = instance.Handshake(err)
+			w.handshake = redisconn.Handshake(err)
 			w.answered(time.Now(), detector.ProbeLogin, said)
 		default:
 			return // no evidence: the first connection stands
@@ -204,7 +204,7 @@ func (w *watch) second(ctx context.Context) {
 	})
 }
 
-func (w *watch) tryAnother(ctx context.Context, p *plan) (*instance.Conn, detector.ReplyClass, error) {
+func (w *watch) tryAnother(ctx context.Context, p *plan) (*redisconn.Conn, detector.ReplyClass, error) {
 	select {
 	case <-ctx.Done():
 		return nil, detector.ReplyNone, ctx.Err()

@@ -15,7 +15,7 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/internal/watchdog"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -38,7 +38,7 @@ type Cluster interface {
 // Options of a fleet.
 type Options struct {
 	Cluster Cluster
-	Dialer  instance.Dialer
+	Dialer  redisconn.Dialer
 	// Observer: this node probes nothing and votes on nothing.
 	Observer bool
 	Log      *slog.Logger

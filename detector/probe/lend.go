@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -14,19 +14,19 @@ var errNoConnection = errors.New("its probe has no connection")
 
 // loan is somebody's request for the connection of a watch.
 type loan struct {
-	conn chan *instance.Conn
+	conn chan *redisconn.Conn
 	back chan struct{}   // closed when it is given back
 	gone <-chan struct{} // closed when nobody waits for it any more
 }
 
 // Lend gives the connection over which the instance at a is probed, for where a new one cannot be made. No reply is outstanding on it. The instance
 // is not probed until giveBack is called, which must be done in any case. A connection on which an exchange has failed is replaced then.
-func (f *Fleet) Lend(ctx context.Context, a raftfsm.Addr) (c *instance.Conn, giveBack func(), err error) {
+func (f *Fleet) Lend(ctx context.Context, a raftfsm.Addr) (c *redisconn.Conn, giveBack func(), err error) {
 	w, ok := f.watch(a)
 	if !ok || !w.snapshot.Load().obs.Connected {
 		return nil, nil, fmt.Errorf("instance %s: %w", a, errNoConnection)
 	}
-	l := &loan{conn: make(chan *instance.Conn), back: make(chan struct{}), gone: ctx.Done()}
+	l := &loan{conn: make(chan *redisconn.Conn), back: make(chan struct{}), gone: ctx.Done()}
 	if err := w.request(ctx, l); err != nil {
 		return nil, nil, err
 	}
@@ -56,7 +56,7 @@ func (w *watch) request(ctx context.Context, l *loan) error {
 //
 // The instance is not judged meanwhile. That is for a moment only, because whoever uses the connection waits for no reply for longer than a second
 // or so, and no silence has begun: what follows is judged as after any other reply.
-func (w *watch) lend(ctx context.Context, conn *instance.Conn) bool {
+func (w *watch) lend(ctx context.Context, conn *redisconn.Conn) bool {
 	var l *loan
 	select {
 	case l = <-w.loans:
@@ -82,13 +82,13 @@ func (w *watch) lend(ctx context.Context, conn *instance.Conn) bool {
 }
 
 // rename gives a connection that was lent its name back, and reports whether it works. An instance may refuse the name alone.
-func (w *watch) rename(ctx context.Context, conn *instance.Conn) bool {
+func (w *watch) rename(ctx context.Context, conn *redisconn.Conn) bool {
 	w.mu.Lock()
 	limit := w.plan.dialTimeout()
 	w.mu.Unlock()
 	within, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	err := conn.SetName(within, clientName)
-	_, refused := errors.AsType[instance.ReplyError](err)
+	_, refused := errors.AsType[redisconn.ReplyError](err)
 	return (err == nil || refused) && ctx.Err() == nil
 }

@@ -7,10 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 )
 
-func (r *harness) lend(a string) (*instance.Conn, func(), error) {
+func (r *harness) lend(a string) (*redisconn.Conn, func(), error) {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), 300*time.Millisecond)
 	defer cancel()
@@ -111,7 +111,7 @@ func TestNothingToLend(t *testing.T) {
 func TestClosedConnectionsAreNoVerdict(t *testing.T) {
 	withGroup(t, func(r *harness) {
 		ctx := r.t.Context()
-		killer, err := (&instance.Dialer{DialContext: r.net.From("b")}).Dial(ctx, instance.Target{Addr: addrOf(replica)}, "b")
+		killer, err := (&redisconn.Dialer{DialContext: r.net.From("b")}).Dial(ctx, redisconn.Target{Addr: addrOf(replica)}, "b")
 		if err != nil {
 			t.Fatal(err)
 		}

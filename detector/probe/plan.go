@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -14,7 +14,7 @@ import (
 type plan struct {
 	// group is what this plan was made of, nobody's to change.
 	group  *raftfsm.Master
-	target instance.Target
+	target redisconn.Target
 	limits detector.Limits
 	// known is the instance in the state, nobody else's to change.
 	known *raftfsm.Instance
@@ -42,7 +42,7 @@ const guardLevel = 6
 func (f *Fleet) planFor(m *raftfsm.Master, a raftfsm.Addr, members uint64) *plan {
 	p := &plan{
 		group:   m,
-		target:  instance.TargetOf(m, a),
+		target:  redisconn.TargetOf(m, a),
 		limits:  detector.Limits{DownAfter: m.Options.DownAfter},
 		primary: a == m.Address,
 		hot:     m.Failover != nil || contested(m),

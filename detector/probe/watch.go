@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/internal/watchdog"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -60,7 +60,7 @@ type watch struct {
 	handshake   string // why TLS failed the last time, though the instance answered
 	fault       string // why it could not be asked the last time, or what was wrong with its answer
 	// spare is a second connection that answered; seconding: one is being tried, seconded: when one was tried last.
-	spare     *instance.Conn
+	spare     *redisconn.Conn
 	seconding bool
 	seconded  time.Time
 	lost      bool    // the fleet counts it among those that do not answer
@@ -121,7 +121,7 @@ func (w *watch) leave() {
 
 // idle listens on the connection until the next probe is due, or wanted at once, or somebody wants to use the connection: a break is known the
 // moment it happens. It returns false when the connection is of no more use.
-func (w *watch) idle(ctx context.Context, conn *instance.Conn) bool {
+func (w *watch) idle(ctx context.Context, conn *redisconn.Conn) bool {
 	for {
 		listen, cancel := context.WithCancel(ctx)
 		w.mu.Lock()
@@ -162,7 +162,7 @@ func (w *watch) idle(ctx context.Context, conn *instance.Conn) bool {
 
 // probe sends a PING, or an INFO in its place, and waits for the reply, however long: meanwhile it judges, and has another connection tried. It
 // returns false when the connection is of no more use.
-func (w *watch) probe(ctx context.Context, conn *instance.Conn) bool {
+func (w *watch) probe(ctx context.Context, conn *redisconn.Conn) bool {
 	w.mu.Lock()
 	sent := time.Now()
 	asked, kind := w.plan, w.kind(sent)
@@ -197,7 +197,7 @@ type reply struct {
 }
 
 // ask sends a probe, or reads on for the reply to the last one.
-func (w *watch) ask(ctx context.Context, conn *instance.Conn, kind detector.ProbeKind, late bool) reply {
+func (w *watch) ask(ctx context.Context, conn *redisconn.Conn, kind detector.ProbeKind, late bool) reply {
 	w.loop.Rest()
 	defer w.loop.Step()
 	ping, info := conn.Ping, conn.Info
@@ -210,7 +210,7 @@ func (w *watch) ask(ctx context.Context, conn *instance.Conn, kind detector.Prob
 		return r
 	}
 	r.info, r.err = info(ctx)
-	var refusal instance.ReplyError
+	var refusal redisconn.ReplyError
 	switch {
 	case errors.As(r.err, &refusal):
 		r.class, r.err = detector.ClassifyReply(refusal.Text), nil
@@ -255,7 +255,7 @@ func (w *watch) bound(now time.Time) time.Time {
 }
 
 // heard takes what came of a probe that was sent at a moment under a plan.
-func (w *watch) heard(ctx context.Context, conn *instance.Conn, asked *plan, sent time.Time, r reply) bool {
+func (w *watch) heard(ctx context.Context, conn *redisconn.Conn, asked *plan, sent time.Time, r reply) bool {
 	now := time.Now()
 	w.mu.Lock()
 	switch {
@@ -265,7 +265,7 @@ func (w *watch) heard(ctx context.Context, conn *instance.Conn, asked *plan, sen
 		w.answered(now, r.kind, r.class)
 	case w.spare != nil, ctx.Err() != nil:
 		w.track.Dropped()
-	case instance.OwnFault(r.err):
+	case redisconn.OwnFault(r.err):
 		w.track.Unseen(now, r.err.Error())
 	default:
 		w.broken(now, r.err)
@@ -283,8 +283,8 @@ func (w *watch) heard(ctx context.Context, conn *instance.Conn, asked *plan, sen
 
 // broken records that the connection broke or could not be made. The caller holds mu.
 func (w *watch) broken(now time.Time, err error) {
-	w.track.Broken(now, instance.CauseOf(err))
-	w.fault = instance.Words(err)
+	w.track.Broken(now, redisconn.CauseOf(err))
+	w.fault = redisconn.Words(err)
 }
 
 // answered records a reply, on whichever connection. The caller holds mu.

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -136,7 +136,7 @@ func (d *duties) name(ctx context.Context, c Conn) (refused, err error) {
 
 // refusal distinguishes the refusal of an instance from the failure of a connection.
 func refusal(err error) (refused, failed error) {
-	if _, ok := errors.AsType[instance.ReplyError](err); ok {
+	if _, ok := errors.AsType[redisconn.ReplyError](err); ok {
 		return err, nil
 	}
 	return nil, err

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/internal/watchdog"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -71,10 +71,10 @@ type Fleet interface {
 	// Braked is why this node withholds its verdicts; "" where it does not.
 	Braked() string
 	// Lend gives the connection over which an instance is probed until giveBack is called.
-	Lend(ctx context.Context, a raftfsm.Addr) (c *instance.Conn, giveBack func(), err error)
+	Lend(ctx context.Context, a raftfsm.Addr) (c *redisconn.Conn, giveBack func(), err error)
 }
 
-// Conn is a control connection to one instance; detector/instance describes each method.
+// Conn is a control connection to one instance; internal/redisconn describes each method.
 type Conn interface {
 	SetName(ctx context.Context, name string) error
 	Info(ctx context.Context) (*detector.Info, error)
@@ -93,7 +93,7 @@ type Conn interface {
 	KillClients(ctx context.Context, ids []int64, pause time.Duration) (int, error)
 	KillAll(ctx context.Context) (int, error)
 	MarkDatabase(ctx context.Context, database int) error
-	ReadWrites(ctx context.Context, p instance.Place, out, deletions io.Writer) (instance.Writes, error)
+	ReadWrites(ctx context.Context, p redisconn.Place, out, deletions io.Writer) (redisconn.Writes, error)
 	Close() error
 }
 

@@ -16,8 +16,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/detector/probe"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
@@ -154,7 +154,7 @@ func (w *harness) logProbes() { w.net.LogOnly(func([]string) bool { return true 
 func (w *harness) start(id string) {
 	n := &member{w: w, id: id}
 	f, err := probe.New(probe.Options{
-		Cluster: n, Dialer: instance.Dialer{DialContext: w.net.From(id)}, Log: w.log.With("node", id),
+		Cluster: n, Dialer: redisconn.Dialer{DialContext: w.net.From(id)}, Log: w.log.With("node", id),
 	})
 	if err != nil {
 		w.t.Fatal(err)
@@ -191,7 +191,7 @@ func (w *harness) office(id string, hook func(Point)) (*office, context.CancelFu
 	deadline, parallel := w.deadline, w.parallel
 	w.mu.Unlock()
 	w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Mark{Mark: &raftlogv1.Mark{Node: id, Term: o.term}}})
-	dialer := instance.Dialer{DialContext: w.net.From(id)}
+	dialer := redisconn.Dialer{DialContext: w.net.From(id)}
 	e, err := New(Options{
 		Cluster: o, Fleet: lender{o.fleet, w}, Log: w.log.With("node", id, "term", o.term), Deadline: deadline, Parallel: parallel,
 		LookupHost: w.lookUp,
@@ -204,7 +204,7 @@ func (w *harness) office(id string, hook func(Point)) (*office, context.CancelFu
 					return nil, err
 				}
 			}
-			c, err := dialer.Dial(ctx, instance.TargetOf(m, a), name)
+			c, err := dialer.Dial(ctx, redisconn.TargetOf(m, a), name)
 			if err != nil {
 				return nil, err
 			}
@@ -426,7 +426,7 @@ type lender struct {
 	w *harness
 }
 
-func (l lender) Lend(ctx context.Context, a raftfsm.Addr) (*instance.Conn, func(), error) {
+func (l lender) Lend(ctx context.Context, a raftfsm.Addr) (*redisconn.Conn, func(), error) {
 	l.w.mu.Lock()
 	unlent := l.w.unlent
 	l.w.mu.Unlock()
@@ -591,8 +591,8 @@ func stepNames(f *raftfsm.Failover) (out []string) {
 // hand is what somebody does behind our back.
 func (w *harness) hand(i *fakeredis.Instance, replicaOf ...string) {
 	w.t.Helper()
-	dialer := instance.Dialer{DialContext: w.net.From("by-hand")}
-	c, err := dialer.Dial(w.ctx, instance.Target{Addr: i.Addr()}, "hand")
+	dialer := redisconn.Dialer{DialContext: w.net.From("by-hand")}
+	c, err := dialer.Dial(w.ctx, redisconn.Target{Addr: i.Addr()}, "hand")
 	if err != nil {
 		w.t.Fatal(err)
 	}

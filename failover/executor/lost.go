@@ -13,9 +13,9 @@ import (
 	"unicode"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/failover/history"
 	"github.com/raftsentinel/raftsentinel/internal/frozen"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -30,7 +30,7 @@ var (
 
 // lostWrites are the writes that a master loses by being demoted.
 type lostWrites struct {
-	instance.Writes
+	redisconn.Writes
 	// file is where they are kept, deletionsFile where those to keys that were deleted in the end are; "" for nowhere.
 	file, deletionsFile string
 	// err is why they are not kept, or not all of them.
@@ -67,7 +67,7 @@ func (d *duties) keepWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 		var l lostWrites
 		switch {
 		case known:
-			l = d.saveWrites(ctx, m, a, instance.Place{ReplID: old.ReplID, Offset: offset, Earlier: earlier, Database: old.Database})
+			l = d.saveWrites(ctx, m, a, redisconn.Place{ReplID: old.ReplID, Offset: offset, Earlier: earlier, Database: old.Database})
 		case f == nil || f.LostRunID != old.RunID: // else it came back without its data, and the new master has that
 			l.err = errUnshared
 		}
@@ -159,7 +159,7 @@ func (d *duties) stopWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 }
 
 // saveWrites writes them into a file. Its name tells one loss from another: a second attempt to demote the instance finds the same writes again, and more.
-func (d *duties) saveWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, p instance.Place) (l lostWrites) {
+func (d *duties) saveWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, p redisconn.Place) (l lostWrites) {
 	epoch := m.Epoch
 	if f := lastSwitchFrom(m, a); f != nil {
 		epoch = f.Epoch

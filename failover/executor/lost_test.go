@@ -13,40 +13,40 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
 // lostStream is what the executors find in replication streams, which simulated servers do not have, and the disk that they write it to.
 type lostStream struct {
-	read func(ctx context.Context, p instance.Place, out, deletions io.Writer) (instance.Writes, error)
+	read func(ctx context.Context, p redisconn.Place, out, deletions io.Writer) (redisconn.Writes, error)
 	keep func(name string, write func(io.Writer) error) (string, error)
 }
 
 // streaming is a connection over which a stream is read.
 type streaming struct {
-	*instance.Conn
+	*redisconn.Conn
 	stream *lostStream
 }
 
-func (s streaming) ReadWrites(ctx context.Context, p instance.Place, out, deletions io.Writer) (instance.Writes, error) {
+func (s streaming) ReadWrites(ctx context.Context, p redisconn.Place, out, deletions io.Writer) (redisconn.Writes, error) {
 	return s.stream.read(ctx, p, out, deletions)
 }
 
 // A master that was cut off took writes alone. They are kept before they are wiped, and whatever goes wrong with that holds up the demotion for a second at most.
 func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 	const text = "set a 1"
-	whole := func(_ context.Context, _ instance.Place, out, _ io.Writer) (instance.Writes, error) {
+	whole := func(_ context.Context, _ redisconn.Place, out, _ io.Writer) (redisconn.Writes, error) {
 		_, err := io.WriteString(out, text)
-		return instance.Writes{Commands: 2, Bytes: int64(len(text))}, err
+		return redisconn.Writes{Commands: 2, Bytes: int64(len(text))}, err
 	}
 	full := errors.New("no space left on device")
 	for _, c := range []struct {
 		name    string
 		version string
 		deny    []string
-		read    func(ctx context.Context, p instance.Place, out, deletions io.Writer) (instance.Writes, error)
+		read    func(ctx context.Context, p redisconn.Place, out, deletions io.Writer) (redisconn.Writes, error)
 		disk    func() error
 		// told is how what history says of it begins, and file whether there is one.
 		told string
@@ -56,21 +56,21 @@ func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 		{"all", "7.0.15", nil, whole, nil, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, 0},
 		{"Redis before 6.2", "6.0.16", nil, whole, nil, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, 0},
 		{"no right to stop writes", "6.0.16", []string{"config"}, whole, nil, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, 0},
-		{"not all", "7.0.15", nil, func(ctx context.Context, p instance.Place, out, deletions io.Writer) (instance.Writes, error) {
+		{"not all", "7.0.15", nil, func(ctx context.Context, p redisconn.Place, out, deletions io.Writer) (redisconn.Writes, error) {
 			kept, _ := whole(ctx, p, out, deletions)
 			kept.Unselected = 1
 			<-ctx.Done()
 			return kept, ctx.Err()
 		}, nil, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, keepLimit},
-		{"none", "7.0.15", nil, func(context.Context, instance.Place, io.Writer, io.Writer) (instance.Writes, error) {
-			return instance.Writes{}, errors.New("NOPERM")
+		{"none", "7.0.15", nil, func(context.Context, redisconn.Place, io.Writer, io.Writer) (redisconn.Writes, error) {
+			return redisconn.Writes{}, errors.New("NOPERM")
 		}, nil, "none: NOPERM", false, 0},
-		{"only keys that expired", "7.0.15", nil, func(_ context.Context, _ instance.Place, _, deletions io.Writer) (instance.Writes, error) {
+		{"only keys that expired", "7.0.15", nil, func(_ context.Context, _ redisconn.Place, _, deletions io.Writer) (redisconn.Writes, error) {
 			_, err := io.WriteString(deletions, text)
-			return instance.Writes{Deletions: 3}, err
+			return redisconn.Writes{Deletions: 3}, err
 		}, nil, "3 commands for keys that were later deleted, on node-a in /lost/m-1-10.0.0.1-6379-", true, 0},
-		{"nothing was lost", "7.0.15", nil, func(context.Context, instance.Place, io.Writer, io.Writer) (instance.Writes, error) {
-			return instance.Writes{}, nil
+		{"nothing was lost", "7.0.15", nil, func(context.Context, redisconn.Place, io.Writer, io.Writer) (redisconn.Writes, error) {
+			return redisconn.Writes{}, nil
 		}, nil, "", false, 0},
 		{"a full disk", "7.0.15", nil, whole, func() error { return full }, "none: no space left on device", false, 0},
 		{"a slow disk", "7.0.15", nil, whole, func() error {
@@ -87,7 +87,7 @@ func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 					files := map[string]string{}
 					var began time.Time
 					w.lost = &lostStream{
-						read: func(ctx context.Context, p instance.Place, out, deletions io.Writer) (instance.Writes, error) {
+						read: func(ctx context.Context, p redisconn.Place, out, deletions io.Writer) (redisconn.Writes, error) {
 							began = time.Now()
 							is := old.State()
 							if promoted := w.net.Instance(w.master().Address).State(); p.ReplID != is.ReplID || p.Offset != promoted.Second || p.Earlier < 0 || p.Earlier >= p.Offset {
@@ -176,12 +176,12 @@ func TestLostWritesAreReadByTheNextLeader(t *testing.T) {
 		var end context.CancelFunc
 		var reads atomic.Int32
 		w.lost = &lostStream{
-			read: func(context.Context, instance.Place, io.Writer, io.Writer) (instance.Writes, error) {
+			read: func(context.Context, redisconn.Place, io.Writer, io.Writer) (redisconn.Writes, error) {
 				if reads.Add(1) == 1 {
 					w.depose()
 					end()
 				}
-				return instance.Writes{Commands: 2}, nil
+				return redisconn.Writes{Commands: 2}, nil
 			},
 			keep: func(name string, write func(io.Writer) error) (string, error) { return name, write(io.Discard) },
 		}
@@ -207,8 +207,8 @@ func TestNothingOutlastsTheDuties(t *testing.T) {
 		all := w.redis(1, "keep-lost-writes", "on")
 		release, written := make(chan struct{}), false
 		w.lost = &lostStream{
-			read: func(context.Context, instance.Place, io.Writer, io.Writer) (instance.Writes, error) {
-				return instance.Writes{Commands: 2}, nil
+			read: func(context.Context, redisconn.Place, io.Writer, io.Writer) (redisconn.Writes, error) {
+				return redisconn.Writes{Commands: 2}, nil
 			},
 			keep: func(name string, write func(io.Writer) error) (string, error) {
 				<-release
@@ -240,9 +240,9 @@ func TestNothingOutlastsTheDuties(t *testing.T) {
 func TestLostWritesAreNotReadWithoutTheOption(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
-		w.lost = &lostStream{read: func(context.Context, instance.Place, io.Writer, io.Writer) (instance.Writes, error) {
+		w.lost = &lostStream{read: func(context.Context, redisconn.Place, io.Writer, io.Writer) (redisconn.Writes, error) {
 			t.Error("they are read")
-			return instance.Writes{}, nil
+			return redisconn.Writes{}, nil
 		}}
 		w.lead("a", nil)
 		w.pass(10 * time.Second)

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/history"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -198,7 +198,7 @@ func (d *duties) save(ctx context.Context, s *group, m *raftfsm.Master, f *raftf
 		s.keep(f.To, c)
 	}
 	d.e.point(AfterSave)
-	if _, refused := errors.AsType[instance.ReplyError](err); err != nil && !refused {
+	if _, refused := errors.AsType[redisconn.ReplyError](err); err != nil && !refused {
 		s.memory.Follow.Unsaved++
 		return fmt.Errorf("save the configuration of %s: %w", f.To, err)
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
@@ -70,8 +70,8 @@ func TestSavedWritesNeedNoQuarantine(t *testing.T) {
 				all := w.redis(2, "keep-lost-writes", "on")
 				all[0].SetLinkDelay(0, 5*time.Second)
 				w.lost = &lostStream{
-					read: func(context.Context, instance.Place, io.Writer, io.Writer) (instance.Writes, error) {
-						return instance.Writes{Commands: 500}, readErr
+					read: func(context.Context, redisconn.Place, io.Writer, io.Writer) (redisconn.Writes, error) {
+						return redisconn.Writes{Commands: 500}, readErr
 					},
 					keep: func(name string, write func(io.Writer) error) (string, error) { return name, write(io.Discard) },
 				}

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -171,8 +171,8 @@ func TestConnectionIsOpenedAhead(t *testing.T) {
 // named gives a connection of somebody to an instance.
 func (w *harness) named(a raftfsm.Addr, name string) {
 	w.t.Helper()
-	d := instance.Dialer{DialContext: w.net.From("elsewhere")}
-	c, err := d.Dial(w.ctx, instance.Target{Addr: a}, name)
+	d := redisconn.Dialer{DialContext: w.net.From("elsewhere")}
+	c, err := d.Dial(w.ctx, redisconn.Target{Addr: a}, name)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -226,8 +226,8 @@ func TestConnectionOpenedAheadHasBroken(t *testing.T) {
 
 // cutControl closes the control connections at an instance.
 func (w *harness) cutControl(a raftfsm.Addr) {
-	d := instance.Dialer{DialContext: w.net.From("elsewhere")}
-	c, err := d.Dial(w.ctx, instance.Target{Addr: a}, "")
+	d := redisconn.Dialer{DialContext: w.net.From("elsewhere")}
+	c, err := d.Dial(w.ctx, redisconn.Target{Addr: a}, "")
 	if err != nil {
 		w.t.Error(err)
 		return

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -241,7 +241,7 @@ func (d *duties) answering(ctx context.Context, m *raftfsm.Master, a raftfsm.Add
 			if err == nil {
 				_ = c.Close()
 			}
-			switch instance.CauseOf(err) {
+			switch redisconn.CauseOf(err) {
 			case raftfsm.CauseRefused, raftfsm.CauseUnreachable, raftfsm.CauseTimeout:
 			default: // it speaks, if only to say that its certificate has the name
 				answers[i] = true

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
 	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -289,7 +289,7 @@ func (h *handover) stepDown(ctx context.Context, limit time.Duration) error {
 	had, err := h.old.Demote(within, to)
 	h.had = max(h.had, had)
 	h.d.e.point(AfterDown)
-	_, refused := errors.AsType[instance.ReplyError](err)
+	_, refused := errors.AsType[redisconn.ReplyError](err)
 	h.stayed, h.down = refused, !refused
 	if err != nil {
 		return fmt.Errorf("master %s did not step down: %w", h.f.From, err)
@@ -309,7 +309,7 @@ func (h *handover) pause(ctx context.Context, limit time.Duration) error {
 	err := h.old.PauseWrites(within, lease)
 	h.d.e.point(AfterPause)
 	detail := ""
-	if refusal, refused := errors.AsType[instance.ReplyError](err); refused {
+	if refusal, refused := errors.AsType[redisconn.ReplyError](err); refused {
 		detail = "writes fail instead of waiting because CLIENT PAUSE WRITE is unavailable (Redis before 6.2, or no ACL permission): " + refusal.Text
 	} else if err != nil {
 		return fmt.Errorf("master %s does not respond: %w", h.f.From, err)

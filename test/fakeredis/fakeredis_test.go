@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -27,9 +27,9 @@ func lab(t *testing.T, f func(t *testing.T, n *Net)) {
 	})
 }
 
-func connect(t *testing.T, n *Net, i *Instance, name string) *instance.Conn {
+func connect(t *testing.T, n *Net, i *Instance, name string) *redisconn.Conn {
 	t.Helper()
-	c, err := (&instance.Dialer{DialContext: n.From("n1")}).Dial(t.Context(), instance.Target{Addr: i.Addr()}, name)
+	c, err := (&redisconn.Dialer{DialContext: n.From("n1")}).Dial(t.Context(), redisconn.Target{Addr: i.Addr()}, name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func connect(t *testing.T, n *Net, i *Instance, name string) *instance.Conn {
 	return c
 }
 
-func do(t *testing.T, c *instance.Conn, command string) any {
+func do(t *testing.T, c *redisconn.Conn, command string) any {
 	t.Helper()
 	reply, err := c.Do(t.Context(), strings.Fields(command)...)
 	if err != nil {
@@ -369,7 +369,7 @@ func TestListenOnRealPort(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	c, err := new(instance.Dialer).Dial(ctx, instance.Target{Addr: a}, "x")
+	c, err := new(redisconn.Dialer).Dial(ctx, redisconn.Target{Addr: a}, "x")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -382,7 +382,7 @@ func TestListenOnRealPort(t *testing.T) {
 		t.Error("alive after Crash")
 	}
 	m.Restart(false)
-	if c, err = new(instance.Dialer).Dial(ctx, instance.Target{Addr: a}, "x"); err != nil {
+	if c, err = new(redisconn.Dialer).Dial(ctx, redisconn.Target{Addr: a}, "x"); err != nil {
 		t.Fatal(err)
 	}
 	_ = c.Close()

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/internal/harness"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -20,14 +20,14 @@ import (
 const limit = 20 * time.Second
 
 type actor struct {
-	dial  instance.Dialer
+	dial  redisconn.Dialer
 	addrs [3]raftfsm.Addr
 	names map[string]string // replication ids, in the order in which they were first seen
 }
 
-func (a *actor) connect(ctx context.Context, t *testing.T, k int) *instance.Conn {
+func (a *actor) connect(ctx context.Context, t *testing.T, k int) *redisconn.Conn {
 	t.Helper()
-	c, err := a.dial.Dial(ctx, instance.Target{Addr: a.addrs[k]}, "story")
+	c, err := a.dial.Dial(ctx, redisconn.Target{Addr: a.addrs[k]}, "story")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -269,7 +269,7 @@ func fakeActor(t *testing.T) (*actor, func()) {
 	t.Helper()
 	n := NewNet()
 	t.Cleanup(n.Close)
-	a := &actor{names: map[string]string{}, dial: instance.Dialer{DialContext: n.DialContext}}
+	a := &actor{names: map[string]string{}, dial: redisconn.Dialer{DialContext: n.DialContext}}
 	for k := range a.addrs {
 		a.addrs[k] = n.Add(fmt.Sprintf("127.0.0.1:%d", 7000+k)).Addr()
 	}

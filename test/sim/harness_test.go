@@ -23,7 +23,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 	"github.com/raftsentinel/raftsentinel/test/wait"
@@ -263,8 +263,8 @@ func threeNodes(t *testing.T, test func(t *testing.T, w *harness)) {
 func (w *harness) ask(n *simNode, args ...string) (any, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	d := instance.Dialer{DialContext: w.net.From("10.2.0.1")}
-	c, err := d.Dial(ctx, instance.Target{Addr: raftfsm.Addr{Host: n.host, Port: 26379}}, "")
+	d := redisconn.Dialer{DialContext: w.net.From("10.2.0.1")}
+	c, err := d.Dial(ctx, redisconn.Target{Addr: raftfsm.Addr{Host: n.host, Port: 26379}}, "")
 	if err != nil {
 		return nil, err
 	}

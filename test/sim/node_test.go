@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/daemon"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 )
 
 // simNode is one node with its host and its data directory. A node that has lost its data is another simNode.
@@ -83,7 +83,7 @@ func (n *simNode) start() {
 	p := newProcess(n.host, &n.w.links)
 	n.w.net.Revive(n.host)
 	d, err := daemon.New(daemon.Options{
-		Config: n.config(), Stderr: prefixed{n.w.log, n.String() + " "}, Dialer: instance.Dialer{DialContext: p.dialer(n.w.redis.From(n.host))},
+		Config: n.config(), Stderr: prefixed{n.w.log, n.String() + " "}, Dialer: redisconn.Dialer{DialContext: p.dialer(n.w.redis.From(n.host))},
 		Listen: p.listen(n.w.net), DialContext: p.dialer(n.w.net.From(n.host)), WrapStores: n.disk.under(p),
 	})
 	if err != nil {

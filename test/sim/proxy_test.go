@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/cmd/sentineld/daemon"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -15,7 +15,7 @@ const proxyPort = 6390
 // visit is a client that connects to a node's proxy again and again until ctx ends. Whom it reaches must be the master in the state that the node had
 // applied while it was handed over. It counts the visits that reached anybody.
 func (w *harness) visit(ctx context.Context, host string, d *daemon.Daemon) {
-	client := instance.Dialer{DialContext: w.net.From("10.2.0.1")}
+	client := redisconn.Dialer{DialContext: w.net.From("10.2.0.1")}
 	for ; ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
 		before, known := d.State().Master("m")
 		if !known {
@@ -36,10 +36,10 @@ func (w *harness) visit(ctx context.Context, host string, d *daemon.Daemon) {
 }
 
 // askRunID connects and asks the instance there who it is.
-func askRunID(ctx context.Context, d *instance.Dialer, at raftfsm.Addr) (string, error) {
+func askRunID(ctx context.Context, d *redisconn.Dialer, at raftfsm.Addr) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 6*time.Second)
 	defer cancel()
-	c, err := d.Dial(ctx, instance.Target{Addr: at}, "")
+	c, err := d.Dial(ctx, redisconn.Target{Addr: at}, "")
 	if err != nil {
 		return "", err
 	}

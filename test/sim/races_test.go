@@ -15,7 +15,7 @@ import (
 	"github.com/anishathalye/porcupine"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -249,9 +249,9 @@ func (x *racer) withMaster(ctx context.Context, edits func(), value func(*sentin
 	_, _ = x.admin[0].RemoveMaster(limited, &sentinelv1.RemoveMasterRequest{Name: x.name}) // a leftover is harmless
 }
 
-func (x *racer) dial(ctx context.Context, host string) (*instance.Conn, error) {
-	d := instance.Dialer{DialContext: x.w.net.From("10.2.0.1")}
-	return d.Dial(ctx, instance.Target{Addr: raftfsm.Addr{Host: host, Port: 26379}}, "")
+func (x *racer) dial(ctx context.Context, host string) (*redisconn.Conn, error) {
+	d := redisconn.Dialer{DialContext: x.w.net.From("10.2.0.1")}
+	return d.Dial(ctx, redisconn.Target{Addr: raftfsm.Addr{Host: host, Port: 26379}}, "")
 }
 
 func (x *racer) renameCommand(ctx context.Context) {
@@ -347,7 +347,7 @@ func (x *racer) announce(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	var conns [2]*instance.Conn
+	var conns [2]*redisconn.Conn
 	for i := range conns {
 		c, err := x.dial(ctx, host)
 		if err != nil {

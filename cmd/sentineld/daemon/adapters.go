@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/raftsentinel/raftsentinel/api"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/failover/executor"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node"
 )
@@ -70,10 +70,10 @@ func classify(err error) api.Failure {
 }
 
 // control opens the executor's connections.
-type control struct{ dialer *instance.Dialer }
+type control struct{ dialer *redisconn.Dialer }
 
 func (c control) dial(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, name string) (executor.Conn, error) {
-	conn, err := c.dialer.Dial(ctx, instance.TargetOf(m, a), name)
+	conn, err := c.dialer.Dial(ctx, redisconn.TargetOf(m, a), name)
 	if err != nil {
 		return nil, err
 	}

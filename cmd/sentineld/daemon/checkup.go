@@ -12,8 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/api/diagnosis"
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -27,7 +27,7 @@ const (
 // CheckUp implements [diagnosis.Inspector].
 func (i inspector) CheckUp(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, v diagnosis.Visit) doctor.Instance {
 	c := checkUp{visit: v, acts: !m.Resting(), out: doctor.Instance{Addr: a, Priority: -1, Symptoms: v.Seen.Symptoms}}
-	target := instance.TargetOf(m, a)
+	target := redisconn.TargetOf(m, a)
 	asking, cancel := context.WithTimeout(ctx, checkUpLimit)
 	defer cancel()
 	conn, err := i.dialer.Dial(asking, target, "") // without a name: whether this user may set one is among the questions
@@ -71,14 +71,14 @@ func (c *checkUp) failed(err error) {
 	invalid, bad := errors.AsType[x509.CertificateInvalidError](err)
 	c.out.Expired = bad && invalid.Reason == x509.Expired
 	if rejected, ok := authRejected(err); ok && !c.out.Expired {
-		c.out.Rejected, c.out.TLSFailed = rejected, instance.Handshake(err) != ""
+		c.out.Rejected, c.out.TLSFailed = rejected, redisconn.Handshake(err) != ""
 	} else {
-		c.out.Silent = instance.Words(err)
+		c.out.Silent = redisconn.Words(err)
 	}
 }
 
 // ask asks what the visit is for.
-func (c *checkUp) ask(ctx context.Context, conn *instance.Conn) error {
+func (c *checkUp) ask(ctx context.Context, conn *redisconn.Conn) error {
 	if c.visit.Scope == diagnosis.SentinelsOnly {
 		c.askSentinels(ctx, conn)
 		return nil
@@ -86,7 +86,7 @@ func (c *checkUp) ask(ctx context.Context, conn *instance.Conn) error {
 	out := &c.out
 	out.CertificateEnds = conn.CertificateEnds()
 	info, err := conn.Info(ctx)
-	if reply, refused := errors.AsType[instance.ReplyError](err); refused && strings.HasPrefix(reply.Text, "NOPERM") {
+	if reply, refused := errors.AsType[redisconn.ReplyError](err); refused && strings.HasPrefix(reply.Text, "NOPERM") {
 		c.askRights(ctx, conn) // not a rejected login: the list of denied commands shows it
 		return nil
 	}
@@ -122,24 +122,24 @@ func (c *checkUp) ask(ctx context.Context, conn *instance.Conn) error {
 	return nil
 }
 
-func (c *checkUp) askRights(ctx context.Context, conn *instance.Conn) {
+func (c *checkUp) askRights(ctx context.Context, conn *redisconn.Conn) {
 	r, err := conn.Rights(ctx)
 	c.out.Denied, c.out.Missing, c.out.Switchover, c.out.Options, c.out.RightsUnknown = r.Denied, r.Missing, r.Switchover, r.Options, words(err)
 	c.out.OutOfMemory = r.OutOfMemory
 }
 
 // askSentinels looks whether anybody listens where Sentinels do, and only then who.
-func (c *checkUp) askSentinels(ctx context.Context, conn *instance.Conn) {
+func (c *checkUp) askSentinels(ctx context.Context, conn *redisconn.Conn) {
 	if !c.acts || c.out.Paused() { // the question may need PUBLISH, which waits for a pause to end
 		return
 	}
 	if listening, _ := conn.Subscribers(ctx, helloChannel); listening > 0 {
-		c.sentinels, _ = activeSentinels(&instance.Survey{Listening: listening, Clients: fewClients(ctx, conn, isSentinel)})
+		c.sentinels, _ = activeSentinels(&redisconn.Survey{Listening: listening, Clients: fewClients(ctx, conn, isSentinel)})
 	}
 }
 
 // askSlow reads the slow commands. A finding does without them if SLOWLOG is denied.
-func (c *checkUp) askSlow(ctx context.Context, conn *instance.Conn) {
+func (c *checkUp) askSlow(ctx context.Context, conn *redisconn.Conn) {
 	if !c.visit.Slowlog {
 		return
 	}
@@ -155,7 +155,7 @@ func (c *checkUp) askSlow(ctx context.Context, conn *instance.Conn) {
 }
 
 // fewClients lists the wanted clients of an instance that has few, and lets the user list them.
-func fewClients(ctx context.Context, conn *instance.Conn, keep func(instance.Client) bool) []instance.Client {
+func fewClients(ctx context.Context, conn *redisconn.Conn, keep func(redisconn.Client) bool) []redisconn.Client {
 	figures, _ := conn.Figures(ctx, "connected_clients")
 	if n, known := figures["connected_clients"]; !known || n > mostClients {
 		return nil

@@ -12,14 +12,14 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api/diagnosis"
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // askClients runs CLIENT LIST if a finding may have to name clients. Redis serves nobody while it
 // makes the list, so an instance with many clients is listed only if its clients already suffer.
-func (c *checkUp) askClients(ctx context.Context, conn *instance.Conn) {
+func (c *checkUp) askClients(ctx context.Context, conn *redisconn.Conn) {
 	out, symptoms := &c.out, c.visit.Seen.Symptoms
 	master, few := out.Role == raftfsm.RoleMaster, out.Clients.Connected <= mostClients
 	var (
@@ -31,8 +31,8 @@ func (c *checkUp) askClients(ctx context.Context, conn *instance.Conn) {
 	if !paused && !written && !crowded {
 		return
 	}
-	list, err := conn.Clients(ctx, func(o instance.Client) bool { return !o.Replicates })
-	if _, denied := errors.AsType[instance.ReplyError](err); denied && paused && !out.Paused() &&
+	list, err := conn.Clients(ctx, func(o redisconn.Client) bool { return !o.Replicates })
+	if _, denied := errors.AsType[redisconn.ReplyError](err); denied && paused && !out.Paused() &&
 		symptoms.Of(detector.ClientsWaiting).Confirmed() {
 		c.testPause(ctx, conn)
 	}
@@ -58,7 +58,7 @@ const pauseTestLimit = 500 * time.Millisecond
 
 // testPause finds a write pause without CLIENT LIST. A pause also blocks PUBLISH, which changes no
 // data and which the ACL user of a Redis Sentinel may run. If it blocks, the connection is spent.
-func (c *checkUp) testPause(ctx context.Context, conn *instance.Conn) {
+func (c *checkUp) testPause(ctx context.Context, conn *redisconn.Conn) {
 	test, cancel := context.WithTimeout(ctx, pauseTestLimit)
 	defer cancel()
 	if _, err := conn.Do(test, "PUBLISH", helloChannel, "sentineld"); errors.Is(err, os.ErrDeadlineExceeded) && ctx.Err() == nil {
@@ -70,10 +70,10 @@ func (c *checkUp) testPause(ctx context.Context, conn *instance.Conn) {
 // slot. With TLS, Redis closes the connection without an error reply, so the probe must tell.
 func (c *checkUp) atMaxClients(err error) bool {
 	o := c.visit.Seen
-	if instance.AtMaxClients(err) {
+	if redisconn.AtMaxClients(err) {
 		return true
 	}
-	if instance.CauseOf(err) != raftfsm.CauseReset || !o.Connected || o.Down || o.Info == nil {
+	if redisconn.CauseOf(err) != raftfsm.CauseReset || !o.Connected || o.Down || o.Info == nil {
 		return false
 	}
 	clients := o.Info.Clients
@@ -106,13 +106,13 @@ func (c *checkUp) askFull(ctx context.Context) {
 	// If the exchange were cancelled, the probe would lose its connection and could not get another.
 	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), checkUpLimit)
 	defer cancel()
-	list, _ := conn.Clients(ctx, func(o instance.Client) bool { return !o.Replicates })
+	list, _ := conn.Clients(ctx, func(o redisconn.Client) bool { return !o.Replicates })
 	c.out.Holders = holders(list)
 }
 
 // holders counts the connections of each application host, and returns the largest counts first.
 // A host's clients are named only if they all use the same name.
-func holders(list []instance.Client) []doctor.Holder {
+func holders(list []redisconn.Client) []doctor.Holder {
 	byHost := map[string]doctor.Holder{}
 	for _, client := range list {
 		if isOurs(client) {
@@ -133,14 +133,14 @@ func holders(list []instance.Client) []doctor.Holder {
 }
 
 // label identifies a client by its host and, if it has one, its name.
-func label(c instance.Client) string { return strings.TrimSpace(c.Host + " " + c.Name) }
+func label(c redisconn.Client) string { return strings.TrimSpace(c.Host + " " + c.Name) }
 
 // isOurs reports whether a connection belongs to sentineld, sentinelctl or Redis Sentinel.
-func isOurs(c instance.Client) bool { return strings.HasPrefix(c.Name, "sentinel") }
+func isOurs(c redisconn.Client) bool { return strings.HasPrefix(c.Name, "sentinel") }
 
 // mayWrite reports whether a client is an application whose last command was a write, a transaction
 // or a script. None of these commands blocks unless writes are paused.
-func mayWrite(c instance.Client) bool {
+func mayWrite(c redisconn.Client) bool {
 	return !c.Replicates && !isOurs(c) &&
-		(instance.IsWrite(c.Command) || slices.Contains([]string{"exec", "eval", "evalsha", "fcall"}, c.Command))
+		(redisconn.IsWrite(c.Command) || slices.Contains([]string{"exec", "eval", "evalsha", "fcall"}, c.Command))
 }

@@ -25,11 +25,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/resp"
 	"github.com/raftsentinel/raftsentinel/api/web"
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/detector/probe"
 	"github.com/raftsentinel/raftsentinel/failover/executor"
 	"github.com/raftsentinel/raftsentinel/internal/certs"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/internal/version"
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
@@ -52,7 +52,7 @@ type Options struct {
 	// Stderr takes the log unless the configuration names a file.
 	Stderr io.Writer
 	// Dialer reaches Redis; the zero value dials TCP.
-	Dialer instance.Dialer
+	Dialer redisconn.Dialer
 	// Listen opens the ports, and DialContext reaches other nodes; nil is the system's TCP.
 	Listen      func(ctx context.Context, network, address string) (net.Listener, error)
 	DialContext func(ctx context.Context, network, address string) (net.Conn, error)

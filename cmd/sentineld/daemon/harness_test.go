@@ -14,8 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 	"github.com/raftsentinel/raftsentinel/test/sim"
@@ -56,13 +56,13 @@ func simulate(t *testing.T, test func(t *testing.T, w *harness)) {
 // sentinel opens the two connections of a Redis Sentinel, one for commands and one for subscriptions.
 func (w *harness) sentinel(host string, at raftfsm.Addr, name string) {
 	w.t.Helper()
-	d := instance.Dialer{DialContext: w.redis.From(host)}
+	d := redisconn.Dialer{DialContext: w.redis.From(host)}
 	for _, part := range []string{"cmd", "pubsub"} {
 		full := name
 		if name != "" {
 			full += "-" + part
 		}
-		c, err := d.Dial(context.Background(), instance.Target{Addr: at}, full)
+		c, err := d.Dial(context.Background(), redisconn.Target{Addr: at}, full)
 		if err == nil && part == "pubsub" {
 			_, err = c.Do(context.Background(), "SUBSCRIBE", helloChannel)
 		}
@@ -76,8 +76,8 @@ func (w *harness) sentinel(host string, at raftfsm.Addr, name string) {
 // hello publishes hello messages of Sentinels on an instance every two seconds.
 func (w *harness) hello(at raftfsm.Addr, messages ...string) {
 	w.t.Helper()
-	d := instance.Dialer{DialContext: w.redis.From("10.8.0.1")}
-	c, err := d.Dial(context.Background(), instance.Target{Addr: at}, "speaker")
+	d := redisconn.Dialer{DialContext: w.redis.From("10.8.0.1")}
+	c, err := d.Dial(context.Background(), redisconn.Target{Addr: at}, "speaker")
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -129,7 +129,7 @@ func (w *harness) config(n, size int, more ...string) *conf.Config {
 func (w *harness) options(c *conf.Config) Options {
 	host := c.Bind[0].Host
 	return Options{
-		Config: c, Stderr: logOutput(), Dialer: instance.Dialer{DialContext: w.redis.From(host)},
+		Config: c, Stderr: logOutput(), Dialer: redisconn.Dialer{DialContext: w.redis.From(host)},
 		Listen: w.net.Listen, DialContext: w.net.From(host),
 	}
 }
@@ -194,13 +194,13 @@ func (r *runner) ask(args ...string) (any, error) {
 	return c.Do(ctx, args...)
 }
 
-func (r *runner) connect(ctx context.Context) (*instance.Conn, error) {
-	d := instance.Dialer{DialContext: r.w.net.From("127.0.2.1")}
+func (r *runner) connect(ctx context.Context) (*redisconn.Conn, error) {
+	d := redisconn.Dialer{DialContext: r.w.net.From("127.0.2.1")}
 	at, err := raftfsm.ParseAddr(r.sentinel.addr().String())
 	if err != nil {
 		return nil, err
 	}
-	return d.Dial(ctx, instance.Target{Addr: at}, "")
+	return d.Dial(ctx, redisconn.Target{Addr: at}, "")
 }
 
 func (r *runner) must(args ...string) {

@@ -9,20 +9,20 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
 // inspector visits instances for preflight checks and for the doctor.
-type inspector struct{ dialer *instance.Dialer }
+type inspector struct{ dialer *redisconn.Dialer }
 
 // Inspect implements [api.Inspector].
 func (i inspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Options) (api.Inspection, error) {
 	o.FormerAuthUser, o.FormerAuthPass = "", raftfsm.Secret{}
-	target := instance.TargetOf(&raftfsm.Master{Options: o}, a)
+	target := redisconn.TargetOf(&raftfsm.Master{Options: o}, a)
 	conn, err := i.dialer.Dial(ctx, target, "sentineld-inspect")
 	if rejected, ok := authRejected(err); ok {
-		return api.Inspection{AuthRejected: rejected, Handshake: instance.Handshake(err)}, nil
+		return api.Inspection{AuthRejected: rejected, Handshake: redisconn.Handshake(err)}, nil
 	}
 	if err != nil {
 		return i.orSentinel(ctx, target, err)
@@ -30,7 +30,7 @@ func (i inspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Option
 	defer func() { _ = conn.Close() }()
 	survey, err := conn.Survey(ctx, helloChannel, isSentinel)
 	if rejected, ok := authRejected(err); ok {
-		return api.Inspection{AuthRejected: rejected, Handshake: instance.Handshake(err)}, nil
+		return api.Inspection{AuthRejected: rejected, Handshake: redisconn.Handshake(err)}, nil
 	}
 	if err != nil {
 		return i.orSentinel(ctx, target, err)
@@ -47,22 +47,22 @@ func (i inspector) Inspect(ctx context.Context, a raftfsm.Addr, o raftfsm.Option
 }
 
 // refusals asks for what options need beyond a failover, each over a connection that the question ends. What cannot be found out is no refusal.
-func (i inspector) refusals(ctx context.Context, target instance.Target, o raftfsm.Options) (out []api.Refusal) {
-	ask := func(question func(*instance.Conn)) {
+func (i inspector) refusals(ctx context.Context, target redisconn.Target, o raftfsm.Options) (out []api.Refusal) {
+	ask := func(question func(*redisconn.Conn)) {
 		if conn, err := i.dialer.Dial(ctx, target, "sentineld-inspect"); err == nil {
 			question(conn)
 			_ = conn.Close() // there is no further question
 		}
 	}
 	if o.KeepLostWrites {
-		ask(func(conn *instance.Conn) {
-			if refusal, refused := errors.AsType[instance.ReplyError](conn.MayReadWrites(ctx)); refused {
+		ask(func(conn *redisconn.Conn) {
+			if refusal, refused := errors.AsType[redisconn.ReplyError](conn.MayReadWrites(ctx)); refused {
 				out = append(out, api.Refusal{Option: "keep-lost-writes", Right: "+psync", Text: refusal.Text})
 			}
 		})
 	}
 	if o.Fence {
-		ask(func(conn *instance.Conn) {
+		ask(func(conn *redisconn.Conn) {
 			r, _ := conn.Rights(ctx)
 			for _, command := range r.Options {
 				out = append(out, api.Refusal{Option: "fence", Right: "+" + strings.ReplaceAll(command, " ", "|"), Text: "no permission to run " + strings.ToUpper(command)})
@@ -84,13 +84,13 @@ func words(err error) string {
 const helloChannel = "__sentinel__:hello"
 
 // isSentinel reports whether a connection may be that of a Sentinel, or of a node like this one that listens to Sentinels.
-func isSentinel(c instance.Client) bool {
+func isSentinel(c redisconn.Client) bool {
 	return strings.HasPrefix(c.Name, "sentinel-") || c.Subscribed && (c.Name == "" || c.Name == listenerName)
 }
 
 // activeSentinels returns the Sentinels with connections to an instance: from the names of its clients, which identify them, or from the
 // number of subscribers to their channel, which only shows that there are any. A user may have the right to one of the two alone.
-func activeSentinels(survey *instance.Survey) ([]api.ActiveSentinel, error) {
+func activeSentinels(survey *redisconn.Survey) ([]api.ActiveSentinel, error) {
 	listening := survey.Listening
 	var named, unnamed []api.ActiveSentinel
 	for _, c := range survey.Clients {
@@ -122,7 +122,7 @@ const listenerName = "sentineld-listen"
 // Hear implements [api.Inspector].
 func (i inspector) Hear(ctx context.Context, a raftfsm.Addr, o raftfsm.Options, many int) (heard []api.ActiveSentinel) {
 	o.FormerAuthUser, o.FormerAuthPass = "", raftfsm.Secret{}
-	conn, err := i.dialer.Dial(ctx, instance.TargetOf(&raftfsm.Master{Options: o}, a), listenerName)
+	conn, err := i.dialer.Dial(ctx, redisconn.TargetOf(&raftfsm.Master{Options: o}, a), listenerName)
 	if err != nil {
 		return nil
 	}
@@ -152,25 +152,25 @@ func helloOf(message string) (api.ActiveSentinel, bool) {
 }
 
 // orSentinel finds out whether an instance failed with err because it is a Sentinel. Its error has err's words.
-func (i inspector) orSentinel(ctx context.Context, target instance.Target, err error) (api.Inspection, error) {
+func (i inspector) orSentinel(ctx context.Context, target redisconn.Target, err error) (api.Inspection, error) {
 	conn, again := i.dialer.Dial(ctx, target, "")
 	if again != nil {
-		return api.Inspection{}, errors.New(instance.Words(err))
+		return api.Inspection{}, errors.New(redisconn.Words(err))
 	}
 	defer func() { _ = conn.Close() }()
 	reply, _ := conn.Do(ctx, "INFO", "server")
 	if text, ok := reply.(string); ok && strings.Contains(text, "redis_mode:sentinel") {
 		return api.Inspection{Sentinel: true}, nil
 	}
-	return api.Inspection{}, errors.New(instance.Words(err))
+	return api.Inspection{}, errors.New(redisconn.Words(err))
 }
 
 func authRejected(err error) (string, bool) {
-	if class, refused := instance.Refusal(err); !refused || class != detector.ReplyAuth {
+	if class, refused := redisconn.Refusal(err); !refused || class != detector.ReplyAuth {
 		return "", false
 	}
-	if reply, ok := errors.AsType[instance.ReplyError](err); ok {
+	if reply, ok := errors.AsType[redisconn.ReplyError](err); ok {
 		return reply.Text, true
 	}
-	return "TLS handshake: " + instance.Handshake(err), true
+	return "TLS handshake: " + redisconn.Handshake(err), true
 }

@@ -18,9 +18,9 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/api/diagnosis"
-	"github.com/raftsentinel/raftsentinel/detector/instance"
 	"github.com/raftsentinel/raftsentinel/doctor"
 	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -72,7 +72,7 @@ func TestProcessConfig(t *testing.T) {
 // TestCheckUp: what a visit for the doctor finds in each case, and that it changes nothing.
 func TestCheckUp(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
-		i := inspector{&instance.Dialer{DialContext: w.redis.From("10.9.9.9")}}
+		i := inspector{&redisconn.Dialer{DialContext: w.redis.From("10.9.9.9")}}
 		redis := w.redis.Add("10.0.0.1:6379")
 		a := redis.Addr()
 		check := func(o raftfsm.Options) doctor.Instance {
@@ -131,10 +131,10 @@ func TestCheckUp(t *testing.T) {
 // TestCheckUpSparesTheInstance: a second visit finds the same, and sends nothing that was refused. Neither lists the clients.
 func TestCheckUpSparesTheInstance(t *testing.T) {
 	simulate(t, func(t *testing.T, w *harness) {
-		i := inspector{&instance.Dialer{DialContext: w.redis.From("10.9.9.9")}}
+		i := inspector{&redisconn.Dialer{DialContext: w.redis.From("10.9.9.9")}}
 		redis := w.redis.Add("10.0.0.1:6379")
 		redis.Deny("config|rewrite", "config|get", "pubsub|numsub")
-		v := diagnosis.Visit{Refused: instance.Refused{}}
+		v := diagnosis.Visit{Refused: redisconn.Refused{}}
 		seen := 0
 		for _, first := range []bool{true, false} {
 			got, refusals := i.CheckUp(t.Context(), &raftfsm.Master{}, redis.Addr(), v), 0
@@ -166,7 +166,7 @@ func TestCheckUpOfAnExpiredCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	served := make(chan struct{})
-	i := inspector{&instance.Dialer{DialContext: func(context.Context, string, string) (net.Conn, error) {
+	i := inspector{&redisconn.Dialer{DialContext: func(context.Context, string, string) (net.Conn, error) {
 		client, server := net.Pipe()
 		go func() {
 			defer close(served)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/detector/instance"
+	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
@@ -147,7 +147,7 @@ func TestSeedIsVisited(t *testing.T) {
 		}, first, "monitoring this master: 10.7.0.2:26379, 10.7.0.3:26379; stop"},
 		{"another node that listens to Sentinels", func(w *harness) {
 			w.redis.Add(first.String())
-			c, err := (&instance.Dialer{DialContext: w.redis.From("10.8.0.1")}).Dial(context.Background(), instance.Target{Addr: first}, listenerName)
+			c, err := (&redisconn.Dialer{DialContext: w.redis.From("10.8.0.1")}).Dial(context.Background(), redisconn.Target{Addr: first}, listenerName)
 			if err == nil {
 				_, err = c.Do(context.Background(), "SUBSCRIBE", helloChannel)
 			}
