@@ -30,18 +30,18 @@ var allowed = map[string][]string{
 	"detector":            {"raftfsm"},
 	"failover/observed":   {"raftfsm", "detector"},
 	"failover/steps":      {"raftfsm"},
-	"failover/history":    {"raftfsm", "detector", "failover/observed"},
-	"failover/candidates": {"raftfsm", "detector", "failover/observed", "failover/history"},
-	"failover/topology":   {"raftfsm", "detector", "failover/observed", "failover/steps", "failover/history"},
-	"failover/fence":      {"raftfsm", "detector", "failover/observed", "failover/steps", "failover/history", "failover/topology"},
+	"failover/lineage":    {"raftfsm", "detector", "failover/observed"},
+	"failover/candidates": {"raftfsm", "detector", "failover/observed", "failover/lineage"},
+	"failover/topology":   {"raftfsm", "detector", "failover/observed", "failover/steps", "failover/lineage"},
+	"failover/fence":      {"raftfsm", "detector", "failover/observed", "failover/steps", "failover/lineage", "failover/topology"},
 	"failover": {
-		"raftfsm", "detector", "failover/observed", "failover/steps", "failover/history", "failover/candidates", "failover/topology", "failover/fence",
+		"raftfsm", "detector", "failover/observed", "failover/steps", "failover/lineage", "failover/candidates", "failover/topology", "failover/fence",
 	},
 	"doctor":             {"raftfsm", "detector", "failover", "internal/text"},
 	"internal/redisconn": {"raftfsm", "detector", "internal/text"},
 	"detector/probe":     {"raftfsm", "detector", "internal/redisconn", "internal/watchdog", "proto/raftlog/v1"},
 	"failover/executor": {
-		"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/history", "failover/candidates", "failover/topology", "failover/fence",
+		"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/lineage", "failover/candidates", "failover/topology", "failover/fence",
 		"internal/redisconn", "internal/watchdog", "proto/raftlog/v1",
 	},
 	"internal/acl":        {},
@@ -69,7 +69,7 @@ var allowed = map[string][]string{
 	"cmd/sentineld/daemon": {
 		"internal/atomicfile", "internal/lostwrites", "internal/text",
 		"proto/sentinel/v1", "proto/raftlog/v1", "proto/peer/v1", "raftfsm", "raftfsm/node", "detector", "internal/redisconn",
-		"detector/probe", "failover", "failover/executor", "failover/observed", "failover/history", "doctor", "api", "api/access", "api/diagnosis", "api/resp", "api/web", "api/notify", "internal/certs", "internal/conf",
+		"detector/probe", "failover", "failover/executor", "failover/observed", "failover/lineage", "doctor", "api", "api/access", "api/diagnosis", "api/resp", "api/web", "api/notify", "internal/certs", "internal/conf",
 		"internal/version", "proxy", "api/client",
 	},
 	"cmd/sentineld":   {"api/client", "cmd/sentineld/daemon", "internal/conf", "internal/conf/files", "internal/terminal", "internal/text", "internal/version"},
@@ -89,7 +89,7 @@ var allowed = map[string][]string{
 
 // pure packages decide and do nothing else: nothing that has effects may be imported there.
 var (
-	pure        = []string{"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/history", "failover/candidates", "failover/topology", "failover/fence", "doctor", "internal/acl", "internal/conf", "internal/options", "internal/plan", "internal/roll", "internal/text", "internal/frozen"}
+	pure        = []string{"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/lineage", "failover/candidates", "failover/topology", "failover/fence", "doctor", "internal/acl", "internal/conf", "internal/options", "internal/plan", "internal/roll", "internal/text", "internal/frozen"}
 	withEffects = []string{
 		"context", "crypto/rand", "io/ioutil", "math/rand", "math/rand/v2", "net/http", "os", "os/exec", "runtime", "sync",
 		"sync/atomic", "syscall", "github.com/hashicorp/raft",

@@ -9,7 +9,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/internal/frozen"
@@ -29,13 +29,13 @@ func begin(v observed.View) steps.Step {
 		}
 		return open(v, v.Memory.Master.DownSince, fmt.Sprintf("objectively down: %d votes, quorum %d", v.State.DownVotes(m, m.Address), m.Options.Quorum), "")
 	}
-	l := history.LostData(v)
+	l := lineage.LostData(v)
 	if step := rescue(v, l); step != nil {
 		return step
 	}
 	switch {
 	case len(l.Stale) > 0:
-		return steps.Measure{Instances: l.Stale, Reason: cmp.Or(l.What, "the master was restarted"), For: history.ReplyTime, Urgent: true}
+		return steps.Measure{Instances: l.Stale, Reason: cmp.Or(l.What, "the master was restarted"), For: lineage.ReplyTime, Urgent: true}
 	case l.RunID != "":
 		return open(v, l.At, l.What, l.RunID)
 	}
@@ -55,7 +55,7 @@ func open(v observed.View, due time.Time, reason, lostRunID string) steps.Step {
 	sel := candidates.Select(v, raftfsm.Addr{})
 	if len(sel.Stale) > 0 && v.Now.Sub(due) < period {
 		if lostRunID != "" {
-			period = history.ReplyTime // one that is silent for so long is not waited for
+			period = lineage.ReplyTime // one that is silent for so long is not waited for
 		}
 		return steps.Measure{Instances: sel.Stale, Reason: "a failover is due", For: period}
 	}
@@ -66,10 +66,10 @@ func open(v observed.View, due time.Time, reason, lostRunID string) steps.Step {
 		return step
 	}
 	if !sel.OK {
-		if successor, ok := history.Successor(v); ok && !v.HeldDown(successor) && !v.Master.InMaintenance(successor) {
+		if successor, ok := lineage.Successor(v); ok && !v.HeldDown(successor) && !v.Master.InMaintenance(successor) {
 			return steps.Adopt{Address: successor, Reason: "it was already promoted from a replica to master, and no other replica can be promoted"}
 		}
-		if only, ok := history.OnlyMaster(v); ok && v.Now.Sub(due) >= observed.FailoverTimeout(v.Master.Options) {
+		if only, ok := lineage.OnlyMaster(v); ok && v.Now.Sub(due) >= observed.FailoverTimeout(v.Master.Options) {
 			return steps.Adopt{Address: only, Reason: "it reports that it is a master and has data, and no replica can be promoted"}
 		}
 		return stuck(v, sel)
@@ -90,7 +90,7 @@ func open(v observed.View, due time.Time, reason, lostRunID string) steps.Step {
 	b := NewBegin(v, sel, raftfsm.KindAutomatic, reason)
 	b.LostRunID = lostRunID
 	switch {
-	case candidates.RelationOf(v, sel) != history.Empty:
+	case candidates.RelationOf(v, sel) != lineage.Empty:
 	case v.State.FeatureLevel() >= raftfsm.TypedReasonsLevel:
 		b.NoData, b.Reason = true, reason+"; no instance is known to have any data"
 	default:
@@ -137,8 +137,8 @@ func cooling(v observed.View) time.Duration {
 // were in charge until now, or an operator. Clients write there already, and to promote a second one would lose that. Where
 // another member holds what the promoted one never had, nobody but an operator can choose. nil: nobody has.
 func succeeded(v observed.View) steps.Step {
-	successor, ok := history.Successor(v)
-	if !ok || history.LeftByFailover(v, successor) || v.HeldDown(successor) || !inCharge(v, successor) {
+	successor, ok := lineage.Successor(v)
+	if !ok || lineage.LeftByFailover(v, successor) || v.HeldDown(successor) || !inCharge(v, successor) {
 		return nil
 	}
 	i, _ := v.Info(successor)
@@ -182,14 +182,14 @@ func inCharge(v observed.View, successor raftfsm.Addr) bool {
 // lacks says what another member has that a promoted one never had; "" for nothing. Offsets compare within one history
 // only: where both have one that the master has lost, in that one.
 func lacks(v observed.View, successor raftfsm.Instance, i *detector.Info, other raftfsm.Instance, o *detector.Info) string {
-	own, its := history.Of(v, successor, i), history.Of(v, other, o)
+	own, its := lineage.Of(v, successor, i), lineage.Of(v, other, o)
 	had, taken := its.Shared, own.Shared
 	switch {
-	case its.Relation == history.None:
+	case its.Relation == lineage.None:
 		return ""
-	case its.Relation == history.Orphaned && own.Relation == history.Orphaned && o.ReplID == i.ReplID2:
+	case its.Relation == lineage.Orphaned && own.Relation == lineage.Orphaned && o.ReplID == i.ReplID2:
 		had, taken = o.Offset, i.SecondOffset-1
-	case its.Relation == history.Orphaned || own.Relation == history.Orphaned || own.Relation == history.None:
+	case its.Relation == lineage.Orphaned || own.Relation == lineage.Orphaned || own.Relation == lineage.None:
 		return "data that cannot be compared with the promoted instance's data"
 	}
 	if had <= taken {

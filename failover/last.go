@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -19,7 +19,7 @@ func pending(v observed.View) []raftfsm.Addr {
 		return nil
 	}
 	var out []raftfsm.Addr
-	if f := history.Unswitched(v); f != nil {
+	if f := lineage.Unswitched(v); f != nil {
 		out = append(out, f.From)
 	}
 	epoch := failovers[0].Epoch
@@ -81,7 +81,7 @@ func rememberLast(v observed.View) observed.Last {
 func undoStepDown(v observed.View) steps.Step {
 	m := v.Master
 	master, fresh := v.Info(m.Address)
-	if m.Pause == nil || m.Hold != nil || !fresh || master.Role != raftfsm.RoleReplica || len(history.Masters(v)) > 0 || !history.HandedBack(v, master) {
+	if m.Pause == nil || m.Hold != nil || !fresh || master.Role != raftfsm.RoleReplica || len(lineage.Masters(v)) > 0 || !lineage.HandedBack(v, master) {
 		return nil
 	}
 	return steps.Reappoint{Reason: "the switchover was aborted, and " + m.Address.String() + " is still a replica"}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/failover/topology"
@@ -168,7 +168,7 @@ func (c *cluster) promote(f *raftfsm.Failover) {
 	if c.interrupted(promoted) {
 		return
 	}
-	if history.CandidateIsEmpty(f, r.info(c.servers, c.now)) {
+	if lineage.CandidateIsEmpty(f, r.info(c.servers, c.now)) {
 		c.blame(f.To, "it resynced from the master after the master lost its data")
 		return
 	}
@@ -282,7 +282,7 @@ func (c *cluster) switchTo(f *raftfsm.Failover, r *redis) {
 	}
 	c.given = false
 	var branch *raftlogv1.Branch
-	if b, ok := history.NewBranch(c.view(), f, i); ok {
+	if b, ok := lineage.NewBranch(c.view(), f, i); ok {
 		branch = b.Proto()
 	}
 	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
@@ -331,14 +331,14 @@ func (c *cluster) repoint(a steps.Follow) {
 		r.rewrite()
 		return
 	}
-	taken := history.Taken(v, a.Addr, was)
+	taken := lineage.Taken(v, a.Addr, was)
 	c.lead(r, head)
 	r.rewrite()
 	c.v.Memory.Follow.Repointed = with(c.v.Memory.Follow.Repointed, a.Addr, c.now)
 	f := lastFrom(m, a.Addr)
 	lost := ""
 	if a.Demote && m.Options.KeepLostWrites {
-		if from, _, ok := history.LostFrom(m, f, was, is); ok {
+		if from, _, ok := lineage.LostFrom(m, f, was, is); ok {
 			lost = fmt.Sprintf("; its writes from offset %d to %d are kept in a file", from, was.Offset)
 		}
 	}
@@ -349,7 +349,7 @@ func (c *cluster) repoint(a steps.Follow) {
 		c.record(raftfsm.StepDemote, a.Addr)
 	case a.Demote && f != nil:
 		promoted, _ := m.Instance(f.To)
-		loss := history.Loss(f, promoted, was)
+		loss := lineage.Loss(f, promoted, was)
 		lost += lostWords(loss)
 		correct.Kind, correct.Epoch, correct.Loss = raftfsm.CorrectionDemoted, f.Epoch, &raftlogv1.Loss{Kind: loss.Kind, Bytes: loss.Bytes}
 		c.try(&raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: correct}})

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -42,7 +42,7 @@ func pauseUntilChecked(v observed.View) steps.Step {
 }
 
 func mayBeReplaced(v observed.View, master *detector.Info) bool {
-	return master.Role == raftfsm.RoleMaster && history.GuardEnabled(v) && slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
+	return master.Role == raftfsm.RoleMaster && lineage.GuardEnabled(v) && slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
 		i, _ := v.Info(in.Addr)
 		return i != nil && i.Priority > 0 && in.Maintenance == nil
 	})

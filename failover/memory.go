@@ -2,7 +2,7 @@ package failover
 
 import (
 	"github.com/raftsentinel/raftsentinel/failover/fence"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -63,7 +63,7 @@ func absence(v observed.View, a observed.Absence) observed.Absence {
 	primary := v.Master.Address
 	o, _ := v.Observe(primary)
 	switch {
-	case o.Down, v.Silent(primary), len(history.Masters(v)) > 0 && !v.AnsweredLately(primary):
+	case o.Down, v.Silent(primary), len(lineage.Masters(v)) > 0 && !v.AnsweredLately(primary):
 		a.Away, a.Heard = true, o.LastReply
 	case o.Info == nil || o.Info.Loading || a.Away && !o.InfoAt.After(a.Heard):
 	case a.Away, a.RunID != "" && a.RunID != o.Info.RunID:

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -147,7 +147,7 @@ func TestLoss(t *testing.T) {
 		{"another history", &raftfsm.Failover{OldOffset: 9, OldReplID: foreignID}, nil, raftfsm.Loss{Kind: raftfsm.LossUnknown}},
 	}
 	for _, c := range cases {
-		if got := history.Loss(c.f, promoted, c.old); got != c.want {
+		if got := lineage.Loss(c.f, promoted, c.old); got != c.want {
 			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
 		}
 	}

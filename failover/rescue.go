@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/failover/topology"
@@ -23,7 +23,7 @@ const rescueAfter = 2 * time.Second
 
 // rescue quarantines a replica that has the data which a restarted master lost, but cannot be
 // promoted. It does not wait if only replicas with priority 0 have that data.
-func rescue(v observed.View, lost history.Lost) steps.Step {
+func rescue(v observed.View, lost lineage.Lost) steps.Step {
 	promotable := slices.ContainsFunc(lost.Holders, func(a raftfsm.Addr) bool {
 		i, _ := v.Info(a)
 		return i.Priority > 0 || i.Role == raftfsm.RoleMaster

@@ -7,7 +7,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/failover/topology"
@@ -20,7 +20,7 @@ func compareRoles(v observed.View) steps.Step {
 	if resting(v) || imminent(v) || len(m.VotesAgainst(m.Address)) > 0 {
 		return nil
 	}
-	masters := history.Masters(v)
+	masters := lineage.Masters(v)
 	period := v.ProbePeriod()
 	master, fresh := v.Info(m.Address)
 	if master == nil || master.Loading {
@@ -42,7 +42,7 @@ func compareRoles(v observed.View) steps.Step {
 		return topology.Hold(v, all, fmt.Sprintf("%s may have writes that the recorded master %s never had: another instance may have been promoted after the restored state was saved",
 			observed.Join(all), m.Address))
 	}
-	if all := history.NeverHad(v, master); len(all) > 0 {
+	if all := lineage.NeverHad(v, master); len(all) > 0 {
 		return topology.Hold(v, all, fmt.Sprintf("%s came back with keys that the recorded master %s never had; that master was promoted while no instance was known to have data", observed.Join(all), m.Address))
 	}
 	if v.Memory.Roles.Alone {
@@ -52,7 +52,7 @@ func compareRoles(v observed.View) steps.Step {
 	for _, a := range masters {
 		in, _ := m.Instance(a)
 		o, _ := v.Observe(a)
-		if history.LeftByFailover(v, a) || history.RestartedAsMaster(v, a, master) || (o.Info.Keys == 0 || in.Unconfirmed) && v.Untouched(a, o.Info) {
+		if lineage.LeftByFailover(v, a) || lineage.RestartedAsMaster(v, a, master) || (o.Info.Keys == 0 || in.Unconfirmed) && v.Untouched(a, o.Info) {
 			continue
 		}
 		if !in.Unconfirmed && (o.Info.Restarted(in.RunID) || o.Info.Restarted(o.Began.RunID)) { // of others that is not committed
@@ -96,7 +96,7 @@ func alone(v observed.View) bool {
 			}
 		case !ok || o.Info == nil || v.Now.Sub(o.InfoAt) > observed.RestAge || o.InfoAt.Before(v.Memory.Master.Absence.Ended), o.InfoAt.Before(v.Memory.Roles.Rested):
 			return false
-		case !primary && history.Foreign(v, in, o.Info):
+		case !primary && lineage.Foreign(v, in, o.Info):
 		case (o.Info.Role == raftfsm.RoleMaster) != primary:
 			return false
 		}
@@ -120,7 +120,7 @@ func beyond(v observed.View, master *detector.Info) []raftfsm.Addr {
 		at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 		switch {
 		case err == nil && at == v.Master.Address, its.SameHistory(own), own.HasAllOf(its):
-		case history.FollowsReplica(v, i), its.Related(own):
+		case lineage.FollowsReplica(v, i), its.Related(own):
 			out = append(out, in.Addr)
 		}
 	}
@@ -139,7 +139,7 @@ func replacedWhileAway(v observed.View, rivals []raftfsm.Addr) steps.Step {
 	if stale := v.Unread(); len(stale) > 0 {
 		return steps.Measure{Instances: stale, Reason: "the master is back, and another instance is also a master", For: v.ProbePeriod()}
 	}
-	next, ok := history.Successor(v)
+	next, ok := lineage.Successor(v)
 	if !ok || v.HeldDown(next) {
 		return nil
 	}
@@ -202,7 +202,7 @@ func contradicted(v observed.View, master *detector.Info, masters []raftfsm.Addr
 	if v.Fact().Role != raftfsm.RoleReplica {
 		return steps.Rest{Reason: "the master's role is not committed yet"}
 	}
-	if successor, ok := history.Successor(v); ok && !v.HeldDown(successor) {
+	if successor, ok := lineage.Successor(v); ok && !v.HeldDown(successor) {
 		return steps.Adopt{Address: successor, Reason: fmt.Sprintf("it was promoted from a replica to master, and %s is now a replica", m.Address)}
 	}
 	if !slices.ContainsFunc(masters, func(a raftfsm.Addr) bool { return !awaitsDemotion(v, a, master) }) {
@@ -214,14 +214,14 @@ func contradicted(v observed.View, master *detector.Info, masters []raftfsm.Addr
 	if slices.ContainsFunc(masters, v.HeldDown) && !m.Enforce && v.Now.Sub(v.Memory.Master.ReplicaSince) < withdrawnWithin {
 		return steps.Measure{Instances: masters, Reason: "an instance responds again, so its down votes may soon be withdrawn", For: v.ProbePeriod()}
 	}
-	if len(masters) > 0 && (!m.Enforce || history.Emptied(v, m.Address, master)) {
+	if len(masters) > 0 && (!m.Enforce || lineage.Emptied(v, m.Address, master)) {
 		return topology.Hold(v, masters, fmt.Sprintf("%s reports that it is a master but is not a promoted replica of this group, and the recorded master %s reports that it is a replica",
 			observed.Join(masters), m.Address))
 	}
 	if len(masters) > 0 && !master.SyncInProgress {
 		return steps.Reappoint{Reason: fmt.Sprintf("an operator chose it as the master instead of %s", observed.Join(masters))}
 	}
-	if history.HandedBack(v, master) {
+	if lineage.HandedBack(v, master) {
 		return steps.Reappoint{Reason: fmt.Sprintf("the failover was aborted, and %s is still a replica", m.Address)}
 	}
 	patience := m.Options.DownAfter // somebody may be in the midst of moving it by hand
@@ -253,7 +253,7 @@ func awaitsDemotion(v observed.View, a raftfsm.Addr, master *detector.Info) bool
 	i, _ := v.Info(a)
 	at, _ := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
 	_, member := v.Master.Instance(at)
-	return member && at != a && !master.History().SameHistory(i.History()) && history.LeftByFailover(v, a)
+	return member && at != a && !master.History().SameHistory(i.History()) && lineage.LeftByFailover(v, a)
 }
 
 // swapped returns what to do where a restart has changed the roles: the committed master follows another member that says it is a master, as the files of
@@ -267,7 +267,7 @@ func swapped(v observed.View, master *detector.Info, masters []raftfsm.Addr) ste
 	switch {
 	case !fresh:
 		return steps.Measure{Instances: []raftfsm.Addr{at}, Reason: "the roles changed after a restart", For: v.ProbePeriod()}
-	case history.Emptied(v, at, i):
+	case lineage.Emptied(v, at, i):
 		return steps.Reappoint{Reason: fmt.Sprintf("it was restarted as a replica of %s, which has no data", at)}
 	case master.InSync() && master.History().SameHistory(i.History()):
 		return steps.Adopt{Address: at, Reason: fmt.Sprintf("after a restart it is the master, and %s is its in-sync replica", v.Master.Address)}
@@ -285,13 +285,13 @@ func appoint(v observed.View, since time.Time, reason string) steps.Step {
 	master, _ := v.Info(v.Master.Address)
 	own, sel := candidates.Claim(v, master), candidates.Select(v, raftfsm.Addr{})
 	best, _ := v.Info(sel.Best)
-	if best != nil && best.MasterLinkUp && history.LooksFor(v.Master, best) && best.ReplID != master.ReplID && readBefore(v, v.Master.Address, sel.Best) {
+	if best != nil && best.MasterLinkUp && lineage.LooksFor(v.Master, best) && best.ReplID != master.ReplID && readBefore(v, v.Master.Address, sel.Best) {
 		return steps.Measure{Instances: []raftfsm.Addr{v.Master.Address}, Reason: "the master may have been promoted since its last INFO", For: v.ProbePeriod(), Urgent: true}
 	}
-	if its := candidates.RelationOf(v, sel); own == history.None || own > its || own == history.Older && its == history.Older && looksNewer(best, master) {
+	if its := candidates.RelationOf(v, sel); own == lineage.None || own > its || own == lineage.Older && its == lineage.Older && looksNewer(best, master) {
 		return open(v, since, reason, "")
 	}
-	if deadline := since.Add(observed.FailoverTimeout(v.Master.Options)); own > history.Kept && v.Now.Before(deadline) {
+	if deadline := since.Add(observed.FailoverTimeout(v.Master.Options)); own > lineage.Kept && v.Now.Before(deadline) {
 		if until, why := candidates.Resorts(v, v.Master.Address, own, deadline); !until.IsZero() {
 			return steps.Measure{Instances: v.Members(), Reason: why + ", until " + until.UTC().Format(observed.Clock), For: min(v.ProbePeriod(), until.Sub(v.Now))}
 		}

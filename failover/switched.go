@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/failover/topology"
@@ -44,7 +44,7 @@ func finish(v observed.View, r topology.Plan) steps.Step {
 	m, f := v.Master, v.Master.Failover
 	if limit := observed.FailoverTimeout(m.Options); !r.Done && v.Now.Sub(v.Memory.Open.SwitchedSince) > limit {
 		return steps.End{
-			Epoch: f.Epoch, Outcome: raftfsm.OutcomeTimedOut, Loss: history.LossOf(v, f),
+			Epoch: f.Epoch, Outcome: raftfsm.OutcomeTimedOut, Loss: lineage.LossOf(v, f),
 			Reason: fmt.Sprintf("failover-timeout (%s) expired before all replicas were replicating from the new master", limit),
 		}
 	}
@@ -56,7 +56,7 @@ func finish(v observed.View, r topology.Plan) steps.Step {
 	}
 	if r.Done {
 		return steps.End{
-			Epoch: f.Epoch, Outcome: raftfsm.OutcomeCompleted, Reason: "all reachable replicas replicate from the new master", Loss: history.LossOf(v, f),
+			Epoch: f.Epoch, Outcome: raftfsm.OutcomeCompleted, Reason: "all reachable replicas replicate from the new master", Loss: lineage.LossOf(v, f),
 		}
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -42,7 +42,7 @@ func TestLossAfterTheCheck(t *testing.T) {
 		{"restarted as a master", f, &detector.Info{Role: raftfsm.RoleMaster, ReplID: foreignID, Offset: 1200}, raftfsm.LossLowerBound},
 		{"demoted by a leader that is gone", &demoted, nil, raftfsm.LossLowerBound},
 	} {
-		if got := history.Loss(c.f, promoted, c.old); got.Kind != c.want || got.Bytes != 0 {
+		if got := lineage.Loss(c.f, promoted, c.old); got.Kind != c.want || got.Bytes != 0 {
 			t.Errorf("%s: got %v; want a loss of kind %v and 0 bytes", c.name, got, c.want)
 		}
 	}

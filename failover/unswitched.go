@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/internal/frozen"
@@ -23,8 +23,8 @@ func beforeSwitch(v observed.View) steps.Step {
 		return switching(v, f)
 	}
 	candidate, _ := v.Info(f.To)
-	promoted := history.Promoted(v, f.To) && !history.CandidateIsEmpty(f, candidate)
-	if f.LostRunID != "" && (unread(v, m.Address) || history.LostData(v).RunID == "" && slices.ContainsFunc(v.Members(), func(a raftfsm.Addr) bool { return unread(v, a) })) {
+	promoted := lineage.Promoted(v, f.To) && !lineage.CandidateIsEmpty(f, candidate)
+	if f.LostRunID != "" && (unread(v, m.Address) || lineage.LostData(v).RunID == "" && slices.ContainsFunc(v.Members(), func(a raftfsm.Addr) bool { return unread(v, a) })) {
 		return steps.Measure{Instances: v.Members(), Reason: "re-checking how much data the master lost", For: v.ProbePeriod(), Urgent: true}
 	}
 	if reason := calledOff(v, f, promoted); reason != "" {
@@ -56,11 +56,11 @@ func calledOff(v observed.View, f *raftfsm.Failover, promoted bool) string {
 		return fmt.Sprintf("failover-timeout (%s) expired", observed.FailoverTimeout(m.Options))
 	case f.Kind != raftfsm.KindAutomatic:
 		return ""
-	case history.IsReplaced(v, f) && !promoted && v.Answers(m.Address) && v.Answers(f.To) && history.LostData(v).RunID == "":
+	case lineage.IsReplaced(v, f) && !promoted && v.Answers(m.Address) && v.Answers(f.To) && lineage.LostData(v).RunID == "":
 		return "no replica still has the data that the master lost"
 	case m.Pause != nil && !promoted:
 		return "the master is paused: " + m.Pause.Reason
-	case !m.IsODown() && v.Fact().Role != raftfsm.RoleReplica && !history.MasterLostData(v, f) && !history.IsReplaced(v, f):
+	case !m.IsODown() && v.Fact().Role != raftfsm.RoleReplica && !lineage.MasterLostData(v, f) && !lineage.IsReplaced(v, f):
 		return fmt.Sprintf("master %s is no longer objectively down", m.Address)
 	}
 	return ""
@@ -99,7 +99,7 @@ func another(v observed.View, f *raftfsm.Failover, sel candidates.Selection, why
 		return steps.End{Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted, Reason: "the requested replica could not be promoted: " + why}
 	}
 	// The state machine lets no automatic failover begin against a master that answers, but for restart-guard.
-	answers := f.Kind == raftfsm.KindAutomatic && !v.Master.IsODown() && v.Fact().Role != raftfsm.RoleReplica && !history.GuardActs(v)
+	answers := f.Kind == raftfsm.KindAutomatic && !v.Master.IsODown() && v.Fact().Role != raftfsm.RoleReplica && !lineage.GuardActs(v)
 	if !sel.OK || sel.Best == f.To || answers {
 		return stuck(v, sel)
 	}
@@ -122,7 +122,7 @@ func chainPause(failed int) time.Duration {
 // switching returns the next step of a switchover that is before its switch: forward where the candidate is promoted already, back
 // where it cannot be finished in its time, else the hand-over, from wherever it stands.
 func switching(v observed.View, f *raftfsm.Failover) steps.Step {
-	if history.Promoted(v, f.To) {
+	if lineage.Promoted(v, f.To) {
 		return steps.Promote{Failover: f, Already: true}
 	}
 	if reason := turnBack(v, f); reason != "" {
@@ -172,7 +172,7 @@ func replace(v observed.View, sel candidates.Selection, why string) steps.Begin 
 	}
 	b.Replaces, b.LostRunID = f.Epoch, f.LostRunID
 	if b.LostRunID == "" && !v.Master.IsODown() {
-		b.LostRunID = history.LostData(v).RunID // it has come back without its data meanwhile
+		b.LostRunID = lineage.LostData(v).RunID // it has come back without its data meanwhile
 	}
 	if f.OldOffset >= 0 && b.OldReplID == f.OldReplID && b.OldOffset <= f.OldOffset {
 		b.OldOffset, b.OldOffsetAgeMs = f.OldOffset, f.OldOffsetAgeMs+v.Now.Sub(v.Memory.Open.Since).Milliseconds()

@@ -3,7 +3,7 @@ package failover_test
 import (
 	"fmt"
 
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -33,7 +33,7 @@ func (c *cluster) find() {
 		break
 	}
 	for _, in := range m.Replicas() {
-		if r, ok := c.reach(in.Addr); ok && history.Names(m, r.info(c.servers, c.now)) {
+		if r, ok := c.reach(in.Addr); ok && lineage.Names(m, r.info(c.servers, c.now)) {
 			c.say("the master was %s, which %s follows", m.Address, in.Addr)
 			c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Settle{Settle: &raftlogv1.Settle{Name: m.Name, Generation: m.Generation}}})
 			return

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -136,12 +136,12 @@ func Awaited(v observed.View, a *raftfsm.Await) string {
 }
 
 // Resorts returns until when a replica of the last resort waits for those that may have more; zero where it takes over.
-func Resorts(v observed.View, best raftfsm.Addr, r history.Relation, deadline time.Time) (until time.Time, why string) {
+func Resorts(v observed.View, best raftfsm.Addr, r lineage.Relation, deadline time.Time) (until time.Time, why string) {
 	for _, in := range v.Instances() {
 		// An instance that has just started can be compared once it has loaded, has been read, and the votes against it are withdrawn.
 		i, _ := v.Info(in.Addr)
 		starting := v.Answers(in.Addr) && (i == nil || v.HeldDown(in.Addr))
-		if starting || i != nil && i.Loading || !v.Answers(in.Addr) && !history.IsGone(v, in.Addr) {
+		if starting || i != nil && i.Loading || !v.Answers(in.Addr) && !lineage.IsGone(v, in.Addr) {
 			return deadline, fmt.Sprintf("the data of %s is %s; waiting for %s, which may have more data", best, r, in.Addr)
 		}
 	}
@@ -160,16 +160,16 @@ func Waits(v observed.View, sel Selection) (until time.Time, why string) {
 	i, _ := v.Info(sel.Best)
 	relation := RelationOf(v, sel)
 	// Its restart may have given the master another history, by which nobody's data is known to be older than its own any more.
-	if master, _ := v.Info(v.Master.Address); relation > history.Former && master != nil && master.Role == raftfsm.RoleMaster && v.Answers(v.Master.Address) &&
-		!history.CameBackEmpty(v, master) && !history.LacksMost(master, i, in.SyncedReplID) {
+	if master, _ := v.Info(v.Master.Address); relation > lineage.Former && master != nil && master.Role == raftfsm.RoleMaster && v.Answers(v.Master.Address) &&
+		!lineage.CameBackEmpty(v, master) && !lineage.LacksMost(master, i, in.SyncedReplID) {
 		return deadline, fmt.Sprintf("%s may have less data than %s, which responds again; the failover is delayed", sel.Best, v.Master.Address)
 	}
 	switch relation {
-	case history.Superseded:
+	case lineage.Superseded:
 		return deadline, fmt.Sprintf("%s is missing the writes made since it was replaced as the master; waiting for %s", sel.Best, v.Master.Address)
-	case history.Older, history.Empty:
+	case lineage.Older, lineage.Empty:
 		return Resorts(v, sel.Best, relation, deadline)
-	case history.Kept:
+	case lineage.Kept:
 		for _, other := range v.Replicas() {
 			if other.Addr != sel.Best && other.Maintenance == nil && !v.Answers(other.Addr) {
 				return deadline, fmt.Sprintf("%s restarted and may be missing writes; waiting for %s, which may have them", sel.Best, other.Addr)

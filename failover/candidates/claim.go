@@ -4,51 +4,51 @@ import (
 	"fmt"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 )
 
 // RelationOf returns how the data of the best of a selection is related to the group's; None where there is none.
-func RelationOf(v observed.View, sel Selection) history.Relation {
+func RelationOf(v observed.View, sel Selection) lineage.Relation {
 	in, _ := v.Master.Instance(sel.Best)
 	i, _ := v.Info(sel.Best)
 	if !sel.OK || i == nil {
-		return history.None
+		return lineage.None
 	}
-	return history.Of(v, in, i).Relation
+	return lineage.Of(v, in, i).Relation
 }
 
 // Claims say why the committed master is to be it again, by how its data is related to the group's.
-var Claims = map[history.Relation]string{
-	history.Present:    "it has all the data that the other instances have",
-	history.Kept:       "its AOF has the data",
-	history.Superseded: "no instance has newer data",
-	history.Older:      "no instance has newer data",
-	history.Empty:      "no instance has any data",
+var Claims = map[lineage.Relation]string{
+	lineage.Present:    "it has all the data that the other instances have",
+	lineage.Kept:       "its AOF has the data",
+	lineage.Superseded: "no instance has newer data",
+	lineage.Older:      "no instance has newer data",
+	lineage.Empty:      "no instance has any data",
 }
 
 // Claim returns how the data of the committed master, which says that it is a replica, is related to the group's; None where it cannot be the master again.
-func Claim(v observed.View, master *detector.Info) history.Relation {
+func Claim(v observed.View, master *detector.Info) lineage.Relation {
 	switch {
-	case history.FromOutside(v, v.Master.Address, master), v.Master.Unverified && master.Priority == 0:
-		return history.None
-	case history.HasAllData(v, master):
-		return history.Present
+	case lineage.FromOutside(v, v.Master.Address, master), v.Master.Unverified && master.Priority == 0:
+		return lineage.None
+	case lineage.HasAllData(v, master):
+		return lineage.Present
 	case master.Priority == 0:
-		return history.None
+		return lineage.None
 	}
-	return history.Uncertain(v, v.Fact(), master)
+	return lineage.Uncertain(v, v.Fact(), master)
 }
 
 // Unfit returns why only an operator can make the committed master one again that is a replica; "" where the cluster may.
 func Unfit(v observed.View, master *detector.Info) string {
-	if _, is := history.MasterOutside(v, v.Master.Address, master); is {
+	if _, is := lineage.MasterOutside(v, v.Master.Address, master); is {
 		return fmt.Sprintf("its data comes from a master outside group %s", v.Master.Name)
 	}
 	if master.Priority == 0 && v.Master.Unverified {
 		return "its replica-priority is 0"
 	}
-	if master.Keys == 0 && Claim(v, master) == history.None && !history.NoneHasData(v) {
+	if master.Keys == 0 && Claim(v, master) == lineage.None && !lineage.NoneHasData(v) {
 		return "it is empty, and a resync from it would erase any data on the other instances"
 	}
 	return ""
@@ -62,7 +62,7 @@ func HeldBy(v observed.View, sel Selection) string {
 		return ""
 	case !certain(v, sel):
 		return "the master is held, and no replica is known to have its current data: " + m.Hold.Reason
-	case m.IsODown() && m.Hold.SinceMs >= m.ODownAtMs && len(history.Masters(v)) > 0: // it was held because of one that serves in the place of the dead one
+	case m.IsODown() && m.Hold.SinceMs >= m.ODownAtMs && len(lineage.Masters(v)) > 0: // it was held because of one that serves in the place of the dead one
 		return "the master is held: " + m.Hold.Reason
 	}
 	return ""
@@ -78,4 +78,4 @@ func HoldEnds(v observed.View) bool {
 }
 
 // certain reports whether the best of a selection has the master's present history.
-func certain(v observed.View, sel Selection) bool { return RelationOf(v, sel) == history.Present }
+func certain(v observed.View, sel Selection) bool { return RelationOf(v, sel) == lineage.Present }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -37,9 +37,9 @@ func TooEarly(v observed.View, best raftfsm.Addr) (until time.Time, why string) 
 // upToDate reports whether a replica is in sync, or offsets prove that it is ahead of one that is.
 func upToDate(v observed.View, a raftfsm.Addr) bool {
 	own, _ := v.Info(a)
-	return history.InSync(v, a) || own != nil && slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
+	return lineage.InSync(v, a) || own != nil && slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
 		other, fresh := v.Info(in.Addr)
-		return fresh && other.History().SameHistory(own.History()) && other.Offset < own.Offset && history.InSync(v, in.Addr)
+		return fresh && other.History().SameHistory(own.History()) && other.Offset < own.Offset && lineage.InSync(v, in.Addr)
 	})
 }
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -46,9 +46,9 @@ func judgeReach(v observed.View, in raftfsm.Instance, o detector.Observation) (c
 func judgeInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
 	code, detail = judgeData(v, in, i)
 	switch {
-	case code != "" && history.Uncertain(v, in, i) == history.None:
+	case code != "" && lineage.Uncertain(v, in, i) == lineage.None:
 		return code, detail
-	case history.LostNothingTo(v, in.Addr):
+	case lineage.LostNothingTo(v, in.Addr):
 		return RejectHistory, "it has none of the data that the restarted master lost"
 	case in.Addr.IsLoopback() != v.Master.Address.IsLoopback():
 		return RejectLoopback, fmt.Sprintf("master %s and replica %s mix loopback and non-loopback addresses; "+
@@ -60,7 +60,7 @@ func judgeInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 }
 
 // judgeData says why the data of an instance, by what it says of it, is not what the master's place needs. [judgeInfo] overrules that where the state shows
-// that the data is the group's all the same ([history.Uncertain]).
+// that the data is the group's all the same ([lineage.Uncertain]).
 func judgeData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
 	follows, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	switch {
@@ -68,27 +68,27 @@ func judgeData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 		return RejectRole, "it reports that it is a " + raftfsm.RoleWord(i.Role) + ", not a replica"
 	case i.Loading || i.AsyncLoading:
 		return RejectLoading, "it is loading its data"
-	case history.ForeignData(v, i) != "":
-		return RejectOtherMaster, history.ForeignData(v, i)
-	case history.CopiedLoss(v, i):
+	case lineage.ForeignData(v, i) != "":
+		return RejectOtherMaster, lineage.ForeignData(v, i)
+	case lineage.CopiedLoss(v, i):
 		return RejectSyncing, "it resynced from the master after the master lost its data in a restart"
-	case history.StillHas(v, in, i):
+	case lineage.StillHas(v, in, i):
 	case i.SyncInProgress && in.SyncedReplID == "":
 		return RejectSyncing, "its first full resync is in progress"
 	case i.SyncInProgress:
 		return RejectSyncing, "a full resync is replacing its data"
-	case history.FirstCopy(v, in, i):
+	case lineage.FirstCopy(v, in, i):
 		return "", ""
-	case !i.Promotable(in.SyncedReplID, history.Reached(v, i)) && AwaitsCopy(v, in.Addr):
+	case !i.Promotable(in.SyncedReplID, lineage.Reached(v, i)) && AwaitsCopy(v, in.Addr):
 		return RejectSyncing, "it is waiting for a full resync"
-	case !i.Promotable(in.SyncedReplID, history.Reached(v, i)):
+	case !i.Promotable(in.SyncedReplID, lineage.Reached(v, i)):
 		return RejectNeverSynced, "it has never completed a full resync from the master"
 	case err != nil || strange(v, follows, i):
 		return RejectOtherMaster, fmt.Sprintf("it replicates from %s:%d", i.MasterHost, i.MasterPort)
-	case v.Master.Restored && i.MasterLinkUp && history.FollowsReplica(v, i) && i.History().PromotedFrom(v.Fact().ReplID):
+	case v.Master.Restored && i.MasterLinkUp && lineage.FollowsReplica(v, i) && i.History().PromotedFrom(v.Fact().ReplID):
 		return RejectOtherMaster, fmt.Sprintf("it replicates from %s, which is running and was promoted after the restored state was saved", follows)
-	case history.Of(v, in, i).Relation == history.None:
-		return RejectHistory, history.ForeignHistory(v, i)
+	case lineage.Of(v, in, i).Relation == lineage.None:
+		return RejectHistory, lineage.ForeignHistory(v, i)
 	}
 	return "", ""
 }
@@ -120,7 +120,7 @@ func maintained(p *raftfsm.Pause) string {
 // writesWithout says why an automatic failover must not promote a replica: the master may take writes without it; "" where it may.
 func writesWithout(v observed.View, a raftfsm.Addr) string {
 	m := v.Master
-	if m.Fence == nil || m.Fence.Counts(a) || history.GuardActs(v) {
+	if m.Fence == nil || m.Fence.Counts(a) || lineage.GuardActs(v) {
 		return ""
 	}
 	return fmt.Sprintf("it was not in sync recently, so master %s may accept writes without it (option fence)", m.Address)

@@ -2,7 +2,7 @@ package candidates
 
 import (
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -28,15 +28,15 @@ func judgeNamedData(v observed.View, in raftfsm.Instance, i *detector.Info) (cod
 		detail = "it is quarantined, and promoting it replaces the data of all other instances"
 	}
 	switch {
-	case !history.Belongs(v, in, i) && !(i.Keys > 0 && history.LooksFor(v.Master, i)):
+	case !lineage.Belongs(v, in, i) && !(i.Keys > 0 && lineage.LooksFor(v.Master, i)):
 		return RejectHistory, "the master lists it as a replica, but it has never been seen with the master's data"
 	case i.Loading || i.AsyncLoading:
 		return RejectLoading, "it is loading its data"
 	case i.SyncInProgress:
 		return RejectSyncing, "a full resync is replacing its data"
-	case history.Emptied(v, in.Addr, i):
+	case lineage.Emptied(v, in.Addr, i):
 		return RejectNeverSynced, "it is empty, but other instances have data"
-	case i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.MasterLinkDown >= 0 && i.Offset <= 1 && history.Reached(v, i) > 1:
+	case i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.MasterLinkDown >= 0 && i.Offset <= 1 && lineage.Reached(v, i) > 1:
 		return RejectNeverSynced, "its last full resync did not complete"
 	}
 	return "", detail

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
@@ -91,7 +91,7 @@ func CheckPromotable(v observed.View, a raftfsm.Addr, i *detector.Info) (already
 	if !member {
 		return false, "it does not belong to this group"
 	}
-	if i.Role == raftfsm.RoleMaster && history.PromotedHere(v, in, i) {
+	if i.Role == raftfsm.RoleMaster && lineage.PromotedHere(v, in, i) {
 		return true, ""
 	}
 	if f := v.Master.Failover; f != nil && f.To == a && IsNamedOrder(f) {

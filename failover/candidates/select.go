@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -29,7 +29,7 @@ type Selection struct {
 // contender is a replica that can be promoted, with what it is ranked by.
 type contender struct {
 	raftfsm.Candidate
-	history.Data
+	lineage.Data
 	behind time.Duration // how much it lacks of the master's writes, where that is more than is tolerated
 	failed int
 	votes  int
@@ -54,7 +54,7 @@ func Select(v observed.View, to raftfsm.Addr) Selection {
 // JudgeAutomatic is judge where nobody orders the failover.
 func JudgeAutomatic(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
 	code, detail = judge(v, in, o)
-	if (code == "" || code == RejectStale) && slices.Contains(history.LostData(v).Skipped, in.Addr) {
+	if (code == "" || code == RejectStale) && slices.Contains(lineage.LostData(v).Skipped, in.Addr) {
 		return RejectDown, "it has not responded since the master restarted without its data"
 	}
 	if code != "" {
@@ -100,10 +100,10 @@ func Choose(v observed.View, to raftfsm.Addr, judge func(observed.View, raftfsm.
 		}
 		able = append(able, contender{
 			behind:    lacks.Truncate(time.Second),
-			Candidate: c, Data: history.Of(v, in, o.Info), failed: v.Memory.Attempts.Failed[in.Addr],
+			Candidate: c, Data: lineage.Of(v, in, o.Info), failed: v.Memory.Attempts.Failed[in.Addr],
 			votes: v.State.DownVotes(v.Master, in.Addr), cut: cut, missingModules: MissingModules(v, in.Addr), upToDate: upToDate(v, in.Addr),
 		})
-		if last := &able[len(able)-1]; last.Relation == history.Older {
+		if last := &able[len(able)-1]; last.Relation == lineage.Older {
 			last.keys = o.Info.Keys
 		}
 	}

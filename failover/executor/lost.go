@@ -13,7 +13,7 @@ import (
 	"unicode"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/internal/frozen"
 	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -53,7 +53,7 @@ func (d *duties) keepWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 	ctx, cancel := context.WithTimeout(ctx, keepLimit)
 	k := &keepTask{done: make(chan struct{})}
 	f := lastSwitchFrom(m, a)
-	offset, earlier, known := history.LostFrom(m, f, old, master)
+	offset, earlier, known := lineage.LostFrom(m, f, old, master)
 	var unstopped error
 	if known {
 		if old.Offset >= offset {

@@ -9,7 +9,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
@@ -58,7 +58,7 @@ func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step 
 		}
 	}
 	s.keep(f.To, c)
-	if history.CandidateIsEmpty(f, info) {
+	if lineage.CandidateIsEmpty(f, info) {
 		s.blame(f.To, "it resynced from the master after the master lost its data")
 		d.e.o.Log.Warn("candidate resynced from the master after the master lost its data", "master", m.Name, "epoch", f.Epoch, "candidate", f.To.String())
 		return nil
@@ -149,7 +149,7 @@ func (d *duties) switchMaster(ctx context.Context, s *group, f *raftfsm.Failover
 	st := d.e.o.Cluster.State()
 	if m, ok := st.Master(s.name); ok {
 		in, _ = m.Instance(f.To)
-		if b, ok := history.NewBranch(d.viewOf(s, st, m), f, info); ok {
+		if b, ok := lineage.NewBranch(d.viewOf(s, st, m), f, info); ok {
 			branch = b.Proto()
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/failover/topology"
@@ -103,7 +103,7 @@ func (d *duties) followOn(ctx context.Context, s *group, m *raftfsm.Master, act 
 	if err != nil || order.Reason == "" {
 		return outcome{err: err}
 	}
-	o := outcome{was: info, demoted: demote, taken: history.Taken(v, act.Addr, info), detail: order.Reason}
+	o := outcome{was: info, demoted: demote, taken: lineage.Taken(v, act.Addr, info), detail: order.Reason}
 	before, after := BeforeRepoint, AfterRepoint
 	if demote {
 		before, after = BeforeDemote, AfterDemote
@@ -217,7 +217,7 @@ func (d *duties) demoted(ctx context.Context, s *group, m *raftfsm.Master, a raf
 		return d.correct(ctx, s, m, a, &raftlogv1.Correct{Kind: raftfsm.CorrectionDemoted, Detail: plain(o.detail + withKept(o.kept))})
 	}
 	promoted, _ := m.Instance(f.To)
-	loss := history.Loss(f, promoted, o.was)
+	loss := lineage.Loss(f, promoted, o.was)
 	detail := fmt.Sprintf("%s; lost %s%s; offset %d of replication history %s", o.detail, lost(loss), withKept(o.kept), o.was.Offset, o.was.ReplID)
 	d.e.o.Log.Warn("old master demoted", "master", s.name, "epoch", f.Epoch, "instance", a.String(), "offset", o.was.Offset,
 		"loss", loss.Kind.String(), "lost_bytes", loss.Bytes)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/detector"
 	"github.com/raftsentinel/raftsentinel/failover/candidates"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/internal/redisconn"
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -255,7 +255,7 @@ func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error 
 		return nil
 	}
 	var branch *raftlogv1.Branch
-	if b, missing := history.MasterBranch(h.d.viewOf(h.s, st, m), old); missing {
+	if b, missing := lineage.MasterBranch(h.d.viewOf(h.s, st, m), old); missing {
 		branch = b.Proto()
 	}
 	_, err := h.d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{

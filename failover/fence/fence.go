@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/failover/topology"
@@ -74,11 +74,11 @@ func LimitWrites(v observed.View) steps.Step {
 	if !m.Options.Fence {
 		return liftFence(v)
 	}
-	if unread := answering(v, func(a raftfsm.Addr) bool { return !hasLimits(v, a) && !history.IsMasterBeside(v, a) }); len(unread) > 0 {
+	if unread := answering(v, func(a raftfsm.Addr) bool { return !hasLimits(v, a) && !lineage.IsMasterBeside(v, a) }); len(unread) > 0 {
 		return steps.ReadLimits{Instances: unread}
 	}
 	master, _ := v.Info(m.Address)
-	if master == nil || master.Role != raftfsm.RoleMaster || master.Loading || v.Now.Before(v.Memory.Fence.Again[m.Address]) || history.LostData(v).RunID != "" {
+	if master == nil || master.Role != raftfsm.RoleMaster || master.Loading || v.Now.Before(v.Memory.Fence.Again[m.Address]) || lineage.LostData(v).RunID != "" {
 		return nil
 	}
 	if step := limitMaster(v, master); step != nil {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -46,7 +46,7 @@ func Reconcile(v observed.View) Plan {
 		r.Waiting = "the master does not report the master role"
 	case master.Loading:
 		r.Waiting = "the master is loading its data"
-	case history.LostData(v).RunID != "":
+	case lineage.LostData(v).RunID != "":
 		r.Waiting = "the master restarted without data that other instances still have"
 	}
 	room := m.Options.ParallelSyncs
@@ -68,7 +68,7 @@ func Reconcile(v observed.View) Plan {
 	switch {
 	case r.Waiting != "":
 		r.Actions, r.Instead = nil, nil
-	case len(r.Actions) == 0 && history.CameBackEmpty(v, master):
+	case len(r.Actions) == 0 && lineage.CameBackEmpty(v, master):
 		r.Waiting = "the master restarted without data that other instances still have"
 	case len(r.Actions) > 0 && !fresh:
 		r.Stale = append(r.Stale, m.Address)
@@ -99,7 +99,7 @@ func (r *Plan) look(v observed.View, in raftfsm.Instance, master *detector.Info)
 		r.Done = false
 		return nil, false
 	}
-	if history.Foreign(v, in, i) {
+	if lineage.Foreign(v, in, i) {
 		if r.Instead == nil {
 			r.Instead = listedOnly(v, in)
 		}
@@ -175,7 +175,7 @@ func LeftAlone(in raftfsm.Instance, i *detector.Info) bool {
 // has is no spelling of the master's: such a replica hangs on a replica and would stand still with it.
 func Follows(v observed.View, a raftfsm.Addr, i, master *detector.Info) bool {
 	return i.Role == raftfsm.RoleReplica && i.MasterLinkUp && !i.SyncInProgress && i.History().SameHistory(master.History()) &&
-		!history.FollowsReplica(v, i) && !listedElsewhere(v, a, master)
+		!lineage.FollowsReplica(v, i) && !listedElsewhere(v, a, master)
 }
 
 // listedElsewhere reports whether another member than the committed master lists an instance as its replica. An address that is no member's, such as a
@@ -216,13 +216,13 @@ func misdirected(v observed.View, a raftfsm.Addr, i, master *detector.Info) (rea
 		return "", false
 	case Isolated(i):
 		return fmt.Sprintf("it was trying to replicate from %s", at), true
-	case i.MasterLinkUp && history.FollowsReplica(v, i):
+	case i.MasterLinkUp && lineage.FollowsReplica(v, i):
 		return fmt.Sprintf("it was replicating from %s, which is not the master", at), true
 	case i.MasterLinkUp && i.History().SameHistory(master.History()) && listedElsewhere(v, a, master):
 		return fmt.Sprintf("it was replicating from %s:%d, which is another replica", i.MasterHost, i.MasterPort), true
 	case i.MasterLinkUp:
 		return fmt.Sprintf("it was replicating from %s:%d, which has a different replication history", i.MasterHost, i.MasterPort), true
-	case !member && history.Replaced(v, in, i) && (i.SyncInProgress || i.MasterLinkDown < 0 && i.Uptime < m.Options.DownAfter):
+	case !member && lineage.Replaced(v, in, i) && (i.SyncInProgress || i.MasterLinkDown < 0 && i.Uptime < m.Options.DownAfter):
 		return "", false // whose data it copies is known once it has it
 	case member || i.MasterLinkDown < 0 || i.MasterLinkDown >= m.Options.DownAfter:
 		return fmt.Sprintf("it was trying to replicate from %s:%d", i.MasterHost, i.MasterPort), true
@@ -240,8 +240,8 @@ func mayRepoint(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	if m.Address.IsLoopback() && !in.Addr.IsLoopback() {
 		return false
 	}
-	known := !in.Unconfirmed || history.OfGroup(v, i) || history.OfOldMaster(v, i) || history.ReplacedAsMaster(v, in.Addr)
-	return !history.Foreign(v, in, i) && (history.Belongs(v, in, i) && known || history.NeverLinked(v, in, i))
+	known := !in.Unconfirmed || lineage.OfGroup(v, i) || lineage.OfOldMaster(v, i) || lineage.ReplacedAsMaster(v, in.Addr)
+	return !lineage.Foreign(v, in, i) && (lineage.Belongs(v, in, i) && known || lineage.NeverLinked(v, in, i))
 }
 
 // Misdirected reports whether the instance a must be told to follow the committed master by what both say of themselves at this

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -17,13 +17,13 @@ func listedOnly(v observed.View, in raftfsm.Instance) steps.Step {
 	o, _ := v.Observe(in.Addr)
 	master, _ := v.Observe(v.Master.Address)
 	switch {
-	case v.State.FeatureLevel() < history.ForeignLevel || in.Maintenance != nil:
+	case v.State.FeatureLevel() < lineage.ForeignLevel || in.Maintenance != nil:
 		return nil
 	case master.InfoAt.Before(o.InfoAt):
 		return steps.Measure{Instances: []raftfsm.Addr{v.Master.Address}, Reason: "the master lists a replica that may not belong to this group", For: v.ProbePeriod()}
 	}
 	reason := fmt.Sprintf("the master lists it as a replica, but it has never been seen with the data of %s; a different Redis server may be running at that address", v.Master.Name)
-	if history.AddressReused(v, in, o.Info) {
+	if lineage.AddressReused(v, in, o.Info) {
 		reason = fmt.Sprintf("a different Redis process now runs at its address and replicates from %s:%d, which is outside group %s", o.Info.MasterHost, o.Info.MasterPort, v.Master.Name)
 	}
 	return steps.BeginMaintenance{Instance: in.Addr, Revision: v.Master.Revision, Reason: reason}
@@ -36,7 +36,7 @@ const takenWithin = time.Hour
 // each time. nil where it is to be told to come back.
 func takenTooOften(v observed.View, in raftfsm.Instance, i *detector.Info) steps.Step {
 	before := in.TakenAtMs[0]
-	if before == 0 || v.Now.Sub(time.UnixMilli(before)) > takenWithin || !history.Taken(v, in.Addr, i) {
+	if before == 0 || v.Now.Sub(time.UnixMilli(before)) > takenWithin || !lineage.Taken(v, in.Addr, i) {
 		return nil
 	}
 	return steps.BeginMaintenance{
@@ -49,7 +49,7 @@ func takenTooOften(v observed.View, in raftfsm.Instance, i *detector.Info) steps
 // Return returns the end of a maintenance that the cluster itself has begun, of an instance that shows the history of the group; nil where there is none.
 func Return(v observed.View) steps.Step {
 	for _, in := range v.Master.Instances {
-		if i, _ := v.Info(in.Addr); i != nil && history.MaintainedByCluster(v, in) && !i.Loading && history.OfGroup(v, i) && !history.Taken(v, in.Addr, i) {
+		if i, _ := v.Info(in.Addr); i != nil && lineage.MaintainedByCluster(v, in) && !i.Loading && lineage.OfGroup(v, i) && !lineage.Taken(v, in.Addr, i) {
 			return steps.EndMaintenance{Instance: in.Addr, UntilMs: in.Maintenance.UntilMs, Revision: v.Master.Revision}
 		}
 	}

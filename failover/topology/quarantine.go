@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/raftsentinel/raftsentinel/detector"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -36,7 +36,7 @@ func Quarantine(v observed.View, among func(raftfsm.Addr) bool) steps.Step {
 	disputed := len(m.VotesAgainst(m.Address)) > 0
 	for _, in := range v.Replicas() {
 		i, fresh := v.Info(in.Addr)
-		if i == nil || !among(in.Addr) || disputed && !history.LooksFor(m, i) || v.Memory.Follow.Avoids(in.Addr, v.Now) {
+		if i == nil || !among(in.Addr) || disputed && !lineage.LooksFor(m, i) || v.Memory.Follow.Avoids(in.Addr, v.Now) {
 			continue
 		}
 		q := ToQuarantine(v, in.Addr, i, master)
@@ -45,7 +45,7 @@ func Quarantine(v observed.View, among func(raftfsm.Addr) bool) steps.Step {
 		case fresh && masterFresh:
 			return steps.Repoint{Actions: []steps.Follow{{Addr: in.Addr, Demote: i.Role == raftfsm.RoleMaster, Reason: q.Reason()}}}
 		case v.AnsweredLately(in.Addr) && v.AnsweredLately(m.Address):
-			return steps.Measure{Instances: []raftfsm.Addr{in.Addr, m.Address}, Reason: "an instance may have data that the master never had", For: history.ReplyTime, Urgent: true}
+			return steps.Measure{Instances: []raftfsm.Addr{in.Addr, m.Address}, Reason: "an instance may have data that the master never had", For: lineage.ReplyTime, Urgent: true}
 		}
 	}
 	return nil
@@ -85,7 +85,7 @@ func evidence(v observed.View, in raftfsm.Instance, i, master *detector.Info) *r
 	if !QuarantineEnabled(v) || !atRisk(v, in, i, master) {
 		return nil
 	}
-	c := history.Compare(v, in, i)
+	c := lineage.Compare(v, in, i)
 	q := &raftfsm.Quarantine{Keys: i.Keys, MasterKeys: c.Baseline.Total}
 	switch {
 	case c.Behind():
@@ -98,7 +98,7 @@ func evidence(v observed.View, in raftfsm.Instance, i, master *detector.Info) *r
 		q.Cause = raftfsm.QuarantineMoreKeys
 	case hasDroppedWrites(c, i):
 		q.Cause, q.Dropped = raftfsm.QuarantineDroppedWrites, c.Departure.Dropped.Period
-	case i.Priority == 0 && slices.Contains(history.LostData(v).Holders, in.Addr):
+	case i.Priority == 0 && slices.Contains(lineage.LostData(v).Holders, in.Addr):
 		q.Cause = raftfsm.QuarantineMasterRestarted
 	case v.Master.Guessed && in.SyncedReplID == "":
 		q.Cause = raftfsm.QuarantineGuessedMaster
@@ -112,7 +112,7 @@ func evidence(v observed.View, in raftfsm.Instance, i, master *detector.Info) *r
 // dropped. If the leader did not see how long the promoted replica had been disconnected, as after a
 // power failure, the period counts as significant once offsets or keys show that the instance is
 // ahead. Keys show nothing for a replica whose position is unknown: it may have missed deletions.
-func hasDroppedWrites(c history.Comparison, i *detector.Info) bool {
+func hasDroppedWrites(c lineage.Comparison, i *detector.Info) bool {
 	switch dropped := c.Departure.Dropped; {
 	case !c.Ahead:
 		return false
@@ -130,24 +130,24 @@ func atRisk(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool
 		return false
 	case in.Quarantine != nil || in.Waiver == raftfsm.WaiverDiscarded || LeftAlone(in, i):
 		return false
-	case history.LooksFor(v.Master, i):
+	case lineage.LooksFor(v.Master, i):
 		// If it is connected, it has resynced already, or has not noticed yet that the master restarted.
 		return !i.MasterLinkUp && (v.Master.Belongs(in.Addr) || v.Master.Guessed || mayRepoint(v, in, i))
 	}
-	_, outside := history.MasterOutside(v, in.Addr, i)
+	_, outside := lineage.MasterOutside(v, in.Addr, i)
 	return mayRepoint(v, in, i) && !(outside && i.MasterLinkUp)
 }
 
 // dataCopy is the data of one instance, for the choice of the most complete copy.
 type dataCopy struct {
-	history.Comparison
+	lineage.Comparison
 	info *detector.Info
 	// guessed is set if only key counts are known of the group's data.
 	guessed bool
 }
 
 func copyOf(v observed.View, in raftfsm.Instance, i *detector.Info) dataCopy {
-	return dataCopy{Comparison: history.Compare(v, in, i), info: i, guessed: v.Master.Guessed && in.SyncedReplID == ""}
+	return dataCopy{Comparison: lineage.Compare(v, in, i), info: i, guessed: v.Master.Guessed && in.SyncedReplID == ""}
 }
 
 // contains reports whether c is a copy of the same diverged history as d, and at least as complete.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/raftsentinel/raftsentinel/api"
 	"github.com/raftsentinel/raftsentinel/failover/executor"
-	"github.com/raftsentinel/raftsentinel/failover/history"
+	"github.com/raftsentinel/raftsentinel/failover/lineage"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
@@ -30,7 +30,7 @@ func (i inspector) find(ctx context.Context, m *raftfsm.Master) executor.Found {
 			visit, cancel := context.WithTimeout(ctx, findTimeout/findHops)
 			its, err := i.Inspect(visit, in.Addr, m.Options)
 			cancel()
-			if err == nil && its.Info != nil && (history.Names(m, its.Info) || len(its.Sentinels) > 0) {
+			if err == nil && its.Info != nil && (lineage.Names(m, its.Info) || len(its.Sentinels) > 0) {
 				found, at, seen = executor.Found{Address: m.Address}, in.Addr, its
 				break
 			}

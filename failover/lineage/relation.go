@@ -1,5 +1,5 @@
-// Package history says whose data is whose: which instance has the data of a group and how new it is, what a restart has lost, and who was a master before.
-package history
+// Package lineage says whose data is whose: which instance has the data of a group and how new it is, what a restart has lost, and who was a master before.
+package lineage
 
 import (
 	"fmt"

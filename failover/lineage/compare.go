@@ -1,4 +1,4 @@
-package history
+package lineage
 
 import (
 	"github.com/raftsentinel/raftsentinel/detector"
