@@ -58,12 +58,12 @@ var allowed = map[string][]string{
 	"internal/conf":       {"raftfsm", "internal/acl"},
 	"internal/conf/files": {"internal/conf"},
 	"internal/options":    {"raftfsm", "proto/sentinel/v1"},
-	"internal/plan":       {"internal/conf", "internal/options", "proto/sentinel/v1", "raftfsm"},
-	"internal/roll":       {"proto/sentinel/v1"},
-	"internal/render":     {"api/client", "doctor", "raftfsm", "proto/sentinel/v1"},
+	"internal/ctl/plan":   {"internal/conf", "internal/options", "proto/sentinel/v1", "raftfsm"},
+	"internal/ctl/roll":   {"proto/sentinel/v1"},
+	"internal/ctl/render": {"api/client", "doctor", "raftfsm", "proto/sentinel/v1"},
 	"internal/harness":    {},
-	"internal/top":        {"api/client", "internal/render", "proto/sentinel/v1"},
-	"internal/demo":       {"api/client", "internal/render", "internal/harness", "proto/sentinel/v1"},
+	"internal/ctl/top":    {"api/client", "internal/ctl/render", "proto/sentinel/v1"},
+	"internal/ctl/demo":   {"api/client", "internal/ctl/render", "internal/harness", "proto/sentinel/v1"},
 	"internal/terminal":   {},
 	"internal/version":    {},
 	"cmd/sentineld/daemon": {
@@ -73,9 +73,9 @@ var allowed = map[string][]string{
 		"internal/version", "proxy", "api/client",
 	},
 	"cmd/sentineld":   {"api/client", "cmd/sentineld/daemon", "internal/conf", "internal/conf/files", "internal/terminal", "internal/text", "internal/version"},
-	"cmd/sentinelctl": {"api/client", "doctor", "proto/sentinel/v1", "raftfsm", "internal/acl", "internal/certs", "internal/conf", "internal/conf/files", "internal/demo", "internal/lostwrites", "internal/lostwrites/replay", "internal/options", "internal/plan", "internal/render", "internal/roll", "internal/terminal", "internal/top", "internal/version", "internal/atomicfile", "internal/text"},
+	"cmd/sentinelctl": {"api/client", "doctor", "proto/sentinel/v1", "raftfsm", "internal/acl", "internal/certs", "internal/conf", "internal/conf/files", "internal/ctl/demo", "internal/lostwrites", "internal/ctl/replay", "internal/options", "internal/ctl/plan", "internal/ctl/render", "internal/ctl/roll", "internal/terminal", "internal/ctl/top", "internal/version", "internal/atomicfile", "internal/text"},
 
-	"internal/lostwrites/replay": {"internal/lostwrites"},
+	"internal/ctl/replay": {"internal/lostwrites"},
 
 	"raftfsm/node": {
 		"raftfsm", "raftfsm/node/formation", "raftfsm/node/identity", "raftfsm/node/link", "raftfsm/node/sparselog", "internal/watchdog",
@@ -89,7 +89,7 @@ var allowed = map[string][]string{
 
 // pure packages decide and do nothing else: nothing that has effects may be imported there.
 var (
-	pure        = []string{"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/lineage", "failover/candidates", "failover/topology", "failover/fence", "doctor", "internal/acl", "internal/conf", "internal/options", "internal/plan", "internal/roll", "internal/text", "internal/frozen"}
+	pure        = []string{"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/lineage", "failover/candidates", "failover/topology", "failover/fence", "doctor", "internal/acl", "internal/conf", "internal/options", "internal/ctl/plan", "internal/ctl/roll", "internal/text", "internal/frozen"}
 	withEffects = []string{
 		"context", "crypto/rand", "io/ioutil", "math/rand", "math/rand/v2", "net/http", "os", "os/exec", "runtime", "sync",
 		"sync/atomic", "syscall", "github.com/hashicorp/raft",

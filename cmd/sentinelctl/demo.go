@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
-	"github.com/raftsentinel/raftsentinel/internal/demo"
-	"github.com/raftsentinel/raftsentinel/internal/top"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/demo"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/top"
 )
 
 func (a *app) demoCmd() *cobra.Command {

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftsentinel/raftsentinel/internal/conf"
-	"github.com/raftsentinel/raftsentinel/internal/plan"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/plan"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 

@@ -16,9 +16,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/replay"
 	"github.com/raftsentinel/raftsentinel/internal/lostwrites"
-	"github.com/raftsentinel/raftsentinel/internal/lostwrites/replay"
-	"github.com/raftsentinel/raftsentinel/internal/render"
 	"github.com/raftsentinel/raftsentinel/internal/text"
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
