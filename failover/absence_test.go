@@ -72,7 +72,7 @@ func TestNobodyIsDemotedForAnotherProcess(t *testing.T) {
 	again := *s.obs[addr(1)].Info
 	for id, want := range map[string]bool{again.RunID: true, "run-1-again": false} {
 		again.RunID = id
-		if _, wrong := topology.Misdirected(s.view(), addr(2), s.obs[addr(2)].Info, &again); wrong != want {
+		if _, wrong := topology.NeedsRepoint(s.view(), addr(2), s.obs[addr(2)].Info, &again); wrong != want {
 			t.Errorf("master's process %s: demoted %t, want %t", id, wrong, want)
 		}
 	}

@@ -9,27 +9,27 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// awaits returns what to do where the best replica does not take over yet; nil where it does.
-func awaits(v observed.View, best raftfsm.Addr) steps.Step {
+// awaitMaster returns what to do where the best replica does not take over yet; nil where it does.
+func awaitMaster(v observed.View, best raftfsm.Addr) steps.Step {
 	m := v.Master
-	a := candidates.Await(v, best)
+	a := candidates.PlanAwait(v, best)
 	switch {
 	case a == nil, a.UntilMs != 0 && a.UntilMs <= v.Now.UnixMilli():
 		return nil
 	case (m.Await == nil || *m.Await != *a) && v.State.FeatureLevel() >= candidates.AwaitLevel:
-		return steps.Await{Await: a, Reason: candidates.Awaited(v, a)}
+		return steps.Await{Await: a, Reason: candidates.AwaitReason(v, a)}
 	case a.UntilMs == 0:
-		return steps.Measure{Instances: v.ReplicaAddrs(), Reason: candidates.Awaited(v, a), For: time.Second, Awaits: true}
+		return steps.Measure{Instances: v.ReplicaAddrs(), Reason: candidates.AwaitReason(v, a), For: time.Second, AwaitsData: true}
 	}
 	left := time.UnixMilli(a.UntilMs).Sub(v.Now)
-	return steps.Measure{Instances: v.ReplicaAddrs(), Reason: candidates.Awaited(v, a), For: min(v.ProbePeriod(), left), Awaits: true}
+	return steps.Measure{Instances: v.ReplicaAddrs(), Reason: candidates.AwaitReason(v, a), For: min(v.ProbePeriod(), left), AwaitsData: true}
 }
 
 // endAwait ends the wait once the master takes writes again: another death is another matter. nil where it does not, or nobody waits.
 func endAwait(v observed.View) steps.Step {
 	m := v.Master
 	master, fresh := v.Info(m.Address)
-	if m.Await == nil || resting(v) || m.IsODown() || !fresh || master.Role != raftfsm.RoleMaster || master.Loading || !v.AnsweredLately(m.Address) {
+	if m.Await == nil || isSuspended(v) || m.IsODown() || !fresh || master.Role != raftfsm.RoleMaster || master.Loading || !v.RespondedRecently(m.Address) {
 		return nil
 	}
 	return steps.Await{Reason: "the master is available again"}

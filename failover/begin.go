@@ -16,28 +16,28 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// begin opens a failover where the votes, confirmed in this leadership, or the master's own word call for it; nil where they
+// beginIfDue opens a failover where the votes, confirmed in this leadership, or the master's own word call for it; nil where they
 // do not.
-func begin(v observed.View) steps.Step {
+func beginIfDue(v observed.View) steps.Step {
 	m := v.Master
-	if resting(v) {
+	if isSuspended(v) {
 		return nil
 	}
 	if m.IsODown() {
-		if confirmed(v) < m.Options.Quorum {
+		if confirmedVotes(v) < m.Options.Quorum {
 			return nil
 		}
-		return open(v, v.Memory.Master.DownSince, fmt.Sprintf("objectively down: %d votes, quorum %d", v.State.DownVotes(m, m.Address), m.Options.Quorum), "")
+		return planFailover(v, v.Memory.Master.DownSince, fmt.Sprintf("objectively down: %d votes, quorum %d", v.State.DownVotes(m, m.Address), m.Options.Quorum), "")
 	}
-	l := lineage.LostData(v)
-	if step := rescue(v, l); step != nil {
+	l := lineage.FindRestartLoss(v)
+	if step := quarantineUnpromotable(v, l); step != nil {
 		return step
 	}
 	switch {
 	case len(l.Stale) > 0:
-		return steps.Measure{Instances: l.Stale, Reason: cmp.Or(l.What, "the master was restarted"), For: lineage.ReplyTime, Urgent: true}
+		return steps.Measure{Instances: l.Stale, Reason: cmp.Or(l.Reason, "the master was restarted"), For: lineage.ReplyTimeout, Urgent: true}
 	case l.RunID != "":
-		return open(v, l.At, l.What, l.RunID)
+		return planFailover(v, l.At, l.Reason, l.RunID)
 	}
 	if to, ok := betterLeader(v, m.Address); ok && v.State.DownVotes(m, m.Address) > 0 && longInMinority(v) {
 		return steps.Transfer{To: to, Reason: fmt.Sprintf("only this node cannot reach master %s", m.Address)}
@@ -45,52 +45,52 @@ func begin(v observed.View) steps.Step {
 	return nil
 }
 
-// open returns the failover to open. It waits, up to one probe period, for the INFO of replicas that answer and were not read
+// planFailover returns the failover to open. It waits, up to one probe period, for the INFO of replicas that answer and were not read
 // lately: the one with the freshest data could be among them. lostRunID is the process of the master that came back without its data; "" for none.
-func open(v observed.View, due time.Time, reason, lostRunID string) steps.Step {
-	if wait := v.Memory.Attempts.Again.Sub(v.Now); wait > 0 {
+func planFailover(v observed.View, due time.Time, reason, lostRunID string) steps.Step {
+	if wait := v.Memory.Attempts.RetryAt.Sub(v.Now); wait > 0 {
 		return steps.Rest{Reason: fmt.Sprintf("backing off after aborted failovers (%d so far)", v.Memory.Attempts.Aborted), For: wait}
 	}
 	period := v.ProbePeriod()
 	sel := candidates.Select(v, raftfsm.Addr{})
 	if len(sel.Stale) > 0 && v.Now.Sub(due) < period {
 		if lostRunID != "" {
-			period = lineage.ReplyTime // one that is silent for so long is not waited for
+			period = lineage.ReplyTimeout // one that is silent for so long is not waited for
 		}
 		return steps.Measure{Instances: sel.Stale, Reason: "a failover is due", For: period}
 	}
-	if why := candidates.HeldBy(v, sel); why != "" {
+	if why := candidates.HoldObstacle(v, sel); why != "" {
 		return steps.Rest{Reason: why}
 	}
-	if step := succeeded(v); step != nil && v.Master.Hold == nil {
+	if step := adoptExternalPromotion(v); step != nil && v.Master.Hold == nil {
 		return step
 	}
 	if !sel.OK {
-		if successor, ok := lineage.Successor(v); ok && !v.HeldDown(successor) && !v.Master.InMaintenance(successor) {
+		if successor, ok := lineage.PromotedSuccessor(v); ok && !v.DownByQuorum(successor) && !v.Master.InMaintenance(successor) {
 			return steps.Adopt{Address: successor, Reason: "it was already promoted from a replica to master, and no other replica can be promoted"}
 		}
-		if only, ok := lineage.OnlyMaster(v); ok && v.Now.Sub(due) >= observed.FailoverTimeout(v.Master.Options) {
+		if only, ok := lineage.OnlyOtherMasterWithData(v); ok && v.Now.Sub(due) >= observed.FailoverTimeout(v.Master.Options) {
 			return steps.Adopt{Address: only, Reason: "it reports that it is a master and has data, and no replica can be promoted"}
 		}
-		return stuck(v, sel)
+		return transferOrRemeasure(v, sel)
 	}
-	if until, why := candidates.Waits(v, sel); !until.IsZero() {
-		return steps.Measure{Instances: v.ReplicaAddrs(), Reason: why + ", until " + until.UTC().Format(observed.Clock), For: min(v.ProbePeriod(), until.Sub(v.Now)), Awaits: true}
+	if until, why := candidates.UncertainDataWait(v, sel); !until.IsZero() {
+		return steps.Measure{Instances: v.ReplicaAddrs(), Reason: why + ", until " + until.UTC().Format(observed.TimeFormat), For: min(v.ProbePeriod(), until.Sub(v.Now)), AwaitsData: true}
 	}
-	if step := awaits(v, sel.Best); step != nil && lostRunID == "" {
+	if step := awaitMaster(v, sel.Best); step != nil && lostRunID == "" {
 		return step
 	}
-	if until, why := candidates.TooEarly(v, sel.Best); !until.IsZero() {
-		return steps.Measure{Instances: v.ReplicaAddrs(), Reason: why + ", until " + until.UTC().Format(observed.Clock), For: min(v.ProbePeriod(), until.Sub(v.Now)), Awaits: true}
+	if until, why := candidates.EarlyFailoverWait(v, sel.Best); !until.IsZero() {
+		return steps.Measure{Instances: v.ReplicaAddrs(), Reason: why + ", until " + until.UTC().Format(observed.TimeFormat), For: min(v.ProbePeriod(), until.Sub(v.Now)), AwaitsData: true}
 	}
-	if wait := cooling(v); wait > 0 && lostRunID == "" {
+	if wait := cooldownLeft(v); wait > 0 && lostRunID == "" {
 		return steps.Rest{Reason: "after repeated failovers, failover-cooldown delays the next one until " +
-			v.Now.Add(wait).UTC().Format(observed.Clock), For: wait}
+			v.Now.Add(wait).UTC().Format(observed.TimeFormat), For: wait}
 	}
 	b := NewBegin(v, sel, raftfsm.KindAutomatic, reason)
 	b.LostRunID = lostRunID
 	switch {
-	case candidates.RelationOf(v, sel) != lineage.Empty:
+	case candidates.BestRelation(v, sel) != lineage.Empty:
 	case v.State.FeatureLevel() >= raftfsm.TypedReasonsLevel:
 		b.NoData, b.Reason = true, reason+"; no instance is known to have any data"
 	default:
@@ -106,19 +106,19 @@ func rememberAttempts(v observed.View) observed.Attempts {
 	if !m.IsODown() && (m.Failover == nil || m.Failover.Switched) && !v.MasterIsReplica() {
 		return observed.Attempts{}
 	}
-	if f := m.Failover; f != nil && f.Epoch != v.Memory.Open.Epoch && candidates.IsNamedOrder(f) {
+	if f := m.Failover; f != nil && f.Epoch != v.Memory.Open.Epoch && candidates.IsForcedToNamed(f) {
 		mem.Failed = maps.Clone(mem.Failed)
 		delete(mem.Failed, f.To)
 	}
-	if justEnded(v) && gaveUp(v, v.Memory.Open.Epoch) {
-		mem.Again = v.Now.Add(min(time.Second<<min(mem.Aborted, 10), observed.FailoverTimeout(m.Options)))
+	if failoverJustEnded(v) && wasAborted(v, v.Memory.Open.Epoch) {
+		mem.RetryAt = v.Now.Add(min(time.Second<<min(mem.Aborted, 10), observed.FailoverTimeout(m.Options)))
 		mem.Aborted++
 	}
 	return mem
 }
 
-// gaveUp reports whether the failover with the epoch was the last one, automatic, and ended without a switch.
-func gaveUp(v observed.View, epoch uint64) bool {
+// wasAborted reports whether the failover with the epoch was the last one, automatic, and ended without a switch.
+func wasAborted(v observed.View, epoch uint64) bool {
 	h := v.Master.History
 	if len(h) == 0 {
 		return false
@@ -127,18 +127,18 @@ func gaveUp(v observed.View, epoch uint64) bool {
 	return last.Epoch == epoch && !last.Switched && last.Kind == raftfsm.KindAutomatic
 }
 
-// cooling returns for how long the state machine lets no automatic failover begin. Neither a failover that a person orders nor one that
+// cooldownLeft returns for how long the state machine lets no automatic failover begin. Neither a failover that a person orders nor one that
 // replaces another waits for it.
-func cooling(v observed.View) time.Duration {
+func cooldownLeft(v observed.View) time.Duration {
 	return time.Duration(v.Master.Cooling(v.Now.UnixMilli())) * time.Millisecond
 }
 
-// succeeded returns what to do where somebody else has put another member in the place of a master that is down: Sentinels that
+// adoptExternalPromotion returns what to do where somebody else has put another member in the place of a master that is down: Sentinels that
 // were in charge until now, or an operator. Clients write there already, and to promote a second one would lose that. Where
 // another member holds what the promoted one never had, nobody but an operator can choose. nil: nobody has.
-func succeeded(v observed.View) steps.Step {
-	successor, ok := lineage.Successor(v)
-	if !ok || lineage.LeftByFailover(v, successor) || v.HeldDown(successor) || !inCharge(v, successor) {
+func adoptExternalPromotion(v observed.View) steps.Step {
+	successor, ok := lineage.PromotedSuccessor(v)
+	if !ok || lineage.LeftByFailover(v, successor) || v.DownByQuorum(successor) || !isUsedAsMaster(v, successor) {
 		return nil
 	}
 	i, _ := v.Info(successor)
@@ -148,7 +148,7 @@ func succeeded(v observed.View) steps.Step {
 		if o == nil || !fresh || other.Addr == successor || o.ReplID == i.ReplID {
 			continue
 		}
-		if lacks := lacks(v, in, i, other, o); lacks != "" {
+		if lacks := describeMissingData(v, in, i, other, o); lacks != "" {
 			return steps.Hold{Reason: fmt.Sprintf("replica %s was promoted while %s was down, but %s has %s",
 				successor, v.Master.Address, other.Addr, lacks)}
 		}
@@ -156,9 +156,9 @@ func succeeded(v observed.View) steps.Step {
 	return steps.Adopt{Address: successor, Reason: fmt.Sprintf("it was already promoted from a replica to master, and %s is down", v.Master.Address)}
 }
 
-// inCharge reports whether a promoted instance is used as a master: it was written to since, or another member follows it. A
+// isUsedAsMaster reports whether a promoted instance is used as a master: it was written to since, or another member follows it. A
 // replica that merely was restarted as a master looks as if it had been promoted, and nobody was sent to it.
-func inCharge(v observed.View, successor raftfsm.Addr) bool {
+func isUsedAsMaster(v observed.View, successor raftfsm.Addr) bool {
 	i, _ := v.Info(successor)
 	if i == nil {
 		return false
@@ -179,10 +179,10 @@ func inCharge(v observed.View, successor raftfsm.Addr) bool {
 	return false
 }
 
-// lacks says what another member has that a promoted one never had; "" for nothing. Offsets compare within one history
+// describeMissingData says what another member has that a promoted one never had; "" for nothing. Offsets compare within one history
 // only: where both have one that the master has lost, in that one.
-func lacks(v observed.View, successor raftfsm.Instance, i *detector.Info, other raftfsm.Instance, o *detector.Info) string {
-	own, its := lineage.Of(v, successor, i), lineage.Of(v, other, o)
+func describeMissingData(v observed.View, successor raftfsm.Instance, i *detector.Info, other raftfsm.Instance, o *detector.Info) string {
+	own, its := lineage.Classify(v, successor, i), lineage.Classify(v, other, o)
 	had, taken := its.Shared, own.Shared
 	switch {
 	case its.Relation == lineage.None:
@@ -198,9 +198,9 @@ func lacks(v observed.View, successor raftfsm.Instance, i *detector.Info, other 
 	return fmt.Sprintf("%d bytes of writes that the promoted instance never received", had-taken)
 }
 
-// stuck returns what to do where a failover is due and no replica can be promoted: hand over to a node that sees more, or
+// transferOrRemeasure returns what to do where a failover is due and no replica can be promoted: hand over to a node that sees more, or
 // look again.
-func stuck(v observed.View, sel candidates.Selection) steps.Step {
+func transferOrRemeasure(v observed.View, sel candidates.Selection) steps.Step {
 	for _, c := range sel.Candidates {
 		if c.Rejection != candidates.RejectDown && c.Rejection != candidates.RejectUnseen && c.Rejection != candidates.RejectStale || !longWithoutCandidate(v) {
 			continue
@@ -216,15 +216,15 @@ func stuck(v observed.View, sel candidates.Selection) steps.Step {
 func NewBegin(v observed.View, sel candidates.Selection, kind raftfsm.FailoverKind, reason string) steps.Begin {
 	m := v.Master
 	b := steps.Begin{
-		Kind: kind, Generation: m.Generation, From: m.Address, To: sel.Best, Candidates: recorded(v, sel.Candidates), Reason: reason,
-		OldOffset: -1, OldOffsetAgeMs: -1, OldReplID: v.Fact().ReplID,
+		Kind: kind, Generation: m.Generation, From: m.Address, To: sel.Best, Candidates: candidatesForLevel(v, sel.Candidates), Reason: reason,
+		OldOffset: -1, OldOffsetAgeMs: -1, OldReplID: v.MasterRecord().ReplID,
 	}
-	if o, ok := v.Observe(m.Address); ok && o.Info != nil && !isOutdated(o.Info, v.Fact()) {
+	if o, ok := v.Observe(m.Address); ok && o.Info != nil && !isOutdated(o.Info, v.MasterRecord()) {
 		b.OldOffset, b.OldOffsetAgeMs = o.Info.Offset, v.Now.Sub(o.InfoAt).Milliseconds()
 		b.OldReplID = o.Info.ReplID
 	}
 	if v.State.FeatureLevel() >= raftfsm.QuarantineLevel {
-		b.Dropped = candidates.Dropped(v, sel.Best)
+		b.Dropped = candidates.DroppedWrites(v, sel.Best)
 	}
 	return b
 }
@@ -237,8 +237,8 @@ func isOutdated(i *detector.Info, fact raftfsm.Instance) bool {
 // behindLevel is the feature level from which a failover says how far its candidates are behind.
 const behindLevel = 3
 
-// recorded are candidates as a failover may name them at the present feature level.
-func recorded(v observed.View, all []raftfsm.Candidate) []raftfsm.Candidate {
+// candidatesForLevel are candidates as a failover may name them at the present feature level.
+func candidatesForLevel(v observed.View, all []raftfsm.Candidate) []raftfsm.Candidate {
 	if v.State.FeatureLevel() >= behindLevel {
 		return all
 	}

@@ -18,7 +18,7 @@ func (s *scene) fail() {
 		failed = map[raftfsm.Addr]int{}
 	}
 	failed[s.master().Failover.To]++
-	s.v.Memory.Attempts.Failed, s.v.Memory.Attempts.At = failed, s.now
+	s.v.Memory.Attempts.Failed, s.v.Memory.Attempts.LastFailedAt = failed, s.now
 }
 
 // Every candidate refuses for an hour: failovers come ever more slowly, say briefly why, and end with failover-timeout.
@@ -36,7 +36,7 @@ func TestFailoversOfAChainAreFewAndBounded(t *testing.T) {
 			continue
 		case steps.Promote:
 			s.fail()
-			s.v.Memory.Follow.Avoid = nil
+			s.v.Memory.Follow.RetryAt = nil
 		case steps.Rest:
 			wait = max(step.For, wait)
 		case steps.End:

@@ -121,7 +121,7 @@ func (c *cluster) pass(d time.Duration) {
 		}
 		c.now = c.now.Add(min(tick, until.Sub(c.now)))
 		index := c.st.Index()
-		c.look()
+		c.observeAll()
 		c.act()
 		if c.calm++; c.cared || c.st.Index() != index {
 			c.calm = 0
@@ -129,8 +129,8 @@ func (c *cluster) pass(d time.Duration) {
 	}
 }
 
-// look has the instances replicate, and the nodes probe them and commit what has changed.
-func (c *cluster) look() {
+// observeAll has the instances replicate, and the nodes probe them and commit what has changed.
+func (c *cluster) observeAll() {
 	ping := c.now.Sub(c.pinged) >= 10*time.Second
 	if ping {
 		c.pinged = c.now
@@ -145,15 +145,15 @@ func (c *cluster) look() {
 		c.state(c.leader) // what was read the last time
 	}
 	c.replicate()
-	c.v.Renewed, c.v.Heard, c.v.NotProbing, c.v.Unaware = map[string]bool{}, []string{}, nil, nil
+	c.v.Renewed, c.v.Reachable, c.v.NotProbing, c.v.UnawareOfSwitch = map[string]bool{}, []string{}, nil, nil
 	for _, n := range c.nodes {
 		if !n.up {
 			continue
 		}
 		c.v.Renewed[n.id] = true
-		c.v.Heard = append(c.v.Heard, n.id)
+		c.v.Reachable = append(c.v.Reachable, n.id)
 		if n.lags {
-			c.v.Unaware = append(c.v.Unaware, n.id)
+			c.v.UnawareOfSwitch = append(c.v.UnawareOfSwitch, n.id)
 		}
 		for _, r := range c.servers {
 			n.probe(r, c)
@@ -167,7 +167,7 @@ func (c *cluster) look() {
 	}
 	for _, n := range c.nodes {
 		switch {
-		case n.up && (n != c.leader || c.v.Braked == ""):
+		case n.up && (n != c.leader || c.v.BrakeReason == ""):
 			c.vote(n)
 		case !n.up && c.now.Sub(n.died) > 3*time.Second:
 			c.expire(n)
@@ -176,7 +176,7 @@ func (c *cluster) look() {
 }
 
 // hasLeader reports whether a majority of the nodes is there to agree on anything.
-func (c *cluster) hasLeader() bool { return !c.leaderless && 2*len(c.v.Heard) > len(c.nodes) }
+func (c *cluster) hasLeader() bool { return !c.leaderless && 2*len(c.v.Reachable) > len(c.nodes) }
 
 // replicate has every replica take what its master has.
 func (c *cluster) replicate() {
@@ -213,7 +213,7 @@ func (c *cluster) act() {
 			return
 		}
 		c.now = c.now.Add(time.Millisecond)
-		c.look()
+		c.observeAll()
 	}
 	if !c.restless { // each new leader makes its first attempt at once, so that elections alone set the pace
 		c.t.Fatalf("the leader does not come to rest: %#v", c.next())
@@ -223,10 +223,10 @@ func (c *cluster) act() {
 // step does the next thing, and reports whether there was any but to wait.
 func (c *cluster) step() bool {
 	step := c.next()
-	if p, is := step.(steps.Promote); is && c.v.Memory.Follow.Avoids(p.Failover.To, c.now) {
+	if p, is := step.(steps.Promote); is && c.v.Memory.Follow.InBackoff(p.Failover.To, c.now) {
 		step = steps.Rest{Reason: "promoting the candidate failed, and there is no better replica"}
 	}
-	c.wait, c.cared, c.lookAt = "", failover.NeedsCare(c.master()), c.now.Add(5*time.Second)
+	c.wait, c.cared, c.lookAt = "", failover.DependsOnObservations(c.master()), c.now.Add(5*time.Second)
 	switch step := step.(type) {
 	case steps.Rest:
 		c.wait = step.Reason
@@ -236,11 +236,11 @@ func (c *cluster) step() bool {
 		return false
 	case steps.Measure:
 		c.wait, c.cared = step.Reason, true
-		c.ask(step.Instances...)
+		c.refreshInfo(step.Instances...)
 		return false
 	case steps.Prepare:
 		c.wait, c.cared = "a failover may be near", true
-		c.ask(step.Instances...)
+		c.refreshInfo(step.Instances...)
 		return false
 	case steps.Transfer:
 		if c.now.Sub(c.moved) < 30*time.Second {

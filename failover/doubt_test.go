@@ -163,7 +163,7 @@ func TestMasterIsReadAfterItsReplicaBeforeItIsReplaced(t *testing.T) {
 	s := newScene(t, 1)
 	s.see(addr(1), func(o *detector.Observation) {
 		o.Info = replicaInfo()
-		o.Info.RunID, o.Info.MasterHost, o.Info.ReplID = s.view().Fact().RunID, "10.9.9.9", foreignID
+		o.Info.RunID, o.Info.MasterHost, o.Info.ReplID = s.view().MasterRecord().RunID, "10.9.9.9", foreignID
 	})
 	s.see(addr(2), func(o *detector.Observation) { o.Info.ReplID = foreignID })
 	s.fact(addr(1), raftfsm.RoleReplica, foreignID, "")

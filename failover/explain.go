@@ -29,13 +29,13 @@ type Explanation struct {
 func Explain(v observed.View) Explanation {
 	e := Explanation{Choice: candidates.Select(v, raftfsm.Addr{}), MasterAgeMs: -1}
 	e.Planned, e.Switchover = Preflight(v, raftfsm.Addr{})
-	e.Switchover = append(uncommittable(v, 0), e.Switchover...)
+	e.Switchover = append(quorumBlockers(v, 0), e.Switchover...)
 	r := Ready(v)
 	if b, begins := r.next.(steps.Begin); begins && b.To != e.Choice.Best { // else the master's own words tell more of the others
-		e.Choice = candidates.Select(afterDeath(v), raftfsm.Addr{})
+		e.Choice = candidates.Select(viewWithMasterDown(v), raftfsm.Addr{})
 	}
 	for _, b := range r.Blockers {
-		if b.Code == BlockReplication && e.Choice.OK && waitsFor(r.next) == "" {
+		if b.Code == BlockReplication && e.Choice.OK && dataWaitReason(r.next) == "" {
 			e.Warnings = append(e.Warnings, b)
 		} else {
 			e.Failover = append(e.Failover, b)

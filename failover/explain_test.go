@@ -66,20 +66,20 @@ func TestBlockers(t *testing.T) {
 		}, list{"in_progress"}, list{"in_progress", "master_down"}},
 		{"another lineage", 1, info(2, func(i *detector.Info) { i.ReplID = foreignID }), list{"lineage"}, list{"lineage"}},
 		{"quorum", 1, func(s *scene) { set(s, "quorum", "4") }, list{"quorum_impossible"}, nil},
-		{"unheard", 1, func(s *scene) { s.v.Heard = list{"a"} }, list{"voters_unheard"}, list{"voters_unheard"}},
+		{"unheard", 1, func(s *scene) { s.v.Reachable = list{"a"} }, list{"voters_unheard"}, list{"voters_unheard"}},
 		{"a majority is heard, the quorum is not", 1, func(s *scene) {
 			set(s, "quorum", "3")
-			s.v.Heard = list{"a", "b"}
+			s.v.Reachable = list{"a", "b"}
 		}, list{"voters_unheard"}, nil},
-		{"who hears a leader knows of a majority", 1, func(s *scene) { s.v.Heard, s.v.Leader = nil, "b" }, nil, nil},
+		{"who hears a leader knows of a majority", 1, func(s *scene) { s.v.Reachable, s.v.Leader = nil, "b" }, nil, nil},
 		{"and of no more", 1, func(s *scene) {
 			set(s, "quorum", "3")
-			s.v.Heard, s.v.Leader = nil, "b"
+			s.v.Reachable, s.v.Leader = nil, "b"
 		}, list{"voters_unheard"}, nil},
-		{"who hears none knows of itself", 1, func(s *scene) { s.v.Heard = nil }, list{"no_leader"}, list{"no_leader"}},
+		{"who hears none knows of itself", 1, func(s *scene) { s.v.Reachable = nil }, list{"no_leader"}, list{"no_leader"}},
 		{"given up", 1, func(s *scene) {
 			s.down(addr(1), "a", "b")
-			s.v.Memory.Attempts.Again, s.v.Memory.Attempts.Aborted = s.now.Add(time.Second), 1
+			s.v.Memory.Attempts.RetryAt, s.v.Memory.Attempts.Aborted = s.now.Add(time.Second), 1
 		}, list{"backoff"}, list{"master_down"}},
 		{"by votes that nobody stands by", 1, func(s *scene) {
 			s.down(addr(1), "a", "b")
@@ -87,9 +87,9 @@ func TestBlockers(t *testing.T) {
 		}, list{"votes_unconfirmed"}, list{"master_down"}},
 		{"who does not lead confirms none", 1, func(s *scene) {
 			s.down(addr(1), "a", "b")
-			s.v.Renewed, s.v.Heard, s.v.Leader = nil, nil, "b"
+			s.v.Renewed, s.v.Reachable, s.v.Leader = nil, nil, "b"
 		}, nil, list{"master_down"}},
-		{"brake", 1, func(s *scene) { s.v.Braked = "it doubts itself" }, list{"brake"}, nil},
+		{"brake", 1, func(s *scene) { s.v.BrakeReason = "it doubts itself" }, list{"brake"}, nil},
 		{"the master was never read", 1, see(1, func(_ *scene, o *detector.Observation) { o.Info = nil }), nil, list{"master_unseen"}},
 		{"the master was read long ago", 1, see(1, func(s *scene, o *detector.Observation) { o.InfoAt = s.now.Add(-time.Minute) }), nil, list{"master_unseen"}},
 		{"the master says that it is a replica", 1, info(1, func(i *detector.Info) { i.Role = raftfsm.RoleReplica }), nil, list{"master_role"}},
@@ -278,7 +278,7 @@ func TestGlance(t *testing.T) {
 		s.now = s.now.Add(c.age)
 		v := s.view()
 		looked := failover.Explain(v)
-		v.Glance = true
+		v.AllowOldInfo = true
 		glanced := failover.Explain(v)
 		if len(looked.Failover) != c.explain || len(glanced.Failover) != c.glance || glanced.MasterAgeMs != c.age.Milliseconds() {
 			t.Errorf("after %s: %v, at a glance %v; want %d and %d", c.age, looked.Failover, glanced.Failover, c.explain, c.glance)
@@ -291,7 +291,7 @@ func BenchmarkExplain(b *testing.B) {
 	s := newScene(b, 2)
 	s.raise(raftfsm.Level)
 	v := s.view()
-	v.Glance = true
+	v.AllowOldInfo = true
 	b.ReportAllocs()
 	for b.Loop() {
 		failover.Explain(v)

@@ -42,7 +42,7 @@ func newScene(t testing.TB, replicas int, kv ...string) *scene {
 		s.fact(addr(n), raftfsm.RoleReplica, replID, replID)
 		s.see(addr(n), func(o *detector.Observation) { o.Info = replicaInfo() })
 	}
-	s.v = observed.View{Self: "a", Renewed: map[string]bool{"a": true, "b": true, "c": true}, Heard: []string{"a", "b", "c"}}
+	s.v = observed.View{Self: "a", Renewed: map[string]bool{"a": true, "b": true, "c": true}, Reachable: []string{"a", "b", "c"}}
 	return s
 }
 
@@ -256,7 +256,7 @@ func (s *scene) end() steps.End {
 
 // newLeader forgets what a leadership remembers; votes up to now are older than the next one.
 func (s *scene) newLeader() {
-	s.v.Memory, s.v.Since = observed.Memory{}, s.st.Index()
+	s.v.Memory, s.v.LeadershipIndex = observed.Memory{}, s.st.Index()
 }
 
 // promoted makes an instance a master that left the group's history at an offset.
@@ -276,5 +276,5 @@ func (s *scene) switched() {
 			Address: f.To.Proto(), RunId: i.RunID, Role: i.Role, ReplId: i.ReplID, ReplId2: i.ReplID2, SecondOffset: i.SecondOffset, SyncedReplId: replID,
 		},
 	}}})
-	s.v.Memory.Follow.Saved = f.Epoch
+	s.v.Memory.Follow.SavedEpoch = f.Epoch
 }

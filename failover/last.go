@@ -11,15 +11,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// pending returns the instances at which a command of the last failover may still wait. These are both sides of a failover that ended without a switch,
+// instancesToRecheck returns the instances at which a command of the last failover may still wait. These are both sides of a failover that ended without a switch,
 // and the candidates that it gave up before another became the master.
-func pending(v observed.View) []raftfsm.Addr {
+func instancesToRecheck(v observed.View) []raftfsm.Addr {
 	failovers := v.Failovers()
 	if v.Master.Failover != nil || len(failovers) == 0 {
 		return nil
 	}
 	var out []raftfsm.Addr
-	if f := lineage.Unswitched(v); f != nil {
+	if f := lineage.LastAbortedFailover(v); f != nil {
 		out = append(out, f.From)
 	}
 	epoch := failovers[0].Epoch
@@ -35,16 +35,16 @@ func pending(v observed.View) []raftfsm.Addr {
 	return out
 }
 
-// readPending reads these instances again: the master may still step down, and a candidate become a master. A command waits in the connection of a
+// recheckAfterAbort reads these instances again: the master may still step down, and a candidate become a master. A command waits in the connection of a
 // process that stands still, and is executed once that goes on, after the failover has ended; an earlier leader may send one late where it
 // cannot be locked out; and what was read before this leadership says nothing of what the last one did. Each is read twice, because the first answer of a
 // process that goes on may come before the command is executed. One that is down, or tells us nothing, is not waited for.
-func readPending(v observed.View) steps.Step {
+func recheckAfterAbort(v observed.View) steps.Step {
 	var out []raftfsm.Addr
-	for _, a := range pending(v) {
+	for _, a := range instancesToRecheck(v) {
 		_, member := v.Master.Instance(a)
 		o, seen := v.Observe(a)
-		first, once := v.Memory.Last.Reread[a]
+		first, once := v.Memory.LastFailover.FirstReadAt[a]
 		if member && seen && o.Info != nil && !o.Down && !o.AuthRejected && !(once && o.InfoAt.Sub(first) >= v.ProbePeriod()/2) {
 			out = append(out, a)
 		}
@@ -55,22 +55,22 @@ func readPending(v observed.View) steps.Step {
 	return steps.Measure{Instances: out, Reason: "re-checking the instances that an aborted failover may have changed", For: v.ProbePeriod()}
 }
 
-// rememberLast notes when each instance of [pending] was first read since the failover ended.
-func rememberLast(v observed.View) observed.Last {
-	mem := v.Memory.Last
-	if mem.Since.IsZero() || justEnded(v) {
-		return observed.Last{Since: v.Now}
+// rememberLastFailover notes when each instance of [instancesToRecheck] was first read since the failover ended.
+func rememberLastFailover(v observed.View) observed.LastFailover {
+	mem := v.Memory.LastFailover
+	if mem.Since.IsZero() || failoverJustEnded(v) {
+		return observed.LastFailover{Since: v.Now}
 	}
-	instances := pending(v)
+	instances := instancesToRecheck(v)
 	if len(instances) == 0 {
-		mem.Reread = nil
+		mem.FirstReadAt = nil
 	}
 	for _, a := range instances {
 		o, _ := v.Observe(a)
-		if _, once := mem.Reread[a]; !once && o.InfoAt.After(mem.Since) {
+		if _, once := mem.FirstReadAt[a]; !once && o.InfoAt.After(mem.Since) {
 			reread := map[raftfsm.Addr]time.Time{a: o.InfoAt}
-			maps.Copy(reread, mem.Reread)
-			mem.Reread = reread
+			maps.Copy(reread, mem.FirstReadAt)
+			mem.FirstReadAt = reread
 		}
 	}
 	return mem
@@ -81,7 +81,7 @@ func rememberLast(v observed.View) observed.Last {
 func undoStepDown(v observed.View) steps.Step {
 	m := v.Master
 	master, fresh := v.Info(m.Address)
-	if m.Pause == nil || m.Hold != nil || !fresh || master.Role != raftfsm.RoleReplica || len(lineage.Masters(v)) > 0 || !lineage.HandedBack(v, master) {
+	if m.Pause == nil || m.Hold != nil || !fresh || master.Role != raftfsm.RoleReplica || len(lineage.OtherMasters(v)) > 0 || !lineage.SteppedDownInAbortedFailover(v, master) {
 		return nil
 	}
 	return steps.Reappoint{Reason: "the switchover was aborted, and " + m.Address.String() + " is still a replica"}

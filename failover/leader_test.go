@@ -16,22 +16,22 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// ask has instances read at the next look.
-func (c *cluster) ask(all ...raftfsm.Addr) {
+// refreshInfo has instances read at the next look.
+func (c *cluster) refreshInfo(all ...raftfsm.Addr) {
 	for _, a := range all {
 		c.leader.asked[a] = true
 	}
 }
 
-// say tells what was done.
-func (c *cluster) say(format string, args ...any) {
+// logf tells what was done.
+func (c *cluster) logf(format string, args ...any) {
 	fmt.Fprintf(&c.log, "%s %s\n", c.now.Format("15:04:05.0"), fmt.Sprintf(format, args...))
 }
 
 // reach gives the server at an address where the leader reaches it.
 func (c *cluster) reach(a raftfsm.Addr) (*redis, bool) {
 	r := c.server(a)
-	return r, r != nil && r.answers() && !c.leader.unreached[a]
+	return r, r != nil && r.responds() && !c.leader.unreached[a]
 }
 
 // perform does a step as the executor does, to the instances and to the state.
@@ -39,7 +39,7 @@ func (c *cluster) perform(step steps.Step) {
 	m := c.master()
 	switch step := step.(type) {
 	case steps.Begin:
-		c.say("failover from %s to %s: %s", step.From, step.To, step.Reason)
+		c.logf("failover from %s to %s: %s", step.From, step.To, step.Reason)
 		c.commit(step)
 	case steps.Promote:
 		c.promote(step.Failover)
@@ -50,13 +50,13 @@ func (c *cluster) perform(step steps.Step) {
 	case steps.Save:
 		if r, ok := c.reach(m.Address); ok {
 			r.rewrite()
-			c.v.Memory.Follow.Saved = step.Failover.Epoch
+			c.v.Memory.Follow.SavedEpoch = step.Failover.Epoch
 		} else {
-			c.v.Memory.Follow.Unsaved++
+			c.v.Memory.Follow.SaveFailures++
 			c.fail()
 		}
 	case steps.Move:
-		c.v.Memory.Move.Epoch, c.v.Memory.Move.Early = step.Failover.Epoch, len(c.v.Unaware) > 0
+		c.v.Memory.Move.Epoch, c.v.Memory.Move.Early = step.Failover.Epoch, len(c.v.UnawareOfSwitch) > 0
 	case steps.Repoint:
 		for _, a := range step.Actions {
 			c.repoint(a)
@@ -65,14 +65,14 @@ func (c *cluster) perform(step steps.Step) {
 		c.isolate(step.Instance)
 	case steps.EndQuarantine:
 		c.apply(c.endQuarantine(step.Instance, step.Reason))
-		c.say("the quarantine of %s ends: %s", step.Instance, c.lastEvent().Detail)
+		c.logf("the quarantine of %s ends: %s", step.Instance, c.lastEvent().Detail)
 	case steps.PauseWrites:
-		c.v.Memory.Check = observed.Check{RunID: step.RunID, PausedAt: c.now}
+		c.v.Memory.WritePause = observed.WritePause{RunID: step.RunID, PausedAt: c.now}
 	case steps.UnpauseWrites:
-		c.v.Memory.Check = observed.Check{}
+		c.v.Memory.WritePause = observed.WritePause{}
 	case steps.Guess:
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Guess{Guess: &raftlogv1.Guess{Master: m.Name, Generation: m.Generation, Chosen: step.Chosen.Proto(), Keys: step.Keys}}})
-		c.say("%s is chosen by a guess: %s", step.Chosen, c.lastEvent().Detail)
+		c.logf("%s is chosen by a guess: %s", step.Chosen, c.lastEvent().Detail)
 	case steps.Record:
 		for _, a := range step.Following {
 			c.record(raftfsm.StepRepoint, a)
@@ -80,12 +80,12 @@ func (c *cluster) perform(step steps.Step) {
 	case steps.End:
 		c.end(step)
 	case steps.Adopt:
-		c.say("%s is adopted as the master: %s", step.Address, step.Reason)
+		c.logf("%s is adopted as the master: %s", step.Address, step.Reason)
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: &raftlogv1.Adopt{
 			Master: m.Name, Generation: m.Generation, Address: step.Address.Proto(), Reason: step.Reason,
 		}}})
 	case steps.Hold:
-		c.say("held until an operator decides: %s", step.Reason)
+		c.logf("held until an operator decides: %s", step.Reason)
 		c.hold(step)
 	case steps.Reappoint:
 		r, ok := c.reach(m.Address)
@@ -93,26 +93,26 @@ func (c *cluster) perform(step steps.Step) {
 			c.fail()
 			return
 		}
-		c.say("%s is made the master again: %s", r.addr, step.Reason)
+		c.logf("%s is made the master again: %s", r.addr, step.Reason)
 		r.promote()
 		r.rewrite()
-		c.ask(r.addr)
+		c.refreshInfo(r.addr)
 	case steps.EndPause:
-		c.say("the pause is over")
+		c.logf("the pause is over")
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: m.Name, UntilMs: step.UntilMs}}})
 	case steps.BeginMaintenance:
-		c.say("%s is left alone: %s", step.Instance, step.Reason)
+		c.logf("%s is left alone: %s", step.Instance, step.Reason)
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
 			Instance: step.Instance.Proto(), Reason: step.Reason, ExpectedRevision: step.Revision,
 		}}})
 	case steps.EndMaintenance:
-		c.say("the maintenance of %s is over", step.Instance)
+		c.logf("the maintenance of %s is over", step.Instance)
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
 			Instance: step.Instance.Proto(), End: true, UntilMs: step.UntilMs, ExpectedRevision: step.Revision,
 		}}})
 	case steps.Await:
 		if step.Await != nil {
-			c.say("%s is waited for: %s", m.Address, step.Reason)
+			c.logf("%s is waited for: %s", m.Address, step.Reason)
 		}
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Await{Await: step.Await.Proto(m)}})
 	case steps.Confirm:
@@ -120,7 +120,7 @@ func (c *cluster) perform(step steps.Step) {
 	case steps.Verify:
 		c.find()
 	case steps.Transfer:
-		c.say("node %s takes over leadership: %s", step.To, step.Reason)
+		c.logf("node %s takes over leadership: %s", step.To, step.Reason)
 		c.leads(c.node(step.To))
 	case steps.ReadLimits, steps.LimitWrites, steps.LiftFence, steps.PutBackLimits:
 		c.limit(step)
@@ -144,19 +144,19 @@ func (c *cluster) record(name string, a raftfsm.Addr) {
 func (c *cluster) promote(f *raftfsm.Failover) {
 	r, ok := c.reach(f.To)
 	if !ok {
-		c.blame(f.To, "does not respond")
+		c.notePromotionFailure(f.To, "does not respond")
 		return
 	}
 	v := c.view()
 	already, why := candidates.CheckPromotable(v, f.To, r.info(c.servers, c.now))
 	switch {
 	case why != "":
-		c.blame(f.To, why)
+		c.notePromotionFailure(f.To, why)
 		return
 	case r.unfit:
-		c.blame(f.To, "refuses REPLICAOF NO ONE")
+		c.notePromotionFailure(f.To, "refuses REPLICAOF NO ONE")
 		return
-	case !already && failover.MayGiveWay(v, f):
+	case !already && failover.MayHandOver(v, f):
 		if old, ok := c.reach(f.From); ok {
 			c.stepDown(v, f, old, r)
 		}
@@ -169,7 +169,7 @@ func (c *cluster) promote(f *raftfsm.Failover) {
 		return
 	}
 	if lineage.CandidateIsEmpty(f, r.info(c.servers, c.now)) {
-		c.blame(f.To, "it resynced from the master after the master lost its data")
+		c.notePromotionFailure(f.To, "it resynced from the master after the master lost its data")
 		return
 	}
 	c.switchTo(f, r)
@@ -187,18 +187,18 @@ func (c *cluster) interrupted(at string) bool {
 		return false
 	}
 	c.dieAt = ""
-	c.say("the leader dies")
+	c.logf("the leader dies")
 	c.dies(c.leader)
 	return true
 }
 
-// blame notes that an attempt on a candidate has failed.
-func (c *cluster) blame(a raftfsm.Addr, why string) {
+// notePromotionFailure notes that an attempt on a candidate has failed.
+func (c *cluster) notePromotionFailure(a raftfsm.Addr, why string) {
 	mem := &c.v.Memory
 	mem.Attempts.Failed = with(mem.Attempts.Failed, a, mem.Attempts.Failed[a]+1)
-	mem.Attempts.At, mem.Attempts.Why = c.now, fmt.Sprintf("%s: %s", a, why)
-	mem.Follow.Avoid = with(mem.Follow.Avoid, a, c.now.Add(10*time.Millisecond<<min(mem.Attempts.Failed[a]-1, 7)))
-	c.say("%s is not promoted: it %s", a, why)
+	mem.Attempts.LastFailedAt, mem.Attempts.LastError = c.now, fmt.Sprintf("%s: %s", a, why)
+	mem.Follow.RetryAt = with(mem.Follow.RetryAt, a, c.now.Add(10*time.Millisecond<<min(mem.Attempts.Failed[a]-1, 7)))
+	c.logf("%s is not promoted: it %s", a, why)
 }
 
 // with is a copy of m that has v for a.
@@ -223,9 +223,9 @@ func (c *cluster) stepDown(v observed.View, f *raftfsm.Failover, old, to *redis)
 			return to.addr.String() + " lacks writes that the old master has"
 		}
 		c.lead(old, to)
-		c.say("%s gives way to %s, which has all of its writes", f.From, f.To)
+		c.logf("%s gives way to %s, which has all of its writes", f.From, f.To)
 	}
-	if !candidates.Level(old.info(c.servers, c.now), to.info(c.servers, c.now)) {
+	if !candidates.CaughtUp(old.info(c.servers, c.now), to.info(c.servers, c.now)) {
 		return to.addr.String() + " lacks writes that the old master has"
 	}
 	c.given = true
@@ -268,7 +268,7 @@ func (c *cluster) handOver(f *raftfsm.Failover) {
 func (c *cluster) rollBack(f *raftfsm.Failover, why string) {
 	if old, ok := c.reach(f.From); ok {
 		old.promote()
-		c.ask(f.From)
+		c.refreshInfo(f.From)
 	}
 	c.end(steps.End{Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted, Reason: why})
 }
@@ -290,17 +290,17 @@ func (c *cluster) switchTo(f *raftfsm.Failover, r *redis) {
 			Address: f.To.Proto(), RunId: i.RunID, Role: i.Role, ReplId: i.ReplID, ReplId2: i.ReplID2, SecondOffset: i.SecondOffset, SyncedReplId: was.SyncedReplID,
 		},
 	}}})
-	c.ask(f.From, f.To)
-	c.say("%s is the master", f.To)
+	c.refreshInfo(f.From, f.To)
+	c.logf("%s is the master", f.To)
 }
 
 // end closes the open failover.
 func (c *cluster) end(e steps.End) {
 	lost := ""
 	if e.Outcome != raftfsm.OutcomeAborted {
-		lost = lostWords(e.Loss)
+		lost = describeLoss(e.Loss)
 	}
-	c.say("the failover has %s: %s%s", outcomes[e.Outcome], e.Reason, lost)
+	c.logf("the failover has %s: %s%s", outcomes[e.Outcome], e.Reason, lost)
 	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_EndFailover{EndFailover: &raftlogv1.EndFailover{
 		Master: "m", Epoch: e.Epoch, Outcome: e.Outcome, Reason: e.Reason, Loss: &raftlogv1.Loss{Kind: e.Loss.Kind, Bytes: e.Loss.Bytes},
 	}}})
@@ -311,34 +311,34 @@ func (c *cluster) repoint(a steps.Follow) {
 	r, ok := c.reach(a.Addr)
 	head, there := c.reach(c.master().Address)
 	if !ok || !there {
-		c.v.Memory.Follow.Avoid = with(c.v.Memory.Follow.Avoid, a.Addr, c.now.Add(100*time.Millisecond))
+		c.v.Memory.Follow.RetryAt = with(c.v.Memory.Follow.RetryAt, a.Addr, c.now.Add(100*time.Millisecond))
 		return
 	}
 	v, was, is := c.view(), r.info(c.servers, c.now), head.info(c.servers, c.now)
 	m := v.Master
-	c.ask(a.Addr, m.Address)
-	order := topology.OrderFor(v, a.Addr, was, is)
+	c.refreshInfo(a.Addr, m.Address)
+	order := topology.ActionFor(v, a.Addr, was, is)
 	if order.Reason == "" {
-		c.v.Memory.Follow.Avoid = with(c.v.Memory.Follow.Avoid, a.Addr, c.now.Add(100*time.Millisecond))
+		c.v.Memory.Follow.RetryAt = with(c.v.Memory.Follow.RetryAt, a.Addr, c.now.Add(100*time.Millisecond))
 		return
 	}
 	if order.Quarantine != nil {
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Quarantine{Quarantine: &raftlogv1.Quarantine{
 			Master: m.Name, Generation: m.Generation, Instance: a.Addr.Proto(), Evidence: order.Quarantine.Proto(),
 		}}})
-		c.say("%s is quarantined: %s", a.Addr, order.Reason)
+		c.logf("%s is quarantined: %s", a.Addr, order.Reason)
 		r.follow(raftfsm.Nowhere)
 		r.rewrite()
 		return
 	}
-	taken := lineage.Taken(v, a.Addr, was)
+	taken := lineage.TakenByOutsideMaster(v, a.Addr, was)
 	c.lead(r, head)
 	r.rewrite()
-	c.v.Memory.Follow.Repointed = with(c.v.Memory.Follow.Repointed, a.Addr, c.now)
+	c.v.Memory.Follow.RepointedAt = with(c.v.Memory.Follow.RepointedAt, a.Addr, c.now)
 	f := lastFrom(m, a.Addr)
 	lost := ""
 	if a.Demote && m.Options.KeepLostWrites {
-		if from, _, ok := lineage.LostFrom(m, f, was, is); ok {
+		if from, _, ok := lineage.LostWritesOffset(m, f, was, is); ok {
 			lost = fmt.Sprintf("; its writes from offset %d to %d are kept in a file", from, was.Offset)
 		}
 	}
@@ -350,25 +350,25 @@ func (c *cluster) repoint(a steps.Follow) {
 	case a.Demote && f != nil:
 		promoted, _ := m.Instance(f.To)
 		loss := lineage.Loss(f, promoted, was)
-		lost += lostWords(loss)
+		lost += describeLoss(loss)
 		correct.Kind, correct.Epoch, correct.Loss = raftfsm.CorrectionDemoted, f.Epoch, &raftlogv1.Loss{Kind: loss.Kind, Bytes: loss.Bytes}
 		c.try(&raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: correct}})
 	case m.Failover == nil:
 		c.try(&raftlogv1.Command{Op: &raftlogv1.Command_Correct{Correct: correct}})
 	}
-	c.say("%s is told to follow %s: %s%s", a.Addr, m.Address, a.Reason, lost)
+	c.logf("%s is told to follow %s: %s%s", a.Addr, m.Address, a.Reason, lost)
 }
 
 // isolate makes a quarantined instance replicate from nowhere again.
 func (c *cluster) isolate(a raftfsm.Addr) {
 	r, ok := c.reach(a)
-	c.ask(a)
+	c.refreshInfo(a)
 	if !ok {
-		c.v.Memory.Follow.Avoid = with(c.v.Memory.Follow.Avoid, a, c.now.Add(100*time.Millisecond))
+		c.v.Memory.Follow.RetryAt = with(c.v.Memory.Follow.RetryAt, a, c.now.Add(100*time.Millisecond))
 		return
 	}
 	if r.role == raftfsm.RoleMaster || r.of != raftfsm.Nowhere {
-		c.say("%s is isolated again", a)
+		c.logf("%s is isolated again", a)
 	}
 	r.follow(raftfsm.Nowhere)
 	r.rewrite()
@@ -442,8 +442,8 @@ func lastFrom(m *raftfsm.Master, a raftfsm.Addr) *raftfsm.Failover {
 	return nil
 }
 
-// lostWords says what a failover has lost.
-func lostWords(l raftfsm.Loss) string {
+// describeLoss says what a failover has lost.
+func describeLoss(l raftfsm.Loss) string {
 	switch {
 	case l == raftfsm.Loss{Kind: raftfsm.LossExact}:
 		return "; nothing is lost"
@@ -475,7 +475,7 @@ func (c *cluster) limit(step steps.Step) {
 	}
 	keep(m.Fence)
 	again := func(a raftfsm.Addr) {
-		c.v.Memory.Fence.Again = with(c.v.Memory.Fence.Again, a, c.now.Add(5*time.Second))
+		c.v.Memory.Fence.RetryAt = with(c.v.Memory.Fence.RetryAt, a, c.now.Add(5*time.Second))
 	}
 	switch step := step.(type) {
 	case steps.ReadLimits:
@@ -497,7 +497,7 @@ func (c *cluster) limit(step steps.Step) {
 			return
 		}
 		r.limits = step.Limits
-		c.v.Memory.Fence.Given = observed.Limits{RunID: r.runID, WriteLimits: step.Limits, At: c.now}
+		c.v.Memory.Fence.Applied = observed.AppliedLimits{RunID: r.runID, WriteLimits: step.Limits, At: c.now}
 		if step.Fence.Equal(m.Fence) {
 			return
 		}
@@ -506,9 +506,9 @@ func (c *cluster) limit(step steps.Step) {
 			names = append(names, a.String())
 		}
 		if len(names) == 0 {
-			c.say("%s takes writes alone", m.Address)
+			c.logf("%s takes writes alone", m.Address)
 		} else {
-			c.say("%s takes writes only while they reach %s", m.Address, strings.Join(names, " and "))
+			c.logf("%s takes writes only while they reach %s", m.Address, strings.Join(names, " and "))
 		}
 		keep(step.Fence)
 	case steps.LiftFence:
@@ -517,7 +517,7 @@ func (c *cluster) limit(step steps.Step) {
 		for _, a := range step.Instances {
 			if r, ok := c.reach(a); ok {
 				r.limits, _ = m.LimitsOf(a)
-				c.v.Memory.Fence.Own = with(c.v.Memory.Fence.Own, a, true)
+				c.v.Memory.Fence.HasOwnLimits = with(c.v.Memory.Fence.HasOwnLimits, a, true)
 				f.PutBack = append(f.PutBack, a.Proto())
 			} else {
 				again(a)

@@ -57,9 +57,9 @@ func TestWhoCountsForTheFence(t *testing.T) {
 			c.change(s, info)
 			s.see(addr(1), func(o *detector.Observation) { o.Info = info })
 			v := s.view()
-			v.Memory.Fence.Given = observed.Limits{RunID: info.RunID, WriteLimits: raftfsm.WriteLimits{ToWrite: 2, MaxLag: 4}, At: v.Now}
+			v.Memory.Fence.Applied = observed.AppliedLimits{RunID: info.RunID, WriteLimits: raftfsm.WriteLimits{ToWrite: 2, MaxLag: 4}, At: v.Now}
 			v.Memory.Fence.LagSince = v.Now.Add(-time.Second) // of those that lag
-			v.Memory.Fence.Own = map[raftfsm.Addr]bool{second: true, third: true, fourth: true}
+			v.Memory.Fence.HasOwnLimits = map[raftfsm.Addr]bool{second: true, third: true, fourth: true}
 			step, wanted := failover.Next(v).(steps.LimitWrites)
 			if wanted != (c.want != nil) {
 				t.Fatalf("got %#v; want %v to count", failover.Next(v), c.want)

@@ -16,9 +16,9 @@ import (
 // while it loads, so the leader keeps renewing a short pause until the master has been checked.
 
 const (
-	// checkPause is how long one pause lasts. It is also the longest that writes wait if the leader dies.
-	checkPause = time.Second
-	renewPause = checkPause / 4
+	// writePauseLease is how long one pause lasts. It is also the longest that writes wait if the leader dies.
+	writePauseLease   = time.Second
+	writePauseRenewal = writePauseLease / 4
 )
 
 // pauseUntilChecked pauses the writes of a master that is loading after a restart, if a replica could
@@ -28,17 +28,17 @@ func pauseUntilChecked(v observed.View) steps.Step {
 	if master == nil {
 		return nil
 	}
-	since := v.Now.Sub(v.Memory.Check.PausedAt)
-	paused := v.Memory.Check.RunID == master.RunID && since < checkPause
+	since := v.Now.Sub(v.Memory.WritePause.PausedAt)
+	paused := v.Memory.WritePause.RunID == master.RunID && since < writePauseLease
 	switch {
 	case paused && !master.Loading:
 		return steps.UnpauseWrites{}
-	case !master.Loading || !detector.From7(master.Version) || resting(v) || imminent(v) || !mayBeReplaced(v, master):
+	case !master.Loading || !detector.From7(master.Version) || isSuspended(v) || failoverImminent(v) || !mayBeReplaced(v, master):
 		return nil
-	case paused && since < renewPause:
-		return steps.Rest{Reason: "the master is loading its data", For: renewPause - since}
+	case paused && since < writePauseRenewal:
+		return steps.Rest{Reason: "the master is loading its data", For: writePauseRenewal - since}
 	}
-	return steps.PauseWrites{RunID: master.RunID, For: checkPause}
+	return steps.PauseWrites{RunID: master.RunID, For: writePauseLease}
 }
 
 func mayBeReplaced(v observed.View, master *detector.Info) bool {

@@ -69,7 +69,7 @@ func TestMaintenanceIsLeftAlone(t *testing.T) {
 	t.Run("told on the connection itself", func(t *testing.T) {
 		s := maintained(t, 2, 0)
 		misdirected(s)
-		if reason, wrong := topology.Misdirected(s.view(), addr(2), s.obs[addr(2)].Info, masterInfo()); wrong {
+		if reason, wrong := topology.NeedsRepoint(s.view(), addr(2), s.obs[addr(2)].Info, masterInfo()); wrong {
 			t.Errorf("got %v; want it not misdirected", reason)
 		}
 	})
@@ -79,11 +79,11 @@ func TestMaintenanceIsLeftAlone(t *testing.T) {
 func TestMaintenanceNeedsNoCare(t *testing.T) {
 	s := maintained(t, 2, 0)
 	s.fact(addr(2), raftfsm.RoleReplica, foreignID, "")
-	if failover.NeedsCare(s.master()) {
+	if failover.DependsOnObservations(s.master()) {
 		t.Error("of another history")
 	}
 	s.fact(addr(2), raftfsm.RoleMaster, foreignID, "")
-	if !failover.NeedsCare(s.master()) {
+	if !failover.DependsOnObservations(s.master()) {
 		t.Error("a second master")
 	}
 }

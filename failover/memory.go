@@ -11,63 +11,65 @@ import (
 func Remember(v observed.View) observed.Memory {
 	master := rememberMaster(v)
 	return observed.Memory{
-		Master:   master,
-		Open:     rememberOpen(v),
-		Search:   v.Memory.Search,
-		Attempts: rememberAttempts(v),
-		Roles:    rememberRoles(v, master.Absence),
-		Fence:    fence.Remember(v),
-		Move:     v.Memory.Move,
-		Check:    v.Memory.Check,
-		Follow:   rememberFollow(v),
-		Last:     rememberLast(v),
+		Master:       master,
+		Open:         rememberOpenFailover(v),
+		Search:       v.Memory.Search,
+		Attempts:     rememberAttempts(v),
+		Roles:        rememberRoles(v, master.Absence),
+		Fence:        fence.Remember(v),
+		Move:         v.Memory.Move,
+		WritePause:   v.Memory.WritePause,
+		Follow:       rememberFollow(v),
+		LastFailover: rememberLastFailover(v),
 	}
 }
 
 func rememberMaster(v observed.View) observed.Master {
 	mem := v.Memory.Master
-	if v.MasterIsNew() {
-		mem.Addr, mem.Since, mem.Absence, mem.HadKeys = v.Master.Address, v.Now, observed.Absence{}, ""
+	if v.MasterChanged() {
+		mem.Addr, mem.Since, mem.Absence, mem.RunIDWithKeys = v.Master.Address, v.Now, observed.Absence{}, ""
 	}
 	if i, fresh := v.Info(v.Master.Address); fresh && i.Role == raftfsm.RoleMaster && i.Keys > 0 {
-		mem.HadKeys = i.RunID
+		mem.RunIDWithKeys = i.RunID
 	}
-	mem.DownSince = observed.Since(v.Master.IsODown(), mem.DownSince, v.Now)
-	mem.ReplicaSince = observed.Since(v.MasterIsReplica(), mem.ReplicaSince, v.Now)
-	mem.MinoritySince = observed.Since(inMinority(v), mem.MinoritySince, v.Now)
-	mem.Absence = absence(v, mem.Absence)
+	mem.DownSince = observed.TrueSince(v.Master.IsODown(), mem.DownSince, v.Now)
+	mem.ReplicaSince = observed.TrueSince(v.MasterIsReplica(), mem.ReplicaSince, v.Now)
+	mem.MinoritySince = observed.TrueSince(inMinority(v), mem.MinoritySince, v.Now)
+	mem.Absence = rememberAbsence(v, mem.Absence)
 	return mem
 }
 
-// rememberOpen notes when the open failover was first seen. One that replaces the one last seen continues its chain.
-func rememberOpen(v observed.View) observed.Open {
+// rememberOpenFailover notes when the open failover was first seen. One that replaces the one last seen continues its chain.
+func rememberOpenFailover(v observed.View) observed.OpenFailover {
 	f, mem := v.Master.Failover, v.Memory.Open
 	switch {
 	case f == nil:
-		return observed.Open{}
+		return observed.OpenFailover{}
 	case f.Epoch == mem.Epoch:
 	case f.Replaces != 0 && f.Replaces == mem.Epoch:
-		mem = observed.Open{Epoch: f.Epoch, Since: v.Now, ChainSince: mem.ChainSince}
+		mem = observed.OpenFailover{Epoch: f.Epoch, Since: v.Now, ChainSince: mem.ChainSince}
 	default:
-		mem = observed.Open{Epoch: f.Epoch, Since: v.Now, ChainSince: v.Now}
+		mem = observed.OpenFailover{Epoch: f.Epoch, Since: v.Now, ChainSince: v.Now}
 	}
-	mem.SwitchedSince = observed.Since(f.Switched, mem.SwitchedSince, v.Now)
+	mem.SwitchedSince = observed.TrueSince(f.Switched, mem.SwitchedSince, v.Now)
 	return mem
 }
 
-// justEnded reports whether the failover has ended that was open at the last look.
-func justEnded(v observed.View) bool { return v.Master.Failover == nil && v.Memory.Open.Epoch != 0 }
+// failoverJustEnded reports whether the failover has ended that was open at the last look.
+func failoverJustEnded(v observed.View) bool {
+	return v.Master.Failover == nil && v.Memory.Open.Epoch != 0
+}
 
-// absence returns the memory of the master's last one after one more look at it.
-func absence(v observed.View, a observed.Absence) observed.Absence {
+// rememberAbsence returns the memory of the master's last one after one more look at it.
+func rememberAbsence(v observed.View, a observed.Absence) observed.Absence {
 	primary := v.Master.Address
 	o, _ := v.Observe(primary)
 	switch {
-	case o.Down, v.Silent(primary), len(lineage.Masters(v)) > 0 && !v.AnsweredLately(primary):
-		a.Away, a.Heard = true, o.LastReply
-	case o.Info == nil || o.Info.Loading || a.Away && !o.InfoAt.After(a.Heard):
-	case a.Away, a.RunID != "" && a.RunID != o.Info.RunID:
-		a = observed.Absence{RunID: o.Info.RunID, Back: o.Info, Ended: o.InfoAt}
+	case o.Down, v.Unresponsive(primary), len(lineage.OtherMasters(v)) > 0 && !v.RespondedRecently(primary):
+		a.Ongoing, a.LastReply = true, o.LastReply
+	case o.Info == nil || o.Info.Loading || a.Ongoing && !o.InfoAt.After(a.LastReply):
+	case a.Ongoing, a.RunID != "" && a.RunID != o.Info.RunID:
+		a = observed.Absence{RunID: o.Info.RunID, FirstInfo: o.Info, EndedAt: o.InfoAt}
 	default:
 		a.RunID = o.Info.RunID
 	}

@@ -114,7 +114,7 @@ func TestSecondFailoverRepointsAtOnce(t *testing.T) {
 	s.promoted(addr(2), 1001)
 	s.switched()
 	is[steps.Repoint](t, s.next())
-	s.v.Memory.Follow.Repointed = map[raftfsm.Addr]time.Time{addr(3): s.now, addr(4): s.now}
+	s.v.Memory.Follow.RepointedAt = map[raftfsm.Addr]time.Time{addr(3): s.now, addr(4): s.now}
 	is[steps.Measure](t, s.next())
 	s.down(addr(2), "a", "b")
 	s.begin()
@@ -161,7 +161,7 @@ func TestNewMasterSaves(t *testing.T) {
 		s.begin()
 		s.promoted(addr(2), 1001)
 		s.switched()
-		s.v.Memory.Follow.Saved = 0
+		s.v.Memory.Follow.SavedEpoch = 0
 		return s
 	}
 	t.Run("the old master is demoted first", func(t *testing.T) {
@@ -177,7 +177,7 @@ func TestNewMasterSaves(t *testing.T) {
 		s := switched(t)
 		s.see(addr(1), func(o *detector.Observation) { o.Down = true })
 		s.next()
-		s.v.Memory.Follow.Unsaved = 3
+		s.v.Memory.Follow.SaveFailures = 3
 		is[steps.Repoint](t, s.next())
 	})
 	t.Run("paused", func(t *testing.T) {
@@ -198,6 +198,6 @@ func TestFailoverEndsInSpiteOfAVote(t *testing.T) {
 	s.promoted(addr(2), 1001)
 	s.switched()
 	s.down(addr(2), "c")
-	s.v.Memory.Follow.Saved = 0 // nor does what is left to do on it
+	s.v.Memory.Follow.SavedEpoch = 0 // nor does what is left to do on it
 	is[steps.End](t, s.next())
 }

@@ -51,7 +51,7 @@ func (n *node) probe(r *redis, c *cluster) {
 	o := n.obs[r.addr]
 	o.Addr = r.addr
 	n.track(r, c)
-	if !r.answers() || n.unreached[r.addr] {
+	if !r.responds() || n.unreached[r.addr] {
 		if o.LastPingSent.IsZero() {
 			o.LastPingSent = c.now
 		}
@@ -147,7 +147,7 @@ func (n *node) crashed(r *redis, c *cluster) bool {
 	}
 	return slices.ContainsFunc(m.Replicas(), func(in raftfsm.Instance) bool {
 		other := c.server(in.Addr)
-		return other.answers() && !n.unreached[in.Addr] && !other.link
+		return other.responds() && !n.unreached[in.Addr] && !other.link
 	})
 }
 

@@ -16,14 +16,14 @@ func (c *cluster) measure() {
 	for _, r := range c.servers {
 		c.leader.asked[r.addr] = true
 	}
-	c.look()
+	c.observeAll()
 }
 
 // order orders a failover, as the executor does.
 func (c *cluster) order(kind raftfsm.FailoverKind, to raftfsm.Addr) {
 	c.measure()
 	v := c.view()
-	sel, why := candidates.SelectOrdered(v, to), ""
+	sel, why := candidates.SelectManual(v, to), ""
 	switch {
 	case kind == raftfsm.KindPlanned:
 		var blockers []failover.Blocker
@@ -43,15 +43,15 @@ func (c *cluster) order(kind raftfsm.FailoverKind, to raftfsm.Addr) {
 		why = "the master has no replica"
 	}
 	if why != "" {
-		c.say("refused: %s", strings.TrimPrefix(why, "; "))
+		c.logf("refused: %s", strings.TrimPrefix(why, "; "))
 		return
 	}
 	b := failover.NewBegin(v, sel, kind, "ordered by an operator")
 	if kind == raftfsm.KindPlanned {
 		b.MaxWait = 10 * time.Second
 	}
-	c.say("failover from %s to %s: %s", b.From, b.To, b.Reason)
-	c.tell(c.beginning(b))
+	c.logf("failover from %s to %s: %s", b.From, b.To, b.Reason)
+	c.submit(c.beginning(b))
 }
 
 // until is a moment from now in Unix milliseconds, 0 for none.
@@ -62,45 +62,45 @@ func (c *cluster) until(d time.Duration) int64 {
 	return c.now.Add(d).UnixMilli()
 }
 
-// tell applies what an operator orders, or says why that is refused.
-func (c *cluster) tell(command *raftlogv1.Command) (accepted bool) {
+// submit applies what an operator orders, or says why that is refused.
+func (c *cluster) submit(command *raftlogv1.Command) (accepted bool) {
 	command.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(command), Proposer: "a", ProposedAtMs: c.now.UnixMilli(), Actor: "ada"}
 	var res raftfsm.Result
 	if c.st, res = raftfsm.Apply(c.st, c.st.Index()+1, command); res.Code != raftfsm.OK {
-		c.say("refused: %s", res.Detail)
+		c.logf("refused: %s", res.Detail)
 	}
 	return res.Code == raftfsm.OK
 }
 
 func (c *cluster) pause(d time.Duration) {
-	c.tell(&raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "a new disk", UntilMs: c.until(d)}}})
+	c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "a new disk", UntilMs: c.until(d)}}})
 }
 
 func (c *cluster) resume(enforce bool) {
-	c.tell(&raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Enforce: enforce}}})
+	c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Enforce: enforce}}})
 }
 
 func (c *cluster) adopt(a raftfsm.Addr) {
-	c.tell(&raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: a.Proto()}}})
+	c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: a.Proto()}}})
 }
 
 func (c *cluster) reset() {
-	c.tell(&raftlogv1.Command{Op: &raftlogv1.Command_Reset_{Reset_: &raftlogv1.Reset{Pattern: "m"}}})
+	c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_Reset_{Reset_: &raftlogv1.Reset{Pattern: "m"}}})
 }
 
 func (c *cluster) maintain(a raftfsm.Addr, d time.Duration, end bool) {
-	c.tell(&raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
+	c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
 		Instance: a.Proto(), Reason: "new memory", UntilMs: c.until(d), End: end,
 	}}})
 }
 
-// monitorAnew removes the group and has the instance watched as its master.
-func (c *cluster) monitorAnew(r *redis) {
+// monitorAgain removes the group and has the instance watched as its master.
+func (c *cluster) monitorAgain(r *redis) {
 	var kv []string
 	for _, o := range c.master().Options.Values() {
 		kv = append(kv, o.GetName(), o.GetValue())
 	}
-	if !c.tell(&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}}) {
+	if !c.submit(&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}}) {
 		return
 	}
 	if _, ok := c.reach(r.addr); !ok || r.role != raftfsm.RoleMaster {

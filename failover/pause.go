@@ -26,8 +26,8 @@ func endMaintenance(v observed.View) steps.Step {
 	return nil
 }
 
-// rest returns until when nothing happens by itself: until the pause or a maintenance runs out; 0 where none does.
-func rest(v observed.View) time.Duration {
+// timeToNextExpiry returns until when nothing happens by itself: until the pause or a maintenance runs out; 0 where none does.
+func timeToNextExpiry(v observed.View) time.Duration {
 	var first int64
 	sooner := func(p *raftfsm.Pause) {
 		if p != nil && p.UntilMs != 0 && (first == 0 || p.UntilMs < first) {

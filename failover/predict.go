@@ -13,16 +13,16 @@ import (
 )
 
 // predict returns what would come next if the master died now.
-func predict(v observed.View) steps.Step { return Next(afterDeath(v)) }
+func predict(v observed.View) steps.Step { return Next(viewWithMasterDown(v)) }
 
-// afterDeath returns the view that the leader would have once the master had fallen silent and every voter had said so. Whether enough of them would is
+// viewWithMasterDown returns the view that the leader would have once the master had fallen silent and every voter had said so. Whether enough of them would is
 // for [QuorumCheck] to say. A pause is left out: it is named anyway, and who ends it wants to know what comes then.
-func afterDeath(v observed.View) observed.View {
+func viewWithMasterDown(v observed.View) observed.View {
 	m := *v.Master
 	down := time.UnixMilli(m.ODownAtMs)
 	if !m.IsODown() {
 		m.ODown, m.ODownAtMs = v.State.Index(), v.Now.UnixMilli()
-		v.Observe, v.Predicted = silenced(v.Observe, m.Address), true
+		v.Observe, v.Predicted = withInstanceDown(v.Observe, m.Address), true
 		down = v.Now.Add(-v.ProbePeriod()) // the replicas have had their time to be read
 	}
 	if m.Hold == nil {
@@ -34,15 +34,15 @@ func afterDeath(v observed.View) observed.View {
 	m.Votes = slices.DeleteFunc(slices.Clone(m.Votes), func(vote raftfsm.Vote) bool { return vote.Instance == m.Address })
 	v.Renewed = map[string]bool{}
 	for _, s := range v.State.Servers() {
-		m.Votes = append(m.Votes, raftfsm.Vote{Instance: m.Address, Node: s.ID, Cause: raftfsm.CauseTimeout, Index: v.Since + 1})
+		m.Votes = append(m.Votes, raftfsm.Vote{Instance: m.Address, Node: s.ID, Cause: raftfsm.CauseTimeout, Index: v.LeadershipIndex + 1})
 		v.Renewed[s.ID] = true
 	}
 	v.Master = &m
 	return v
 }
 
-// silenced returns observations by which an instance is down.
-func silenced(observe func(raftfsm.Addr) (detector.Observation, bool), instance raftfsm.Addr) func(raftfsm.Addr) (detector.Observation, bool) {
+// withInstanceDown returns observations by which an instance is down.
+func withInstanceDown(observe func(raftfsm.Addr) (detector.Observation, bool), instance raftfsm.Addr) func(raftfsm.Addr) (detector.Observation, bool) {
 	return func(a raftfsm.Addr) (detector.Observation, bool) {
 		o, ok := observe(a)
 		if a == instance && !o.Down {
@@ -52,8 +52,8 @@ func silenced(observe func(raftfsm.Addr) (detector.Observation, bool), instance 
 	}
 }
 
-// takesOver reports whether a step gives the group another master.
-func takesOver(step steps.Step) bool {
+// replacesMaster reports whether a step gives the group another master.
+func replacesMaster(step steps.Step) bool {
 	switch step.(type) {
 	case steps.Begin, steps.Adopt:
 		return true
@@ -61,22 +61,22 @@ func takesOver(step steps.Step) bool {
 	return false
 }
 
-// waitsFor returns why a step waits for an instance that may have more data than the best replica; "" for any other step.
-func waitsFor(step steps.Step) string {
+// dataWaitReason returns why a step waits for an instance that may have more data than the best replica; "" for any other step.
+func dataWaitReason(step steps.Step) string {
 	switch step := step.(type) {
 	case steps.Await:
 		return step.Reason
 	case steps.Measure:
-		if step.Awaits {
+		if step.AwaitsData {
 			return step.Reason
 		}
 	}
 	return ""
 }
 
-// heldBack returns why the step that would follow the master's death is no failover, where nothing else was found in its way. A step that does something else
+// predictedBlockers returns why the step that would follow the master's death is no failover, where nothing else was found in its way. A step that does something else
 // first, such as ending a maintenance, holds nothing back.
-func heldBack(v observed.View, next steps.Step) []Blocker {
+func predictedBlockers(v observed.View, next steps.Step) []Blocker {
 	var why string
 	switch step := next.(type) {
 	case steps.Rest:
@@ -87,18 +87,18 @@ func heldBack(v observed.View, next steps.Step) []Blocker {
 		why = step.Reason
 	}
 	switch {
-	case waitsFor(next) != "": // its words have a deadline and a command, which are for a master that is dead
-		return []Blocker{wouldWait(v)}
+	case dataWaitReason(next) != "": // its words have a deadline and a command, which are for a master that is dead
+		return []Blocker{waitBlocker(v)}
 	case why != "":
 		return []Blocker{{BlockNoGoodReplica, "if the master failed now, no replica would take over: " + why}}
 	}
 	return nil
 }
 
-// wouldWait says that the best replica would wait for an instance that may have more data.
-func wouldWait(v observed.View) Blocker {
+// waitBlocker says that the best replica would wait for an instance that may have more data.
+func waitBlocker(v observed.View) Blocker {
 	best := candidates.Select(v, raftfsm.Addr{}).Best
-	if a := candidates.Await(afterDeath(v), best); a != nil && a.UntilMs == 0 {
+	if a := candidates.PlanAwait(viewWithMasterDown(v), best); a != nil && a.UntilMs == 0 {
 		return Blocker{BlockReplication, fmt.Sprintf("replica %s is disconnected from the master and lags by more than max-failover-loss-milliseconds (%d), "+
 			"so only a manual failover can promote it", best, v.Master.Options.MaxFailoverLoss.Milliseconds())}
 	}

@@ -61,21 +61,21 @@ const switchoverLevel = 3
 // Preflight says which replica a switchover would promote, why each other one would not be, and what stands in the way of
 // it at this moment; nothing where it can begin. Where to is not zero, only that one may be chosen.
 func Preflight(v observed.View, to raftfsm.Addr) (candidates.Selection, []Blocker) {
-	sel := candidates.Choose(v, to, candidates.Planned)
-	blockers := standing(v)
+	sel := candidates.SelectWith(v, to, candidates.CheckPlanned)
+	blockers := commonBlockers(v)
 	if v.State.FeatureLevel() < switchoverLevel {
 		blockers = append(blockers, Blocker{BlockFeatureLevel, fmt.Sprintf(
 			"a switchover needs feature level %d, but the cluster is at level %d: %s",
 			switchoverLevel, v.State.FeatureLevel(), v.State.ToReach(switchoverLevel))})
 	}
-	if b, blocked := masterUnfit(v); blocked {
+	if b, blocked := masterBlocker(v); blocked {
 		blockers = append(blockers, b)
 	}
-	return sel, append(blockers, noCandidate(v, sel, to)...)
+	return sel, append(blockers, noCandidateBlockers(v, sel, to)...)
 }
 
-// standing returns the blockers that both kinds have in common.
-func standing(v observed.View) []Blocker {
+// commonBlockers returns the blockers that both kinds have in common.
+func commonBlockers(v observed.View) []Blocker {
 	var out []Blocker
 	m := v.Master
 	if m.Hold != nil {
@@ -83,16 +83,16 @@ func standing(v observed.View) []Blocker {
 	}
 	if f := m.Failover; f != nil && !f.Switched {
 		what := fmt.Sprintf("a failover to %s is in progress (epoch %d)", f.To, f.Epoch)
-		if v.Memory.Attempts.Why != "" {
-			what += "; the last attempt failed: " + v.Memory.Attempts.Why
+		if v.Memory.Attempts.LastError != "" {
+			what += "; the last attempt failed: " + v.Memory.Attempts.LastError
 		}
 		out = append(out, Blocker{BlockInProgress, what})
 	}
 	return out
 }
 
-// masterUnfit returns why nobody can switch over from the master without loss.
-func masterUnfit(v observed.View) (Blocker, bool) {
+// masterBlocker returns why nobody can switch over from the master without loss.
+func masterBlocker(v observed.View) (Blocker, bool) {
 	m := v.Master
 	o, seen := v.Observe(m.Address)
 	age := v.Now.Sub(o.InfoAt)
@@ -118,8 +118,8 @@ func masterUnfit(v observed.View) (Blocker, bool) {
 	return Blocker{}, false
 }
 
-// noCandidate says why a selection has no best.
-func noCandidate(v observed.View, sel candidates.Selection, to raftfsm.Addr) []Blocker {
+// noCandidateBlockers says why a selection has no best.
+func noCandidateBlockers(v observed.View, sel candidates.Selection, to raftfsm.Addr) []Blocker {
 	_, member := v.Master.Instance(to)
 	switch {
 	case sel.OK:

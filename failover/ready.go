@@ -14,9 +14,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// refusal returns why the master refuses all writes, or may. INFO says how many replicas are in sync, and of min-replicas-to-write only that it is not 0: how many the
+// writeRejectionWarnings returns why the master refuses all writes, or may. INFO says how many replicas are in sync, and of min-replicas-to-write only that it is not 0: how many the
 // fence needs is known.
-func refusal(v observed.View) []Blocker {
+func writeRejectionWarnings(v observed.View) []Blocker {
 	m, needs := v.Master, 1
 	master, _ := v.Info(m.Address)
 	if master == nil || master.Role != raftfsm.RoleMaster || !master.LimitsWrites {
@@ -83,74 +83,74 @@ func (r Readiness) CheckQuorum() (ok bool, text string) {
 // Ready judges a group by the state and by what was read last. The rules decide: it finds nothing in the way only where [Next] would replace the master. They
 // stop at the first obstacle, and Ready names all.
 func Ready(v observed.View) Readiness {
-	r := Readiness{Blockers: unwilling(v), Quorum: voting(v, v.Master.Options.Quorum)}
+	r := Readiness{Blockers: groupBlockers(v), Quorum: quorumCheckOf(v, v.Master.Options.Quorum)}
 	if v.Master.Unverified {
 		return r
 	}
 	r.next = predict(v)
-	without, broken := successors(v)
-	r.Blockers, r.Warnings = append(r.Blockers, without...), slices.Concat(broken, formerLogin(v), copiedAddresses(v), missingModules(v), refusal(v))
-	switch why := waitsFor(r.next); {
-	case takesOver(r.next): // also of a group that is held
+	without, broken := replicaBlockers(v)
+	r.Blockers, r.Warnings = append(r.Blockers, without...), slices.Concat(broken, credentialWarnings(v), duplicateAddressWarnings(v), moduleWarnings(v), writeRejectionWarnings(v))
+	switch why := dataWaitReason(r.next); {
+	case replacesMaster(r.next): // also of a group that is held
 		if i := slices.IndexFunc(r.Blockers, func(b Blocker) bool { return b.Code == BlockHeld }); i >= 0 {
 			r.Warnings, r.Blockers = append(r.Warnings, r.Blockers[i]), slices.Delete(r.Blockers, i, i+1)
 		}
 	case why != "" && v.Master.IsODown():
 		r.Blockers = append(r.Blockers, Blocker{BlockWaiting, why})
 	case len(r.Blockers) == 0 && !v.Master.IsODown():
-		r.Blockers = heldBack(v, r.next)
+		r.Blockers = predictedBlockers(v, r.next)
 	}
 	if slices.ContainsFunc(without, func(b Blocker) bool { return b.Code == BlockReplication }) {
 		if best := candidates.Select(v, raftfsm.Addr{}).Best; !best.IsZero() {
-			lacks, known := candidates.Missing(v, best)
-			r.Complete = known && lacks <= candidates.Bearable(v.Master.Options)
-			r.lossy = known && waitsFor(r.next) == ""
+			lacks, known := candidates.MissingWrites(v, best)
+			r.Complete = known && lacks <= candidates.MaxImmediateLoss(v.Master.Options)
+			r.lossy = known && dataWaitReason(r.next) == ""
 		}
 	}
 	return r
 }
 
-// unwilling returns what stands in the way of an automatic failover apart from the replicas.
-func unwilling(v observed.View) []Blocker {
+// groupBlockers returns what stands in the way of an automatic failover apart from the replicas.
+func groupBlockers(v observed.View) []Blocker {
 	m := v.Master
-	out := append(standing(v), unverifiedBlocker(v)...)
+	out := append(commonBlockers(v), unverifiedBlocker(v)...)
 	if m.Pause != nil {
 		out = append(out, Blocker{BlockPaused, strings.TrimSuffix("the master is paused: "+m.Pause.Reason, ": ")})
 	}
 	if v.MasterIsReplica() && !m.Unverified {
 		i, _ := v.Info(m.Address)
 		text := fmt.Sprintf("master %s reports that it is a replica of %s:%d, so no instance accepts writes", m.Address, i.MasterHost, i.MasterPort)
-		if why := candidates.Unfit(v, i); why != "" {
+		if why := candidates.ReappointObstacle(v, i); why != "" {
 			text += fmt.Sprintf("; it is not promoted automatically because %s; to promote it anyway, run REPLICAOF NO ONE on %s", why, m.Address)
 		}
 		out = append(out, Blocker{BlockMasterRole, text})
 	}
-	out = append(out, uncommittable(v, m.Options.Quorum)...)
-	if wait := cooling(v); wait > 0 {
+	out = append(out, quorumBlockers(v, m.Options.Quorum)...)
+	if wait := cooldownLeft(v); wait > 0 {
 		out = append(out, Blocker{BlockCooldown, fmt.Sprintf("failover-cooldown applies after repeated failovers; the next automatic failover can start in %d ms", wait.Milliseconds())})
 	}
-	if wait := v.Memory.Attempts.Again.Sub(v.Now); wait > 0 {
+	if wait := v.Memory.Attempts.RetryAt.Sub(v.Now); wait > 0 {
 		out = append(out, Blocker{BlockBackoff, fmt.Sprintf("backing off after aborted failovers (%d so far); the next attempt is in %d ms", v.Memory.Attempts.Aborted, wait.Milliseconds())})
 	}
-	if v.Heard != nil && m.IsODown() && confirmed(v) < m.Options.Quorum {
+	if v.Reachable != nil && m.IsODown() && confirmedVotes(v) < m.Options.Quorum {
 		out = append(out, Blocker{BlockVotesUnconfirmed, fmt.Sprintf("%d of %d down votes have been confirmed since the leader was elected, but the quorum is %d",
-			confirmed(v), v.State.DownVotes(m, m.Address), m.Options.Quorum)})
+			confirmedVotes(v), v.State.DownVotes(m, m.Address), m.Options.Quorum)})
 	}
-	if v.Braked != "" {
-		out = append(out, Blocker{BlockBrake, v.Braked})
+	if v.BrakeReason != "" {
+		out = append(out, Blocker{BlockBrake, v.BrakeReason})
 	}
 	return out
 }
 
-// uncommittable returns what keeps the voters from agreeing on a decision that takes so many of them, and a majority in any case.
-func uncommittable(v observed.View, quorum int) []Blocker {
+// quorumBlockers returns what keeps the voters from agreeing on a decision that takes so many of them, and a majority in any case.
+func quorumBlockers(v observed.View, quorum int) []Blocker {
 	var out []Blocker
-	q := voting(v, quorum)
+	q := quorumCheckOf(v, quorum)
 	if q.Quorum > q.Voters {
 		out = append(out, Blocker{BlockQuorumImpossible, fmt.Sprintf("quorum %d can never be reached by %s", q.Quorum, text.Count(q.Voters, "voter"))})
 	}
 	switch {
-	case v.Heard == nil && v.Leader == "":
+	case v.Reachable == nil && v.Leader == "":
 		out = append(out, Blocker{BlockNoLeader, "this node cannot reach a leader, and a failover needs one"})
 	case q.Quorum > q.Voters, q.OK():
 	case q.Heard < q.Quorum || !q.MajorityOK:
@@ -158,26 +158,26 @@ func uncommittable(v observed.View, quorum int) []Blocker {
 			q.Heard, q.Voters, max(q.Quorum, q.Voters/2+1))})
 	default:
 		out = append(out, Blocker{BlockNotProbed, fmt.Sprintf("%d of %d voters get responses from master %s, but the quorum is %d; nodes that get no response: %s",
-			q.Usable, q.Voters, v.Master.Address, q.Quorum, strings.Join(notProbing(v), ", "))})
+			q.Usable, q.Voters, v.Master.Address, q.Quorum, strings.Join(votersNotProbing(v), ", "))})
 	}
 	return out
 }
 
-// voting returns who could agree on a decision that takes so many voters.
-func voting(v observed.View, quorum int) QuorumCheck {
-	heard := Usable(v.State, v.Self, v.Leader, v.Heard)
-	return CheckQuorum(heard, heard-len(notProbing(v)), v.State.Voters(), quorum)
+// quorumCheckOf returns who could agree on a decision that takes so many voters.
+func quorumCheckOf(v observed.View, quorum int) QuorumCheck {
+	heard := Usable(v.State, v.Self, v.Leader, v.Reachable)
+	return CheckQuorum(heard, heard-len(votersNotProbing(v)), v.State.Voters(), quorum)
 }
 
-// notProbing are, on the leader, the names of the voters that it hears and that would not notice the death of the master, because they
+// votersNotProbing are, on the leader, the names of the voters that it hears and that would not notice the death of the master, because they
 // get no answer from it as it is. Those that hold a master down that is down have done their part.
-func notProbing(v observed.View) []string {
+func votersNotProbing(v observed.View) []string {
 	m := v.Master
 	if m.IsODown() {
 		return nil
 	}
 	var out []string
-	for _, id := range v.Heard {
+	for _, id := range v.Reachable {
 		if !v.State.IsVoter(id) {
 			continue
 		}
@@ -192,8 +192,8 @@ func notProbing(v observed.View) []string {
 	return out
 }
 
-// unlisted returns why a master of which the state knows no replica may have one.
-func unlisted(v observed.View) (Blocker, bool) {
+// unknownReplicaBlocker returns why a master of which the state knows no replica may have one.
+func unknownReplicaBlocker(v observed.View) (Blocker, bool) {
 	m := v.Master
 	o, _ := v.Observe(m.Address)
 	if o.Info == nil {
@@ -210,12 +210,12 @@ func unlisted(v observed.View) (Blocker, bool) {
 	return Blocker{}, false
 }
 
-// successors says what keeps every replica from taking the master's place and going on from where it was; where one could, what is
+// replicaBlockers says what keeps every replica from taking the master's place and going on from where it was; where one could, what is
 // broken at the others.
-func successors(v observed.View) (blockers, warnings []Blocker) {
+func replicaBlockers(v observed.View) (blockers, warnings []Blocker) {
 	m, able := v.Master, false
 	if len(m.Instances) < 2 {
-		if b, is := unlisted(v); is {
+		if b, is := unknownReplicaBlocker(v); is {
 			return []Blocker{b}, nil
 		}
 	}
@@ -226,35 +226,35 @@ func successors(v observed.View) (blockers, warnings []Blocker) {
 			continue
 		}
 		o, _ := v.Observe(in.Addr)
-		if b, is := faulty(v, in.Addr, o); is {
+		if b, is := replicaFault(v, in.Addr, o); is {
 			broken = append(broken, b)
 			continue
 		}
 		if !able {
-			code, _ := candidates.JudgeAutomatic(v, *in, o)
+			code, _ := candidates.CheckAutomatic(v, *in, o)
 			able = code == ""
 		}
 	}
 	if able {
 		return nil, broken
 	}
-	blockers = noCandidate(v, candidates.Select(v, raftfsm.Addr{}), raftfsm.Addr{})
+	blockers = noCandidateBlockers(v, candidates.Select(v, raftfsm.Addr{}), raftfsm.Addr{})
 	return append(blockers, slices.DeleteFunc(broken, func(b Blocker) bool {
 		return len(blockers) > 0 && b.Code == BlockReplicaDown // which that says already
 	})...), nil
 }
 
-// faulty returns what somebody has to repair at a replica, whether or not it could be promoted for want of a better one.
-func faulty(v observed.View, a raftfsm.Addr, o detector.Observation) (Blocker, bool) {
-	switch cut := cutOff(v, a, o); {
+// replicaFault returns what somebody has to repair at a replica, whether or not it could be promoted for want of a better one.
+func replicaFault(v observed.View, a raftfsm.Addr, o detector.Observation) (Blocker, bool) {
+	switch cut := disconnectedFor(v, a, o); {
 	case o.Down:
 		return Blocker{BlockReplicaDown, fmt.Sprintf("replica %s is down: %s", a, o.Why())}, true
 	case cut > linkTimeout:
 		return Blocker{BlockReplication, fmt.Sprintf("replica %s is not replicating: its link to %s:%d has been down for %s; "+
 			"it cannot reach the master or cannot authenticate, so check its log, masterauth and masteruser",
 			a, o.Info.MasterHost, o.Info.MasterPort, cut.Truncate(time.Second))}, true
-	case o.Info != nil && o.Info.MasterLinkUp && v.AnsweredLately(v.Master.Address) && candidates.FallsBehind(v, o):
-		lacks, _ := candidates.Missing(v, a)
+	case o.Info != nil && o.Info.MasterLinkUp && v.RespondedRecently(v.Master.Address) && candidates.IsLagging(v, o):
+		lacks, _ := candidates.MissingWrites(v, a)
 		return Blocker{BlockReplication, fmt.Sprintf("replica %s has a replication lag of %s, although its link to %s:%d is up; "+
 			"check the replica's load and its network path to the master", a, lacks.Round(time.Second), o.Info.MasterHost, o.Info.MasterPort)}, true
 	case len(o.Denied) > 0:
@@ -264,8 +264,8 @@ func faulty(v observed.View, a raftfsm.Addr, o detector.Observation) (Blocker, b
 	return Blocker{}, false
 }
 
-// formerLogin returns what has to be done where the login that was set is not accepted.
-func formerLogin(v observed.View) []Blocker {
+// credentialWarnings returns what has to be done where the login that was set is not accepted.
+func credentialWarnings(v observed.View) []Blocker {
 	var at []string
 	for _, in := range v.Master.Instances {
 		if o, _ := v.Observe(in.Addr); o.FormerLogin {
@@ -279,8 +279,8 @@ func formerLogin(v observed.View) []Blocker {
 		"update the credentials in Redis, or correct auth-user and auth-pass", text.Few(at, ", "))}}
 }
 
-// missingModules reports each replica that has not loaded all of the master's modules.
-func missingModules(v observed.View) []Blocker {
+// moduleWarnings reports each replica that has not loaded all of the master's modules.
+func moduleWarnings(v observed.View) []Blocker {
 	var out []Blocker
 	for _, in := range v.Master.Instances {
 		if in.Addr == v.Master.Address || in.Maintenance != nil {
@@ -293,9 +293,9 @@ func missingModules(v observed.View) []Blocker {
 	return out
 }
 
-// copiedAddresses are replicas that announce the address of another instance, as with a copied configuration file. A connection that was given up is listed, too, but
+// duplicateAddressWarnings are replicas that announce the address of another instance, as with a copied configuration file. A connection that was given up is listed, too, but
 // says nothing any more: replicas report every second.
-func copiedAddresses(v observed.View) []Blocker {
+func duplicateAddressWarnings(v observed.View) []Blocker {
 	var out []Blocker
 	master, _ := v.Info(v.Master.Address)
 	if master == nil || master.Role != raftfsm.RoleMaster {
@@ -320,12 +320,12 @@ func copiedAddresses(v observed.View) []Blocker {
 // linkTimeout is for how long a replica may be without a link before somebody has to look at it: Redis connects anew every second.
 const linkTimeout = 10 * time.Second
 
-// cutOff returns how long a replica has been disconnected from a master that serves; 0 if it is
+// disconnectedFor returns how long a replica has been disconnected from a master that serves; 0 if it is
 // connected, or if nothing is known. No replica can connect to an unresponsive or loading master.
-func cutOff(v observed.View, a raftfsm.Addr, o detector.Observation) time.Duration {
+func disconnectedFor(v observed.View, a raftfsm.Addr, o detector.Observation) time.Duration {
 	i := o.Info
-	if i == nil || i.Role != raftfsm.RoleReplica || i.MasterLinkUp || i.SyncInProgress || i.Loading || o.AuthRejected || candidates.AwaitsCopy(v, a) ||
-		!v.AnsweredLately(v.Master.Address) || v.Silent(v.Master.Address) {
+	if i == nil || i.Role != raftfsm.RoleReplica || i.MasterLinkUp || i.SyncInProgress || i.Loading || o.AuthRejected || candidates.AwaitsFullResync(v, a) ||
+		!v.RespondedRecently(v.Master.Address) || v.Unresponsive(v.Master.Address) {
 		return 0
 	}
 	master, _ := v.Observe(v.Master.Address)

@@ -192,7 +192,7 @@ func TestReady(t *testing.T) {
 			"2 usable Sentinels. Quorum and failover authorization can be reached",
 		},
 		{
-			"one that is not heard is missed once", 1, func(s *scene) { s.v.Heard, s.v.NotProbing = list{"a", "b"}, list{"c"} }, nil, nil,
+			"one that is not heard is missed once", 1, func(s *scene) { s.v.Reachable, s.v.NotProbing = list{"a", "b"}, list{"c"} }, nil, nil,
 			"2 usable Sentinels. Quorum and failover authorization can be reached",
 		},
 		{"a master that is down needs no probes", 1, func(s *scene) {
@@ -200,7 +200,7 @@ func TestReady(t *testing.T) {
 			s.down(addr(1), "a", "b")
 		}, nil, nil, well},
 		{
-			"two are not heard", 1, func(s *scene) { s.v.Heard = list{"a"} },
+			"two are not heard", 1, func(s *scene) { s.v.Reachable = list{"a"} },
 			list{"voters_unheard"},
 			nil,
 			"1 usable Sentinels. Not enough available Sentinels to reach the specified quorum for this master. " +
@@ -234,7 +234,7 @@ func BenchmarkReady(b *testing.B) {
 	s := newScene(b, 2)
 	s.raise(raftfsm.Level)
 	v := s.view()
-	v.Glance = true
+	v.AllowOldInfo = true
 	b.ReportAllocs()
 	for b.Loop() {
 		failover.Ready(v)

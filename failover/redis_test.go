@@ -70,7 +70,7 @@ type conf struct {
 // silence is for how long a master and its replica believe in a link that carries nothing (repl-timeout).
 const silence = time.Minute
 
-func (r *redis) answers() bool { return r.up && !r.hangs && !r.cut }
+func (r *redis) responds() bool { return r.up && !r.hangs && !r.cut }
 
 func (r *redis) loads(now time.Time) bool { return now.Before(r.loaded) }
 
@@ -225,7 +225,7 @@ func (r *redis) replicate(m *redis, now time.Time) {
 	if !r.up || r.hangs || r.loads(now) || r.role != raftfsm.RoleReplica {
 		return
 	}
-	serves := m != nil && m.answers() && !m.loads(now) && !r.cut && !r.barred && !r.deaf && (m.role == raftfsm.RoleMaster || m.link)
+	serves := m != nil && m.responds() && !m.loads(now) && !r.cut && !r.barred && !r.deaf && (m.role == raftfsm.RoleMaster || m.link)
 	switch {
 	case serves && r.link && r.id == m.id:
 		r.take(m, now)

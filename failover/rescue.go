@@ -14,37 +14,37 @@ import (
 
 // quarantine keeps the data of an instance that the master never had from being overwritten.
 func quarantine(v observed.View) steps.Step {
-	return topology.Quarantine(v, func(raftfsm.Addr) bool { return true })
+	return topology.NextQuarantine(v, func(raftfsm.Addr) bool { return true })
 }
 
-// rescueAfter is how long the restart guard may try to find a replica to promote before the others
+// quarantineAfter is how long the restart guard may try to find a replica to promote before the others
 // are quarantined. With default settings, Redis 7 begins their resync after 5 s.
-const rescueAfter = 2 * time.Second
+const quarantineAfter = 2 * time.Second
 
-// rescue quarantines a replica that has the data which a restarted master lost, but cannot be
+// quarantineUnpromotable quarantines a replica that has the data which a restarted master lost, but cannot be
 // promoted. It does not wait if only replicas with priority 0 have that data.
-func rescue(v observed.View, lost lineage.Lost) steps.Step {
+func quarantineUnpromotable(v observed.View, lost lineage.RestartLoss) steps.Step {
 	promotable := slices.ContainsFunc(lost.Holders, func(a raftfsm.Addr) bool {
 		i, _ := v.Info(a)
 		return i.Priority > 0 || i.Role == raftfsm.RoleMaster
 	})
-	if lost.RunID == "" || (promotable || len(lost.Stale) > 0) && v.Now.Sub(lost.At) < rescueAfter {
+	if lost.RunID == "" || (promotable || len(lost.Stale) > 0) && v.Now.Sub(lost.At) < quarantineAfter {
 		return nil
 	}
 	sel := candidates.Select(v, raftfsm.Addr{})
 	if sel.OK && len(lost.Stale) == 0 {
 		return nil
 	}
-	return topology.Quarantine(v, func(a raftfsm.Addr) bool {
+	return topology.NextQuarantine(v, func(a raftfsm.Addr) bool {
 		return slices.Contains(lost.Holders, a) && !slices.Contains(lost.Stale, a) && slices.ContainsFunc(sel.Candidates, func(c raftfsm.Candidate) bool {
 			return c.Addr == a && !c.Chosen && c.Rejection != candidates.RejectOutranked
 		})
 	})
 }
 
-// guess returns the step that records a choice of the first master by key count. It returns nil if
+// recordGuess returns the step that records a choice of the first master by key count. It returns nil if
 // that is recorded, if offsets support the choice, or if no other instance has keys.
-func guess(v observed.View, chosen raftfsm.Addr) steps.Step {
+func recordGuess(v observed.View, chosen raftfsm.Addr) steps.Step {
 	best, _ := v.Info(chosen)
 	if v.Master.Guessed || v.State.FeatureLevel() < raftfsm.QuarantineLevel || best == nil {
 		return nil

@@ -88,7 +88,7 @@ func TestReplicaThatItsAppendOnlyFileKept(t *testing.T) {
 			})
 			s.newLeader()
 			s.pass(3 * time.Second)
-			if p := is[steps.Promote](t, s.next()); !p.Already {
+			if p := is[steps.Promote](t, s.next()); !p.AlreadyPromoted {
 				t.Errorf("got %+v; want a promotion that has happened already", p)
 			}
 			s.switched()

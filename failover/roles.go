@@ -17,10 +17,10 @@ import (
 // compareRoles compares the committed state with what the instances say; nil where they agree, or disagree in a way that this cluster brought about itself.
 func compareRoles(v observed.View) steps.Step {
 	m := v.Master
-	if resting(v) || imminent(v) || len(m.VotesAgainst(m.Address)) > 0 {
+	if isSuspended(v) || failoverImminent(v) || len(m.VotesAgainst(m.Address)) > 0 {
 		return nil
 	}
-	masters := lineage.Masters(v)
+	masters := lineage.OtherMasters(v)
 	period := v.ProbePeriod()
 	master, fresh := v.Info(m.Address)
 	if master == nil || master.Loading {
@@ -30,29 +30,29 @@ func compareRoles(v observed.View) steps.Step {
 		return steps.Measure{Instances: []raftfsm.Addr{m.Address}, Reason: "the instances report roles that differ from the cluster state", For: period}
 	}
 	if master.Role == raftfsm.RoleReplica {
-		return contradicted(v, master, masters)
+		return handleMasterAsReplica(v, master, masters)
 	}
 	if m.Enforce || master.Role != raftfsm.RoleMaster {
 		return nil
 	}
-	if all := beyond(v, master); len(all) > 0 {
+	if all := divergedSinceBackup(v, master); len(all) > 0 {
 		if !fresh {
 			return steps.Measure{Instances: []raftfsm.Addr{m.Address}, Reason: "the instances report replication histories that differ from the cluster state", For: period}
 		}
-		return topology.Hold(v, all, fmt.Sprintf("%s may have writes that the recorded master %s never had: another instance may have been promoted after the restored state was saved",
-			observed.Join(all), m.Address))
+		return topology.HoldIfFresh(v, all, fmt.Sprintf("%s may have writes that the recorded master %s never had: another instance may have been promoted after the restored state was saved",
+			observed.JoinAddrs(all), m.Address))
 	}
-	if all := lineage.NeverHad(v, master); len(all) > 0 {
-		return topology.Hold(v, all, fmt.Sprintf("%s came back with keys that the recorded master %s never had; that master was promoted while no instance was known to have data", observed.Join(all), m.Address))
+	if all := lineage.ReturnedWithData(v, master); len(all) > 0 {
+		return topology.HoldIfFresh(v, all, fmt.Sprintf("%s came back with keys that the recorded master %s never had; that master was promoted while no instance was known to have data", observed.JoinAddrs(all), m.Address))
 	}
-	if v.Memory.Roles.Alone {
+	if v.Memory.Roles.SoleMaster {
 		return nil
 	}
 	var rivals []raftfsm.Addr
 	for _, a := range masters {
 		in, _ := m.Instance(a)
 		o, _ := v.Observe(a)
-		if lineage.LeftByFailover(v, a) || lineage.RestartedAsMaster(v, a, master) || (o.Info.Keys == 0 || in.Unconfirmed) && v.Untouched(a, o.Info) {
+		if lineage.LeftByFailover(v, a) || lineage.RestartedAsMaster(v, a, master) || (o.Info.Keys == 0 || in.Unconfirmed) && v.NoWritesSinceStart(a, o.Info) {
 			continue
 		}
 		if !in.Unconfirmed && (o.Info.Restarted(in.RunID) || o.Info.Restarted(o.Began.RunID)) { // of others that is not committed
@@ -63,57 +63,57 @@ func compareRoles(v observed.View) steps.Step {
 	if len(rivals) == 0 {
 		return nil
 	}
-	if step := replacedWhileAway(v, rivals); step != nil {
+	if step := adoptPromotedDuringOutage(v, rivals); step != nil {
 		return step
 	}
-	return topology.Hold(v, rivals, fmt.Sprintf("split-brain: %s and the recorded master %s both report that they are masters, and both accept writes", observed.Join(rivals), m.Address))
+	return topology.HoldIfFresh(v, rivals, fmt.Sprintf("split-brain: %s and the recorded master %s both report that they are masters, and both accept writes", observed.JoinAddrs(rivals), m.Address))
 }
 
 // rememberRoles notes whether the committed master was seen to be the only one since its last absence.
 func rememberRoles(v observed.View, absence observed.Absence) observed.Roles {
 	if v.Master.Resting() {
-		return observed.Roles{Rested: v.Now, HeldEmpty: topology.RememberEmpty(v)}
+		return observed.Roles{SuspendedAt: v.Now, EmptyMasterRunID: topology.RememberEmptyMaster(v)}
 	}
 	mem := v.Memory.Roles
-	mem.HeldEmpty = topology.RememberEmpty(v)
-	still := mem.Alone && absence.Ended.Equal(v.Memory.Master.Absence.Ended)
+	mem.EmptyMasterRunID = topology.RememberEmptyMaster(v)
+	still := mem.SoleMaster && absence.EndedAt.Equal(v.Memory.Master.Absence.EndedAt)
 	v.Memory.Master.Absence = absence
-	mem.Alone = !absence.Away && (still || alone(v))
+	mem.SoleMaster = !absence.Ongoing && (still || isSoleMaster(v))
 	return mem
 }
 
-// alone reports whether the committed master says that it is one, and none of the others that answer does, as read since it was away last. In a
+// isSoleMaster reports whether the committed master says that it is one, and none of the others that answer does, as read since it was away last. In a
 // restored group one that does not answer may be the true master, unless the committed one has listed it since.
-func alone(v observed.View) bool {
+func isSoleMaster(v observed.View) bool {
 	m := v.Master
 	for _, in := range v.Instances() {
 		o, ok := v.Observe(in.Addr)
 		primary := in.Addr == m.Address
 		switch {
-		case !primary && !v.Answers(in.Addr):
+		case !primary && !v.Responds(in.Addr):
 			if m.Restored && !m.Enforce && in.Unconfirmed && in.Maintenance == nil {
 				return false
 			}
-		case !ok || o.Info == nil || v.Now.Sub(o.InfoAt) > observed.RestAge || o.InfoAt.Before(v.Memory.Master.Absence.Ended), o.InfoAt.Before(v.Memory.Roles.Rested):
+		case !ok || o.Info == nil || v.Now.Sub(o.InfoAt) > observed.IdleInfoAge || o.InfoAt.Before(v.Memory.Master.Absence.EndedAt), o.InfoAt.Before(v.Memory.Roles.SuspendedAt):
 			return false
-		case !primary && lineage.Foreign(v, in, o.Info):
+		case !primary && lineage.IsForeign(v, in, o.Info):
 		case (o.Info.Role == raftfsm.RoleMaster) != primary:
 			return false
 		}
 	}
-	return v.Answers(m.Address)
+	return v.Responds(m.Address)
 }
 
-// beyond returns the replicas of a restored group that hold what the committed master may never have had, and do not look for it: their
+// divergedSinceBackup returns the replicas of a restored group that hold what the committed master may never have had, and do not look for it: their
 // master may be one that was promoted since, and out of reach. To have them follow the committed one would throw that away.
-func beyond(v observed.View, master *detector.Info) []raftfsm.Addr {
+func divergedSinceBackup(v observed.View, master *detector.Info) []raftfsm.Addr {
 	if !v.Master.Restored {
 		return nil
 	}
 	var out []raftfsm.Addr
 	for _, in := range v.Replicas() {
 		i, _ := v.Info(in.Addr)
-		if i == nil || i.Role != raftfsm.RoleReplica || topology.LeftAlone(in, i) {
+		if i == nil || i.Role != raftfsm.RoleReplica || topology.IgnoredForMaintenance(in, i) {
 			continue
 		}
 		own, its := master.History(), i.History()
@@ -127,24 +127,24 @@ func beyond(v observed.View, master *detector.Info) []raftfsm.Addr {
 	return out
 }
 
-// replacedWhileAway adopts the one other master, which was promoted while the committed one was away, where neither that one, as it came back, nor a
+// adoptPromotedDuringOutage adopts the one other master, which was promoted while the committed one was away, where neither that one, as it came back, nor a
 // replica has anything that it lacks. nil where it is not so: then only a person can choose.
-func replacedWhileAway(v observed.View, rivals []raftfsm.Addr) steps.Step {
+func adoptPromotedDuringOutage(v observed.View, rivals []raftfsm.Addr) steps.Step {
 	away := v.Memory.Master.Absence
-	justBack := away.Back != nil && v.Now.Sub(away.Ended) <= topology.ConnectTime
+	justBack := away.FirstInfo != nil && v.Now.Sub(away.EndedAt) <= topology.ConnectTimeout
 	master, _ := v.Observe(v.Master.Address)
 	if len(rivals) != 1 || !justBack && !master.Untouched() {
 		return nil
 	}
-	if stale := v.Unread(); len(stale) > 0 {
+	if stale := v.StaleAddrs(); len(stale) > 0 {
 		return steps.Measure{Instances: stale, Reason: "the master is back, and another instance is also a master", For: v.ProbePeriod()}
 	}
-	next, ok := lineage.Successor(v)
-	if !ok || v.HeldDown(next) {
+	next, ok := lineage.PromotedSuccessor(v)
+	if !ok || v.DownByQuorum(next) {
 		return nil
 	}
 	promoted, _ := v.Info(next)
-	if !(justBack && nothingPast(away.Back, promoted)) && !unusedBeside(v, master, next) {
+	if !(justBack && hasNothingPastPromotion(away.FirstInfo, promoted)) && !masterUnusedSinceRestart(v, master, next) {
 		return nil
 	}
 	for _, in := range v.Replicas() {
@@ -155,13 +155,13 @@ func replacedWhileAway(v observed.View, rivals []raftfsm.Addr) steps.Step {
 	return steps.Adopt{Address: next, Reason: fmt.Sprintf("it was promoted while %s was down, and the old master came back with no unreplicated writes", v.Master.Address)}
 }
 
-// unusedBeside reports whether the master has taken no write since its restart, and did not load more than a replica that was promoted by hand and is in use.
+// masterUnusedSinceRestart reports whether the master has taken no write since its restart, and did not load more than a replica that was promoted by hand and is in use.
 // That needs no memory of the outage, so the nodes may start after the master.
-func unusedBeside(v observed.View, master detector.Observation, successor raftfsm.Addr) bool {
+func masterUnusedSinceRestart(v observed.View, master detector.Observation, successor raftfsm.Addr) bool {
 	in, _ := v.Master.Instance(successor)
 	promoted, _ := v.Info(successor)
 	restarted := !master.Start.Promoted && promoted.ReplID2 != master.Info.ReplID
-	if !restarted || !master.Untouched() || in.RoleBefore == raftfsm.RoleReplica || !inCharge(v, successor) {
+	if !restarted || !master.Untouched() || in.RoleBefore == raftfsm.RoleReplica || !isUsedAsMaster(v, successor) {
 		return false
 	}
 	if loaded := master.Start.Parent; loaded.ReplID != "" {
@@ -170,10 +170,10 @@ func unusedBeside(v observed.View, master detector.Observation, successor raftfs
 	return !master.Info.Dataset().HasSignificantlyMore(raftfsm.KeyCount{Total: promoted.Keys}) // an AOF has no offsets
 }
 
-// nothingPast reports whether a master came back without keys, or with nothing past the point where the promoted instance left its history. It is judged by
+// hasNothingPastPromotion reports whether a master came back without keys, or with nothing past the point where the promoted instance left its history. It is judged by
 // what it said first: its offset grows from then on, by PINGs alone. One that came back from an RDB file has begun a history of its own, and left the former
 // where the file ends. An append-only file keeps none, so that what it holds cannot be compared.
-func nothingPast(back, promoted *detector.Info) bool {
+func hasNothingPastPromotion(back, promoted *detector.Info) bool {
 	had := back.History()
 	if had.ReplID2 == promoted.ReplID2 && had.Offset < had.SecondOffset {
 		had.ReplID, had.Offset = had.ReplID2, had.SecondOffset-1
@@ -181,70 +181,70 @@ func nothingPast(back, promoted *detector.Info) bool {
 	return back.Keys == 0 || promoted.History().HasAllOf(had)
 }
 
-// restartedAsReplica is how long a master is left a replica that a restart has made one: by its configuration, and by nobody's order.
-const restartedAsReplica = time.Second
+// restartedAsReplicaWait is how long a master is left a replica that a restart has made one: by its configuration, and by nobody's order.
+const restartedAsReplicaWait = time.Second
 
-// withdrawnWithin is how long votes against another master that answers are waited for to be withdrawn. Clients are named a replica meanwhile.
-const withdrawnWithin = 10 * time.Second
+// voteWithdrawalWait is how long votes against another master that answers are waited for to be withdrawn. Clients are named a replica meanwhile.
+const voteWithdrawalWait = 10 * time.Second
 
-// crossedByHand is how long a master is left a replica that somebody has made one during a failover, or within crossedFor of its end. That order was meant for
+// racedFailoverWait is how long a master is left a replica that somebody has made one during a failover, or within crossedFor of its end. That order was meant for
 // the roles of before. A new master is read every second, so that nobody takes writes for less than two.
-const crossedByHand, crossedFor = 500 * time.Millisecond, 10 * time.Second
+const racedFailoverWait, racedFailoverWindow = 500 * time.Millisecond, 10 * time.Second
 
-func crossed(v observed.View) bool {
+func demotionRacedFailover(v observed.View) bool {
 	all := v.Failovers()
-	return v.Master.Failover != nil || len(all) > 0 && v.Memory.Master.ReplicaSince.Sub(time.UnixMilli(all[0].EndedAtMs)) < crossedFor
+	return v.Master.Failover != nil || len(all) > 0 && v.Memory.Master.ReplicaSince.Sub(time.UnixMilli(all[0].EndedAtMs)) < racedFailoverWindow
 }
 
-// contradicted returns what to do where the committed master says that it is a replica.
-func contradicted(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
+// handleMasterAsReplica returns what to do where the committed master says that it is a replica.
+func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
 	m := v.Master
-	if v.Fact().Role != raftfsm.RoleReplica {
+	if v.MasterRecord().Role != raftfsm.RoleReplica {
 		return steps.Rest{Reason: "the master's role is not committed yet"}
 	}
-	if successor, ok := lineage.Successor(v); ok && !v.HeldDown(successor) {
+	if successor, ok := lineage.PromotedSuccessor(v); ok && !v.DownByQuorum(successor) {
 		return steps.Adopt{Address: successor, Reason: fmt.Sprintf("it was promoted from a replica to master, and %s is now a replica", m.Address)}
 	}
 	if !slices.ContainsFunc(masters, func(a raftfsm.Addr) bool { return !awaitsDemotion(v, a, master) }) {
 		masters = nil // all or none: beside a further master an old one may have the most data
 	}
-	if step := swapped(v, master, masters); step != nil {
+	if step := handleSwappedRoles(v, master, masters); step != nil {
 		return step
 	}
-	if slices.ContainsFunc(masters, v.HeldDown) && !m.Enforce && v.Now.Sub(v.Memory.Master.ReplicaSince) < withdrawnWithin {
+	if slices.ContainsFunc(masters, v.DownByQuorum) && !m.Enforce && v.Now.Sub(v.Memory.Master.ReplicaSince) < voteWithdrawalWait {
 		return steps.Measure{Instances: masters, Reason: "an instance responds again, so its down votes may soon be withdrawn", For: v.ProbePeriod()}
 	}
-	if len(masters) > 0 && (!m.Enforce || lineage.Emptied(v, m.Address, master)) {
-		return topology.Hold(v, masters, fmt.Sprintf("%s reports that it is a master but is not a promoted replica of this group, and the recorded master %s reports that it is a replica",
-			observed.Join(masters), m.Address))
+	if len(masters) > 0 && (!m.Enforce || lineage.EmptyWhileOthersHaveKeys(v, m.Address, master)) {
+		return topology.HoldIfFresh(v, masters, fmt.Sprintf("%s reports that it is a master but is not a promoted replica of this group, and the recorded master %s reports that it is a replica",
+			observed.JoinAddrs(masters), m.Address))
 	}
 	if len(masters) > 0 && !master.SyncInProgress {
-		return steps.Reappoint{Reason: fmt.Sprintf("an operator chose it as the master instead of %s", observed.Join(masters))}
+		return steps.Reappoint{Reason: fmt.Sprintf("an operator chose it as the master instead of %s", observed.JoinAddrs(masters))}
 	}
-	if lineage.HandedBack(v, master) {
+	if lineage.SteppedDownInAbortedFailover(v, master) {
 		return steps.Reappoint{Reason: fmt.Sprintf("the failover was aborted, and %s is still a replica", m.Address)}
 	}
 	patience := m.Options.DownAfter // somebody may be in the midst of moving it by hand
-	if v.Fact().RoleBefore == raftfsm.RoleMaster {
-		patience = min(patience, restartedAsReplica)
+	if v.MasterRecord().RoleBefore == raftfsm.RoleMaster {
+		patience = min(patience, restartedAsReplicaWait)
 	}
-	if crossed(v) {
-		patience = min(patience, crossedByHand)
+	if demotionRacedFailover(v) {
+		patience = min(patience, racedFailoverWait)
 	}
 	if wait := v.Now.Sub(v.Memory.Master.ReplicaSince); wait < patience {
 		return steps.Measure{
-			Instances: v.Members(), Reason: "the master reports that it is a replica",
+			Instances: v.AllAddrs(), Reason: "the master reports that it is a replica",
 			For: min(v.ProbePeriod(), patience-wait),
 		}
 	}
 	at, _ := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
-	if owner, known := v.State.Owner(at); known && owner.Name != m.Name && v.Fact().Replaced {
-		return open(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("a different Redis process now runs at %s and is a replica of %s, which belongs to master %s", m.Address, at, owner.Name), "")
+	if owner, known := v.State.Owner(at); known && owner.Name != m.Name && v.MasterRecord().Replaced {
+		return planFailover(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("a different Redis process now runs at %s and is a replica of %s, which belongs to master %s", m.Address, at, owner.Name), "")
 	}
-	if stale := v.Unread(); len(stale) > 0 && v.Now.Sub(v.Memory.Master.ReplicaSince) < 2*m.Options.DownAfter {
+	if stale := v.StaleAddrs(); len(stale) > 0 && v.Now.Sub(v.Memory.Master.ReplicaSince) < 2*m.Options.DownAfter {
 		return steps.Measure{Instances: stale, Reason: "the master reports that it is a replica", For: v.ProbePeriod()}
 	}
-	return appoint(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("%s reports that it is a replica", m.Address))
+	return appointMaster(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("%s reports that it is a replica", m.Address))
 }
 
 // awaitsDemotion reports whether the master at a was left over by a failover, and nobody has failed back to it: the committed master follows a different member, and has
@@ -256,23 +256,23 @@ func awaitsDemotion(v observed.View, a raftfsm.Addr, master *detector.Info) bool
 	return member && at != a && !master.History().SameHistory(i.History()) && lineage.LeftByFailover(v, a)
 }
 
-// swapped returns what to do where a restart has changed the roles: the committed master follows another member that says it is a master, as the files of
+// handleSwappedRoles returns what to do where a restart has changed the roles: the committed master follows another member that says it is a master, as the files of
 // both have it. Redis has copied the data of that one, or is about to; nil where it is not so.
-func swapped(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
+func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
 	at, err := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
-	if err != nil || v.Fact().RoleBefore != raftfsm.RoleMaster || len(masters) != 1 || masters[0] != at || !v.Master.Belongs(at) || v.HeldDown(at) {
+	if err != nil || v.MasterRecord().RoleBefore != raftfsm.RoleMaster || len(masters) != 1 || masters[0] != at || !v.Master.Belongs(at) || v.DownByQuorum(at) {
 		return nil
 	}
 	i, fresh := v.Info(at)
 	switch {
 	case !fresh:
 		return steps.Measure{Instances: []raftfsm.Addr{at}, Reason: "the roles changed after a restart", For: v.ProbePeriod()}
-	case lineage.Emptied(v, at, i):
+	case lineage.EmptyWhileOthersHaveKeys(v, at, i):
 		return steps.Reappoint{Reason: fmt.Sprintf("it was restarted as a replica of %s, which has no data", at)}
 	case master.InSync() && master.History().SameHistory(i.History()):
 		return steps.Adopt{Address: at, Reason: fmt.Sprintf("after a restart it is the master, and %s is its in-sync replica", v.Master.Address)}
 	case v.Now.Sub(v.Memory.Master.ReplicaSince) < observed.FailoverTimeout(v.Master.Options):
-		return steps.Measure{Instances: v.Members(), Reason: fmt.Sprintf("the master restarted as a replica of %s and is resyncing from it", at), For: v.ProbePeriod()}
+		return steps.Measure{Instances: v.AllAddrs(), Reason: fmt.Sprintf("the master restarted as a replica of %s and is resyncing from it", at), For: v.ProbePeriod()}
 	}
 	return nil
 }
@@ -280,23 +280,23 @@ func swapped(v observed.View, master *detector.Info, masters []raftfsm.Addr) ste
 // Where nobody is the master, one is appointed: the committed one where no replica has better data, else the best replica. An instance that has, or had since it
 // started, a link to a master outside the group is left to an operator, and so is whoever copied its data.
 
-// appoint returns what to do about a group whose committed master answers, and says that it is a replica.
-func appoint(v observed.View, since time.Time, reason string) steps.Step {
+// appointMaster returns what to do about a group whose committed master answers, and says that it is a replica.
+func appointMaster(v observed.View, since time.Time, reason string) steps.Step {
 	master, _ := v.Info(v.Master.Address)
-	own, sel := candidates.Claim(v, master), candidates.Select(v, raftfsm.Addr{})
+	own, sel := candidates.ReappointRelation(v, master), candidates.Select(v, raftfsm.Addr{})
 	best, _ := v.Info(sel.Best)
-	if best != nil && best.MasterLinkUp && lineage.LooksFor(v.Master, best) && best.ReplID != master.ReplID && readBefore(v, v.Master.Address, sel.Best) {
+	if best != nil && best.MasterLinkUp && lineage.TargetsMaster(v.Master, best) && best.ReplID != master.ReplID && readBefore(v, v.Master.Address, sel.Best) {
 		return steps.Measure{Instances: []raftfsm.Addr{v.Master.Address}, Reason: "the master may have been promoted since its last INFO", For: v.ProbePeriod(), Urgent: true}
 	}
-	if its := candidates.RelationOf(v, sel); own == lineage.None || own > its || own == lineage.Older && its == lineage.Older && looksNewer(best, master) {
-		return open(v, since, reason, "")
+	if its := candidates.BestRelation(v, sel); own == lineage.None || own > its || own == lineage.Older && its == lineage.Older && looksNewer(best, master) {
+		return planFailover(v, since, reason, "")
 	}
-	if deadline := since.Add(observed.FailoverTimeout(v.Master.Options)); own > lineage.Kept && v.Now.Before(deadline) {
-		if until, why := candidates.Resorts(v, v.Master.Address, own, deadline); !until.IsZero() {
-			return steps.Measure{Instances: v.Members(), Reason: why + ", until " + until.UTC().Format(observed.Clock), For: min(v.ProbePeriod(), until.Sub(v.Now))}
+	if deadline := since.Add(observed.FailoverTimeout(v.Master.Options)); own > lineage.FromAOF && v.Now.Before(deadline) {
+		if until, why := candidates.LastResortWait(v, v.Master.Address, own, deadline); !until.IsZero() {
+			return steps.Measure{Instances: v.AllAddrs(), Reason: why + ", until " + until.UTC().Format(observed.TimeFormat), For: min(v.ProbePeriod(), until.Sub(v.Now))}
 		}
 	}
-	return steps.Reappoint{Reason: fmt.Sprintf("%s, and %s", reason, candidates.Claims[own])}
+	return steps.Reappoint{Reason: fmt.Sprintf("%s, and %s", reason, candidates.ReappointReasons[own])}
 }
 
 // looksNewer compares two replicas that the state knows nothing about: by offset if they have the same history, and otherwise by key count, which is a guess.

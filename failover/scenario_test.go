@@ -51,7 +51,7 @@ func play(t *testing.T, folder string) {
 			}
 			switch d.Cmd {
 			case "next":
-				return c.named(c.goOn(d))
+				return c.named(c.runNext(d))
 			case "explain":
 				return c.named(c.explain(d))
 			case "ckquorum":
@@ -125,138 +125,138 @@ func group(t testing.TB, args []datadriven.CmdArg, instances string) *cluster {
 
 type event struct {
 	form *regexp.Regexp
-	do   func(c *cluster, w words)
+	do   func(c *cluster, w eventArgs)
 }
 
 // events are what can happen, as a scenario has it. I is an instance, N a number, T a duration, W a word, and n a node.
 var events = []event{
-	{form("T later"), func(c *cluster, w words) { c.pass(w.duration(0)) }},
+	{form("T later"), func(c *cluster, w eventArgs) { c.pass(w.duration(0)) }},
 
-	{form("I crashes"), func(_ *cluster, w words) { w.redis(0).up = false }},
-	{form("I is stopped"), func(_ *cluster, w words) { w.redis(0).stop() }},
-	{form("the power fails"), func(c *cluster, _ words) { c.powerFails() }},
-	{form("I hangs"), func(_ *cluster, w words) { w.redis(0).hangs = true }},
-	{form("I goes on"), func(_ *cluster, w words) { w.redis(0).hangs = false }},
-	{form("I hears nothing of its master"), func(_ *cluster, w words) { w.redis(0).deaf = true }},
-	{form("I hears its master again"), func(_ *cluster, w words) { w.redis(0).deaf = false }},
-	{form("I is cut off"), func(_ *cluster, w words) { w.redis(0).cut = true }},
-	{form("I is reached again"), func(_ *cluster, w words) { w.redis(0).cut = false }},
-	{form("I is started"), func(c *cluster, w words) { w.redis(0).start(c.now) }},
-	{form("I restarts"), func(c *cluster, w words) { w.redis(0).start(c.now) }},
-	{form("I restarts and loads for T"), func(c *cluster, w words) {
+	{form("I crashes"), func(_ *cluster, w eventArgs) { w.redis(0).up = false }},
+	{form("I is stopped"), func(_ *cluster, w eventArgs) { w.redis(0).stop() }},
+	{form("the power fails"), func(c *cluster, _ eventArgs) { c.powerFails() }},
+	{form("I hangs"), func(_ *cluster, w eventArgs) { w.redis(0).hangs = true }},
+	{form("I goes on"), func(_ *cluster, w eventArgs) { w.redis(0).hangs = false }},
+	{form("I hears nothing of its master"), func(_ *cluster, w eventArgs) { w.redis(0).deaf = true }},
+	{form("I hears its master again"), func(_ *cluster, w eventArgs) { w.redis(0).deaf = false }},
+	{form("I is cut off"), func(_ *cluster, w eventArgs) { w.redis(0).cut = true }},
+	{form("I is reached again"), func(_ *cluster, w eventArgs) { w.redis(0).cut = false }},
+	{form("I is started"), func(c *cluster, w eventArgs) { w.redis(0).start(c.now) }},
+	{form("I restarts"), func(c *cluster, w eventArgs) { w.redis(0).start(c.now) }},
+	{form("I restarts and loads for T"), func(c *cluster, w eventArgs) {
 		w.redis(0).start(c.now)
 		w.redis(0).loaded = c.now.Add(w.duration(1))
 	}},
-	{form("I restarts with only N keys"), func(c *cluster, w words) {
+	{form("I restarts with only N keys"), func(c *cluster, w eventArgs) {
 		r := w.redis(0).lose()
 		r.record("an old file", []batch{{write: "an old file", keys: w.number(1)}})
 		r.start(c.now)
 	}},
-	{form("I restarts without its data"), func(c *cluster, w words) { w.redis(0).lose().start(c.now) }},
-	{form("I restarts at the address W"), func(c *cluster, w words) { c.moves(w.redis(0), w.text[1]) }},
-	{form("I restarts as a master"), func(c *cluster, w words) { w.redis(0).configure(raftfsm.RoleMaster, raftfsm.Addr{}).start(c.now) }},
-	{form("I restarts as a replica of I"), func(c *cluster, w words) { w.redis(0).configure(raftfsm.RoleReplica, w.redis(1).addr).start(c.now) }},
+	{form("I restarts without its data"), func(c *cluster, w eventArgs) { w.redis(0).lose().start(c.now) }},
+	{form("I restarts at the address W"), func(c *cluster, w eventArgs) { c.moves(w.redis(0), w.text[1]) }},
+	{form("I restarts as a master"), func(c *cluster, w eventArgs) { w.redis(0).configure(raftfsm.RoleMaster, raftfsm.Addr{}).start(c.now) }},
+	{form("I restarts as a replica of I"), func(c *cluster, w eventArgs) { w.redis(0).configure(raftfsm.RoleReplica, w.redis(1).addr).start(c.now) }},
 
-	{form("I takes N writes"), func(c *cluster, w words) {
+	{form("I takes N writes"), func(c *cluster, w eventArgs) {
 		if r := w.redis(0); r.refuses(c.servers, c.now) {
-			c.say("%s refuses the writes: too few replicas have them", r.addr)
+			c.logf("%s refuses the writes: too few replicas have them", r.addr)
 		} else {
 			r.write(w.number(1), time.Time{})
 		}
 	}},
-	{form("I takes N writes with a TTL of T"), func(c *cluster, w words) { w.redis(0).write(w.number(1), c.now.Add(w.duration(2))) }},
-	{form("I takes N updates"), func(_ *cluster, w words) { w.redis(0).update(w.number(1)) }},
-	{form("I deletes most keys"), func(_ *cluster, w words) { w.redis(0).trim() }},
-	{form("I frees its backlog"), func(_ *cluster, w words) { w.redis(0).renew(false) }},
-	{form("I is flushed"), func(_ *cluster, w words) { w.redis(0).flush() }},
-	{form("I publishes a message"), func(_ *cluster, w words) { w.redis(0).offset += 37 }},
-	{form("I writes its dump"), func(_ *cluster, w words) { w.redis(0).save() }},
-	{form("I begins to write its dump"), func(_ *cluster, w words) { w.redis(0).saving = true }},
-	{form("I begins to rewrite its append-only file"), func(_ *cluster, w words) { w.redis(0).rewriting = true }},
-	{form("I cannot replicate"), func(_ *cluster, w words) { w.redis(0).barred = true }},
-	{form("I can replicate again"), func(_ *cluster, w words) { w.redis(0).barred = false }},
-	{form("full copies take T"), func(c *cluster, w words) { c.copiesTake(w.duration(0)) }},
-	{form("I copies its master in T"), func(_ *cluster, w words) { w.redis(0).copying = w.duration(1) }},
-	{form("full copies never end"), func(c *cluster, _ words) { c.copiesTake(-1) }},
+	{form("I takes N writes with a TTL of T"), func(c *cluster, w eventArgs) { w.redis(0).write(w.number(1), c.now.Add(w.duration(2))) }},
+	{form("I takes N updates"), func(_ *cluster, w eventArgs) { w.redis(0).update(w.number(1)) }},
+	{form("I deletes most keys"), func(_ *cluster, w eventArgs) { w.redis(0).trim() }},
+	{form("I frees its backlog"), func(_ *cluster, w eventArgs) { w.redis(0).renew(false) }},
+	{form("I is flushed"), func(_ *cluster, w eventArgs) { w.redis(0).flush() }},
+	{form("I publishes a message"), func(_ *cluster, w eventArgs) { w.redis(0).offset += 37 }},
+	{form("I writes its dump"), func(_ *cluster, w eventArgs) { w.redis(0).save() }},
+	{form("I begins to write its dump"), func(_ *cluster, w eventArgs) { w.redis(0).saving = true }},
+	{form("I begins to rewrite its append-only file"), func(_ *cluster, w eventArgs) { w.redis(0).rewriting = true }},
+	{form("I cannot replicate"), func(_ *cluster, w eventArgs) { w.redis(0).barred = true }},
+	{form("I can replicate again"), func(_ *cluster, w eventArgs) { w.redis(0).barred = false }},
+	{form("full copies take T"), func(c *cluster, w eventArgs) { c.copiesTake(w.duration(0)) }},
+	{form("I copies its master in T"), func(_ *cluster, w eventArgs) { w.redis(0).copying = w.duration(1) }},
+	{form("full copies never end"), func(c *cluster, _ eventArgs) { c.copiesTake(-1) }},
 
-	{form("I is promoted by hand"), func(_ *cluster, w words) { w.redis(0).promote(); w.redis(0).rewrite() }},
-	{form("I is told by hand to follow I"), func(_ *cluster, w words) { w.redis(0).follow(w.redis(1).addr); w.redis(0).rewrite() }},
-	{form("I is told by hand to follow I by the name W"), func(_ *cluster, w words) {
+	{form("I is promoted by hand"), func(_ *cluster, w eventArgs) { w.redis(0).promote(); w.redis(0).rewrite() }},
+	{form("I is told by hand to follow I"), func(_ *cluster, w eventArgs) { w.redis(0).follow(w.redis(1).addr); w.redis(0).rewrite() }},
+	{form("I is told by hand to follow I by the name W"), func(_ *cluster, w eventArgs) {
 		w.redis(0).follow(w.redis(1).addr)
 		w.redis(0).spelt = w.text[2]
 	}},
-	{form("I begins a FAILOVER of its own"), func(_ *cluster, w words) { w.redis(0).moves = "waiting-for-sync" }},
-	{form("I has priority N"), func(_ *cluster, w words) { w.redis(0).priority = int(w.number(1)) }},
-	{form("I lists I as its replica"), func(_ *cluster, w words) { w.redis(0).lists = append(w.redis(0).lists, w.redis(1).addr) }},
+	{form("I begins a FAILOVER of its own"), func(_ *cluster, w eventArgs) { w.redis(0).moves = "waiting-for-sync" }},
+	{form("I has priority N"), func(_ *cluster, w eventArgs) { w.redis(0).priority = int(w.number(1)) }},
+	{form("I lists I as its replica"), func(_ *cluster, w eventArgs) { w.redis(0).lists = append(w.redis(0).lists, w.redis(1).addr) }},
 
-	{form("I refuses to be promoted"), func(_ *cluster, w words) { w.redis(0).unfit = true }},
-	{form("I can be promoted again"), func(_ *cluster, w words) { w.redis(0).unfit = false }},
-	{form("I rejects the password of the nodes"), func(_ *cluster, w words) { w.redis(0).rejects = true }},
-	{form("I accepts the password of the nodes"), func(_ *cluster, w words) { w.redis(0).rejects = false }},
-	{form("I accepts only the former password"), func(_ *cluster, w words) { w.redis(0).oldLogin = true }},
-	{form("I does not let the nodes use REPLICAOF"), func(_ *cluster, w words) { w.redis(0).denied = []string{"replicaof"} }},
+	{form("I refuses to be promoted"), func(_ *cluster, w eventArgs) { w.redis(0).unfit = true }},
+	{form("I can be promoted again"), func(_ *cluster, w eventArgs) { w.redis(0).unfit = false }},
+	{form("I rejects the password of the nodes"), func(_ *cluster, w eventArgs) { w.redis(0).rejects = true }},
+	{form("I accepts the password of the nodes"), func(_ *cluster, w eventArgs) { w.redis(0).rejects = false }},
+	{form("I accepts only the former password"), func(_ *cluster, w eventArgs) { w.redis(0).oldLogin = true }},
+	{form("I does not let the nodes use REPLICAOF"), func(_ *cluster, w eventArgs) { w.redis(0).denied = []string{"replicaof"} }},
 
-	{form("the leader dies"), func(c *cluster, _ words) { c.dies(c.leader) }},
-	{form("the leader is to die once it has promoted a replica"), func(c *cluster, _ words) { c.dieAt = promoted }},
-	{form("the leader is to die once the old master has stepped down"), func(c *cluster, _ words) { c.dieAt = demoted }},
-	{form("no node leads for T"), func(c *cluster, w words) {
+	{form("the leader dies"), func(c *cluster, _ eventArgs) { c.dies(c.leader) }},
+	{form("the leader is to die once it has promoted a replica"), func(c *cluster, _ eventArgs) { c.dieAt = promoted }},
+	{form("the leader is to die once the old master has stepped down"), func(c *cluster, _ eventArgs) { c.dieAt = demoted }},
+	{form("no node leads for T"), func(c *cluster, w eventArgs) {
 		c.leaderless = true
 		c.pass(w.duration(0))
 		c.leaderless = false
 		c.elect()
 	}},
-	{form("node n dies"), func(c *cluster, w words) { c.dies(w.node(0)) }},
-	{form("node n leads"), func(c *cluster, w words) { c.leads(w.node(0)) }},
-	{form("node n is started"), func(c *cluster, w words) {
+	{form("node n dies"), func(c *cluster, w eventArgs) { c.dies(w.node(0)) }},
+	{form("node n leads"), func(c *cluster, w eventArgs) { c.leads(w.node(0)) }},
+	{form("node n is started"), func(c *cluster, w eventArgs) {
 		*w.node(0) = *newNode(w.text[0], c.now)
 		if !c.leader.up || c.leader == w.node(0) {
 			c.leads(w.node(0))
 		}
 	}},
-	{form("node n is started and leads"), func(c *cluster, w words) {
+	{form("node n is started and leads"), func(c *cluster, w eventArgs) {
 		*w.node(0) = *newNode(w.text[0], c.now)
 		c.leads(w.node(0))
 	}},
-	{form("node n cannot reach I"), func(_ *cluster, w words) { w.node(0).unreached[w.redis(1).addr] = true }},
-	{form("node n reaches I again"), func(_ *cluster, w words) { delete(w.node(0).unreached, w.redis(1).addr) }},
-	{form("node n lags"), func(_ *cluster, w words) { w.node(0).lags = true }},
-	{form("node n has caught up"), func(_ *cluster, w words) { w.node(0).lags = false }},
-	{form("another node leads after every step"), func(c *cluster, _ words) { c.restless = true }},
-	{form("the same node leads from now on"), func(c *cluster, _ words) { c.restless = false }},
-	{form("the leader doubts itself"), func(c *cluster, _ words) {
-		c.v.Braked = "this node cannot reach any instance, so it may be partitioned"
+	{form("node n cannot reach I"), func(_ *cluster, w eventArgs) { w.node(0).unreached[w.redis(1).addr] = true }},
+	{form("node n reaches I again"), func(_ *cluster, w eventArgs) { delete(w.node(0).unreached, w.redis(1).addr) }},
+	{form("node n lags"), func(_ *cluster, w eventArgs) { w.node(0).lags = true }},
+	{form("node n has caught up"), func(_ *cluster, w eventArgs) { w.node(0).lags = false }},
+	{form("another node leads after every step"), func(c *cluster, _ eventArgs) { c.restless = true }},
+	{form("the same node leads from now on"), func(c *cluster, _ eventArgs) { c.restless = false }},
+	{form("the leader doubts itself"), func(c *cluster, _ eventArgs) {
+		c.v.BrakeReason = "this node cannot reach any instance, so it may be partitioned"
 	}},
 
-	{form("an operator orders a failover"), func(c *cluster, _ words) { c.order(raftfsm.KindForced, raftfsm.Addr{}) }},
-	{form("an operator orders a failover to I"), func(c *cluster, w words) { c.order(raftfsm.KindForced, w.redis(0).addr) }},
-	{form("an operator orders a switchover"), func(c *cluster, _ words) { c.order(raftfsm.KindPlanned, raftfsm.Addr{}) }},
-	{form("an operator orders a switchover to I"), func(c *cluster, w words) { c.order(raftfsm.KindPlanned, w.redis(0).addr) }},
-	{form("an operator pauses the group"), func(c *cluster, _ words) { c.pause(0) }},
-	{form("an operator pauses the group for T"), func(c *cluster, w words) { c.pause(w.duration(0)) }},
-	{form("an operator resumes the group"), func(c *cluster, _ words) { c.resume(false) }},
-	{form("an operator resumes the group with --enforce"), func(c *cluster, _ words) { c.choose(c.master().Address); c.resume(true) }},
-	{form("an operator resumes the group with --adopt I"), func(c *cluster, w words) { c.choose(w.redis(0).addr); c.adopt(w.redis(0).addr) }},
-	{form("an operator begins maintenance of I"), func(c *cluster, w words) { c.maintain(w.redis(0).addr, 0, false) }},
-	{form("an operator begins maintenance of I for T"), func(c *cluster, w words) { c.maintain(w.redis(0).addr, w.duration(1), false) }},
-	{form("an operator ends maintenance of I"), func(c *cluster, w words) { c.maintain(w.redis(0).addr, 0, true) }},
-	{form("an operator discards the data of I"), func(c *cluster, w words) { c.tell(c.endQuarantine(w.redis(0).addr, raftfsm.EndDiscarded)) }},
-	{form("an operator sets W to W"), func(c *cluster, w words) { c.set(w.text...) }},
-	{form("an operator resets the group"), func(c *cluster, _ words) { c.reset() }},
-	{form("an operator removes the group and monitors I"), func(c *cluster, w words) { c.monitorAnew(w.redis(0)) }},
-	{form("an operator drains node n"), func(c *cluster, w words) {
+	{form("an operator orders a failover"), func(c *cluster, _ eventArgs) { c.order(raftfsm.KindForced, raftfsm.Addr{}) }},
+	{form("an operator orders a failover to I"), func(c *cluster, w eventArgs) { c.order(raftfsm.KindForced, w.redis(0).addr) }},
+	{form("an operator orders a switchover"), func(c *cluster, _ eventArgs) { c.order(raftfsm.KindPlanned, raftfsm.Addr{}) }},
+	{form("an operator orders a switchover to I"), func(c *cluster, w eventArgs) { c.order(raftfsm.KindPlanned, w.redis(0).addr) }},
+	{form("an operator pauses the group"), func(c *cluster, _ eventArgs) { c.pause(0) }},
+	{form("an operator pauses the group for T"), func(c *cluster, w eventArgs) { c.pause(w.duration(0)) }},
+	{form("an operator resumes the group"), func(c *cluster, _ eventArgs) { c.resume(false) }},
+	{form("an operator resumes the group with --enforce"), func(c *cluster, _ eventArgs) { c.choose(c.master().Address); c.resume(true) }},
+	{form("an operator resumes the group with --adopt I"), func(c *cluster, w eventArgs) { c.choose(w.redis(0).addr); c.adopt(w.redis(0).addr) }},
+	{form("an operator begins maintenance of I"), func(c *cluster, w eventArgs) { c.maintain(w.redis(0).addr, 0, false) }},
+	{form("an operator begins maintenance of I for T"), func(c *cluster, w eventArgs) { c.maintain(w.redis(0).addr, w.duration(1), false) }},
+	{form("an operator ends maintenance of I"), func(c *cluster, w eventArgs) { c.maintain(w.redis(0).addr, 0, true) }},
+	{form("an operator discards the data of I"), func(c *cluster, w eventArgs) { c.submit(c.endQuarantine(w.redis(0).addr, raftfsm.EndDiscarded)) }},
+	{form("an operator sets W to W"), func(c *cluster, w eventArgs) { c.set(w.text...) }},
+	{form("an operator resets the group"), func(c *cluster, _ eventArgs) { c.reset() }},
+	{form("an operator removes the group and monitors I"), func(c *cluster, w eventArgs) { c.monitorAgain(w.redis(0)) }},
+	{form("an operator drains node n"), func(c *cluster, w eventArgs) {
 		c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_DrainNode{DrainNode: &raftlogv1.DrainNode{Node: w.text[0]}}})
 	}},
-	{form("an operator makes a backup"), func(c *cluster, _ words) { c.backup = c.st }},
-	{form("an operator recovers the cluster from the backup"), func(c *cluster, _ words) { c.recover() }},
+	{form("an operator makes a backup"), func(c *cluster, _ eventArgs) { c.backup = c.st }},
+	{form("an operator recovers the cluster from the backup"), func(c *cluster, _ eventArgs) { c.recover() }},
 }
 
-// words are those of an event that stand for something.
-type words struct {
+// eventArgs are those of an event that stand for something.
+type eventArgs struct {
 	c    *cluster
 	text []string
 }
 
-func (w words) redis(i int) *redis {
+func (w eventArgs) redis(i int) *redis {
 	for _, r := range w.c.servers {
 		if r.name == w.text[i] {
 			return r
@@ -266,9 +266,9 @@ func (w words) redis(i int) *redis {
 	return nil
 }
 
-func (w words) node(i int) *node { return w.c.node(w.text[i]) }
+func (w eventArgs) node(i int) *node { return w.c.node(w.text[i]) }
 
-func (w words) number(i int) int64 {
+func (w eventArgs) number(i int) int64 {
 	n, err := strconv.ParseInt(w.text[i], 10, 64)
 	if err != nil {
 		w.c.t.Fatal(err)
@@ -276,7 +276,7 @@ func (w words) number(i int) int64 {
 	return n
 }
 
-func (w words) duration(i int) time.Duration {
+func (w eventArgs) duration(i int) time.Duration {
 	d, err := time.ParseDuration(w.text[i])
 	if err != nil {
 		w.c.t.Fatal(err)
@@ -296,7 +296,7 @@ func (c *cluster) play(line string) {
 	for _, e := range events {
 		if m := e.form.FindStringSubmatch(line); m != nil {
 			c.calm = 0
-			e.do(c, words{c, m[1:]})
+			e.do(c, eventArgs{c, m[1:]})
 			c.replicate()
 			return
 		}
@@ -304,17 +304,17 @@ func (c *cluster) play(line string) {
 	c.t.Fatalf("nobody knows what %q means", line)
 }
 
-// goOn says what the cluster did while the events happened, and does in the time that the command names.
-func (c *cluster) goOn(d *datadriven.TestData) string {
+// runNext says what the cluster did while the events happened, and does in the time that the command names.
+func (c *cluster) runNext(d *datadriven.TestData) string {
 	wait := longest
 	if len(d.CmdArgs) > 0 {
-		wait = words{c, []string{d.CmdArgs[0].Key}}.duration(0)
+		wait = eventArgs{c, []string{d.CmdArgs[0].Key}}.duration(0)
 	}
 	c.once = len(d.CmdArgs) == 0
 	c.pass(wait)
 	c.once = false
 	if c.wait != "" {
-		c.say("waits: %s", c.wait)
+		c.logf("waits: %s", c.wait)
 	}
 	return c.log.String()
 }
@@ -330,15 +330,15 @@ func (c *cluster) named(text string) string {
 	return strings.ReplaceAll(text, raftfsm.Nowhere.String(), "nowhere")
 }
 
-// asked is the view of the node that a command names, or of the leader.
-func (c *cluster) asked(d *datadriven.TestData) observed.View {
+// queryView is the view of the node that a command names, or of the leader.
+func (c *cluster) queryView(d *datadriven.TestData) observed.View {
 	v := c.view()
 	if !d.HasArg("node") {
 		return v
 	}
 	var id string
 	d.ScanArgs(c.t.(*testing.T), "node", &id)
-	v.Self, v.Heard, v.Renewed, v.Memory, v.NotProbing = id, nil, nil, observed.Memory{}, nil
+	v.Self, v.Reachable, v.Renewed, v.Memory, v.NotProbing = id, nil, nil, observed.Memory{}, nil
 	if !c.hasLeader() {
 		v.Leader = ""
 	}
@@ -352,7 +352,7 @@ func (c *cluster) asked(d *datadriven.TestData) observed.View {
 // explain says in words what a failover would do, or a switchover.
 func (c *cluster) explain(d *datadriven.TestData) string {
 	c.measure()
-	e := failover.Explain(c.asked(d))
+	e := failover.Explain(c.queryView(d))
 	what, sel, blockers := "failover", e.Choice, e.Failover
 	if d.HasArg("switchover") {
 		what, sel, blockers = "switchover", e.Planned, e.Switchover
@@ -376,8 +376,8 @@ func (c *cluster) explain(d *datadriven.TestData) string {
 
 // checkQuorum is the answer to SENTINEL CKQUORUM.
 func (c *cluster) checkQuorum(d *datadriven.TestData) string {
-	v := c.asked(d)
-	v.Glance = true
+	v := c.queryView(d)
+	v.AllowOldInfo = true
 	ok, text := failover.Ready(v).CheckQuorum()
 	if ok {
 		return "OK " + text + "\n"

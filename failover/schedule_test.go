@@ -71,15 +71,15 @@ type schedule struct {
 	events    []string
 }
 
-// flaw is what a schedule has shown to be wrong.
-type flaw struct{ kind, what string }
+// violation is what a schedule has shown to be wrong.
+type violation struct{ kind, what string }
 
-// court has a test that fails end with a flaw.
-type court struct{ testing.TB }
+// panicTB has a test that fails end with a flaw.
+type panicTB struct{ testing.TB }
 
-func (court) Helper() {}
+func (panicTB) Helper() {}
 
-func (court) Fatalf(format string, args ...any) {
+func (panicTB) Fatalf(format string, args ...any) {
 	kind := format
 	for _, a := range args {
 		if s, is := a.(string); is && len(s) < 200 {
@@ -88,49 +88,49 @@ func (court) Fatalf(format string, args ...any) {
 			kind += fmt.Sprintf("; %T", a)
 		}
 	}
-	panic(flaw{kind, fmt.Sprintf(format, args...)})
+	panic(violation{kind, fmt.Sprintf(format, args...)})
 }
 
 var digits = regexp.MustCompile(`[0-9.:]+`)
 
-func (court) Fatal(args ...any) { panic(flaw{"fatal", fmt.Sprint(args...)}) }
+func (panicTB) Fatal(args ...any) { panic(violation{"fatal", fmt.Sprint(args...)}) }
 
 // chance is an event that may happen in a schedule: how often, compared with others, and when.
 type chance struct {
 	weight int
 	event  string
-	can    func(c *cluster, w words) bool
+	can    func(c *cluster, w eventArgs) bool
 	form   *regexp.Regexp
 }
 
-func always(*cluster, words) bool { return true }
+func always(*cluster, eventArgs) bool { return true }
 
-func isUp(_ *cluster, w words) bool { return w.redis(0).up }
+func isUp(_ *cluster, w eventArgs) bool { return w.redis(0).up }
 
-func isDown(_ *cluster, w words) bool { r := w.redis(0); return !r.up && !r.absent }
+func isDown(_ *cluster, w eventArgs) bool { r := w.redis(0); return !r.up && !r.absent }
 
-func isMaster(c *cluster, w words) bool {
+func isMaster(c *cluster, w eventArgs) bool {
 	r := w.redis(0)
-	return r.answers() && !r.loads(c.now) && r.role == raftfsm.RoleMaster
+	return r.responds() && !r.loads(c.now) && r.role == raftfsm.RoleMaster
 }
 
-func hasNoReplica(c *cluster, w words) bool {
+func hasNoReplica(c *cluster, w eventArgs) bool {
 	r := w.redis(0)
 	return isMaster(c, w) && r.backlog && !slices.ContainsFunc(c.servers, func(o *redis) bool { return o.of == r.addr && (o.link || !o.copyUntil.IsZero()) })
 }
 
-func isQuarantined(c *cluster, w words) bool { return c.master().Quarantined(w.redis(0).addr) }
+func isQuarantined(c *cluster, w eventArgs) bool { return c.master().Quarantined(w.redis(0).addr) }
 
-func nodeIsUp(_ *cluster, w words) bool { return w.node(0).up }
+func nodeIsUp(_ *cluster, w eventArgs) bool { return w.node(0).up }
 
-func isAnother(_ *cluster, w words) bool { return w.text[0] != w.text[1] && w.redis(0).up }
+func isAnother(_ *cluster, w eventArgs) bool { return w.text[0] != w.text[1] && w.redis(0).up }
 
-func isFree(c *cluster, w words) bool {
+func isFree(c *cluster, w eventArgs) bool {
 	a, err := raftfsm.ParseAddr(w.text[1])
 	return err == nil && c.server(a) == nil
 }
 
-var chances = formed([]chance{
+var chances = withPatterns([]chance{
 	{60, "T later", always, nil},
 	{8, "I takes N writes", isMaster, nil},
 	{4, "I takes N writes with a TTL of T", isMaster, nil},
@@ -168,7 +168,7 @@ var chances = formed([]chance{
 	{3, "another node leads after every step", always, nil},
 	{2, "no node leads for T", always, nil},
 	{3, "node n dies", nodeIsUp, nil},
-	{5, "node n is started", func(_ *cluster, w words) bool { return !w.node(0).up }, nil},
+	{5, "node n is started", func(_ *cluster, w eventArgs) bool { return !w.node(0).up }, nil},
 	{3, "node n leads", nodeIsUp, nil},
 	{2, "node n cannot reach I", nodeIsUp, nil},
 	{2, "node n reaches I again", nodeIsUp, nil},
@@ -189,7 +189,7 @@ var chances = formed([]chance{
 	{1, "an operator removes the group and monitors I", always, nil},
 })
 
-func formed(all []chance) []chance {
+func withPatterns(all []chance) []chance {
 	for i := range all {
 		all[i].form = form(all[i].event)
 	}
@@ -248,28 +248,28 @@ func random(seed uint64) schedule {
 var blanks = regexp.MustCompile(`\b[INTWn]\b`)
 
 // play has the events of a schedule happen that can, and then all faults end. c has played them.
-func (s schedule) play() (c *cluster, f *flaw) {
+func (s schedule) play() (c *cluster, f *violation) {
 	defer func() {
 		switch e := recover().(type) {
 		case nil:
-		case flaw:
+		case violation:
 			f = &e
 		default:
-			f = &flaw{fmt.Sprint("panic: ", e), fmt.Sprintf("%v\n%s", e, debug.Stack())}
+			f = &violation{fmt.Sprint("panic: ", e), fmt.Sprintf("%v\n%s", e, debug.Stack())}
 		}
 	}()
 	_, args, err := datadriven.ParseLine("group " + s.options)
 	if err != nil {
 		panic(err)
 	}
-	c = group(court{}, args, strings.Join(s.instances, "\n"))
+	c = group(panicTB{}, args, strings.Join(s.instances, "\n"))
 	for _, line := range s.events {
 		if c.can(line) {
 			c.played = append(c.played, line)
 			c.play(line)
 		}
 	}
-	c.mend()
+	c.repairAll()
 	c.converge()
 	c.rescue()
 	c.predict()
@@ -280,14 +280,14 @@ func (s schedule) play() (c *cluster, f *flaw) {
 func (c *cluster) can(line string) bool {
 	for _, x := range chances {
 		if m := x.form.FindStringSubmatch(line); m != nil {
-			return x.can(c, words{c, m[1:]})
+			return x.can(c, eventArgs{c, m[1:]})
 		}
 	}
 	return true
 }
 
-// mend ends all faults.
-func (c *cluster) mend() {
+// repairAll ends all faults.
+func (c *cluster) repairAll() {
 	var lines []string
 	say := func(is bool, format string, args ...any) {
 		if is {
@@ -326,7 +326,7 @@ func (c *cluster) converge() {
 	timeout := c.master().Options.FailoverTimeout
 	for began := c.now; ; c.pass(time.Second) {
 		c.faultless = c.now.Sub(began).Round(time.Second)
-		wrong := c.unwell()
+		wrong := c.healthProblem()
 		if wrong == "" {
 			return
 		}
@@ -394,8 +394,8 @@ func (c *cluster) predict() {
 	}
 }
 
-// unwell says what is not as it should be of a group that nobody holds; "" for nothing.
-func (c *cluster) unwell() string {
+// healthProblem says what is not as it should be of a group that nobody holds; "" for nothing.
+func (c *cluster) healthProblem() string {
 	m := c.master()
 	head := c.server(m.Address)
 	switch {
@@ -453,7 +453,7 @@ func (c *cluster) unpromotable() bool {
 // scenario is what was played, as testdata has it.
 func (c *cluster) scenario(s schedule) string {
 	if c.wait != "" {
-		c.say("waits: %s", c.wait)
+		c.logf("waits: %s", c.wait)
 	}
 	log := strings.SplitAfter(c.named(c.log.String()), "\n")
 	return fmt.Sprintf("group %s\n%s\n----\n\nnext %v\n%s\n----\n%s\ninstances\n----\n%s", s.options, strings.Join(s.instances, "\n"),

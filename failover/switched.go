@@ -16,54 +16,54 @@ import (
 // there since, which did not know of the switch, follow once every member does.
 func moveClients(v observed.View) steps.Step {
 	f, moved := v.Master.Failover, v.Memory.Move
-	if f != nil && (f.HandedOver() || f.Kind == raftfsm.KindPlanned) && v.Answers(f.From) && (moved.Epoch != f.Epoch || moved.Early && len(v.Unaware) == 0) {
+	if f != nil && (f.HandedOver() || f.Kind == raftfsm.KindPlanned) && v.Responds(f.From) && (moved.Epoch != f.Epoch || moved.Early && len(v.UnawareOfSwitch) == 0) {
 		return steps.Move{Failover: f}
 	}
 	return nil
 }
 
-// learnLimit is how long the end of a failover waits for members to know of its switch.
-const learnLimit = 10 * time.Second
+// switchPropagationLimit is how long the end of a failover waits for members to know of its switch.
+const switchPropagationLimit = 10 * time.Second
 
-// missent reports whether clients may still come to the old master.
-func missent(v observed.View, f *raftfsm.Failover) bool {
-	return v.Memory.Move.Epoch == f.Epoch && v.Memory.Move.Early && v.Now.Sub(v.Memory.Open.SwitchedSince) < learnLimit
+// clientsMayBeMisdirected reports whether clients may still come to the old master.
+func clientsMayBeMisdirected(v observed.View, f *raftfsm.Failover) bool {
+	return v.Memory.Move.Epoch == f.Epoch && v.Memory.Move.Early && v.Now.Sub(v.Memory.Open.SwitchedSince) < switchPropagationLimit
 }
 
 // saveAttempts are made to have a new master keep its role, in one leadership.
 const saveAttempts = 3
 
-// unsaved reports whether the new master is to be told to keep its role. Each leadership sees to it: it does no harm twice.
-func unsaved(v observed.View, f *raftfsm.Failover) bool {
+// needsConfigSave reports whether the new master is to be told to keep its role. Each leadership sees to it: it does no harm twice.
+func needsConfigSave(v observed.View, f *raftfsm.Failover) bool {
 	m := v.Master
-	return v.Memory.Follow.Unsaved < saveAttempts && v.Memory.Follow.Saved != f.Epoch && v.Answers(m.Address) && len(m.VotesAgainst(m.Address)) == 0 && !topology.AtRest(m)
+	return v.Memory.Follow.SaveFailures < saveAttempts && v.Memory.Follow.SavedEpoch != f.Epoch && v.Responds(m.Address) && len(m.VotesAgainst(m.Address)) == 0 && !topology.IsSuspended(m)
 }
 
-// finish returns the next step of a failover that has switched, apart from repointing; nil where it has to wait.
-func finish(v observed.View, r topology.Plan) steps.Step {
+// finishFailover returns the next step of a failover that has switched, apart from repointing; nil where it has to wait.
+func finishFailover(v observed.View, r topology.Plan) steps.Step {
 	m, f := v.Master, v.Master.Failover
 	if limit := observed.FailoverTimeout(m.Options); !r.Done && v.Now.Sub(v.Memory.Open.SwitchedSince) > limit {
 		return steps.End{
-			Epoch: f.Epoch, Outcome: raftfsm.OutcomeTimedOut, Loss: lineage.LossOf(v, f),
+			Epoch: f.Epoch, Outcome: raftfsm.OutcomeTimedOut, Loss: lineage.OpenFailoverLoss(v, f),
 			Reason: fmt.Sprintf("failover-timeout (%s) expired before all replicas were replicating from the new master", limit),
 		}
 	}
-	if unrecorded := unrecorded(f, r.Following); len(unrecorded) > 0 {
+	if unrecorded := unrecordedReplicas(f, r.Following); len(unrecorded) > 0 {
 		return steps.Record{Following: unrecorded}
 	}
-	if r.Done && missent(v, f) {
+	if r.Done && clientsMayBeMisdirected(v, f) {
 		return steps.Rest{Reason: "some nodes have not learned of the new master yet", For: 100 * time.Millisecond}
 	}
 	if r.Done {
 		return steps.End{
-			Epoch: f.Epoch, Outcome: raftfsm.OutcomeCompleted, Reason: "all reachable replicas replicate from the new master", Loss: lineage.LossOf(v, f),
+			Epoch: f.Epoch, Outcome: raftfsm.OutcomeCompleted, Reason: "all reachable replicas replicate from the new master", Loss: lineage.OpenFailoverLoss(v, f),
 		}
 	}
 	return nil
 }
 
-// unrecorded returns the instances that follow and of which the failover's history does not say so, as far as it has room.
-func unrecorded(f *raftfsm.Failover, following []raftfsm.Addr) []raftfsm.Addr {
+// unrecordedReplicas returns the instances that follow and of which the failover's history does not say so, as far as it has room.
+func unrecordedReplicas(f *raftfsm.Failover, following []raftfsm.Addr) []raftfsm.Addr {
 	recorded := map[raftfsm.Addr]bool{}
 	for _, s := range f.Steps {
 		if s.Name == raftfsm.StepRepoint || s.Name == raftfsm.StepDemote {

@@ -13,11 +13,11 @@ import (
 const (
 	// verifyUptime is how long an instance must have been up before it shows whether Sentinels watch it: they try to connect once a second.
 	verifyUptime = 2 * time.Second
-	// verifyEvery is between two searches in vain.
-	verifyEvery = 2 * time.Second
-	// appointAfter is for how long nobody must have been found before an instance without data is made the master, appointWithData the same for one with some:
+	// verifyInterval is between two searches in vain.
+	verifyInterval = 2 * time.Second
+	// appointEmptyAfter is for how long nobody must have been found before an instance without data is made the master, appointWithData the same for one with some:
 	// whom it follows may have more, and take longer to start.
-	appointAfter, appointWithData = 4 * time.Second, 10 * time.Second
+	appointEmptyAfter, appointWithDataAfter = 4 * time.Second, 10 * time.Second
 )
 
 // findMaster returns what to do about an unverified group.
@@ -25,24 +25,24 @@ func findMaster(v observed.View) steps.Step {
 	if !v.Master.Unverified || v.Master.Resting() {
 		return nil
 	}
-	step := first(v)
+	step := appointFirstMaster(v)
 	switch step := step.(type) {
 	case steps.Reappoint:
-		return firstOf(guess(v, v.Master.Address), step)
+		return firstOf(recordGuess(v, v.Master.Address), step)
 	case steps.Begin:
-		return firstOf(guess(v, step.To), step)
+		return firstOf(recordGuess(v, step.To), step)
 	}
 	var wait time.Duration
 	asked := false
 	for _, in := range v.Master.Instances {
 		if i, _ := v.Info(in.Addr); i != nil && !asked {
 			o, _ := v.Observe(in.Addr)
-			wait, asked = max(verifyUptime-i.Uptime-v.Now.Sub(o.InfoAt), v.Memory.Search.At.Add(verifyEvery).Sub(v.Now)), true
+			wait, asked = max(verifyUptime-i.Uptime-v.Now.Sub(o.InfoAt), v.Memory.Search.At.Add(verifyInterval).Sub(v.Now)), true
 		}
 	}
 	switch {
 	case !asked:
-		return steps.Rest{Reason: unverified(v)}
+		return steps.Rest{Reason: unverifiedReason(v)}
 	case wait <= 0:
 		return steps.Verify{}
 	case step != nil:
@@ -59,26 +59,26 @@ func firstOf(a, b steps.Step) steps.Step {
 	return b
 }
 
-// first returns who becomes the first master of a group, and what that waits for; nil as long as whom its instances follow may be about to start.
-func first(v observed.View) steps.Step {
-	since, wait := v.Memory.Search.NobodySince, appointWithData
+// appointFirstMaster returns who becomes the first master of a group, and what that waits for; nil as long as whom its instances follow may be about to start.
+func appointFirstMaster(v observed.View) steps.Step {
+	since, wait := v.Memory.Search.NoMasterSince, appointWithDataAfter
 	i, _ := v.Info(v.Master.Address)
 	if i != nil && i.Keys == 0 {
-		wait = appointAfter
+		wait = appointEmptyAfter
 	}
 	switch {
 	case since.IsZero() || v.Now.Sub(since) < wait:
 		return nil
 	case v.MasterIsReplica():
-		return appoint(v, since, v.Memory.Search.Missing)
-	case v.Master.IsODown() && confirmed(v) >= v.Master.Options.Quorum && len(v.Master.Instances) > 1:
-		return open(v, since, v.Memory.Search.Missing, "")
+		return appointMaster(v, since, v.Memory.Search.NotFoundReason)
+	case v.Master.IsODown() && confirmedVotes(v) >= v.Master.Options.Quorum && len(v.Master.Instances) > 1:
+		return planFailover(v, since, v.Memory.Search.NotFoundReason, "")
 	}
 	return nil
 }
 
-// unverified says what an unverified group waits for.
-func unverified(v observed.View) string {
+// unverifiedReason says what an unverified group waits for.
+func unverifiedReason(v observed.View) string {
 	a := v.Master.Address
 	o, _ := v.Observe(a)
 	i, _ := v.Info(a)
@@ -90,10 +90,10 @@ func unverified(v observed.View) string {
 		return text + fmt.Sprintf("%s does not respond: %s", a, o.Why())
 	case i == nil:
 		return text + fmt.Sprintf("%s has not responded yet", a)
-	case !v.Memory.Search.NobodySince.IsZero() && candidates.Unfit(v, i) != "":
-		return text + fmt.Sprintf("%s; if the missing master is permanently gone, run REPLICAOF NO ONE on %s", v.Memory.Search.Missing, a)
-	case v.Memory.Search.Missing != "":
-		return text + v.Memory.Search.Missing
+	case !v.Memory.Search.NoMasterSince.IsZero() && candidates.ReappointObstacle(v, i) != "":
+		return text + fmt.Sprintf("%s; if the missing master is permanently gone, run REPLICAOF NO ONE on %s", v.Memory.Search.NotFoundReason, a)
+	case v.Memory.Search.NotFoundReason != "":
+		return text + v.Memory.Search.NotFoundReason
 	case i.Role == raftfsm.RoleReplica:
 		return text + fmt.Sprintf("%s is a replica of %s:%d", a, i.MasterHost, i.MasterPort)
 	}
@@ -106,8 +106,8 @@ func unverifiedBlocker(v observed.View) []Blocker {
 	switch {
 	case !v.Master.Unverified || v.Master.Pause != nil:
 		return nil
-	case i != nil && i.Role == raftfsm.RoleMaster && v.Memory.Search.Missing == "":
-		return []Blocker{{BlockWaiting, unverified(v)}}
+	case i != nil && i.Role == raftfsm.RoleMaster && v.Memory.Search.NotFoundReason == "":
+		return []Blocker{{BlockWaiting, unverifiedReason(v)}}
 	}
-	return []Blocker{{BlockUnverified, unverified(v)}}
+	return []Blocker{{BlockUnverified, unverifiedReason(v)}}
 }

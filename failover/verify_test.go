@@ -18,7 +18,7 @@ func (c *cluster) find() {
 		case !ok:
 			why += " does not respond"
 		case r.role == raftfsm.RoleMaster:
-			c.say("the master is %s", at)
+			c.logf("the master is %s", at)
 			settle := &raftlogv1.Settle{Name: m.Name, Generation: m.Generation}
 			if at != m.Address {
 				settle.Found = at.Proto()
@@ -34,12 +34,12 @@ func (c *cluster) find() {
 	}
 	for _, in := range m.Replicas() {
 		if r, ok := c.reach(in.Addr); ok && lineage.Names(m, r.info(c.servers, c.now)) {
-			c.say("the master was %s, which %s follows", m.Address, in.Addr)
+			c.logf("the master was %s, which %s follows", m.Address, in.Addr)
 			c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Settle{Settle: &raftlogv1.Settle{Name: m.Name, Generation: m.Generation}}})
 			return
 		}
 	}
-	if mem.Search.Missing, mem.Search.At = why, c.now; mem.Search.NobodySince.IsZero() {
-		mem.Search.NobodySince = c.now
+	if mem.Search.NotFoundReason, mem.Search.At = why, c.now; mem.Search.NoMasterSince.IsZero() {
+		mem.Search.NoMasterSince = c.now
 	}
 }

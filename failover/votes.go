@@ -8,16 +8,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// confirmed counts the votes against the master by voters that stand by them in this leadership: those that were cast in
+// confirmedVotes counts the votes against the master by voters that stand by them in this leadership: those that were cast in
 // it, and older ones where this node sees the same with its own eyes, or nobody took them back for a while and this node has
 // no answer from the master either.
-func confirmed(v observed.View) int {
+func confirmedVotes(v observed.View) int {
 	o, _ := v.Observe(v.Master.Address)
-	stood := !v.Memory.Master.DownSince.IsZero() && v.Now.Sub(v.Memory.Master.DownSince) >= observed.Doubt
-	believed := o.Down || stood && !v.AnsweredLately(v.Master.Address)
+	stood := !v.Memory.Master.DownSince.IsZero() && v.Now.Sub(v.Memory.Master.DownSince) >= observed.VoteGracePeriod
+	believed := o.Down || stood && !v.RespondedRecently(v.Master.Address)
 	n := 0
 	for _, vote := range v.Master.VotesAgainst(v.Master.Address) {
-		old := vote.Index <= v.Since
+		old := vote.Index <= v.LeadershipIndex
 		switch {
 		case !raftfsm.Counts(vote.Cause) || !v.State.IsVoter(vote.Node) || !v.Renewed[vote.Node]:
 		case vote.Node == v.Self && !o.Down: // it has not seen that yet since it started, or not any more
@@ -29,9 +29,9 @@ func confirmed(v observed.View) int {
 	return n
 }
 
-// confirming returns how soon to look again where only the confirmation of votes is missing. It changes nothing in the state and
+// votePollInterval returns how soon to look again where only the confirmation of votes is missing. It changes nothing in the state and
 // nothing that is observed, and a master is down meanwhile.
-func confirming(v observed.View) time.Duration {
+func votePollInterval(v observed.View) time.Duration {
 	if v.Now.Sub(v.Memory.Master.DownSince) < 200*time.Millisecond {
 		return 5 * time.Millisecond
 	}
@@ -41,7 +41,7 @@ func confirming(v observed.View) time.Duration {
 // inMinority reports whether this node holds the master down and most voters do not.
 func inMinority(v observed.View) bool {
 	m := v.Master
-	return v.Holds(v.Self, m.Address) && !m.IsODown() && 2*v.State.DownVotes(m, m.Address) < v.State.Voters()
+	return v.HasDownVote(v.Self, m.Address) && !m.IsODown() && 2*v.State.DownVotes(m, m.Address) < v.State.Voters()
 }
 
 // longInMinority reports whether that has lasted so long that the other nodes would have noticed a dead master, too.
@@ -62,17 +62,17 @@ func longWithoutCandidate(v observed.View) bool {
 // betterLeader returns who should lead where the instance a is needed and this node gets no reply from it: of the other voters that are heard, may lead and hold no
 // verdict against it the one with the fewest verdicts against the group.
 func betterLeader(v observed.View, a raftfsm.Addr) (to string, ok bool) {
-	if v.Answers(a) {
+	if v.Responds(a) {
 		return "", false
 	}
 	fewest := 0
 	for _, s := range v.State.Servers() {
-		if !s.Voter || s.ID == v.Self || !slices.Contains(v.Heard, s.ID) || v.State.Drained(s.ID) || v.Holds(s.ID, a) {
+		if !s.Voter || s.ID == v.Self || !slices.Contains(v.Reachable, s.ID) || v.State.Drained(s.ID) || v.HasDownVote(s.ID, a) {
 			continue
 		}
 		n := 0
 		for _, in := range v.Master.Instances {
-			if v.Holds(s.ID, in.Addr) {
+			if v.HasDownVote(s.ID, in.Addr) {
 				n++
 			}
 		}

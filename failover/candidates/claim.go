@@ -8,61 +8,61 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 )
 
-// RelationOf returns how the data of the best of a selection is related to the group's; None where there is none.
-func RelationOf(v observed.View, sel Selection) lineage.Relation {
+// BestRelation returns how the data of the best of a selection is related to the group's; None where there is none.
+func BestRelation(v observed.View, sel Selection) lineage.Relation {
 	in, _ := v.Master.Instance(sel.Best)
 	i, _ := v.Info(sel.Best)
 	if !sel.OK || i == nil {
 		return lineage.None
 	}
-	return lineage.Of(v, in, i).Relation
+	return lineage.Classify(v, in, i).Relation
 }
 
-// Claims say why the committed master is to be it again, by how its data is related to the group's.
-var Claims = map[lineage.Relation]string{
-	lineage.Present:    "it has all the data that the other instances have",
-	lineage.Kept:       "its AOF has the data",
+// ReappointReasons say why the committed master is to be it again, by how its data is related to the group's.
+var ReappointReasons = map[lineage.Relation]string{
+	lineage.Current:    "it has all the data that the other instances have",
+	lineage.FromAOF:    "its AOF has the data",
 	lineage.Superseded: "no instance has newer data",
 	lineage.Older:      "no instance has newer data",
 	lineage.Empty:      "no instance has any data",
 }
 
-// Claim returns how the data of the committed master, which says that it is a replica, is related to the group's; None where it cannot be the master again.
-func Claim(v observed.View, master *detector.Info) lineage.Relation {
+// ReappointRelation returns how the data of the committed master, which says that it is a replica, is related to the group's; None where it cannot be the master again.
+func ReappointRelation(v observed.View, master *detector.Info) lineage.Relation {
 	switch {
-	case lineage.FromOutside(v, v.Master.Address, master), v.Master.Unverified && master.Priority == 0:
+	case lineage.HasOutsideData(v, v.Master.Address, master), v.Master.Unverified && master.Priority == 0:
 		return lineage.None
 	case lineage.HasAllData(v, master):
-		return lineage.Present
+		return lineage.Current
 	case master.Priority == 0:
 		return lineage.None
 	}
-	return lineage.Uncertain(v, v.Fact(), master)
+	return lineage.FallbackRelation(v, v.MasterRecord(), master)
 }
 
-// Unfit returns why only an operator can make the committed master one again that is a replica; "" where the cluster may.
-func Unfit(v observed.View, master *detector.Info) string {
-	if _, is := lineage.MasterOutside(v, v.Master.Address, master); is {
+// ReappointObstacle returns why only an operator can make the committed master one again that is a replica; "" where the cluster may.
+func ReappointObstacle(v observed.View, master *detector.Info) string {
+	if _, is := lineage.OutsideMaster(v, v.Master.Address, master); is {
 		return fmt.Sprintf("its data comes from a master outside group %s", v.Master.Name)
 	}
 	if master.Priority == 0 && v.Master.Unverified {
 		return "its replica-priority is 0"
 	}
-	if master.Keys == 0 && Claim(v, master) == lineage.None && !lineage.NoneHasData(v) {
+	if master.Keys == 0 && ReappointRelation(v, master) == lineage.None && !lineage.NoneHasData(v) {
 		return "it is empty, and a resync from it would erase any data on the other instances"
 	}
 	return ""
 }
 
-// HeldBy returns why a hold keeps a group that may leave it from failing over; "" where it does not.
-func HeldBy(v observed.View, sel Selection) string {
+// HoldObstacle returns why a hold keeps a group that may leave it from failing over; "" where it does not.
+func HoldObstacle(v observed.View, sel Selection) string {
 	m := v.Master
 	switch {
 	case m.Hold == nil:
 		return ""
-	case !certain(v, sel):
+	case !bestHasCurrentData(v, sel):
 		return "the master is held, and no replica is known to have its current data: " + m.Hold.Reason
-	case m.IsODown() && m.Hold.SinceMs >= m.ODownAtMs && len(lineage.Masters(v)) > 0: // it was held because of one that serves in the place of the dead one
+	case m.IsODown() && m.Hold.SinceMs >= m.ODownAtMs && len(lineage.OtherMasters(v)) > 0: // it was held because of one that serves in the place of the dead one
 		return "the master is held: " + m.Hold.Reason
 	}
 	return ""
@@ -71,11 +71,13 @@ func HeldBy(v observed.View, sel Selection) string {
 // holdLevel is the feature level from which the state machine lets a group that is held fail over.
 const holdLevel = 5
 
-// HoldEnds reports whether a hold would protect nothing once the master is down.
-func HoldEnds(v observed.View) bool {
+// HoldEndsIfMasterDown reports whether a hold would protect nothing once the master is down.
+func HoldEndsIfMasterDown(v observed.View) bool {
 	m := v.Master
 	return m.Hold != nil && m.Pause == nil && !m.Restored && v.State.FeatureLevel() >= holdLevel
 }
 
-// certain reports whether the best of a selection has the master's present history.
-func certain(v observed.View, sel Selection) bool { return RelationOf(v, sel) == lineage.Present }
+// bestHasCurrentData reports whether the best of a selection has the master's present history.
+func bestHasCurrentData(v observed.View, sel Selection) bool {
+	return BestRelation(v, sel) == lineage.Current
+}

@@ -12,16 +12,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// TooEarly returns until when the best replica must not be promoted, and why; zero if it may be.
+// EarlyFailoverWait returns until when the best replica must not be promoted, and why; zero if it may be.
 //
 // crash-after-milliseconds finds a crashed master down long before down-after-milliseconds would. To
 // fail over that early is safe only if the replica is in sync, or the master has no persistence.
 // Otherwise the master may return at any moment with writes that no replica has.
-func TooEarly(v observed.View, best raftfsm.Addr) (until time.Time, why string) {
+func EarlyFailoverWait(v observed.View, best raftfsm.Addr) (until time.Time, why string) {
 	m := v.Master
 	master, _ := v.Observe(m.Address)
 	volatile := master.Info != nil && !master.Info.AOF && master.SavesNothing
-	if !m.IsODown() || !downByCrash(m) || volatile || upToDate(v, best) {
+	if !m.IsODown() || !downByCrash(m) || volatile || isUpToDate(v, best) {
 		return time.Time{}, ""
 	}
 	until = downSince(v, master).Add(m.Options.DownAfter)
@@ -34,8 +34,8 @@ func TooEarly(v observed.View, best raftfsm.Addr) (until time.Time, why string) 
 	return until, fmt.Sprintf("%s was not in sync when the master stopped, so %s has down-after-milliseconds to return with its data", best, m.Address)
 }
 
-// upToDate reports whether a replica is in sync, or offsets prove that it is ahead of one that is.
-func upToDate(v observed.View, a raftfsm.Addr) bool {
+// isUpToDate reports whether a replica is in sync, or offsets prove that it is ahead of one that is.
+func isUpToDate(v observed.View, a raftfsm.Addr) bool {
 	own, _ := v.Info(a)
 	return lineage.InSync(v, a) || own != nil && slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
 		other, fresh := v.Info(in.Addr)
@@ -65,13 +65,13 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// Dropped returns the period of writes that a failover to a replica would drop.
-func Dropped(v observed.View, replica raftfsm.Addr) raftfsm.Dropped {
+// DroppedWrites returns the period of writes that a failover to a replica would drop.
+func DroppedWrites(v observed.View, replica raftfsm.Addr) raftfsm.Dropped {
 	if o, _ := v.Observe(replica); o.Info == nil {
 		return raftfsm.Dropped{}
 	}
-	lacks, known := Missing(v, replica)
-	if lacks <= Tolerated && upToDate(v, replica) {
+	lacks, known := MissingWrites(v, replica)
+	if lacks <= ToleratedLag && isUpToDate(v, replica) {
 		return raftfsm.Dropped{Known: true}
 	}
 	if !known {

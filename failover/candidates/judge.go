@@ -10,23 +10,23 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// judge says why a replica cannot be promoted; "" where it can.
-func judge(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+// checkReplica says why a replica cannot be promoted; "" where it can.
+func checkReplica(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
 	if in.Quarantine != nil {
 		return RejectQuarantined, "it is quarantined: " + in.Quarantine.Reason()
 	}
-	if code, detail = judgeReach(v, in, o); code != "" {
+	if code, detail = checkReachable(v, in, o); code != "" {
 		return code, detail
 	}
-	return judgeInfo(v, in, o.Info)
+	return checkInfo(v, in, o.Info)
 }
 
-// judgeReach is the part of judge that asks whether a replica could be told anything, and was read lately.
-func judgeReach(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+// checkReachable is the part of judge that asks whether a replica could be told anything, and was read lately.
+func checkReachable(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
 	votes, age := v.State.DownVotes(v.Master, in.Addr), v.Now.Sub(o.InfoAt)
 	switch {
 	case in.Maintenance != nil:
-		return RejectMaintenance, maintained(in.Maintenance)
+		return RejectMaintenance, maintenanceReason(in.Maintenance)
 	case o.Down:
 		return RejectDown, "it is down: " + o.Why()
 	case o.AuthRejected:
@@ -41,14 +41,14 @@ func judgeReach(v observed.View, in raftfsm.Instance, o detector.Observation) (c
 	return "", ""
 }
 
-// judgeInfo is the part of judge that looks at what the instance says of itself. The executor asks it once more on the
+// checkInfo is the part of judge that looks at what the instance says of itself. The executor asks it once more on the
 // connection over which it promotes.
-func judgeInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
-	code, detail = judgeData(v, in, i)
+func checkInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
+	code, detail = checkData(v, in, i)
 	switch {
-	case code != "" && lineage.Uncertain(v, in, i) == lineage.None:
+	case code != "" && lineage.FallbackRelation(v, in, i) == lineage.None:
 		return code, detail
-	case lineage.LostNothingTo(v, in.Addr):
+	case lineage.HasNoneOfLostData(v, in.Addr):
 		return RejectHistory, "it has none of the data that the restarted master lost"
 	case in.Addr.IsLoopback() != v.Master.Address.IsLoopback():
 		return RejectLoopback, fmt.Sprintf("master %s and replica %s mix loopback and non-loopback addresses; "+
@@ -59,54 +59,54 @@ func judgeInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 	return "", ""
 }
 
-// judgeData says why the data of an instance, by what it says of it, is not what the master's place needs. [judgeInfo] overrules that where the state shows
-// that the data is the group's all the same ([lineage.Uncertain]).
-func judgeData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
+// checkData says why the data of an instance, by what it says of it, is not what the master's place needs. [checkInfo] overrules that where the state shows
+// that the data is the group's all the same ([lineage.FallbackRelation]).
+func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
 	follows, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	switch {
 	case i.Role != raftfsm.RoleReplica:
 		return RejectRole, "it reports that it is a " + raftfsm.RoleWord(i.Role) + ", not a replica"
 	case i.Loading || i.AsyncLoading:
 		return RejectLoading, "it is loading its data"
-	case lineage.ForeignData(v, i) != "":
-		return RejectOtherMaster, lineage.ForeignData(v, i)
-	case lineage.CopiedLoss(v, i):
+	case lineage.OutsideDataReason(v, i) != "":
+		return RejectOtherMaster, lineage.OutsideDataReason(v, i)
+	case lineage.ResyncedAfterLoss(v, i):
 		return RejectSyncing, "it resynced from the master after the master lost its data in a restart"
-	case lineage.StillHas(v, in, i):
+	case lineage.StillHasLostData(v, in, i):
 	case i.SyncInProgress && in.SyncedReplID == "":
 		return RejectSyncing, "its first full resync is in progress"
 	case i.SyncInProgress:
 		return RejectSyncing, "a full resync is replacing its data"
-	case lineage.FirstCopy(v, in, i):
+	case lineage.HasFirstSync(v, in, i):
 		return "", ""
-	case !i.Promotable(in.SyncedReplID, lineage.Reached(v, i)) && AwaitsCopy(v, in.Addr):
+	case !i.Promotable(in.SyncedReplID, lineage.MasterOffset(v, i)) && AwaitsFullResync(v, in.Addr):
 		return RejectSyncing, "it is waiting for a full resync"
-	case !i.Promotable(in.SyncedReplID, lineage.Reached(v, i)):
+	case !i.Promotable(in.SyncedReplID, lineage.MasterOffset(v, i)):
 		return RejectNeverSynced, "it has never completed a full resync from the master"
-	case err != nil || strange(v, follows, i):
+	case err != nil || followsOutsider(v, follows, i):
 		return RejectOtherMaster, fmt.Sprintf("it replicates from %s:%d", i.MasterHost, i.MasterPort)
-	case v.Master.Restored && i.MasterLinkUp && lineage.FollowsReplica(v, i) && i.History().PromotedFrom(v.Fact().ReplID):
+	case v.Master.Restored && i.MasterLinkUp && lineage.FollowsReplica(v, i) && i.History().PromotedFrom(v.MasterRecord().ReplID):
 		return RejectOtherMaster, fmt.Sprintf("it replicates from %s, which is running and was promoted after the restored state was saved", follows)
-	case lineage.Of(v, in, i).Relation == lineage.None:
-		return RejectHistory, lineage.ForeignHistory(v, i)
+	case lineage.Classify(v, in, i).Relation == lineage.None:
+		return RejectHistory, lineage.HistoryMismatchReason(v, i)
 	}
 	return "", ""
 }
 
-// strange reports whether a replica that follows the given address has left the group. The committed master may be spelled in
+// followsOutsider reports whether a replica that follows the given address has left the group. The committed master may be spelled in
 // another way, or be reached through another member: then the history is the master's own.
-func strange(v observed.View, follows raftfsm.Addr, i *detector.Info) bool {
+func followsOutsider(v observed.View, follows raftfsm.Addr, i *detector.Info) bool {
 	if follows == v.Master.Address {
 		return false
 	}
 	if owner, owned := v.State.Owner(follows); owned {
 		return owner.Name != v.Master.Name
 	}
-	return !observed.Known(v.Fact().ReplID) || i.ReplID != v.Fact().ReplID
+	return !observed.IsKnownID(v.MasterRecord().ReplID) || i.ReplID != v.MasterRecord().ReplID
 }
 
-// maintained says in words why an instance in maintenance is no candidate.
-func maintained(p *raftfsm.Pause) string {
+// maintenanceReason says in words why an instance in maintenance is no candidate.
+func maintenanceReason(p *raftfsm.Pause) string {
 	text := "it is in maintenance"
 	if p.Actor != "" {
 		text += ", started by " + p.Actor
@@ -117,18 +117,18 @@ func maintained(p *raftfsm.Pause) string {
 	return text
 }
 
-// writesWithout says why an automatic failover must not promote a replica: the master may take writes without it; "" where it may.
-func writesWithout(v observed.View, a raftfsm.Addr) string {
+// fenceObstacle says why an automatic failover must not promote a replica: the master may take writes without it; "" where it may.
+func fenceObstacle(v observed.View, a raftfsm.Addr) string {
 	m := v.Master
-	if m.Fence == nil || m.Fence.Counts(a) || lineage.GuardActs(v) {
+	if m.Fence == nil || m.Fence.Counts(a) || lineage.GuardReplacesMaster(v) {
 		return ""
 	}
 	return fmt.Sprintf("it was not in sync recently, so master %s may accept writes without it (option fence)", m.Address)
 }
 
-// AwaitsCopy reports whether the master says that it has a full copy to give to a replica. Until it begins, for as long as repl-diskless-sync-delay
+// AwaitsFullResync reports whether the master says that it has a full copy to give to a replica. Until it begins, for as long as repl-diskless-sync-delay
 // or another copy lasts, the replica itself shows a link that is down and nothing else.
-func AwaitsCopy(v observed.View, a raftfsm.Addr) bool {
+func AwaitsFullResync(v observed.View, a raftfsm.Addr) bool {
 	master, _ := v.Info(v.Master.Address)
 	if master == nil {
 		return false

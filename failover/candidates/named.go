@@ -10,43 +10,45 @@ import (
 // SelectNamed is [Select] for an operator who names the replica and accepts what is lost. It refuses only what would lose everything, or cannot be
 // done; what else speaks against the replica stands in its detail.
 func SelectNamed(v observed.View, to raftfsm.Addr) Selection {
-	return Choose(v, to, judgeNamed)
+	return SelectWith(v, to, checkNamed)
 }
 
-// judgeNamed is judge for such an order.
-func judgeNamed(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
-	if code, detail = judgeReach(v, in, o); code != "" {
+// checkNamed is judge for such an order.
+func checkNamed(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+	if code, detail = checkReachable(v, in, o); code != "" {
 		return code, detail
 	}
-	return judgeNamedData(v, in, o.Info)
+	return checkNamedData(v, in, o.Info)
 }
 
-// judgeNamedData is judgeInfo for such an order: the detail without a code is a warning.
-func judgeNamedData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
-	_, detail = judgeInfo(v, in, i)
+// checkNamedData is judgeInfo for such an order: the detail without a code is a warning.
+func checkNamedData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
+	_, detail = checkInfo(v, in, i)
 	if in.Quarantine != nil {
 		detail = "it is quarantined, and promoting it replaces the data of all other instances"
 	}
 	switch {
-	case !lineage.Belongs(v, in, i) && !(i.Keys > 0 && lineage.LooksFor(v.Master, i)):
+	case !lineage.BelongsToGroup(v, in, i) && !(i.Keys > 0 && lineage.TargetsMaster(v.Master, i)):
 		return RejectHistory, "the master lists it as a replica, but it has never been seen with the master's data"
 	case i.Loading || i.AsyncLoading:
 		return RejectLoading, "it is loading its data"
 	case i.SyncInProgress:
 		return RejectSyncing, "a full resync is replacing its data"
-	case lineage.Emptied(v, in.Addr, i):
+	case lineage.EmptyWhileOthersHaveKeys(v, in.Addr, i):
 		return RejectNeverSynced, "it is empty, but other instances have data"
-	case i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.MasterLinkDown >= 0 && i.Offset <= 1 && lineage.Reached(v, i) > 1:
+	case i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.MasterLinkDown >= 0 && i.Offset <= 1 && lineage.MasterOffset(v, i) > 1:
 		return RejectNeverSynced, "its last full resync did not complete"
 	}
 	return "", detail
 }
 
-// IsNamedOrder reports whether a failover is of such an order.
-func IsNamedOrder(f *raftfsm.Failover) bool { return f.Kind == raftfsm.KindForced && Named(f) }
+// IsForcedToNamed reports whether a failover is of such an order.
+func IsForcedToNamed(f *raftfsm.Failover) bool {
+	return f.Kind == raftfsm.KindForced && HasNamedCandidate(f)
+}
 
-// Named reports whether the operator asked for this very candidate: none of the others was asked for.
-func Named(f *raftfsm.Failover) bool {
+// HasNamedCandidate reports whether the operator asked for this very candidate: none of the others was asked for.
+func HasNamedCandidate(f *raftfsm.Failover) bool {
 	for _, c := range f.Candidates {
 		if c.Addr != f.To && c.Rejection != RejectNotAsked {
 			return false
@@ -55,13 +57,13 @@ func Named(f *raftfsm.Failover) bool {
 	return f.Kind != raftfsm.KindAutomatic
 }
 
-// SelectFor returns the selection that the failover was opened with, made anew.
-func SelectFor(v observed.View, f *raftfsm.Failover) Selection {
+// Reselect returns the selection that the failover was opened with, made anew.
+func Reselect(v observed.View, f *raftfsm.Failover) Selection {
 	switch {
-	case IsNamedOrder(f):
+	case IsForcedToNamed(f):
 		return SelectNamed(v, f.To)
 	case f.Kind != raftfsm.KindAutomatic:
-		return SelectOrdered(v, raftfsm.Addr{})
+		return SelectManual(v, raftfsm.Addr{})
 	}
 	return Select(v, raftfsm.Addr{})
 }

@@ -13,11 +13,11 @@ import (
 // are stopped or fewer: 64 MiB are half a second of a link of 1 Gbit/s.
 const maxSwitchoverLag = 64 << 20
 
-// Planned says why a replica cannot be promoted in a switchover; "" where it can: besides what is asked of every
+// CheckPlanned says why a replica cannot be promoted in a switchover; "" where it can: besides what is asked of every
 // candidate it must follow the master at this moment, lack little, and not be in the midst of a save. That one comes last: it is
 // the only one that goes by itself.
-func Planned(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
-	if code, detail = judge(v, in, o); code != "" {
+func CheckPlanned(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+	if code, detail = checkReplica(v, in, o); code != "" {
 		return code, detail
 	}
 	master, _ := v.Observe(v.Master.Address)
@@ -28,7 +28,7 @@ func Planned(v observed.View, in raftfsm.Instance, o detector.Observation) (code
 		return "", "" // the master is a blocker then
 	}
 	if !o.Info.History().SameHistory(master.Info.History()) {
-		return RejectHistory, fmt.Sprintf("its replication ID is %s, but the master's is %s", observed.Short(o.Info.ReplID), observed.Short(master.Info.ReplID))
+		return RejectHistory, fmt.Sprintf("its replication ID is %s, but the master's is %s", observed.ShortID(o.Info.ReplID), observed.ShortID(master.Info.ReplID))
 	}
 	if line, listed := observed.ReplicaLine(master.Info, in.Addr); listed && line.State != observed.Online {
 		return RejectOffline, fmt.Sprintf("the master reports its state as %s", line.State)
@@ -45,10 +45,10 @@ func Planned(v observed.View, in raftfsm.Instance, o detector.Observation) (code
 	return "", ""
 }
 
-// Level is the check that counts: the candidate has every byte that the old master has. It proves something only once the old
+// CaughtUp is the check that counts: the candidate has every byte that the old master has. It proves something only once the old
 // one takes no more writes, because it is a replica by now.
-func Level(old, candidate *detector.Info) bool {
-	return observed.Known(old.ReplID) && candidate.ReplID == old.ReplID && old.Offset >= 0 && candidate.Offset >= old.Offset
+func CaughtUp(old, candidate *detector.Info) bool {
+	return observed.IsKnownID(old.ReplID) && candidate.ReplID == old.ReplID && old.Offset >= 0 && candidate.Offset >= old.Offset
 }
 
 // Stage is how far a hand-over has come, by what both instances say of themselves at this moment.
@@ -60,8 +60,8 @@ const (
 	StageBegin Stage = iota
 	// StageDemoted: neither is a master.
 	StageDemoted
-	// StageLost: the two have nothing to do with each other any more.
-	StageLost
+	// StageDiverged: the two have nothing to do with each other any more.
+	StageDiverged
 )
 
 // StageOf says how far a hand-over has come whose candidate is not promoted yet, and in words why it cannot go on from there; "" where it can.
@@ -69,13 +69,13 @@ func StageOf(v observed.View, f *raftfsm.Failover, old, candidate *detector.Info
 	in, _ := v.Master.Instance(f.To)
 	switch {
 	case candidate.Role != raftfsm.RoleReplica:
-		return StageLost, fmt.Sprintf("candidate %s reports that it is a master but is not a promoted replica of this group", f.To)
-	case old.ReplID != candidate.ReplID || !observed.Known(old.ReplID):
-		return StageLost, fmt.Sprintf("candidate %s has replication ID %s, but the master has %s", f.To, observed.Short(candidate.ReplID), observed.Short(old.ReplID))
+		return StageDiverged, fmt.Sprintf("candidate %s reports that it is a master but is not a promoted replica of this group", f.To)
+	case old.ReplID != candidate.ReplID || !observed.IsKnownID(old.ReplID):
+		return StageDiverged, fmt.Sprintf("candidate %s has replication ID %s, but the master has %s", f.To, observed.ShortID(candidate.ReplID), observed.ShortID(old.ReplID))
 	case old.Role == raftfsm.RoleReplica:
 		return StageDemoted, ""
 	}
-	if _, why := judgeInfo(v, in, candidate); why != "" {
+	if _, why := checkInfo(v, in, candidate); why != "" {
 		return StageBegin, fmt.Sprintf("candidate %s is not eligible for promotion: %s", f.To, why)
 	}
 	if !candidate.MasterLinkUp {
@@ -91,16 +91,16 @@ func CheckPromotable(v observed.View, a raftfsm.Addr, i *detector.Info) (already
 	if !member {
 		return false, "it does not belong to this group"
 	}
-	if i.Role == raftfsm.RoleMaster && lineage.PromotedHere(v, in, i) {
+	if i.Role == raftfsm.RoleMaster && lineage.PromotedFromGroup(v, in, i) {
 		return true, ""
 	}
-	if f := v.Master.Failover; f != nil && f.To == a && IsNamedOrder(f) {
-		code, why := judgeNamedData(v, in, i)
+	if f := v.Master.Failover; f != nil && f.To == a && IsForcedToNamed(f) {
+		code, why := checkNamedData(v, in, i)
 		if code == "" {
 			why = ""
 		}
 		return false, why
 	}
-	_, why = judgeInfo(v, in, i)
+	_, why = checkInfo(v, in, i)
 	return false, why
 }

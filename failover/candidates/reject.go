@@ -30,8 +30,8 @@ const (
 	RejectSaving      = "saving"       // of a switchover: it writes its data to disk; wait
 )
 
-// notAsked returns why a replica is not chosen where the operator asked for another, with what else is against it.
-func notAsked(to raftfsm.Addr, detail string) (code, _ string) {
+// rejectNotRequested returns why a replica is not chosen where the operator asked for another, with what else is against it.
+func rejectNotRequested(to raftfsm.Addr, detail string) (code, _ string) {
 	if detail != "" {
 		detail = "; also, " + detail
 	}

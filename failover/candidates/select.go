@@ -30,13 +30,13 @@ type Selection struct {
 type contender struct {
 	raftfsm.Candidate
 	lineage.Data
-	behind time.Duration // how much it lacks of the master's writes, where that is more than is tolerated
-	failed int
-	votes  int
-	cut    time.Duration // how long before the master's last answer it was cut off, by its offset or else by what it says of its link; 0 for not
-	late   time.Duration // how much longer than the others it was, beyond the slack
-	far    bool          // so much longer that a few failed attempts or votes against the others weigh less
-	keys   int64         // how many it has, where nothing else tells how new its data is
+	missingWrites     time.Duration // how much it lacks of the master's writes, where that is more than is tolerated
+	failures          int
+	votes             int
+	disconnected      time.Duration // how long before the master's last answer it was cut off, by its offset or else by what it says of its link; 0 for not
+	extraDisconnected time.Duration // how much longer than the others it was, beyond the slack
+	longDisconnected  bool          // so much longer that a few failed attempts or votes against the others weigh less
+	keys              int64         // how many it has, where nothing else tells how new its data is
 
 	missingModules []string
 	// upToDate is set if it is in sync, or ahead of a replica that is.
@@ -44,42 +44,42 @@ type contender struct {
 }
 
 // Select chooses the replica to promote and says why each other one is not. Where to is not zero, only that one may be
-// chosen. The order of the instances does not matter, and no two replicas are ever equal: the writes that it lacks beyond [Tolerated], how its data is related to the master's, a link
+// chosen. The order of the instances does not matter, and no two replicas are ever equal: the writes that it lacks beyond [ToleratedLag], how its data is related to the master's, a link
 // that broke long before the others', failed attempts, whether it is in sync, missing modules, votes against it, the state and age of its link, its keys where nothing else tells how new its data is, priority (the
 // lowest wins), the freshest offset of one history, run id, and the address last.
 func Select(v observed.View, to raftfsm.Addr) Selection {
-	return Choose(v, to, JudgeAutomatic)
+	return SelectWith(v, to, CheckAutomatic)
 }
 
-// JudgeAutomatic is judge where nobody orders the failover.
-func JudgeAutomatic(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
-	code, detail = judge(v, in, o)
-	if (code == "" || code == RejectStale) && slices.Contains(lineage.LostData(v).Skipped, in.Addr) {
+// CheckAutomatic is judge where nobody orders the failover.
+func CheckAutomatic(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
+	code, detail = checkReplica(v, in, o)
+	if (code == "" || code == RejectStale) && slices.Contains(lineage.FindRestartLoss(v).Skipped, in.Addr) {
 		return RejectDown, "it has not responded since the master restarted without its data"
 	}
 	if code != "" {
 		return code, detail
 	}
-	if why := writesWithout(v, in.Addr); why != "" {
+	if why := fenceObstacle(v, in.Addr); why != "" {
 		return RejectFence, why
 	}
 	return "", detail
 }
 
-// SelectOrdered is [Select] for a failover that a person orders: it may promote a replica that the fence does not count.
-func SelectOrdered(v observed.View, to raftfsm.Addr) Selection { return Choose(v, to, judge) }
+// SelectManual is [Select] for a failover that a person orders: it may promote a replica that the fence does not count.
+func SelectManual(v observed.View, to raftfsm.Addr) Selection { return SelectWith(v, to, checkReplica) }
 
-// Choose is Select with what a replica is judged by.
-func Choose(v observed.View, to raftfsm.Addr, judge func(observed.View, raftfsm.Instance, detector.Observation) (code, detail string)) Selection {
+// SelectWith is Select with what a replica is judged by.
+func SelectWith(v observed.View, to raftfsm.Addr, judge func(observed.View, raftfsm.Instance, detector.Observation) (code, detail string)) Selection {
 	var sel Selection
 	var able []contender
 	var unable []raftfsm.Candidate
 	for _, in := range v.Master.Replicas() {
 		o, _ := v.Observe(in.Addr)
-		c := candidate(v, in, o)
+		c := newCandidate(v, in, o)
 		code, detail := judge(v, in, o)
 		if !to.IsZero() && to != in.Addr {
-			code, detail = notAsked(to, detail)
+			code, detail = rejectNotRequested(to, detail)
 		}
 		if code == RejectStale {
 			sel.Stale = append(sel.Stale, in.Addr)
@@ -90,18 +90,18 @@ func Choose(v observed.View, to raftfsm.Addr, judge func(observed.View, raftfsm.
 			continue
 		}
 		c.Detail = detail
-		lacks, known := Missing(v, in.Addr)
+		lacks, known := MissingWrites(v, in.Addr)
 		cut := lacks
 		if !known {
-			cut = linkDown(v, o)
+			cut = linkDownTime(v, o)
 		}
-		if lacks <= Tolerated {
+		if lacks <= ToleratedLag {
 			lacks = 0
 		}
 		able = append(able, contender{
-			behind:    lacks.Truncate(time.Second),
-			Candidate: c, Data: lineage.Of(v, in, o.Info), failed: v.Memory.Attempts.Failed[in.Addr],
-			votes: v.State.DownVotes(v.Master, in.Addr), cut: cut, missingModules: MissingModules(v, in.Addr), upToDate: upToDate(v, in.Addr),
+			missingWrites: lacks.Truncate(time.Second),
+			Candidate:     c, Data: lineage.Classify(v, in, o.Info), failures: v.Memory.Attempts.Failed[in.Addr],
+			votes: v.State.DownVotes(v.Master, in.Addr), disconnected: cut, missingModules: MissingModules(v, in.Addr), upToDate: isUpToDate(v, in.Addr),
 		})
 		if last := &able[len(able)-1]; last.Relation == lineage.Older {
 			last.keys = o.Info.Keys
@@ -113,7 +113,7 @@ func Choose(v observed.View, to raftfsm.Addr, judge func(observed.View, raftfsm.
 			sel.Best, sel.OK = c.Addr, true
 			c.Chosen = true
 		} else {
-			c.Rejection, c.Detail = RejectOutranked, outranked(able[0], c)
+			c.Rejection, c.Detail = RejectOutranked, outrankedReason(able[0], c)
 		}
 		sel.Candidates = append(sel.Candidates, c.Candidate)
 	}
@@ -122,8 +122,8 @@ func Choose(v observed.View, to raftfsm.Addr, judge func(observed.View, raftfsm.
 	return sel
 }
 
-// candidate returns the measurement, as the failover keeps it.
-func candidate(v observed.View, in raftfsm.Instance, o detector.Observation) raftfsm.Candidate {
+// newCandidate returns the measurement, as the failover keeps it.
+func newCandidate(v observed.View, in raftfsm.Instance, o detector.Observation) raftfsm.Candidate {
 	c := raftfsm.Candidate{Addr: in.Addr, RunID: in.RunID, Offset: -1, AgeMs: -1, BehindBytes: behindBytes(v, in, o), BehindMs: behindMs(v, o)}
 	if o.Info != nil {
 		c.Offset, c.Priority, c.AgeMs = o.Info.Offset, o.Info.Priority, v.Now.Sub(o.InfoAt).Milliseconds()
@@ -134,8 +134,8 @@ func candidate(v observed.View, in raftfsm.Instance, o detector.Observation) raf
 	return c
 }
 
-// linkDown returns for how long the replica's link to its master has been down; 0 while it is up.
-func linkDown(v observed.View, o detector.Observation) time.Duration {
+// linkDownTime returns for how long the replica's link to its master has been down; 0 while it is up.
+func linkDownTime(v observed.View, o detector.Observation) time.Duration {
 	switch {
 	case o.Info.MasterLinkUp:
 		return 0
@@ -149,26 +149,26 @@ func linkDown(v observed.View, o detector.Observation) time.Duration {
 func rank(able []contender, o raftfsm.Options) {
 	best := time.Duration(math.MaxInt64)
 	for _, c := range able {
-		best = min(best, c.cut)
+		best = min(best, c.disconnected)
 	}
 	for i := range able {
-		if over := able[i].cut - best; over > detector.LinkSlack {
-			able[i].late, able[i].far = over.Truncate(time.Second), over > detector.LinkSlack+10*o.DownAfter
+		if over := able[i].disconnected - best; over > detector.LinkSlack {
+			able[i].extraDisconnected, able[i].longDisconnected = over.Truncate(time.Second), over > detector.LinkSlack+10*o.DownAfter
 		}
 	}
-	slices.SortFunc(able, compare)
+	slices.SortFunc(able, compareContenders)
 }
 
-func compare(a, b contender) int {
+func compareContenders(a, b contender) int {
 	return cmp.Or(
-		cmp.Compare(a.behind, b.behind),
+		cmp.Compare(a.missingWrites, b.missingWrites),
 		cmp.Compare(a.Relation, b.Relation),
-		compareBool(a.far, b.far),
-		cmp.Compare(a.failed, b.failed),
+		compareBool(a.longDisconnected, b.longDisconnected),
+		cmp.Compare(a.failures, b.failures),
 		compareBool(b.upToDate, a.upToDate),
 		cmp.Compare(len(a.missingModules), len(b.missingModules)),
 		cmp.Compare(a.votes, b.votes),
-		cmp.Compare(a.late, b.late),
+		cmp.Compare(a.extraDisconnected, b.extraDisconnected),
 		cmp.Compare(b.keys, a.keys),
 		cmp.Compare(a.Priority, b.Priority),
 		cmp.Compare(b.Shared, a.Shared),
@@ -190,24 +190,24 @@ func compareBool(a, b bool) int {
 	return 1
 }
 
-// outranked says by what c lost to the best.
-func outranked(best, c contender) string {
+// outrankedReason says by what c lost to the best.
+func outrankedReason(best, c contender) string {
 	switch {
-	case c.behind != best.behind:
-		return fmt.Sprintf("it is missing the last %v of writes", c.behind)
+	case c.missingWrites != best.missingWrites:
+		return fmt.Sprintf("it is missing the last %v of writes", c.missingWrites)
 	case c.Relation != best.Relation:
 		return fmt.Sprintf("its data is %s; the data of %s is %s", c.Relation, best.Addr, best.Relation)
-	case c.far != best.far:
+	case c.longDisconnected != best.longDisconnected:
 		return fmt.Sprintf("it was disconnected from the master long before %s", best.Addr)
-	case c.failed != best.failed:
-		return fmt.Sprintf("promoting it has failed %s", text.Count(c.failed, "time"))
+	case c.failures != best.failures:
+		return fmt.Sprintf("promoting it has failed %s", text.Count(c.failures, "time"))
 	case c.upToDate != best.upToDate:
 		return fmt.Sprintf("it is not in sync with the master, but %s is", best.Addr)
 	case len(c.missingModules) != len(best.missingModules):
 		return "it is missing modules that the master has loaded: " + text.Few(c.missingModules, ", ")
 	case c.votes != best.votes:
 		return fmt.Sprintf("it is considered down by %s; %s by %d", text.Count(c.votes, "node"), best.Addr, best.votes)
-	case c.late != best.late:
+	case c.extraDisconnected != best.extraDisconnected:
 		return fmt.Sprintf("it was disconnected from the master before %s", best.Addr)
 	case c.keys != best.keys:
 		return fmt.Sprintf("it has %d keys; %s has %d", c.keys, best.Addr, best.keys)
@@ -216,7 +216,7 @@ func outranked(best, c contender) string {
 	case c.Shared != best.Shared:
 		return fmt.Sprintf("its offset %d is %d bytes behind %s", c.Shared, best.Shared-c.Shared, best.Addr)
 	case c.History != best.History:
-		return fmt.Sprintf("its replication ID is %s; %s has %s, which wins the tie-break", observed.Short(c.History), best.Addr, observed.Short(best.History))
+		return fmt.Sprintf("its replication ID is %s; %s has %s, which wins the tie-break", observed.ShortID(c.History), best.Addr, observed.ShortID(best.History))
 	case c.Offset != best.Offset:
 		return fmt.Sprintf("its offset %d is %d bytes behind %s", c.Offset, best.Offset-c.Offset, best.Addr)
 	case c.RunID != best.RunID:

@@ -19,23 +19,23 @@ func TestAgenda(t *testing.T) {
 	want := map[*group]time.Duration{}
 	for range 1000 {
 		s := groups[r.IntN(len(groups))]
-		a.drop(s)
+		a.remove(s)
 		delete(want, s)
 		switch r.IntN(4) {
 		case 0:
 		case 1:
-			s.lookAt = time.Time{}
-			a.put(s)
+			s.wakeAt = time.Time{}
+			a.add(s)
 		default:
 			d := time.Duration(1+r.IntN(1000)) * time.Second
-			s.lookAt = base.Add(d)
-			a.put(s)
+			s.wakeAt = base.Add(d)
+			a.add(s)
 			want[s] = d
 		}
 	}
 	for now := time.Duration(0); now <= 1000*time.Second; now += 10 * time.Second {
 		var got []time.Duration
-		for s := a.take(base.Add(now)); s != nil; s = a.take(base.Add(now)) {
+		for s := a.popDue(base.Add(now)); s != nil; s = a.popDue(base.Add(now)) {
 			if d, ok := want[s]; !ok || d > now {
 				t.Fatalf("%s is given at %v, wanted at %v (%v)", s.name, now, d, ok)
 			}
@@ -52,7 +52,7 @@ func TestAgenda(t *testing.T) {
 			}
 			next = min(next, d-now)
 		}
-		if got := a.wait(base.Add(now)); got != next {
+		if got := a.timeToNext(base.Add(now)); got != next {
 			t.Errorf("at %v the next is in %v, want %v", now, got, next)
 		}
 	}

@@ -19,29 +19,29 @@ import (
 const controlPrefix = "sentineld-control:"
 
 func (d *duties) controlName(st *raftfsm.State) string {
-	return controlPrefix + st.NodeName(d.e.o.Cluster.Self()) + ":" + strconv.FormatUint(d.term, 10) + ":" + clusterMark(st)
+	return controlPrefix + st.NodeName(d.e.o.Cluster.Self()) + ":" + strconv.FormatUint(d.term, 10) + ":" + clusterIDPrefix(st)
 }
 
-func clusterMark(st *raftfsm.State) string {
+func clusterIDPrefix(st *raftfsm.State) string {
 	id := st.Cluster().ID
 	return id[:min(len(id), 8)]
 }
 
-// isOvertaken reports whether a control connection is of the same cluster and of another term.
-func (d *duties) isOvertaken(st *raftfsm.State, name string) bool {
-	rest, ours := strings.CutSuffix(name, ":"+clusterMark(st))
+// isOtherTerm reports whether a control connection is of the same cluster and of another term.
+func (d *duties) isOtherTerm(st *raftfsm.State, name string) bool {
+	rest, ours := strings.CutSuffix(name, ":"+clusterIDPrefix(st))
 	return ours && !strings.HasSuffix(rest, ":"+strconv.FormatUint(d.term, 10))
 }
 
-// control gives a control connection to an instance, and what the instance said on it afterwards.
+// openControl gives a control connection to an instance, and what the instance said on it afterwards.
 //
 // Redis knows no epoch, so the connection ties a command to a term: it stands and bears its name first, then a quorum confirms that
 // this node still leads in its term, and then commands go over that very connection, which never dials again by itself. A
 // node that is frozen between the confirmation and a command finds its connection killed by the next leader, whose first
 // act at an instance is to kill the control connections of other terms.
-func (d *duties) control(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) (Conn, *detector.Info, error) {
-	if c := s.take(a); c != nil {
-		if info, err := d.confirm(ctx, s, a, c); err == nil {
+func (d *duties) openControl(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) (Conn, *detector.Info, error) {
+	if c := s.takeConn(a); c != nil {
+		if info, err := d.establishControl(ctx, s, a, c); err == nil {
 			return c, info, nil
 		}
 		_ = c.Close() // it stood for a while and may have been cut; a new one begins with the check again
@@ -53,7 +53,7 @@ func (d *duties) control(ctx context.Context, s *group, m *raftfsm.Master, a raf
 	if err != nil {
 		return nil, nil, err
 	}
-	info, err := d.confirm(ctx, s, a, c)
+	info, err := d.establishControl(ctx, s, a, c)
 	if err != nil {
 		_ = c.Close() // the error says why it is of no use
 		return nil, nil, err
@@ -71,43 +71,43 @@ func (d *duties) dial(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) (C
 	return c, nil
 }
 
-// borrowed is the connection over which this node probes an instance, for as long as one step needs it.
-type borrowed struct {
+// borrowedConn is the connection over which this node probes an instance, for as long as one step needs it.
+type borrowedConn struct {
 	Conn
-	giveBack func()
+	release func()
 }
 
 // Close closes it, and the probe makes a new one.
-func (b *borrowed) Close() error {
-	defer b.giveBack()
+func (b *borrowedConn) Close() error {
+	defer b.release()
 	return b.Conn.Close()
 }
 
 // borrow gives the connection over which this node probes an instance that takes no new one: its maxclients is reached, its name does not resolve
 // any more, or its password was changed.
 func (d *duties) borrow(ctx context.Context, a raftfsm.Addr, undialled error) (Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, exchangeLimit)
+	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	c, giveBack, err := d.e.o.Fleet.Lend(ctx, a)
 	if err != nil {
 		return nil, fmt.Errorf("%w; %w", undialled, err)
 	}
 	d.e.o.Log.Warn("cannot open a new connection; using the probe's connection", "instance", a.String(), "error", undialled)
-	return &borrowed{Conn: c, giveBack: giveBack}, nil
+	return &borrowedConn{Conn: c, release: giveBack}, nil
 }
 
-// confirm makes a connection a control connection, locks former leaders out, and reads who is at its end. What the instance refuses of that is noted in
+// establishControl makes a connection a control connection, locks former leaders out, and reads who is at its end. What the instance refuses of that is noted in
 // the group, and is no reason not to go on.
-func (d *duties) confirm(ctx context.Context, s *group, a raftfsm.Addr, c Conn) (*detector.Info, error) {
-	unnamed, err := d.name(ctx, c)
+func (d *duties) establishControl(ctx context.Context, s *group, a raftfsm.Addr, c Conn) (*detector.Info, error) {
+	unnamed, err := d.nameConn(ctx, c)
 	if err != nil {
 		return nil, fmt.Errorf("control connection to %s: %w", a, err)
 	}
-	d.e.point(BeforeFence)
-	if err := d.verify(ctx); err != nil {
+	d.e.passPoint(BeforeFence)
+	if err := d.verifyLeadership(ctx); err != nil {
 		return nil, err
 	}
-	d.e.point(AfterFence)
+	d.e.passPoint(AfterFence)
 	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
 	defer cancel()
 	refused, err := d.lockOut(ctx, s, a, c, unnamed)
@@ -118,33 +118,33 @@ func (d *duties) confirm(ctx context.Context, s *group, a raftfsm.Addr, c Conn) 
 	if err != nil {
 		return nil, fmt.Errorf("control connection to %s: %w", a, err)
 	}
-	if _, old := c.(*borrowed); old && !d.isKnown(s, a, info) {
+	if _, old := c.(*borrowedConn); old && !d.isRecordedProcess(s, a, info) {
 		return nil, fmt.Errorf("%s: its probe is connected to process %s: %w", a, info.RunID, errOtherProcess)
 	}
-	s.saw(a, info)
+	s.recordInfo(a, info)
 	s.noteLockout(a, refused) // not before: what was seen over a connection that is dead by now may be another instance's
 	return info, nil
 }
 
-// name gives a connection the name by which the next leader finds it. This is an exchange of its own: leadership is confirmed only once the name is
+// nameConn gives a connection the name by which the next leader finds it. This is an exchange of its own: leadership is confirmed only once the name is
 // there. A connection that was dialled has it already.
-func (d *duties) name(ctx context.Context, c Conn) (refused, err error) {
+func (d *duties) nameConn(ctx context.Context, c Conn) (refused, err error) {
 	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
 	defer cancel()
-	return refusal(c.SetName(ctx, d.controlName(d.e.o.Cluster.State())))
+	return splitRefusal(c.SetName(ctx, d.controlName(d.e.o.Cluster.State())))
 }
 
-// refusal distinguishes the refusal of an instance from the failure of a connection.
-func refusal(err error) (refused, failed error) {
+// splitRefusal distinguishes the refusal of an instance from the failure of a connection.
+func splitRefusal(err error) (refused, failed error) {
 	if _, ok := errors.AsType[redisconn.ReplyError](err); ok {
 		return err, nil
 	}
 	return nil, err
 }
 
-// isKnown reports whether an instance is the process that the group has at its address. A connection that has stood for long may lead to one that has
+// isRecordedProcess reports whether an instance is the process that the group has at its address. A connection that has stood for long may lead to one that has
 // lost the address to another.
-func (d *duties) isKnown(s *group, a raftfsm.Addr, info *detector.Info) bool {
+func (d *duties) isRecordedProcess(s *group, a raftfsm.Addr, info *detector.Info) bool {
 	m, ok := d.e.o.Cluster.State().Master(s.name)
 	if !ok {
 		return false
@@ -153,7 +153,7 @@ func (d *duties) isKnown(s *group, a raftfsm.Addr, info *detector.Info) bool {
 	return member && in.RunID != "" && in.RunID == info.RunID
 }
 
-func (d *duties) verify(ctx context.Context) error {
+func (d *duties) verifyLeadership(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
 	defer cancel()
 	if err := d.e.o.Cluster.Verify(ctx, d.term); err != nil {
@@ -169,18 +169,18 @@ func (d *duties) lockOut(ctx context.Context, s *group, a raftfsm.Addr, c Conn, 
 		return nil, nil
 	}
 	clients, err := c.ControlClients(ctx, controlPrefix)
-	if refused, err = refusal(err); refused != nil {
-		return d.closeUser(ctx, s, a, c, refused)
+	if refused, err = splitRefusal(err); refused != nil {
+		return d.killUserConns(ctx, s, a, c, refused)
 	}
 	if err != nil {
 		return nil, err
 	}
 	st := d.e.o.Cluster.State()
 	for id, name := range clients {
-		if !d.isOvertaken(st, name) {
+		if !d.isOtherTerm(st, name) {
 			continue
 		}
-		if refused, err = refusal(c.KillClient(ctx, id)); refused != nil || err != nil {
+		if refused, err = splitRefusal(c.KillClient(ctx, id)); refused != nil || err != nil {
 			return refused, err
 		}
 		d.e.o.Log.Warn("closed a control connection from another term", "master", s.name, "instance", a.String(), "client", name)
@@ -188,16 +188,16 @@ func (d *duties) lockOut(ctx context.Context, s *group, a raftfsm.Addr, c Conn, 
 	return unnamed, nil
 }
 
-// closeUser closes all other connections of the user that the nodes log in as, where an instance does not let them be listed. The nodes connect
+// killUserConns closes all other connections of the user that the nodes log in as, where an instance does not let them be listed. The nodes connect
 // anew for their probes. They could not where this connection is a borrowed one, and would hold the instance down: there, nothing is closed. Nor is
 // it for the user default, who may be anybody.
-func (d *duties) closeUser(ctx context.Context, s *group, a raftfsm.Addr, c Conn, unlisted error) (refused, err error) {
+func (d *duties) killUserConns(ctx context.Context, s *group, a raftfsm.Addr, c Conn, unlisted error) (refused, err error) {
 	m, ok := d.e.o.Cluster.State().Master(s.name)
-	if _, old := c.(*borrowed); !ok || old || m.Options.AuthUser == "" || m.Options.AuthUser == "default" {
+	if _, old := c.(*borrowedConn); !ok || old || m.Options.AuthUser == "" || m.Options.AuthUser == "default" {
 		return unlisted, nil
 	}
 	closed, err := c.KillUser(ctx, m.Options.AuthUser)
-	if refused, err = refusal(err); refused != nil || err != nil {
+	if refused, err = splitRefusal(err); refused != nil || err != nil {
 		return refused, err
 	}
 	d.e.o.Log.Info("closed the other connections of sentineld's user", "master", s.name, "instance", a.String(), "user", m.Options.AuthUser, "closed", closed,
@@ -220,12 +220,12 @@ func (d *duties) lockOutAll(ctx context.Context, s *group, m *raftfsm.Master) {
 			continue
 		}
 		each.Go(func() {
-			c, _, err := d.control(ctx, s, m, in.Addr)
+			c, _, err := d.openControl(ctx, s, m, in.Addr)
 			if err != nil {
 				d.e.o.Log.Warn("cannot lock previous leaders out of the instance", "master", s.name, "instance", in.Addr.String(), "error", err)
 				return
 			}
-			s.keep(in.Addr, c)
+			s.keepConn(in.Addr, c)
 		})
 	}
 	each.Wait()

@@ -125,17 +125,17 @@ const (
 	defaultDeadline = time.Second
 	// proposeDeadline bounds a proposal. It is only a guard: while this node leads, a commit takes milliseconds.
 	proposeDeadline = 5 * time.Second
-	// stepLimit bounds a whole step. It is only a guard: each dial, exchange and proposal has a deadline of its own, and most steps take milliseconds.
+	// stepTimeout bounds a whole step. It is only a guard: each dial, exchange and proposal has a deadline of its own, and most steps take milliseconds.
 	// Letting go of 10,000 clients takes seconds.
-	stepLimit = 30 * time.Second
-	// slowTick looks at every group, lest a change be missed: a link that went down shows in no committed fact.
-	slowTick = 5 * time.Second
-	// transferEvery bounds how often this node gives leadership away for the sake of Redis.
-	transferEvery = 30 * time.Second
-	// declinedFor is for how long a voter that did not take leadership over is not offered it again. Each attempt interrupts all duties.
-	declinedFor = time.Minute
-	// orderedFor is for how long the moment of an order is kept until the duties take it on. After it the failover is continued like another leadership's.
-	orderedFor = time.Minute
+	stepTimeout = 30 * time.Second
+	// fullScanInterval looks at every group, lest a change be missed: a link that went down shows in no committed fact.
+	fullScanInterval = 5 * time.Second
+	// transferInterval bounds how often this node gives leadership away for the sake of Redis.
+	transferInterval = 30 * time.Second
+	// transferRetryDelay is for how long a voter that did not take leadership over is not offered it again. Each attempt interrupts all duties.
+	transferRetryDelay = time.Minute
+	// orderRetention is for how long the moment of an order is kept until the duties take it on. After it the failover is continued like another leadership's.
+	orderRetention = time.Minute
 )
 
 // Executor carries out what package failover decides. It does so only inside [Executor.Duties].
@@ -144,22 +144,22 @@ type Executor struct {
 	loop watchdog.Loop // of the duties; it rests where there are none
 
 	mu sync.Mutex
-	// steps is when the present step of each group with a worker was begun.
-	steps       map[*group]time.Time
-	transferred time.Time
-	// refused is when each voter last did not take leadership over. It outlasts the duties, which end with each attempt.
-	refused map[string]time.Time
-	// ordered is when the orders of this leadership were proposed, until its duties take them on; nil while there are no duties.
-	ordered map[operation]time.Time
-	// looks are how the duties looked at each group last; none where they are not at work.
-	looks map[string]look
+	// stepStarts is when the present step of each group with a worker was begun.
+	stepStarts   map[*group]time.Time
+	lastTransfer time.Time
+	// failedTransfers is when each voter last did not take leadership over. It outlasts the duties, which end with each attempt.
+	failedTransfers map[string]time.Time
+	// pendingOrders is when the orders of this leadership were proposed, until its duties take them on; nil while there are no duties.
+	pendingOrders map[operation]time.Time
+	// lastInputs are how the duties looked at each group last; none where they are not at work.
+	lastInputs map[string]decisionInputs
 }
 
-// look is what a leadership goes by beside the state.
-type look struct {
-	memory  observed.Memory
-	since   uint64
-	observe observer
+// decisionInputs is what a leadership goes by beside the state.
+type decisionInputs struct {
+	memory     observed.Memory
+	startIndex uint64
+	observe    observer
 }
 
 // operation is an order for a group.
@@ -176,7 +176,7 @@ func New(o Options) (*Executor, error) {
 	if o.Deadline <= 0 {
 		o.Deadline = defaultDeadline
 	}
-	return &Executor{o: o, looks: map[string]look{}, refused: map[string]time.Time{}, steps: map[*group]time.Time{}}, nil
+	return &Executor{o: o, lastInputs: map[string]decisionInputs{}, failedTransfers: map[string]time.Time{}, stepStarts: map[*group]time.Time{}}, nil
 }
 
 // Stuck returns for how long the duties have been looking at what is due without coming to an end, or a worker has been at one step beyond stepLimit.
@@ -184,103 +184,103 @@ func (e *Executor) Stuck() time.Duration {
 	stuck := e.loop.Stuck()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for _, began := range e.steps {
-		stuck = max(stuck, time.Since(began)-stepLimit)
+	for _, began := range e.stepStarts {
+		stuck = max(stuck, time.Since(began)-stepTimeout)
 	}
 	return stuck
 }
 
-// working notes when a worker began a step of a group; the zero time is its end.
-func (e *Executor) working(s *group, began time.Time) {
+// setStepStart notes when a worker began a step of a group; the zero time is its end.
+func (e *Executor) setStepStart(s *group, began time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if began.IsZero() {
-		delete(e.steps, s)
+		delete(e.stepStarts, s)
 	} else {
-		e.steps[s] = began
+		e.stepStarts[s] = began
 	}
 }
 
-// point passes a failpoint.
-func (e *Executor) point(p Point) {
+// passPoint passes a failpoint.
+func (e *Executor) passPoint(p Point) {
 	if e.o.OnPoint != nil {
 		e.o.OnPoint(p)
 	}
 	hit(p)
 }
 
-// mayTransfer reports whether leadership may be given away now, and counts it.
-func (e *Executor) mayTransfer(now time.Time) bool {
+// reserveTransfer reports whether leadership may be given away now, and counts it.
+func (e *Executor) reserveTransfer(now time.Time) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if !e.transferred.IsZero() && now.Sub(e.transferred) < transferEvery {
+	if !e.lastTransfer.IsZero() && now.Sub(e.lastTransfer) < transferInterval {
 		return false
 	}
-	e.transferred = now
+	e.lastTransfer = now
 	return true
 }
 
-// stayed notes that a voter did not take leadership over. Another one may be offered it at once.
-func (e *Executor) stayed(voter string) {
+// noteFailedTransfer notes that a voter did not take leadership over. Another one may be offered it at once.
+func (e *Executor) noteFailedTransfer(voter string) {
 	now := time.Now()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.transferred = time.Time{}
-	maps.DeleteFunc(e.refused, func(_ string, at time.Time) bool { return now.Sub(at) >= declinedFor })
-	e.refused[voter] = now
+	e.lastTransfer = time.Time{}
+	maps.DeleteFunc(e.failedTransfers, func(_ string, at time.Time) bool { return now.Sub(at) >= transferRetryDelay })
+	e.failedTransfers[voter] = now
 }
 
-// declined reports whether a voter did not take leadership over lately.
-func (e *Executor) declined(voter string, now time.Time) bool {
+// transferFailedRecently reports whether a voter did not take leadership over lately.
+func (e *Executor) transferFailedRecently(voter string, now time.Time) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	at, ok := e.refused[voter]
-	return ok && now.Sub(at) < declinedFor
+	at, ok := e.failedTransfers[voter]
+	return ok && now.Sub(at) < transferRetryDelay
 }
 
-// lead begins or ends a leadership: what was ordered in another one is continued like any failover.
-func (e *Executor) lead(leads bool) {
+// resetOrders begins or ends a leadership: what was ordered in another one is continued like any failover.
+func (e *Executor) resetOrders(leads bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.ordered = nil
+	e.pendingOrders = nil
 	if leads {
-		e.ordered = map[operation]time.Time{}
+		e.pendingOrders = map[operation]time.Time{}
 	}
 }
 
-// note keeps the moment of an order that is about to be proposed, and reports whether it did. One that has its failover already may
+// noteOrder keeps the moment of an order that is about to be proposed, and reports whether it did. One that has its failover already may
 // be another leadership's; the state is looked at under the lock, so that it is none older than this leadership.
-func (e *Executor) note(o operation) bool {
+func (e *Executor) noteOrder(o operation) bool {
 	now := time.Now()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	m, ok := e.o.Cluster.State().Master(o.master)
-	if _, twice := e.ordered[o]; twice || e.ordered == nil || !ok || began(m, o.id) {
+	if _, twice := e.pendingOrders[o]; twice || e.pendingOrders == nil || !ok || hasOperation(m, o.id) {
 		return false
 	}
 	// One whose failover was called off before the duties came to it is taken by nobody.
-	maps.DeleteFunc(e.ordered, func(_ operation, at time.Time) bool { return now.Sub(at) >= orderedFor })
-	e.ordered[o] = now
+	maps.DeleteFunc(e.pendingOrders, func(_ operation, at time.Time) bool { return now.Sub(at) >= orderRetention })
+	e.pendingOrders[o] = now
 	return true
 }
 
-// taken gives when an order was proposed in this leadership, if it was, and forgets it.
-func (e *Executor) taken(o operation) (at time.Time, ok bool) {
+// takeOrder gives when an order was proposed in this leadership, if it was, and forgets it.
+func (e *Executor) takeOrder(o operation) (at time.Time, ok bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	at, ok = e.ordered[o]
-	delete(e.ordered, o)
+	at, ok = e.pendingOrders[o]
+	delete(e.pendingOrders, o)
 	return at, ok
 }
 
-// view returns what a decision looks at when nothing is remembered.
-func (e *Executor) view(s *raftfsm.State, m *raftfsm.Master) observed.View {
+// baseView returns what a decision looks at when nothing is remembered.
+func (e *Executor) baseView(s *raftfsm.State, m *raftfsm.Master) observed.View {
 	v := observed.View{
-		State: s, Master: m, Observe: consistent(e.o.Fleet.Observe), Now: time.Now(), Self: e.o.Cluster.Self(), Renewed: e.o.Cluster.Renewed(),
-		Heard: e.heard(s), NotProbing: e.o.Cluster.NotProbing(m.Name), Leader: e.o.Cluster.Leader(), Braked: e.o.Fleet.Braked(),
+		State: s, Master: m, Observe: memoize(e.o.Fleet.Observe), Now: time.Now(), Self: e.o.Cluster.Self(), Renewed: e.o.Cluster.Renewed(),
+		Reachable: e.usableNodes(s), NotProbing: e.o.Cluster.NotProbing(m.Name), Leader: e.o.Cluster.Leader(), BrakeReason: e.o.Fleet.Braked(),
 	}
 	if f := m.Failover; f != nil && f.Switched {
-		v.Unaware = e.o.Cluster.Behind(f.SwitchedIndex)
+		v.UnawareOfSwitch = e.o.Cluster.Behind(f.SwitchedIndex)
 	}
 	if o, ok := v.Observe(m.Address); !ok || !o.Judged() {
 		v.NotProbing = append(v.NotProbing, v.Self)
@@ -291,9 +291,9 @@ func (e *Executor) view(s *raftfsm.State, m *raftfsm.Master) observed.View {
 // observer gives what is seen of an instance.
 type observer = func(raftfsm.Addr) (detector.Observation, bool)
 
-// consistent returns what an observer gives, the same for as long as one decision asks: a reading that came between two of its questions
+// memoize returns what an observer gives, the same for as long as one decision asks: a reading that came between two of its questions
 // would make it one about two different moments. It is for one goroutine.
-func consistent(observe observer) observer {
+func memoize(observe observer) observer {
 	type seen struct {
 		of raftfsm.Addr
 		o  detector.Observation
@@ -312,32 +312,32 @@ func consistent(observe observer) observer {
 	}
 }
 
-// looked keeps how the duties looked at a group, for whoever asks what they would do.
-func (e *Executor) looked(name string, v observed.View, observe observer) {
+// saveInputs keeps how the duties looked at a group, for whoever asks what they would do.
+func (e *Executor) saveInputs(name string, v observed.View, observe observer) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.looks[name] = look{memory: v.Memory, since: v.Since, observe: observe}
+	e.lastInputs[name] = decisionInputs{memory: v.Memory, startIndex: v.LeadershipIndex, observe: observe}
 }
 
-func (e *Executor) forget(name string) {
+func (e *Executor) forgetInputs(name string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	delete(e.looks, name)
+	delete(e.lastInputs, name)
 }
 
-// explained returns what an explanation looks at: what the duties would, where they are at work, so that it says what they do.
-func (e *Executor) explained(s *raftfsm.State, m *raftfsm.Master) observed.View {
-	v := e.view(s, m)
+// explainView returns what an explanation looks at: what the duties would, where they are at work, so that it says what they do.
+func (e *Executor) explainView(s *raftfsm.State, m *raftfsm.Master) observed.View {
+	v := e.baseView(s, m)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if l, ok := e.looks[m.Name]; ok {
-		v.Memory, v.Since, v.Observe = l.memory, l.since, consistent(l.observe)
+	if l, ok := e.lastInputs[m.Name]; ok {
+		v.Memory, v.LeadershipIndex, v.Observe = l.memory, l.startIndex, memoize(l.observe)
 	}
 	return v
 }
 
-// heard returns the members that a failover can count on. One that takes no entries still has its vote, as long as the others can commit it.
-func (e *Executor) heard(s *raftfsm.State) []string {
+// usableNodes returns the members that a failover can count on. One that takes no entries still has its vote, as long as the others can commit it.
+func (e *Executor) usableNodes(s *raftfsm.State) []string {
 	heard := e.o.Cluster.Heard()
 	if !slices.ContainsFunc(heard, e.o.Cluster.Refuses) {
 		return heard

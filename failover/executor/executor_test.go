@@ -258,7 +258,7 @@ func TestReplicaPromotedInAPauseKeepsItsWrites(t *testing.T) {
 		w.pass(6 * time.Second)
 		w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "test"}}})
 		w.pass(100 * time.Millisecond)
-		w.hand(all[1], "NO", "ONE")
+		w.replicaOfManually(all[1], "NO", "ONE")
 		all[1].SetWriteRate(1000)
 		w.pass(time.Second)
 		w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m"}}})
@@ -275,7 +275,7 @@ func TestForcedFailoverOfAHealthyMaster(t *testing.T) {
 		w.lead("a", nil)
 		w.pass(6 * time.Second)
 		w.mu.Lock()
-		o := &office{member: w.nodes["a"], term: w.term}
+		o := &leadership{member: w.nodes["a"], term: w.term}
 		w.mu.Unlock()
 		e, err := New(Options{Cluster: o, Fleet: o.fleet, Log: w.log, Dial: noDial, LookupHost: w.lookUp})
 		if err != nil {
@@ -322,9 +322,9 @@ func TestMasterPromotedByHandIsAdopted(t *testing.T) {
 		all := w.redis(2)
 		w.lead("a", nil)
 		w.pass(6 * time.Second)
-		w.hand(all[1], "NO", "ONE")
-		w.hand(all[0], addr(2).Host, "6379")
-		w.hand(all[2], addr(2).Host, "6379")
+		w.replicaOfManually(all[1], "NO", "ONE")
+		w.replicaOfManually(all[0], addr(2).Host, "6379")
+		w.replicaOfManually(all[2], addr(2).Host, "6379")
 		w.until("adopted", 20*time.Second, func() bool { return w.master().Address == addr(2) })
 		w.until("converged", 20*time.Second, w.converged)
 		if w.begins() != 0 {
@@ -336,7 +336,7 @@ func TestMasterPromotedByHandIsAdopted(t *testing.T) {
 func TestTwoMastersOnANewLeadershipAreHeld(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
-		w.hand(all[1], "NO", "ONE")
+		w.replicaOfManually(all[1], "NO", "ONE")
 		w.pass(15 * time.Second)
 		w.lead("a", nil)
 		w.until("held", 20*time.Second, func() bool { return w.master().Hold != nil })
@@ -354,11 +354,11 @@ func TestStrayReplicaIsBroughtBack(t *testing.T) {
 		all := w.redis(2)
 		w.lead("a", nil)
 		w.pass(20 * time.Second)
-		w.hand(all[1], "NO", "ONE")
+		w.replicaOfManually(all[1], "NO", "ONE")
 		w.until("put back", 30*time.Second, w.converged)
 		other := w.net.Add("10.0.9.9:6379")
 		other.Write(5)
-		w.hand(all[2], "10.0.9.9", "6379")
+		w.replicaOfManually(all[2], "10.0.9.9", "6379")
 		w.until("away", time.Second, func() bool { return all[2].State().LinkUp })
 		w.until("brought back", 30*time.Second, w.converged)
 		if got := w.net.Instance(other.Addr()).State(); !got.Master {
@@ -372,7 +372,7 @@ func TestMasterTurnedReplicaIsReappointed(t *testing.T) {
 		all := w.redis(2)
 		w.lead("a", nil)
 		w.pass(20 * time.Second)
-		w.hand(all[0], "10.0.9.9", "6379") // nobody is there
+		w.replicaOfManually(all[0], "10.0.9.9", "6379") // nobody is there
 		w.until("restored", 30*time.Second, func() bool { return all[0].State().Master && w.converged() })
 		if w.master().Address != addr(1) || w.begins() != 0 {
 			t.Errorf("master %s, %d failovers; want master %v and no failover", w.master().Address, w.begins(), addr(1))
@@ -402,7 +402,7 @@ func TestNothingIsRepointedUnderADownVote(t *testing.T) {
 		w.pass(20 * time.Second)
 		w.net.Drop("b", all[0].Addr())
 		w.until("a vote", 5*time.Second, func() bool { return len(w.master().Votes) == 1 })
-		w.hand(all[1], "NO", "ONE")
+		w.replicaOfManually(all[1], "NO", "ONE")
 		w.pass(20 * time.Second)
 		if !all[1].State().Master {
 			t.Error("demoted under a down vote")

@@ -15,7 +15,7 @@ import (
 func TestExplainSaysWhatTheDutiesWaitFor(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		w.redis(1, "failover-timeout", "2000")
-		o, end := w.office("a", nil)
+		o, end := w.newLeadership("a", nil)
 		w.pass(6 * time.Second)
 		codes := func() (all []string) {
 			x, err := o.e.Explain(w.ctx, w.nodes["a"].State(), w.master())

@@ -22,36 +22,36 @@ type Found struct {
 // findDeadline bounds the search for a master.
 const findDeadline = 12 * time.Second
 
-// find looks for the master of an unverified group, and commits where it is.
-func (d *duties) find(ctx context.Context, s *group, m *raftfsm.Master) error {
+// findMaster looks for the master of an unverified group, and commits where it is.
+func (d *duties) findMaster(ctx context.Context, s *group, m *raftfsm.Master) error {
 	found := Found{Address: m.Address}
 	if d.e.o.Find != nil {
 		limit, cancel := context.WithTimeout(ctx, findDeadline)
 		found = d.e.o.Find(limit, m)
 		cancel()
 	}
-	settle := &raftlogv1.Settle{Name: m.Name, Generation: m.Generation, PausedReason: plain(found.Pause)}
+	settle := &raftlogv1.Settle{Name: m.Name, Generation: m.Generation, PausedReason: sanitize(found.Pause)}
 	if found.Address != m.Address {
 		settle.Found = found.Address.Proto()
 	}
 	if found.Missing == "" {
 		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Settle{Settle: settle}})
 		if err == nil {
-			s.memory.Search.Missing, s.memory.Search.At, s.memory.Search.NobodySince = "", time.Time{}, time.Time{}
+			s.memory.Search.NotFoundReason, s.memory.Search.At, s.memory.Search.NoMasterSince = "", time.Time{}, time.Time{}
 			d.e.o.Log.Info("master found", "master", m.Name, "address", found.Address.String(), "paused", found.Pause)
 			return nil
 		}
 		found.Missing = err.Error()
 	}
-	if s.memory.Search.Missing != found.Missing {
+	if s.memory.Search.NotFoundReason != found.Missing {
 		d.e.o.Log.Warn("master not found", "master", m.Name, "reason", found.Missing)
 	}
-	s.memory.Search.Missing, s.memory.Search.At = plain(found.Missing), time.Now()
+	s.memory.Search.NotFoundReason, s.memory.Search.At = sanitize(found.Missing), time.Now()
 	switch {
 	case !found.Nobody:
-		s.memory.Search.NobodySince = time.Time{}
-	case s.memory.Search.NobodySince.IsZero():
-		s.memory.Search.NobodySince = s.memory.Search.At
+		s.memory.Search.NoMasterSince = time.Time{}
+	case s.memory.Search.NoMasterSince.IsZero():
+		s.memory.Search.NoMasterSince = s.memory.Search.At
 	}
 	return nil
 }

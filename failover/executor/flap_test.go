@@ -49,7 +49,7 @@ func TestFlappingMaster(t *testing.T) {
 				crash()
 				if c.ordered {
 					w.mu.Lock()
-					o := &office{member: w.nodes["a"], term: w.term}
+					o := &leadership{member: w.nodes["a"], term: w.term}
 					w.mu.Unlock()
 					e, err := New(Options{Cluster: o, Fleet: o.fleet, Log: w.log, Dial: noDial, LookupHost: w.lookUp})
 					if err != nil {

@@ -64,7 +64,7 @@ func TestTwoClustersDoNotPullForEver(t *testing.T) {
 		w.pass(20 * time.Second)
 		for range tier.Pick(9, 30) {
 			if all[2].State().Follows != other.Addr() {
-				w.hand(all[2], "10.0.9.9", "6379")
+				w.replicaOfManually(all[2], "10.0.9.9", "6379")
 			}
 			w.pass(20 * time.Second)
 		}
@@ -74,7 +74,7 @@ func TestTwoClustersDoNotPullForEver(t *testing.T) {
 		if got := w.details(raftfsm.EventMaintenance); len(got) != 1 || !strings.Contains(got[0], "another cluster is also reconfiguring it") {
 			t.Errorf("events %q; want one that says that another cluster is also reconfiguring it", got)
 		}
-		w.hand(all[2], addr(1).Host, "6379")
+		w.replicaOfManually(all[2], addr(1).Host, "6379")
 		w.until("it is the group's again", 30*time.Second, func() bool { return !w.master().InMaintenance(addr(3)) })
 		w.until("converged", 10*time.Second, w.converged)
 	})

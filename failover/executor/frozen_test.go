@@ -10,11 +10,11 @@ import (
 func TestADecisionSeesOneMoment(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		w.redis(1)
-		o, _ := w.office("a", nil)
+		o, _ := w.newLeadership("a", nil)
 		w.pass(6 * time.Second)
 		m := w.master()
 		d, s := &duties{e: o.e}, newGroup("m")
-		duty, bare, explained := d.viewOf(s, o.State(), m), o.e.view(o.State(), m), o.e.explained(o.State(), m)
+		duty, bare, explained := d.viewOf(s, o.State(), m), o.e.baseView(o.State(), m), o.e.explainView(o.State(), m)
 		for who, observe := range map[string]observer{"duties": duty.Observe, "view": bare.Observe, "explanation": explained.Observe} {
 			before, ok := observe(addr(1))
 			w.pass(15 * time.Second)

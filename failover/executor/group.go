@@ -19,34 +19,34 @@ import (
 // group is what this leadership keeps of one group. It belongs to the loop while it is not busy, and to its worker while it
 // is; what mu guards is shared by the goroutines of one worker.
 type group struct {
-	name   string
-	busy   bool
-	cared  bool // its next step depends on what is observed
-	memory observed.Memory
-	// lookAt is when to look again without a change; zero for never. notBefore holds it back after a failure.
-	lookAt    time.Time
-	notBefore time.Time
-	failures  int
-	place     int // on the agenda; 0 where it is not there
-	refreshed map[raftfsm.Addr]time.Time
-	misses    map[raftfsm.Addr]int       // attempts in a row to repoint an instance that failed
-	undialled map[raftfsm.Addr]time.Time // until when a connection is not opened ahead, after a failure
+	name                  string
+	busy                  bool
+	dependsOnObservations bool // its next step depends on what is observed
+	memory                observed.Memory
+	// wakeAt is when to look again without a change; zero for never. notBefore holds it back after a failure.
+	wakeAt          time.Time
+	notBefore       time.Time
+	failures        int
+	heapPos         int // on the agenda; 0 where it is not there
+	refreshedAt     map[raftfsm.Addr]time.Time
+	repointFailures map[raftfsm.Addr]int       // attempts in a row to repoint an instance that failed
+	redialAt        map[raftfsm.Addr]time.Time // until when a connection is not opened ahead, after a failure
 	// corrected are the instances that were told to follow a master in no failover, and whom; until they are seen to.
-	corrected map[raftfsm.Addr]raftfsm.Addr
-	resting   string    // why nothing is done
-	restingAt time.Time // since when, zero once it is logged
+	corrected    map[raftfsm.Addr]raftfsm.Addr
+	waitReason   string    // why nothing is done
+	waitingSince time.Time // since when, zero once it is logged
 	// lastClient is the newest connection at the old master of the open failover that was found when its clients were let go.
 	lastClient int64
-	// begun is the epoch of the failover that this leadership opened, and begunAt when it proposed it.
-	begun   uint64
-	begunAt time.Time
+	// begunEpoch is the epoch of the failover that this leadership opened, and begunAt when it proposed it.
+	begunEpoch uint64
+	begunAt    time.Time
 
 	mu    sync.Mutex
 	conns map[raftfsm.Addr]Conn
 	// lockouts are the instances that this leadership has looked at for control connections of other terms. None is left that can do harm where there
 	// is no error; else that is why the instance did not let them be found or closed.
 	lockouts map[raftfsm.Addr]error
-	read     map[raftfsm.Addr]reading
+	readings map[raftfsm.Addr]reading
 }
 
 // reading is an INFO that came over a control connection; it counts while it is newer than the fleet's.
@@ -57,9 +57,9 @@ type reading struct {
 
 func newGroup(name string) *group {
 	return &group{
-		name: name, misses: map[raftfsm.Addr]int{}, undialled: map[raftfsm.Addr]time.Time{}, refreshed: map[raftfsm.Addr]time.Time{},
+		name: name, repointFailures: map[raftfsm.Addr]int{}, redialAt: map[raftfsm.Addr]time.Time{}, refreshedAt: map[raftfsm.Addr]time.Time{},
 		corrected: map[raftfsm.Addr]raftfsm.Addr{}, conns: map[raftfsm.Addr]Conn{},
-		lockouts: map[raftfsm.Addr]error{}, read: map[raftfsm.Addr]reading{},
+		lockouts: map[raftfsm.Addr]error{}, readings: map[raftfsm.Addr]reading{},
 	}
 }
 
@@ -68,58 +68,58 @@ func (d *duties) decide(s *group) steps.Step {
 	now := time.Now()
 	st := d.e.o.Cluster.State()
 	m, ok := st.Master(s.name)
-	s.lookAt = time.Time{}
+	s.wakeAt = time.Time{}
 	if !ok {
 		return nil
 	}
-	s.forget(m)
-	s.cared = failover.NeedsCare(m)
+	s.pruneRemoved(m)
+	s.dependsOnObservations = failover.DependsOnObservations(m)
 	if now.Before(s.notBefore) {
-		s.lookAt = s.notBefore
+		s.wakeAt = s.notBefore
 		return nil
 	}
 	v := d.viewOf(s, st, m)
 	s.memory = failover.Remember(v)
 	v.Memory = s.memory
-	d.e.looked(s.name, v, d.observer(s))
-	s.followed(v)
+	d.e.saveInputs(s.name, v, d.observer(s))
+	s.clearCorrected(v)
 	step := failover.Next(v)
 	switch step := step.(type) {
 	case steps.Rest:
-		d.rest(s, m, step.Reason, step.For)
+		d.idle(s, m, step.Reason, step.For)
 		return nil
 	case steps.Measure:
-		s.cared = true
-		d.rest(s, m, step.Reason, step.For)
+		s.dependsOnObservations = true
+		d.idle(s, m, step.Reason, step.For)
 		d.refresh(s, m, step.Instances, step.Urgent)
 		return nil
 	case steps.Prepare:
-		s.cared = true
-		s.lookIn(step.For)
+		s.dependsOnObservations = true
+		s.wakeAfter(step.For)
 		d.refresh(s, m, step.Instances, false)
-		if step.Candidate.IsZero() || s.connected(step.Candidate) || now.Before(s.undialled[step.Candidate]) {
+		if step.Candidate.IsZero() || s.connected(step.Candidate) || now.Before(s.redialAt[step.Candidate]) {
 			return nil
 		}
 	case steps.Promote:
-		if until := v.Memory.Follow.Avoid[step.Failover.To]; now.Before(until) {
-			d.rest(s, m, "promoting the candidate failed, and there is no better replica", until.Sub(now))
+		if until := v.Memory.Follow.RetryAt[step.Failover.To]; now.Before(until) {
+			d.idle(s, m, "promoting the candidate failed, and there is no better replica", until.Sub(now))
 			return nil
 		}
 	case steps.Transfer:
-		if !d.e.mayTransfer(now) {
-			d.rest(s, m, step.Reason+"; leadership was already transferred recently", detector.ProbePeriod(m.Options.DownAfter))
+		if !d.e.reserveTransfer(now) {
+			d.idle(s, m, step.Reason+"; leadership was already transferred recently", detector.ProbePeriod(m.Options.DownAfter))
 			return nil
 		}
 	}
 	return step
 }
 
-// forget drops what is kept of instances that the group does not have any more. Replicas come at ever new addresses, and another one may get an
+// pruneRemoved drops what is kept of instances that the group does not have any more. Replicas come at ever new addresses, and another one may get an
 // address again.
-func (s *group) forget(m *raftfsm.Master) {
-	s.refreshed, s.misses, s.undialled = of(m, s.refreshed), of(m, s.misses), of(m, s.undialled)
+func (s *group) pruneRemoved(m *raftfsm.Master) {
+	s.refreshedAt, s.repointFailures, s.redialAt = withoutRemoved(m, s.refreshedAt), withoutRemoved(m, s.repointFailures), withoutRemoved(m, s.redialAt)
 	mem := &s.memory
-	mem.Follow.Avoid, mem.Follow.Repointed, mem.Fence.Own, mem.Fence.Again = of(m, mem.Follow.Avoid), of(m, mem.Follow.Repointed), of(m, mem.Fence.Own), of(m, mem.Fence.Again)
+	mem.Follow.RetryAt, mem.Follow.RepointedAt, mem.Fence.HasOwnLimits, mem.Fence.RetryAt = withoutRemoved(m, mem.Follow.RetryAt), withoutRemoved(m, mem.Follow.RepointedAt), withoutRemoved(m, mem.Fence.HasOwnLimits), withoutRemoved(m, mem.Fence.RetryAt)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for a, c := range s.conns {
@@ -127,11 +127,11 @@ func (s *group) forget(m *raftfsm.Master) {
 			_ = c.Close() // nothing was in flight on it
 		}
 	}
-	s.conns, s.lockouts, s.read = of(m, s.conns), of(m, s.lockouts), of(m, s.read)
+	s.conns, s.lockouts, s.readings = withoutRemoved(m, s.conns), withoutRemoved(m, s.lockouts), withoutRemoved(m, s.readings)
 }
 
-// of returns what a map has of the instances of a group: the map itself where it has nothing else, else a copy.
-func of[V any](m *raftfsm.Master, all map[raftfsm.Addr]V) map[raftfsm.Addr]V {
+// withoutRemoved returns what a map has of the instances of a group: the map itself where it has nothing else, else a copy.
+func withoutRemoved[V any](m *raftfsm.Master, all map[raftfsm.Addr]V) map[raftfsm.Addr]V {
 	gone := func(a raftfsm.Addr, _ V) bool {
 		_, member := m.Instance(a)
 		return !member
@@ -146,46 +146,46 @@ func of[V any](m *raftfsm.Master, all map[raftfsm.Addr]V) map[raftfsm.Addr]V {
 	return all
 }
 
-// followed takes instances off the list of those corrected, once they follow: the next correction of one is another.
-func (s *group) followed(v observed.View) {
+// clearCorrected takes instances off the list of those corrected, once they follow: the next correction of one is another.
+func (s *group) clearCorrected(v observed.View) {
 	for a := range s.corrected {
-		if _, member := v.Master.Instance(a); !member || follows(v, a) {
+		if _, member := v.Master.Instance(a); !member || followsMaster(v, a) {
 			delete(s.corrected, a)
 		}
 	}
 }
 
-// follows reports whether an instance was seen to follow the committed master.
-func follows(v observed.View, a raftfsm.Addr) bool {
+// followsMaster reports whether an instance was seen to follow the committed master.
+func followsMaster(v observed.View, a raftfsm.Addr) bool {
 	o, ok := v.Observe(a)
 	master, seen := v.Observe(v.Master.Address)
 	if !ok || !seen || o.Info == nil || master.Info == nil || o.Info.Role != raftfsm.RoleReplica || !o.Info.MasterLinkUp {
 		return false
 	}
-	_, misdirected := topology.Misdirected(v, a, o.Info, master.Info)
+	_, misdirected := topology.NeedsRepoint(v, a, o.Info, master.Info)
 	return !misdirected
 }
 
-// rest notes when to look again, and logs once why nothing is done, where that lasts: a new master, say, has not been read yet.
-func (d *duties) rest(s *group, m *raftfsm.Master, reason string, wait time.Duration) {
-	s.lookIn(wait)
+// idle notes when to look again, and logs once why nothing is done, where that lasts: a new master, say, has not been read yet.
+func (d *duties) idle(s *group, m *raftfsm.Master, reason string, wait time.Duration) {
+	s.wakeAfter(wait)
 	if len(m.Votes) == 0 && m.Failover == nil {
-		s.hangUp()
+		s.closeConns()
 	}
 	now := time.Now()
-	if reason != s.resting {
-		s.resting, s.restingAt = reason, now
+	if reason != s.waitReason {
+		s.waitReason, s.waitingSince = reason, now
 	}
-	if reason != "" && !s.restingAt.IsZero() && now.Sub(s.restingAt) >= time.Second {
-		s.restingAt = time.Time{}
+	if reason != "" && !s.waitingSince.IsZero() && now.Sub(s.waitingSince) >= time.Second {
+		s.waitingSince = time.Time{}
 		d.e.o.Log.Info("waiting", "master", m.Name, "reason", reason)
 	}
 }
 
-// lookIn notes when to look again; 0 = when something changes.
-func (s *group) lookIn(wait time.Duration) {
+// wakeAfter notes when to look again; 0 = when something changes.
+func (s *group) wakeAfter(wait time.Duration) {
 	if wait > 0 {
-		s.lookAt = time.Now().Add(wait)
+		s.wakeAt = time.Now().Add(wait)
 	}
 }
 
@@ -198,14 +198,14 @@ func (d *duties) refresh(s *group, m *raftfsm.Master, instances []raftfsm.Addr, 
 	now, least := time.Now(), detector.ProbePeriod(m.Options.DownAfter)/2
 	for _, a := range instances {
 		o, ok := d.e.o.Fleet.Observe(a)
-		switch asked := now.Sub(s.refreshed[a]); {
+		switch asked := now.Sub(s.refreshedAt[a]); {
 		case !ok:
 		case urgent && asked < urgentRefresh:
-			if again := s.refreshed[a].Add(urgentRefresh); s.lookAt.IsZero() || again.Before(s.lookAt) {
-				s.lookAt = again
+			if again := s.refreshedAt[a].Add(urgentRefresh); s.wakeAt.IsZero() || again.Before(s.wakeAt) {
+				s.wakeAt = again
 			}
 		case urgent || asked >= least && now.Sub(o.InfoAt) >= least:
-			s.refreshed[a] = now
+			s.refreshedAt[a] = now
 			d.e.o.Fleet.Refresh(a)
 		}
 	}
@@ -213,10 +213,10 @@ func (d *duties) refresh(s *group, m *raftfsm.Master, instances []raftfsm.Addr, 
 
 // viewOf returns the group as this leadership sees it: the fleet's observations, and what was read since over control connections.
 func (d *duties) viewOf(s *group, st *raftfsm.State, m *raftfsm.Master) observed.View {
-	v := d.e.view(st, m)
-	v.Memory, v.Since = s.memory, d.since
-	v.Heard = slices.DeleteFunc(slices.Clone(v.Heard), func(id string) bool { return d.e.declined(id, v.Now) })
-	v.Observe = consistent(d.observer(s))
+	v := d.e.baseView(st, m)
+	v.Memory, v.LeadershipIndex = s.memory, d.startIndex
+	v.Reachable = slices.DeleteFunc(slices.Clone(v.Reachable), func(id string) bool { return d.e.transferFailedRecently(id, v.Now) })
+	v.Observe = memoize(d.observer(s))
 	return v
 }
 
@@ -225,7 +225,7 @@ func (d *duties) observer(s *group) observer {
 	return func(a raftfsm.Addr) (detector.Observation, bool) {
 		o, ok := d.e.o.Fleet.Observe(a)
 		s.mu.Lock()
-		r, have := s.read[a]
+		r, have := s.readings[a]
 		s.mu.Unlock()
 		if ok && have && !r.at.Before(o.InfoAt) { // of the same moment, this one followed upon a command
 			o = o.With(r.info, r.at)
@@ -234,11 +234,11 @@ func (d *duties) observer(s *group) observer {
 	}
 }
 
-// saw keeps an INFO that came over a control connection.
-func (s *group) saw(a raftfsm.Addr, i *detector.Info) {
+// recordInfo keeps an INFO that came over a control connection.
+func (s *group) recordInfo(a raftfsm.Addr, i *detector.Info) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.read[a] = reading{info: i, at: time.Now()}
+	s.readings[a] = reading{info: i, at: time.Now()}
 }
 
 // noteLockout records that former leaders were locked out of an instance, or why it refused that.
@@ -270,8 +270,8 @@ func (s *group) connected(a raftfsm.Addr) bool {
 	return s.conns[a] != nil
 }
 
-// take gives the standing connection to a, if any, and leaves it to the caller.
-func (s *group) take(a raftfsm.Addr) Conn {
+// takeConn gives the standing connection to a, if any, and leaves it to the caller.
+func (s *group) takeConn(a raftfsm.Addr) Conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.conns[a]
@@ -279,10 +279,10 @@ func (s *group) take(a raftfsm.Addr) Conn {
 	return c
 }
 
-// keep puts a connection that works aside for the next step. One that was borrowed is given back.
-func (s *group) keep(a raftfsm.Addr, c Conn) {
-	if b, ok := c.(*borrowed); ok {
-		b.giveBack()
+// keepConn puts a connection that works aside for the next step. One that was borrowed is given back.
+func (s *group) keepConn(a raftfsm.Addr, c Conn) {
+	if b, ok := c.(*borrowedConn); ok {
+		b.release()
 		return
 	}
 	s.mu.Lock()
@@ -293,8 +293,8 @@ func (s *group) keep(a raftfsm.Addr, c Conn) {
 	s.conns[a] = c
 }
 
-// hangUp closes the standing connections.
-func (s *group) hangUp() {
+// closeConns closes the standing connections.
+func (s *group) closeConns() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range s.conns {
@@ -303,31 +303,31 @@ func (s *group) hangUp() {
 	clear(s.conns)
 }
 
-// blame counts a failed attempt to promote an instance and leaves it alone for a while.
-func (s *group) blame(a raftfsm.Addr, why string) {
+// notePromotionFailure counts a failed attempt to promote an instance and leaves it alone for a while.
+func (s *group) notePromotionFailure(a raftfsm.Addr, why string) {
 	failed := s.memory.Attempts.Failed[a] + 1
-	s.memory.Attempts.Failed = with(s.memory.Attempts.Failed, a, failed)
-	s.memory.Attempts.At, s.memory.Attempts.Why = time.Now(), fmt.Sprintf("%s: %s", a, why)
-	s.avoid(a, backoff(failed))
+	s.memory.Attempts.Failed = cloneWith(s.memory.Attempts.Failed, a, failed)
+	s.memory.Attempts.LastFailedAt, s.memory.Attempts.LastError = time.Now(), fmt.Sprintf("%s: %s", a, why)
+	s.delayRetry(a, backoff(failed))
 }
 
-// miss counts a failed attempt to repoint an instance and leaves it alone for a while.
-func (s *group) miss(a raftfsm.Addr) {
-	s.misses[a]++
-	s.avoid(a, min(10*time.Millisecond<<min(s.misses[a], 11), 10*time.Second))
+// noteRepointFailure counts a failed attempt to repoint an instance and leaves it alone for a while.
+func (s *group) noteRepointFailure(a raftfsm.Addr) {
+	s.repointFailures[a]++
+	s.delayRetry(a, min(10*time.Millisecond<<min(s.repointFailures[a], 11), 10*time.Second))
 }
 
-func (s *group) avoid(a raftfsm.Addr, wait time.Duration) {
-	s.memory.Follow.Avoid = with(s.memory.Follow.Avoid, a, time.Now().Add(wait))
+func (s *group) delayRetry(a raftfsm.Addr, wait time.Duration) {
+	s.memory.Follow.RetryAt = cloneWith(s.memory.Follow.RetryAt, a, time.Now().Add(wait))
 }
 
-// repointed notes that an instance was told to follow.
-func (s *group) repointed(a raftfsm.Addr, at time.Time) {
-	s.memory.Follow.Repointed = with(s.memory.Follow.Repointed, a, at)
+// noteRepointed notes that an instance was told to follow.
+func (s *group) noteRepointed(a raftfsm.Addr, at time.Time) {
+	s.memory.Follow.RepointedAt = cloneWith(s.memory.Follow.RepointedAt, a, at)
 }
 
-// with is a copy of m that has v for a. The maps of a memory are shared with views that others may read at the same time.
-func with[V any](m map[raftfsm.Addr]V, a raftfsm.Addr, v V) map[raftfsm.Addr]V {
+// cloneWith is a copy of m that has v for a. The maps of a memory are shared with views that others may read at the same time.
+func cloneWith[V any](m map[raftfsm.Addr]V, a raftfsm.Addr, v V) map[raftfsm.Addr]V {
 	m = maps.Clone(m)
 	if m == nil {
 		m = map[raftfsm.Addr]V{}

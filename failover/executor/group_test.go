@@ -28,21 +28,21 @@ func TestFormerInstancesAreForgotten(t *testing.T) {
 	conns := map[raftfsm.Addr]*closable{}
 	for _, a := range []raftfsm.Addr{addr(1), addr(2), addr(3)} {
 		conns[a] = &closable{}
-		s.keep(a, conns[a])
+		s.keepConn(a, conns[a])
 		s.noteLockout(a, errors.New("refused"))
-		s.saw(a, &detector.Info{})
-		s.miss(a)
-		s.repointed(a, now)
-		s.tryLimitsAgain(a)
-		s.memory.Fence.Own = with(s.memory.Fence.Own, a, true)
-		s.refreshed[a], s.undialled[a] = now, now
+		s.recordInfo(a, &detector.Info{})
+		s.noteRepointFailure(a)
+		s.noteRepointed(a, now)
+		s.delayLimitsRetry(a)
+		s.memory.Fence.HasOwnLimits = cloneWith(s.memory.Fence.HasOwnLimits, a, true)
+		s.refreshedAt[a], s.redialAt[a] = now, now
 	}
 	shared := s.memory
-	s.forget(m)
+	s.pruneRemoved(m)
 	kept := func(mem observed.Memory) []int {
-		return []int{len(mem.Follow.Avoid), len(mem.Follow.Repointed), len(mem.Fence.Own), len(mem.Fence.Again)}
+		return []int{len(mem.Follow.RetryAt), len(mem.Follow.RepointedAt), len(mem.Fence.HasOwnLimits), len(mem.Fence.RetryAt)}
 	}
-	for _, n := range append(kept(s.memory), len(s.conns), len(s.lockouts), len(s.read), len(s.misses), len(s.refreshed), len(s.undialled)) {
+	for _, n := range append(kept(s.memory), len(s.conns), len(s.lockouts), len(s.readings), len(s.repointFailures), len(s.refreshedAt), len(s.redialAt)) {
 		if n != 2 {
 			t.Errorf("%d entries in a map; want those of the two instances", n)
 		}

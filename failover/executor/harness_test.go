@@ -75,8 +75,8 @@ type member struct {
 	stop  context.CancelFunc
 }
 
-// office is one leadership as its executor sees it: it does not notice by itself that it is over.
-type office struct {
+// leadership is one leadership as its executor sees it: it does not notice by itself that it is over.
+type leadership struct {
 	*member
 	term uint64
 	// cut is the last state that reached the node before it was cut off; nil while it is not.
@@ -89,13 +89,13 @@ type office struct {
 }
 
 // cutOff leaves the leader with the state it has, and without a quorum.
-func (o *office) cutOff() {
+func (o *leadership) cutOff() {
 	o.w.mu.Lock()
 	defer o.w.mu.Unlock()
 	o.cut = o.w.state
 }
 
-func (o *office) State() *raftfsm.State {
+func (o *leadership) State() *raftfsm.State {
 	o.w.mu.Lock()
 	defer o.w.mu.Unlock()
 	if o.cut != nil {
@@ -179,15 +179,15 @@ func (w *harness) kill(id string) {
 
 // lead gives leadership to a node. The executor's hook is called at each point.
 func (w *harness) lead(id string, hook func(Point)) (end func()) {
-	_, end = w.office(id, hook)
+	_, end = w.newLeadership(id, hook)
 	return end
 }
 
-func (w *harness) office(id string, hook func(Point)) (*office, context.CancelFunc) {
+func (w *harness) newLeadership(id string, hook func(Point)) (*leadership, context.CancelFunc) {
 	w.mu.Lock()
 	w.term++
 	w.leader = id
-	o := &office{member: w.nodes[id], term: w.term}
+	o := &leadership{member: w.nodes[id], term: w.term}
 	deadline, parallel := w.deadline, w.parallel
 	w.mu.Unlock()
 	w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Mark{Mark: &raftlogv1.Mark{Node: id, Term: o.term}}})
@@ -298,7 +298,7 @@ func (n *member) Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Res
 }
 
 // ProposeIn is carried out by this leader, and refused by the state machine where another has taken over meanwhile.
-func (o *office) ProposeIn(ctx context.Context, term uint64, c *raftlogv1.Command) (raftfsm.Result, error) {
+func (o *leadership) ProposeIn(ctx context.Context, term uint64, c *raftlogv1.Command) (raftfsm.Result, error) {
 	if err := o.Verify(ctx, term); err != nil {
 		return raftfsm.Result{}, err
 	}
@@ -309,7 +309,7 @@ func (o *office) ProposeIn(ctx context.Context, term uint64, c *raftlogv1.Comman
 	return o.member.Propose(ctx, c)
 }
 
-func (o *office) Verify(ctx context.Context, term uint64) error {
+func (o *leadership) Verify(ctx context.Context, term uint64) error {
 	o.w.mu.Lock()
 	defer o.w.mu.Unlock()
 	if o.w.leader != o.id || o.w.term != term {
@@ -319,7 +319,7 @@ func (o *office) Verify(ctx context.Context, term uint64) error {
 }
 
 // Renewed: a node renews its reports while what it sees bears out each of its votes.
-func (o *office) Renewed() map[string]bool {
+func (o *leadership) Renewed() map[string]bool {
 	o.w.mu.Lock()
 	st, up := o.w.state, map[string]*member{}
 	for id, n := range o.w.nodes {
@@ -340,7 +340,7 @@ func (o *office) Renewed() map[string]bool {
 	return out
 }
 
-func (o *office) NotProbing(master string) (out []string) {
+func (o *leadership) NotProbing(master string) (out []string) {
 	o.w.mu.Lock()
 	st, nodes := o.w.state, maps.Clone(o.w.nodes)
 	o.w.mu.Unlock()
@@ -357,15 +357,15 @@ func (o *office) NotProbing(master string) (out []string) {
 	return out
 }
 
-func (o *office) Behind(uint64) []string {
+func (o *leadership) Behind(uint64) []string {
 	o.w.mu.Lock()
 	defer o.w.mu.Unlock()
 	return o.w.behind
 }
 
-func (*office) Refuses(string) bool { return false }
+func (*leadership) Refuses(string) bool { return false }
 
-func (o *office) Heard() (out []string) {
+func (o *leadership) Heard() (out []string) {
 	if hold := o.hold.Load(); hold != nil {
 		<-*hold
 	}
@@ -386,7 +386,7 @@ func (n *member) Leader() string {
 	return n.w.leader
 }
 
-func (o *office) TransferLeadership(_ context.Context, id string) error {
+func (o *leadership) TransferLeadership(_ context.Context, id string) error {
 	o.w.mu.Lock()
 	defer o.w.mu.Unlock()
 	o.w.transfers = append(o.w.transfers, id)
@@ -588,8 +588,8 @@ func stepNames(f *raftfsm.Failover) (out []string) {
 	return out
 }
 
-// hand is what somebody does behind our back.
-func (w *harness) hand(i *fakeredis.Instance, replicaOf ...string) {
+// replicaOfManually is what somebody does behind our back.
+func (w *harness) replicaOfManually(i *fakeredis.Instance, replicaOf ...string) {
 	w.t.Helper()
 	dialer := redisconn.Dialer{DialContext: w.net.From("by-hand")}
 	c, err := dialer.Dial(w.ctx, redisconn.Target{Addr: i.Addr()}, "hand")

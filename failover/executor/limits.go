@@ -16,12 +16,12 @@ import (
 // limitWrites gives the master the settings that the option fence wants. It may do without a replica only once that is committed, and a replica counts only
 // once the master needs it: whoever dies in between leaves too much behind and never too little.
 func (d *duties) limitWrites(ctx context.Context, s *group, m *raftfsm.Master, step steps.LimitWrites) error {
-	c, info, err := d.control(ctx, s, m, m.Address)
+	c, info, err := d.openControl(ctx, s, m, m.Address)
 	if err != nil {
-		s.tryLimitsAgain(m.Address)
+		s.delayLimitsRetry(m.Address)
 		return err
 	}
-	defer s.keep(m.Address, c)
+	defer s.keepConn(m.Address, c)
 	loses := step.Fence != nil && m.Fence.Loses(step.Fence.Replicas)
 	if loses {
 		if err := d.commitLimits(ctx, m, step.Fence, nil, nil); err != nil {
@@ -29,11 +29,11 @@ func (d *duties) limitWrites(ctx context.Context, s *group, m *raftfsm.Master, s
 		}
 	}
 	if err := d.setLimits(ctx, c, step.Limits); err != nil {
-		s.tryLimitsAgain(m.Address)
+		s.delayLimitsRetry(m.Address)
 		return fmt.Errorf("configure the fence on %s: %w", m.Address, err)
 	}
-	was := s.memory.Fence.Given
-	s.memory.Fence.Given = observed.Limits{RunID: info.RunID, WriteLimits: step.Limits, At: time.Now()}
+	was := s.memory.Fence.Applied
+	s.memory.Fence.Applied = observed.AppliedLimits{RunID: info.RunID, WriteLimits: step.Limits, At: time.Now()}
 	level := slog.LevelInfo
 	if was.WriteLimits == step.Limits {
 		level = slog.LevelDebug
@@ -49,12 +49,12 @@ func (d *duties) limitWrites(ctx context.Context, s *group, m *raftfsm.Master, s
 // limitsRetry is the pause after an instance has refused to have its settings read or changed. It may be promoted all the same.
 const limitsRetry = 5 * time.Second
 
-func (s *group) tryLimitsAgain(a raftfsm.Addr) {
-	s.memory.Fence.Again = with(s.memory.Fence.Again, a, time.Now().Add(limitsRetry))
+func (s *group) delayLimitsRetry(a raftfsm.Addr) {
+	s.memory.Fence.RetryAt = cloneWith(s.memory.Fence.RetryAt, a, time.Now().Add(limitsRetry))
 }
 
-// limitsOn returns the settings of what is at the end of a connection.
-func (d *duties) limitsOn(ctx context.Context, c Conn) (raftfsm.WriteLimits, error) {
+// getLimits returns the settings of what is at the end of a connection.
+func (d *duties) getLimits(ctx context.Context, c Conn) (raftfsm.WriteLimits, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
 	defer cancel()
 	return c.WriteLimits(ctx)
@@ -66,18 +66,18 @@ func (d *duties) setLimits(ctx context.Context, c Conn, limits raftfsm.WriteLimi
 	return c.SetWriteLimits(ctx, limits)
 }
 
-// takeWritesAlone lets an instance take writes on its own, before it is made the master: nobody follows it yet. Where it refuses that, its clients wait
+// allowWritesWithoutReplicas lets an instance take writes on its own, before it is made the master: nobody follows it yet. Where it refuses that, its clients wait
 // for a replica.
-func (d *duties) takeWritesAlone(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, c Conn) {
-	if !knowsLimits(m, a) || !m.Options.Fence {
+func (d *duties) allowWritesWithoutReplicas(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, c Conn) {
+	if !hasRecordedLimits(m, a) || !m.Options.Fence {
 		return
 	}
-	s.memory.Fence.Given, s.memory.Fence.Own = observed.Limits{}, nil
+	s.memory.Fence.Applied, s.memory.Fence.HasOwnLimits = observed.AppliedLimits{}, nil
 	alone := raftfsm.WriteLimits{MaxLag: uint32(fence.MaxLag(m.Options) / time.Second)}
 	if err := d.setLimits(ctx, c, alone); err != nil {
 		d.e.o.Log.Warn("the new master rejects writes until a replica is in sync", "master", m.Name, "instance", a.String(), "error", err)
 	} else if o, ok := d.observer(s)(a); ok && o.Info != nil {
-		s.memory.Fence.Given = observed.Limits{RunID: o.Info.RunID, WriteLimits: alone, At: time.Now()}
+		s.memory.Fence.Applied = observed.AppliedLimits{RunID: o.Info.RunID, WriteLimits: alone, At: time.Now()}
 	}
 }
 
@@ -98,14 +98,14 @@ func (d *duties) commitLimits(ctx context.Context, m *raftfsm.Master, f *raftfsm
 func (d *duties) readLimits(ctx context.Context, s *group, m *raftfsm.Master, instances []raftfsm.Addr) error {
 	var found []*raftlogv1.WriteLimits
 	for _, a := range instances {
-		c, _, err := d.control(ctx, s, m, a)
+		c, _, err := d.openControl(ctx, s, m, a)
 		var limits raftfsm.WriteLimits
 		if err == nil {
-			limits, err = d.limitsOn(ctx, c)
-			s.keep(a, c)
+			limits, err = d.getLimits(ctx, c)
+			s.keepConn(a, c)
 		}
 		if err != nil {
-			s.tryLimitsAgain(a)
+			s.delayLimitsRetry(a)
 			d.e.o.Log.Warn("cannot set up the fence", "master", m.Name, "instance", a.String(), "error", err)
 			continue
 		}
@@ -119,14 +119,14 @@ func (d *duties) readLimits(ctx context.Context, s *group, m *raftfsm.Master, in
 	}
 	m, ok := d.e.o.Cluster.State().Master(m.Name)
 	for _, f := range found {
-		if a := raftfsm.AddrOf(f.GetInstance()); ok && !knowsLimits(m, a) { // below feature level 9 there may be no room for them
-			s.tryLimitsAgain(a)
+		if a := raftfsm.AddrOf(f.GetInstance()); ok && !hasRecordedLimits(m, a) { // below feature level 9 there may be no room for them
+			s.delayLimitsRetry(a)
 		}
 	}
 	return nil
 }
 
-func knowsLimits(m *raftfsm.Master, a raftfsm.Addr) bool {
+func hasRecordedLimits(m *raftfsm.Master, a raftfsm.Addr) bool {
 	_, known := m.LimitsOf(a)
 	return known
 }
@@ -135,12 +135,12 @@ func knowsLimits(m *raftfsm.Master, a raftfsm.Addr) bool {
 func (d *duties) putBackLimits(ctx context.Context, s *group, m *raftfsm.Master, instances []raftfsm.Addr) error {
 	var back []*raftlogv1.Address
 	for _, a := range instances {
-		if err := d.putBack(ctx, s, m, a); err != nil {
-			s.tryLimitsAgain(a)
+		if err := d.putBackInstanceLimits(ctx, s, m, a); err != nil {
+			s.delayLimitsRetry(a)
 			d.e.o.Log.Warn("cannot restore the original min-replicas settings", "master", m.Name, "instance", a.String(), "error", err)
 			continue
 		}
-		s.memory.Fence.Own = with(s.memory.Fence.Own, a, true)
+		s.memory.Fence.HasOwnLimits = cloneWith(s.memory.Fence.HasOwnLimits, a, true)
 		back = append(back, a.Proto())
 	}
 	if m.Options.Fence || len(back) == 0 {
@@ -149,21 +149,21 @@ func (d *duties) putBackLimits(ctx context.Context, s *group, m *raftfsm.Master,
 	return d.commitLimits(ctx, m, nil, nil, back)
 }
 
-func (d *duties) putBack(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) error {
-	c, _, err := d.control(ctx, s, m, a)
+func (d *duties) putBackInstanceLimits(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) error {
+	c, _, err := d.openControl(ctx, s, m, a)
 	if err != nil {
 		return err
 	}
-	defer s.keep(a, c)
+	defer s.keepConn(a, c)
 	own, _ := m.LimitsOf(a)
-	if has, err := d.limitsOn(ctx, c); err != nil || has == own && m.Options.Fence {
+	if has, err := d.getLimits(ctx, c); err != nil || has == own && m.Options.Fence {
 		return err // without the fence its file is to have them, too
 	}
 	if err := d.setLimits(ctx, c, own); err != nil {
 		return err
 	}
 	d.e.o.Log.Info("original min-replicas settings restored", "master", m.Name, "instance", a.String(), "min_replicas_to_write", own.ToWrite, "min_replicas_max_lag", own.MaxLag)
-	if err := d.saveOn(ctx, c); err != nil {
+	if err := d.saveConfig(ctx, c); err != nil {
 		d.e.o.Log.Warn("configuration not saved", "master", m.Name, "instance", a.String(), "error", err)
 	}
 	return nil

@@ -154,13 +154,13 @@ func TestFenceThatIsRefusedDelaysNoFailover(t *testing.T) {
 
 // A replica that freezes while its settings are read holds up no failover, and where its deadline is missing the step has one.
 func TestReplicaThatFreezesAtItsLimits(t *testing.T) {
-	for _, c := range []struct{ deadline, within time.Duration }{{0, 3 * time.Second}, {time.Hour, stepLimit + 3*time.Second}} {
+	for _, c := range []struct{ deadline, within time.Duration }{{0, 3 * time.Second}, {time.Hour, stepTimeout + 3*time.Second}} {
 		play(t, func(t *testing.T, w *harness) {
 			w.setDeadline(c.deadline)
 			all := w.redis(2, "fence", "on")
 			all[2].HangAt("config")
 			w.lead("a", nil)
-			w.until("the other one's are read", c.within, func() bool { return knowsLimits(w.master(), addr(2)) })
+			w.until("the other one's are read", c.within, func() bool { return hasRecordedLimits(w.master(), addr(2)) })
 			all[0].Crash()
 			w.until("switched", 3*time.Second, func() bool { return w.master().Address == all[1].Addr() })
 		})

@@ -9,26 +9,26 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// pauseLimit limits one attempt to pause or unpause writes. A master that is loading may be slow to
+// pauseTimeout limits one attempt to pause or unpause writes. A master that is loading may be slow to
 // respond, and must not delay its own failover.
-const pauseLimit = 250 * time.Millisecond
+const pauseTimeout = 250 * time.Millisecond
 
 // pauseWrites pauses the writes of a master that is loading. A failure is no error, because the
 // restart guard works without the pause.
 func (d *duties) pauseWrites(ctx context.Context, s *group, m *raftfsm.Master, step steps.PauseWrites) {
-	d.onMaster(ctx, s, m, func(ctx context.Context, c Conn) error { return c.PauseWrites(ctx, step.For) })
-	s.memory.Check = observed.Check{RunID: step.RunID, PausedAt: time.Now()}
+	d.sendToMaster(ctx, s, m, func(ctx context.Context, c Conn) error { return c.PauseWrites(ctx, step.For) })
+	s.memory.WritePause = observed.WritePause{RunID: step.RunID, PausedAt: time.Now()}
 }
 
 // unpauseWrites lifts that pause. If this fails, the pause expires.
 func (d *duties) unpauseWrites(ctx context.Context, s *group, m *raftfsm.Master) {
-	d.onMaster(ctx, s, m, func(ctx context.Context, c Conn) error { return c.Unpause(ctx) })
-	s.memory.Check = observed.Check{}
+	d.sendToMaster(ctx, s, m, func(ctx context.Context, c Conn) error { return c.Unpause(ctx) })
+	s.memory.WritePause = observed.WritePause{}
 }
 
-// onMaster sends a command that changes no role, and so needs no confirmation of leadership.
-func (d *duties) onMaster(ctx context.Context, s *group, m *raftfsm.Master, send func(context.Context, Conn) error) {
-	ctx, cancel := context.WithTimeout(ctx, pauseLimit)
+// sendToMaster sends a command that changes no role, and so needs no confirmation of leadership.
+func (d *duties) sendToMaster(ctx context.Context, s *group, m *raftfsm.Master, send func(context.Context, Conn) error) {
+	ctx, cancel := context.WithTimeout(ctx, pauseTimeout)
 	defer cancel()
 	c, err := d.dial(ctx, m, m.Address)
 	if err == nil {

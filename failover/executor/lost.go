@@ -20,12 +20,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// keepLimit is for how long a master waits to be demoted, at most, until the writes that this costs it are kept.
-const keepLimit = time.Second
+// keepTimeout is for how long a master waits to be demoted, at most, until the writes that this costs it are kept.
+const keepTimeout = time.Second
 
 var (
-	errNoWrites = errors.New("there are no lost writes")
-	errUnshared = errors.New("the point at which it diverged from the master is unknown, because one of them restarted or both were promoted since")
+	errNoWrites          = errors.New("there are no lost writes")
+	errDivergenceUnknown = errors.New("the point at which it diverged from the master is unknown, because one of them restarted or both were promoted since")
 )
 
 // lostWrites are the writes that a master loses by being demoted.
@@ -50,10 +50,10 @@ type keepTask struct {
 // keepWrites stops the writes of a master that is about to be demoted, and keeps those that the committed one never had. It returns once that is done, or
 // keepLimit has passed.
 func (d *duties) keepWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn, old, master *detector.Info) *keepTask {
-	ctx, cancel := context.WithTimeout(ctx, keepLimit)
+	ctx, cancel := context.WithTimeout(ctx, keepTimeout)
 	k := &keepTask{done: make(chan struct{})}
 	f := lastSwitchFrom(m, a)
-	offset, earlier, known := lineage.LostFrom(m, f, old, master)
+	offset, earlier, known := lineage.LostWritesOffset(m, f, old, master)
 	var unstopped error
 	if known {
 		if old.Offset >= offset {
@@ -69,7 +69,7 @@ func (d *duties) keepWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 		case known:
 			l = d.saveWrites(ctx, m, a, redisconn.Place{ReplID: old.ReplID, Offset: offset, Earlier: earlier, Database: old.Database})
 		case f == nil || f.LostRunID != old.RunID: // else it came back without its data, and the new master has that
-			l.err = errUnshared
+			l.err = errDivergenceUnknown
 		}
 		if l.err == nil && l.Commands+l.Deletions > 0 && unstopped != nil {
 			l.err = fmt.Errorf("its writes could not be stopped: %w", unstopped)
@@ -84,8 +84,8 @@ func (d *duties) keepWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 	return k
 }
 
-// diskLimit is for how long the work on a group waits for the disk of this node.
-const diskLimit = 5 * time.Second
+// diskTimeout is for how long the work on a group waits for the disk of this node.
+const diskTimeout = 5 * time.Second
 
 // wait says in words what is kept, once the file is written or diskLimit has passed; "" where nothing is lost.
 func (k *keepTask) wait() string {
@@ -95,7 +95,7 @@ func (k *keepTask) wait() string {
 	select {
 	case <-k.done:
 		return k.text
-	case <-time.After(diskLimit):
+	case <-time.After(diskTimeout):
 		return "not yet: the leader's disk does not respond; see that node's log for the result"
 	}
 }
@@ -135,18 +135,18 @@ func (d *duties) allowWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.A
 	}
 }
 
-// noReplicas is a min-replicas-to-write that no master comes up to.
-const noReplicas = 1000
+// unreachableMinReplicas is a min-replicas-to-write that no master comes up to.
+const unreachableMinReplicas = 1000
 
 // stopWrites has the writes of clients wait until they are disconnected. Where Redis cannot do that, before 6.2, or not for us, it refuses them by its
 // min-replicas-to-write, and limited is true. Like the option fence this commits first what the instance had, which it gets back as a replica.
 func (d *duties) stopWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn) (limited bool, err error) {
-	refused, err := refusal(c.PauseWrites(ctx, keepLimit+d.e.o.Deadline+pauseSlack))
+	refused, err := splitRefusal(c.PauseWrites(ctx, keepTimeout+d.e.o.Deadline+pauseSlack))
 	if refused == nil {
 		return false, err
 	}
 	if _, known := m.LimitsOf(a); !known {
-		own, err := d.limitsOn(ctx, c)
+		own, err := d.getLimits(ctx, c)
 		if err == nil {
 			found := &raftlogv1.WriteLimits{Instance: a.Proto(), ToWrite: own.ToWrite, MaxLag: own.MaxLag}
 			err = d.commitLimits(ctx, m, m.Fence, []*raftlogv1.WriteLimits{found}, nil)
@@ -155,7 +155,7 @@ func (d *duties) stopWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 			return false, fmt.Errorf("%w; %w", refused, err)
 		}
 	}
-	return true, d.setLimits(ctx, c, raftfsm.WriteLimits{ToWrite: noReplicas, MaxLag: 10})
+	return true, d.setLimits(ctx, c, raftfsm.WriteLimits{ToWrite: unreachableMinReplicas, MaxLag: 10})
 }
 
 // saveWrites writes them into a file. Its name tells one loss from another: a second attempt to demote the instance finds the same writes again, and more.
@@ -207,7 +207,7 @@ func fileName(name string) string {
 }
 
 func (l lostWrites) files() raftfsm.KeptFiles {
-	paths := slices.DeleteFunc([]string{plain(l.file), plain(l.deletionsFile)}, func(path string) bool { return path == "" })
+	paths := slices.DeleteFunc([]string{sanitize(l.file), sanitize(l.deletionsFile)}, func(path string) bool { return path == "" })
 	return raftfsm.KeptFiles{Paths: paths, DatabaseUnknown: l.Unselected > 0}
 }
 
@@ -235,8 +235,8 @@ func (l lostWrites) describe(node string) string {
 	return frozen.KeptWrites(clauses)
 }
 
-// withKept adds that to what is said of a demotion.
-func withKept(kept string) string {
+// keptSuffix adds that to what is said of a demotion.
+func keptSuffix(kept string) string {
 	if kept == "" {
 		return ""
 	}

@@ -61,7 +61,7 @@ func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 			kept.Unselected = 1
 			<-ctx.Done()
 			return kept, ctx.Err()
-		}, nil, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, keepLimit},
+		}, nil, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, keepTimeout},
 		{"none", "7.0.15", nil, func(context.Context, redisconn.Place, io.Writer, io.Writer) (redisconn.Writes, error) {
 			return redisconn.Writes{}, errors.New("NOPERM")
 		}, nil, "none: NOPERM", false, 0},
@@ -74,9 +74,9 @@ func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 		}, nil, "", false, 0},
 		{"a full disk", "7.0.15", nil, whole, func() error { return full }, "none: no space left on device", false, 0},
 		{"a slow disk", "7.0.15", nil, whole, func() error {
-			time.Sleep(diskLimit / 2)
+			time.Sleep(diskTimeout / 2)
 			return nil
-		}, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, keepLimit},
+		}, "2 commands, 7 bytes, on node-a in /lost/m-1-10.0.0.1-6379-", true, keepTimeout},
 	} {
 		for _, fence := range []string{"off", "on"} {
 			t.Run(c.name+", fence "+fence, func(t *testing.T) {
@@ -216,11 +216,11 @@ func TestNothingOutlastsTheDuties(t *testing.T) {
 				return name, write(io.Discard)
 			},
 		}
-		o, end := w.office("a", nil)
+		o, end := w.newLeadership("a", nil)
 		ended := func() bool {
 			o.e.mu.Lock()
 			defer o.e.mu.Unlock()
-			return len(o.e.looks) == 0
+			return len(o.e.lastInputs) == 0
 		}
 		w.partition(all)
 		w.until("demoted", 30*time.Second, func() bool { return !all[0].State().Master })

@@ -23,7 +23,7 @@ func TestMaintenanceIsEndedByItsOwnEnd(t *testing.T) {
 		first, last := time.Now().Add(time.Minute).UnixMilli(), time.Now().Add(2*time.Minute).UnixMilli()
 		w.must(maintain(addr(2), first))
 		w.pass(30 * time.Second)
-		w.hand(all[1], "10.0.0.3", "6379")
+		w.replicaOfManually(all[1], "10.0.0.3", "6379")
 		w.must(maintain(addr(2), last))
 		w.pass(60 * time.Second)
 		if !w.master().InMaintenance(addr(2)) {

@@ -19,29 +19,29 @@ import (
 // Begin commits the failover of an order. It is the leader's: its duties carry the failover out. The replicas are measured first, for
 // at most the executor's deadline. What the policy or the state machine refuses is a [raftfsm.Refusal].
 func (e *Executor) Begin(ctx context.Context, o failover.Order) (raftfsm.Result, error) {
-	_, b, err := e.prepare(ctx, o)
+	_, b, err := e.planOrder(ctx, o)
 	if err != nil {
 		return raftfsm.Result{}, err
 	}
 	e.o.Log.Info("manual failover requested", "master", o.Master, "from", b.From.String(), "to", b.To.String(), "actor", o.Actor,
-		"operation", o.OperationID, "candidates", described(b.Candidates))
-	e.point(BeforeBegin)
+		"operation", o.OperationID, "candidates", describeCandidates(b.Candidates))
+	e.passPoint(BeforeBegin)
 	op := operation{o.Master, o.OperationID}
-	noted := e.note(op)
+	noted := e.noteOrder(op)
 	res, err := e.o.Cluster.Propose(ctx, beginCommand(o.Master, o.OperationID, o.Actor, b))
 	if noted && (err != nil || res.Err() != nil) {
-		e.taken(op)
+		e.takeOrder(op)
 	}
 	if err != nil {
 		return res, fmt.Errorf("failover of %s: %w", o.Master, err)
 	}
-	e.point(AfterBegin)
+	e.passPoint(AfterBegin)
 	return res, res.Err()
 }
 
 // Rehearse returns the failover that Begin would commit, and refuses what Begin would.
 func (e *Executor) Rehearse(ctx context.Context, o failover.Order) (*raftfsm.Failover, error) {
-	st, b, err := e.prepare(ctx, o)
+	st, b, err := e.planOrder(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -53,20 +53,20 @@ func (e *Executor) Rehearse(ctx context.Context, o failover.Order) (*raftfsm.Fai
 	return m.Failover, nil
 }
 
-// prepare measures the group and plans the failover of a command. It also returns the state that the plan is based on.
+// planOrder measures the group and plans the failover of a command. It also returns the state that the plan is based on.
 //
 // With a short down-after, a reading expires within milliseconds, so one slow response can leave the group without a valid one.
 // If measuring was slow and the command would be refused for the state of an instance, prepare measures again, until the
 // executor's deadline. If a failover begins meanwhile, the refusal stands: the command was meant for the former master.
-func (e *Executor) prepare(ctx context.Context, o failover.Order) (*raftfsm.State, steps.Begin, error) {
+func (e *Executor) planOrder(ctx context.Context, o failover.Order) (*raftfsm.State, steps.Begin, error) {
 	first, monitored := e.o.Cluster.State().Master(o.Master)
 	began := time.Now()
 	deadline := began.Add(e.o.Deadline)
-	st, b, err := e.prepareOnce(ctx, o)
+	st, b, err := e.planOrderOnce(ctx, o)
 	for monitored && dependsOnReadings(err) && time.Since(began) >= detector.ProbePeriod(first.Options.DownAfter) && time.Now().Before(deadline) {
 		refusal := err
 		began = time.Now()
-		st, b, err = e.prepareOnce(ctx, o)
+		st, b, err = e.planOrderOnce(ctx, o)
 		if m, ok := e.o.Cluster.State().Master(o.Master); !ok || m.Generation != first.Generation || m.Failover != nil && first.Failover == nil {
 			return nil, steps.Begin{}, refusal
 		}
@@ -80,12 +80,12 @@ func dependsOnReadings(err error) bool {
 	return ok && (refusal.Code == raftfsm.BadCandidate || refusal.Code == raftfsm.MasterDown)
 }
 
-func (e *Executor) prepareOnce(ctx context.Context, o failover.Order) (*raftfsm.State, steps.Begin, error) {
+func (e *Executor) planOrderOnce(ctx context.Context, o failover.Order) (*raftfsm.State, steps.Begin, error) {
 	sel, err := e.measure(ctx, o.Master, func(v observed.View) candidates.Selection {
 		if o.Kind == raftfsm.KindForced && !o.To.IsZero() {
 			return candidates.SelectNamed(v, o.To)
 		}
-		return candidates.SelectOrdered(v, o.To)
+		return candidates.SelectManual(v, o.To)
 	})
 	if err != nil {
 		return nil, steps.Begin{}, err
@@ -95,19 +95,19 @@ func (e *Executor) prepareOnce(ctx context.Context, o failover.Order) (*raftfsm.
 	if !ok {
 		return nil, steps.Begin{}, raftfsm.Refusal{Code: raftfsm.NotFound, Detail: fmt.Sprintf("no master named %q", o.Master)}
 	}
-	v := e.view(st, m)
+	v := e.baseView(st, m)
 	var refusal error
 	if o.Kind == raftfsm.KindPlanned {
 		var blockers []failover.Blocker
 		sel, blockers = failover.Preflight(v, o.To)
-		refusal = blocked(o.Master, blockers)
+		refusal = switchoverRefusal(o.Master, blockers)
 	} else if !sel.OK {
-		refusal = raftfsm.Refusal{Code: raftfsm.BadCandidate, Detail: noGoodReplica(o.Master, sel)}
+		refusal = raftfsm.Refusal{Code: raftfsm.BadCandidate, Detail: noGoodReplicaReason(o.Master, sel)}
 	}
-	if refusal != nil && !began(m, o.OperationID) {
+	if refusal != nil && !hasOperation(m, o.OperationID) {
 		return nil, steps.Begin{}, refusal
 	}
-	b := failover.NewBegin(v, sel, o.Kind, "requested by "+orderedBy(o.Actor))
+	b := failover.NewBegin(v, sel, o.Kind, "requested by "+actorName(o.Actor))
 	b.MaxWait = o.MaxWait
 	return st, b, nil
 }
@@ -119,8 +119,8 @@ var blockCodes = map[string]raftfsm.Code{
 	failover.BlockMasterLoading: raftfsm.MasterDown, failover.BlockMasterBusy: raftfsm.MasterDown,
 }
 
-// blocked refuses a switchover for all that stands in its way; the first is the refusal's own.
-func blocked(name string, blockers []failover.Blocker) error {
+// switchoverRefusal refuses a switchover for all that stands in its way; the first is the refusal's own.
+func switchoverRefusal(name string, blockers []failover.Blocker) error {
 	if len(blockers) == 0 {
 		return nil
 	}
@@ -141,20 +141,20 @@ func (e *Executor) Explain(ctx context.Context, s *raftfsm.State, m *raftfsm.Mas
 	if _, err := e.measure(ctx, m.Name, nil); err != nil {
 		return failover.Explanation{}, err
 	}
-	return failover.Explain(e.explained(s, m)), nil
+	return failover.Explain(e.explainView(s, m)), nil
 }
 
 // Ready reports whether a failover of the group would succeed, by what was read last.
 func (e *Executor) Ready(s *raftfsm.State, m *raftfsm.Master) failover.Readiness {
-	v := e.explained(s, m)
-	v.Glance = true
+	v := e.explainView(s, m)
+	v.AllowOldInfo = true
 	return failover.Ready(v)
 }
 
 // Glance is Explain by what was read last, without asking anybody: for gauges.
 func (e *Executor) Glance(s *raftfsm.State, m *raftfsm.Master) failover.Explanation {
-	v := e.explained(s, m)
-	v.Glance = true
+	v := e.explainView(s, m)
+	v.AllowOldInfo = true
 	return failover.Explain(v)
 }
 
@@ -188,7 +188,7 @@ func (e *Executor) measure(ctx context.Context, name string, selects func(observ
 			if selects == nil {
 				return candidates.Selection{}, nil
 			}
-			return selects(e.view(st, m)), nil
+			return selects(e.baseView(st, m)), nil
 		}
 		select {
 		case <-ctx.Done():
@@ -200,8 +200,8 @@ func (e *Executor) measure(ctx context.Context, name string, selects func(observ
 	}
 }
 
-// began reports whether an operation has its failover already.
-func began(m *raftfsm.Master, operationID string) bool {
+// hasOperation reports whether an operation has its failover already.
+func hasOperation(m *raftfsm.Master, operationID string) bool {
 	if m.Failover != nil && m.Failover.OperationID == operationID {
 		return true
 	}
@@ -213,7 +213,7 @@ func began(m *raftfsm.Master, operationID string) bool {
 	return false
 }
 
-func noGoodReplica(name string, sel candidates.Selection) string {
+func noGoodReplicaReason(name string, sel candidates.Selection) string {
 	if len(sel.Candidates) == 0 {
 		return fmt.Sprintf("master %s has no replica", name)
 	}
@@ -224,7 +224,7 @@ func noGoodReplica(name string, sel candidates.Selection) string {
 	return fmt.Sprintf("no replica of %s can be promoted (%s)", name, text.Few(why, "; "))
 }
 
-func orderedBy(actor string) string {
+func actorName(actor string) string {
 	if actor == "" {
 		return "an operator"
 	}

@@ -22,7 +22,7 @@ func TestAnOrderIsThisLeaderships(t *testing.T) {
 				var out bytes.Buffer
 				w.log = slog.New(slog.NewTextHandler(&out, nil))
 				w.skew = time.Hour
-				o, end := w.office("a", nil)
+				o, end := w.newLeadership("a", nil)
 				w.pass(6 * time.Second)
 				began := time.Now()
 				order := w.planned(addr(3), 5*time.Second)
@@ -62,7 +62,7 @@ func TestAnOrderIsNotTheNextLeaderships(t *testing.T) {
 		var out bytes.Buffer
 		w.log = slog.New(slog.NewTextHandler(&out, nil))
 		proposing := make(chan struct{})
-		o, end := w.office("a", func(p Point) {
+		o, end := w.newLeadership("a", func(p Point) {
 			if p == BeforeBegin {
 				close(proposing)
 			}
@@ -98,14 +98,14 @@ func TestAnOrderIsNotTheNextLeaderships(t *testing.T) {
 func TestAnOrderCalledOffIsForgotten(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		w.redis(2)
-		o, end := w.office("a", nil)
+		o, end := w.newLeadership("a", nil)
 		defer end()
 		w.pass(6 * time.Second)
 		for i := range 10 {
-			if !o.e.note(operation{"m", fmt.Sprint(i)}) {
+			if !o.e.noteOrder(operation{"m", fmt.Sprint(i)}) {
 				t.Errorf("order %d is not noted", i)
 			}
-			w.pass(orderedFor / 2)
+			w.pass(orderRetention / 2)
 		}
 		if n := o.e.awaits(); n != 2 {
 			t.Errorf("%d orders are kept; want those of the last minute", n)
@@ -117,5 +117,5 @@ func TestAnOrderCalledOffIsForgotten(t *testing.T) {
 func (e *Executor) awaits() int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return len(e.ordered)
+	return len(e.pendingOrders)
 }

@@ -22,13 +22,13 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 	if !ok {
 		return nil
 	}
-	s.resting = ""
-	d.takeOn(s, m)
+	s.waitReason = ""
+	d.claimOrder(s, m)
 	switch step := step.(type) {
 	case steps.Prepare:
-		return d.prepare(ctx, s, m, step.Candidate)
+		return d.predial(ctx, s, m, step.Candidate)
 	case steps.Begin:
-		return d.begin(ctx, s, step)
+		return d.beginFailover(ctx, s, step)
 	case steps.Promote:
 		return d.promote(ctx, s, m, step)
 	case steps.HandOver:
@@ -37,9 +37,9 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 		d.lockOutAll(ctx, s, m) // an earlier leader may be about to promote the candidate
 		return d.rollBack(ctx, s, m, step.Failover, nil, step.Reason)
 	case steps.Move:
-		return d.move(ctx, s, m, step.Failover)
+		return d.moveClients(ctx, s, m, step.Failover)
 	case steps.Save:
-		return d.save(ctx, s, m, step.Failover)
+		return d.saveMasterConfig(ctx, s, m, step.Failover)
 	case steps.Repoint:
 		return d.repoint(ctx, s, m, step.Actions)
 	case steps.Isolate:
@@ -51,7 +51,7 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 	case steps.UnpauseWrites:
 		d.unpauseWrites(ctx, s, m)
 	case steps.Guess:
-		return d.guess(ctx, m, step)
+		return d.recordGuess(ctx, m, step)
 	case steps.ReadLimits:
 		return d.readLimits(ctx, s, m, step.Instances)
 	case steps.LimitWrites:
@@ -61,23 +61,23 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 	case steps.PutBackLimits:
 		return d.putBackLimits(ctx, s, m, step.Instances)
 	case steps.Record:
-		return d.record(ctx, s, m, step.Following)
+		return d.recordFollowing(ctx, s, m, step.Following)
 	case steps.End:
-		return d.end(ctx, s, m, step)
+		return d.endFailover(ctx, s, m, step)
 	case steps.Reappoint:
 		return d.reappoint(ctx, s, m, step)
 	case steps.Adopt:
 		d.e.o.Log.Warn("adopting master", "master", m.Name, "from", m.Address.String(), "to", step.Address.String(), "reason", step.Reason)
-		d.e.point(BeforeAdopt)
+		d.e.passPoint(BeforeAdopt)
 		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: &raftlogv1.Adopt{
-			Master: m.Name, Generation: m.Generation, Address: step.Address.Proto(), Reason: plain(step.Reason),
+			Master: m.Name, Generation: m.Generation, Address: step.Address.Proto(), Reason: sanitize(step.Reason),
 		}}})
-		d.e.point(AfterAdopt)
+		d.e.passPoint(AfterAdopt)
 		return err
 	case steps.Hold:
 		d.e.o.Log.Error("master held", "master", m.Name, "reason", step.Reason)
 		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Hold{Hold: &raftlogv1.Hold{
-			Name: m.Name, Generation: m.Generation, Reason: plain(step.Reason), EmptyMaster: step.EmptyMaster,
+			Name: m.Name, Generation: m.Generation, Reason: sanitize(step.Reason), EmptyMaster: step.EmptyMaster,
 		}}})
 		return err
 	case steps.EndPause:
@@ -87,7 +87,7 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 	case steps.BeginMaintenance:
 		d.e.o.Log.Warn("putting the instance into maintenance mode", "master", m.Name, "instance", step.Instance.String(), "reason", step.Reason)
 		_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Maintain{Maintain: &raftlogv1.Maintain{
-			Instance: step.Instance.Proto(), Reason: plain(step.Reason), ExpectedRevision: step.Revision,
+			Instance: step.Instance.Proto(), Reason: sanitize(step.Reason), ExpectedRevision: step.Revision,
 		}}})
 		return err
 	case steps.EndMaintenance:
@@ -107,18 +107,18 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 		}}})
 		return err
 	case steps.Verify:
-		return d.find(ctx, s, m)
+		return d.findMaster(ctx, s, m)
 	case steps.Transfer:
 		return d.transfer(ctx, st, m, step)
 	}
 	return nil
 }
 
-// takeOn makes an order that was proposed in this leadership a failover that it opened: nothing of it is continued.
-func (d *duties) takeOn(s *group, m *raftfsm.Master) {
-	if f := m.Failover; f != nil && s.begun != f.Epoch {
-		if at, ours := d.e.taken(operation{m.Name, f.OperationID}); ours {
-			s.begun, s.begunAt = f.Epoch, at
+// claimOrder makes an order that was proposed in this leadership a failover that it opened: nothing of it is continued.
+func (d *duties) claimOrder(s *group, m *raftfsm.Master) {
+	if f := m.Failover; f != nil && s.begunEpoch != f.Epoch {
+		if at, ours := d.e.takeOrder(operation{m.Name, f.OperationID}); ours {
+			s.begunEpoch, s.begunAt = f.Epoch, at
 		}
 	}
 }
@@ -129,32 +129,32 @@ func (d *duties) transfer(ctx context.Context, st *raftfsm.State, m *raftfsm.Mas
 	ctx, cancel := context.WithTimeout(ctx, proposeDeadline)
 	defer cancel()
 	if err := d.e.o.Cluster.TransferLeadership(ctx, step.To); err != nil {
-		d.e.stayed(step.To)
+		d.e.noteFailedTransfer(step.To)
 		return fmt.Errorf("%s did not take over leadership: %w", st.NodeName(step.To), err)
 	}
 	return nil
 }
 
-// prepare opens a named connection to the replica that would be chosen now. Nothing that changes anything is sent on it before it is
+// predial opens a named connection to the replica that would be chosen now. Nothing that changes anything is sent on it before it is
 // confirmed. That it failed says nothing about a promotion.
-func (d *duties) prepare(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) error {
+func (d *duties) predial(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) error {
 	c, err := d.dial(ctx, m, a)
 	if err != nil {
-		s.undialled[a] = time.Now().Add(detector.ProbePeriod(m.Options.DownAfter))
+		s.redialAt[a] = time.Now().Add(detector.ProbePeriod(m.Options.DownAfter))
 		d.e.o.Log.Warn("no control connection to the likely candidate", "master", m.Name, "instance", a.String(), "error", err)
 		return nil
 	}
-	s.keep(a, c)
+	s.keepConn(a, c)
 	return nil
 }
 
-// begin commits the failover that names the candidate.
-func (d *duties) begin(ctx context.Context, s *group, b steps.Begin) error {
+// beginFailover commits the failover that names the candidate.
+func (d *duties) beginFailover(ctx context.Context, s *group, b steps.Begin) error {
 	d.e.o.Log.Info("failover begins", "master", s.name, "from", b.From.String(), "to", b.To.String(), "reason", b.Reason,
-		"replaces", b.Replaces, "candidates", described(b.Candidates), "old_offset", b.OldOffset)
-	d.e.point(BeforeBegin)
+		"replaces", b.Replaces, "candidates", describeCandidates(b.Candidates), "old_offset", b.OldOffset)
+	d.e.passPoint(BeforeBegin)
 	at := time.Now()
-	id, err := operationID()
+	id, err := newOperationID()
 	if err != nil {
 		return err
 	}
@@ -162,13 +162,13 @@ func (d *duties) begin(ctx context.Context, s *group, b steps.Begin) error {
 	if err != nil {
 		return err
 	}
-	s.begun, s.begunAt = res.Epoch, at
-	d.e.point(AfterBegin)
+	s.begunEpoch, s.begunAt = res.Epoch, at
+	d.e.passPoint(AfterBegin)
 	return nil
 }
 
-// operationID names a failover that nobody ordered: 128 random bits.
-func operationID() (string, error) {
+// newOperationID names a failover that nobody ordered: 128 random bits.
+func newOperationID() (string, error) {
 	var b [16]byte
 	if _, err := rand.Read(b[:]); err != nil {
 		return "", fmt.Errorf("operation id: %w", err)
@@ -179,11 +179,11 @@ func operationID() (string, error) {
 func beginCommand(master, operation, actor string, b steps.Begin) *raftlogv1.Command {
 	c := &raftlogv1.BeginFailover{
 		Master: master, Generation: b.Generation, OperationId: operation, Kind: b.Kind, From: b.From.Proto(), Candidate: b.To.Proto(),
-		Replaces: b.Replaces, MaxWaitMs: b.MaxWait.Milliseconds(), Reason: plain(b.Reason), OldOffset: b.OldOffset, OldOffsetAgeMs: b.OldOffsetAgeMs, OldReplId: plain(b.OldReplID),
-		LostRunId: b.LostRunID, DroppedMs: b.Dropped.Proto(), NoData: b.NoData, FirstReason: plain(b.FirstReason),
+		Replaces: b.Replaces, MaxWaitMs: b.MaxWait.Milliseconds(), Reason: sanitize(b.Reason), OldOffset: b.OldOffset, OldOffsetAgeMs: b.OldOffsetAgeMs, OldReplId: sanitize(b.OldReplID),
+		LostRunId: b.LostRunID, DroppedMs: b.Dropped.Proto(), NoData: b.NoData, FirstReason: sanitize(b.FirstReason),
 	}
 	for _, x := range b.Candidates {
-		x.Detail, x.RunID = plain(x.Detail), plain(x.RunID)
+		x.Detail, x.RunID = sanitize(x.Detail), sanitize(x.RunID)
 		c.Candidates = append(c.Candidates, x.Proto())
 	}
 	return &raftlogv1.Command{
@@ -192,8 +192,8 @@ func beginCommand(master, operation, actor string, b steps.Begin) *raftlogv1.Com
 	}
 }
 
-// described are candidates for a log line.
-func described(cs []raftfsm.Candidate) []string {
+// describeCandidates are candidates for a log line.
+func describeCandidates(cs []raftfsm.Candidate) []string {
 	out := make([]string, len(cs))
 	for i, c := range cs {
 		why := "chosen"
@@ -205,24 +205,24 @@ func described(cs []raftfsm.Candidate) []string {
 	return out
 }
 
-// end closes the failover, after the connections of other terms are gone from its instances. A failover that is given up stays open
+// endFailover closes the failover, after the connections of other terms are gone from its instances. A failover that is given up stays open
 // until that is so at its candidate, where it can be reached: somebody may still be about to promote it.
-func (d *duties) end(ctx context.Context, s *group, m *raftfsm.Master, step steps.End) error {
+func (d *duties) endFailover(ctx context.Context, s *group, m *raftfsm.Master, step steps.End) error {
 	d.lockOutAll(ctx, s, m)
-	if f := m.Failover; f != nil && !f.Switched && d.reachable(f.To) && !step.Late {
+	if f := m.Failover; f != nil && !f.Switched && d.reachable(f.To) && !step.TimedOut {
 		if tried, _ := s.lockout(f.To); !tried {
 			return fmt.Errorf("%s: %w", f.To, errNotLockedOut)
 		}
 	}
-	d.e.point(BeforeEnd)
+	d.e.passPoint(BeforeEnd)
 	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_EndFailover{EndFailover: &raftlogv1.EndFailover{
-		Master: m.Name, Epoch: step.Epoch, Outcome: step.Outcome, Reason: plain(step.Reason),
+		Master: m.Name, Epoch: step.Epoch, Outcome: step.Outcome, Reason: sanitize(step.Reason),
 		Loss: &raftlogv1.Loss{Kind: step.Loss.Kind, Bytes: step.Loss.Bytes},
 	}}})
 	if err != nil {
 		return err
 	}
-	d.e.point(AfterEnd)
+	d.e.passPoint(AfterEnd)
 	d.e.o.Log.Info("failover ended", "master", m.Name, "epoch", step.Epoch, "outcome", step.Outcome.String(), "reason", step.Reason,
 		"loss", step.Loss.Kind.String(), "lost_bytes", step.Loss.Bytes)
 	return nil
@@ -245,7 +245,7 @@ func (d *duties) propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Res
 // sinceBegin returns how long ago the failover was decided, in milliseconds: by this node's monotonic clock where it opened the failover
 // in this leadership, else by the wall clocks of the two nodes, and never below 0.
 func (s *group) sinceBegin(f *raftfsm.Failover, now time.Time) float64 {
-	if s.begun == f.Epoch {
+	if s.begunEpoch == f.Epoch {
 		return ms(now.Sub(s.begunAt))
 	}
 	return max(0, float64(now.UnixMilli()-f.BegunAtMs))
@@ -254,7 +254,7 @@ func (s *group) sinceBegin(f *raftfsm.Failover, now time.Time) float64 {
 // maxText bounds, in bytes, a text that is committed: parts of it come from Redis.
 const maxText = 400
 
-// plain makes a text fit to be committed.
-func plain(s string) string { return text.Cut(strings.ToValidUTF8(s, "?"), maxText) }
+// sanitize makes a text fit to be committed.
+func sanitize(s string) string { return text.Cut(strings.ToValidUTF8(s, "?"), maxText) }
 
 func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }

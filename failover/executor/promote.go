@@ -20,8 +20,8 @@ import (
 // blamed: the next look chooses another, at once and under a new epoch, or tries it again a little later.
 func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step steps.Promote) error {
 	f := step.Failover
-	if s.begun != f.Epoch {
-		d.e.o.Log.Info("failover resumed", "master", m.Name, "epoch", f.Epoch, "to", f.To.String(), "promoted", step.Already)
+	if s.begunEpoch != f.Epoch {
+		d.e.o.Log.Info("failover resumed", "master", m.Name, "epoch", f.Epoch, "to", f.To.String(), "promoted", step.AlreadyPromoted)
 		d.lockOutAll(ctx, s, m)
 	}
 	stepLog := &stepLog{group: s, f: f}
@@ -32,34 +32,34 @@ func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step 
 	already, why := candidates.CheckPromotable(d.viewOf(s, d.e.o.Cluster.State(), m), f.To, info)
 	switch {
 	case why != "":
-		s.keep(f.To, c)
-		s.blame(f.To, why)
+		s.keepConn(f.To, c)
+		s.notePromotionFailure(f.To, why)
 		d.e.o.Log.Warn("candidate cannot be promoted", "master", m.Name, "epoch", f.Epoch, "candidate", f.To.String(), "reason", why)
 		return nil
 	case already:
-	case failover.MayGiveWay(d.viewOf(s, d.e.o.Cluster.State(), m), f):
+	case failover.MayHandOver(d.viewOf(s, d.e.o.Cluster.State(), m), f):
 		var handed *detector.Info
-		if c, handed = d.giveWay(ctx, s, m, f, c, stepLog); handed != nil {
+		if c, handed = d.tryHandOver(ctx, s, m, f, c, stepLog); handed != nil {
 			info = handed
 			break
 		}
 		if c == nil {
-			s.blame(f.To, "the connection to it was lost")
+			s.notePromotionFailure(f.To, "the connection to it was lost")
 			return nil
 		}
 		fallthrough
 	default:
-		d.takeWritesAlone(ctx, s, m, f.To, c)
-		if info, err = d.noOne(ctx, s, c, f, stepLog); err != nil {
+		d.allowWritesWithoutReplicas(ctx, s, m, f.To, c)
+		if info, err = d.promoteCandidate(ctx, s, c, f, stepLog); err != nil {
 			_ = c.Close()
-			s.blame(f.To, err.Error())
+			s.notePromotionFailure(f.To, err.Error())
 			d.e.o.Log.Warn("promotion failed", "master", m.Name, "epoch", f.Epoch, "candidate", f.To.String(), "error", err)
 			return nil
 		}
 	}
-	s.keep(f.To, c)
+	s.keepConn(f.To, c)
 	if lineage.CandidateIsEmpty(f, info) {
-		s.blame(f.To, "it resynced from the master after the master lost its data")
+		s.notePromotionFailure(f.To, "it resynced from the master after the master lost its data")
 		d.e.o.Log.Warn("candidate resynced from the master after the master lost its data", "master", m.Name, "epoch", f.Epoch, "candidate", f.To.String())
 		return nil
 	}
@@ -67,49 +67,49 @@ func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step 
 	if switched, err := d.switchMaster(ctx, s, f, info, stepLog); !switched || err != nil {
 		return err
 	}
-	return d.recordSteps(ctx, s, f, stepLog.step(raftfsm.StepSwitch, f.To, began, ""))
+	return d.recordSteps(ctx, s, f, stepLog.newStep(raftfsm.StepSwitch, f.To, began, ""))
 }
 
 // controlCandidate returns the connection over which the candidate is promoted; nil where the candidate failed, or where the
 // failover was called off while the connection was made.
 func (d *duties) controlCandidate(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover, t *stepLog) (Conn, *detector.Info, error) {
 	began := time.Now()
-	c, info, err := d.control(ctx, s, m, f.To)
+	c, info, err := d.openControl(ctx, s, m, f.To)
 	if err != nil {
-		if ctx.Err() == nil && d.verify(ctx) != nil {
+		if ctx.Err() == nil && d.verifyLeadership(ctx) != nil {
 			return nil, nil, err // it is not the candidate that failed
 		}
-		s.blame(f.To, err.Error())
+		s.notePromotionFailure(f.To, err.Error())
 		d.e.o.Log.Warn("candidate cannot be reached", "master", m.Name, "epoch", f.Epoch, "candidate", f.To.String(), "error", err)
 		return nil, nil, nil
 	}
 	t.add(raftfsm.StepFence, f.To, began, s.lockoutDetail(f.To))
-	if !d.wanted(s, f) {
-		s.keep(f.To, c)
+	if !d.isStillWanted(s, f) {
+		s.keepConn(f.To, c)
 		return nil, nil, nil
 	}
 	return c, info, nil
 }
 
-// noOne sends REPLICAOF NO ONE.
-func (d *duties) noOne(ctx context.Context, s *group, c Conn, f *raftfsm.Failover, t *stepLog) (*detector.Info, error) {
+// promoteCandidate sends REPLICAOF NO ONE.
+func (d *duties) promoteCandidate(ctx context.Context, s *group, c Conn, f *raftfsm.Failover, t *stepLog) (*detector.Info, error) {
 	began := time.Now()
-	d.e.point(BeforePromote)
-	info, err := d.toMaster(ctx, c)
-	d.e.point(AfterPromote)
+	d.e.passPoint(BeforePromote)
+	info, err := d.sendPromote(ctx, c)
+	d.e.passPoint(AfterPromote)
 	if err != nil {
 		return nil, err
 	}
-	s.saw(f.To, info)
+	s.recordInfo(f.To, info)
 	t.add(raftfsm.StepPromote, f.To, began, "")
 	d.e.o.Log.Info("promoted", "master", s.name, "epoch", f.Epoch, "instance", f.To.String(), "offset", info.Offset,
 		"second_offset", info.SecondOffset, "took_ms", ms(time.Since(began)))
 	return info, nil
 }
 
-// toMaster promotes what is at the end of a connection. Once begun, the exchange is finished, within its deadline, though ctx
+// sendPromote promotes what is at the end of a connection. Once begun, the exchange is finished, within its deadline, though ctx
 // ends: half of it would leave a master that nobody knows of.
-func (d *duties) toMaster(ctx context.Context, c Conn) (*detector.Info, error) {
+func (d *duties) sendPromote(ctx context.Context, c Conn) (*detector.Info, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -118,17 +118,17 @@ func (d *duties) toMaster(ctx context.Context, c Conn) (*detector.Info, error) {
 	return c.Promote(ctx)
 }
 
-// unsaved says that a configuration file could not be rewritten: the role comes back wrong after a restart.
-func unsaved(rewriteErr error) string {
+// rewriteFailure says that a configuration file could not be rewritten: the role comes back wrong after a restart.
+func rewriteFailure(rewriteErr error) string {
 	if rewriteErr == nil {
 		return ""
 	}
 	return "configuration not saved: " + rewriteErr.Error()
 }
 
-// wanted reports whether the failover is still open, not switched, and not called off. Until the switch commits, the committed
+// isStillWanted reports whether the failover is still open, not switched, and not called off. Until the switch commits, the committed
 // master is the truth.
-func (d *duties) wanted(s *group, f *raftfsm.Failover) bool {
+func (d *duties) isStillWanted(s *group, f *raftfsm.Failover) bool {
 	st := d.e.o.Cluster.State()
 	m, ok := st.Master(s.name)
 	if !ok || m.Failover == nil || m.Failover.Epoch != f.Epoch || m.Failover.Switched {
@@ -140,8 +140,8 @@ func (d *duties) wanted(s *group, f *raftfsm.Failover) bool {
 
 // switchMaster commits the candidate as the master: the end of the urgent part. It is false where the failover was called off.
 func (d *duties) switchMaster(ctx context.Context, s *group, f *raftfsm.Failover, info *detector.Info, t *stepLog) (bool, error) {
-	d.e.point(BeforeSwitch)
-	if !d.wanted(s, f) {
+	d.e.passPoint(BeforeSwitch)
+	if !d.isStillWanted(s, f) {
 		return false, nil
 	}
 	in := raftfsm.Instance{}
@@ -156,14 +156,14 @@ func (d *duties) switchMaster(ctx context.Context, s *group, f *raftfsm.Failover
 	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SwitchMaster{SwitchMaster: &raftlogv1.SwitchMaster{
 		Master: s.name, Epoch: f.Epoch, From: f.From.Proto(), To: f.To.Proto(), Steps: t.steps, Offset: info.Offset, Branch: branch,
 		Promoted: &raftlogv1.InstanceFacts{
-			Address: f.To.Proto(), RunId: plain(info.RunID), Role: info.Role, ReplId: plain(info.ReplID), ReplId2: plain(info.ReplID2),
+			Address: f.To.Proto(), RunId: sanitize(info.RunID), Role: info.Role, ReplId: sanitize(info.ReplID), ReplId2: sanitize(info.ReplID2),
 			SecondOffset: info.SecondOffset, SyncedReplId: in.SyncedReplID,
 		},
 	}}})
 	if err != nil {
 		return false, err
 	}
-	d.e.point(AfterSwitch)
+	d.e.passPoint(AfterSwitch)
 	d.e.o.Log.Info("master switched", "master", s.name, "epoch", f.Epoch, "from", f.From.String(), "to", f.To.String(),
 		"took_ms", s.sinceBegin(f, time.Now()))
 	return true, nil
@@ -171,7 +171,7 @@ func (d *duties) switchMaster(ctx context.Context, s *group, f *raftfsm.Failover
 
 // recordSteps adds a step to the open failover. Where the failover is closed by now, or full, there is nothing to add it to.
 func (d *duties) recordSteps(ctx context.Context, s *group, f *raftfsm.Failover, step *raftlogv1.Step) error {
-	d.e.point(BeforeRecord)
+	d.e.passPoint(BeforeRecord)
 	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RecordStep{RecordStep: &raftlogv1.RecordStep{
 		Master: s.name, Epoch: f.Epoch, Step: step,
 	}}})
@@ -182,34 +182,34 @@ func (d *duties) recordSteps(ctx context.Context, s *group, f *raftfsm.Failover,
 	if err != nil {
 		return fmt.Errorf("step %s of epoch %d: %w", step.GetName(), f.Epoch, err)
 	}
-	d.e.point(AfterRecord)
+	d.e.passPoint(AfterRecord)
 	return nil
 }
 
-// save has the new master keep its role in its configuration file and records that. That waits for the disk of the
+// saveMasterConfig has the new master keep its role in its configuration file and records that. That waits for the disk of the
 // instance, twice: no client is to wait for it. A master that restarts before comes back as a replica, and is made a master
 // again or replaced like any other.
-func (d *duties) save(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover) error {
+func (d *duties) saveMasterConfig(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover) error {
 	t, began := &stepLog{group: s, f: f}, time.Now()
-	d.e.point(BeforeSave)
-	c, _, err := d.control(ctx, s, m, f.To)
+	d.e.passPoint(BeforeSave)
+	c, _, err := d.openControl(ctx, s, m, f.To)
 	if err == nil {
-		err = d.saveOn(ctx, c)
-		s.keep(f.To, c)
+		err = d.saveConfig(ctx, c)
+		s.keepConn(f.To, c)
 	}
-	d.e.point(AfterSave)
+	d.e.passPoint(AfterSave)
 	if _, refused := errors.AsType[redisconn.ReplyError](err); err != nil && !refused {
-		s.memory.Follow.Unsaved++
+		s.memory.Follow.SaveFailures++
 		return fmt.Errorf("save the configuration of %s: %w", f.To, err)
 	}
-	s.memory.Follow.Saved = f.Epoch
+	s.memory.Follow.SavedEpoch = f.Epoch
 	if err != nil {
 		d.e.o.Log.Warn("configuration not saved", "master", m.Name, "epoch", f.Epoch, "instance", f.To.String(), "error", err)
 	}
-	return d.recordSteps(ctx, s, f, t.step(raftfsm.StepSave, f.To, began, unsaved(err)))
+	return d.recordSteps(ctx, s, f, t.newStep(raftfsm.StepSave, f.To, began, rewriteFailure(err)))
 }
 
-func (d *duties) saveOn(ctx context.Context, c Conn) error {
+func (d *duties) saveConfig(ctx context.Context, c Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
 	defer cancel()
 	return c.SaveConfig(ctx)
@@ -217,11 +217,11 @@ func (d *duties) saveOn(ctx context.Context, c Conn) error {
 
 // reappoint makes the committed master a master again, which says that it is a replica and has all that the others have.
 func (d *duties) reappoint(ctx context.Context, s *group, m *raftfsm.Master, step steps.Reappoint) error {
-	c, _, err := d.control(ctx, s, m, m.Address)
+	c, _, err := d.openControl(ctx, s, m, m.Address)
 	if err != nil {
 		return err
 	}
-	defer s.keep(m.Address, c)
+	defer s.keepConn(m.Address, c)
 	st := d.e.o.Cluster.State()
 	now, ok := st.Master(s.name)
 	if !ok || now.Generation != m.Generation {
@@ -231,15 +231,15 @@ func (d *duties) reappoint(ctx context.Context, s *group, m *raftfsm.Master, ste
 		return nil
 	}
 	d.e.o.Log.Warn("promoting the recorded master again", "master", m.Name, "instance", m.Address.String(), "reason", step.Reason)
-	d.takeWritesAlone(ctx, s, m, m.Address, c)
-	d.e.point(BeforeReappoint)
-	info, err := d.toMaster(ctx, c)
-	d.e.point(AfterReappoint)
+	d.allowWritesWithoutReplicas(ctx, s, m, m.Address, c)
+	d.e.passPoint(BeforeReappoint)
+	info, err := d.sendPromote(ctx, c)
+	d.e.passPoint(AfterReappoint)
 	if err != nil {
 		return err
 	}
-	s.saw(m.Address, info)
-	if err := d.saveOn(ctx, c); err != nil {
+	s.recordInfo(m.Address, info)
+	if err := d.saveConfig(ctx, c); err != nil {
 		d.e.o.Log.Warn("configuration not saved", "master", m.Name, "instance", m.Address.String(), "error", err)
 	}
 	return nil
@@ -252,13 +252,13 @@ type stepLog struct {
 	steps []*raftlogv1.Step
 }
 
-func (t *stepLog) step(name string, a raftfsm.Addr, began time.Time, detail string) *raftlogv1.Step {
+func (t *stepLog) newStep(name string, a raftfsm.Addr, began time.Time, detail string) *raftlogv1.Step {
 	now := time.Now()
 	return &raftlogv1.Step{
-		Name: name, Instance: a.Proto(), AtMs: t.group.sinceBegin(t.f, now), TookMs: ms(now.Sub(began)), Detail: plain(detail),
+		Name: name, Instance: a.Proto(), AtMs: t.group.sinceBegin(t.f, now), TookMs: ms(now.Sub(began)), Detail: sanitize(detail),
 	}
 }
 
 func (t *stepLog) add(name string, a raftfsm.Addr, began time.Time, detail string) {
-	t.steps = append(t.steps, t.step(name, a, began, detail))
+	t.steps = append(t.steps, t.newStep(name, a, began, detail))
 }

@@ -40,26 +40,26 @@ func (d *duties) isolate(ctx context.Context, s *group, m *raftfsm.Master, a raf
 	case errors.Is(err, errChanged) || ctx.Err() != nil:
 		return err
 	case err != nil:
-		s.miss(a)
+		s.noteRepointFailure(a)
 		d.e.o.Log.Warn("cannot isolate the quarantined instance", "master", m.Name, "instance", a.String(), "error", err)
 	default:
-		delete(s.misses, a)
+		delete(s.repointFailures, a)
 	}
 	return nil
 }
 
 func (d *duties) tryIsolate(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) error {
-	c, info, err := d.control(ctx, s, m, a)
+	c, info, err := d.openControl(ctx, s, m, a)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = c.Close() }()
 	st := d.e.o.Cluster.State()
 	now, ok := st.Master(s.name)
-	if !ok || !now.Quarantined(a) || topology.AtRest(now) {
+	if !ok || !now.Quarantined(a) || topology.IsSuspended(now) {
 		return errChanged
 	}
-	if step, _ := topology.Isolate(d.viewOf(s, st, now)).(steps.Isolate); step.Instance != a {
+	if step, _ := topology.MaintainQuarantine(d.viewOf(s, st, now)).(steps.Isolate); step.Instance != a {
 		return nil // the new reading calls for something else
 	}
 	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
@@ -69,15 +69,15 @@ func (d *duties) tryIsolate(ctx context.Context, s *group, m *raftfsm.Master, a 
 		return err
 	}
 	d.e.o.Log.Warn("quarantined instance isolated again", "master", m.Name, "instance", a.String(), "role", raftfsm.RoleWord(info.Role),
-		"detail", unsaved(rewriteErr))
+		"detail", rewriteFailure(rewriteErr))
 	if info, err = c.Info(ctx); err == nil {
-		s.saw(a, info)
+		s.recordInfo(a, info)
 	}
 	return err
 }
 
-// guess commits that the first master of a group is chosen by key count.
-func (d *duties) guess(ctx context.Context, m *raftfsm.Master, step steps.Guess) error {
+// recordGuess commits that the first master of a group is chosen by key count.
+func (d *duties) recordGuess(ctx context.Context, m *raftfsm.Master, step steps.Guess) error {
 	d.e.o.Log.Warn("master chosen by key count", "master", m.Name, "instance", step.Chosen.String(), "keys", step.Keys)
 	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_Guess{Guess: &raftlogv1.Guess{
 		Master: m.Name, Generation: m.Generation, Chosen: step.Chosen.Proto(), Keys: step.Keys,

@@ -54,10 +54,10 @@ func TestAMasterThatIsDownGoesFirst(t *testing.T) {
 			}
 			return ctx.Err()
 		})
-		o, _ := w.office("a", nil)
+		o, _ := w.newLeadership("a", nil)
 		w.pass(6 * time.Second)
 		for _, r := range replicas {
-			w.hand(r, addr(9).Host, "6379")
+			w.replicaOfManually(r, addr(9).Host, "6379")
 		}
 		w.until("busy", 2*time.Minute, func() bool { return tried.Load() > 10 })
 		all[0].Crash()
@@ -75,7 +75,7 @@ func TestHundredsOfMastersDieAtOnce(t *testing.T) {
 		n := tier.Pick(50, 200)
 		w.parallel = 20
 		masters, replicas := w.pairs(n)
-		o, _ := w.office("a", nil)
+		o, _ := w.newLeadership("a", nil)
 		w.pass(6 * time.Second)
 		for _, m := range masters {
 			m.Crash()

@@ -103,7 +103,7 @@ func TestDataOfAnotherGroupIsNotPromoted(t *testing.T) {
 		})
 		w.pass(16 * time.Second)
 		armed.Store(true)
-		w.hand(all[2], addr(9).Host, "6379")
+		w.replicaOfManually(all[2], addr(9).Host, "6379")
 		w.until("switched", 30*time.Second, func() bool { return w.master().Address != addr(1) })
 		if !fired.Load() || w.master().Address != addr(2) {
 			t.Errorf("hung %t, master %s; want it to have hung, and %s the master", fired.Load(), w.master().Address, addr(2))
@@ -131,7 +131,7 @@ func TestLeadershipIsOfferedAgain(t *testing.T) {
 		w.mu.Lock()
 		w.stubborn["c"] = false
 		w.mu.Unlock()
-		w.until("it is taken over", declinedFor+10*time.Second, func() bool {
+		w.until("it is taken over", transferRetryDelay+10*time.Second, func() bool {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			return w.leader == ""
@@ -183,7 +183,7 @@ func (w *harness) named(a raftfsm.Addr, name string) {
 func TestControlConnectionsOfOthersAreLeftAlone(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
-		theirs, ours := controlPrefix+"n:0:others", controlPrefix+"n:0:"+clusterMark(w.nodes["a"].State())
+		theirs, ours := controlPrefix+"n:0:others", controlPrefix+"n:0:"+clusterIDPrefix(w.nodes["a"].State())
 		var early atomic.Bool
 		w.lead("a", func(p Point) {
 			if p == AfterBegin && !slices.Contains(all[1].Clients(), ours) {
@@ -294,10 +294,10 @@ func (c stopping) Promote(ctx context.Context) (*detector.Info, error) {
 func TestExchangeThatHasBegunIsFinished(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	d := &duties{e: &Executor{o: Options{Deadline: time.Minute}}}
-	if info, err := d.toMaster(ctx, stopping{stop: stop}); info == nil || err != nil {
+	if info, err := d.sendPromote(ctx, stopping{stop: stop}); info == nil || err != nil {
 		t.Errorf("broken off: %v", err)
 	}
-	if info, err := d.toMaster(ctx, stopping{stop: stop}); info != nil || err == nil {
+	if info, err := d.sendPromote(ctx, stopping{stop: stop}); info != nil || err == nil {
 		t.Error("begun though everything ends")
 	}
 }
@@ -317,11 +317,11 @@ func TestPauseIsEndedByItsOwnEnd(t *testing.T) {
 }
 
 func TestTextsAreMadeFitForTheLog(t *testing.T) {
-	long := plain(strings.Repeat("ä", 1000))
+	long := sanitize(strings.Repeat("ä", 1000))
 	if len(long) > maxText || !utf8.ValidString(long) || len(long) < maxText-4 {
 		t.Errorf("got %d bytes; want valid UTF-8 of %d bytes, or up to 4 fewer", len(long), maxText)
 	}
-	if got := plain("ERR \xff\xfe of " + "x"); got != "ERR ? of x" || !utf8.ValidString(got) {
+	if got := sanitize("ERR \xff\xfe of " + "x"); got != "ERR ? of x" || !utf8.ValidString(got) {
 		t.Errorf("got %q; want %q", got, "ERR ? of x")
 	}
 }
@@ -390,7 +390,7 @@ func TestDecisionOfAnEndedLeadershipIsNotForwarded(t *testing.T) {
 func TestStepOfAClosedFailover(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		w.redis(1)
-		o, end := w.office("a", nil)
+		o, end := w.newLeadership("a", nil)
 		defer end()
 		e, err := New(Options{Cluster: o, Fleet: o.fleet, Log: w.log, Dial: noDial, LookupHost: w.lookUp})
 		if err != nil {

@@ -17,13 +17,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// outcome is what became of one instance that was to follow.
-type outcome struct {
+// repointResult is what became of one instance that was to follow.
+type repointResult struct {
 	repointed   bool // it was told to follow the master, or nobody if it is quarantined
 	quarantined bool
 	began       time.Time
 	ended       time.Time
-	was         *detector.Info // what it said of itself before
+	infoBefore  *detector.Info // what it said of itself before
 	demoted     bool
 	taken       bool // it had been in sync here, and was with a master outside the group
 	detail      string
@@ -35,24 +35,24 @@ type outcome struct {
 
 // repoint orders instances to follow the committed master, all at the same time: there are no more than parallel-syncs.
 func (d *duties) repoint(ctx context.Context, s *group, m *raftfsm.Master, actions []steps.Follow) error {
-	outcomes := make([]outcome, len(actions))
+	outcomes := make([]repointResult, len(actions))
 	var each sync.WaitGroup
 	for i, a := range actions {
-		each.Go(func() { outcomes[i] = d.follow(ctx, s, m, a) })
+		each.Go(func() { outcomes[i] = d.repointOne(ctx, s, m, a) })
 	}
 	each.Wait()
 	var failed error
 	for i, o := range outcomes {
 		a := actions[i].Addr
 		if o.repointed && !o.quarantined {
-			s.repointed(a, o.ended)
-			delete(s.misses, a)
+			s.noteRepointed(a, o.ended)
+			delete(s.repointFailures, a)
 		}
 		if o.limited {
-			s.memory.Fence.Own = nil
+			s.memory.Fence.HasOwnLimits = nil
 		}
 		if o.err != nil && ctx.Err() == nil {
-			s.miss(a)
+			s.noteRepointFailure(a)
 			d.e.o.Log.Warn("cannot reconfigure the instance as a replica", "master", m.Name, "instance", a.String(), "error", o.err)
 		}
 		if o.repointed {
@@ -66,64 +66,64 @@ func (d *duties) repoint(ctx context.Context, s *group, m *raftfsm.Master, actio
 
 // recordRepoint records that an instance was made to follow. In a failover the return of its old master is a step, and so
 // is, later, that a replica follows; what was put right otherwise is reported by itself.
-func (d *duties) recordRepoint(ctx context.Context, s *group, a raftfsm.Addr, o outcome) error {
+func (d *duties) recordRepoint(ctx context.Context, s *group, a raftfsm.Addr, o repointResult) error {
 	m, ok := d.e.o.Cluster.State().Master(s.name)
 	switch {
 	case !ok:
 		return nil
 	case o.demoted:
-		return d.demoted(ctx, s, m, a, o)
+		return d.recordDemotion(ctx, s, m, a, o)
 	case m.Failover != nil, o.quarantined:
 		return nil
 	}
-	return d.correct(ctx, s, m, a, &raftlogv1.Correct{Kind: raftfsm.CorrectionRepointed, Detail: plain(o.detail), Taken: o.taken})
+	return d.recordCorrection(ctx, s, m, a, &raftlogv1.Correct{Kind: raftfsm.CorrectionRepointed, Detail: sanitize(o.detail), Taken: o.taken})
 }
 
-// follow makes one instance follow the committed master, if it still has to by what both say on control connections.
-func (d *duties) follow(ctx context.Context, s *group, m *raftfsm.Master, act steps.Follow) outcome {
-	c, info, err := d.control(ctx, s, m, act.Addr)
+// repointOne makes one instance follow the committed master, if it still has to by what both say on control connections.
+func (d *duties) repointOne(ctx context.Context, s *group, m *raftfsm.Master, act steps.Follow) repointResult {
+	c, info, err := d.openControl(ctx, s, m, act.Addr)
 	if err != nil {
-		return outcome{err: err}
+		return repointResult{err: err}
 	}
-	o := d.followOn(ctx, s, m, act, c, info)
+	o := d.repointOnConn(ctx, s, m, act, c, info)
 	if o.err != nil {
 		_ = c.Close() // a new one begins with the check
 	} else {
-		s.keep(act.Addr, c)
+		s.keepConn(act.Addr, c)
 	}
 	return o
 }
 
-func (d *duties) followOn(ctx context.Context, s *group, m *raftfsm.Master, act steps.Follow, c Conn, info *detector.Info) outcome {
+func (d *duties) repointOnConn(ctx context.Context, s *group, m *raftfsm.Master, act steps.Follow, c Conn, info *detector.Info) repointResult {
 	demote := info.Role == raftfsm.RoleMaster
 	if demote && !act.Demote {
-		return outcome{} // it became a master since the decision, which must be made anew
+		return repointResult{} // it became a master since the decision, which must be made anew
 	}
-	v, master, order, err := d.judge(ctx, s, m, act.Addr, info)
+	v, master, order, err := d.recheckAction(ctx, s, m, act.Addr, info)
 	if err != nil || order.Reason == "" {
-		return outcome{err: err}
+		return repointResult{err: err}
 	}
-	o := outcome{was: info, demoted: demote, taken: lineage.Taken(v, act.Addr, info), detail: order.Reason}
+	o := repointResult{infoBefore: info, demoted: demote, taken: lineage.TakenByOutsideMaster(v, act.Addr, info), detail: order.Reason}
 	before, after := BeforeRepoint, AfterRepoint
 	if demote {
 		before, after = BeforeDemote, AfterDemote
 		d.e.o.Log.Warn("demoting", "master", m.Name, "instance", act.Addr.String(), "reason", order.Reason, "offset", info.Offset,
 			"repl_id", info.ReplID, "repl_id2", info.ReplID2, "run_id", info.RunID)
 	}
-	to := d.toFollow(ctx, m, m.Address)
+	to := d.replicaOfAddr(ctx, m, m.Address)
 	o.began = time.Now()
-	d.e.point(before)
+	d.e.passPoint(before)
 	if err := ctx.Err(); err != nil {
-		return outcome{err: err}
+		return repointResult{err: err}
 	}
 	var task *keepTask
 	if demote && m.Options.KeepLostWrites && d.e.o.Keep != nil {
 		task = d.keepWrites(ctx, m, act.Addr, c, info, master)
 		defer d.allowWrites(ctx, m, act.Addr, c)
 		o.limited = task.limited
-		if _, _, order, err = d.judge(ctx, s, m, act.Addr, info); err != nil || order.Reason == "" { // that took a while
+		if _, _, order, err = d.recheckAction(ctx, s, m, act.Addr, info); err != nil || order.Reason == "" { // that took a while
 			task.wait()
-			return outcome{limited: o.limited, err: err}
+			return repointResult{limited: o.limited, err: err}
 		}
 	}
 	switch {
@@ -136,22 +136,22 @@ func (d *duties) followOn(ctx context.Context, s *group, m *raftfsm.Master, act 
 	}
 	if err != nil {
 		task.wait()
-		return outcome{limited: o.limited, err: err}
+		return repointResult{limited: o.limited, err: err}
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.e.o.Deadline) // once begun, it is finished
 	defer cancel()
 	had, rewriteErr, err := c.Follow(ctx, to, demote || o.quarantined)
-	d.e.point(after)
+	d.e.passPoint(after)
 	o.kept = task.wait()
 	o.keptFiles = task.savedFiles()
 	if err != nil {
-		return outcome{limited: o.limited, err: err}
+		return repointResult{limited: o.limited, err: err}
 	}
 	o.repointed, o.ended = true, time.Now()
 	if demote {
-		o.was = withMore(o.was, had)
+		o.infoBefore = withOffsetAtLeast(o.infoBefore, had)
 	}
-	if unsaved := unsaved(rewriteErr); unsaved != "" {
+	if unsaved := rewriteFailure(rewriteErr); unsaved != "" {
 		o.detail += "; " + unsaved
 	}
 	d.e.o.Log.Info("repointed", "master", m.Name, "instance", act.Addr.String(), "to", to.String(), "reason", o.detail,
@@ -160,27 +160,27 @@ func (d *duties) followOn(ctx context.Context, s *group, m *raftfsm.Master, act 
 		o.err = fmt.Errorf("INFO after REPLICAOF: %w", err)
 		return o
 	}
-	s.saw(act.Addr, info)
+	s.recordInfo(act.Addr, info)
 	return o
 }
 
-// judge decides again what an instance must be told, by what it and the committed master report now.
-func (d *duties) judge(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, info *detector.Info) (v observed.View, master *detector.Info, order topology.Order, err error) {
-	if master, err = d.stillMaster(ctx, s, m, info.Role == raftfsm.RoleMaster); err != nil {
+// recheckAction decides again what an instance must be told, by what it and the committed master report now.
+func (d *duties) recheckAction(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, info *detector.Info) (v observed.View, master *detector.Info, order topology.Action, err error) {
+	if master, err = d.masterInfo(ctx, s, m, info.Role == raftfsm.RoleMaster); err != nil {
 		return v, nil, order, err
 	}
 	st := d.e.o.Cluster.State()
 	now, ok := st.Master(s.name)
-	if !ok || now.Generation != m.Generation || topology.AtRest(now) {
+	if !ok || now.Generation != m.Generation || topology.IsSuspended(now) {
 		return v, nil, order, errChanged
 	}
 	v = d.viewOf(s, st, now)
-	return v, master, topology.OrderFor(v, a, info, master), nil
+	return v, master, topology.ActionFor(v, a, info, master), nil
 }
 
-// withMore returns what an instance said of itself, and that it had more by the time it was told to follow: clients wrote to it
+// withOffsetAtLeast returns what an instance said of itself, and that it had more by the time it was told to follow: clients wrote to it
 // until then.
-func withMore(was *detector.Info, had int64) *detector.Info {
+func withOffsetAtLeast(was *detector.Info, had int64) *detector.Info {
 	if had <= was.Offset {
 		return was
 	}
@@ -189,61 +189,61 @@ func withMore(was *detector.Info, had int64) *detector.Info {
 	return &more
 }
 
-// stillMaster returns what the committed master says of itself. Before another one is demoted, which costs it its data, the
+// masterInfo returns what the committed master says of itself. Before another one is demoted, which costs it its data, the
 // master is asked at this moment; otherwise the last reading will do.
-func (d *duties) stillMaster(ctx context.Context, s *group, m *raftfsm.Master, ask bool) (*detector.Info, error) {
+func (d *duties) masterInfo(ctx context.Context, s *group, m *raftfsm.Master, ask bool) (*detector.Info, error) {
 	if !ask {
 		if o, ok := d.viewOf(s, d.e.o.Cluster.State(), m).Observe(m.Address); ok && o.Info != nil {
 			return o.Info, nil
 		}
 	}
-	c, info, err := d.control(ctx, s, m, m.Address)
+	c, info, err := d.openControl(ctx, s, m, m.Address)
 	if err != nil {
 		return nil, fmt.Errorf("cannot check master %s first: %w", m.Address, err)
 	}
-	s.keep(m.Address, c)
+	s.keepConn(m.Address, c)
 	if info.Role != raftfsm.RoleMaster {
 		return nil, fmt.Errorf("%s reports that it is not a master: %w", m.Address, errChanged)
 	}
 	return info, nil
 }
 
-// demoted records that a master beside the committed one was made a replica: of an old master with what may have been lost, in
+// recordDemotion records that a master beside the committed one was made a replica: of an old master with what may have been lost, in
 // the open failover if that is its own. The record of a past one is corrected: the state machine takes what the old master says to the byte if
 // its process has survived, and of one that was restarted only that an exact 0 is doubtful.
-func (d *duties) demoted(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, o outcome) error {
+func (d *duties) recordDemotion(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, o repointResult) error {
 	f := lastSwitchFrom(m, a)
 	if f == nil {
-		return d.correct(ctx, s, m, a, &raftlogv1.Correct{Kind: raftfsm.CorrectionDemoted, Detail: plain(o.detail + withKept(o.kept))})
+		return d.recordCorrection(ctx, s, m, a, &raftlogv1.Correct{Kind: raftfsm.CorrectionDemoted, Detail: sanitize(o.detail + keptSuffix(o.kept))})
 	}
 	promoted, _ := m.Instance(f.To)
-	loss := lineage.Loss(f, promoted, o.was)
-	detail := fmt.Sprintf("%s; lost %s%s; offset %d of replication history %s", o.detail, lost(loss), withKept(o.kept), o.was.Offset, o.was.ReplID)
-	d.e.o.Log.Warn("old master demoted", "master", s.name, "epoch", f.Epoch, "instance", a.String(), "offset", o.was.Offset,
+	loss := lineage.Loss(f, promoted, o.infoBefore)
+	detail := fmt.Sprintf("%s; lost %s%s; offset %d of replication history %s", o.detail, describeLoss(loss), keptSuffix(o.kept), o.infoBefore.Offset, o.infoBefore.ReplID)
+	d.e.o.Log.Warn("old master demoted", "master", s.name, "epoch", f.Epoch, "instance", a.String(), "offset", o.infoBefore.Offset,
 		"loss", loss.Kind.String(), "lost_bytes", loss.Bytes)
 	if m.Failover != nil && m.Failover.Epoch == f.Epoch {
-		s.memory.Follow.OldMaster = o.was
+		s.memory.Follow.OldMaster = o.infoBefore
 		t := &stepLog{group: s, f: f}
-		if err := d.recordSteps(ctx, s, f, t.step(raftfsm.StepDemote, a, o.began, detail)); err != nil || o.kept == "" {
+		if err := d.recordSteps(ctx, s, f, t.newStep(raftfsm.StepDemote, a, o.began, detail)); err != nil || o.kept == "" {
 			return err
 		}
 	}
-	c := &raftlogv1.Correct{Kind: raftfsm.CorrectionDemoted, Detail: plain(detail), Kept: plain(o.kept)}
+	c := &raftlogv1.Correct{Kind: raftfsm.CorrectionDemoted, Detail: sanitize(detail), Kept: sanitize(o.kept)}
 	if d.e.o.Cluster.State().FeatureLevel() >= raftfsm.TypedReasonsLevel {
 		c.KeptFiles = o.keptFiles.Proto()
 	}
 	if d.e.o.Cluster.State().FeatureLevel() >= amendLevel {
 		c.Epoch, c.Loss = f.Epoch, &raftlogv1.Loss{Kind: loss.Kind, Bytes: loss.Bytes}
 	}
-	return d.correct(ctx, s, m, a, c)
+	return d.recordCorrection(ctx, s, m, a, c)
 }
 
 // amendLevel is the feature level from which the loss of a past failover can be corrected.
 const amendLevel = 3
 
-// correct says what was put right on the instance a in no failover: once, until the instance was seen to follow. Where the state machine refuses it,
+// recordCorrection says what was put right on the instance a in no failover: once, until the instance was seen to follow. Where the state machine refuses it,
 // because the group has changed or the cluster is not upgraded yet, it is not told at all.
-func (d *duties) correct(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, c *raftlogv1.Correct) error {
+func (d *duties) recordCorrection(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, c *raftlogv1.Correct) error {
 	if s.corrected[a] == m.Address {
 		return nil
 	}
@@ -270,7 +270,7 @@ func lastSwitchFrom(m *raftfsm.Master, a raftfsm.Addr) *raftfsm.Failover {
 	return nil
 }
 
-func lost(l raftfsm.Loss) string {
+func describeLoss(l raftfsm.Loss) string {
 	if l.Kind == raftfsm.LossExact {
 		return fmt.Sprintf("%d bytes", l.Bytes)
 	}
@@ -280,19 +280,19 @@ func lost(l raftfsm.Loss) string {
 	return "an unknown amount"
 }
 
-// record notes in the open failover that instances follow.
-func (d *duties) record(ctx context.Context, s *group, m *raftfsm.Master, following []raftfsm.Addr) error {
+// recordFollowing notes in the open failover that instances follow.
+func (d *duties) recordFollowing(ctx context.Context, s *group, m *raftfsm.Master, following []raftfsm.Addr) error {
 	f := m.Failover
 	if f == nil {
 		return nil
 	}
 	for _, a := range following {
-		began, repointed := s.memory.Follow.Repointed[a]
+		began, repointed := s.memory.Follow.RepointedAt[a]
 		if !repointed {
 			began = time.Now()
 		}
 		t := &stepLog{group: s, f: f}
-		if err := d.recordSteps(ctx, s, f, t.step(raftfsm.StepRepoint, a, began, "replicates from the new master")); err != nil {
+		if err := d.recordSteps(ctx, s, f, t.newStep(raftfsm.StepRepoint, a, began, "replicates from the new master")); err != nil {
 			return err
 		}
 		d.e.o.Log.Info("replica is in sync with the new master", "master", s.name, "epoch", f.Epoch, "instance", a.String())

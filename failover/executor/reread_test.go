@@ -15,7 +15,7 @@ func TestSwitchoverToAReplicaThatHasJustRestarted(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
 				replica := w.redis(1, "down-after-milliseconds", "30000")[1]
 				replica.SetLinkDelay(0, 0)
-				o, end := w.office("a", nil)
+				o, end := w.newLeadership("a", nil)
 				defer end()
 				w.pass(6 * time.Second)
 				replica.Crash()
@@ -35,7 +35,7 @@ func TestSwitchoverToAReplicaThatHasJustRestarted(t *testing.T) {
 func TestSwitchoverToAReplicaThatRespondsSlowly(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		replica := w.redis(1)[1]
-		o, end := w.office("a", nil)
+		o, end := w.newLeadership("a", nil)
 		defer end()
 		w.pass(6 * time.Second)
 		replica.Hang()
@@ -56,7 +56,7 @@ func TestSwitchoverOfAMasterThatIsReplacedMeanwhile(t *testing.T) {
 				for _, i := range all {
 					i.SetLinkDelay(0, 0)
 				}
-				o, end := w.office("a", nil)
+				o, end := w.newLeadership("a", nil)
 				defer end()
 				w.pass(6 * time.Second)
 				all[0].Crash()

@@ -15,20 +15,20 @@ import (
 )
 
 const (
-	// resolveEvery is how often every host name is looked up. The names of a group that changes are looked up then, too.
-	resolveEvery = 10 * time.Second
-	// resolveFresh is how long an answer, or that there was none, serves again.
-	resolveFresh = time.Second
-	// resolveLimit bounds one look-up, resolveParallel how many are under way.
-	resolveLimit    = 2 * time.Second
+	// resolveInterval is how often every host name is looked up. The names of a group that changes are looked up then, too.
+	resolveInterval = 10 * time.Second
+	// resolveCacheTime is how long an answer, or that there was none, serves again.
+	resolveCacheTime = time.Second
+	// resolveTimeout bounds one look-up, resolveParallel how many are under way.
+	resolveTimeout  = 2 * time.Second
 	resolveParallel = 16
 )
 
 // resolver keeps the committed IP addresses of host names true, in one leadership. Clients are given those; the instances
 // themselves are dialled by name. A name that cannot be resolved keeps the address that it has.
 type resolver struct {
-	d    *duties
-	seen uint64 // index of the state last looked at
+	d         *duties
+	seenIndex uint64 // index of the state last looked at
 
 	mu      sync.Mutex
 	answers map[string]answer
@@ -40,14 +40,14 @@ type answer struct {
 	ips []string
 }
 
-// resolve runs until ctx ends.
-func (d *duties) resolve(ctx context.Context) {
+// runResolver runs until ctx ends.
+func (d *duties) runResolver(ctx context.Context) {
 	r := &resolver{d: d, answers: map[string]answer{}}
-	tick := time.NewTicker(resolveEvery)
+	tick := time.NewTicker(resolveInterval)
 	defer tick.Stop()
 	for all := true; ctx.Err() == nil; {
 		changed := d.e.o.Cluster.Changed()
-		r.round(ctx, all)
+		r.resolveGroups(ctx, all)
 		select {
 		case <-ctx.Done():
 		case <-changed:
@@ -58,8 +58,8 @@ func (d *duties) resolve(ctx context.Context) {
 	}
 }
 
-// round looks up the host names of the groups that changed, or of all, and commits what differs.
-func (r *resolver) round(ctx context.Context, all bool) {
+// resolveGroups looks up the host names of the groups that changed, or of all, and commits what differs.
+func (r *resolver) resolveGroups(ctx context.Context, all bool) {
 	st := r.d.e.o.Cluster.State()
 	if st.CheckLevel(resolveCommand("", 0, nil)) != nil {
 		return
@@ -72,19 +72,19 @@ func (r *resolver) round(ctx context.Context, all bool) {
 			}
 		}
 	}
-	if all || st.Index() < r.seen {
+	if all || st.Index() < r.seenIndex {
 		for m := range st.Masters() {
 			note(m)
 		}
-		r.forget(hosts)
+		r.pruneAnswers(hosts)
 	} else {
-		for name := range st.ChangedSince(r.seen) {
+		for name := range st.ChangedSince(r.seenIndex) {
 			if m, ok := st.Master(name); ok {
 				note(m)
 			}
 		}
 	}
-	r.seen = st.Index()
+	r.seenIndex = st.Index()
 	var each errgroup.Group
 	each.SetLimit(resolveParallel)
 	for host, masters := range hosts {
@@ -100,8 +100,8 @@ func (r *resolver) round(ctx context.Context, all bool) {
 	_ = each.Wait() // each says for itself what failed
 }
 
-// forget drops the answers of hosts that no group has any more.
-func (r *resolver) forget(hosts map[string][]string) {
+// pruneAnswers drops the answers of hosts that no group has any more.
+func (r *resolver) pruneAnswers(hosts map[string][]string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for host := range r.answers {
@@ -116,16 +116,16 @@ func (r *resolver) lookUp(ctx context.Context, host string) []string {
 	r.mu.Lock()
 	last, asked := r.answers[host]
 	r.mu.Unlock()
-	if asked && time.Since(last.at) < resolveFresh {
+	if asked && time.Since(last.at) < resolveCacheTime {
 		return last.ips
 	}
-	limit, cancel := context.WithTimeout(ctx, resolveLimit)
+	limit, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
 	found, err := r.d.e.o.LookupHost(limit, host)
 	if ctx.Err() != nil {
 		return nil
 	}
-	ips := usable(found, foreign(host, r.d.e.o.Cluster.State()))
+	ips := usableIPs(found, excludesLoopback(host, r.d.e.o.Cluster.State()))
 	switch failed := asked && len(last.ips) == 0; {
 	case len(ips) == 0 && !failed:
 		r.d.e.o.Log.Warn("host name does not resolve to an address that clients can use; keeping the last known address", "host", host, "answers", found, "error", err)
@@ -138,9 +138,9 @@ func (r *resolver) lookUp(ctx context.Context, host string) []string {
 	return ips
 }
 
-// usable returns the addresses of an answer that a client can be given, in the resolver's order. A foreign name has no loopback
+// usableIPs returns the addresses of an answer that a client can be given, in the resolver's order. A foreign name has no loopback
 // address.
-func usable(found []string, foreign bool) []string {
+func usableIPs(found []string, foreign bool) []string {
 	var out []string
 	for _, text := range found {
 		a, err := netip.ParseAddr(text)
@@ -151,17 +151,17 @@ func usable(found []string, foreign bool) []string {
 	return out
 }
 
-// foreign reports whether a loopback address is no answer for a name: on the machine that bears it, hosts files often give
+// excludesLoopback reports whether a loopback address is no answer for a name: on the machine that bears it, hosts files often give
 // one (127.0.1.1), which means nothing to the other machines of the cluster.
-func foreign(host string, st *raftfsm.State) bool {
+func excludesLoopback(host string, st *raftfsm.State) bool {
 	return !raftfsm.Addr{Host: host}.IsLoopback() && slices.ContainsFunc(st.Servers(), func(s raftfsm.Server) bool {
 		at, err := raftfsm.ParseAddr(s.Address)
 		return err != nil || !at.IsLoopback()
 	})
 }
 
-// pick returns the address to commit in the place of one; "" for none. One that all machines can reach gives way to no loopback.
-func pick(committed string, ips []string) string {
+// replacementIP returns the address to commit in the place of one; "" for none. One that all machines can reach gives way to no loopback.
+func replacementIP(committed string, ips []string) string {
 	if slices.Contains(ips, committed) {
 		return ""
 	}
@@ -186,10 +186,10 @@ func (r *resolver) commit(ctx context.Context, name, host string, ips []string) 
 		if in.Addr.Host != host {
 			continue
 		}
-		if pick(in.IP, ips) == "" {
+		if replacementIP(in.IP, ips) == "" {
 			continue
 		}
-		if ip := pick(in.IP, r.d.answering(ctx, m, in.Addr, ips)); ip != "" {
+		if ip := replacementIP(in.IP, r.d.respondingIPs(ctx, m, in.Addr, ips)); ip != "" {
 			hosts = append(hosts, &raftlogv1.ResolvedHost{Address: in.Addr.Proto(), Ip: ip})
 		}
 	}
@@ -210,28 +210,28 @@ func resolveCommand(master string, generation uint64, hosts []*raftlogv1.Resolve
 	}}}
 }
 
-// toFollow returns the address by which replicas are told of an instance: its own, or, where that is a name with several addresses and not all of them answer,
+// replicaOfAddr returns the address by which replicas are told of an instance: its own, or, where that is a name with several addresses and not all of them answer,
 // the first that does. Redis tries one address of a name only, and stays without a master where nobody listens there.
-func (d *duties) toFollow(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) raftfsm.Addr {
+func (d *duties) replicaOfAddr(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) raftfsm.Addr {
 	if !a.IsName() {
 		return a
 	}
-	limit, cancel := context.WithTimeout(ctx, exchangeLimit)
+	limit, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	found, _ := d.e.o.LookupHost(limit, a.Host) // without an answer the name is all there is
-	ips := usable(found, foreign(a.Host, d.e.o.Cluster.State()))
-	if some := d.answering(ctx, m, a, ips); len(some) < len(ips) {
+	ips := usableIPs(found, excludesLoopback(a.Host, d.e.o.Cluster.State()))
+	if some := d.respondingIPs(ctx, m, a, ips); len(some) < len(ips) {
 		return raftfsm.Addr{Host: some[0], Port: a.Port}
 	}
 	return a
 }
 
-// answering returns those of the addresses of a host at which an instance answers; all where it answers at none, or there is no choice.
-func (d *duties) answering(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, ips []string) []string {
+// respondingIPs returns those of the addresses of a host at which an instance answers; all where it answers at none, or there is no choice.
+func (d *duties) respondingIPs(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, ips []string) []string {
 	if len(ips) < 2 {
 		return ips
 	}
-	ctx, cancel := context.WithTimeout(ctx, exchangeLimit)
+	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	answers := make([]bool, len(ips))
 	var each sync.WaitGroup

@@ -88,7 +88,7 @@ func TestHostNamesAreResolvedAndCommitted(t *testing.T) {
 		} {
 			commits, lookups := w.resolutions(), w.lookedUp(host)
 			step.do()
-			w.pass(3 * resolveEvery)
+			w.pass(3 * resolveInterval)
 			if got := w.announced(host); got != step.want {
 				t.Errorf("%s: announced %s, want %s", step.what, got, step.want)
 			}
@@ -115,7 +115,7 @@ func TestLoopbackAnswers(t *testing.T) {
 		{"localhost", "LocalHost", "10.0.0.1:7000", false},
 	} {
 		st := raftfsm.ApplyServers(raftfsm.New(), 1, []raftfsm.Server{{ID: "a", Address: "127.0.0.1:1"}, {ID: "b", Address: c.server}})
-		if got := foreign(c.host, st); got != c.want {
+		if got := excludesLoopback(c.host, st); got != c.want {
 			t.Errorf("%s: got %v; want %v", c.name, got, c.want)
 		}
 	}
@@ -130,7 +130,7 @@ func TestLoopbackAnswers(t *testing.T) {
 		{"10.0.0.1", []string{"127.0.1.1"}, ""},
 		{"10.0.0.1", []string{"127.0.1.1", "10.0.0.2"}, "10.0.0.2"},
 	} {
-		if got := pick(c.committed, c.ips); got != c.want {
+		if got := replacementIP(c.committed, c.ips); got != c.want {
 			t.Errorf("%s, then %v: %q, want %q", c.committed, c.ips, got, c.want)
 		}
 	}
@@ -142,7 +142,7 @@ func TestANewHostNameIsResolvedAtOnce(t *testing.T) {
 		w.resolves("silent.example")
 		w.watch("m", "silent.example")
 		w.lead("a", nil)
-		w.pass(resolveEvery + 5*time.Second)
+		w.pass(resolveInterval + 5*time.Second)
 		w.resolves("b.example", "10.1.0.2")
 		w.watch("n", "b.example")
 		w.until("the master of another name", 50*time.Millisecond, func() bool { return w.announced("b.example") == "10.1.0.2" })
@@ -197,7 +197,7 @@ func TestOnlyTheLeaderResolves(t *testing.T) {
 		w.pass(time.Second)
 		w.resolves(host, "10.1.0.2")
 		before := w.lookedUp(host)
-		w.pass(3 * resolveEvery)
+		w.pass(3 * resolveInterval)
 		if got := w.lookedUp(host); got != before || w.announced(host) != "10.1.0.1" {
 			t.Errorf("looked up %d times without a leader, announced %s; want no look-up, and 10.1.0.1", got-before, w.announced(host))
 		}
@@ -212,7 +212,7 @@ func TestNothingIsResolvedBelowTheLevel(t *testing.T) {
 		w.resolves(host, "10.1.0.1")
 		w.watch("m", host)
 		w.lead("a", nil)
-		w.pass(3 * resolveEvery)
+		w.pass(3 * resolveInterval)
 		if w.lookedUp(host) != 0 || w.announced(host) != host {
 			t.Errorf("looked up %d times, announced %s; want no look-up, and %s", w.lookedUp(host), w.announced(host), host)
 		}
@@ -229,7 +229,7 @@ func TestAddressesThatAnswer(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		w.redis(1)
 		const host = "redis.example"
-		o, _ := w.office("a", nil)
+		o, _ := w.newLeadership("a", nil)
 		d := &duties{e: o.e, term: o.term}
 		for _, c := range []struct {
 			ips  []string
@@ -242,7 +242,7 @@ func TestAddressesThatAnswer(t *testing.T) {
 			{[]string{}, host},
 		} {
 			w.resolves(host, c.ips...)
-			if got := d.toFollow(t.Context(), w.master(), named(host)); got.Host != c.want || got.Port != 6379 {
+			if got := d.replicaOfAddr(t.Context(), w.master(), named(host)); got.Host != c.want || got.Port != 6379 {
 				t.Errorf("%v: got %s; want %s", c.ips, got, c.want)
 			}
 		}

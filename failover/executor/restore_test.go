@@ -32,9 +32,9 @@ func TestOldStateIsComparedFirst(t *testing.T) {
 		{
 			name: "another was promoted, and the old master follows it",
 			since: func(w *harness, all []*fakeredis.Instance) {
-				w.hand(all[1], "NO", "ONE")
-				w.hand(all[0], addr(2).Host, "6379")
-				w.hand(all[2], addr(2).Host, "6379")
+				w.replicaOfManually(all[1], "NO", "ONE")
+				w.replicaOfManually(all[0], addr(2).Host, "6379")
+				w.replicaOfManually(all[2], addr(2).Host, "6379")
 			},
 			master: 2, replicas: []int{1, 3},
 		},
@@ -42,8 +42,8 @@ func TestOldStateIsComparedFirst(t *testing.T) {
 			name: "another was promoted, and the old master is down",
 			since: func(w *harness, all []*fakeredis.Instance) {
 				all[0].Crash()
-				w.hand(all[1], "NO", "ONE")
-				w.hand(all[2], addr(2).Host, "6379")
+				w.replicaOfManually(all[1], "NO", "ONE")
+				w.replicaOfManually(all[2], addr(2).Host, "6379")
 				all[1].Write(500)
 			},
 			master: 2, replicas: []int{1, 3},
@@ -53,8 +53,8 @@ func TestOldStateIsComparedFirst(t *testing.T) {
 			name: "another was promoted, and the old master came back as a master",
 			since: func(w *harness, all []*fakeredis.Instance) {
 				all[0].Crash()
-				w.hand(all[1], "NO", "ONE")
-				w.hand(all[2], addr(2).Host, "6379")
+				w.replicaOfManually(all[1], "NO", "ONE")
+				w.replicaOfManually(all[2], addr(2).Host, "6379")
 				all[1].Write(500)
 				all[0].Restart(false)
 			},
@@ -66,7 +66,7 @@ func TestOldStateIsComparedFirst(t *testing.T) {
 				w.net.Add("10.0.9.9:6379").Write(9000)
 				all[2].Crash()
 				all[2].Restart(true)
-				w.hand(all[2], "10.0.9.9", "6379")
+				w.replicaOfManually(all[2], "10.0.9.9", "6379")
 			},
 			master: 1, replicas: []int{2},
 		},
@@ -162,9 +162,9 @@ func successorOutOfReach(t *testing.T, w *harness, by string, replicas int, back
 		w.net.Drop(id, addr(2))
 	}
 	all[0].Crash()
-	w.hand(all[1], "NO", "ONE")
+	w.replicaOfManually(all[1], "NO", "ONE")
 	for _, follower := range all[2:] {
-		w.hand(follower, addr(2).Host, "6379")
+		w.replicaOfManually(follower, addr(2).Host, "6379")
 	}
 	all[1].Write(500)
 	w.pass(20 * time.Second)

@@ -132,8 +132,8 @@ func (w *harness) freezeAt(t *testing.T, target Point) {
 	frozen, thaw := make(chan struct{}), make(chan struct{})
 	var fired atomic.Bool
 	w.setDeadline(time.Hour)
-	var o *office
-	o, end := w.office("a", func(p Point) {
+	var o *leadership
+	o, end := w.newLeadership("a", func(p Point) {
 		if p != target || !fired.CompareAndSwap(false, true) {
 			return
 		}
@@ -222,8 +222,8 @@ func TestCutOffLeaderIsStoppedByTheQuorum(t *testing.T) {
 		w.pass(11 * time.Second)
 		frozen, thaw := make(chan struct{}), make(chan struct{})
 		var fired atomic.Bool
-		var o *office
-		o, end := w.office("a", func(p Point) {
+		var o *leadership
+		o, end := w.newLeadership("a", func(p Point) {
 			if p != BeforeFence || !fired.CompareAndSwap(false, true) {
 				return
 			}

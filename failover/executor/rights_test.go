@@ -101,7 +101,7 @@ func TestFailoverWithDocumentedRights(t *testing.T) {
 func TestSwitchoverWithDocumentedRights(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
-		o, _ := w.office("a", nil)
+		o, _ := w.newLeadership("a", nil)
 		w.restrict(all, "sentinel", documented...)
 		w.named(addr(1), "app")
 		if _, err := o.e.Begin(t.Context(), failover.Order{Master: "m", To: addr(3), Kind: raftfsm.KindPlanned, MaxWait: time.Minute, OperationID: "op"}); err != nil {
@@ -258,7 +258,7 @@ func TestLateOrderThatIsNotLockedOutIsUndone(t *testing.T) {
 		all[2].SetPriority(200)
 		thaw := make(chan struct{})
 		var frozen atomic.Bool
-		o, end := w.office("a", func(p Point) {
+		o, end := w.newLeadership("a", func(p Point) {
 			if p == BeforePromote && frozen.CompareAndSwap(false, true) {
 				<-thaw
 			}
@@ -303,7 +303,7 @@ func TestFullInstanceWithDocumentedRights(t *testing.T) {
 func TestBorrowedConnectionLeadsElsewhere(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		w.redis(2)
-		o, _ := w.office("a", nil)
+		o, _ := w.newLeadership("a", nil)
 		w.pass(11 * time.Second)
 		d := &duties{e: o.e, term: o.term}
 		for _, c := range []struct {
@@ -314,8 +314,8 @@ func TestBorrowedConnectionLeadsElsewhere(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			b := &borrowed{Conn: conn, giveBack: giveBack}
-			if _, err := d.confirm(t.Context(), newGroup("m"), addr(2), b); (err == nil) != c.known {
+			b := &borrowedConn{Conn: conn, release: giveBack}
+			if _, err := d.establishControl(t.Context(), newGroup("m"), addr(2), b); (err == nil) != c.known {
 				t.Errorf("%s in the place of %s: got %v; want it known: %t", addr(c.to), addr(2), err, c.known)
 			}
 			_ = b.Close()

@@ -9,7 +9,7 @@ import (
 )
 
 // stuck looks for a while, and returns the longest that the duties were seen stuck.
-func (o *office) stuck(within time.Duration) (longest time.Duration) {
+func (o *leadership) stuck(within time.Duration) (longest time.Duration) {
 	for end := time.Now().Add(within); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		longest = max(longest, o.e.Stuck())
 	}
@@ -20,7 +20,7 @@ func (o *office) stuck(within time.Duration) (longest time.Duration) {
 func TestStuck(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
-		o, end := w.office("a", nil)
+		o, end := w.newLeadership("a", nil)
 		free := func(what string, within time.Duration) {
 			t.Helper()
 			if longest := o.stuck(within); longest > time.Second {
@@ -54,7 +54,7 @@ func TestWorkerIsStuck(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
 		release := make(chan struct{})
-		o, end := w.office("a", func(p Point) {
+		o, end := w.newLeadership("a", func(p Point) {
 			if p == BeforeBegin {
 				<-release
 			}
@@ -62,7 +62,7 @@ func TestWorkerIsStuck(t *testing.T) {
 		defer end()
 		w.pass(time.Second)
 		all[0].Crash()
-		if longest := o.stuck(stepLimit); longest > time.Second {
+		if longest := o.stuck(stepTimeout); longest > time.Second {
 			t.Errorf("stuck for %v within the step's time", longest)
 		}
 		if longest := o.stuck(10 * time.Second); longest < 5*time.Second {

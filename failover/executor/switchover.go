@@ -17,25 +17,25 @@ import (
 )
 
 const (
-	// levelLimit is how long the candidate has, while writes are paused, to receive what the master has; checkLimit how long it
+	// catchUpTimeout is how long the candidate has, while writes are paused, to receive what the master has; checkLimit how long it
 	// has once nobody is the master. A candidate that is well takes a millisecond or two.
-	levelLimit = 500 * time.Millisecond
-	checkLimit = 300 * time.Millisecond
-	// shortLevel is levelLimit where the master is to be replaced in any case.
-	shortLevel = 100 * time.Millisecond
+	catchUpTimeout    = 500 * time.Millisecond
+	finalCheckTimeout = 300 * time.Millisecond
+	// shortCatchUpTimeout is levelLimit where the master is to be replaced in any case.
+	shortCatchUpTimeout = 100 * time.Millisecond
 	// pauseSlack is how much longer than all that the pause is leased, so that it ends by itself should this node be frozen.
 	pauseSlack = 500 * time.Millisecond
-	// exchangeLimit bounds one exchange with either of the two while the clients of both wait.
-	exchangeLimit = 300 * time.Millisecond
-	// readEvery is the pause between two readings of both.
-	readEvery = 300 * time.Microsecond
-	// followEvery is that where no client waits.
-	followEvery = 10 * time.Millisecond
+	// exchangeTimeout bounds one exchange with either of the two while the clients of both wait.
+	exchangeTimeout = 300 * time.Millisecond
+	// catchUpPollInterval is the pause between two readings of both.
+	catchUpPollInterval = 300 * time.Microsecond
+	// retryPollInterval is that where no client waits.
+	retryPollInterval = 10 * time.Millisecond
 	// movePause is the pause between two batches of connections that are closed.
 	movePause = 10 * time.Millisecond
-	// moveEach is what one connection adds to the time in which all are to be closed; one takes a third of a millisecond on a
+	// moveTimePerConn is what one connection adds to the time in which all are to be closed; one takes a third of a millisecond on a
 	// busy machine.
-	moveEach = time.Millisecond
+	moveTimePerConn = time.Millisecond
 )
 
 // handover is the old master of a failover on its way to give way to the candidate. Nothing is committed while clients wait: it can be broken
@@ -48,140 +48,140 @@ type handover struct {
 	t         *stepLog
 	old, cand Conn
 	// paused: writes wait at the old one. unpausable: it cannot have them wait. down: it was told to be a replica, and may be one.
-	paused, unpausable, down bool
-	// stayed: the old one was seen to be the master, and was not told anything else.
-	stayed bool
-	// leased is until when they wait. Nobody steps down later: the candidate may lack by then what was written since, and the
+	paused, unpausable, steppedDown bool
+	// stayedMaster: the old one was seen to be the master, and was not told anything else.
+	stayedMaster bool
+	// pausedUntil is until when they wait. Nobody steps down later: the candidate may lack by then what was written since, and the
 	// old one would copy the candidate's data in place of its own.
-	leased time.Time
-	// had is the most that the old one was seen to have. One that is told to follow a candidate which lags copies that one's
+	pausedUntil time.Time
+	// maxOldOffset is the most that the old one was seen to have. One that is told to follow a candidate which lags copies that one's
 	// data, and then has less.
-	had int64
+	maxOldOffset int64
 }
 
-// pair is what both said of themselves.
-type pair struct{ old, cand *detector.Info }
+// infoPair is what both said of themselves.
+type infoPair struct{ old, cand *detector.Info }
 
 // switchOver makes a switchover's candidate the master and commits it, from wherever things stand, or rolls back.
 func (d *duties) switchOver(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover) error {
-	if s.begun != f.Epoch {
+	if s.begunEpoch != f.Epoch {
 		d.e.o.Log.Info("switchover resumed", "master", m.Name, "epoch", f.Epoch, "to", f.To.String())
 		d.lockOutAll(ctx, s, m)
 	}
 	h := &handover{d: d, s: s, m: m, f: f, t: &stepLog{group: s, f: f}}
-	defer h.keep()
-	both, err := h.open(ctx)
-	if err == nil && !d.wanted(s, f) {
+	defer h.keepConns()
+	both, err := h.connect(ctx)
+	if err == nil && !d.isStillWanted(s, f) {
 		return nil
 	}
 	var promoted *detector.Info
 	if err == nil {
-		promoted, err = h.proceed(ctx, levelLimit, both)
+		promoted, err = h.proceed(ctx, catchUpTimeout, both)
 	}
-	if errors.Is(err, errWritten) {
+	if errors.Is(err, errUnpausedWrites) {
 		if both, err = h.startOver(ctx, err); err == nil {
-			promoted, err = h.proceed(ctx, levelLimit, both)
+			promoted, err = h.proceed(ctx, catchUpTimeout, both)
 		}
 	}
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil:
-		h.unpause(ctx)
+		h.unpauseIfMaster(ctx)
 		return d.rollBack(ctx, s, m, f, h, err.Error())
 	}
 	began := time.Now()
 	if switched, err := d.switchMaster(ctx, s, f, promoted, h.t); !switched || err != nil {
 		return err
 	}
-	step := h.t.step(raftfsm.StepSwitch, f.To, began, "")
-	h.release(ctx)
+	step := h.t.newStep(raftfsm.StepSwitch, f.To, began, "")
+	h.unpauseWrites(ctx)
 	return d.recordSteps(ctx, s, f, step)
 }
 
-// giveWay has the old master of an automatic failover, which this node reaches though others do not, hand over first. It gives the connection to the
+// tryHandOver has the old master of an automatic failover, which this node reaches though others do not, hand over first. It gives the connection to the
 // candidate to go on with, nil where that is lost, and what the promoted candidate says of itself, nil where the old master did not give way at once.
-func (d *duties) giveWay(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover, cand Conn, t *stepLog) (Conn, *detector.Info) {
+func (d *duties) tryHandOver(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover, cand Conn, t *stepLog) (Conn, *detector.Info) {
 	h := &handover{d: d, s: s, m: m, f: f, t: t, cand: cand}
-	short, cancel := context.WithTimeout(ctx, exchangeLimit)
+	short, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
-	old, is, err := d.control(short, s, m, f.From)
+	old, is, err := d.openControl(short, s, m, f.From)
 	if err != nil {
 		return cand, nil
 	}
 	h.old = old
-	defer s.keep(f.From, old)
+	defer s.keepConn(f.From, old)
 	says, err := h.info(ctx, cand)
 	if err == nil {
-		says, err = h.proceed(ctx, shortLevel, pair{is, says})
+		says, err = h.proceed(ctx, shortCatchUpTimeout, infoPair{is, says})
 	}
 	if err == nil {
 		return h.cand, says
 	}
-	if errors.Is(err, errWritten) && h.down { // as a replica it would copy the candidate: it is demoted later, when its writes are counted and kept
-		_, backErr := d.toMaster(ctx, old)
+	if errors.Is(err, errUnpausedWrites) && h.steppedDown { // as a replica it would copy the candidate: it is demoted later, when its writes are counted and kept
+		_, backErr := d.sendPromote(ctx, old)
 		err = errors.Join(err, backErr)
 	}
-	h.unpause(ctx)
+	h.unpauseIfMaster(ctx)
 	d.e.o.Log.Info("the old master did not hand over cleanly; writes may be lost", "master", s.name, "epoch", f.Epoch,
 		"instance", f.From.String(), "error", err)
 	return h.cand, nil
 }
 
-// open gets control connections to both at the same time. Where an earlier leader has promoted the candidate already, the old
+// connect gets control connections to both at the same time. Where an earlier leader has promoted the candidate already, the old
 // one is not needed.
-func (h *handover) open(ctx context.Context) (pair, error) {
-	var both pair
+func (h *handover) connect(ctx context.Context) (infoPair, error) {
+	var both infoPair
 	var oldErr, candErr error
 	began := time.Now()
 	var each sync.WaitGroup
-	each.Go(func() { h.old, both.old, oldErr = h.d.control(ctx, h.s, h.m, h.f.From) })
-	each.Go(func() { h.cand, both.cand, candErr = h.d.control(ctx, h.s, h.m, h.f.To) })
+	each.Go(func() { h.old, both.old, oldErr = h.d.openControl(ctx, h.s, h.m, h.f.From) })
+	each.Go(func() { h.cand, both.cand, candErr = h.d.openControl(ctx, h.s, h.m, h.f.To) })
 	each.Wait()
-	h.stayed = oldErr == nil && both.old.Role == raftfsm.RoleMaster
+	h.stayedMaster = oldErr == nil && both.old.Role == raftfsm.RoleMaster
 	if candErr != nil {
 		return both, fmt.Errorf("candidate %s cannot be reached: %w", h.f.To, candErr)
 	}
-	if oldErr != nil && !h.promoted(both.cand) {
+	if oldErr != nil && !h.isPromoted(both.cand) {
 		return both, fmt.Errorf("master %s cannot be reached: %w", h.f.From, oldErr)
 	}
 	h.t.add(raftfsm.StepFence, h.f.To, began, h.s.lockoutDetail(h.f.To))
 	return both, nil
 }
 
-// promoted reports whether the candidate is the master, from this group.
-func (h *handover) promoted(is *detector.Info) bool {
+// isPromoted reports whether the candidate is the master, from this group.
+func (h *handover) isPromoted(is *detector.Info) bool {
 	already, _ := candidates.CheckPromotable(h.d.viewOf(h.s, h.d.e.o.Cluster.State(), h.m), h.f.To, is)
 	return already
 }
 
-// keep gives the connections back for the steps that follow.
-func (h *handover) keep() {
+// keepConns gives the connections back for the steps that follow.
+func (h *handover) keepConns() {
 	if h.old != nil {
-		h.s.keep(h.f.From, h.old)
+		h.s.keepConn(h.f.From, h.old)
 	}
 	if h.cand != nil {
-		h.s.keep(h.f.To, h.cand)
+		h.s.keepConn(h.f.To, h.cand)
 	}
 	h.old, h.cand = nil, nil
 }
 
 // proceed gives what the candidate says of itself once it is the master and has all that the old one had. Once begun, it goes
 // on though ctx ends, within its limits: the less remains for the next leader.
-func (h *handover) proceed(ctx context.Context, limit time.Duration, both pair) (*detector.Info, error) {
+func (h *handover) proceed(ctx context.Context, limit time.Duration, both infoPair) (*detector.Info, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	ctx = context.WithoutCancel(ctx)
-	if h.promoted(both.cand) {
+	if h.isPromoted(both.cand) {
 		return both.cand, nil
 	}
 	stage, why := candidates.StageOf(h.d.viewOf(h.s, h.d.e.o.Cluster.State(), h.m), h.f, both.old, both.cand)
 	if why != "" {
 		return nil, errors.New(why)
 	}
-	if h.had = max(h.had, both.old.Offset); both.old.ReplID == h.f.OldReplID {
-		h.had = max(h.had, h.f.OldOffset)
+	if h.maxOldOffset = max(h.maxOldOffset, both.old.Offset); both.old.ReplID == h.f.OldReplID {
+		h.maxOldOffset = max(h.maxOldOffset, h.f.OldOffset)
 	}
 	switch stage {
 	case candidates.StageBegin:
@@ -192,11 +192,11 @@ func (h *handover) proceed(ctx context.Context, limit time.Duration, both pair) 
 			return nil, err
 		}
 	case candidates.StageDemoted:
-		h.down = true
-	case candidates.StageLost: // it has its why
+		h.steppedDown = true
+	case candidates.StageDiverged: // it has its why
 	}
 	began := time.Now()
-	last, err := h.untilLevel(ctx, checkLimit)
+	last, err := h.waitForCatchUp(ctx, finalCheckTimeout)
 	if err != nil {
 		return nil, fmt.Errorf("after master %s had stepped down: %w", h.f.From, err)
 	}
@@ -204,41 +204,41 @@ func (h *handover) proceed(ctx context.Context, limit time.Duration, both pair) 
 		return nil, fmt.Errorf("master %s did not stay a replica; something else is reconfiguring it", h.f.From)
 	}
 	h.t.add(raftfsm.StepCheck, h.f.To, began, fmt.Sprintf("has all of replication history %s up to offset %d", last.old.ReplID, last.old.Offset))
-	h.d.e.point(AfterCheck)
+	h.d.e.passPoint(AfterCheck)
 	return h.promote(ctx)
 }
 
-// errWritten is why the candidate lacks something where writes cannot be paused.
-var errWritten = errors.New("new writes arrived because they could not be paused (Redis before 6.2, or no ACL permission for CLIENT PAUSE)")
+// errUnpausedWrites is why the candidate lacks something where writes cannot be paused.
+var errUnpausedWrites = errors.New("new writes arrived because they could not be paused (Redis before 6.2, or no ACL permission for CLIENT PAUSE)")
 
 // startOver makes the old master the master again, where it had stepped down, and waits until the candidate has caught up, so that the hand-over can be
 // tried once more. No client waits meanwhile. Should this leadership end, both are as they were before the hand-over.
-func (h *handover) startOver(ctx context.Context, why error) (both pair, err error) {
+func (h *handover) startOver(ctx context.Context, why error) (both infoPair, err error) {
 	h.d.e.o.Log.Info("retrying the switchover", "master", h.s.name, "epoch", h.f.Epoch, "reason", why.Error())
-	if h.down {
+	if h.steppedDown {
 		began := time.Now()
-		info, err := h.d.toMaster(ctx, h.old)
+		info, err := h.d.sendPromote(ctx, h.old)
 		if err != nil {
 			return both, errors.Join(why, err)
 		}
-		h.down = false
-		h.s.saw(h.f.From, info)
+		h.steppedDown = false
+		h.s.recordInfo(h.f.From, info)
 		h.t.add(raftfsm.StepPromote, h.f.From, began, "promoted back to master before retrying the switchover: "+why.Error())
 	}
 	until := h.s.memory.Open.Since.Add(time.Duration(h.f.MaxWaitMs) * time.Millisecond)
 	for {
-		if both, err = h.read(ctx); err != nil {
+		if both, err = h.readBoth(ctx); err != nil {
 			return both, err
 		}
 		switch {
-		case both.cand.MasterLinkUp && candidates.Level(both.old, both.cand):
+		case both.cand.MasterLinkUp && candidates.CaughtUp(both.old, both.cand):
 			return both, nil
 		case !time.Now().Before(until):
 			return both, why
 		case ctx.Err() != nil:
 			return both, ctx.Err()
 		}
-		time.Sleep(followEvery)
+		time.Sleep(retryPollInterval)
 	}
 }
 
@@ -260,7 +260,7 @@ func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error 
 	}
 	_, err := h.d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 		Master: m.Name, Generation: m.Generation, Branch: branch, Instances: []*raftlogv1.InstanceFacts{{
-			Address: h.f.From.Proto(), RunId: plain(old.RunID), Role: old.Role, ReplId: plain(old.ReplID), ReplId2: plain(old.ReplID2),
+			Address: h.f.From.Proto(), RunId: sanitize(old.RunID), Role: old.Role, ReplId: sanitize(old.ReplID), ReplId2: sanitize(old.ReplID2),
 			SecondOffset: old.SecondOffset, SyncedReplId: in.SyncedReplID, KeptReplId: in.KeptReplID,
 		}},
 	}}})
@@ -269,28 +269,28 @@ func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error 
 
 // stepDown pauses writes, waits until the candidate is level, and makes the old master its replica.
 func (h *handover) stepDown(ctx context.Context, limit time.Duration) error {
-	to := h.d.toFollow(ctx, h.m, h.f.To)
+	to := h.d.replicaOfAddr(ctx, h.m, h.f.To)
 	if err := h.pause(ctx, limit); err != nil {
 		return err
 	}
 	// Without a pause, too: what the candidate lacks must be on its way, or the old one would copy its data in place of its own.
 	began := time.Now()
-	if _, err := h.untilLevel(ctx, limit); err != nil {
+	if _, err := h.waitForCatchUp(ctx, limit); err != nil {
 		return err
 	}
 	h.t.add(raftfsm.StepLevel, h.f.To, began, "")
 	began = time.Now()
-	h.d.e.point(BeforeDown)
-	if h.paused && time.Until(h.leased) < checkLimit {
+	h.d.e.passPoint(BeforeDown)
+	if h.paused && time.Until(h.pausedUntil) < finalCheckTimeout {
 		return fmt.Errorf("the write pause on master %s has almost expired because this node stalled", h.f.From)
 	}
-	within, cancel := context.WithTimeout(ctx, exchangeLimit)
+	within, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	had, err := h.old.Demote(within, to)
-	h.had = max(h.had, had)
-	h.d.e.point(AfterDown)
+	h.maxOldOffset = max(h.maxOldOffset, had)
+	h.d.e.passPoint(AfterDown)
 	_, refused := errors.AsType[redisconn.ReplyError](err)
-	h.stayed, h.down = refused, !refused
+	h.stayedMaster, h.steppedDown = refused, !refused
 	if err != nil {
 		return fmt.Errorf("master %s did not step down: %w", h.f.From, err)
 	}
@@ -301,13 +301,13 @@ func (h *handover) stepDown(ctx context.Context, limit time.Duration) error {
 // pause has writes wait at the old master. A server that cannot do that has them fail instead, for as short.
 func (h *handover) pause(ctx context.Context, limit time.Duration) error {
 	began := time.Now()
-	h.d.e.point(BeforePause)
-	within, cancel := context.WithTimeout(ctx, exchangeLimit)
+	h.d.e.passPoint(BeforePause)
+	within, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
-	lease := limit + checkLimit + pauseSlack
-	h.leased = began.Add(lease)
+	lease := limit + finalCheckTimeout + pauseSlack
+	h.pausedUntil = began.Add(lease)
 	err := h.old.PauseWrites(within, lease)
-	h.d.e.point(AfterPause)
+	h.d.e.passPoint(AfterPause)
 	detail := ""
 	if refusal, refused := errors.AsType[redisconn.ReplyError](err); refused {
 		detail = "writes fail instead of waiting because CLIENT PAUSE WRITE is unavailable (Redis before 6.2, or no ACL permission): " + refusal.Text
@@ -315,35 +315,35 @@ func (h *handover) pause(ctx context.Context, limit time.Duration) error {
 		return fmt.Errorf("master %s does not respond: %w", h.f.From, err)
 	}
 	h.paused, h.unpausable = detail == "", detail != ""
-	h.t.add(raftfsm.StepPause, h.f.From, began, plain(detail))
+	h.t.add(raftfsm.StepPause, h.f.From, began, sanitize(detail))
 	return nil
 }
 
-// untilLevel reads both until the candidate has all that the old master has.
-func (h *handover) untilLevel(ctx context.Context, limit time.Duration) (pair, error) {
+// waitForCatchUp reads both until the candidate has all that the old master has.
+func (h *handover) waitForCatchUp(ctx context.Context, limit time.Duration) (infoPair, error) {
 	until := time.Now().Add(limit)
 	for {
-		last, err := h.read(ctx)
+		last, err := h.readBoth(ctx)
 		if err != nil {
 			return last, err
 		}
-		h.had = max(h.had, last.old.Offset)
+		h.maxOldOffset = max(h.maxOldOffset, last.old.Offset)
 		switch {
-		case candidates.Level(last.old, last.cand) && last.cand.Offset >= h.had:
+		case candidates.CaughtUp(last.old, last.cand) && last.cand.Offset >= h.maxOldOffset:
 			return last, nil
 		case !time.Now().Before(until):
-			err = fmt.Errorf("candidate %s has only reached offset %d of %d after %s", h.f.To, last.cand.Offset, h.had, limit)
+			err = fmt.Errorf("candidate %s has only reached offset %d of %d after %s", h.f.To, last.cand.Offset, h.maxOldOffset, limit)
 			if h.unpausable {
-				err = fmt.Errorf("%w: %w", err, errWritten)
+				err = fmt.Errorf("%w: %w", err, errUnpausedWrites)
 			}
 			return last, err
 		}
-		time.Sleep(readEvery)
+		time.Sleep(catchUpPollInterval)
 	}
 }
 
-// read asks both, the candidate last: it may have what was written in between.
-func (h *handover) read(ctx context.Context) (both pair, err error) {
+// readBoth asks both, the candidate last: it may have what was written in between.
+func (h *handover) readBoth(ctx context.Context) (both infoPair, err error) {
 	if both.old, err = h.info(ctx, h.old); err != nil {
 		return both, fmt.Errorf("master %s does not respond: %w", h.f.From, err)
 	}
@@ -354,7 +354,7 @@ func (h *handover) read(ctx context.Context) (both pair, err error) {
 }
 
 func (h *handover) info(ctx context.Context, c Conn) (*detector.Info, error) {
-	ctx, cancel := context.WithTimeout(ctx, exchangeLimit)
+	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	return c.Info(ctx)
 }
@@ -362,46 +362,46 @@ func (h *handover) info(ctx context.Context, c Conn) (*detector.Info, error) {
 // promote makes the candidate the master. Where its answer is lost, it is asked once more what it is.
 func (h *handover) promote(ctx context.Context) (*detector.Info, error) {
 	began := time.Now()
-	h.d.e.point(BeforePromote)
-	h.d.takeWritesAlone(ctx, h.s, h.m, h.f.To, h.cand)
-	within, cancel := context.WithTimeout(ctx, exchangeLimit)
+	h.d.e.passPoint(BeforePromote)
+	h.d.allowWritesWithoutReplicas(ctx, h.s, h.m, h.f.To, h.cand)
+	within, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	info, err := h.cand.Promote(within)
-	h.d.e.point(AfterPromote)
+	h.d.e.passPoint(AfterPromote)
 	if err != nil {
 		_ = h.cand.Close() // the error says why it is of no use
 		h.cand = nil
-		again, cancel := context.WithTimeout(ctx, exchangeLimit)
+		again, cancel := context.WithTimeout(ctx, exchangeTimeout)
 		defer cancel()
-		c, now, lookErr := h.d.control(again, h.s, h.m, h.f.To)
+		c, now, lookErr := h.d.openControl(again, h.s, h.m, h.f.To)
 		if lookErr != nil {
 			return nil, fmt.Errorf("candidate %s was not promoted: %w", h.f.To, err)
 		}
 		h.cand, info = c, now
-		if !h.promoted(now) {
+		if !h.isPromoted(now) {
 			return nil, fmt.Errorf("candidate %s was not promoted: %w", h.f.To, err)
 		}
 	}
-	h.s.saw(h.f.To, info)
+	h.s.recordInfo(h.f.To, info)
 	h.t.add(raftfsm.StepPromote, h.f.To, began, "")
 	h.d.e.o.Log.Info("promoted", "master", h.s.name, "epoch", h.f.Epoch, "instance", h.f.To.String(), "offset", info.Offset,
 		"second_offset", info.SecondOffset, "took_ms", ms(time.Since(began)))
 	return info, nil
 }
 
-// unpause lets the old master's clients write on, where it is still the master.
-func (h *handover) unpause(ctx context.Context) {
-	if h.paused && !h.down {
-		h.release(ctx)
+// unpauseIfMaster lets the old master's clients write on, where it is still the master.
+func (h *handover) unpauseIfMaster(ctx context.Context) {
+	if h.paused && !h.steppedDown {
+		h.unpauseWrites(ctx)
 	}
 }
 
-// release ends the pause of writes: at one that is a replica by now, those that wait are refused and look for the new master.
-func (h *handover) release(ctx context.Context) {
+// unpauseWrites ends the pause of writes: at one that is a replica by now, those that wait are refused and look for the new master.
+func (h *handover) unpauseWrites(ctx context.Context) {
 	if !h.paused {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), exchangeLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), exchangeTimeout)
 	defer cancel()
 	if err := h.old.Unpause(ctx); err != nil {
 		h.d.e.o.Log.Warn("cannot unpause writes; they are blocked until the pause expires", "master", h.s.name, "instance", h.f.From.String(), "error", err)
@@ -413,39 +413,39 @@ func (h *handover) release(ctx context.Context) {
 // Should this node not come to that, the next leader does it, as for any committed master that calls itself a replica. h is this
 // leadership's attempt, nil for none: what an old master has that may have stepped down is not known before it is the master.
 func (d *duties) rollBack(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover, h *handover, reason string) error {
-	d.e.point(BeforeBack)
+	d.e.passPoint(BeforeBack)
 	loss := raftfsm.LossUnknown
-	if h != nil && h.stayed {
+	if h != nil && h.stayedMaster {
 		loss = raftfsm.LossExact
 	}
 	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_EndFailover{EndFailover: &raftlogv1.EndFailover{
-		Master: m.Name, Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted, Reason: plain(reason), Loss: &raftlogv1.Loss{Kind: loss},
+		Master: m.Name, Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted, Reason: sanitize(reason), Loss: &raftlogv1.Loss{Kind: loss},
 	}}})
-	if _, watched := d.e.o.Cluster.State().Master(m.Name); !watched && h != nil && h.down {
+	if _, watched := d.e.o.Cluster.State().Master(m.Name); !watched && h != nil && h.steppedDown {
 		// Nobody watches it any more: what was taken from it in the midst of this is given back.
-		_, backErr := d.toMaster(ctx, h.old)
+		_, backErr := d.sendPromote(ctx, h.old)
 		return errors.Join(err, backErr)
 	}
 	if err != nil {
 		return err
 	}
-	d.e.point(AfterBack)
+	d.e.passPoint(AfterBack)
 	d.e.o.Log.Warn("switchover rolled back", "master", m.Name, "epoch", f.Epoch, "reason", reason)
 	if h != nil {
-		h.keep() // the old master may take no second connection
+		h.keepConns() // the old master may take no second connection
 	}
 	within, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
 	defer cancel()
-	c, info, err := d.control(within, s, m, f.From)
+	c, info, err := d.openControl(within, s, m, f.From)
 	if err != nil {
 		return fmt.Errorf("master %s after the rollback: %w", f.From, err)
 	}
-	defer s.keep(f.From, c)
+	defer s.keepConn(f.From, c)
 	if info.Role == raftfsm.RoleReplica {
-		if info, err = d.toMaster(ctx, c); err != nil {
+		if info, err = d.sendPromote(ctx, c); err != nil {
 			return fmt.Errorf("master %s after the rollback: %w", f.From, err)
 		}
-		s.saw(f.From, info)
+		s.recordInfo(f.From, info)
 	}
 	if err := c.Unpause(within); err != nil {
 		d.e.o.Log.Debug("not unpaused", "master", m.Name, "instance", f.From.String(), "error", err)
@@ -453,19 +453,19 @@ func (d *duties) rollBack(ctx context.Context, s *group, m *raftfsm.Master, f *r
 	return nil
 }
 
-// move lets the clients of the old master go, once in a leadership: writes that still wait are refused, and all connections of
+// moveClients lets the clients of the old master go, once in a leadership: writes that still wait are refused, and all connections of
 // applications are closed, some at a time, so that they come back to the new master. Its configuration is saved, too. Where a member that
 // did not know of the switch may have sent some of them back, those are closed later.
-func (d *duties) move(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover) error {
+func (d *duties) moveClients(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover) error {
 	again := s.memory.Move.Epoch == f.Epoch
 	if !again {
 		s.lastClient = 0
 	}
 	s.memory.Move.Epoch = f.Epoch
 	t, began := &stepLog{group: s, f: f}, time.Now()
-	d.e.point(BeforeMove)
-	closed, err := d.moveFrom(ctx, s, m, f.From, again)
-	d.e.point(AfterMove)
+	d.e.passPoint(BeforeMove)
+	closed, err := d.disconnectClients(ctx, s, m, f.From, again)
+	d.e.passPoint(AfterMove)
 	s.memory.Move.Early = !again && len(d.e.o.Cluster.Behind(f.SwitchedIndex)) > 0
 	if again && closed == 0 {
 		return nil
@@ -476,15 +476,15 @@ func (d *duties) move(ctx context.Context, s *group, m *raftfsm.Master, f *raftf
 		d.e.o.Log.Warn("cannot disconnect all clients from the old master", "master", m.Name, "epoch", f.Epoch,
 			"instance", f.From.String(), "closed", closed, "error", err)
 	}
-	return d.recordSteps(ctx, s, f, t.step(raftfsm.StepMove, f.From, began, detail))
+	return d.recordSteps(ctx, s, f, t.newStep(raftfsm.StepMove, f.From, began, detail))
 }
 
-func (d *duties) moveFrom(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, again bool) (closed int, err error) {
-	c, info, err := d.control(ctx, s, m, a)
+func (d *duties) disconnectClients(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, again bool) (closed int, err error) {
+	c, info, err := d.openControl(ctx, s, m, a)
 	if err != nil {
 		return 0, err
 	}
-	defer s.keep(a, c)
+	defer s.keepConn(a, c)
 	if info.Role != raftfsm.RoleReplica {
 		return 0, nil // demoting it will disconnect its clients
 	}
@@ -495,10 +495,10 @@ func (d *duties) moveFrom(ctx context.Context, s *group, m *raftfsm.Master, a ra
 	}
 	ids, err := c.Applications(within)
 	ids = slices.DeleteFunc(ids, func(id int64) bool { return id <= s.lastClient })
-	if refused, _ := refusal(err); refused != nil { // they cannot be told from the nodes' connections, which are made anew
+	if refused, _ := splitRefusal(err); refused != nil { // they cannot be told from the nodes' connections, which are made anew
 		closed, err = c.KillAll(within)
 	} else if err == nil {
-		all, cancel := context.WithTimeout(ctx, d.e.o.Deadline+time.Duration(len(ids))*moveEach)
+		all, cancel := context.WithTimeout(ctx, d.e.o.Deadline+time.Duration(len(ids))*moveTimePerConn)
 		defer cancel()
 		closed, err = c.KillClients(all, ids, movePause)
 		s.lastClient = slices.Max(append(ids, s.lastClient)) // ids grow
@@ -506,5 +506,5 @@ func (d *duties) moveFrom(ctx context.Context, s *group, m *raftfsm.Master, a ra
 	if again {
 		return closed, err
 	}
-	return closed, errors.Join(err, d.saveOn(ctx, c))
+	return closed, errors.Join(err, d.saveConfig(ctx, c))
 }

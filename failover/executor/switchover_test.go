@@ -27,7 +27,7 @@ func (w *harness) order(id string, to raftfsm.Addr, wait time.Duration) (raftfsm
 func (w *harness) orders(id string) *Executor {
 	w.t.Helper()
 	w.mu.Lock()
-	o := &office{member: w.nodes[id], term: w.term}
+	o := &leadership{member: w.nodes[id], term: w.term}
 	w.mu.Unlock()
 	e, err := New(Options{Cluster: o, Fleet: o.fleet, Log: w.log, Dial: noDial, LookupHost: w.lookUp})
 	if err != nil {

@@ -22,14 +22,14 @@ import (
 const fenceLevel = 7
 
 const (
-	// linksEvery is how often a master with the option fence is read: by then it tells that a replica is silent.
-	linksEvery = time.Second
+	// linkCheckInterval is how often a master with the option fence is read: by then it tells that a replica is silent.
+	linkCheckInterval = time.Second
 	// normalLag is what replicas that are in sync lag behind; they answer once a second.
 	normalLag = time.Second
-	// limitsEvery is how often the master is given its settings again: INFO only says whether somebody else has set one to 0.
-	limitsEvery = time.Minute
-	// cutTime is within what time a master loses a replica that this node has lost, where both broke by the same.
-	cutTime = 200 * time.Millisecond
+	// reapplyInterval is how often the master is given its settings again: INFO only says whether somebody else has set one to 0.
+	reapplyInterval = time.Minute
+	// disconnectWindow is within what time a master loses a replica that this node has lost, where both broke by the same.
+	disconnectWindow = 200 * time.Millisecond
 )
 
 // Slack is for how long beyond its min-replicas-max-lag a master takes writes at most: Redis compares whole seconds, once a second.
@@ -41,27 +41,27 @@ func MaxLag(o raftfsm.Options) time.Duration {
 	return min(max(o.DownAfter.Truncate(time.Second)-Slack.Truncate(time.Second), 4*time.Second), 10*time.Second)
 }
 
-// silentLag returns the lag from which on a replica is silent, if it still has it at the next reading: a master that was busy has heard nobody.
-func silentLag(o raftfsm.Options) time.Duration { return MaxLag(o) - 2*time.Second }
+// unresponsiveLag returns the lag from which on a replica is silent, if it still has it at the next reading: a master that was busy has heard nobody.
+func unresponsiveLag(o raftfsm.Options) time.Duration { return MaxLag(o) - 2*time.Second }
 
-// lags reports whether the master has not heard one of the replicas for that long on which its writes depend.
-func lags(v observed.View) bool {
+// hasLaggingReplica reports whether the master has not heard one of the replicas for that long on which its writes depend.
+func hasLaggingReplica(v observed.View) bool {
 	master, _ := v.Info(v.Master.Address)
 	return master != nil && v.Master.Fence != nil && slices.ContainsFunc(master.Replicas, func(l detector.ReplicaLine) bool {
-		return v.Master.Fence.Counts(l.Addr) && l.Lag > silentLag(v.Master.Options)
+		return v.Master.Fence.Counts(l.Addr) && l.Lag > unresponsiveLag(v.Master.Options)
 	})
 }
 
 // Remember returns the memory of the fence after one more look at the group.
 func Remember(v observed.View) observed.Fence {
 	mem := v.Memory.Fence
-	if v.MasterIsNew() {
-		mem.Own = nil
+	if v.MasterChanged() {
+		mem.HasOwnLimits = nil
 	}
-	if cut := cut(v); cut != mem.Cut {
-		mem.Cut, mem.CutAt = cut, v.Now
+	if cut := hasDisconnectedReplica(v); cut != mem.Disconnected {
+		mem.Disconnected, mem.ConnChangedAt = cut, v.Now
 	}
-	mem.LagSince = observed.Since(lags(v), mem.LagSince, v.Now)
+	mem.LagSince = observed.TrueSince(hasLaggingReplica(v), mem.LagSince, v.Now)
 	return mem
 }
 
@@ -74,19 +74,19 @@ func LimitWrites(v observed.View) steps.Step {
 	if !m.Options.Fence {
 		return liftFence(v)
 	}
-	if unread := answering(v, func(a raftfsm.Addr) bool { return !hasLimits(v, a) && !lineage.IsMasterBeside(v, a) }); len(unread) > 0 {
+	if unread := respondingInstances(v, func(a raftfsm.Addr) bool { return !hasRecordedLimits(v, a) && !lineage.IsOtherMaster(v, a) }); len(unread) > 0 {
 		return steps.ReadLimits{Instances: unread}
 	}
 	master, _ := v.Info(m.Address)
-	if master == nil || master.Role != raftfsm.RoleMaster || master.Loading || v.Now.Before(v.Memory.Fence.Again[m.Address]) || lineage.LostData(v).RunID != "" {
+	if master == nil || master.Role != raftfsm.RoleMaster || master.Loading || v.Now.Before(v.Memory.Fence.RetryAt[m.Address]) || lineage.FindRestartLoss(v).RunID != "" {
 		return nil
 	}
 	if step := limitMaster(v, master); step != nil {
 		return step
 	}
-	if others := answering(v, func(a raftfsm.Addr) bool {
+	if others := respondingInstances(v, func(a raftfsm.Addr) bool {
 		i, _ := v.Info(a) // a master that is to be demoted must not take writes again
-		return a != m.Address && !v.Memory.Fence.Own[a] && hasLimits(v, a) && i != nil && i.Role == raftfsm.RoleReplica
+		return a != m.Address && !v.Memory.Fence.HasOwnLimits[a] && hasRecordedLimits(v, a) && i != nil && i.Role == raftfsm.RoleReplica
 	}); len(others) > 0 {
 		return steps.PutBackLimits{Instances: others}
 	}
@@ -98,23 +98,23 @@ func LimitWrites(v observed.View) steps.Step {
 func limitMaster(v observed.View, master *detector.Info) steps.Step {
 	m := v.Master
 	step := steps.LimitWrites{Fence: m.Fence, Limits: raftfsm.WriteLimits{MaxLag: uint32(MaxLag(m.Options) / time.Second)}}
-	if counted := counted(v, master); m.Fence != nil || len(counted) > 0 {
+	if counted := requiredReplicas(v, master); m.Fence != nil || len(counted) > 0 {
 		own, _ := m.LimitsOf(m.Address)
 		step.Fence = &raftfsm.Fence{Replicas: counted}
 		step.Limits.ToWrite = max(uint32(len(counted)), own.ToWrite)
 	} else if m.Epoch == 0 {
 		return nil
 	}
-	set := v.Memory.Fence.Given
+	set := v.Memory.Fence.Applied
 	o, _ := v.Observe(m.Address)
-	undone := step.Limits.ToWrite > 0 && !master.LimitsWrites && o.InfoAt.After(set.At) || v.Now.Sub(set.At) >= limitsEvery
+	undone := step.Limits.ToWrite > 0 && !master.LimitsWrites && o.InfoAt.After(set.At) || v.Now.Sub(set.At) >= reapplyInterval
 	if step.Fence.Equal(m.Fence) && set.RunID == master.RunID && set.WriteLimits == step.Limits && !undone {
 		return nil
 	}
 	return step
 }
 
-func hasLimits(v observed.View, a raftfsm.Addr) bool {
+func hasRecordedLimits(v observed.View, a raftfsm.Addr) bool {
 	_, known := v.Master.LimitsOf(a)
 	return known
 }
@@ -124,33 +124,33 @@ func liftFence(v observed.View) steps.Step {
 	if v.Master.Fence != nil {
 		return steps.LiftFence{}
 	}
-	if changed := answering(v, func(a raftfsm.Addr) bool { return hasLimits(v, a) }); len(changed) > 0 {
+	if changed := respondingInstances(v, func(a raftfsm.Addr) bool { return hasRecordedLimits(v, a) }); len(changed) > 0 {
 		return steps.PutBackLimits{Instances: changed}
 	}
 	return nil
 }
 
-// answering returns the instances that answer, and of which something holds.
-func answering(v observed.View, holds func(raftfsm.Addr) bool) []raftfsm.Addr {
+// respondingInstances returns the instances that answer, and of which something holds.
+func respondingInstances(v observed.View, holds func(raftfsm.Addr) bool) []raftfsm.Addr {
 	var out []raftfsm.Addr
 	for _, in := range v.Master.Instances {
-		if v.Answers(in.Addr) && !v.Now.Before(v.Memory.Fence.Again[in.Addr]) && holds(in.Addr) {
+		if v.Responds(in.Addr) && !v.Now.Before(v.Memory.Fence.RetryAt[in.Addr]) && holds(in.Addr) {
 			out = append(out, in.Addr)
 		}
 	}
 	return out
 }
 
-// counted returns the replicas on which the writes of the master are to depend; none where none of them could be promoted. Those that are lost are given up before others are added, and none is while
+// requiredReplicas returns the replicas on which the writes of the master are to depend; none where none of them could be promoted. Those that are lost are given up before others are added, and none is while
 // most nodes do not reach the master: it may be on their side.
-func counted(v observed.View, master *detector.Info) []raftfsm.Addr {
+func requiredReplicas(v observed.View, master *detector.Info) []raftfsm.Addr {
 	m := v.Master
 	var kept, added []raftfsm.Addr
 	for _, in := range m.Replicas() {
 		switch {
-		case !m.Fence.Counts(in.Addr) && counts(v, master, in, normalLag):
+		case !m.Fence.Counts(in.Addr) && isCountable(v, master, in, normalLag):
 			added = append(added, in.Addr)
-		case m.Fence.Counts(in.Addr) && (counts(v, master, in, silentLag(m.Options)) || v.Now.Sub(v.Memory.Fence.LagSince) < linksEvery/2 && counts(v, master, in, MaxLag(m.Options))):
+		case m.Fence.Counts(in.Addr) && (isCountable(v, master, in, unresponsiveLag(m.Options)) || v.Now.Sub(v.Memory.Fence.LagSince) < linkCheckInterval/2 && isCountable(v, master, in, MaxLag(m.Options))):
 			kept = append(kept, in.Addr)
 		}
 	}
@@ -171,8 +171,8 @@ func counted(v observed.View, master *detector.Info) []raftfsm.Addr {
 	return kept
 }
 
-// counts reports whether a replica is in service and in sync with the master, and lags no more than so much.
-func counts(v observed.View, master *detector.Info, in raftfsm.Instance, lag time.Duration) bool {
+// isCountable reports whether a replica is in service and in sync with the master, and lags no more than so much.
+func isCountable(v observed.View, master *detector.Info, in raftfsm.Instance, lag time.Duration) bool {
 	o, _ := v.Observe(in.Addr)
 	if in.Maintenance != nil || !v.Master.Belongs(in.Addr) || o.Info == nil {
 		return false
@@ -187,9 +187,9 @@ func counts(v observed.View, master *detector.Info, in raftfsm.Instance, lag tim
 	return listed && line.State == observed.Online && line.Lag >= 0 && line.Lag <= lag
 }
 
-// cut reports whether this node has lost its connection to a replica on which the writes of the master depend. The master may have lost it, too, and
+// hasDisconnectedReplica reports whether this node has lost its connection to a replica on which the writes of the master depend. The master may have lost it, too, and
 // refuses writes then.
-func cut(v observed.View) bool {
+func hasDisconnectedReplica(v observed.View) bool {
 	return v.Master.Fence != nil && slices.ContainsFunc(v.Master.Fence.Replicas, func(a raftfsm.Addr) bool {
 		o, ok := v.Observe(a)
 		return ok && !o.Connected
@@ -200,27 +200,27 @@ func cut(v observed.View) bool {
 func WatchLinks(v observed.View, step steps.Step) steps.Step {
 	rest, idle := step.(steps.Rest)
 	m := v.Master
-	if !idle || !m.Options.Fence || v.State.FeatureLevel() < fenceLevel || !v.Answers(m.Address) {
+	if !idle || !m.Options.Fence || v.State.FeatureLevel() < fenceLevel || !v.Responds(m.Address) {
 		return step
 	}
 	o, _ := v.Observe(m.Address)
-	age, read := v.Now.Sub(o.InfoAt), steps.Measure{Instances: []raftfsm.Addr{m.Address}, For: linksEvery, Urgent: true}
+	age, read := v.Now.Sub(o.InfoAt), steps.Measure{Instances: []raftfsm.Addr{m.Address}, For: linkCheckInterval, Urgent: true}
 	switch {
-	case o.InfoAt.Before(v.Memory.Fence.CutAt.Add(cutTime)):
-		read.For = cutTime / 4
+	case o.InfoAt.Before(v.Memory.Fence.ConnChangedAt.Add(disconnectWindow)):
+		read.For = disconnectWindow / 4
 		return read
-	case m.Fence == nil && followedSince(v, o.InfoAt):
+	case m.Fence == nil && replicaInSyncSince(v, o.InfoAt):
 		return read
-	case age >= linksEvery:
+	case age >= linkCheckInterval:
 		return read
-	case rest.For == 0 || linksEvery-age < rest.For:
-		rest.For = linksEvery - age
+	case rest.For == 0 || linkCheckInterval-age < rest.For:
+		rest.For = linkCheckInterval - age
 	}
 	return rest
 }
 
-// followedSince reports whether a replica was seen in sync after a moment.
-func followedSince(v observed.View, at time.Time) bool {
+// replicaInSyncSince reports whether a replica was seen in sync after a moment.
+func replicaInSyncSince(v observed.View, at time.Time) bool {
 	return slices.ContainsFunc(v.Master.Replicas(), func(in raftfsm.Instance) bool {
 		o, _ := v.Observe(in.Addr)
 		return o.Info != nil && o.Info.InSync() && o.InfoAt.After(at)

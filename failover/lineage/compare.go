@@ -15,71 +15,71 @@ type Comparison struct {
 	Exact bool
 	// Ahead is set unless the master is known to have everything up to Base.
 	Ahead bool
-	// Own is set if the instance may have writes after Base, in a history that the master never had.
-	Own bool
-	// Later is set if it may have further writes of Base's history, which came after its last reading.
-	Later bool
+	// OwnWrites is set if the instance may have writes after Base, in a history that the master never had.
+	OwnWrites bool
+	// LaterWrites is set if it may have further writes of Base's history, which came after its last reading.
+	LaterWrites bool
 	// Baseline is the key count to compare the instance with. It is normally what the master had when
 	// it left the history of the instance, so that later deletions and writes do not matter.
 	Baseline raftfsm.KeyCount
 	// Departure is the branch at which the master left Base's history; zero if there is none.
 	Departure raftfsm.Branch
 
-	// ownStart is the key count of the instance at Base, or 0 if it is unknown.
-	ownStart int64
+	// baseKeys is the key count of the instance at Base, or 0 if it is unknown.
+	baseKeys int64
 }
 
-// Behind reports whether the master has, or once had, every write that the instance has.
-func (c Comparison) Behind() bool { return !c.Ahead && !c.Own && !c.Later }
+// OnlyBehind reports whether the master has, or once had, every write that the instance has.
+func (c Comparison) OnlyBehind() bool { return !c.Ahead && !c.OwnWrites && !c.LaterWrites }
 
 // Compare compares the data of an instance with that of the master, whose INFO must have been read.
 func Compare(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison {
-	c := compare(v, in, i)
+	c := compareWithAncestry(v, in, i)
 	if i.Role == raftfsm.RoleMaster { // unlike a replica, it deletes its expired keys
 		c.Baseline.ExpiredPercent = 0
 	}
 	return c
 }
 
-func compare(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison {
-	l := lineageOf(v)
-	c := locate(v, l, in, i)
+func compareWithAncestry(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison {
+	l := masterBranches(v)
+	c := locatePosition(v, l, in, i)
 	for end := len(l); ; {
 		if len(l) > 0 && c.Base.ReplID == l[len(l)-1].ReplID {
 			master, _ := v.Observe(v.Master.Address)
-			c.Later = false
-			return c.against(raftfsm.KeyCount{Total: master.Info.Keys, Expiring: master.Info.Expiring})
+			c.LaterWrites = false
+			return c.withBaseline(raftfsm.KeyCount{Total: master.Info.Keys, Expiring: master.Info.Expiring})
 		}
 		if b, ok := l.departure(c.Base.ReplID); ok {
-			c.Ahead, c.Departure = !includes(b, c.Base), b
-			return c.against(b.Keys)
+			c.Ahead, c.Departure = !branchIncludes(b, c.Base), b
+			return c.withBaseline(b.Keys)
 		}
 		// The history was abandoned. Its writes are the instance's own, on top of its parent.
 		n := l.index(c.Base.ReplID, end)
 		if n < 0 || l[n].Estimated || l[n].Parent.ReplID == "" {
 			c.Ahead = true
-			return c.against(l.successor(n).Keys)
+			return c.withBaseline(l.successor(n).Keys)
 		}
-		c.Own = c.Own || c.Base.Offset < 0 || c.Base.Offset > l[n].Parent.Offset
-		c.Base, c.ownStart, end = l[n].Parent, l[n].Keys.Total, n
+		c.OwnWrites = c.OwnWrites || c.Base.Offset < 0 || c.Base.Offset > l[n].Parent.Offset
+		c.Base, c.baseKeys, end = l[n].Parent, l[n].Keys.Total, n
 		if o, _ := v.Observe(in.Addr); o.Start != nil && o.Start.RunID == l[n].RunID && o.Start.Witnessed() {
-			c.ownStart = min(c.ownStart, o.Start.LeastKeys)
+			c.baseKeys = min(c.baseKeys, o.Start.LeastKeys)
 		}
 	}
 }
 
-// against sets the baseline. If the master has everything that the instance began its own history
+// withBaseline sets the baseline. If the master has everything that the instance began its own history
 // with, only the keys that the instance has gained since then count.
-func (c Comparison) against(master raftfsm.KeyCount) Comparison {
+func (c Comparison) withBaseline(master raftfsm.KeyCount) Comparison {
 	c.Baseline = master
 	if !c.Ahead {
-		c.Baseline.Total = max(master.Total, c.ownStart)
+		c.Baseline.Total = max(master.Total, c.baseKeys)
 	}
 	return c
 }
 
-// includes reports whether a branch began with all data up to a position in its parent.
-func includes(b raftfsm.Branch, p raftfsm.Position) bool {
+// branchIncludes reports whether a branch began with all data up to a position in its parent.
+func branchIncludes(b raftfsm.Branch, p raftfsm.Position) bool {
 	switch {
 	case b.Parent.Offset == raftfsm.EndOfHistory:
 		return true
@@ -89,9 +89,9 @@ func includes(b raftfsm.Branch, p raftfsm.Position) bool {
 	return p.Offset <= b.Parent.Offset
 }
 
-// locate finds the position of an instance in the histories of the group, from the best evidence
+// locatePosition finds the position of an instance in the histories of the group, from the best evidence
 // there is: its replication IDs, this node's last reading before a restart, or the state.
-func locate(v observed.View, l lineage, in raftfsm.Instance, i *detector.Info) Comparison {
+func locatePosition(v observed.View, l branches, in raftfsm.Instance, i *detector.Info) Comparison {
 	o, _ := v.Observe(in.Addr)
 	s := o.With(i, o.InfoAt).Start
 	replica := i.Role == raftfsm.RoleReplica
@@ -101,15 +101,15 @@ func locate(v observed.View, l lineage, in raftfsm.Instance, i *detector.Info) C
 		ownStart = s.LeastKeys
 	}
 	switch {
-	case l.knows(i.ReplID) && hidesOffset(v, i):
+	case l.includesID(i.ReplID) && hidesOffset(v, i):
 		return Comparison{Base: raftfsm.Position{ReplID: i.ReplID, Offset: -1}}
-	case l.knows(i.ReplID):
+	case l.includesID(i.ReplID):
 		return Comparison{Base: raftfsm.Position{ReplID: i.ReplID, Offset: i.Offset}, Exact: true}
-	case l.knows(i.ReplID2) && (!i.AOF || s.Promoted || !s.Witnessed()):
+	case l.includesID(i.ReplID2) && (!i.AOF || s.Promoted || !s.Witnessed()):
 		base := raftfsm.Position{ReplID: i.ReplID2, Offset: i.SecondOffset - 1}
-		return Comparison{Base: base, Exact: true, Own: i.Offset > base.Offset, ownStart: ownStart}
-	case l.knows(s.Before.ReplID) && unsynced:
-		c := Comparison{Base: s.Before.Position, Own: !replica && !v.Untouched(in.Addr, i), ownStart: ownStart}
+		return Comparison{Base: base, Exact: true, OwnWrites: i.Offset > base.Offset, baseKeys: ownStart}
+	case l.includesID(s.Before.ReplID) && unsynced:
+		c := Comparison{Base: s.Before.Position, OwnWrites: !replica && !v.NoWritesSinceStart(in.Addr, i), baseKeys: ownStart}
 		switch {
 		case s.Source == detector.SourceOffsets && s.Parent.ReplID == s.Before.ReplID: // the file is known to be older
 			c.Base.Offset = 0
@@ -117,13 +117,13 @@ func locate(v observed.View, l lineage, in raftfsm.Instance, i *detector.Info) C
 		case s.Crashed && !i.AOF: // the RDB file may be from before the extra keys were deleted
 			c.Base.Offset = -1
 		default:
-			c.Later, c.ownStart = true, s.Before.Keys
+			c.LaterWrites, c.baseKeys = true, s.Before.Keys
 		}
 		return c
 	}
 	// A replica that was only restarted has no more than it had when it was last in sync.
 	restarted := replica && i.MasterLinkDown < 0 && in.RoleBefore != raftfsm.RoleMaster && (!s.Witnessed() || !s.Promoted && !s.Before.Master)
-	return Comparison{Base: l.lastRecorded(in), Own: !restarted}
+	return Comparison{Base: l.lastRecorded(in), OwnWrites: !restarted}
 }
 
 // hidesOffset reports whether the offset of a replica says nothing about its data. Redis before 7.0

@@ -15,37 +15,37 @@ const ForeignLevel = 5
 // replacedLevel is the feature level from which the state knows that another process has the address of an instance.
 const replacedLevel = 9
 
-// OfGroup reports whether an instance shows a history of the group at this moment. The master may have begun one that is not committed yet.
-func OfGroup(v observed.View, i *detector.Info) bool {
-	if i.History().Related(observed.HistoryOf(v.Fact())) {
+// HasGroupHistory reports whether an instance shows a history of the group at this moment. The master may have begun one that is not committed yet.
+func HasGroupHistory(v observed.View, i *detector.Info) bool {
+	if i.History().Related(observed.HistoryOf(v.MasterRecord())) {
 		return true
 	}
 	master, _ := v.Info(v.Master.Address)
 	return master != nil && i.History().Related(master.History())
 }
 
-// OfOldMaster reports whether a replica has the history of a master that a failover has replaced. The new master may not show that history: an append-only file keeps none.
-func OfOldMaster(v observed.View, i *detector.Info) bool {
+// HasOldMasterHistory reports whether a replica has the history of a master that a failover has replaced. The new master may not show that history: an append-only file keeps none.
+func HasOldMasterHistory(v observed.View, i *detector.Info) bool {
 	return i.Role == raftfsm.RoleReplica && slices.ContainsFunc(v.Failovers(), func(f *raftfsm.Failover) bool {
-		return f.Switched && observed.Known(f.OldReplID) && f.OldReplID == i.ReplID
+		return f.Switched && observed.IsKnownID(f.OldReplID) && f.OldReplID == i.ReplID
 	})
 }
 
-// Belongs reports whether data of the group was read at an address, now or before, or it was the committed master's.
-func Belongs(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
-	return OfGroup(v, i) || v.Master.Belongs(in.Addr)
+// BelongsToGroup reports whether data of the group was read at an address, now or before, or it was the committed master's.
+func BelongsToGroup(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
+	return HasGroupHistory(v, i) || v.Master.Belongs(in.Addr)
 }
 
-// Replaced reports whether another process has the address of an instance since data of the group was read there, and shows none of it: a member that lost its
+// ProcessReplaced reports whether another process has the address of an instance since data of the group was read there, and shows none of it: a member that lost its
 // data in a restart, or somebody else's Redis.
-func Replaced(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
-	return v.State.FeatureLevel() >= replacedLevel && (in.Replaced || i.Restarted(in.RunID)) && !OfGroup(v, i)
+func ProcessReplaced(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
+	return v.State.FeatureLevel() >= replacedLevel && (in.Replaced || i.Restarted(in.RunID)) && !HasGroupHistory(v, i)
 }
 
 // AddressReused reports whether such a process is a replica of a master outside the group: of another one of this cluster, or one whose data it has and no member does.
 // Its address was given to somebody else.
 func AddressReused(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
-	if i == nil || i.Role != raftfsm.RoleReplica || !Replaced(v, in, i) {
+	if i == nil || i.Role != raftfsm.RoleReplica || !ProcessReplaced(v, in, i) {
 		return false
 	}
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
@@ -61,11 +61,11 @@ func AddressReused(v observed.View, in raftfsm.Instance, i *detector.Info) bool 
 	})
 }
 
-// Foreign reports whether the Redis at an address of the group is none of the group's: the master merely lists it, or another cluster has taken it and this one
+// IsForeign reports whether the Redis at an address of the group is none of the group's: the master merely lists it, or another cluster has taken it and this one
 // has let it go. Nothing is done to it, and nothing waits for it. A replica that waits for its first copy from the master is not foreign.
-func Foreign(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
+func IsForeign(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	switch {
-	case i == nil || OfGroup(v, i), NeverLinked(v, in, i), FirstCopy(v, in, i):
+	case i == nil || HasGroupHistory(v, i), NeverLinked(v, in, i), HasFirstSync(v, in, i):
 		return false
 	case MaintainedByCluster(v, in), AddressReused(v, in, i):
 		return true
@@ -78,9 +78,9 @@ func MaintainedByCluster(v observed.View, in raftfsm.Instance) bool {
 	return v.State.FeatureLevel() >= ForeignLevel && in.Maintenance != nil && in.Maintenance.Actor == ""
 }
 
-// Taken reports whether somebody else has taken a replica: it was in sync here, and has a whole copy of the data of a master outside the group now, or is getting one.
+// TakenByOutsideMaster reports whether somebody else has taken a replica: it was in sync here, and has a whole copy of the data of a master outside the group now, or is getting one.
 // Below the feature level that counts it nobody has.
-func Taken(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
+func TakenByOutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	in, _ := v.Master.Instance(a)
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	if _, member := v.Master.Instance(at); member || err != nil || v.State.FeatureLevel() < ForeignLevel || in.SyncedReplID == "" {
@@ -90,7 +90,7 @@ func Taken(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 		_, listed := observed.ReplicaLine(master, a) // else it copies the committed master, by another name
 		return !listed
 	}
-	return i.InSync() && !OfGroup(v, i)
+	return i.InSync() && !HasGroupHistory(v, i)
 }
 
 // FollowsReplica reports whether a replica follows a member of the group that is not the committed master.
@@ -105,8 +105,8 @@ func NeverLinked(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	return in.Unconfirmed && !v.Master.Restored && i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.MasterLinkDown < 0 && !i.SyncInProgress && !i.Loading
 }
 
-// sameMaster reports whether an instance looks for a member, or for whom another member looks, too: it is of the group, whatever its data is.
-func sameMaster(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
+// targetsGroupMaster reports whether an instance looks for a member, or for whom another member looks, too: it is of the group, whatever its data is.
+func targetsGroupMaster(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	return err == nil && slices.ContainsFunc(v.Master.Instances, func(in raftfsm.Instance) bool {
 		o, _ := v.Info(in.Addr)
@@ -114,10 +114,10 @@ func sameMaster(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	})
 }
 
-// MasterOutside returns the master outside the group whose data an instance has, because it follows that one or did until the link broke; false where there is none. A link
+// OutsideMaster returns the master outside the group whose data an instance has, because it follows that one or did until the link broke; false where there is none. A link
 // that is down may be one of before it was a master itself: Redis 6.0 does not tell. A full copy would have taken its second history.
-func MasterOutside(v observed.View, a raftfsm.Addr, i *detector.Info) (raftfsm.Addr, bool) {
-	if i == nil || i.Role != raftfsm.RoleReplica || !i.MasterLinkUp && (i.MasterLinkDown < 0 || observed.Known(i.ReplID2)) || a != v.Master.Address && v.Master.OwnHistory(i.ReplID) {
+func OutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) (raftfsm.Addr, bool) {
+	if i == nil || i.Role != raftfsm.RoleReplica || !i.MasterLinkUp && (i.MasterLinkDown < 0 || observed.IsKnownID(i.ReplID2)) || a != v.Master.Address && v.Master.OwnHistory(i.ReplID) {
 		return raftfsm.Addr{}, false
 	}
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
@@ -134,16 +134,16 @@ func MasterOutside(v observed.View, a raftfsm.Addr, i *detector.Info) (raftfsm.A
 	})
 }
 
-// FromOutside reports whether an instance has the data of a master outside the group: it follows that one, or has copied the committed master, which does.
-func FromOutside(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
-	_, is := MasterOutside(v, a, i)
-	return is || ForeignData(v, i) != ""
+// HasOutsideData reports whether an instance has the data of a master outside the group: it follows that one, or has copied the committed master, which does.
+func HasOutsideData(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
+	_, is := OutsideMaster(v, a, i)
+	return is || OutsideDataReason(v, i) != ""
 }
 
-// ForeignData says which data an instance has where the committed master was told to follow another one outside the group, and both have that one's; "" where it is not so.
-func ForeignData(v observed.View, i *detector.Info) string {
+// OutsideDataReason says which data an instance has where the committed master was told to follow another one outside the group, and both have that one's; "" where it is not so.
+func OutsideDataReason(v observed.View, i *detector.Info) string {
 	master, _ := v.Observe(v.Master.Address)
-	at, is := MasterOutside(v, v.Master.Address, master.Info)
+	at, is := OutsideMaster(v, v.Master.Address, master.Info)
 	if !is || !i.History().SameHistory(master.Info.History()) {
 		return ""
 	}

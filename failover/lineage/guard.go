@@ -17,39 +17,39 @@ import (
 // guardLevel is the feature level from which the state machine allows that.
 const guardLevel = 6
 
-// GuardTime is how long the guard acts after the master serves again. By then its replicas have
+// GuardWindow is how long the guard acts after the master serves again. By then its replicas have
 // resynced, unless something prevents it.
-const GuardTime = 10 * time.Second
+const GuardWindow = 10 * time.Second
 
-// ReplyTime is how long the guard waits for a replica if another one has the lost data. A
+// ReplyTimeout is how long the guard waits for a replica if another one has the lost data. A
 // disk-based resync can begin after that time.
-const ReplyTime = 100 * time.Millisecond
+const ReplyTimeout = 100 * time.Millisecond
 
-// Lost is a restart in which the committed master lost data.
-type Lost struct {
-	RunID string    // the new process; "" if there is no such restart
-	At    time.Time // when it began to serve
-	What  string
+// RestartLoss is a restart in which the committed master lost data.
+type RestartLoss struct {
+	RunID  string    // the new process; "" if there is no such restart
+	At     time.Time // when it began to serve
+	Reason string
 	// Holders are the instances that have the lost data.
 	Holders []raftfsm.Addr
 	// Stale are the replicas to read before anything is decided, and Skipped those that the guard
-	// does not wait for: see [skipped].
+	// does not wait for: see [skippedReplicas].
 	Stale, Skipped []raftfsm.Addr
 }
 
-// LostData reports whether the committed master restarted without data that a replica still has.
-func LostData(v observed.View) Lost {
-	if !guarded(v) {
-		return Lost{}
+// FindRestartLoss reports whether the committed master restarted without data that a replica still has.
+func FindRestartLoss(v observed.View) RestartLoss {
+	if !inGuardWindow(v) {
+		return RestartLoss{}
 	}
 	m := v.Master
 	master, _ := v.Observe(m.Address)
-	open := IsReplaced(v, m.Failover)
-	out := Lost{RunID: master.Info.RunID, At: master.Start.At}
+	open := ReplacesLossyMaster(v, m.Failover)
+	out := RestartLoss{RunID: master.Info.RunID, At: master.Start.At}
 	var most, ready *detector.Info // the holder with most keys, and the best one that could take over now
 	for _, in := range v.Replicas() {
 		o, _ := v.Observe(in.Addr)
-		if !v.Answers(in.Addr) || o.Info == nil || in.Maintenance != nil || !m.Belongs(in.Addr) ||
+		if !v.Responds(in.Addr) || o.Info == nil || in.Maintenance != nil || !m.Belongs(in.Addr) ||
 			o.Info.Role != raftfsm.RoleReplica && !ReplacedAsMaster(v, in.Addr) {
 			continue
 		}
@@ -60,18 +60,18 @@ func LostData(v observed.View) Lost {
 		out.Holders = append(out.Holders, in.Addr)
 		if !readSinceRestart(v, in.Addr) {
 			out.Stale = append(out.Stale, in.Addr)
-		} else if o.Info.Priority > 0 && (inSync || o.Info.SyncInProgress) && !overdue(v, o) && (ready == nil || o.Info.Offset > ready.Offset) {
+		} else if o.Info.Priority > 0 && (inSync || o.Info.SyncInProgress) && !replyOverdue(v, o) && (ready == nil || o.Info.Offset > ready.Offset) {
 			ready = o.Info
 		}
 		if most == nil || o.Info.Keys > most.Keys {
-			most, out.What = o.Info, fmt.Sprintf("%s was restarted and came back with %s", m.Address, compared(master.Start, in.Addr, o.Info))
+			most, out.Reason = o.Info, fmt.Sprintf("%s was restarted and came back with %s", m.Address, describeLoss(master.Start, in.Addr, o.Info))
 		}
 	}
 	if most == nil {
-		return Lost{Stale: unreadSinceRestart(v)}
+		return RestartLoss{Stale: unreadSinceRestart(v)}
 	}
 	if ready != nil && !open {
-		out.Skipped = skipped(v, ready)
+		out.Skipped = skippedReplicas(v, ready)
 		out.Stale = slices.DeleteFunc(out.Stale, func(a raftfsm.Addr) bool { return slices.Contains(out.Skipped, a) })
 	}
 	return out
@@ -83,18 +83,18 @@ func GuardEnabled(v observed.View) bool {
 	return m.Options.RestartGuard && v.State.FeatureLevel() >= guardLevel && !m.Restored && !m.InMaintenance(m.Address)
 }
 
-// guarded reports whether the master has just been restarted, and the guard may act.
-func guarded(v observed.View) bool {
+// inGuardWindow reports whether the master has just been restarted, and the guard may act.
+func inGuardWindow(v observed.View) bool {
 	m := v.Master
 	master, _ := v.Info(m.Address)
 	switch {
 	case !GuardEnabled(v) || master == nil || master.Loading:
 		return false
 	case master.Role != raftfsm.RoleMaster: // it cannot take writes, so there is no time limit
-		return !master.MasterLinkUp && !master.SyncInProgress && len(Masters(v)) == 0 && (IsReplaced(v, m.Failover) || CameBackEmpty(v, master))
+		return !master.MasterLinkUp && !master.SyncInProgress && len(OtherMasters(v)) == 0 && (ReplacesLossyMaster(v, m.Failover) || CameBackEmpty(v, master))
 	}
 	o, _ := v.Observe(m.Address)
-	return IsReplaced(v, m.Failover) || v.Now.Sub(o.Start.At) <= GuardTime && wasRestarted(v)
+	return ReplacesLossyMaster(v, m.Failover) || v.Now.Sub(o.Start.At) <= GuardWindow && wasRestarted(v)
 }
 
 // wasRestarted reports whether the master's present history began with a restart, not with a
@@ -122,7 +122,7 @@ func hasLostData(v observed.View, in raftfsm.Instance, i *detector.Info, inSync 
 	}
 	c := Compare(v, in, i)
 	switch {
-	case c.Behind() && !(start.Estimated && inSync && c.Base == start.Parent): // at that very position, the replica is the better witness
+	case c.OnlyBehind() && !(start.Estimated && inSync && c.Base == start.Parent): // at that very position, the replica is the better witness
 		return false
 	case start.Source == detector.SourceNothing:
 		return i.Keys > 0
@@ -146,8 +146,8 @@ func isProvenAhead(v observed.View, a raftfsm.Addr, c Comparison, p raftfsm.Posi
 // from the master yet.
 func hasResynced(v observed.View, i *detector.Info) bool {
 	master, _ := v.Observe(v.Master.Address)
-	committed := v.Fact().RunID == master.Info.RunID && v.Fact().ReplID == i.ReplID
-	unknown := i.MasterLinkUp && !lineageOf(v).knows(i.ReplID) && i.ReplID != master.Start.Before.ReplID
+	committed := v.MasterRecord().RunID == master.Info.RunID && v.MasterRecord().ReplID == i.ReplID
+	unknown := i.MasterLinkUp && !masterBranches(v).includesID(i.ReplID) && i.ReplID != master.Start.Before.ReplID
 	return i.History().Continues(master.Info.ReplID) || committed || unknown
 }
 
@@ -165,29 +165,29 @@ func unreadSinceRestart(v observed.View) []raftfsm.Addr {
 	master, _ := v.Observe(v.Master.Address)
 	return slices.DeleteFunc(v.ReplicaAddrs(), func(a raftfsm.Addr) bool {
 		o, _ := v.Observe(a)
-		return o.Info == nil || !v.AnsweredLately(a) || overdue(v, o) || !o.InfoAt.Before(master.Start.At)
+		return o.Info == nil || !v.RespondedRecently(a) || replyOverdue(v, o) || !o.InfoAt.Before(master.Start.At)
 	})
 }
 
-// overdue reports whether this node has no connection to an instance, or has waited [ReplyTime] for its reply.
-func overdue(v observed.View, o detector.Observation) bool {
-	return !o.Connected || !o.LastPingSent.IsZero() && v.Now.Sub(o.LastPingSent) >= ReplyTime
+// replyOverdue reports whether this node has no connection to an instance, or has waited [ReplyTimeout] for its reply.
+func replyOverdue(v observed.View, o detector.Observation) bool {
+	return !o.Connected || !o.LastPingSent.IsZero() && v.Now.Sub(o.LastPingSent) >= ReplyTimeout
 }
 
-// skipped returns the replicas that have not responded since the restart, and that the guard does
+// skippedReplicas returns the replicas that have not responded since the restart, and that the guard does
 // not wait for. Such a replica may have died with the master, and by the time it is considered
 // down, the others have resynced. The guard does wait for one that was seen to be ahead of the ready
 // replica, until the resync of the ready replica begins.
-func skipped(v observed.View, ready *detector.Info) []raftfsm.Addr {
+func skippedReplicas(v observed.View, ready *detector.Info) []raftfsm.Addr {
 	return slices.DeleteFunc(v.ReplicaAddrs(), func(a raftfsm.Addr) bool {
 		o, _ := v.Observe(a)
-		return o.Info == nil || o.Info.Role != raftfsm.RoleReplica || readSinceRestart(v, a) || !overdue(v, o) ||
+		return o.Info == nil || o.Info.Role != raftfsm.RoleReplica || readSinceRestart(v, a) || !replyOverdue(v, o) ||
 			!ready.SyncInProgress && o.Info.ReplID == ready.ReplID && o.Info.Offset > ready.Offset
 	})
 }
 
-// compared describes what a restarted master loaded, and what the replica at an address has.
-func compared(master *detector.Start, a raftfsm.Addr, replica *detector.Info) string {
+// describeLoss describes what a restarted master loaded, and what the replica at an address has.
+func describeLoss(master *detector.Start, a raftfsm.Addr, replica *detector.Info) string {
 	switch {
 	case master.Keys.Total < replica.Keys:
 		return fmt.Sprintf("%d keys; %s has %d", master.Keys.Total, a, replica.Keys)
@@ -197,16 +197,16 @@ func compared(master *detector.Start, a raftfsm.Addr, replica *detector.Info) st
 	return fmt.Sprintf("%d KiB of data; %s has %d KiB", master.Loaded.Size>>10, a, replica.Size>>10)
 }
 
-// LostNothingTo reports whether the master is to be replaced because it lost data, and the instance
+// HasNoneOfLostData reports whether the master is to be replaced because it lost data, and the instance
 // has none of that data.
-func LostNothingTo(v observed.View, a raftfsm.Addr) bool {
-	lost := LostData(v)
+func HasNoneOfLostData(v observed.View, a raftfsm.Addr) bool {
+	lost := FindRestartLoss(v)
 	return lost.RunID != "" && !slices.Contains(lost.Holders, a)
 }
 
-// MasterLostData reports whether the master restarted during an open failover, without data that
+// MasterLostCandidateData reports whether the master restarted during an open failover, without data that
 // the candidate has. The candidate may be promoted already.
-func MasterLostData(v observed.View, f *raftfsm.Failover) bool {
+func MasterLostCandidateData(v observed.View, f *raftfsm.Failover) bool {
 	master, _ := v.Info(v.Master.Address)
 	candidate, _ := v.Info(f.To)
 	if master == nil || CameBackEmpty(v, master) {
@@ -217,9 +217,9 @@ func MasterLostData(v observed.View, f *raftfsm.Failover) bool {
 	return restarted && candidate != nil && hasLostData(v, in, candidate, f.Dropped.None() || v.State.FeatureLevel() < raftfsm.QuarantineLevel)
 }
 
-// IsReplaced reports whether a failover replaces the present process of the committed master
+// ReplacesLossyMaster reports whether a failover replaces the present process of the committed master
 // because that process lost data.
-func IsReplaced(v observed.View, f *raftfsm.Failover) bool {
+func ReplacesLossyMaster(v observed.View, f *raftfsm.Failover) bool {
 	if f == nil || f.Switched || f.LostRunID == "" {
 		return false
 	}
@@ -227,36 +227,36 @@ func IsReplaced(v observed.View, f *raftfsm.Failover) bool {
 	return master == nil || master.RunID == f.LostRunID
 }
 
-// SavesData reports whether a failover is to save data that the committed master has lost. An
+// FailoverRescuesData reports whether a failover is to save data that the committed master has lost. An
 // automatic failover that is already open does that even without restart-guard.
-func SavesData(v observed.View) bool {
+func FailoverRescuesData(v observed.View) bool {
 	f := v.Master.Failover
-	return GuardActs(v) || f != nil && !f.Switched && f.Kind == raftfsm.KindAutomatic && MasterLostData(v, f)
+	return GuardReplacesMaster(v) || f != nil && !f.Switched && f.Kind == raftfsm.KindAutomatic && MasterLostCandidateData(v, f)
 }
 
-// GuardActs reports whether restart-guard replaces the committed master. Only such a failover may
+// GuardReplacesMaster reports whether restart-guard replaces the committed master. Only such a failover may
 // promote a replica that the fence has given up.
-func GuardActs(v observed.View) bool {
-	return IsReplaced(v, v.Master.Failover) || LostData(v).RunID != ""
+func GuardReplacesMaster(v observed.View) bool {
+	return ReplacesLossyMaster(v, v.Master.Failover) || FindRestartLoss(v).RunID != ""
 }
 
-// CopiedLoss reports whether a replica has resynced from a master that lost its data.
-func CopiedLoss(v observed.View, i *detector.Info) bool {
+// ResyncedAfterLoss reports whether a replica has resynced from a master that lost its data.
+func ResyncedAfterLoss(v observed.View, i *detector.Info) bool {
 	master, _ := v.Info(v.Master.Address)
-	return master != nil && i.ReplID == master.ReplID && SavesData(v)
+	return master != nil && i.ReplID == master.ReplID && FailoverRescuesData(v)
 }
 
-// StillHas reports whether a replica that is resyncing from such a master still has its own data.
+// StillHasLostData reports whether a replica that is resyncing from such a master still has its own data.
 // It does until it begins to load the new data. Redis before 7.0 hides its offset meanwhile.
-func StillHas(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
-	return i.SyncInProgress && (i.Keys > 0 || i.Offset > 1) && i.History().Continues(in.SyncedReplID) && SavesData(v)
+func StillHasLostData(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
+	return i.SyncInProgress && (i.Keys > 0 || i.Offset > 1) && i.History().Continues(in.SyncedReplID) && FailoverRescuesData(v)
 }
 
 // CandidateIsEmpty reports whether the candidate of a failover that is to save data lost that data
 // before its promotion. A candidate that is still at the offset at which it was chosen was empty by
 // right: its keys were deleted after the master's last save.
 func CandidateIsEmpty(f *raftfsm.Failover, promoted *detector.Info) bool {
-	unchanged := measured(f) > 1 && promoted.SecondOffset-1 == measured(f)
+	unchanged := candidateOffset(f) > 1 && promoted.SecondOffset-1 == candidateOffset(f)
 	return f.LostRunID != "" && promoted.Keys == 0 && !unchanged
 }
 
@@ -268,7 +268,7 @@ func InSync(v observed.View, a raftfsm.Addr) bool {
 	switch {
 	case master.Outage.Ongoing:
 		return o.InSyncUntil(master.Outage.Since)
-	case guarded(v):
+	case inGuardWindow(v):
 		return o.InSyncUntil(master.Start.Exited)
 	}
 	return o.InSyncUntil(v.Now)

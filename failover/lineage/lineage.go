@@ -8,21 +8,21 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// lineage is the committed lineage of a master, plus its present history if that is not committed
+// branches is the committed lineage of a master, plus its present history if that is not committed
 // yet. The last branch is the master's present history.
-type lineage raftfsm.Lineage
+type branches raftfsm.Lineage
 
-func lineageOf(v observed.View) lineage {
+func masterBranches(v observed.View) branches {
 	l := v.Master.Lineage
 	master, _ := v.Observe(v.Master.Address)
 	if b, missing := master.Branch(l); missing {
 		l = append(slices.Clip(l), b)
 	}
-	return lineage(l)
+	return branches(l)
 }
 
 // index returns the newest branch before the index end that began a history, or -1.
-func (l lineage) index(replID string, end int) int {
+func (l branches) index(replID string, end int) int {
 	for n := end - 1; n >= 0; n-- {
 		if l[n].ReplID == replID {
 			return n
@@ -31,16 +31,16 @@ func (l lineage) index(replID string, end int) int {
 	return -1
 }
 
-// knows reports whether a history is, or was, the master's.
-func (l lineage) knows(replID string) bool {
-	return observed.Known(replID) && slices.ContainsFunc(l, func(b raftfsm.Branch) bool {
+// includesID reports whether a history is, or was, the master's.
+func (l branches) includesID(replID string) bool {
+	return observed.IsKnownID(replID) && slices.ContainsFunc(l, func(b raftfsm.Branch) bool {
 		return b.ReplID == replID || b.Parent.ReplID == replID
 	})
 }
 
 // ancestry returns the branches that lead to the master's present data, newest first. The other
 // branches were abandoned by a restart or a failover.
-func (l lineage) ancestry() (branches []int) {
+func (l branches) ancestry() (branches []int) {
 	for n := len(l) - 1; n >= 0; n = l.index(l[n].Parent.ReplID, n) {
 		branches = append(branches, n)
 		if l[n].Parent.Offset < 0 { // the data is older than the parent, so it does not include the parent's ancestors
@@ -51,9 +51,9 @@ func (l lineage) ancestry() (branches []int) {
 }
 
 // departure returns the branch at which the master's ancestry left a history.
-func (l lineage) departure(replID string) (raftfsm.Branch, bool) {
+func (l branches) departure(replID string) (raftfsm.Branch, bool) {
 	for _, n := range l.ancestry() {
-		if observed.Known(replID) && l[n].Parent.ReplID == replID {
+		if observed.IsKnownID(replID) && l[n].Parent.ReplID == replID {
 			return l[n], true
 		}
 	}
@@ -62,7 +62,7 @@ func (l lineage) departure(replID string) (raftfsm.Branch, bool) {
 
 // successor returns the branch of the master's ancestry that replaced an abandoned branch. For -1,
 // an unknown history, it returns the newest branch.
-func (l lineage) successor(abandoned int) raftfsm.Branch {
+func (l branches) successor(abandoned int) raftfsm.Branch {
 	for _, n := range slices.Backward(l.ancestry()) {
 		if abandoned >= 0 && n > abandoned {
 			return l[n]
@@ -73,7 +73,7 @@ func (l lineage) successor(abandoned int) raftfsm.Branch {
 
 // lastRecorded returns the newest history that the state records for an instance. The offset is not
 // recorded: a former master may have all of its history, and nothing is known about a replica.
-func (l lineage) lastRecorded(in raftfsm.Instance) raftfsm.Position {
+func (l branches) lastRecorded(in raftfsm.Instance) raftfsm.Position {
 	for _, b := range slices.Backward(l) {
 		if b.ReplID == in.SyncedReplID {
 			break

@@ -31,9 +31,9 @@ func Loss(f *raftfsm.Failover, promoted raftfsm.Instance, old *detector.Info) ra
 	return least
 }
 
-// LossOf is that of the open failover, with what this leadership has seen of the old master; else as it was when the new one was
+// OpenFailoverLoss is that of the open failover, with what this leadership has seen of the old master; else as it was when the new one was
 // promoted, which may have been restarted since.
-func LossOf(v observed.View, f *raftfsm.Failover) raftfsm.Loss {
+func OpenFailoverLoss(v observed.View, f *raftfsm.Failover) raftfsm.Loss {
 	if v.Memory.Follow.OldMaster == nil && f.Loss != (raftfsm.Loss{}) {
 		return f.Loss
 	}
@@ -41,9 +41,9 @@ func LossOf(v observed.View, f *raftfsm.Failover) raftfsm.Loss {
 	return Loss(f, promoted, v.Memory.Follow.OldMaster)
 }
 
-// LostFrom returns where in the replication stream of a master beside the committed one the part begins that the committed one never had, and an earlier offset that
+// LostWritesOffset returns where in the replication stream of a master beside the committed one the part begins that the committed one never had, and an earlier offset that
 // INFO once showed, -1 for none. ok is false where that is not known: the two have no history in common, or one came back from a copy on its disk.
-func LostFrom(m *raftfsm.Master, f *raftfsm.Failover, old, master *detector.Info) (offset, earlier int64, ok bool) {
+func LostWritesOffset(m *raftfsm.Master, f *raftfsm.Failover, old, master *detector.Info) (offset, earlier int64, ok bool) {
 	earlier = -1
 	if f != nil && f.OldReplID == old.ReplID {
 		earlier = f.OldOffset

@@ -26,7 +26,7 @@ func TestLostFrom(t *testing.T) {
 		{"one that was restarted", f, &detector.Info{ReplID: "x", SecondOffset: -1}, next, 0, -1, false},
 		{"nothing in common", nil, old, &detector.Info{ReplID: "x", SecondOffset: -1}, 0, -1, false},
 	} {
-		if offset, earlier, ok := LostFrom(m, c.f, c.old, c.master); ok != c.ok || ok && (offset != c.offset || earlier != c.earlier) {
+		if offset, earlier, ok := LostWritesOffset(m, c.f, c.old, c.master); ok != c.ok || ok && (offset != c.offset || earlier != c.earlier) {
 			t.Errorf("%s: got %d, %d, %v; want %d, %d, %v", c.name, offset, earlier, ok, c.offset, c.earlier, c.ok)
 		}
 	}

@@ -14,15 +14,15 @@ import (
 type Relation int
 
 const (
-	// Present data is of the master's present history, or has branched off from it.
-	Present Relation = iota
-	// Former data is a beginning of that history, from before the master was promoted.
-	Former
+	// Current data is of the master's present history, or has branched off from it.
+	Current Relation = iota
+	// Previous data is a beginning of that history, from before the master was promoted.
+	Previous
 	// Orphaned data is of the history under which the replica was last in sync here. The master has begun another that
 	// nobody has taken over: it came back without its data, and the replicas alone still have the group's.
 	Orphaned
-	// Kept data is what the append-only file of a restarted instance holds: the group's, without its history (see keeps).
-	Kept
+	// FromAOF data is what the append-only file of a restarted instance holds: the group's, without its history (see keeps).
+	FromAOF
 	// Superseded data is that of a former master, and lacks what was written since another took its place.
 	Superseded
 	// Older data is what a replica had before a full copy that never came to its end.
@@ -35,13 +35,13 @@ const (
 
 func (k Relation) String() string {
 	switch k {
-	case Present:
+	case Current:
 		return "from the master's current replication history"
-	case Former:
+	case Previous:
 		return "from the master's previous replication history"
 	case Orphaned:
 		return "from a replication history that the master has lost"
-	case Kept:
+	case FromAOF:
 		return "from its AOF, loaded at a restart"
 	case Superseded:
 		return "from before it was replaced as the master"
@@ -63,54 +63,54 @@ type Data struct {
 	History string
 }
 
-// Of compares the data of an instance with the group's.
-func Of(v observed.View, in raftfsm.Instance, i *detector.Info) Data {
-	l, master := i.History(), v.Fact()
+// Classify compares the data of an instance with the group's.
+func Classify(v observed.View, in raftfsm.Instance, i *detector.Info) Data {
+	l, master := i.History(), v.MasterRecord()
 	out := Data{Relation: None, Shared: -1, History: l.ReplID}
 	// The histories of data that is not whole tell nothing of it: it may be an old file's.
-	switch whole := i.Role != raftfsm.RoleReplica || i.SyncInProgress || i.Promotable(in.SyncedReplID, Reached(v, i)); {
-	case FirstCopy(v, in, i):
-		out.Relation, out.Shared = Present, l.Offset
+	switch whole := i.Role != raftfsm.RoleReplica || i.SyncInProgress || i.Promotable(in.SyncedReplID, MasterOffset(v, i)); {
+	case HasFirstSync(v, in, i):
+		out.Relation, out.Shared = Current, l.Offset
 	case whole && l.SameHistory(observed.HistoryOf(master)):
-		out.Relation, out.Shared = Present, l.Offset
+		out.Relation, out.Shared = Current, l.Offset
 	case whole && l.PromotedFrom(master.ReplID):
-		out.Relation, out.Shared = Present, min(l.Offset, l.SecondOffset-1)
-	case whole && observed.Known(master.ReplID2) && l.Continues(master.ReplID2) && !ReplacedAsMaster(v, in.Addr):
-		if SavesData(v) { // the master came back with an older part of it
+		out.Relation, out.Shared = Current, min(l.Offset, l.SecondOffset-1)
+	case whole && observed.IsKnownID(master.ReplID2) && l.Continues(master.ReplID2) && !ReplacedAsMaster(v, in.Addr):
+		if FailoverRescuesData(v) { // the master came back with an older part of it
 			out.Relation = Orphaned
 		} else if l.IsPrefixOf(detector.History{ReplID2: master.ReplID2, SecondOffset: master.SecondOffset}) {
-			out.Relation, out.Shared = Former, l.Offset
+			out.Relation, out.Shared = Previous, l.Offset
 		}
-	case whole && l.Continues(in.SyncedReplID) && (!takenOver(v) || SavesData(v)):
+	case whole && l.Continues(in.SyncedReplID) && (!masterHistoryReplicated(v) || FailoverRescuesData(v)):
 		out.Relation = Orphaned
 	default:
-		if out.Relation = Uncertain(v, in, i); out.Relation == Kept {
+		if out.Relation = FallbackRelation(v, in, i); out.Relation == FromAOF {
 			out.History = in.KeptReplID
 		}
 	}
 	return out
 }
 
-// ForeignHistory says in words why the data of a replica is not of the group.
-func ForeignHistory(v observed.View, i *detector.Info) string {
-	master := v.Fact()
-	if observed.Known(master.ReplID2) && i.History().Continues(master.ReplID2) {
-		return fmt.Sprintf("it is at offset %d of replication history %s, but the master branched off from that history at offset %d", i.Offset, observed.Short(master.ReplID2), master.SecondOffset)
+// HistoryMismatchReason says in words why the data of a replica is not of the group.
+func HistoryMismatchReason(v observed.View, i *detector.Info) string {
+	master := v.MasterRecord()
+	if observed.IsKnownID(master.ReplID2) && i.History().Continues(master.ReplID2) {
+		return fmt.Sprintf("it is at offset %d of replication history %s, but the master branched off from that history at offset %d", i.Offset, observed.ShortID(master.ReplID2), master.SecondOffset)
 	}
-	return fmt.Sprintf("its replication ID is %s, but the master's is %s", observed.Short(i.ReplID), observed.Short(master.ReplID))
+	return fmt.Sprintf("its replication ID is %s, but the master's is %s", observed.ShortID(i.ReplID), observed.ShortID(master.ReplID))
 }
 
-// FirstCopy reports whether a replica has copied the committed master, which died before anybody read it again: Redis begins another history for its first
+// HasFirstSync reports whether a replica has copied the committed master, which died before anybody read it again: Redis begins another history for its first
 // replica. One that had its link in the first minute after its start had no other master before.
-func FirstCopy(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
+func HasFirstSync(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	return in.SyncedReplID == "" && !i.SyncInProgress && !i.Loading && !i.AsyncLoading && (i.Keys > 0 || i.Offset > 1) &&
-		Names(v.Master, i) && i.Uptime-i.MasterLinkDown <= time.Minute && (i.ReplID == v.Fact().ReplID || !takenOver(v))
+		Names(v.Master, i) && i.Uptime-i.MasterLinkDown <= time.Minute && (i.ReplID == v.MasterRecord().ReplID || !masterHistoryReplicated(v))
 }
 
-// takenOver reports whether any replica has taken over the master's present history: then that is the group's data.
-func takenOver(v observed.View) bool {
-	id := v.Fact().ReplID
-	if !observed.Known(id) {
+// masterHistoryReplicated reports whether any replica has taken over the master's present history: then that is the group's data.
+func masterHistoryReplicated(v observed.View) bool {
+	id := v.MasterRecord().ReplID
+	if !observed.IsKnownID(id) {
 		return false
 	}
 	for _, in := range v.Replicas() {
@@ -124,11 +124,11 @@ func takenOver(v observed.View) bool {
 	return false
 }
 
-// Reached returns the offset that the master is known to have come to in the history of the replica's data, -1 for unknown. What was read of it
+// MasterOffset returns the offset that the master is known to have come to in the history of the replica's data, -1 for unknown. What was read of it
 // long before it fell silent does not say: a node that has just begun to lead may have read it a minute ago.
-func Reached(v observed.View, i *detector.Info) int64 {
+func MasterOffset(v observed.View, i *detector.Info) int64 {
 	o, ok := v.Observe(v.Master.Address)
-	if !ok || o.Info == nil || !o.Info.History().SameHistory(i.History()) || o.LastReply.Sub(o.InfoAt) > observed.RestAge {
+	if !ok || o.Info == nil || !o.Info.History().SameHistory(i.History()) || o.LastReply.Sub(o.InfoAt) > observed.IdleInfoAge {
 		return -1
 	}
 	return o.Info.Offset
@@ -136,11 +136,11 @@ func Reached(v observed.View, i *detector.Info) int64 {
 
 // Names reports whether a replica had a link to the instance at the group's address since it started: that one was the master then, also where it is gone.
 func Names(m *raftfsm.Master, i *detector.Info) bool {
-	return LooksFor(m, i) && (i.MasterLinkUp || i.MasterLinkDown >= 0)
+	return TargetsMaster(m, i) && (i.MasterLinkUp || i.MasterLinkDown >= 0)
 }
 
-// LooksFor reports whether an instance is a replica of the committed master, with or without a link.
-func LooksFor(m *raftfsm.Master, i *detector.Info) bool {
+// TargetsMaster reports whether an instance is a replica of the committed master, with or without a link.
+func TargetsMaster(m *raftfsm.Master, i *detector.Info) bool {
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	return i.Role == raftfsm.RoleReplica && err == nil && at == m.Address
 }

@@ -14,17 +14,17 @@ import (
 type Memory struct {
 	// Master and Open say since when things are as they are. Every rule may read them.
 	Master Master
-	Open   Open
+	Open   OpenFailover
 
 	// Each further part belongs to the rule that stands beside it. The executor notes there what came of that rule's steps.
-	Search   Search   // findMaster
-	Attempts Attempts // begin, and beforeSwitch where it begins another failover
-	Check    Check    // pauseUntilChecked
-	Roles    Roles    // compareRoles, and confirm, which ends its doubt
-	Fence    Fence    // limitWrites
-	Move     Move     // moveClients
-	Follow   Follow   // follow
-	Last     Last     // readPending
+	Search       Search       // findMaster
+	Attempts     Attempts     // begin, and beforeSwitch where it begins another failover
+	WritePause   WritePause   // pauseUntilChecked
+	Roles        Roles        // compareRoles, and confirm, which ends its doubt
+	Fence        Fence        // limitWrites
+	Move         Move         // moveClients
+	Follow       Follow       // follow
+	LastFailover LastFailover // readPending
 }
 
 // Master is what was seen of the committed master over time.
@@ -38,12 +38,12 @@ type Master struct {
 	ReplicaSince  time.Time
 	MinoritySince time.Time
 	Absence       Absence
-	// HadKeys is the run id of its last process that was read as a master with keys.
-	HadKeys string
+	// RunIDWithKeys is the run id of its last process that was read as a master with keys.
+	RunIDWithKeys string
 }
 
-// Open is what was seen of the open failover over time.
-type Open struct {
+// OpenFailover is what was seen of the open failover over time.
+type OpenFailover struct {
 	// Epoch is that of the failover last seen, Since when this leadership first saw it and SwitchedSince when it first saw it switched. ChainSince is when it first
 	// saw the failover at the beginning of the chain that replaced each other.
 	Epoch         uint64
@@ -54,16 +54,16 @@ type Open struct {
 
 // Roles is what is remembered of the roles of the instances.
 type Roles struct {
-	// Rested is when the group was last seen at rest. Somebody may have changed its roles until then.
-	Rested time.Time
-	// Alone: in this leadership, and since it was away last, the committed master was seen to be the only one.
-	Alone bool
-	// HeldEmpty is the run id of the empty master because of which the group is held. It stays until the order that ends the hold is carried out.
-	HeldEmpty string
+	// SuspendedAt is when the group was last seen at rest. Somebody may have changed its roles until then.
+	SuspendedAt time.Time
+	// SoleMaster: in this leadership, and since it was away last, the committed master was seen to be the only one.
+	SoleMaster bool
+	// EmptyMasterRunID is the run id of the empty master because of which the group is held. It stays until the order that ends the hold is carried out.
+	EmptyMasterRunID string
 }
 
-// Check is the restarted process whose writes were last paused, and when.
-type Check struct {
+// WritePause is the restarted process whose writes were last paused, and when.
+type WritePause struct {
 	RunID    string
 	PausedAt time.Time
 }
@@ -76,83 +76,83 @@ type Move struct {
 
 // Follow is what the instances were told since the switch.
 type Follow struct {
-	// Repointed is when each instance was last told to follow the committed master.
-	Repointed map[raftfsm.Addr]time.Time
-	// Avoid is until when an instance is told nothing, because the last attempt failed.
-	Avoid map[raftfsm.Addr]time.Time
-	// Saved is the epoch of the failover whose new master was told to save its configuration; Unsaved counts the attempts at that which never came to it.
-	Saved   uint64
-	Unsaved int
+	// RepointedAt is when each instance was last told to follow the committed master.
+	RepointedAt map[raftfsm.Addr]time.Time
+	// RetryAt is until when an instance is told nothing, because the last attempt failed.
+	RetryAt map[raftfsm.Addr]time.Time
+	// SavedEpoch is the epoch of the failover whose new master was told to save its configuration; Unsaved counts the attempts at that which never came to it.
+	SavedEpoch   uint64
+	SaveFailures int
 	// OldMaster is what the old master said of itself before it was demoted; nil while it was not seen.
 	OldMaster *detector.Info
 }
 
-// Avoids reports whether an instance is to be left alone for now.
-func (f Follow) Avoids(a raftfsm.Addr, now time.Time) bool { return now.Before(f.Avoid[a]) }
+// InBackoff reports whether an instance is to be left alone for now.
+func (f Follow) InBackoff(a raftfsm.Addr, now time.Time) bool { return now.Before(f.RetryAt[a]) }
 
 // Attempts are those that failed since the master was last well.
 type Attempts struct {
 	// Failed counts them on each candidate. The last one failed At, and Why.
-	Failed map[raftfsm.Addr]int
-	At     time.Time
-	Why    string
+	Failed       map[raftfsm.Addr]int
+	LastFailedAt time.Time
+	LastError    string
 	// Aborted counts the automatic failovers that were given up. The next one begins at Again.
 	Aborted int
-	Again   time.Time
+	RetryAt time.Time
 }
 
-// Last is what is remembered of the failover that ended last.
-type Last struct {
+// LastFailover is what is remembered of the failover that ended last.
+type LastFailover struct {
 	// Since is when it ended, or when this leadership began. Each instance that it gave up was first read after that at Reread.
-	Since  time.Time
-	Reread map[raftfsm.Addr]time.Time
+	Since       time.Time
+	FirstReadAt map[raftfsm.Addr]time.Time
 }
 
 // Fence is what is remembered of the settings by which a master's writes depend on its replicas.
 type Fence struct {
-	// Given are what the master was last given, and Own the instances that were seen to have their own settings since they were master last.
-	Given Limits
-	Own   map[raftfsm.Addr]bool
-	// Again is when an instance whose settings could not be read or changed is tried once more.
-	Again map[raftfsm.Addr]time.Time
-	// Cut: this node has no connection to a replica on which the master's writes depend, the last time since CutAt.
-	Cut   bool
-	CutAt time.Time
+	// Applied are what the master was last given, and Own the instances that were seen to have their own settings since they were master last.
+	Applied      AppliedLimits
+	HasOwnLimits map[raftfsm.Addr]bool
+	// RetryAt is when an instance whose settings could not be read or changed is tried once more.
+	RetryAt map[raftfsm.Addr]time.Time
+	// Disconnected: this node has no connection to a replica on which the master's writes depend, the last time since CutAt.
+	Disconnected  bool
+	ConnChangedAt time.Time
 	// LagSince is when the master was first seen to have heard nothing of such a replica for a while.
 	LagSince time.Time
 }
 
 // Search is what the last search for the master of an unverified group came to.
 type Search struct {
-	// Missing says why it was not found, at the moment At.
-	Missing string
-	At      time.Time
-	// NobodySince is since when that was because nobody answered who could be it; zero for another reason.
-	NobodySince time.Time
+	// NotFoundReason says why it was not found, at the moment At.
+	NotFoundReason string
+	At             time.Time
+	// NoMasterSince is since when that was because nobody answered who could be it; zero for another reason.
+	NoMasterSince time.Time
 }
 
 // Absence is what this leadership remembers of the committed master's last absence: it gave no answer, or another process took its place. Somebody may
 // have promoted a replica meanwhile.
 type Absence struct {
-	// Away: it is absent, and gave its last reply at Heard.
-	Away  bool
-	Heard time.Time
+	// Ongoing: it is absent, and gave its last reply at Heard.
+	Ongoing   bool
+	LastReply time.Time
 	// RunID is of the process that was read last.
 	RunID string
-	// Back is what it said first after its return, which was read at Ended; nil where it was never away.
-	Back  *detector.Info
-	Ended time.Time
+	// FirstInfo is what it said first after its return, which was read at Ended; nil where it was never away.
+	FirstInfo *detector.Info
+	EndedAt   time.Time
 }
 
-// Limits are the settings that a process was given, and when.
-type Limits struct {
+// AppliedLimits are the settings that a process was given, and when.
+type AppliedLimits struct {
 	RunID string
 	raftfsm.WriteLimits
 	At time.Time
 }
 
-// Since returns when a condition began to hold: its former value, now, or never.
-func Since(holds bool, began, now time.Time) time.Time {
+// TrueSince returns when a condition began to hold: its former value, now, or never.
+func TrueSince(holds bool, began, now time.Time) time.Time {
 	switch {
 	case !holds:
 		return time.Time{}

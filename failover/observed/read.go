@@ -20,48 +20,48 @@ func (v View) Info(a raftfsm.Addr) (i *detector.Info, fresh bool) {
 
 // MaxInfoAge returns how old INFO may be to decide by: two probe periods.
 func (v View) MaxInfoAge() time.Duration {
-	if v.Glance {
-		return RestAge
+	if v.AllowOldInfo {
+		return IdleInfoAge
 	}
 	return 2 * v.ProbePeriod()
 }
 
-// RestAge is how old a reading may be to find a group in order by: INFO is read every 10 s where nothing happens, and every 15 s at least.
-const RestAge = 20 * time.Second
+// IdleInfoAge is how old a reading may be to find a group in order by: INFO is read every 10 s where nothing happens, and every 15 s at least.
+const IdleInfoAge = 20 * time.Second
 
 // ProbePeriod is between two PINGs to an instance.
 func (v View) ProbePeriod() time.Duration { return detector.ProbePeriod(v.Master.Options.DownAfter) }
 
-// ReadSince reports whether the last INFO of an instance came in this leadership, and since the committed master is this one.
-func (v View) ReadSince(a raftfsm.Addr) bool {
+// ReadUnderCurrentMaster reports whether the last INFO of an instance came in this leadership, and since the committed master is this one.
+func (v View) ReadUnderCurrentMaster(a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
 	return !o.InfoAt.Before(v.Memory.Master.Since)
 }
 
-// Answers reports whether this node gets replies from an instance.
-func (v View) Answers(a raftfsm.Addr) bool {
+// Responds reports whether this node gets replies from an instance.
+func (v View) Responds(a raftfsm.Addr) bool {
 	o, ok := v.Observe(a)
 	return ok && !o.Down && !o.AuthRejected && !o.LastReply.IsZero()
 }
 
-// Silent reports whether an instance that answered this node has not done so for half of down-after.
-func (v View) Silent(a raftfsm.Addr) bool {
+// Unresponsive reports whether an instance that answered this node has not done so for half of down-after.
+func (v View) Unresponsive(a raftfsm.Addr) bool {
 	o, ok := v.Observe(a)
 	return ok && !o.AuthRejected && !o.LastReply.IsZero() && v.Now.Sub(o.LastReply) >= v.Master.Options.DownAfter/2
 }
 
-// AnsweredLately reports whether an instance gave this node an acceptable reply a moment ago.
-func (v View) AnsweredLately(a raftfsm.Addr) bool {
+// RespondedRecently reports whether an instance gave this node an acceptable reply a moment ago.
+func (v View) RespondedRecently(a raftfsm.Addr) bool {
 	o, ok := v.Observe(a)
-	return ok && !o.Down && !o.LastReply.IsZero() && v.Now.Sub(o.LastReply) < max(Doubt, 2*v.ProbePeriod())
+	return ok && !o.Down && !o.LastReply.IsZero() && v.Now.Sub(o.LastReply) < max(VoteGracePeriod, 2*v.ProbePeriod())
 }
 
-// Doubt is how long votes from before this leadership are doubted where this node does not hold the master down itself. A
+// VoteGracePeriod is how long votes from before this leadership are doubted where this node does not hold the master down itself. A
 // node that was restarted stands by its old votes before it has probed anything; by then it has taken them back.
-const Doubt = 2 * time.Second
+const VoteGracePeriod = 2 * time.Second
 
-// Untouched reports whether the process that an INFO is of has taken no write since it started.
-func (v View) Untouched(a raftfsm.Addr, i *detector.Info) bool {
+// NoWritesSinceStart reports whether the process that an INFO is of has taken no write since it started.
+func (v View) NoWritesSinceStart(a raftfsm.Addr, i *detector.Info) bool {
 	o, _ := v.Observe(a)
 	o.Info = i
 	return o.Untouched()

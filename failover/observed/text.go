@@ -6,11 +6,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Clock is a moment of the day, for reasons.
-const Clock = "15:04:05.000 UTC"
+// TimeFormat is a moment of the day, for reasons.
+const TimeFormat = "15:04:05.000 UTC"
 
-// Join lists addresses in a sentence.
-func Join(addrs []raftfsm.Addr) string {
+// JoinAddrs lists addresses in a sentence.
+func JoinAddrs(addrs []raftfsm.Addr) string {
 	words := make([]string, len(addrs))
 	for i, a := range addrs {
 		words[i] = a.String()
@@ -18,13 +18,13 @@ func Join(addrs []raftfsm.Addr) string {
 	return text.Few(words, ", ")
 }
 
-// Known reports whether Redis shows a replication id, and not that there is none.
-func Known(id string) bool { return id != "" && id != zeroReplID }
+// IsKnownID reports whether Redis shows a replication id, and not that there is none.
+func IsKnownID(id string) bool { return id != "" && id != zeroReplID }
 
-// Short is as much of a replication id as a person compares.
-func Short(id string) string {
+// ShortID is as much of a replication id as a person compares.
+func ShortID(id string) string {
 	switch {
-	case !Known(id):
+	case !IsKnownID(id):
 		return "unknown"
 	case len(id) > 8:
 		return id[:8]

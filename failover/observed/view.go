@@ -20,28 +20,28 @@ type View struct {
 	// Renewed holds the nodes that stood by their reports in the present leadership. Nobody else's vote opens or continues
 	// an automatic failover.
 	Renewed map[string]bool
-	// Heard holds the Raft server ids of the members that the leader heard lately; nil where this node does not lead. Nobody
+	// Reachable holds the Raft server ids of the members that the leader heard lately; nil where this node does not lead. Nobody
 	// else is offered leadership.
-	Heard []string
+	Reachable []string
 	// NotProbing are, on the leader, members that have neither an answer from the group's master nor a verdict on it.
 	NotProbing []string
-	// Unaware are, on the leader, members that may not know yet of the switch of the open failover, and send clients to the old master.
-	Unaware []string
+	// UnawareOfSwitch are, on the leader, members that may not know yet of the switch of the open failover, and send clients to the old master.
+	UnawareOfSwitch []string
 	// Leader is the Raft server id of the leader that this node hears; "" for none.
 	Leader string
-	// Braked is why this node withholds its verdicts, doubting itself; "" where it does not.
-	Braked string
-	// Glance: INFO may be as old as it is where nothing happens. That is enough to tell what would be, and not to act on.
-	Glance bool
+	// BrakeReason is why this node withholds its verdicts, doubting itself; "" where it does not.
+	BrakeReason string
+	// AllowOldInfo: INFO may be as old as it is where nothing happens. That is enough to tell what would be, and not to act on.
+	AllowOldInfo bool
 	// Predicted: the master lives, and the view shows it dead to tell what would be. The replicas were not read since.
 	Predicted bool
-	// Since is the index of the state with which the present leadership began; votes up to it are older than it.
-	Since  uint64
-	Memory Memory
+	// LeadershipIndex is the index of the state with which the present leadership began; votes up to it are older than it.
+	LeadershipIndex uint64
+	Memory          Memory
 }
 
-// Fact returns what the state knows of the committed master.
-func (v View) Fact() raftfsm.Instance {
+// MasterRecord returns what the state knows of the committed master.
+func (v View) MasterRecord() raftfsm.Instance {
 	in, _ := v.Master.Instance(v.Master.Address)
 	return in
 }
@@ -50,7 +50,7 @@ func (v View) Fact() raftfsm.Instance {
 // INFO that this node read.
 func (v View) MasterIsReplica() bool {
 	i, _ := v.Info(v.Master.Address)
-	return i != nil && i.Role == raftfsm.RoleReplica && v.Fact().Role == raftfsm.RoleReplica
+	return i != nil && i.Role == raftfsm.RoleReplica && v.MasterRecord().Role == raftfsm.RoleReplica
 }
 
 // Instances returns the instances that take part in replication and in automatic decisions: all but the quarantined ones. The caller must not change the slice.
@@ -67,8 +67,8 @@ func (v View) Replicas() []raftfsm.Instance {
 	return slices.DeleteFunc(v.Master.Replicas(), func(in raftfsm.Instance) bool { return in.Quarantine != nil })
 }
 
-// Members returns the addresses of all instances, the master among them.
-func (v View) Members() []raftfsm.Addr {
+// AllAddrs returns the addresses of all instances, the master among them.
+func (v View) AllAddrs() []raftfsm.Addr {
 	var out []raftfsm.Addr
 	for _, in := range v.Master.Instances {
 		out = append(out, in.Addr)
@@ -85,11 +85,11 @@ func (v View) ReplicaAddrs() []raftfsm.Addr {
 	return out
 }
 
-// Unread returns those that answer and were not read lately.
-func (v View) Unread() []raftfsm.Addr {
+// StaleAddrs returns those that answer and were not read lately.
+func (v View) StaleAddrs() []raftfsm.Addr {
 	var out []raftfsm.Addr
 	for _, in := range v.Master.Instances {
-		if _, fresh := v.Info(in.Addr); !fresh && v.Answers(in.Addr) {
+		if _, fresh := v.Info(in.Addr); !fresh && v.Responds(in.Addr) {
 			out = append(out, in.Addr)
 		}
 	}
@@ -108,13 +108,13 @@ func (v View) Failovers() []*raftfsm.Failover {
 	return out
 }
 
-// HeldDown reports whether the quorum holds an instance down. The state machine lets nobody but an operator adopt such a one.
-func (v View) HeldDown(a raftfsm.Addr) bool {
+// DownByQuorum reports whether the quorum holds an instance down. The state machine lets nobody but an operator adopt such a one.
+func (v View) DownByQuorum(a raftfsm.Addr) bool {
 	return v.State.DownVotes(v.Master, a) >= v.Master.Options.Quorum
 }
 
-// Holds reports whether a node holds an instance down, for whatever cause.
-func (v View) Holds(node string, a raftfsm.Addr) bool {
+// HasDownVote reports whether a node holds an instance down, for whatever cause.
+func (v View) HasDownVote(node string, a raftfsm.Addr) bool {
 	for _, vote := range v.Master.Votes {
 		if vote.Node == node && vote.Instance == a {
 			return true
@@ -123,13 +123,13 @@ func (v View) Holds(node string, a raftfsm.Addr) bool {
 	return false
 }
 
-// NobodySince returns since when the group has had no master; zero where it has one.
-func (v View) NobodySince() time.Time {
+// NoMasterSince returns since when the group has had no master; zero where it has one.
+func (v View) NoMasterSince() time.Time {
 	if v.Memory.Master.DownSince.IsZero() {
 		return v.Memory.Master.ReplicaSince
 	}
 	return v.Memory.Master.DownSince
 }
 
-// MasterIsNew reports whether the committed master is another one than at the last look.
-func (v View) MasterIsNew() bool { return v.Memory.Master.Addr != v.Master.Address }
+// MasterChanged reports whether the committed master is another one than at the last look.
+func (v View) MasterChanged() bool { return v.Memory.Master.Addr != v.Master.Address }

@@ -26,8 +26,8 @@ type Measure struct {
 	For       time.Duration
 	// Urgent says that the last reading does not count, however young it is.
 	Urgent bool
-	// Awaits says that a replica could be promoted, and an instance that may have more data is waited for.
-	Awaits bool
+	// AwaitsData says that a replica could be promoted, and an instance that may have more data is waited for.
+	AwaitsData bool
 }
 
 func (Measure) step() {}
@@ -71,8 +71,8 @@ func (Begin) step() {}
 // Promote makes the failover's candidate a master, where it is not one already, and then the committed one.
 type Promote struct {
 	Failover *raftfsm.Failover
-	// Already says that the candidate was seen to be promoted; only the commit is missing.
-	Already bool
+	// AlreadyPromoted says that the candidate was seen to be promoted; only the commit is missing.
+	AlreadyPromoted bool
 }
 
 func (Promote) step() {}
@@ -183,8 +183,8 @@ type End struct {
 	Outcome raftfsm.FailoverOutcome
 	Reason  string
 	Loss    raftfsm.Loss
-	// Late says that failover-timeout has passed; nothing is waited for any more.
-	Late bool
+	// TimedOut says that failover-timeout has passed; nothing is waited for any more.
+	TimedOut bool
 }
 
 func (End) step() {}

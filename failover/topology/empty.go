@@ -20,20 +20,20 @@ func wouldEmpty(v observed.View, i, master *detector.Info) bool {
 	}
 	its, own := i.History(), master.History()
 	parted, known := its.Departs(own)
-	unused := v.Memory.Master.HadKeys != master.RunID
+	unused := v.Memory.Master.RunIDWithKeys != master.RunID
 	return !its.Related(own) || known && i.Offset >= parted && (its.PromotedFrom(master.ReplID) || unused)
 }
 
 // needsHold reports whether the group must be held to keep an instance from being emptied. That is the fallback if the instance cannot be quarantined.
 func needsHold(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
-	return !QuarantineEnabled(v) && in.Waiver != raftfsm.WaiverDiscarded && wouldEmpty(v, i, master) && !emptyChosen(v, master)
+	return !QuarantineEnabled(v) && in.Waiver != raftfsm.WaiverDiscarded && wouldEmpty(v, i, master) && !operatorChoseEmptyMaster(v, master)
 }
 
 func holdForEmpty(v observed.View, a raftfsm.Addr, i *detector.Info) steps.Step {
 	if v.State.FeatureLevel() < raftfsm.TypedReasonsLevel {
-		return Hold(v, []raftfsm.Addr{a}, frozen.EmptyMasterReason(a.String(), i.Keys, v.Master.Address.String()))
+		return HoldIfFresh(v, []raftfsm.Addr{a}, frozen.EmptyMasterReason(a.String(), i.Keys, v.Master.Address.String()))
 	}
-	step := Hold(v, []raftfsm.Addr{a}, fmt.Sprintf("%s has %d keys, and would lose them in a full resync from the empty master %s",
+	step := HoldIfFresh(v, []raftfsm.Addr{a}, fmt.Sprintf("%s has %d keys, and would lose them in a full resync from the empty master %s",
 		a, i.Keys, v.Master.Address))
 	if hold, ok := step.(steps.Hold); ok {
 		hold.EmptyMaster = true
@@ -42,32 +42,32 @@ func holdForEmpty(v observed.View, a raftfsm.Addr, i *detector.Info) steps.Step 
 	return step
 }
 
-// RememberEmpty returns [observed.Roles.HeldEmpty] after one more look at the group.
-func RememberEmpty(v observed.View) string {
+// RememberEmptyMaster returns [observed.Roles.EmptyMasterRunID] after one more look at the group.
+func RememberEmptyMaster(v observed.View) string {
 	switch m := v.Master; {
 	case m.HeldForEmptyMaster():
-		return v.Fact().RunID
+		return v.MasterRecord().RunID
 	case m.Hold == nil && m.Enforce:
-		return v.Memory.Roles.HeldEmpty
+		return v.Memory.Roles.EmptyMasterRunID
 	}
 	return ""
 }
 
-// emptyChosen reports whether an operator has chosen this master although the hold said that it is empty. An order that ends another hold empties nobody. Under a
+// operatorChoseEmptyMaster reports whether an operator has chosen this master although the hold said that it is empty. An order that ends another hold empties nobody. Under a
 // leader that has not seen the hold the group is held again.
-func emptyChosen(v observed.View, master *detector.Info) bool {
-	return v.Master.Enforce && v.Memory.Roles.HeldEmpty != "" && v.Memory.Roles.HeldEmpty == master.RunID
+func operatorChoseEmptyMaster(v observed.View, master *detector.Info) bool {
+	return v.Master.Enforce && v.Memory.Roles.EmptyMasterRunID != "" && v.Memory.Roles.EmptyMasterRunID == master.RunID
 }
 
-// Enforcing reports whether an instance is still to be told to follow an empty master, as an operator has ordered. Without that order the group would be held again.
-func Enforcing(v observed.View) bool {
+// EnforcingEmptyMaster reports whether an instance is still to be told to follow an empty master, as an operator has ordered. Without that order the group would be held again.
+func EnforcingEmptyMaster(v observed.View) bool {
 	master, _ := v.Info(v.Master.Address)
-	return master != nil && emptyChosen(v, master) && slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
+	return master != nil && operatorChoseEmptyMaster(v, master) && slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
 		i, _ := v.Info(in.Addr)
-		if i == nil || !v.Answers(in.Addr) || !wouldEmpty(v, i, master) {
+		if i == nil || !v.Responds(in.Addr) || !wouldEmpty(v, i, master) {
 			return false
 		}
-		_, wrong := Misdirected(v, in.Addr, i, master)
+		_, wrong := NeedsRepoint(v, in.Addr, i, master)
 		return wrong
 	})
 }

@@ -13,18 +13,18 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// ConnectTime is for how long an instance that was told to follow is given to connect, before it ceases to count as one of
+// ConnectTimeout is for how long an instance that was told to follow is given to connect, before it ceases to count as one of
 // the parallel syncs and may be told again.
-const ConnectTime = 10 * time.Second
+const ConnectTimeout = 10 * time.Second
 
 // Plan is how the instances of a group stand to the committed master.
 type Plan struct {
-	Actions   []steps.Follow
-	Following []raftfsm.Addr // link up, and the master's history
-	Stale     []raftfsm.Addr // to be read again before anything is decided about them
-	Done      bool           // every replica that is up follows
-	Waiting   string         // why nothing is done though something differs
-	Instead   steps.Step     // a maintenance or a hold, for an instance that must not be told to follow; nil for none
+	Actions     []steps.Follow
+	Following   []raftfsm.Addr // link up, and the master's history
+	Stale       []raftfsm.Addr // to be read again before anything is decided about them
+	Done        bool           // every replica that is up follows
+	WaitReason  string         // why nothing is done though something differs
+	Alternative steps.Step     // a maintenance or a hold, for an instance that must not be told to follow; nil for none
 }
 
 // Reconcile says what makes the instances of a group follow the committed master. It belongs to no failover and looks only at
@@ -35,24 +35,24 @@ func Reconcile(v observed.View) Plan {
 	master, fresh := v.Info(m.Address)
 	switch {
 	case m.Failover != nil && !m.Failover.Switched:
-		return Plan{Waiting: "a failover has not switched the master yet"}
-	case AtRest(m):
-		r.Waiting = "the master is paused or held"
+		return Plan{WaitReason: "a failover has not switched the master yet"}
+	case IsSuspended(m):
+		r.WaitReason = "the master is paused or held"
 	case len(m.VotesAgainst(m.Address)) > 0:
-		r.Waiting = "the master has a down vote"
+		r.WaitReason = "the master has a down vote"
 	case master == nil:
-		r.Waiting = "this node has not received INFO from the master"
+		r.WaitReason = "this node has not received INFO from the master"
 	case master.Role != raftfsm.RoleMaster:
-		r.Waiting = "the master does not report the master role"
+		r.WaitReason = "the master does not report the master role"
 	case master.Loading:
-		r.Waiting = "the master is loading its data"
-	case lineage.LostData(v).RunID != "":
-		r.Waiting = "the master restarted without data that other instances still have"
+		r.WaitReason = "the master is loading its data"
+	case lineage.FindRestartLoss(v).RunID != "":
+		r.WaitReason = "the master restarted without data that other instances still have"
 	}
 	room := m.Options.ParallelSyncs
 	var replicas []steps.Follow
 	for _, in := range v.Replicas() {
-		act, busy := r.look(v, in, master)
+		act, busy := r.planInstance(v, in, master)
 		if busy && in.Addr != formerMaster(m) {
 			room--
 		}
@@ -66,10 +66,10 @@ func Reconcile(v observed.View) Plan {
 	}
 	r.Actions = append(r.Actions, replicas[:min(len(replicas), max(room, 0))]...)
 	switch {
-	case r.Waiting != "":
-		r.Actions, r.Instead = nil, nil
+	case r.WaitReason != "":
+		r.Actions, r.Alternative = nil, nil
 	case len(r.Actions) == 0 && lineage.CameBackEmpty(v, master):
-		r.Waiting = "the master restarted without data that other instances still have"
+		r.WaitReason = "the master restarted without data that other instances still have"
 	case len(r.Actions) > 0 && !fresh:
 		r.Stale = append(r.Stale, m.Address)
 		r.Actions = nil
@@ -82,14 +82,14 @@ func (r Plan) Demotes() bool {
 	return slices.ContainsFunc(r.Actions, func(f steps.Follow) bool { return f.Demote })
 }
 
-// look judges one instance: what to do about it, and whether it counts as one that syncs at this moment.
-func (r *Plan) look(v observed.View, in raftfsm.Instance, master *detector.Info) (act *steps.Follow, busy bool) {
+// planInstance judges one instance: what to do about it, and whether it counts as one that syncs at this moment.
+func (r *Plan) planInstance(v observed.View, in raftfsm.Instance, master *detector.Info) (act *steps.Follow, busy bool) {
 	i, fresh := v.Info(in.Addr)
-	if LeftAlone(in, i) || v.Master.Hold != nil && i != nil && master != nil && !master.History().HasAllOf(i.History()) {
+	if IgnoredForMaintenance(in, i) || v.Master.Hold != nil && i != nil && master != nil && !master.History().HasAllOf(i.History()) {
 		return nil, false
 	}
 	if i == nil {
-		if v.Answers(in.Addr) {
+		if v.Responds(in.Addr) {
 			r.Done = false
 			r.Stale = append(r.Stale, in.Addr)
 		}
@@ -99,9 +99,9 @@ func (r *Plan) look(v observed.View, in raftfsm.Instance, master *detector.Info)
 		r.Done = false
 		return nil, false
 	}
-	if lineage.Foreign(v, in, i) {
-		if r.Instead == nil {
-			r.Instead = listedOnly(v, in)
+	if lineage.IsForeign(v, in, i) {
+		if r.Alternative == nil {
+			r.Alternative = beginForeignMaintenance(v, in)
 		}
 		return nil, false
 	}
@@ -110,29 +110,29 @@ func (r *Plan) look(v observed.View, in raftfsm.Instance, master *detector.Info)
 		return nil, false
 	}
 	r.Done = false
-	repointedLately, syncing := repointedLately(v, in.Addr), i.SyncInProgress || (i.Loading && i.Role == raftfsm.RoleReplica)
+	repointedLately, syncing := repointedRecently(v, in.Addr), i.SyncInProgress || (i.Loading && i.Role == raftfsm.RoleReplica)
 	if !fresh || i.Loading { // its data cannot be compared before it is loaded
 		r.Stale = append(r.Stale, in.Addr)
 		return nil, repointedLately || syncing
 	}
-	reason, wrong := misdirected(v, in.Addr, i, master)
+	reason, wrong := wrongMasterReason(v, in.Addr, i, master)
 	switch {
 	case repointedLately && !(wrong && i.Role == raftfsm.RoleMaster):
 		return nil, true
 	case !wrong:
-		return nil, syncing || (i.MasterLinkDown >= 0 && i.MasterLinkDown < ConnectTime)
-	case !mayRepoint(v, in, i) || v.Memory.Follow.Avoids(in.Addr, v.Now):
+		return nil, syncing || (i.MasterLinkDown >= 0 && i.MasterLinkDown < ConnectTimeout)
+	case !mayRepoint(v, in, i) || v.Memory.Follow.InBackoff(in.Addr, v.Now):
 		return nil, false
 	}
-	if step := takenTooOften(v, in, i); step != nil {
-		r.Instead = step
+	if step := releaseContestedReplica(v, in, i); step != nil {
+		r.Alternative = step
 		return nil, false
 	}
-	if unprotected(v, in, i, master) { // it waits for its quarantine, or for that of a more complete copy
+	if hasUnprotectedData(v, in, i, master) { // it waits for its quarantine, or for that of a more complete copy
 		return nil, false
 	}
 	if needsHold(v, in, i, master) {
-		r.Instead = holdForEmpty(v, in.Addr, i)
+		r.Alternative = holdForEmpty(v, in.Addr, i)
 		return nil, false
 	}
 	return &steps.Follow{Addr: in.Addr, Demote: i.Role == raftfsm.RoleMaster, Reason: reason}, false
@@ -151,23 +151,23 @@ func formerMaster(m *raftfsm.Master) raftfsm.Addr {
 	return f.From
 }
 
-// AtRest reports whether the instances of a group are left alone: it is held, or paused, and not in the midst of a failover that went on all the
+// IsSuspended reports whether the instances of a group are left alone: it is held, or paused, and not in the midst of a failover that went on all the
 // same: one that an operator ordered in a pause, or one of a master that died while the group was held.
-func AtRest(m *raftfsm.Master) bool {
+func IsSuspended(m *raftfsm.Master) bool {
 	f := m.Failover
 	ordered := f != nil && f.Switched && f.Kind != raftfsm.KindAutomatic
-	return m.Hold != nil && !leftHold(m) || m.Pause != nil && !ordered
+	return m.Hold != nil && !switchedDespiteHold(m) || m.Pause != nil && !ordered
 }
 
-// leftHold reports whether the open failover has switched although the group was held before it.
-func leftHold(m *raftfsm.Master) bool {
+// switchedDespiteHold reports whether the open failover has switched although the group was held before it.
+func switchedDespiteHold(m *raftfsm.Master) bool {
 	f := m.Failover
 	return m.Hold != nil && f != nil && f.Switched && m.Hold.SinceMs <= f.BegunAtMs
 }
 
-// LeftAlone reports whether an instance is in maintenance and nothing is to be done about it. One that says it is a master is
+// IgnoredForMaintenance reports whether an instance is in maintenance and nothing is to be done about it. One that says it is a master is
 // not left alone: a second master takes writes that are lost, whoever is at work on it.
-func LeftAlone(in raftfsm.Instance, i *detector.Info) bool {
+func IgnoredForMaintenance(in raftfsm.Instance, i *detector.Info) bool {
 	return in.Maintenance != nil && (i == nil || i.Role != raftfsm.RoleMaster)
 }
 
@@ -194,17 +194,17 @@ func listedElsewhere(v observed.View, a raftfsm.Addr, master *detector.Info) boo
 	})
 }
 
-// repointedLately reports whether an instance was told to follow within [ConnectTime].
-func repointedLately(v observed.View, a raftfsm.Addr) bool {
-	at, ok := v.Memory.Follow.Repointed[a]
-	return ok && v.Now.Sub(at) < ConnectTime
+// repointedRecently reports whether an instance was told to follow within [ConnectTimeout].
+func repointedRecently(v observed.View, a raftfsm.Addr) bool {
+	at, ok := v.Memory.Follow.RepointedAt[a]
+	return ok && v.Now.Sub(at) < ConnectTimeout
 }
 
-// misdirected says why an instance must be told whom to follow: it says that it is a master, its data is of another history,
+// wrongMasterReason says why an instance must be told whom to follow: it says that it is a master, its data is of another history,
 // or its link is down and it looks elsewhere. One that looks at the committed master is left alone: it is on its way. An
 // address that nobody of the group has may be another spelling of the master's, and its link be down for a moment only:
 // that is given down-after.
-func misdirected(v observed.View, a raftfsm.Addr, i, master *detector.Info) (reason string, wrong bool) {
+func wrongMasterReason(v observed.View, a raftfsm.Addr, i, master *detector.Info) (reason string, wrong bool) {
 	m := v.Master
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	_, member := m.Instance(at)
@@ -214,7 +214,7 @@ func misdirected(v observed.View, a raftfsm.Addr, i, master *detector.Info) (rea
 		return "it reported that it was a master", true
 	case i.Role != raftfsm.RoleReplica || err == nil && at == m.Address:
 		return "", false
-	case Isolated(i):
+	case IsIsolated(i):
 		return fmt.Sprintf("it was trying to replicate from %s", at), true
 	case i.MasterLinkUp && lineage.FollowsReplica(v, i):
 		return fmt.Sprintf("it was replicating from %s, which is not the master", at), true
@@ -222,7 +222,7 @@ func misdirected(v observed.View, a raftfsm.Addr, i, master *detector.Info) (rea
 		return fmt.Sprintf("it was replicating from %s:%d, which is another replica", i.MasterHost, i.MasterPort), true
 	case i.MasterLinkUp:
 		return fmt.Sprintf("it was replicating from %s:%d, which has a different replication history", i.MasterHost, i.MasterPort), true
-	case !member && lineage.Replaced(v, in, i) && (i.SyncInProgress || i.MasterLinkDown < 0 && i.Uptime < m.Options.DownAfter):
+	case !member && lineage.ProcessReplaced(v, in, i) && (i.SyncInProgress || i.MasterLinkDown < 0 && i.Uptime < m.Options.DownAfter):
 		return "", false // whose data it copies is known once it has it
 	case member || i.MasterLinkDown < 0 || i.MasterLinkDown >= m.Options.DownAfter:
 		return fmt.Sprintf("it was trying to replicate from %s:%d", i.MasterHost, i.MasterPort), true
@@ -234,52 +234,52 @@ func misdirected(v observed.View, a raftfsm.Addr, i, master *detector.Info) (rea
 // it to itself.
 func mayRepoint(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	m := v.Master
-	if in.Addr == m.Address || in.RunID != "" && in.RunID == v.Fact().RunID || i.RunID != "" && i.RunID == v.Fact().RunID {
+	if in.Addr == m.Address || in.RunID != "" && in.RunID == v.MasterRecord().RunID || i.RunID != "" && i.RunID == v.MasterRecord().RunID {
 		return false
 	}
 	if m.Address.IsLoopback() && !in.Addr.IsLoopback() {
 		return false
 	}
-	known := !in.Unconfirmed || lineage.OfGroup(v, i) || lineage.OfOldMaster(v, i) || lineage.ReplacedAsMaster(v, in.Addr)
-	return !lineage.Foreign(v, in, i) && (lineage.Belongs(v, in, i) && known || lineage.NeverLinked(v, in, i))
+	known := !in.Unconfirmed || lineage.HasGroupHistory(v, i) || lineage.HasOldMasterHistory(v, i) || lineage.ReplacedAsMaster(v, in.Addr)
+	return !lineage.IsForeign(v, in, i) && (lineage.BelongsToGroup(v, in, i) && known || lineage.NeverLinked(v, in, i))
 }
 
-// Misdirected reports whether the instance a must be told to follow the committed master by what both say of themselves at this
+// NeedsRepoint reports whether the instance a must be told to follow the committed master by what both say of themselves at this
 // moment, and why. The instances of the view are not looked at again. Where the master is another process than the one that this was decided by,
 // it was away, and who is a master beside it must be judged anew.
-func Misdirected(v observed.View, a raftfsm.Addr, i, master *detector.Info) (reason string, wrong bool) {
+func NeedsRepoint(v observed.View, a raftfsm.Addr, i, master *detector.Info) (reason string, wrong bool) {
 	in, member := v.Master.Instance(a)
 	switch {
-	case !member || in.Quarantine != nil || LeftAlone(in, i) || Follows(v, a, i, master) || !mayRepoint(v, in, i):
+	case !member || in.Quarantine != nil || IgnoredForMaintenance(in, i) || Follows(v, a, i, master) || !mayRepoint(v, in, i):
 		return "", false
-	case unprotected(v, in, i, master) || needsHold(v, in, i, master):
+	case hasUnprotectedData(v, in, i, master) || needsHold(v, in, i, master):
 		return "", false
 	case i.Loading, i.Role == raftfsm.RoleMaster && master.Restarted(v.Memory.Master.Absence.RunID):
 		return "", false
 	}
-	return misdirected(v, a, i, master)
+	return wrongMasterReason(v, a, i, master)
 }
 
-// Order is what one instance must be told.
-type Order struct {
+// Action is what one instance must be told.
+type Action struct {
 	// Reason is why it must be told anything; "" if it need not be.
 	Reason string
 	// Quarantine is set if it must be quarantined. Otherwise it is to follow the committed master.
 	Quarantine *raftfsm.Quarantine
 }
 
-// OrderFor decides what the instance a must be told, by what it and the master report at this moment. The executor asks right before it sends the command.
-func OrderFor(v observed.View, a raftfsm.Addr, i, master *detector.Info) Order {
-	if q := ToQuarantine(v, a, i, master); q != nil && !master.Restarted(v.Memory.Master.Absence.RunID) {
-		return Order{Reason: q.Reason(), Quarantine: q}
+// ActionFor decides what the instance a must be told, by what it and the master report at this moment. The executor asks right before it sends the command.
+func ActionFor(v observed.View, a raftfsm.Addr, i, master *detector.Info) Action {
+	if q := EvidenceToQuarantine(v, a, i, master); q != nil && !master.Restarted(v.Memory.Master.Absence.RunID) {
+		return Action{Reason: q.Reason(), Quarantine: q}
 	}
-	reason, _ := Misdirected(v, a, i, master)
-	return Order{Reason: reason}
+	reason, _ := NeedsRepoint(v, a, i, master)
+	return Action{Reason: reason}
 }
 
-// Hold holds a group because of what its instances say of themselves, once all of that was read just now, and since the committed master
+// HoldIfFresh holds a group because of what its instances say of themselves, once all of that was read just now, and since the committed master
 // is this one, as far as this leadership knows. What was read before was said of another.
-func Hold(v observed.View, rivals []raftfsm.Addr, reason string) steps.Step {
+func HoldIfFresh(v observed.View, rivals []raftfsm.Addr, reason string) steps.Step {
 	var stale []raftfsm.Addr
 	master, _ := v.Observe(v.Master.Address)
 	late := false // the master may have died since the others were read
@@ -288,7 +288,7 @@ func Hold(v observed.View, rivals []raftfsm.Addr, reason string) steps.Step {
 		late = late || o.InfoAt.Sub(master.InfoAt) > v.ProbePeriod()/2
 	}
 	for _, a := range append(slices.Clip(rivals), v.Master.Address) {
-		if _, fresh := v.Info(a); !fresh || !v.ReadSince(a) || late && a == v.Master.Address {
+		if _, fresh := v.Info(a); !fresh || !v.ReadUnderCurrentMaster(a) || late && a == v.Master.Address {
 			stale = append(stale, a)
 		}
 	}

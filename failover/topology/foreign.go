@@ -11,9 +11,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// listedOnly begins the maintenance of an instance that the master merely lists, or whose address is somebody else's; nil where it is in one. The master may have begun another
+// beginForeignMaintenance begins the maintenance of an instance that the master merely lists, or whose address is somebody else's; nil where it is in one. The master may have begun another
 // history since it was read, which is the one that the instance shows: it is read again first.
-func listedOnly(v observed.View, in raftfsm.Instance) steps.Step {
+func beginForeignMaintenance(v observed.View, in raftfsm.Instance) steps.Step {
 	o, _ := v.Observe(in.Addr)
 	master, _ := v.Observe(v.Master.Address)
 	switch {
@@ -29,14 +29,14 @@ func listedOnly(v observed.View, in raftfsm.Instance) steps.Step {
 	return steps.BeginMaintenance{Instance: in.Addr, Revision: v.Master.Revision, Reason: reason}
 }
 
-// takenWithin is the time in which a replica is told to come back once; the second time it is let go.
-const takenWithin = time.Hour
+// retakeWindow is the time in which a replica is told to come back once; the second time it is let go.
+const retakeWindow = time.Hour
 
-// takenTooOften returns the maintenance of a replica that was taken once more within an hour: two clusters that pull at one replica have it copy everything
+// releaseContestedReplica returns the maintenance of a replica that was taken once more within an hour: two clusters that pull at one replica have it copy everything
 // each time. nil where it is to be told to come back.
-func takenTooOften(v observed.View, in raftfsm.Instance, i *detector.Info) steps.Step {
+func releaseContestedReplica(v observed.View, in raftfsm.Instance, i *detector.Info) steps.Step {
 	before := in.TakenAtMs[0]
-	if before == 0 || v.Now.Sub(time.UnixMilli(before)) > takenWithin || !lineage.Taken(v, in.Addr, i) {
+	if before == 0 || v.Now.Sub(time.UnixMilli(before)) > retakeWindow || !lineage.TakenByOutsideMaster(v, in.Addr, i) {
 		return nil
 	}
 	return steps.BeginMaintenance{
@@ -46,10 +46,10 @@ func takenTooOften(v observed.View, in raftfsm.Instance, i *detector.Info) steps
 	}
 }
 
-// Return returns the end of a maintenance that the cluster itself has begun, of an instance that shows the history of the group; nil where there is none.
-func Return(v observed.View) steps.Step {
+// EndForeignMaintenance returns the end of a maintenance that the cluster itself has begun, of an instance that shows the history of the group; nil where there is none.
+func EndForeignMaintenance(v observed.View) steps.Step {
 	for _, in := range v.Master.Instances {
-		if i, _ := v.Info(in.Addr); i != nil && lineage.MaintainedByCluster(v, in) && !i.Loading && lineage.OfGroup(v, i) && !lineage.Taken(v, in.Addr, i) {
+		if i, _ := v.Info(in.Addr); i != nil && lineage.MaintainedByCluster(v, in) && !i.Loading && lineage.HasGroupHistory(v, i) && !lineage.TakenByOutsideMaster(v, in.Addr, i) {
 			return steps.EndMaintenance{Instance: in.Addr, UntilMs: in.Maintenance.UntilMs, Revision: v.Master.Revision}
 		}
 	}

@@ -24,73 +24,73 @@ func QuarantineEnabled(v observed.View) bool {
 	return v.Master.Options.Quarantine && v.State.FeatureLevel() >= raftfsm.QuarantineLevel
 }
 
-// Quarantine returns the step that quarantines an instance for which among is true, or nil if none
+// NextQuarantine returns the step that quarantines an instance for which among is true, or nil if none
 // has to be. It does not wait for a command of ours to threaten the data, because a replica of a
 // restarted master resyncs on its own.
-func Quarantine(v observed.View, among func(raftfsm.Addr) bool) steps.Step {
+func NextQuarantine(v observed.View, among func(raftfsm.Addr) bool) steps.Step {
 	m := v.Master
 	master, masterFresh := v.Info(m.Address)
-	if !QuarantineEnabled(v) || AtRest(m) || m.IsODown() || master == nil || master.Role != raftfsm.RoleMaster || master.Loading {
+	if !QuarantineEnabled(v) || IsSuspended(m) || m.IsODown() || master == nil || master.Role != raftfsm.RoleMaster || master.Loading {
 		return nil
 	}
 	disputed := len(m.VotesAgainst(m.Address)) > 0
 	for _, in := range v.Replicas() {
 		i, fresh := v.Info(in.Addr)
-		if i == nil || !among(in.Addr) || disputed && !lineage.LooksFor(m, i) || v.Memory.Follow.Avoids(in.Addr, v.Now) {
+		if i == nil || !among(in.Addr) || disputed && !lineage.TargetsMaster(m, i) || v.Memory.Follow.InBackoff(in.Addr, v.Now) {
 			continue
 		}
-		q := ToQuarantine(v, in.Addr, i, master)
+		q := EvidenceToQuarantine(v, in.Addr, i, master)
 		switch {
 		case q == nil:
 		case fresh && masterFresh:
 			return steps.Repoint{Actions: []steps.Follow{{Addr: in.Addr, Demote: i.Role == raftfsm.RoleMaster, Reason: q.Reason()}}}
-		case v.AnsweredLately(in.Addr) && v.AnsweredLately(m.Address):
-			return steps.Measure{Instances: []raftfsm.Addr{in.Addr, m.Address}, Reason: "an instance may have data that the master never had", For: lineage.ReplyTime, Urgent: true}
+		case v.RespondedRecently(in.Addr) && v.RespondedRecently(m.Address):
+			return steps.Measure{Instances: []raftfsm.Addr{in.Addr, m.Address}, Reason: "an instance may have data that the master never had", For: lineage.ReplyTimeout, Urgent: true}
 		}
 	}
 	return nil
 }
 
-// ToQuarantine returns the evidence for quarantining an instance now, or nil. Of several copies of
+// EvidenceToQuarantine returns the evidence for quarantining an instance now, or nil. Of several copies of
 // one diverged history, only the most complete one is quarantined.
-func ToQuarantine(v observed.View, a raftfsm.Addr, i, master *detector.Info) *raftfsm.Quarantine {
+func EvidenceToQuarantine(v observed.View, a raftfsm.Addr, i, master *detector.Info) *raftfsm.Quarantine {
 	in, member := v.Master.Instance(a)
-	if !member || !unprotected(v, in, i, master) {
+	if !member || !hasUnprotectedData(v, in, i, master) {
 		return nil
 	}
 	own := copyOf(v, in, i)
 	for _, other := range v.Replicas() {
 		o, fresh := v.Info(other.Addr)
-		if other.Addr == a || !fresh || v.Memory.Follow.Avoids(other.Addr, v.Now) || evidence(v, other, o, master) == nil {
+		if other.Addr == a || !fresh || v.Memory.Follow.InBackoff(other.Addr, v.Now) || significantData(v, other, o, master) == nil {
 			continue
 		}
 		if its := copyOf(v, other, o); its.contains(own) && (!own.contains(its) || other.Addr.Compare(a) < 0) {
 			return nil
 		}
 	}
-	return evidence(v, in, i, master)
+	return significantData(v, in, i, master)
 }
 
-// unprotected reports whether an instance has significant data that neither the master nor a
+// hasUnprotectedData reports whether an instance has significant data that neither the master nor a
 // quarantined instance has. It must not be resynced.
-func unprotected(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
-	return evidence(v, in, i, master) != nil && !slices.ContainsFunc(v.Master.Instances, func(kept raftfsm.Instance) bool {
+func hasUnprotectedData(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
+	return significantData(v, in, i, master) != nil && !slices.ContainsFunc(v.Master.Instances, func(kept raftfsm.Instance) bool {
 		o, fresh := v.Info(kept.Addr)
 		return kept.Quarantine != nil && fresh && !o.Loading && copyOf(v, kept, o).contains(copyOf(v, in, i))
 	})
 }
 
-// evidence returns why the data of an instance is worth keeping, or nil if a resync may discard it.
-func evidence(v observed.View, in raftfsm.Instance, i, master *detector.Info) *raftfsm.Quarantine {
-	if !QuarantineEnabled(v) || !atRisk(v, in, i, master) {
+// significantData returns why the data of an instance is worth keeping, or nil if a resync may discard it.
+func significantData(v observed.View, in raftfsm.Instance, i, master *detector.Info) *raftfsm.Quarantine {
+	if !QuarantineEnabled(v) || !isAtRisk(v, in, i, master) {
 		return nil
 	}
 	c := lineage.Compare(v, in, i)
 	q := &raftfsm.Quarantine{Keys: i.Keys, MasterKeys: c.Baseline.Total}
 	switch {
-	case c.Behind():
+	case c.OnlyBehind():
 		return nil
-	case wouldEmpty(v, i, master) && i.Dataset().Unexpired(c.Baseline) > 0 && !emptyChosen(v, master):
+	case wouldEmpty(v, i, master) && i.Dataset().Unexpired(c.Baseline) > 0 && !operatorChoseEmptyMaster(v, master):
 		q.Cause, q.MasterKeys = raftfsm.QuarantineEmptyMaster, 0
 	case in.Waiver == raftfsm.WaiverMasterChosen:
 		return nil
@@ -98,7 +98,7 @@ func evidence(v observed.View, in raftfsm.Instance, i, master *detector.Info) *r
 		q.Cause = raftfsm.QuarantineMoreKeys
 	case hasDroppedWrites(c, i):
 		q.Cause, q.Dropped = raftfsm.QuarantineDroppedWrites, c.Departure.Dropped.Period
-	case i.Priority == 0 && slices.Contains(lineage.LostData(v).Holders, in.Addr):
+	case i.Priority == 0 && slices.Contains(lineage.FindRestartLoss(v).Holders, in.Addr):
 		q.Cause = raftfsm.QuarantineMasterRestarted
 	case v.Master.Guessed && in.SyncedReplID == "":
 		q.Cause = raftfsm.QuarantineGuessedMaster
@@ -122,19 +122,19 @@ func hasDroppedWrites(c lineage.Comparison, i *detector.Info) bool {
 	return c.Departure.Failover && (c.Exact || c.Base.Offset >= 0 && i.Dataset().Unexpired(c.Baseline) > c.Baseline.Total)
 }
 
-// atRisk reports whether an instance of the group has keys, and is going to resync from the master.
+// isAtRisk reports whether an instance of the group has keys, and is going to resync from the master.
 // A copy of a live master outside the group is not at risk, because that master has the data.
-func atRisk(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
+func isAtRisk(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
 	switch {
 	case i.Keys <= 0 || i.Loading || i.History().SameHistory(master.History()):
 		return false
-	case in.Quarantine != nil || in.Waiver == raftfsm.WaiverDiscarded || LeftAlone(in, i):
+	case in.Quarantine != nil || in.Waiver == raftfsm.WaiverDiscarded || IgnoredForMaintenance(in, i):
 		return false
-	case lineage.LooksFor(v.Master, i):
+	case lineage.TargetsMaster(v.Master, i):
 		// If it is connected, it has resynced already, or has not noticed yet that the master restarted.
 		return !i.MasterLinkUp && (v.Master.Belongs(in.Addr) || v.Master.Guessed || mayRepoint(v, in, i))
 	}
-	_, outside := lineage.MasterOutside(v, in.Addr, i)
+	_, outside := lineage.OutsideMaster(v, in.Addr, i)
 	return mayRepoint(v, in, i) && !(outside && i.MasterLinkUp)
 }
 
@@ -159,44 +159,44 @@ func (c dataCopy) contains(d dataCopy) bool {
 		return c.info.Offset >= d.info.Offset
 	case c.guessed && d.guessed:
 		return c.info.Keys >= d.info.Keys
-	case d.Own || c.Base.ReplID == "" || c.Base.ReplID != d.Base.ReplID:
+	case d.OwnWrites || c.Base.ReplID == "" || c.Base.ReplID != d.Base.ReplID:
 		return false
 	case c.Exact && d.Exact:
 		return c.Base.Offset >= d.Base.Offset
 	}
-	return c.info.Keys >= d.info.Keys && (c.Later || c.Base.Offset >= d.Base.Offset || d.Base.Offset == raftfsm.EndOfHistory)
+	return c.info.Keys >= d.info.Keys && (c.LaterWrites || c.Base.Offset >= d.Base.Offset || d.Base.Offset == raftfsm.EndOfHistory)
 }
 
-// Isolate returns what a quarantined instance needs: the end of its quarantine if there is nothing
+// MaintainQuarantine returns what a quarantined instance needs: the end of its quarantine if there is nothing
 // left to protect, or REPLICAOF if a restart or an operator has reconfigured it. It returns nil if
 // all quarantined instances are as they should be.
-func Isolate(v observed.View) steps.Step {
-	if AtRest(v.Master) {
+func MaintainQuarantine(v observed.View) steps.Step {
+	if IsSuspended(v.Master) {
 		return nil
 	}
 	for _, in := range v.Master.Instances {
 		i, fresh := v.Info(in.Addr)
-		if in.Quarantine == nil || i == nil || i.Loading || v.Memory.Follow.Avoids(in.Addr, v.Now) {
+		if in.Quarantine == nil || i == nil || i.Loading || v.Memory.Follow.InBackoff(in.Addr, v.Now) {
 			continue
 		}
-		if reason, ends := obsolete(v, in, i); ends && fresh {
+		if reason, ends := quarantineEndReason(v, in, i); ends && fresh {
 			return steps.EndQuarantine{Instance: in.Addr, Reason: reason}
 		}
-		if !Isolated(i) {
+		if !IsIsolated(i) {
 			return steps.Isolate{Instance: in.Addr}
 		}
 	}
 	return nil
 }
 
-// Isolated reports whether an instance replicates from [raftfsm.Nowhere].
-func Isolated(i *detector.Info) bool {
+// IsIsolated reports whether an instance replicates from [raftfsm.Nowhere].
+func IsIsolated(i *detector.Info) bool {
 	return i.Role == raftfsm.RoleReplica && i.MasterHost == raftfsm.Nowhere.Host && i.MasterPort == int(raftfsm.Nowhere.Port)
 }
 
-// obsolete reports whether a quarantine no longer protects anything. Only proof ends it: the
+// quarantineEndReason reports whether a quarantine no longer protects anything. Only proof ends it: the
 // instance is empty or has resynced, or offsets show that the master has all of its writes.
-func obsolete(v observed.View, in raftfsm.Instance, i *detector.Info) (raftfsm.QuarantineEnd, bool) {
+func quarantineEndReason(v observed.View, in raftfsm.Instance, i *detector.Info) (raftfsm.QuarantineEnd, bool) {
 	master, fresh := v.Info(v.Master.Address)
 	switch {
 	case i.Keys == 0:

@@ -102,15 +102,15 @@ var mutants = []mutant{
 	},
 	{
 		"a max-failover-loss below 10 s is passed over", "failover/candidates/await.go",
-		"case most > 0 && lacks > most:", "case most > 0 && lacks > max(most, Tolerated):",
+		"case most > 0 && lacks > most:", "case most > 0 && lacks > max(most, ToleratedLag):",
 	},
 	{
 		"a new leader believes the votes of before its leadership", "failover/votes.go",
-		"old := vote.Index <= v.Since", "old := false",
+		"old := vote.Index <= v.LeadershipIndex", "old := false",
 	},
 	{
 		"a failover whose master is back goes on, once its candidate is promoted", "failover/unswitched.go",
-		"case !m.IsODown() && v.Fact().Role", "case !promoted && !m.IsODown() && v.Fact().Role",
+		"case !m.IsODown() && v.MasterRecord().Role", "case !promoted && !m.IsODown() && v.MasterRecord().Role",
 	},
 	{
 		"the fence lets a master write with one of its replicas", "failover/fence/fence.go",
@@ -126,10 +126,10 @@ var mutants = []mutant{
 	},
 	{
 		"a leader gives orders although no quorum confirms it", "failover/executor/control.go",
-		"d.e.point(BeforeFence)\n\tif err := d.verify(ctx); err != nil {\n\t\treturn nil, err\n\t}", "d.e.point(BeforeFence)",
+		"d.e.passPoint(BeforeFence)\n\tif err := d.verifyLeadership(ctx); err != nil {\n\t\treturn nil, err\n\t}", "d.e.passPoint(BeforeFence)",
 	},
 	{
 		"a switchover promotes without the writes that came before the master stepped down", "failover/executor/switchover.go",
-		"h.untilLevel(ctx, checkLimit)", "h.read(ctx)",
+		"h.waitForCatchUp(ctx, finalCheckTimeout)", "h.readBoth(ctx)",
 	},
 }
