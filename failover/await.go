@@ -9,7 +9,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// awaitMaster returns what to do where the best replica does not take over yet; nil where it does.
+// awaitMaster returns the step that waits for the master to return, if promoting the best replica
+// would lose too many writes. It returns nil if there is no need to wait, or the wait has expired.
 func awaitMaster(v observed.View, best raftfsm.Addr) steps.Step {
 	m := v.Master
 	a := candidates.PlanAwait(v, best)
@@ -25,7 +26,8 @@ func awaitMaster(v observed.View, best raftfsm.Addr) steps.Step {
 	return steps.Measure{Instances: v.ReplicaAddrs(), Reason: candidates.AwaitReason(v, a), For: min(v.ProbePeriod(), left), AwaitsData: true}
 }
 
-// endAwait ends the wait once the master takes writes again: another death is another matter. nil where it does not, or nobody waits.
+// endAwait returns the step that ends the committed wait once the master accepts writes again, so
+// that a later failure starts a new wait. Otherwise it returns nil.
 func endAwait(v observed.View) steps.Step {
 	m := v.Master
 	master, fresh := v.Info(m.Address)

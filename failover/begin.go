@@ -16,8 +16,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// beginIfDue opens a failover where the votes, confirmed in this leadership, or the master's own word call for it; nil where they
-// do not.
+// beginIfDue is the rule that starts an automatic failover. A failover is due if a quorum of
+// confirmed votes considers the master down, or if the master restarted without its data. If this
+// node has long been in the minority that cannot reach the master, the rule transfers leadership
+// instead. Otherwise it returns nil.
 func beginIfDue(v observed.View) steps.Step {
 	m := v.Master
 	if isSuspended(v) {
@@ -45,8 +47,13 @@ func beginIfDue(v observed.View) steps.Step {
 	return nil
 }
 
-// planFailover returns the failover to open. It waits, up to one probe period, for the INFO of replicas that answer and were not read
-// lately: the one with the freshest data could be among them. lostRunID is the process of the master that came back without its data; "" for none.
+// planFailover returns the next step toward a failover that has been due since the given time. That
+// is a Begin if nothing is in the way. Otherwise the step waits, adopts an instance that is already
+// a master, holds the group or transfers leadership. It never returns nil.
+//
+// It waits up to one probe period for replicas with a stale INFO, because one of them may have the
+// most recent data. The argument lostRunID is the run ID of a master that restarted without its
+// data, or "".
 func planFailover(v observed.View, due time.Time, reason, lostRunID string) steps.Step {
 	if wait := v.Memory.Attempts.RetryAt.Sub(v.Now); wait > 0 {
 		return steps.Rest{Reason: fmt.Sprintf("backing off after aborted failovers (%d so far)", v.Memory.Attempts.Aborted), For: wait}
@@ -55,7 +62,8 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 	sel := candidates.Select(v, raftfsm.Addr{})
 	if len(sel.Stale) > 0 && v.Now.Sub(due) < period {
 		if lostRunID != "" {
-			period = lineage.ReplyTimeout // one that is silent for so long is not waited for
+			// the guard does not wait longer for an unresponsive replica
+			period = lineage.ReplyTimeout
 		}
 		return steps.Measure{Instances: sel.Stale, Reason: "a failover is due", For: period}
 	}
@@ -99,8 +107,9 @@ func planFailover(v observed.View, due time.Time, reason, lostRunID string) step
 	return b
 }
 
-// rememberAttempts makes the next failover wait longer after each one that was given up. It forgets all attempts once the master is well, and those on a replica
-// once an operator names it.
+// rememberAttempts returns the updated record of failed attempts. Each aborted failover doubles the
+// delay before the next one. All attempts are forgotten once the master is healthy, and the
+// failures of one replica are forgotten when an operator forces a failover to it.
 func rememberAttempts(v observed.View) observed.Attempts {
 	m, mem := v.Master, v.Memory.Attempts
 	if !m.IsODown() && (m.Failover == nil || m.Failover.Switched) && !v.MasterIsReplica() {
@@ -117,7 +126,8 @@ func rememberAttempts(v observed.View) observed.Attempts {
 	return mem
 }
 
-// wasAborted reports whether the failover with the epoch was the last one, automatic, and ended without a switch.
+// wasAborted reports whether the group's last failover has the given epoch, was automatic, and
+// ended without a switch.
 func wasAborted(v observed.View, epoch uint64) bool {
 	h := v.Master.History
 	if len(h) == 0 {
@@ -127,15 +137,18 @@ func wasAborted(v observed.View, epoch uint64) bool {
 	return last.Epoch == epoch && !last.Switched && last.Kind == raftfsm.KindAutomatic
 }
 
-// cooldownLeft returns for how long the state machine lets no automatic failover begin. Neither a failover that a person orders nor one that
-// replaces another waits for it.
+// cooldownLeft returns how much longer the state machine refuses automatic failovers because of
+// failover-cooldown. The cooldown does not apply to manual failovers, or to a failover that
+// replaces another.
 func cooldownLeft(v observed.View) time.Duration {
 	return time.Duration(v.Master.Cooling(v.Now.UnixMilli())) * time.Millisecond
 }
 
-// adoptExternalPromotion returns what to do where somebody else has put another member in the place of a master that is down: Sentinels that
-// were in charge until now, or an operator. Clients write there already, and to promote a second one would lose that. Where
-// another member holds what the promoted one never had, nobody but an operator can choose. nil: nobody has.
+// adoptExternalPromotion handles a master that is down and has already been replaced by an
+// operator, or by the Sentinels that managed the group until now. Clients already write to the
+// promoted instance, and a second promotion would lose those writes, so the step adopts it. If
+// another member has data that the promoted instance never had, the step holds the group instead.
+// The result is nil if there was no such promotion.
 func adoptExternalPromotion(v observed.View) steps.Step {
 	successor, ok := lineage.PromotedSuccessor(v)
 	if !ok || lineage.LeftByFailover(v, successor) || v.DownByQuorum(successor) || !isUsedAsMaster(v, successor) {
@@ -156,8 +169,9 @@ func adoptExternalPromotion(v observed.View) steps.Step {
 	return steps.Adopt{Address: successor, Reason: fmt.Sprintf("it was already promoted from a replica to master, and %s is down", v.Master.Address)}
 }
 
-// isUsedAsMaster reports whether a promoted instance is used as a master: it was written to since, or another member follows it. A
-// replica that merely was restarted as a master looks as if it had been promoted, and nobody was sent to it.
+// isUsedAsMaster reports whether a promoted instance has accepted writes, or another member
+// replicates from it. This distinguishes it from a replica that was merely restarted as a master,
+// which looks promoted but has no clients.
 func isUsedAsMaster(v observed.View, successor raftfsm.Addr) bool {
 	i, _ := v.Info(successor)
 	if i == nil {
@@ -179,8 +193,9 @@ func isUsedAsMaster(v observed.View, successor raftfsm.Addr) bool {
 	return false
 }
 
-// describeMissingData says what another member has that a promoted one never had; "" for nothing. Offsets compare within one history
-// only: where both have one that the master has lost, in that one.
+// describeMissingData describes the data that another member has and the promoted instance never
+// had. It returns "" if there is none. Offsets are comparable only within one history, so if both
+// have a history that the master has lost, they are compared in that history.
 func describeMissingData(v observed.View, successor raftfsm.Instance, i *detector.Info, other raftfsm.Instance, o *detector.Info) string {
 	own, its := lineage.Classify(v, successor, i), lineage.Classify(v, other, o)
 	had, taken := its.Shared, own.Shared
@@ -198,8 +213,9 @@ func describeMissingData(v observed.View, successor raftfsm.Instance, i *detecto
 	return fmt.Sprintf("%d bytes of writes that the promoted instance never received", had-taken)
 }
 
-// transferOrRemeasure returns what to do where a failover is due and no replica can be promoted: hand over to a node that sees more, or
-// look again.
+// transferOrRemeasure returns the step for a due failover that has no candidate. It transfers
+// leadership if another node can reach a replica that this node cannot. Otherwise it reads the
+// replicas again.
 func transferOrRemeasure(v observed.View, sel candidates.Selection) steps.Step {
 	for _, c := range sel.Candidates {
 		if c.Rejection != candidates.RejectDown && c.Rejection != candidates.RejectUnseen && c.Rejection != candidates.RejectStale || !longWithoutCandidate(v) {
@@ -212,7 +228,8 @@ func transferOrRemeasure(v observed.View, sel candidates.Selection) steps.Step {
 	return steps.Measure{Instances: v.ReplicaAddrs(), Reason: "a failover is due, but no replica can be promoted", For: v.ProbePeriod()}
 }
 
-// NewBegin returns the failover that promotes the best of a selection, which must be OK.
+// NewBegin returns the step that opens a failover to the selected replica. The selection must be
+// OK.
 func NewBegin(v observed.View, sel candidates.Selection, kind raftfsm.FailoverKind, reason string) steps.Begin {
 	m := v.Master
 	b := steps.Begin{
@@ -229,15 +246,18 @@ func NewBegin(v observed.View, sel candidates.Selection, kind raftfsm.FailoverKi
 	return b
 }
 
-// isOutdated reports whether a reading of the master is from before its promotion: another node has led since, and this one has not read it again.
+// isOutdated reports whether an INFO of the master predates its promotion. That happens if another
+// leader promoted it and this node has not read it since.
 func isOutdated(i *detector.Info, fact raftfsm.Instance) bool {
 	return i.Role == raftfsm.RoleReplica && fact.Role == raftfsm.RoleMaster && i.ReplID != fact.ReplID
 }
 
-// behindLevel is the feature level from which a failover says how far its candidates are behind.
+// behindLevel is the feature level from which a failover records the replication lag of its
+// candidates.
 const behindLevel = 3
 
-// candidatesForLevel are candidates as a failover may name them at the present feature level.
+// candidatesForLevel returns the candidates without their replication lag if the cluster's feature
+// level cannot record it.
 func candidatesForLevel(v observed.View, all []raftfsm.Candidate) []raftfsm.Candidate {
 	if v.State.FeatureLevel() >= behindLevel {
 		return all

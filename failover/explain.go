@@ -10,28 +10,32 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Explanation reports whether a failover or a switchover of a group could happen now, and who would win it.
+// Explanation describes whether a failover or a switchover of a group could happen now, and which
+// replica it would promote.
 type Explanation struct {
-	// Choice is whom an automatic or forced failover would promote, Planned whom a switchover would.
+	// Choice is the selection of a failover, and Planned is the selection of a switchover.
 	Choice, Planned candidates.Selection
-	// Failover is what would keep an automatic failover from coming, were the master down now; Switchover what stands in the way of a planned one.
-	// Empty for nothing.
+	// Failover lists what would prevent an automatic failover if the master were down now.
+	// Switchover lists what prevents a switchover. An empty list means that nothing does.
 	Failover, Switchover []Blocker
-	// Warnings are what else [Ready] finds: a replica without a link, say, that would be promoted all the same.
+	// Warnings are the other problems that [Ready] finds, such as a disconnected replica that would
+	// be promoted anyway.
 	Warnings []Blocker
-	// Loss is what a failover at this moment would lose by what was seen: at least so much, or unknown, and never exact.
+	// Loss estimates what a failover would lose now. It is a lower bound or unknown, and never
+	// exact.
 	Loss raftfsm.Loss
-	// MasterAgeMs is the age of what was last read of the master; -1 for never.
+	// MasterAgeMs is the age of the master's last INFO, or -1 if it was never read.
 	MasterAgeMs int64
 }
 
-// Explain looks at a group and says what a failover and a switchover would do.
+// Explain predicts what a failover and a switchover of the group would do now.
 func Explain(v observed.View) Explanation {
 	e := Explanation{Choice: candidates.Select(v, raftfsm.Addr{}), MasterAgeMs: -1}
 	e.Planned, e.Switchover = Preflight(v, raftfsm.Addr{})
 	e.Switchover = append(quorumBlockers(v, 0), e.Switchover...)
 	r := Ready(v)
-	if b, begins := r.next.(steps.Begin); begins && b.To != e.Choice.Best { // else the master's own words tell more of the others
+	// otherwise keep the live view, in which the master's INFO explains more about the replicas
+	if b, begins := r.next.(steps.Begin); begins && b.To != e.Choice.Best {
 		e.Choice = candidates.Select(viewWithMasterDown(v), raftfsm.Addr{})
 	}
 	for _, b := range r.Blockers {
@@ -49,7 +53,8 @@ func Explain(v observed.View) Explanation {
 	return e
 }
 
-// lossOf returns what promoting the best would lose.
+// lossOf returns a lower bound for what promoting the selected replica would lose, if its lag is
+// known.
 func lossOf(sel candidates.Selection) raftfsm.Loss {
 	for _, c := range sel.Candidates {
 		if c.Chosen && c.BehindBytes >= 0 {
@@ -59,23 +64,26 @@ func lossOf(sel candidates.Selection) raftfsm.Loss {
 	return raftfsm.Loss{Kind: raftfsm.LossUnknown}
 }
 
-// QuorumCheck is who could agree on a failover.
+// QuorumCheck describes whether enough voters are available to agree on a failover.
 type QuorumCheck struct {
-	// Heard counts the voters that are heard, Usable those of them that would notice the death of the master.
+	// Heard counts the reachable voters. Usable counts those of them that would notice a failure of
+	// the master.
 	Heard, Usable, Voters, Quorum int
-	// QuorumOK: enough voters are usable to hold the master down; MajorityOK: enough are heard to commit anything at all.
+	// QuorumOK is set if enough voters are usable to declare the master down. MajorityOK is set if
+	// enough are reachable to commit anything.
 	QuorumOK, MajorityOK bool
 }
 
-// CheckQuorum judges by the number of voters, the deciding node among them.
+// CheckQuorum builds a [QuorumCheck] from voter counts, which include the deciding node.
 func CheckQuorum(heard, usable, voters, quorum int) QuorumCheck {
 	return QuorumCheck{
 		Heard: heard, Usable: usable, Voters: voters, Quorum: quorum, QuorumOK: usable >= quorum, MajorityOK: heard > voters/2,
 	}
 }
 
-// Usable counts the voters that a node knows to be heard: of the leader those that it heard, of who hears a leader a majority,
-// of anybody else itself alone. A nil heard is of a node that does not lead, leader "" of one that hears none.
+// Usable returns the number of voters that this node knows to be reachable. The leader counts the
+// voters in heard. Any other node passes a nil heard: it assumes a majority if it has a leader, and
+// counts only itself if leader is "".
 func Usable(s *raftfsm.State, self, leader string, heard []string) int {
 	switch {
 	case heard != nil:
@@ -97,7 +105,7 @@ func Usable(s *raftfsm.State, self, leader string, heard []string) int {
 // OK reports whether a failover could be authorized.
 func (c QuorumCheck) OK() bool { return c.QuorumOK && c.MajorityOK }
 
-// Text is Redis Sentinel's, without the leading OK or NOQUORUM.
+// Text returns Redis Sentinel's reply to CKQUORUM, without the leading OK or NOQUORUM.
 func (c QuorumCheck) Text() string {
 	words := []string{fmt.Sprintf("%d usable Sentinels", c.Usable)}
 	if c.OK() {

@@ -11,8 +11,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// instancesToRecheck returns the instances at which a command of the last failover may still wait. These are both sides of a failover that ended without a switch,
-// and the candidates that it gave up before another became the master.
+// instancesToRecheck returns the instances at which a command of the last failover may still take
+// effect. These are the master and the candidate of a failover that ended without a switch, and any
+// candidates that its chain abandoned. It returns nil while a failover is open.
 func instancesToRecheck(v observed.View) []raftfsm.Addr {
 	failovers := v.Failovers()
 	if v.Master.Failover != nil || len(failovers) == 0 {
@@ -35,10 +36,14 @@ func instancesToRecheck(v observed.View) []raftfsm.Addr {
 	return out
 }
 
-// recheckAfterAbort reads these instances again: the master may still step down, and a candidate become a master. A command waits in the connection of a
-// process that stands still, and is executed once that goes on, after the failover has ended; an earlier leader may send one late where it
-// cannot be locked out; and what was read before this leadership says nothing of what the last one did. Each is read twice, because the first answer of a
-// process that goes on may come before the command is executed. One that is down, or tells us nothing, is not waited for.
+// recheckAfterAbort is the rule that reads [instancesToRecheck] again, because the master may still
+// step down or a candidate may still become a master. A frozen process executes a queued command
+// when it resumes, even after the failover has ended. A former leader that could not be locked out
+// may send a command late. And an INFO from before this leadership does not show what the last
+// leader did.
+//
+// Each instance is read twice, because a process that resumes may send its first reply before it
+// executes the command. The rule does not wait for instances that are down or cannot be read.
 func recheckAfterAbort(v observed.View) steps.Step {
 	var out []raftfsm.Addr
 	for _, a := range instancesToRecheck(v) {
@@ -55,7 +60,8 @@ func recheckAfterAbort(v observed.View) steps.Step {
 	return steps.Measure{Instances: out, Reason: "re-checking the instances that an aborted failover may have changed", For: v.ProbePeriod()}
 }
 
-// rememberLastFailover notes when each instance of [instancesToRecheck] was first read since the failover ended.
+// rememberLastFailover records when each of [instancesToRecheck] was first read after the failover
+// ended.
 func rememberLastFailover(v observed.View) observed.LastFailover {
 	mem := v.Memory.LastFailover
 	if mem.Since.IsZero() || failoverJustEnded(v) {
@@ -76,8 +82,9 @@ func rememberLastFailover(v observed.View) observed.LastFailover {
 	return mem
 }
 
-// undoStepDown makes a master of the committed one where a person has paused the group and it stepped down in a switchover that was
-// given up: that was this cluster's own doing.
+// undoStepDown is the rule that promotes the committed master of a paused group again if it stepped
+// down in a switchover that was then aborted. The pause does not prevent this, because the cluster
+// itself left the group without a master.
 func undoStepDown(v observed.View) steps.Step {
 	m := v.Master
 	master, fresh := v.Info(m.Address)

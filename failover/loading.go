@@ -16,13 +16,15 @@ import (
 // while it loads, so the leader keeps renewing a short pause until the master has been checked.
 
 const (
-	// writePauseLease is how long one pause lasts. It is also the longest that writes wait if the leader dies.
+	// writePauseLease is how long one pause lasts. It is also the longest that writes wait if the
+	// leader dies.
 	writePauseLease   = time.Second
 	writePauseRenewal = writePauseLease / 4
 )
 
-// pauseUntilChecked pauses the writes of a master that is loading after a restart, if a replica could
-// replace it. It lifts the pause once the restart guard, which is asked first, has let the master stay.
+// pauseUntilChecked is the rule that pauses the writes of a master that is loading after a restart,
+// if a replica could replace it. It lifts the pause once the restart guard, which runs earlier, has
+// let the master stay.
 func pauseUntilChecked(v observed.View) steps.Step {
 	master, _ := v.Info(v.Master.Address)
 	if master == nil {
@@ -41,6 +43,8 @@ func pauseUntilChecked(v observed.View) steps.Step {
 	return steps.PauseWrites{RunID: master.RunID, For: writePauseLease}
 }
 
+// mayBeReplaced reports whether the restart guard applies to the master, and has a replica that it
+// might promote.
 func mayBeReplaced(v observed.View, master *detector.Info) bool {
 	return master.Role == raftfsm.RoleMaster && lineage.GuardEnabled(v) && slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
 		i, _ := v.Info(in.Addr)

@@ -7,7 +7,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Remember returns the memory after one more look at the group. The function for each part stands beside its rule. Maps are carried over or replaced, never changed.
+// Remember returns the leader's memory, updated from the view. Call it before each call to [Next].
+// The function that updates a part of the memory is next to the rule that uses it. Maps are reused
+// or replaced but never modified, because other views may share them.
 func Remember(v observed.View) observed.Memory {
 	master := rememberMaster(v)
 	return observed.Memory{
@@ -24,6 +26,8 @@ func Remember(v observed.View) observed.Memory {
 	}
 }
 
+// rememberMaster updates the times at which the master's current conditions began, and its last
+// absence.
 func rememberMaster(v observed.View) observed.Master {
 	mem := v.Memory.Master
 	if v.MasterChanged() {
@@ -39,7 +43,8 @@ func rememberMaster(v observed.View) observed.Master {
 	return mem
 }
 
-// rememberOpenFailover notes when the open failover was first seen. One that replaces the one last seen continues its chain.
+// rememberOpenFailover records when the open failover was first seen. A failover that replaces the
+// previous one keeps the start time of the chain.
 func rememberOpenFailover(v observed.View) observed.OpenFailover {
 	f, mem := v.Master.Failover, v.Memory.Open
 	switch {
@@ -55,12 +60,15 @@ func rememberOpenFailover(v observed.View) observed.OpenFailover {
 	return mem
 }
 
-// failoverJustEnded reports whether the failover has ended that was open at the last look.
+// failoverJustEnded reports whether the failover that was open at the last update of the memory has
+// ended.
 func failoverJustEnded(v observed.View) bool {
 	return v.Master.Failover == nil && v.Memory.Open.Epoch != 0
 }
 
-// rememberAbsence returns the memory of the master's last one after one more look at it.
+// rememberAbsence updates the record of the master's last absence. An absence ends with the first
+// INFO after the master has returned and loaded its data. A changed run ID counts as an absence
+// too.
 func rememberAbsence(v observed.View, a observed.Absence) observed.Absence {
 	primary := v.Master.Address
 	o, _ := v.Observe(primary)

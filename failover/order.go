@@ -6,16 +6,18 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Order is a failover that an operator ordered.
+// Order is an operator's request for a failover or a switchover.
 type Order struct {
 	Master string
-	// To is the replica to promote; zero for the best.
+	// To is the replica to promote. If it is zero, the best replica is chosen.
 	To raftfsm.Addr
-	// Kind is forced, which may lose writes and does not ask whether the master is down, or planned, which loses none.
+	// Kind is forced or planned. A forced failover may lose writes, and does not check whether the
+	// master is down. A planned failover, or switchover, loses no writes.
 	Kind raftfsm.FailoverKind
-	// MaxWait is how long a planned one may take until its candidate is promoted; it is rolled back then.
+	// MaxWait limits the time until a switchover has promoted its candidate. After that it is
+	// rolled back.
 	MaxWait time.Duration
-	// OperationID names it: a repeat gives the first outcome.
+	// OperationID makes the request idempotent: a repeated request returns the first result.
 	OperationID string
 	Actor       string
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// endPause returns the end of a pause whose time is over.
+// endPause is the rule that ends an expired pause, unless the group is held.
 func endPause(v observed.View) steps.Step {
 	if p := v.Master.Pause; p != nil && v.Master.Hold == nil && p.UntilMs != 0 && v.Now.UnixMilli() >= p.UntilMs {
 		return steps.EndPause{UntilMs: p.UntilMs}
@@ -16,7 +16,7 @@ func endPause(v observed.View) steps.Step {
 	return nil
 }
 
-// endMaintenance returns the end of a maintenance whose time is over.
+// endMaintenance is the rule that ends an expired maintenance.
 func endMaintenance(v observed.View) steps.Step {
 	for _, in := range v.Master.Instances {
 		if p := in.Maintenance; p != nil && p.UntilMs != 0 && v.Now.UnixMilli() >= p.UntilMs {
@@ -26,7 +26,8 @@ func endMaintenance(v observed.View) steps.Step {
 	return nil
 }
 
-// timeToNextExpiry returns until when nothing happens by itself: until the pause or a maintenance runs out; 0 where none does.
+// timeToNextExpiry returns the time until the group's pause or the first maintenance expires, or 0
+// if none has an expiry time.
 func timeToNextExpiry(v observed.View) time.Duration {
 	var first int64
 	sooner := func(p *raftfsm.Pause) {

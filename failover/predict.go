@@ -12,18 +12,21 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// predict returns what would come next if the master died now.
+// predict returns the step that [Next] would choose if the master failed now.
 func predict(v observed.View) steps.Step { return Next(viewWithMasterDown(v)) }
 
-// viewWithMasterDown returns the view that the leader would have once the master had fallen silent and every voter had said so. Whether enough of them would is
-// for [QuorumCheck] to say. A pause is left out: it is named anyway, and who ends it wants to know what comes then.
+// viewWithMasterDown returns the view that the leader would have after the master had stopped
+// responding and every voter had voted it down. [QuorumCheck] determines separately whether enough
+// voters would. The view omits a pause, because the pause is reported anyway, and the operator
+// wants to know what would happen after it ends.
 func viewWithMasterDown(v observed.View) observed.View {
 	m := *v.Master
 	down := time.UnixMilli(m.ODownAtMs)
 	if !m.IsODown() {
 		m.ODown, m.ODownAtMs = v.State.Index(), v.Now.UnixMilli()
 		v.Observe, v.Predicted = withInstanceDown(v.Observe, m.Address), true
-		down = v.Now.Add(-v.ProbePeriod()) // the replicas have had their time to be read
+		// assume that the wait for fresh INFO from the replicas is over
+		down = v.Now.Add(-v.ProbePeriod())
 	}
 	if m.Hold == nil {
 		m.Pause = nil
@@ -41,7 +44,7 @@ func viewWithMasterDown(v observed.View) observed.View {
 	return v
 }
 
-// withInstanceDown returns observations by which an instance is down.
+// withInstanceDown wraps observe so that it reports one instance as down.
 func withInstanceDown(observe func(raftfsm.Addr) (detector.Observation, bool), instance raftfsm.Addr) func(raftfsm.Addr) (detector.Observation, bool) {
 	return func(a raftfsm.Addr) (detector.Observation, bool) {
 		o, ok := observe(a)
@@ -61,7 +64,8 @@ func replacesMaster(step steps.Step) bool {
 	return false
 }
 
-// dataWaitReason returns why a step waits for an instance that may have more data than the best replica; "" for any other step.
+// dataWaitReason returns the reason of a step that waits for an instance that may have more data
+// than the best replica. It returns "" for any other step.
 func dataWaitReason(step steps.Step) string {
 	switch step := step.(type) {
 	case steps.Await:
@@ -74,8 +78,9 @@ func dataWaitReason(step steps.Step) string {
 	return ""
 }
 
-// predictedBlockers returns why the step that would follow the master's death is no failover, where nothing else was found in its way. A step that does something else
-// first, such as ending a maintenance, holds nothing back.
+// predictedBlockers turns the predicted step into a blocker if that step would prevent or delay the
+// failover. [Ready] calls it if it has found no other blocker. A step that only does something else
+// first, such as ending a maintenance, is no blocker.
 func predictedBlockers(v observed.View, next steps.Step) []Blocker {
 	var why string
 	switch step := next.(type) {
@@ -87,7 +92,8 @@ func predictedBlockers(v observed.View, next steps.Step) []Blocker {
 		why = step.Reason
 	}
 	switch {
-	case dataWaitReason(next) != "": // its words have a deadline and a command, which are for a master that is dead
+	case dataWaitReason(next) != "":
+		// its reason has a deadline and a command that only apply to a dead master
 		return []Blocker{waitBlocker(v)}
 	case why != "":
 		return []Blocker{{BlockNoGoodReplica, "if the master failed now, no replica would take over: " + why}}
@@ -95,7 +101,8 @@ func predictedBlockers(v observed.View, next steps.Step) []Blocker {
 	return nil
 }
 
-// waitBlocker says that the best replica would wait for an instance that may have more data.
+// waitBlocker returns the blocker for a failover that would wait for an instance that may have more
+// data than the best replica.
 func waitBlocker(v observed.View) Blocker {
 	best := candidates.Select(v, raftfsm.Addr{}).Best
 	if a := candidates.PlanAwait(viewWithMasterDown(v), best); a != nil && a.UntilMs == 0 {

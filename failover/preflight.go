@@ -9,57 +9,58 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Blocker is one thing that stands in the way of a failover or a switchover.
+// Blocker is a condition that prevents a failover or a switchover. Warnings use the same type.
 type Blocker struct {
-	// Code is one of the constants below: a closed set, which alarms and gauges go by.
+	// Code is one of the Block constants. Alerts and metrics depend on this closed set.
 	Code   string
 	Detail string
 }
 
-// What can stand in the way.
+// The codes of blockers and warnings.
 const (
-	BlockPaused           = "paused"            // by an operator
+	BlockPaused           = "paused"            // an operator has paused the group
 	BlockHeld             = "held"              // the instances contradict the state
-	BlockInProgress       = "in_progress"       // a failover is before its switch
-	BlockFeatureLevel     = "feature_level"     // not every node knows what is needed
-	BlockNoReplica        = "no_replica"        // the group has none
-	BlockNoGoodReplica    = "no_good_replica"   // it has some, and none can be promoted
-	BlockSaving           = "saving"            // the same, and one of them could be once it has saved its data
-	BlockSyncing          = "syncing"           // the same, and one of them could be once it has the master's data
-	BlockHistory          = "lineage"           // the same, because all hold data of another history
-	BlockReplication      = "replication"       // a replica has got nothing of the master for a while
-	BlockRights           = "rights"            // our user may not do there what a failover needs
-	BlockFormerLogin      = "former_login"      // an instance does not accept the login that was set
-	BlockWritesRefused    = "writes_refused"    // the master needs more replicas in sync than it has
-	BlockWritesLimited    = "writes_limited"    // the same, if it needs all that it had
-	BlockReplicaDown      = "replica_down"      // this node holds it down
-	BlockCopiedAddress    = "copied_address"    // a replica announces the address of another instance
-	BlockModuleMissing    = "module_missing"    // a replica has not loaded one of the master's modules
+	BlockInProgress       = "in_progress"       // a failover has not switched yet
+	BlockFeatureLevel     = "feature_level"     // the cluster's feature level is too low
+	BlockNoReplica        = "no_replica"        // the group has no replica
+	BlockNoGoodReplica    = "no_good_replica"   // no replica can be promoted
+	BlockSaving           = "saving"            // a replica is eligible after its save
+	BlockSyncing          = "syncing"           // a replica is eligible after its resync
+	BlockHistory          = "lineage"           // all replicas have another history
+	BlockReplication      = "replication"       // a replica is disconnected or lagging
+	BlockRights           = "rights"            // sentineld is missing ACL permissions
+	BlockFormerLogin      = "former_login"      // an instance rejects the new credentials
+	BlockWritesRefused    = "writes_refused"    // the master has too few in-sync replicas
+	BlockWritesLimited    = "writes_limited"    // the master may have too few of them
+	BlockReplicaDown      = "replica_down"      // this node considers a replica down
+	BlockCopiedAddress    = "copied_address"    // a replica announces another's address
+	BlockModuleMissing    = "module_missing"    // a replica is missing a module
 	BlockQuorumImpossible = "quorum_impossible" // there are fewer voters than the quorum
-	BlockVotersUnheard    = "voters_unheard"    // too few of them are heard
-	BlockNotProbed        = "not_probed"        // enough are heard, and too few of them get answers from the master
-	BlockNoLeader         = "no_leader"         // this node hears none
-	BlockCooldown         = "cooldown"          // failovers have followed each other
-	BlockBackoff          = "backoff"           // one was given up lately
-	BlockWaiting          = "waiting"           // for an instance that may have more than the best that answers
-	BlockVotesUnconfirmed = "votes_unconfirmed" // the master is down by votes from before this leadership
-	BlockBrake            = "brake"             // this node doubts itself
-	BlockMasterDown       = "master_down"       // it gives no answer, to this node or to the quorum
-	BlockMasterUnseen     = "master_unseen"     // this node has not read it, or not lately
-	BlockMasterRole       = "master_role"       // it says that it is no master
-	BlockMasterLoading    = "master_loading"    // it loads its data
-	BlockUnverified       = "unverified"        // its master was not found yet
-	BlockMasterBusy       = "master_busy"       // it moves by a command of its own
+	BlockVotersUnheard    = "voters_unheard"    // too few voters are reachable
+	BlockNotProbed        = "not_probed"        // too few voters reach the master
+	BlockNoLeader         = "no_leader"         // this node cannot reach a leader
+	BlockCooldown         = "cooldown"          // failover-cooldown applies
+	BlockBackoff          = "backoff"           // a failover was aborted recently
+	BlockWaiting          = "waiting"           // another instance may have more data
+	BlockVotesUnconfirmed = "votes_unconfirmed" // the down votes predate this leadership
+	BlockBrake            = "brake"             // this node distrusts its own probes
+	BlockMasterDown       = "master_down"       // the master does not respond
+	BlockMasterUnseen     = "master_unseen"     // the master has no fresh INFO
+	BlockMasterRole       = "master_role"       // the master reports another role
+	BlockMasterLoading    = "master_loading"    // the master is loading its data
+	BlockUnverified       = "unverified"        // the master has not been found yet
+	BlockMasterBusy       = "master_busy"       // the master is running Redis's FAILOVER
 )
 
-// noFailover is what a master that moves by no command of its own shows; "" before Redis 6.2.
+// noFailover is the master_failover_state of a master that is not running a FAILOVER command. Redis
+// before 6.2 does not report the field.
 const noFailover = "no-failover"
 
-// switchoverLevel is the feature level that a switchover's failover needs.
+// switchoverLevel is the feature level from which the state machine accepts a switchover.
 const switchoverLevel = 3
 
-// Preflight says which replica a switchover would promote, why each other one would not be, and what stands in the way of
-// it at this moment; nothing where it can begin. Where to is not zero, only that one may be chosen.
+// Preflight checks whether a switchover can begin now. It returns the selection of the replica, and
+// the blockers, which are empty if it can. If to is not zero, only that replica may be chosen.
 func Preflight(v observed.View, to raftfsm.Addr) (candidates.Selection, []Blocker) {
 	sel := candidates.SelectWith(v, to, candidates.CheckPlanned)
 	blockers := commonBlockers(v)
@@ -74,7 +75,8 @@ func Preflight(v observed.View, to raftfsm.Addr) (candidates.Selection, []Blocke
 	return sel, append(blockers, noCandidateBlockers(v, sel, to)...)
 }
 
-// commonBlockers returns the blockers that both kinds have in common.
+// commonBlockers returns the blockers that apply to both failovers and switchovers: a hold, and a
+// failover in progress.
 func commonBlockers(v observed.View) []Blocker {
 	var out []Blocker
 	m := v.Master
@@ -91,7 +93,8 @@ func commonBlockers(v observed.View) []Blocker {
 	return out
 }
 
-// masterBlocker returns why nobody can switch over from the master without loss.
+// masterBlocker returns the blocker, if any, that makes a lossless switchover from the master
+// impossible.
 func masterBlocker(v observed.View) (Blocker, bool) {
 	m := v.Master
 	o, seen := v.Observe(m.Address)
@@ -118,7 +121,9 @@ func masterBlocker(v observed.View) (Blocker, bool) {
 	return Blocker{}, false
 }
 
-// noCandidateBlockers says why a selection has no best.
+// noCandidateBlockers returns one blocker that explains why a selection has no replica to promote,
+// or nil if it has one. A temporary obstacle, such as a save or a resync, determines the code if
+// there is one.
 func noCandidateBlockers(v observed.View, sel candidates.Selection, to raftfsm.Addr) []Blocker {
 	_, member := v.Master.Instance(to)
 	switch {

@@ -14,8 +14,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// writeRejectionWarnings returns why the master refuses all writes, or may. INFO says how many replicas are in sync, and of min-replicas-to-write only that it is not 0: how many the
-// fence needs is known.
+// writeRejectionWarnings returns a warning if the master rejects all writes, or may do so, because
+// of min-replicas-to-write. INFO shows how many replicas are in sync, but only whether the setting
+// is 0. The required number is known only if the fence has set it.
 func writeRejectionWarnings(v observed.View) []Blocker {
 	m, needs := v.Master, 1
 	master, _ := v.Info(m.Address)
@@ -35,30 +36,35 @@ func writeRejectionWarnings(v observed.View) []Blocker {
 	return nil
 }
 
-// Readiness reports whether a failover of a group would succeed if its master died at this moment. Whatever calls a group well goes by it.
+// Readiness describes whether a failover of a group would succeed if its master failed now. Every
+// health report about a group is based on it.
 type Readiness struct {
-	// Blockers are what stands in the way of it; none: it would succeed.
+	// Blockers would prevent the failover. If there are none, it would succeed.
 	Blockers []Blocker
-	// Warnings are what is wrong and does not stand in the way, such as replicas that are broken while another one could take over.
+	// Warnings are problems that would not prevent the failover, such as a broken replica when
+	// another one could take over.
 	Warnings []Blocker
-	// Quorum is who could agree on it.
+	// Quorum describes the voters that could agree on the failover.
 	Quorum QuorumCheck
-	// Complete: no replica gets data, and the best one lacks nothing yet. Somebody has to repair that, and a failover would succeed all the same.
+	// Complete is set if replication is broken for all replicas, but the best one is not missing
+	// significant writes yet. That needs a repair, but a failover would still succeed.
 	Complete bool
-	// lossy: the best one lacks writes, and would take over at once all the same.
+	// lossy is set if the best replica is missing writes but would be promoted immediately anyway.
 	lossy bool
-	// next is what the rules would do.
+	// next is the step that the rules would choose.
 	next steps.Step
 }
 
-// Faults returns the blockers of a group that is to have a successor: that it has no replica at all is what an operator may want.
+// Faults returns the blockers that indicate a real problem. It omits a group without replicas,
+// which may be intended, and broken replication while Complete is set.
 func (r Readiness) Faults() []Blocker {
 	return slices.DeleteFunc(slices.Clone(r.Blockers), func(b Blocker) bool {
 		return b.Code == BlockNoReplica || b.Code == BlockReplication && r.Complete
 	})
 }
 
-// CheckQuorum returns the answer to SENTINEL CKQUORUM in Redis Sentinel's form, without the leading OK or NOQUORUM.
+// CheckQuorum returns the answer to SENTINEL CKQUORUM in Redis Sentinel's form, without the leading
+// OK or NOQUORUM.
 func (r Readiness) CheckQuorum() (ok bool, text string) {
 	var why []string
 	verdict := "A failover would lose writes now"
@@ -66,7 +72,8 @@ func (r Readiness) CheckQuorum() (ok bool, text string) {
 		if b.Code != BlockReplication || !r.lossy {
 			verdict = "No failover could succeed now"
 		}
-		if b.Code != BlockVotersUnheard && b.Code != BlockQuorumImpossible && b.Code != BlockNoLeader { // which Sentinel has words for
+		// Sentinel's own text covers these
+		if b.Code != BlockVotersUnheard && b.Code != BlockQuorumImpossible && b.Code != BlockNoLeader {
 			why = append(why, b.Detail)
 		}
 	}
@@ -74,14 +81,15 @@ func (r Readiness) CheckQuorum() (ok bool, text string) {
 	if len(why) == 0 {
 		return r.Quorum.OK(), text
 	}
-	if r.Quorum.OK() { // who reads that it can be reached reads no further
+	if r.Quorum.OK() { // omit "can be reached", or the reader would stop there
 		text = fmt.Sprintf("%d usable Sentinels", r.Quorum.Usable)
 	}
 	return false, text + ". " + verdict + ": " + strings.Join(why, "; ")
 }
 
-// Ready judges a group by the state and by what was read last. The rules decide: it finds nothing in the way only where [Next] would replace the master. They
-// stop at the first obstacle, and Ready names all.
+// Ready predicts, from the state and the latest observations, whether a failover would succeed. It
+// finds no blockers only if [Next] would replace the master. Next stops at the first obstacle, but
+// Ready lists all of them.
 func Ready(v observed.View) Readiness {
 	r := Readiness{Blockers: groupBlockers(v), Quorum: quorumCheckOf(v, v.Master.Options.Quorum)}
 	if v.Master.Unverified {
@@ -91,7 +99,7 @@ func Ready(v observed.View) Readiness {
 	without, broken := replicaBlockers(v)
 	r.Blockers, r.Warnings = append(r.Blockers, without...), slices.Concat(broken, credentialWarnings(v), duplicateAddressWarnings(v), moduleWarnings(v), writeRejectionWarnings(v))
 	switch why := dataWaitReason(r.next); {
-	case replacesMaster(r.next): // also of a group that is held
+	case replacesMaster(r.next): // a hold that does not prevent the failover is only a warning
 		if i := slices.IndexFunc(r.Blockers, func(b Blocker) bool { return b.Code == BlockHeld }); i >= 0 {
 			r.Warnings, r.Blockers = append(r.Warnings, r.Blockers[i]), slices.Delete(r.Blockers, i, i+1)
 		}
@@ -110,7 +118,7 @@ func Ready(v observed.View) Readiness {
 	return r
 }
 
-// groupBlockers returns what stands in the way of an automatic failover apart from the replicas.
+// groupBlockers returns the blockers of an automatic failover that do not concern the replicas.
 func groupBlockers(v observed.View) []Blocker {
 	m := v.Master
 	out := append(commonBlockers(v), unverifiedBlocker(v)...)
@@ -142,7 +150,8 @@ func groupBlockers(v observed.View) []Blocker {
 	return out
 }
 
-// quorumBlockers returns what keeps the voters from agreeing on a decision that takes so many of them, and a majority in any case.
+// quorumBlockers returns what prevents the voters from agreeing on a decision that needs the given
+// quorum. A majority is always required, even if the quorum is 0.
 func quorumBlockers(v observed.View, quorum int) []Blocker {
 	var out []Blocker
 	q := quorumCheckOf(v, quorum)
@@ -163,14 +172,15 @@ func quorumBlockers(v observed.View, quorum int) []Blocker {
 	return out
 }
 
-// quorumCheckOf returns who could agree on a decision that takes so many voters.
+// quorumCheckOf returns the [QuorumCheck] for a decision that needs the given quorum.
 func quorumCheckOf(v observed.View, quorum int) QuorumCheck {
 	heard := Usable(v.State, v.Self, v.Leader, v.Reachable)
 	return CheckQuorum(heard, heard-len(votersNotProbing(v)), v.State.Voters(), quorum)
 }
 
-// votersNotProbing are, on the leader, the names of the voters that it hears and that would not notice the death of the master, because they
-// get no answer from it as it is. Those that hold a master down that is down have done their part.
+// votersNotProbing returns the names of the reachable voters that would not notice a failure of the
+// master, because they already get no replies from it. It returns nil on a follower. It also
+// returns nil if the master is objectively down, because the voters have then done their part.
 func votersNotProbing(v observed.View) []string {
 	m := v.Master
 	if m.IsODown() {
@@ -192,7 +202,8 @@ func votersNotProbing(v observed.View) []string {
 	return out
 }
 
-// unknownReplicaBlocker returns why a master of which the state knows no replica may have one.
+// unknownReplicaBlocker returns a blocker if the state records no replica but the master may have
+// one: the master has not been read yet, or it lists a replica that is not monitored yet.
 func unknownReplicaBlocker(v observed.View) (Blocker, bool) {
 	m := v.Master
 	o, _ := v.Observe(m.Address)
@@ -210,8 +221,9 @@ func unknownReplicaBlocker(v observed.View) (Blocker, bool) {
 	return Blocker{}, false
 }
 
-// replicaBlockers says what keeps every replica from taking the master's place and going on from where it was; where one could, what is
-// broken at the others.
+// replicaBlockers checks whether a healthy replica could replace the master. If so, it returns the
+// faults of the other replicas as warnings. Otherwise it returns blockers that explain why none
+// could.
 func replicaBlockers(v observed.View) (blockers, warnings []Blocker) {
 	m, able := v.Master, false
 	if len(m.Instances) < 2 {
@@ -240,11 +252,12 @@ func replicaBlockers(v observed.View) (blockers, warnings []Blocker) {
 	}
 	blockers = noCandidateBlockers(v, candidates.Select(v, raftfsm.Addr{}), raftfsm.Addr{})
 	return append(blockers, slices.DeleteFunc(broken, func(b Blocker) bool {
-		return len(blockers) > 0 && b.Code == BlockReplicaDown // which that says already
+		return len(blockers) > 0 && b.Code == BlockReplicaDown // the first blocker already says so
 	})...), nil
 }
 
-// replicaFault returns what somebody has to repair at a replica, whether or not it could be promoted for want of a better one.
+// replicaFault returns the problem of a replica that an operator must fix, if any. Such a replica
+// may still be promoted if there is no better one.
 func replicaFault(v observed.View, a raftfsm.Addr, o detector.Observation) (Blocker, bool) {
 	switch cut := disconnectedFor(v, a, o); {
 	case o.Down:
@@ -264,7 +277,8 @@ func replicaFault(v observed.View, a raftfsm.Addr, o detector.Observation) (Bloc
 	return Blocker{}, false
 }
 
-// credentialWarnings returns what has to be done where the login that was set is not accepted.
+// credentialWarnings returns a warning if instances reject the configured credentials, so that
+// sentineld still uses the previous ones.
 func credentialWarnings(v observed.View) []Blocker {
 	var at []string
 	for _, in := range v.Master.Instances {
@@ -279,7 +293,8 @@ func credentialWarnings(v observed.View) []Blocker {
 		"update the credentials in Redis, or correct auth-user and auth-pass", text.Few(at, ", "))}}
 }
 
-// moduleWarnings reports each replica that has not loaded all of the master's modules.
+// moduleWarnings returns a warning for each replica that has not loaded all of the master's
+// modules.
 func moduleWarnings(v observed.View) []Blocker {
 	var out []Blocker
 	for _, in := range v.Master.Instances {
@@ -293,8 +308,10 @@ func moduleWarnings(v observed.View) []Blocker {
 	return out
 }
 
-// duplicateAddressWarnings are replicas that announce the address of another instance, as with a copied configuration file. A connection that was given up is listed, too, but
-// says nothing any more: replicas report every second.
+// duplicateAddressWarnings returns a warning for each replica that announces the address of another
+// instance, for example because of a copied configuration file. The master may also list an
+// abandoned connection under the same address. Such an entry is ignored because of its lag: a live
+// replica acknowledges every second.
 func duplicateAddressWarnings(v observed.View) []Blocker {
 	var out []Blocker
 	master, _ := v.Info(v.Master.Address)
@@ -317,11 +334,13 @@ func duplicateAddressWarnings(v observed.View) []Blocker {
 	return out
 }
 
-// linkTimeout is for how long a replica may be without a link before somebody has to look at it: Redis connects anew every second.
+// linkTimeout is how long a replica may be disconnected before that is reported as a fault. Redis
+// tries to reconnect every second.
 const linkTimeout = 10 * time.Second
 
-// disconnectedFor returns how long a replica has been disconnected from a master that serves; 0 if it is
-// connected, or if nothing is known. No replica can connect to an unresponsive or loading master.
+// disconnectedFor returns how long a replica has been disconnected from a master that serves. It
+// returns 0 if the replica is connected, or if nothing is known. No replica can connect to an
+// unresponsive or loading master.
 func disconnectedFor(v observed.View, a raftfsm.Addr, o detector.Observation) time.Duration {
 	i := o.Info
 	if i == nil || i.Role != raftfsm.RoleReplica || i.MasterLinkUp || i.SyncInProgress || i.Loading || o.AuthRejected || candidates.AwaitsFullResync(v, a) ||
@@ -334,7 +353,7 @@ func disconnectedFor(v observed.View, a raftfsm.Addr, o detector.Observation) ti
 	}
 	age := v.Now.Sub(o.InfoAt)
 	cut := i.MasterLinkDown + age
-	if i.MasterLinkDown < 0 { // it was never up since the process began, or since it was told to follow
+	if i.MasterLinkDown < 0 { // the link has not been up since the process started or was repointed
 		cut = min(i.Uptime+age, v.Now.Sub(o.RoleSince))
 	}
 	if outage := master.Outage; !outage.Last.IsZero() && v.Now.Sub(outage.Since) >= cut-linkTimeout {

@@ -12,17 +12,19 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// quarantine keeps the data of an instance that the master never had from being overwritten.
+// quarantine is the rule that keeps data which the master never had from being overwritten by a
+// resync.
 func quarantine(v observed.View) steps.Step {
 	return topology.NextQuarantine(v, func(raftfsm.Addr) bool { return true })
 }
 
-// quarantineAfter is how long the restart guard may try to find a replica to promote before the others
-// are quarantined. With default settings, Redis 7 begins their resync after 5 s.
+// quarantineAfter is how long the restart guard may try to find a replica to promote before the
+// others are quarantined. With default settings, Redis 7 begins their resync after 5 s.
 const quarantineAfter = 2 * time.Second
 
-// quarantineUnpromotable quarantines a replica that has the data which a restarted master lost, but cannot be
-// promoted. It does not wait if only replicas with priority 0 have that data.
+// quarantineUnpromotable returns the step that quarantines a replica that has the data which a
+// restarted master lost, but cannot be promoted. It first waits for [quarantineAfter], unless only
+// replicas with priority 0 have that data. It returns nil if there is nothing to do yet.
 func quarantineUnpromotable(v observed.View, lost lineage.RestartLoss) steps.Step {
 	promotable := slices.ContainsFunc(lost.Holders, func(a raftfsm.Addr) bool {
 		i, _ := v.Info(a)
@@ -42,8 +44,8 @@ func quarantineUnpromotable(v observed.View, lost lineage.RestartLoss) steps.Ste
 	})
 }
 
-// recordGuess returns the step that records a choice of the first master by key count. It returns nil if
-// that is recorded, if offsets support the choice, or if no other instance has keys.
+// recordGuess returns the step that records a choice of the first master by key count. It returns
+// nil if that is already recorded, if offsets support the choice, or if no other instance has keys.
 func recordGuess(v observed.View, chosen raftfsm.Addr) steps.Step {
 	best, _ := v.Info(chosen)
 	if v.Master.Guessed || v.State.FeatureLevel() < raftfsm.QuarantineLevel || best == nil {

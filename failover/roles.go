@@ -14,7 +14,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// compareRoles compares the committed state with what the instances say; nil where they agree, or disagree in a way that this cluster brought about itself.
+// compareRoles is the rule that compares the committed state with the roles and data that the
+// instances report. It handles a committed master that has become a replica, and adopts or holds if
+// there is an unexpected second master. It returns nil if the instances match the state, or if the
+// difference is one that reconciliation may safely fix, such as an old master after a failover.
 func compareRoles(v observed.View) steps.Step {
 	m := v.Master
 	if isSuspended(v) || failoverImminent(v) || len(m.VotesAgainst(m.Address)) > 0 {
@@ -55,7 +58,8 @@ func compareRoles(v observed.View) steps.Step {
 		if lineage.LeftByFailover(v, a) || lineage.RestartedAsMaster(v, a, master) || (o.Info.Keys == 0 || in.Unconfirmed) && v.NoWritesSinceStart(a, o.Info) {
 			continue
 		}
-		if !in.Unconfirmed && (o.Info.Restarted(in.RunID) || o.Info.Restarted(o.Began.RunID)) { // of others that is not committed
+		// the restart of an unconfirmed instance is never committed
+		if !in.Unconfirmed && (o.Info.Restarted(in.RunID) || o.Info.Restarted(o.Began.RunID)) {
 			return steps.Measure{Instances: []raftfsm.Addr{a}, Reason: "an instance restarted, and its role change is not committed yet", For: period}
 		}
 		rivals = append(rivals, a)
@@ -69,7 +73,8 @@ func compareRoles(v observed.View) steps.Step {
 	return topology.HoldIfFresh(v, rivals, fmt.Sprintf("split-brain: %s and the recorded master %s both report that they are masters, and both accept writes", observed.JoinAddrs(rivals), m.Address))
 }
 
-// rememberRoles notes whether the committed master was seen to be the only one since its last absence.
+// rememberRoles records whether the committed master was seen to be the only master since its last
+// absence.
 func rememberRoles(v observed.View, absence observed.Absence) observed.Roles {
 	if v.Master.Resting() {
 		return observed.Roles{SuspendedAt: v.Now, EmptyMasterRunID: topology.RememberEmptyMaster(v)}
@@ -82,8 +87,10 @@ func rememberRoles(v observed.View, absence observed.Absence) observed.Roles {
 	return mem
 }
 
-// isSoleMaster reports whether the committed master says that it is one, and none of the others that answer does, as read since it was away last. In a
-// restored group one that does not answer may be the true master, unless the committed one has listed it since.
+// isSoleMaster reports whether the committed master has the master role and no other responding
+// instance does. Only readings from after the master's last absence and the group's last pause or
+// hold count. In a restored group, an instance that does not respond may be the true master, unless
+// the committed master has listed it since the restore.
 func isSoleMaster(v observed.View) bool {
 	m := v.Master
 	for _, in := range v.Instances() {
@@ -104,8 +111,9 @@ func isSoleMaster(v observed.View) bool {
 	return v.Responds(m.Address)
 }
 
-// divergedSinceBackup returns the replicas of a restored group that hold what the committed master may never have had, and do not look for it: their
-// master may be one that was promoted since, and out of reach. To have them follow the committed one would throw that away.
+// divergedSinceBackup returns the replicas of a restored group that may have data which the
+// committed master never had, and that replicate from another instance. Their master may have been
+// promoted after the backup and be unreachable now. Repointing them would discard that data.
 func divergedSinceBackup(v observed.View, master *detector.Info) []raftfsm.Addr {
 	if !v.Master.Restored {
 		return nil
@@ -127,8 +135,10 @@ func divergedSinceBackup(v observed.View, master *detector.Info) []raftfsm.Addr 
 	return out
 }
 
-// adoptPromotedDuringOutage adopts the one other master, which was promoted while the committed one was away, where neither that one, as it came back, nor a
-// replica has anything that it lacks. nil where it is not so: then only a person can choose.
+// adoptPromotedDuringOutage returns the step that adopts a second master which was promoted while
+// the committed master was away. Neither the returned master nor a replica may have data that the
+// promoted instance is missing. It may return a Measure first. It returns nil if the adoption is
+// not safe, and an operator must then choose.
 func adoptPromotedDuringOutage(v observed.View, rivals []raftfsm.Addr) steps.Step {
 	away := v.Memory.Master.Absence
 	justBack := away.FirstInfo != nil && v.Now.Sub(away.EndedAt) <= topology.ConnectTimeout
@@ -155,8 +165,9 @@ func adoptPromotedDuringOutage(v observed.View, rivals []raftfsm.Addr) steps.Ste
 	return steps.Adopt{Address: next, Reason: fmt.Sprintf("it was promoted while %s was down, and the old master came back with no unreplicated writes", v.Master.Address)}
 }
 
-// masterUnusedSinceRestart reports whether the master has taken no write since its restart, and did not load more than a replica that was promoted by hand and is in use.
-// That needs no memory of the outage, so the nodes may start after the master.
+// masterUnusedSinceRestart reports whether the master has accepted no write since its restart, and
+// loaded no more data than a manually promoted replica that is in use. This needs no memory of the
+// outage, so it also works if the nodes start after the master.
 func masterUnusedSinceRestart(v observed.View, master detector.Observation, successor raftfsm.Addr) bool {
 	in, _ := v.Master.Instance(successor)
 	promoted, _ := v.Info(successor)
@@ -170,9 +181,12 @@ func masterUnusedSinceRestart(v observed.View, master detector.Observation, succ
 	return !master.Info.Dataset().HasSignificantlyMore(raftfsm.KeyCount{Total: promoted.Keys}) // an AOF has no offsets
 }
 
-// hasNothingPastPromotion reports whether a master came back without keys, or with nothing past the point where the promoted instance left its history. It is judged by
-// what it said first: its offset grows from then on, by PINGs alone. One that came back from an RDB file has begun a history of its own, and left the former
-// where the file ends. An append-only file keeps none, so that what it holds cannot be compared.
+// hasNothingPastPromotion reports whether a master came back without keys, or with no data past the
+// point at which the promoted instance branched off. The argument back is the master's first INFO
+// after its return, because PINGs alone raise its offset later.
+//
+// A master that loaded an RDB file has begun a new history, and its previous history ends where the
+// file does. An AOF stores no history, so data from an AOF cannot be compared.
 func hasNothingPastPromotion(back, promoted *detector.Info) bool {
 	had := back.History()
 	if had.ReplID2 == promoted.ReplID2 && had.Offset < had.SecondOffset {
@@ -181,22 +195,31 @@ func hasNothingPastPromotion(back, promoted *detector.Info) bool {
 	return back.Keys == 0 || promoted.History().HasAllOf(had)
 }
 
-// restartedAsReplicaWait is how long a master is left a replica that a restart has made one: by its configuration, and by nobody's order.
+// restartedAsReplicaWait is how long the leader waits before it acts on a master that has become a
+// replica through a restart. The wait is short, because the role comes from a configuration file
+// and not from an operator's command.
 const restartedAsReplicaWait = time.Second
 
-// voteWithdrawalWait is how long votes against another master that answers are waited for to be withdrawn. Clients are named a replica meanwhile.
+// voteWithdrawalWait is how long the leader waits for the down votes against a second master that
+// responds again to be withdrawn. Clients are sent to a replica during that time.
 const voteWithdrawalWait = 10 * time.Second
 
-// racedFailoverWait is how long a master is left a replica that somebody has made one during a failover, or within crossedFor of its end. That order was meant for
-// the roles of before. A new master is read every second, so that nobody takes writes for less than two.
+// racedFailoverWait is how long the leader waits before it acts on a master that was demoted
+// manually during a failover, or within racedFailoverWindow of its end. That command was meant for
+// the previous roles. A new master is read every second, so writes fail for less than 2 s.
 const racedFailoverWait, racedFailoverWindow = 500 * time.Millisecond, 10 * time.Second
 
+// demotionRacedFailover reports whether the master became a replica during a failover, or within
+// racedFailoverWindow after one.
 func demotionRacedFailover(v observed.View) bool {
 	all := v.Failovers()
 	return v.Master.Failover != nil || len(all) > 0 && v.Memory.Master.ReplicaSince.Sub(time.UnixMilli(all[0].EndedAtMs)) < racedFailoverWindow
 }
 
-// handleMasterAsReplica returns what to do where the committed master says that it is a replica.
+// handleMasterAsReplica returns the step for a committed master that reports the replica role. The
+// argument masters lists the other instances that report the master role. If there is one, it is
+// adopted or the group is held, unless an operator has enforced the committed master. If there is
+// none, a master is appointed after a wait.
 func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
 	m := v.Master
 	if v.MasterRecord().Role != raftfsm.RoleReplica {
@@ -206,7 +229,8 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 		return steps.Adopt{Address: successor, Reason: fmt.Sprintf("it was promoted from a replica to master, and %s is now a replica", m.Address)}
 	}
 	if !slices.ContainsFunc(masters, func(a raftfsm.Addr) bool { return !awaitsDemotion(v, a, master) }) {
-		masters = nil // all or none: beside a further master an old one may have the most data
+		// ignore all or none, because next to a third master an old master may have the most data
+		masters = nil
 	}
 	if step := handleSwappedRoles(v, master, masters); step != nil {
 		return step
@@ -224,7 +248,7 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 	if lineage.SteppedDownInAbortedFailover(v, master) {
 		return steps.Reappoint{Reason: fmt.Sprintf("the failover was aborted, and %s is still a replica", m.Address)}
 	}
-	patience := m.Options.DownAfter // somebody may be in the midst of moving it by hand
+	patience := m.Options.DownAfter // an operator may be in the middle of a manual switchover
 	if v.MasterRecord().RoleBefore == raftfsm.RoleMaster {
 		patience = min(patience, restartedAsReplicaWait)
 	}
@@ -247,8 +271,9 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 	return appointMaster(v, v.Memory.Master.ReplicaSince, fmt.Sprintf("%s reports that it is a replica", m.Address))
 }
 
-// awaitsDemotion reports whether the master at a was left over by a failover, and nobody has failed back to it: the committed master follows a different member, and has
-// not copied its data.
+// awaitsDemotion reports whether the master at address a is left over from a failover, and no
+// operator has failed back to it. The committed master must replicate from a different member, and
+// must not have resynced from a.
 func awaitsDemotion(v observed.View, a raftfsm.Addr, master *detector.Info) bool {
 	i, _ := v.Info(a)
 	at, _ := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
@@ -256,8 +281,10 @@ func awaitsDemotion(v observed.View, a raftfsm.Addr, master *detector.Info) bool
 	return member && at != a && !master.History().SameHistory(i.History()) && lineage.LeftByFailover(v, a)
 }
 
-// handleSwappedRoles returns what to do where a restart has changed the roles: the committed master follows another member that says it is a master, as the files of
-// both have it. Redis has copied the data of that one, or is about to; nil where it is not so.
+// handleSwappedRoles returns the step for a restart that has swapped the roles: as their
+// configuration files dictate, the committed master now replicates from another member that has the
+// master role. That member is adopted once the resync has finished, unless it is empty, in which
+// case the committed master is promoted again. The result is nil if this is not the situation.
 func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
 	at, err := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
 	if err != nil || v.MasterRecord().RoleBefore != raftfsm.RoleMaster || len(masters) != 1 || masters[0] != at || !v.Master.Belongs(at) || v.DownByQuorum(at) {
@@ -277,10 +304,11 @@ func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfs
 	return nil
 }
 
-// Where nobody is the master, one is appointed: the committed one where no replica has better data, else the best replica. An instance that has, or had since it
-// started, a link to a master outside the group is left to an operator, and so is whoever copied its data.
-
-// appointMaster returns what to do about a group whose committed master answers, and says that it is a replica.
+// appointMaster returns the step for a group that has no master, because the committed master
+// responds but reports the replica role. The committed master is promoted again unless a replica
+// has better data, in which case the group fails over. An instance that has replicated from an
+// outside master since it started is left to an operator, and so is any instance that has resynced
+// from it.
 func appointMaster(v observed.View, since time.Time, reason string) steps.Step {
 	master, _ := v.Info(v.Master.Address)
 	own, sel := candidates.ReappointRelation(v, master), candidates.Select(v, raftfsm.Addr{})
@@ -299,7 +327,9 @@ func appointMaster(v observed.View, since time.Time, reason string) steps.Step {
 	return steps.Reappoint{Reason: fmt.Sprintf("%s, and %s", reason, candidates.ReappointReasons[own])}
 }
 
-// looksNewer compares two replicas that the state knows nothing about: by offset if they have the same history, and otherwise by key count, which is a guess.
+// looksNewer reports whether replica a seems to have newer data than replica b, when the state
+// knows nothing about either. It compares offsets if they have the same history, and otherwise
+// guesses by key count.
 func looksNewer(a, b *detector.Info) bool {
 	if a.History().SameHistory(b.History()) && min(a.Offset, b.Offset) > 1 {
 		return a.Offset > b.Offset

@@ -9,8 +9,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// DependsOnObservations reports, from the state alone, whether a group must be looked at when observations change, and not only when the
-// state does.
+// DependsOnObservations reports, from the state alone, whether the next step for a group can change
+// when an observation changes. If not, the executor need not evaluate the group after every probe.
 func DependsOnObservations(m *raftfsm.Master) bool {
 	if m.Options.Fence || m.Await != nil || m.Failover != nil || m.IsODown() || len(m.Votes) > 0 || m.Enforce || (m.Restored || m.Unverified) && !m.Resting() || m.Pause != nil && m.Pause.UntilMs != 0 {
 		return true
@@ -33,8 +33,8 @@ func DependsOnObservations(m *raftfsm.Master) bool {
 	return false
 }
 
-// Next returns what to do now about a group. It is derived from the state and the observations alone, so that a new leader goes
-// on wherever the last one stopped.
+// Next returns the next step for a group. It depends only on the view, so a new leader continues
+// wherever the previous one stopped.
 func Next(v observed.View) steps.Step {
 	for _, rule := range rules {
 		if step := rule(v); step != nil {
@@ -44,57 +44,79 @@ func Next(v observed.View) steps.Step {
 	return idleStep(v)
 }
 
-// rules are asked in this order, and the first one that has something to do decides. What a rule may rely on is what those before it have left: after
-// beforeSwitch no failover is before its switch, after begin none is due.
+// rules are evaluated in order, and the first one that returns a step decides. A rule may rely on
+// the earlier rules having returned nil. After continueFailover, for example, any open failover has
+// switched, and after beginIfDue no failover can begin.
 var rules = []func(observed.View) steps.Step{
-	endPause,                       // all others ask whether the group is paused
-	continueFailover,               // the committed master is the truth until then, and the open failover alone gives orders
-	topology.MaintainQuarantine,    // a quarantined instance keeps its data whatever happens to the master
-	findMaster,                     // nobody gets an order before the master of the group was found
-	endMaintenance,                 // who is back counts for all that follows
-	topology.EndForeignMaintenance, // likewise
-	undoStepDown,                   // also of a paused group: the cluster itself has left it without a master
-	beginIfDue,                     // a failover comes before all care for the replicas
-	pauseUntilChecked,              // a master that the restart guard has not replaced may take writes
-	endAwait,                       // the next death is another matter
-	compareRoles,                   // before anybody is demoted on the word of the state
-	quarantine,                     // once the master is settled, and before anything else: a replica resyncs within seconds
-	limitWrites,                    // before a replica follows that the fence may have to count
-	confirmState,                   // what was restored or enforced is as committed: the same rules hold again as everywhere
-	moveClients,                    // they wait for the new master
-	reconcileReplicas,              // whom replicas follow, and then the end of the failover
-	prepareFailover,                // what a failover needs that may come soon
-	recheckAfterAbort,              // a command that the last failover sent may still take effect
+	// The other rules depend on whether the group is paused.
+	endPause,
+	// Until the switch, only the open failover reconfigures instances.
+	continueFailover,
+	// A quarantined instance keeps its data whatever happens to the master.
+	topology.MaintainQuarantine,
+	// No instance is reconfigured before the group's master is found.
+	findMaster,
+	// An instance that is back from maintenance counts in all later rules.
+	endMaintenance,
+	topology.EndForeignMaintenance,
+	// This applies even during a pause, because the cluster itself demoted the master.
+	undoStepDown,
+	// A failover takes precedence over the repair of replicas.
+	beginIfDue,
+	// A master that the restart guard has not replaced may accept writes.
+	pauseUntilChecked,
+	// The wait must end before the master can fail again.
+	endAwait,
+	// The state is checked against the instances before any of them is demoted.
+	compareRoles,
+	// Once the master is settled, this is the most urgent rule: a replica resyncs within seconds.
+	quarantine,
+	// The fence is set up before a replica connects that it may have to count.
+	limitWrites,
+	// Once a restored or enforced group matches the state, the normal rules apply again.
+	confirmState,
+	// Clients of the old master are waiting for the new one.
+	moveClients,
+	// This repoints the replicas, and then ends the failover.
+	reconcileReplicas,
+	// A failover may be due soon.
+	prepareFailover,
+	// A command from the last failover may still take effect.
+	recheckAfterAbort,
 }
 
-// isSuspended reports whether a group is left alone, also if its master dies.
+// isSuspended reports whether a pause or a hold prevents automatic action, including a failover.
 func isSuspended(v observed.View) bool { return v.Master.Resting() && !failsOverDespiteHold(v) }
 
-// failsOverDespiteHold reports whether the group is held and fails over all the same: its master is down, so that the hold protects nobody's writes any more. After
-// a restore the committed master itself is in doubt.
+// failsOverDespiteHold reports whether a held group may fail over because its master is down, so
+// that the hold no longer protects any writes. This does not apply after a restore, when the
+// committed master itself is in doubt.
 func failsOverDespiteHold(v observed.View) bool {
 	return v.Master.IsODown() && candidates.HoldEndsIfMasterDown(v)
 }
 
-// failoverImminent reports whether a failover may be due soon: the master is silent, or somebody holds it down.
+// failoverImminent reports whether a failover may be due soon, because the master is unresponsive
+// or a node has voted it down.
 func failoverImminent(v observed.View) bool {
 	m := v.Master
 	return !isSuspended(v) && (m.IsODown() || v.State.DownVotes(m, m.Address) > 0 || v.Unresponsive(m.Address))
 }
 
-// prepareFailover keeps what is known of the replicas fresh where a failover is imminent.
+// prepareFailover is the rule that keeps the replicas' INFO fresh, and connects to the likely
+// candidate, while a failover is imminent.
 func prepareFailover(v observed.View) steps.Step {
 	if !failoverImminent(v) {
 		return nil
 	}
 	step := steps.Prepare{Candidate: candidates.Select(v, raftfsm.Addr{}).Best, Instances: v.ReplicaAddrs(), For: v.ProbePeriod()}
-	if v.Master.IsODown() { // only votes have to be confirmed
+	if v.Master.IsODown() { // only the confirmation of the votes is missing
 		step.For = votePollInterval(v)
 	}
 	return step
 }
 
-// limitWrites keeps the fence, but not while the master may be lost: its replicas may be on the other side.
+// limitWrites is the rule that maintains the fence. It does nothing while a failover is imminent,
+// because the replicas may be on the other side of a partition.
 func limitWrites(v observed.View) steps.Step {
 	if failoverImminent(v) {
 		return nil
@@ -102,7 +124,8 @@ func limitWrites(v observed.View) steps.Step {
 	return fence.LimitWrites(v)
 }
 
-// confirmState returns the end of a restore, or of an order to enforce the state, once the instances are as committed.
+// confirmState is the rule that ends a restore or an enforcement once the instances match the
+// state.
 func confirmState(v observed.View) steps.Step {
 	m := v.Master
 	if (m.Enforce || m.Restored) && !m.Resting() && m.Failover == nil && len(m.VotesAgainst(m.Address)) == 0 && isSoleMaster(v) && !topology.EnforcingEmptyMaster(v) {
@@ -111,7 +134,9 @@ func confirmState(v observed.View) steps.Step {
 	return nil
 }
 
-// reconcileReplicas has the instances follow the master, and ends the failover once they do.
+// reconcileReplicas is the rule that makes the instances replicate from the master. After a switch,
+// it also saves the new master's configuration, and ends the failover once the replicas are in
+// sync.
 func reconcileReplicas(v observed.View) steps.Step {
 	f, plan := v.Master.Failover, topology.Reconcile(v)
 	switch {
@@ -127,7 +152,7 @@ func reconcileReplicas(v observed.View) steps.Step {
 	return nil
 }
 
-// rememberFollow forgets what was done for another master, or in another failover.
+// rememberFollow discards the progress that was recorded for another master or another failover.
 func rememberFollow(v observed.View) observed.Follow {
 	mem := v.Memory.Follow
 	if v.MasterChanged() {
@@ -139,7 +164,8 @@ func rememberFollow(v observed.View) observed.Follow {
 	return mem
 }
 
-// idleStep returns when to look again where nothing can be done.
+// idleStep returns the step for a group on which no rule acts: a Measure while replicas are still
+// connecting, and otherwise a Rest.
 func idleStep(v observed.View) steps.Step {
 	m, plan := v.Master, topology.Reconcile(v)
 	ask := plan.Stale

@@ -11,9 +11,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// moveClients lets the clients of an old master go that gave way. Each leadership sees to it once.
-// Where the leader was lost in between, the record of a switchover does not say that the old one gave way. Those that a member has sent
-// there since, which did not know of the switch, follow once every member does.
+// moveClients is the rule that disconnects the clients of an old master that has stepped down. Each
+// leader does this once per failover. It applies to every switchover, because after a change of
+// leader the record may not show that the old master stepped down. If some nodes did not know of
+// the switch yet and may have sent clients back, the step is repeated once all nodes know.
 func moveClients(v observed.View) steps.Step {
 	f, moved := v.Master.Failover, v.Memory.Move
 	if f != nil && (f.HandedOver() || f.Kind == raftfsm.KindPlanned) && v.Responds(f.From) && (moved.Epoch != f.Epoch || moved.Early && len(v.UnawareOfSwitch) == 0) {
@@ -22,24 +23,28 @@ func moveClients(v observed.View) steps.Step {
 	return nil
 }
 
-// switchPropagationLimit is how long the end of a failover waits for members to know of its switch.
+// switchPropagationLimit is how long the end of a failover waits for all nodes to learn of the
+// switch.
 const switchPropagationLimit = 10 * time.Second
 
-// clientsMayBeMisdirected reports whether clients may still come to the old master.
+// clientsMayBeMisdirected reports whether some nodes may still be sending clients to the old
+// master, up to [switchPropagationLimit] after the switch.
 func clientsMayBeMisdirected(v observed.View, f *raftfsm.Failover) bool {
 	return v.Memory.Move.Epoch == f.Epoch && v.Memory.Move.Early && v.Now.Sub(v.Memory.Open.SwitchedSince) < switchPropagationLimit
 }
 
-// saveAttempts are made to have a new master keep its role, in one leadership.
+// saveAttempts is how often one leader tries to make a new master save its configuration.
 const saveAttempts = 3
 
-// needsConfigSave reports whether the new master is to be told to keep its role. Each leadership sees to it: it does no harm twice.
+// needsConfigSave reports whether the new master must be told to save its role to its configuration
+// file. Each leader does this once, because repeating it is harmless.
 func needsConfigSave(v observed.View, f *raftfsm.Failover) bool {
 	m := v.Master
 	return v.Memory.Follow.SaveFailures < saveAttempts && v.Memory.Follow.SavedEpoch != f.Epoch && v.Responds(m.Address) && len(m.VotesAgainst(m.Address)) == 0 && !topology.IsSuspended(m)
 }
 
-// finishFailover returns the next step of a failover that has switched, apart from repointing; nil where it has to wait.
+// finishFailover returns the step that records progress in a switched failover, or ends it. It
+// returns nil while the failover waits for replicas.
 func finishFailover(v observed.View, r topology.Plan) steps.Step {
 	m, f := v.Master, v.Master.Failover
 	if limit := observed.FailoverTimeout(m.Options); !r.Done && v.Now.Sub(v.Memory.Open.SwitchedSince) > limit {
@@ -62,7 +67,8 @@ func finishFailover(v observed.View, r topology.Plan) steps.Step {
 	return nil
 }
 
-// unrecordedReplicas returns the instances that follow and of which the failover's history does not say so, as far as it has room.
+// unrecordedReplicas returns the instances in following that the failover's steps do not mention
+// yet, limited to the number of steps that the failover can still record.
 func unrecordedReplicas(f *raftfsm.Failover, following []raftfsm.Addr) []raftfsm.Addr {
 	recorded := map[raftfsm.Addr]bool{}
 	for _, s := range f.Steps {

@@ -13,7 +13,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// continueFailover returns the next step of a failover whose master is not switched yet.
+// continueFailover is the rule that drives an open failover or switchover up to the switch of the
+// master. It returns nil if none is open, or if it has already switched.
 func continueFailover(v observed.View) steps.Step {
 	m, f := v.Master, v.Master.Failover
 	if f == nil || f.Switched {
@@ -46,7 +47,8 @@ func continueFailover(v observed.View) steps.Step {
 	return tryNextCandidate(v, f, sel, fmt.Sprintf("%s no longer belongs to this group", f.To))
 }
 
-// abortReason returns why a failover that has not switched must end; "" where it goes on.
+// abortReason returns why a failover that has not switched yet must be aborted, or "" if it
+// continues.
 func abortReason(v observed.View, f *raftfsm.Failover, promoted bool) string {
 	m := v.Master
 	switch {
@@ -66,12 +68,15 @@ func abortReason(v observed.View, f *raftfsm.Failover, promoted bool) string {
 	return ""
 }
 
-// failoverTimedOut reports whether the chain of failovers has had its time.
+// failoverTimedOut reports whether failover-timeout has expired since the first failover of the
+// current chain.
 func failoverTimedOut(v observed.View) bool {
 	return v.Now.Sub(v.Memory.Open.ChainSince) > observed.FailoverTimeout(v.Master.Options)
 }
 
-// promoteOrReplace promotes the failover's candidate, or another one where it cannot be promoted or has failed and another is better.
+// promoteOrReplace returns the step that promotes the failover's candidate c. It tries the next
+// candidate instead if c is no longer eligible, or if its promotion has failed and another replica
+// now ranks higher. A better replica alone never displaces c.
 func promoteOrReplace(v observed.View, f *raftfsm.Failover, c raftfsm.Candidate, sel candidates.Selection) steps.Step {
 	period := v.ProbePeriod()
 	switch {
@@ -89,16 +94,18 @@ func promoteOrReplace(v observed.View, f *raftfsm.Failover, c raftfsm.Candidate,
 	return tryNextCandidate(v, f, sel, fmt.Sprintf("%s: %s", f.To, c.Detail))
 }
 
-// namedAttempts are made on a replica that the operator named.
+// namedAttempts is how often the leader tries to promote a replica that the operator named.
 const namedAttempts = 3
 
-// tryNextCandidate opens a failover with the best of the others: at once where no attempt on it has failed, else after a pause that grows.
-// Where the operator named the candidate there is no other.
+// tryNextCandidate returns the step that replaces the open failover with one to the best other
+// replica. If promoting that replica has failed before, it first waits for a growing delay. If the
+// operator named the candidate, it aborts the failover instead.
 func tryNextCandidate(v observed.View, f *raftfsm.Failover, sel candidates.Selection, why string) steps.Step {
 	if candidates.HasNamedCandidate(f) {
 		return steps.End{Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted, Reason: "the requested replica could not be promoted: " + why}
 	}
-	// The state machine lets no automatic failover begin against a master that answers, but for restart-guard.
+	// Except for restart-guard, the state machine refuses an automatic failover of a master that
+	// responds.
 	answers := f.Kind == raftfsm.KindAutomatic && !v.Master.IsODown() && v.MasterRecord().Role != raftfsm.RoleReplica && !lineage.GuardReplacesMaster(v)
 	if !sel.OK || sel.Best == f.To || answers {
 		return transferOrRemeasure(v, sel)
@@ -114,13 +121,15 @@ func tryNextCandidate(v observed.View, f *raftfsm.Failover, sel candidates.Selec
 	return newReplacement(v, sel, why)
 }
 
-// retryDelay returns the pause before a candidate is named anew on which so many attempts have failed.
+// retryDelay returns the delay before a candidate is chosen again after the given number of failed
+// promotions. It doubles from 100 ms up to 10 s.
 func retryDelay(failed int) time.Duration {
 	return min(100*time.Millisecond<<min(failed-1, 7), 10*time.Second)
 }
 
-// continueSwitchover returns the next step of a switchover that is before its switch: forward where the candidate is promoted already, back
-// where it cannot be finished in its time, else the hand-over, from wherever it stands.
+// continueSwitchover returns the next step of a switchover that has not switched yet. It commits
+// the switch if the candidate is already promoted, rolls back if the switchover cannot finish, and
+// otherwise continues the handover.
 func continueSwitchover(v observed.View, f *raftfsm.Failover) steps.Step {
 	if lineage.IsPromoted(v, f.To) {
 		return steps.Promote{Failover: f, AlreadyPromoted: true}
@@ -134,7 +143,7 @@ func continueSwitchover(v observed.View, f *raftfsm.Failover) steps.Step {
 	return steps.HandOver{Failover: f}
 }
 
-// rollbackReason returns why a switchover must be rolled back; "" where it goes on.
+// rollbackReason returns why a switchover must be rolled back, or "" if it continues.
 func rollbackReason(v observed.View, f *raftfsm.Failover) string {
 	m := v.Master
 	o, _ := v.Observe(m.Address)
@@ -150,20 +159,24 @@ func rollbackReason(v observed.View, f *raftfsm.Failover) string {
 	return ""
 }
 
-// awaitsFreshInfo reports whether an instance that answers was not read since this leadership has known the failover: what it says of itself
-// may be from before it was promoted. It is waited for two probe periods.
+// awaitsFreshInfo reports whether a responding instance has not been read since this leader first
+// saw the failover, so that its INFO may predate a promotion. The leader waits for at most two
+// probe periods, and the result is false after that.
 func awaitsFreshInfo(v observed.View, a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
 	return v.Responds(a) && o.InfoAt.Before(v.Memory.Open.Since) && v.Now.Sub(v.Memory.Open.Since) < 2*v.ProbePeriod()
 }
 
-// MayHandOver reports whether the old master of an automatic failover may hand over first: this node hears it, whatever others
-// do. One that has been silent for half of down-after would only cost time.
+// MayHandOver reports whether an automatic failover should first try a lossless handover, because
+// this node still reaches the old master although other nodes do not. If the master has been
+// unresponsive for half of down-after, the attempt would only cost time.
 func MayHandOver(v observed.View, f *raftfsm.Failover) bool {
 	return f.Kind == raftfsm.KindAutomatic && f.LostRunID == "" && v.Responds(f.From) && !v.Unresponsive(f.From)
 }
 
-// newReplacement returns the failover that takes over from the open one, which keeps what was seen of the old master before it was opened.
+// newReplacement returns the step that replaces the open failover with one to the selected replica.
+// It carries over the original reason, and the old master's offset unless a higher one has been
+// read.
 func newReplacement(v observed.View, sel candidates.Selection, why string) steps.Begin {
 	f := v.Master.Failover
 	b := NewBegin(v, sel, f.Kind, frozen.ReplacementReason(f.OriginalReason(), f.Epoch, why))
@@ -172,7 +185,8 @@ func newReplacement(v observed.View, sel candidates.Selection, why string) steps
 	}
 	b.Replaces, b.LostRunID = f.Epoch, f.LostRunID
 	if b.LostRunID == "" && !v.Master.IsODown() {
-		b.LostRunID = lineage.FindRestartLoss(v).RunID // it has come back without its data meanwhile
+		// the master has meanwhile come back without its data
+		b.LostRunID = lineage.FindRestartLoss(v).RunID
 	}
 	if f.OldOffset >= 0 && b.OldReplID == f.OldReplID && b.OldOffset <= f.OldOffset {
 		b.OldOffset, b.OldOffsetAgeMs = f.OldOffset, f.OldOffsetAgeMs+v.Now.Sub(v.Memory.Open.Since).Milliseconds()

@@ -11,16 +11,19 @@ import (
 )
 
 const (
-	// verifyUptime is how long an instance must have been up before it shows whether Sentinels watch it: they try to connect once a second.
+	// verifyUptime is how long an instance must have been up before it shows whether Sentinels
+	// monitor it. They try to connect once a second.
 	verifyUptime = 2 * time.Second
-	// verifyInterval is between two searches in vain.
+	// verifyInterval is the time between two unsuccessful searches.
 	verifyInterval = 2 * time.Second
-	// appointEmptyAfter is for how long nobody must have been found before an instance without data is made the master, appointWithData the same for one with some:
-	// whom it follows may have more, and take longer to start.
+	// appointEmptyAfter is how long the search must have found no master before an empty instance
+	// is appointed. appointWithDataAfter applies to an instance with data: its own master may have
+	// more data, and so take longer to start.
 	appointEmptyAfter, appointWithDataAfter = 4 * time.Second, 10 * time.Second
 )
 
-// findMaster returns what to do about an unverified group.
+// findMaster is the rule that searches for the master of an unverified group, and appoints one if
+// there is none. It returns nil for a verified, paused or held group.
 func findMaster(v observed.View) steps.Step {
 	if !v.Master.Unverified || v.Master.Resting() {
 		return nil
@@ -59,7 +62,9 @@ func firstOf(a, b steps.Step) steps.Step {
 	return b
 }
 
-// appointFirstMaster returns who becomes the first master of a group, and what that waits for; nil as long as whom its instances follow may be about to start.
+// appointFirstMaster returns the next step toward choosing the first master of an unverified group.
+// It returns nil while the master that the instances are configured with may still be starting, or
+// if there is no instance to appoint.
 func appointFirstMaster(v observed.View) steps.Step {
 	since, wait := v.Memory.Search.NoMasterSince, appointWithDataAfter
 	i, _ := v.Info(v.Master.Address)
@@ -77,7 +82,7 @@ func appointFirstMaster(v observed.View) steps.Step {
 	return nil
 }
 
-// unverifiedReason says what an unverified group waits for.
+// unverifiedReason explains what an unverified group is waiting for.
 func unverifiedReason(v observed.View) string {
 	a := v.Master.Address
 	o, _ := v.Observe(a)
@@ -100,7 +105,8 @@ func unverifiedReason(v observed.View) string {
 	return text + fmt.Sprintf("%s is being checked", a)
 }
 
-// unverifiedBlocker returns what an unverified group waits for, as a blocker of its failover.
+// unverifiedBlocker returns [unverifiedReason] as a blocker, or nil if the group is verified or
+// paused.
 func unverifiedBlocker(v observed.View) []Blocker {
 	i, _ := v.Info(v.Master.Address)
 	switch {

@@ -8,9 +8,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// confirmedVotes counts the votes against the master by voters that stand by them in this leadership: those that were cast in
-// it, and older ones where this node sees the same with its own eyes, or nobody took them back for a while and this node has
-// no answer from the master either.
+// confirmedVotes counts the down votes against the master that this leader trusts. The voter must
+// have renewed its report in this leadership. A vote from before this leadership counts only if
+// this node considers the master down too, or if the master has stayed objectively down for
+// [observed.VoteGracePeriod] and has not responded to this node recently.
 func confirmedVotes(v observed.View) int {
 	o, _ := v.Observe(v.Master.Address)
 	stood := !v.Memory.Master.DownSince.IsZero() && v.Now.Sub(v.Memory.Master.DownSince) >= observed.VoteGracePeriod
@@ -20,7 +21,8 @@ func confirmedVotes(v observed.View) int {
 		old := vote.Index <= v.LeadershipIndex
 		switch {
 		case !raftfsm.Counts(vote.Cause) || !v.State.IsVoter(vote.Node) || !v.Renewed[vote.Node]:
-		case vote.Node == v.Self && !o.Down: // it has not seen that yet since it started, or not any more
+		case vote.Node == v.Self && !o.Down:
+			// this node's own vote no longer matches what it observes
 		case old && !believed:
 		default:
 			n++
@@ -29,8 +31,9 @@ func confirmedVotes(v observed.View) int {
 	return n
 }
 
-// votePollInterval returns how soon to look again where only the confirmation of votes is missing. It changes nothing in the state and
-// nothing that is observed, and a master is down meanwhile.
+// votePollInterval returns how soon to evaluate the group again while only the confirmation of
+// votes is missing. A confirmation changes neither the state nor an observation, so the leader must
+// poll. It polls often, because the master is down in the meantime.
 func votePollInterval(v observed.View) time.Duration {
 	if v.Now.Sub(v.Memory.Master.DownSince) < 200*time.Millisecond {
 		return 5 * time.Millisecond
@@ -38,19 +41,22 @@ func votePollInterval(v observed.View) time.Duration {
 	return min(v.ProbePeriod(), 100*time.Millisecond)
 }
 
-// inMinority reports whether this node holds the master down and most voters do not.
+// inMinority reports whether this node has voted the master down, while fewer than half of the
+// voters have and the quorum is not reached.
 func inMinority(v observed.View) bool {
 	m := v.Master
 	return v.HasDownVote(v.Self, m.Address) && !m.IsODown() && 2*v.State.DownVotes(m, m.Address) < v.State.Voters()
 }
 
-// longInMinority reports whether that has lasted so long that the other nodes would have noticed a dead master, too.
+// longInMinority reports whether [inMinority] has been true for so long that the other nodes would
+// also have noticed a dead master.
 func longInMinority(v observed.View) bool {
 	wait := max(v.Master.Options.DownAfter, 2*time.Second)
 	return !v.Memory.Master.MinoritySince.IsZero() && v.Now.Sub(v.Memory.Master.MinoritySince) >= wait
 }
 
-// longWithoutCandidate reports whether a candidate has been missing for so long that the other nodes know which instances are down.
+// longWithoutCandidate reports whether the failover has been due for so long that the other nodes
+// know which instances are down.
 func longWithoutCandidate(v observed.View) bool {
 	began := v.Memory.Master.DownSince
 	if began.IsZero() || !v.Memory.Open.Since.IsZero() && v.Memory.Open.Since.Before(began) {
@@ -59,8 +65,9 @@ func longWithoutCandidate(v observed.View) bool {
 	return !began.IsZero() && v.Now.Sub(began) >= max(2*v.ProbePeriod(), time.Second)
 }
 
-// betterLeader returns who should lead where the instance a is needed and this node gets no reply from it: of the other voters that are heard, may lead and hold no
-// verdict against it the one with the fewest verdicts against the group.
+// betterLeader returns the node that should lead if this node needs the instance at address a but
+// gets no reply from it. It considers the other reachable voters that are not drained and have not
+// voted a down, and picks the one with the fewest down votes in the group.
 func betterLeader(v observed.View, a raftfsm.Addr) (to string, ok bool) {
 	if v.Responds(a) {
 		return "", false

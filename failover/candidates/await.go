@@ -12,16 +12,21 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// A replica that was cut off lacks what was written since. Where the master has that on its disk, a reboot loses nothing and a failover loses all of it. So
-// the master is waited for, for as long as is at stake.
+// A replica that was disconnected is missing the writes made since. If the master has those writes
+// on disk, waiting for its restart loses nothing, while a failover loses all of them. The failover
+// therefore waits for the master, for as long as the period of writes that is at stake.
 
-// AwaitLevel is the feature level from which that is committed, so that it outlives the leader.
+// AwaitLevel is the feature level from which the wait is committed, so that it survives a change of
+// leader.
 const AwaitLevel = 9
 
-// ToleratedLag is how much a replica may lack to take over at once: how long before the master's last answer the first write came that is missing.
+// ToleratedLag is the longest period of writes that a replica may be missing and still be promoted
+// immediately. See [MissingWrites].
 const ToleratedLag = 10 * time.Second
 
-// MissingWrites returns how much the data of a replica lacks in that sense; 0 for nothing. ok is false where this node has not read enough to know.
+// MissingWrites returns the period of writes that a replica is missing: the time from the first
+// missing write to the master's last reply. It is 0 if nothing is missing. The result ok is false
+// if this node has not observed enough to know. The replica's INFO must have been read.
 func MissingWrites(v observed.View, replica raftfsm.Addr) (lacks time.Duration, ok bool) {
 	r, _ := v.Observe(replica)
 	o, _ := v.Observe(v.Master.Address)
@@ -32,10 +37,12 @@ func MissingWrites(v observed.View, replica raftfsm.Addr) (lacks time.Duration, 
 	if !ok || first.IsZero() {
 		return 0, ok
 	}
-	if v.Predicted && r.Info.MasterLinkUp && !IsLagging(v, r) { // what it lacked when it was read has come since
+	// the writes that were missing at the reading have arrived since
+	if v.Predicted && r.Info.MasterLinkUp && !IsLagging(v, r) {
 		return 0, true
 	}
-	if h := r.Info.History(); o.Info != nil && observed.IsKnownID(h.ReplID) && h.ReplID == o.Info.ReplID2 { // what the master had when it was promoted came to a former one
+	// the writes from before the master's promotion went to a former master
+	if h := r.Info.History(); o.Info != nil && observed.IsKnownID(h.ReplID) && h.ReplID == o.Info.ReplID2 {
 		for _, in := range v.Replicas() {
 			former, _ := v.Observe(in.Addr)
 			if came, ok := former.Writes.Lacks(h, r.InfoAt); ok && !came.IsZero() && came.Before(first) && h.Offset+1 < o.Info.SecondOffset {
@@ -46,8 +53,10 @@ func MissingWrites(v observed.View, replica raftfsm.Addr) (lacks time.Duration, 
 	return max(o.LastPong.Sub(first), 0), true
 }
 
-// missingSinceRestart returns when the first write came that a replica is missing, if an AOF restart has erased its replication ID. It uses the last position
-// that was read before the restart. A replica that was connected then is assumed to have received everything until it exited.
+// missingSinceRestart returns when the first write arrived that a replica is missing, if an AOF
+// restart has erased its replication ID. It uses the last position that was read before the
+// restart. A replica that was connected then is assumed to have received everything until it
+// exited.
 func missingSinceRestart(master, replica detector.Observation) (first time.Time, ok bool) {
 	s := replica.Start
 	if s == nil || !s.Estimated || s.Promoted || s.Loaded.ReplID != replica.Info.ReplID {
@@ -60,20 +69,24 @@ func missingSinceRestart(master, replica detector.Observation) (first time.Time,
 	return first, ok
 }
 
-// MaxImmediateLoss returns how much a replica may lack to take over at once, whatever the master has on its disk.
+// MaxImmediateLoss returns the longest period of writes that a replica may be missing and still be
+// promoted immediately, whatever the master has on disk.
 func MaxImmediateLoss(o raftfsm.Options) time.Duration {
 	return min(ToleratedLag, cmp.Or(o.MaxFailoverLoss, ToleratedLag))
 }
 
-// IsLagging reports whether a replica lacked more than that for certain when it was read. [MissingWrites] grows with the age of the reading, also where the write was
-// only on its way.
+// IsLagging reports whether a replica was certainly missing more than [MaxImmediateLoss] when it
+// was read. [MissingWrites] cannot show that, because it grows with the age of the reading even if
+// the write was merely in transit.
 func IsLagging(v observed.View, replica detector.Observation) bool {
 	master, _ := v.Observe(v.Master.Address)
 	first, _ := master.Writes.Lacks(replica.Info.History(), replica.InfoAt.Add(-MaxImmediateLoss(v.Master.Options)))
 	return !first.IsZero()
 }
 
-// persistedCopyHolder returns who may have on its disk what a replica lacks: the master, or a replica that is away, too; zero for nobody.
+// persistedCopyHolder returns an instance that may have the writes that a replica is missing on
+// disk: the master, or another replica that does not respond either. It returns the zero address if
+// there is none.
 func persistedCopyHolder(v observed.View, i *detector.Info) raftfsm.Addr {
 	master, _ := v.Observe(v.Master.Address)
 	if master.Info == nil || survivesRestart(master) || master.Writes.Dumped(i.History()) {
@@ -87,12 +100,15 @@ func persistedCopyHolder(v observed.View, i *detector.Info) raftfsm.Addr {
 	return raftfsm.Addr{}
 }
 
-// survivesRestart reports whether an instance has its data again when it is restarted after an orderly stop, as far as is known. One that was emptied has.
+// survivesRestart reports whether, as far as is known, an instance has its data again after an
+// orderly restart. That is trivially true of an empty instance.
 func survivesRestart(o detector.Observation) bool {
 	return o.Info.AOF || !o.SavesNothing || o.Info.Keys == 0
 }
 
-// PlanAwait says until when the master is waited for where a replica is the best that there is; nil where that takes over at once.
+// PlanAwait returns how long the failover waits for the master before it promotes the best replica,
+// or nil if it does not wait. An UntilMs of 0 means indefinitely, because the loss would exceed
+// max-failover-loss-milliseconds.
 func PlanAwait(v observed.View, best raftfsm.Addr) *raftfsm.Await {
 	m := v.Master
 	i, _ := v.Info(best)
@@ -105,7 +121,8 @@ func PlanAwait(v observed.View, best raftfsm.Addr) *raftfsm.Await {
 	}
 	lacks, ok := MissingWrites(v, best)
 	known := m.Await != nil && m.Await.Replica == best
-	if known && (!ok || lacks > ToleratedLag) { // by the leader that has seen the master last
+	// prefer the figure from the leader that saw the master last
+	if known && (!ok || lacks > ToleratedLag) {
 		lacks, ok = time.Duration(m.Await.LacksMs)*time.Millisecond, true
 	}
 	if !ok {
@@ -122,7 +139,7 @@ func PlanAwait(v observed.View, best raftfsm.Addr) *raftfsm.Await {
 	return &out
 }
 
-// AwaitReason says why, until when, and what ends it.
+// AwaitReason tells the operator why the failover waits, until when, and how to end the wait.
 func AwaitReason(v observed.View, a *raftfsm.Await) string {
 	m := v.Master
 	until := "until " + time.UnixMilli(a.UntilMs).UTC().Format(observed.TimeFormat)
@@ -137,10 +154,13 @@ func AwaitReason(v observed.View, a *raftfsm.Await) string {
 		a.Replica, (time.Duration(a.LacksMs) * time.Millisecond).Round(time.Second), has, until, text.Args(m.Name, "--force", "--to", a.Replica.String()))
 }
 
-// LastResortWait returns until when a replica of the last resort waits for those that may have more; zero where it takes over.
+// LastResortWait returns the deadline, and the reason, if a last-resort candidate must wait for
+// another instance that may have more data. It returns the zero time if the candidate can be
+// promoted.
 func LastResortWait(v observed.View, best raftfsm.Addr, r lineage.Relation, deadline time.Time) (until time.Time, why string) {
 	for _, in := range v.Instances() {
-		// An instance that has just started can be compared once it has loaded, has been read, and the votes against it are withdrawn.
+		// An instance that has just started can be compared once it has loaded, has been read, and
+		// the votes against it are withdrawn.
 		i, _ := v.Info(in.Addr)
 		starting := v.Responds(in.Addr) && (i == nil || v.DownByQuorum(in.Addr))
 		if starting || i != nil && i.Loading || !v.Responds(in.Addr) && !lineage.IsGoneWithoutData(v, in.Addr) {
@@ -150,9 +170,13 @@ func LastResortWait(v observed.View, best raftfsm.Addr, r lineage.Relation, dead
 	return time.Time{}, ""
 }
 
-// UncertainDataWait returns until when the best of a selection is not promoted by itself, and why; zero where it may be now. One whose data is certain never waits. One
-// that has it by its file alone waits until every other replica has answered, for the best copy may be the last to start; a former master, which lacks
-// what was written since, for the one that has it.
+// UncertainDataWait returns until when, and why, the best replica must not be promoted
+// automatically because its data may be incomplete. It returns the zero time if the replica can be
+// promoted now. The wait ends after failover-timeout at the latest.
+//
+// A replica with the master's history never waits. A replica that loaded its data from an AOF waits
+// until every other replica responds, because the best copy may be the last to start. A former
+// master is missing the writes made since it was replaced, so it waits for its successor.
 func UncertainDataWait(v observed.View, sel Selection) (until time.Time, why string) {
 	deadline := v.NoMasterSince().Add(observed.FailoverTimeout(v.Master.Options))
 	if !sel.OK || v.NoMasterSince().IsZero() || !v.Now.Before(deadline) {
@@ -161,7 +185,8 @@ func UncertainDataWait(v observed.View, sel Selection) (until time.Time, why str
 	in, _ := v.Master.Instance(sel.Best)
 	i, _ := v.Info(sel.Best)
 	relation := BestRelation(v, sel)
-	// Its restart may have given the master another history, by which nobody's data is known to be older than its own any more.
+	// The master responds again. A restart may have given it a new history, so offsets no longer
+	// show that the replica's data is older than the master's.
 	if master, _ := v.Info(v.Master.Address); relation > lineage.Previous && master != nil && master.Role == raftfsm.RoleMaster && v.Responds(v.Master.Address) &&
 		!lineage.CameBackEmpty(v, master) && !lineage.MasterLostMostKeys(master, i, in.SyncedReplID) {
 		return deadline, fmt.Sprintf("%s may have less data than %s, which responds again; the failover is delayed", sel.Best, v.Master.Address)

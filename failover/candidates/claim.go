@@ -8,7 +8,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/observed"
 )
 
-// BestRelation returns how the data of the best of a selection is related to the group's; None where there is none.
+// BestRelation returns how the data of the selected replica relates to the group's data, or None if
+// no replica was selected.
 func BestRelation(v observed.View, sel Selection) lineage.Relation {
 	in, _ := v.Master.Instance(sel.Best)
 	i, _ := v.Info(sel.Best)
@@ -18,7 +19,8 @@ func BestRelation(v observed.View, sel Selection) lineage.Relation {
 	return lineage.Classify(v, in, i).Relation
 }
 
-// ReappointReasons say why the committed master is to be it again, by how its data is related to the group's.
+// ReappointReasons explains, for each result of [ReappointRelation], why the committed master is
+// promoted again.
 var ReappointReasons = map[lineage.Relation]string{
 	lineage.Current:    "it has all the data that the other instances have",
 	lineage.FromAOF:    "its AOF has the data",
@@ -27,7 +29,8 @@ var ReappointReasons = map[lineage.Relation]string{
 	lineage.Empty:      "no instance has any data",
 }
 
-// ReappointRelation returns how the data of the committed master, which says that it is a replica, is related to the group's; None where it cannot be the master again.
+// ReappointRelation classifies the data of a committed master that has become a replica. It returns
+// None if that instance must not be promoted again automatically.
 func ReappointRelation(v observed.View, master *detector.Info) lineage.Relation {
 	switch {
 	case lineage.HasOutsideData(v, v.Master.Address, master), v.Master.Unverified && master.Priority == 0:
@@ -40,7 +43,8 @@ func ReappointRelation(v observed.View, master *detector.Info) lineage.Relation 
 	return lineage.FallbackRelation(v, v.MasterRecord(), master)
 }
 
-// ReappointObstacle returns why only an operator can make the committed master one again that is a replica; "" where the cluster may.
+// ReappointObstacle returns why only an operator may promote a committed master that has become a
+// replica. It returns "" if there is no such reason.
 func ReappointObstacle(v observed.View, master *detector.Info) string {
 	if _, is := lineage.OutsideMaster(v, v.Master.Address, master); is {
 		return fmt.Sprintf("its data comes from a master outside group %s", v.Master.Name)
@@ -54,7 +58,8 @@ func ReappointObstacle(v observed.View, master *detector.Info) string {
 	return ""
 }
 
-// HoldObstacle returns why a hold keeps a group that may leave it from failing over; "" where it does not.
+// HoldObstacle returns why a hold prevents the failover even though the master is down. It returns
+// "" if the group is not held, or if the failover may proceed.
 func HoldObstacle(v observed.View, sel Selection) string {
 	m := v.Master
 	switch {
@@ -62,22 +67,24 @@ func HoldObstacle(v observed.View, sel Selection) string {
 		return ""
 	case !bestHasCurrentData(v, sel):
 		return "the master is held, and no replica is known to have its current data: " + m.Hold.Reason
-	case m.IsODown() && m.Hold.SinceMs >= m.ODownAtMs && len(lineage.OtherMasters(v)) > 0: // it was held because of one that serves in the place of the dead one
+	case m.IsODown() && m.Hold.SinceMs >= m.ODownAtMs && len(lineage.OtherMasters(v)) > 0:
+		// the hold began because another master serves in place of the dead one
 		return "the master is held: " + m.Hold.Reason
 	}
 	return ""
 }
 
-// holdLevel is the feature level from which the state machine lets a group that is held fail over.
+// holdLevel is the feature level from which the state machine allows a held group to fail over.
 const holdLevel = 5
 
-// HoldEndsIfMasterDown reports whether a hold would protect nothing once the master is down.
+// HoldEndsIfMasterDown reports whether the group is held, and the hold would protect nothing once
+// the master is down.
 func HoldEndsIfMasterDown(v observed.View) bool {
 	m := v.Master
 	return m.Hold != nil && m.Pause == nil && !m.Restored && v.State.FeatureLevel() >= holdLevel
 }
 
-// bestHasCurrentData reports whether the best of a selection has the master's present history.
+// bestHasCurrentData reports whether the selected replica has the master's current history.
 func bestHasCurrentData(v observed.View, sel Selection) bool {
 	return BestRelation(v, sel) == lineage.Current
 }

@@ -12,10 +12,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// EarlyFailoverWait returns until when the best replica must not be promoted, and why; zero if it may be.
+// EarlyFailoverWait returns until when, and why, the best replica must not be promoted after a
+// crash of the master. It returns the zero time if the replica can be promoted now.
 //
-// crash-after-milliseconds finds a crashed master down long before down-after-milliseconds would. To
-// fail over that early is safe only if the replica is in sync, or the master has no persistence.
+// crash-after-milliseconds detects a crashed master long before down-after-milliseconds would.
+// Failing over that early is safe only if the replica is in sync, or the master has no persistence.
 // Otherwise the master may return at any moment with writes that no replica has.
 func EarlyFailoverWait(v observed.View, best raftfsm.Addr) (until time.Time, why string) {
 	m := v.Master
@@ -34,7 +35,8 @@ func EarlyFailoverWait(v observed.View, best raftfsm.Addr) (until time.Time, why
 	return until, fmt.Sprintf("%s was not in sync when the master stopped, so %s has down-after-milliseconds to return with its data", best, m.Address)
 }
 
-// isUpToDate reports whether a replica is in sync, or offsets prove that it is ahead of one that is.
+// isUpToDate reports whether a replica is in sync, or offsets prove that it is ahead of a replica
+// that is.
 func isUpToDate(v observed.View, a raftfsm.Addr) bool {
 	own, _ := v.Info(a)
 	return lineage.InSync(v, a) || own != nil && slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {
@@ -77,6 +79,7 @@ func DroppedWrites(v observed.View, replica raftfsm.Addr) raftfsm.Dropped {
 	if !known {
 		return raftfsm.Dropped{}
 	}
-	// The master may have taken writes after it was last read, so a disconnected replica is never known to miss none.
+	// The master may have taken writes after it was last read, so a disconnected replica is never
+	// known to miss none.
 	return raftfsm.Dropped{Known: true, Period: max(lacks, time.Millisecond)}
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// checkReplica says why a replica cannot be promoted; "" where it can.
+// checkReplica returns the rejection code and the explanation if a replica cannot be promoted. The
+// code is "" if it can. Automatic failovers and switchovers add further checks to these.
 func checkReplica(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
 	if in.Quarantine != nil {
 		return RejectQuarantined, "it is quarantined: " + in.Quarantine.Reason()
@@ -21,7 +22,8 @@ func checkReplica(v observed.View, in raftfsm.Instance, o detector.Observation) 
 	return checkInfo(v, in, o.Info)
 }
 
-// checkReachable is the part of judge that asks whether a replica could be told anything, and was read lately.
+// checkReachable is the part of [checkReplica] that rejects a replica that is in maintenance mode,
+// cannot receive commands, or has no fresh INFO.
 func checkReachable(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
 	votes, age := v.State.DownVotes(v.Master, in.Addr), v.Now.Sub(o.InfoAt)
 	switch {
@@ -41,8 +43,8 @@ func checkReachable(v observed.View, in raftfsm.Instance, o detector.Observation
 	return "", ""
 }
 
-// checkInfo is the part of judge that looks at what the instance says of itself. The executor asks it once more on the
-// connection over which it promotes.
+// checkInfo is the part of [checkReplica] that examines the replica's INFO. The executor repeats it
+// on the connection over which it promotes the replica.
 func checkInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
 	code, detail = checkData(v, in, i)
 	switch {
@@ -59,8 +61,8 @@ func checkInfo(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 	return "", ""
 }
 
-// checkData says why the data of an instance, by what it says of it, is not what the master's place needs. [checkInfo] overrules that where the state shows
-// that the data is the group's all the same ([lineage.FallbackRelation]).
+// checkData rejects an instance whose INFO does not show a replica with a complete copy of the
+// group's data. [checkInfo] overrules the rejection if [lineage.FallbackRelation] accepts the data.
 func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
 	follows, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	switch {
@@ -93,8 +95,9 @@ func checkData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, de
 	return "", ""
 }
 
-// followsOutsider reports whether a replica that follows the given address has left the group. The committed master may be spelled in
-// another way, or be reached through another member: then the history is the master's own.
+// followsOutsider reports whether a replica of the given address has left the group. An unknown
+// address may be another name of the committed master or of another member. In that case the
+// replica has the master's replication ID.
 func followsOutsider(v observed.View, follows raftfsm.Addr, i *detector.Info) bool {
 	if follows == v.Master.Address {
 		return false
@@ -105,7 +108,7 @@ func followsOutsider(v observed.View, follows raftfsm.Addr, i *detector.Info) bo
 	return !observed.IsKnownID(v.MasterRecord().ReplID) || i.ReplID != v.MasterRecord().ReplID
 }
 
-// maintenanceReason says in words why an instance in maintenance is no candidate.
+// maintenanceReason explains why an instance in maintenance mode is not a candidate.
 func maintenanceReason(p *raftfsm.Pause) string {
 	text := "it is in maintenance"
 	if p.Actor != "" {
@@ -117,7 +120,9 @@ func maintenanceReason(p *raftfsm.Pause) string {
 	return text
 }
 
-// fenceObstacle says why an automatic failover must not promote a replica: the master may take writes without it; "" where it may.
+// fenceObstacle returns why the fence forbids an automatic failover to a replica, or "" if it does
+// not. If the fence does not count the replica, the old master may keep accepting writes after the
+// replica's promotion.
 func fenceObstacle(v observed.View, a raftfsm.Addr) string {
 	m := v.Master
 	if m.Fence == nil || m.Fence.Counts(a) || lineage.GuardReplacesMaster(v) {
@@ -126,8 +131,9 @@ func fenceObstacle(v observed.View, a raftfsm.Addr) string {
 	return fmt.Sprintf("it was not in sync recently, so master %s may accept writes without it (option fence)", m.Address)
 }
 
-// AwaitsFullResync reports whether the master says that it has a full copy to give to a replica. Until it begins, for as long as repl-diskless-sync-delay
-// or another copy lasts, the replica itself shows a link that is down and nothing else.
+// AwaitsFullResync reports whether the master lists a replica as waiting for, or receiving, a full
+// resync. Until the transfer begins, the replica itself only reports a link that is down. That can
+// last for repl-diskless-sync-delay, or until another resync has finished.
 func AwaitsFullResync(v observed.View, a raftfsm.Addr) bool {
 	master, _ := v.Info(v.Master.Address)
 	if master == nil {

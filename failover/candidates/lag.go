@@ -8,11 +8,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Behind returns how much of the master's stream the replica a lacks by what was last read of both, -1 for unknown. The two were not
-// read at the same moment. Where the master was read later, what it says of the replica counts too, lest what was written in
-// between passes for a lag. Where the replica was, and is ahead of what was read of the master, only the master's own word on
-// the replica is left, of a master that answers and was read at most maxAge ago: how far the master has come since, nobody knows.
-// A master lists a replica that has just connected at offset 0, until its first acknowledgement: that says nothing.
+// Behind returns the replication lag of the replica at address a in bytes, or -1 if it is unknown.
+//
+// The master and the replica were not read at the same moment. If the master was read later, the
+// offset that it lists for the replica counts too, so that writes between the two readings do not
+// appear as lag. If the replica was read later and is ahead of the master's reading, the master's
+// current offset is unknown. The result then comes from the master's INFO alone, provided that the
+// master is not down and the INFO is no older than maxAge. A master lists a newly connected replica
+// at offset 0 until its first acknowledgement, so that value is ignored.
 func Behind(a raftfsm.Addr, master, replica detector.Observation, now time.Time, maxAge time.Duration) int64 {
 	m, r := master.Info, replica.Info
 	if m == nil || r == nil || m.Offset < 0 || r.Offset < 0 || !r.History().SameHistory(m.History()) {
@@ -34,14 +37,15 @@ func Behind(a raftfsm.Addr, master, replica detector.Observation, now time.Time,
 	return -1
 }
 
-// behindBytes is [Behind] of a replica of the group.
+// behindBytes returns [Behind] for a replica of the group.
 func behindBytes(v observed.View, in raftfsm.Instance, o detector.Observation) int64 {
 	master, _ := v.Observe(v.Master.Address)
 	return Behind(in.Addr, master, o, v.Now, v.MaxInfoAge())
 }
 
-// behindMs returns for how long a replica has received nothing of the master's stream, -1 for unknown. A master that nobody writes
-// to sends a PING every 10 s, so that less says nothing.
+// behindMs returns how long a replica has received nothing from the master, in milliseconds, or -1
+// if that is unknown. An idle master only sends a PING every 10 s, so a lower value does not
+// indicate lag.
 func behindMs(v observed.View, o detector.Observation) int64 {
 	var silent time.Duration
 	switch {

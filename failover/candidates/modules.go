@@ -7,8 +7,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// MissingModules returns the master's modules that a replica has not loaded. Such a replica drops the commands of those modules, although its link and
-// offset look healthy. A replica whose modules are unknown is not missing any.
+// MissingModules returns the master's modules that a replica has not loaded. Such a replica drops
+// the commands of those modules, although its link and offset look healthy. A replica whose modules
+// are unknown is not missing any.
 func MissingModules(v observed.View, replica raftfsm.Addr) (missing []string) {
 	o, _ := v.Observe(replica)
 	if o.Modules == nil {
@@ -22,8 +23,9 @@ func MissingModules(v observed.View, replica raftfsm.Addr) (missing []string) {
 	return missing
 }
 
-// masterModules returns the master's modules. If this node does not know them, for example because it started after the master died, it assumes that the
-// master had every module that any replica has.
+// masterModules returns the master's modules. If this node does not know them, for example because
+// it started after the master died, it assumes that the master had every module that any replica
+// has.
 func masterModules(v observed.View) []string {
 	if master, _ := v.Observe(v.Master.Address); master.Modules != nil {
 		return master.Modules

@@ -7,13 +7,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// SelectNamed is [Select] for an operator who names the replica and accepts what is lost. It refuses only what would lose everything, or cannot be
-// done; what else speaks against the replica stands in its detail.
+// SelectNamed is [Select] for a forced failover, in which the operator names the replica and
+// accepts the loss. It rejects the replica only if the promotion is impossible or would lose
+// everything. Any other objection appears as a warning in the candidate's Detail.
 func SelectNamed(v observed.View, to raftfsm.Addr) Selection {
 	return SelectWith(v, to, checkNamed)
 }
 
-// checkNamed is judge for such an order.
+// checkNamed is the counterpart of [checkReplica] for [SelectNamed].
 func checkNamed(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
 	if code, detail = checkReachable(v, in, o); code != "" {
 		return code, detail
@@ -21,7 +22,8 @@ func checkNamed(v observed.View, in raftfsm.Instance, o detector.Observation) (c
 	return checkNamedData(v, in, o.Info)
 }
 
-// checkNamedData is judgeInfo for such an order: the detail without a code is a warning.
+// checkNamedData is the counterpart of [checkInfo] for [SelectNamed]. A detail without a code is a
+// warning.
 func checkNamedData(v observed.View, in raftfsm.Instance, i *detector.Info) (code, detail string) {
 	_, detail = checkInfo(v, in, i)
 	if in.Quarantine != nil {
@@ -42,12 +44,13 @@ func checkNamedData(v observed.View, in raftfsm.Instance, i *detector.Info) (cod
 	return "", detail
 }
 
-// IsForcedToNamed reports whether a failover is of such an order.
+// IsForcedToNamed reports whether f is a forced failover to a replica that the operator named.
 func IsForcedToNamed(f *raftfsm.Failover) bool {
 	return f.Kind == raftfsm.KindForced && HasNamedCandidate(f)
 }
 
-// HasNamedCandidate reports whether the operator asked for this very candidate: none of the others was asked for.
+// HasNamedCandidate reports whether f is a manual failover or switchover that has no alternative to
+// its candidate: every other replica was rejected because the operator did not ask for it.
 func HasNamedCandidate(f *raftfsm.Failover) bool {
 	for _, c := range f.Candidates {
 		if c.Addr != f.To && c.Rejection != RejectNotAsked {
@@ -57,7 +60,7 @@ func HasNamedCandidate(f *raftfsm.Failover) bool {
 	return f.Kind != raftfsm.KindAutomatic
 }
 
-// Reselect returns the selection that the failover was opened with, made anew.
+// Reselect repeats the selection for an open failover, with the checks that apply to its kind.
 func Reselect(v observed.View, f *raftfsm.Failover) Selection {
 	switch {
 	case IsForcedToNamed(f):

@@ -9,13 +9,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// maxSwitchoverLag is how many bytes the candidate of a switchover may be behind. What it lacks it must receive while writes
-// are stopped or fewer: 64 MiB are half a second of a link of 1 Gbit/s.
+// maxSwitchoverLag is the highest replication lag, in bytes, that the candidate of a switchover may
+// have. The candidate must catch up while writes are paused, and 64 MiB take half a second at 1
+// Gbit/s.
 const maxSwitchoverLag = 64 << 20
 
-// CheckPlanned says why a replica cannot be promoted in a switchover; "" where it can: besides what is asked of every
-// candidate it must follow the master at this moment, lack little, and not be in the midst of a save. That one comes last: it is
-// the only one that goes by itself.
+// CheckPlanned returns the rejection code and the explanation if a replica cannot be promoted in a
+// switchover. The code is "" if it can. In addition to the checks of every failover, the replica
+// must be connected to the master, have little lag, and not be saving its data. Saving is checked
+// last, because it is the only obstacle that goes away without intervention.
 func CheckPlanned(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
 	if code, detail = checkReplica(v, in, o); code != "" {
 		return code, detail
@@ -25,7 +27,7 @@ func CheckPlanned(v observed.View, in raftfsm.Instance, o detector.Observation) 
 		return RejectLink, "its link to the master is down"
 	}
 	if master.Info == nil {
-		return "", "" // the master is a blocker then
+		return "", "" // the master is then reported as a blocker
 	}
 	if !o.Info.History().SameHistory(master.Info.History()) {
 		return RejectHistory, fmt.Sprintf("its replication ID is %s, but the master's is %s", observed.ShortID(o.Info.ReplID), observed.ShortID(master.Info.ReplID))
@@ -45,26 +47,27 @@ func CheckPlanned(v observed.View, in raftfsm.Instance, o detector.Observation) 
 	return "", ""
 }
 
-// CaughtUp is the check that counts: the candidate has every byte that the old master has. It proves something only once the old
-// one takes no more writes, because it is a replica by now.
+// CaughtUp reports whether the candidate has every byte that the old master has. This proves that
+// nothing is lost only after the old master has become a replica and accepts no more writes.
 func CaughtUp(old, candidate *detector.Info) bool {
 	return observed.IsKnownID(old.ReplID) && candidate.ReplID == old.ReplID && old.Offset >= 0 && candidate.Offset >= old.Offset
 }
 
-// Stage is how far a hand-over has come, by what both instances say of themselves at this moment.
+// Stage is the progress of a handover, according to the current INFO of both instances.
 type Stage int
 
-// The stages.
+// The stages of a handover.
 const (
-	// StageBegin: the old one is the master, the candidate follows it.
+	// StageBegin means that the old master still has the master role.
 	StageBegin Stage = iota
-	// StageDemoted: neither is a master.
+	// StageDemoted means that the old master has stepped down, so neither instance is a master.
 	StageDemoted
-	// StageDiverged: the two have nothing to do with each other any more.
+	// StageDiverged means that the two instances no longer replicate the same history.
 	StageDiverged
 )
 
-// StageOf says how far a hand-over has come whose candidate is not promoted yet, and in words why it cannot go on from there; "" where it can.
+// StageOf returns the stage of a handover whose candidate is not promoted yet. It also returns why
+// the handover cannot continue, or "" if it can.
 func StageOf(v observed.View, f *raftfsm.Failover, old, candidate *detector.Info) (Stage, string) {
 	in, _ := v.Master.Instance(f.To)
 	switch {
@@ -84,8 +87,9 @@ func StageOf(v observed.View, f *raftfsm.Failover, old, candidate *detector.Info
 	return StageBegin, ""
 }
 
-// CheckPromotable says why the instance a cannot be promoted by what it says of itself at this moment; "" where it can. already
-// says that it is promoted, from this group.
+// CheckPromotable returns why the instance at address a cannot be promoted according to its current
+// INFO, or "" if it can. The result already is true if the instance has already been promoted from
+// this group.
 func CheckPromotable(v observed.View, a raftfsm.Addr, i *detector.Info) (already bool, why string) {
 	in, member := v.Master.Instance(a)
 	if !member {

@@ -1,4 +1,6 @@
-// Package candidates says who may be promoted, why each other replica may not, which one is the best, and for whom a failover waits.
+// Package candidates chooses the replica to promote. It decides which replicas are eligible,
+// explains each rejection, ranks the eligible ones, and determines when a failover must wait for an
+// instance that may have more data.
 package candidates
 
 import (
@@ -15,43 +17,64 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Selection is the choice among the replicas of a group.
+// Selection is the result of choosing among the replicas of a group.
 type Selection struct {
-	// Best is the one to promote; OK is false where there is none.
+	// Best is the replica to promote. OK is false if there is none.
 	Best raftfsm.Addr
 	OK   bool
-	// Candidates are all replicas: the best first, then those that lost by rank in that order, then the impossible ones.
+	// Candidates lists all replicas: the eligible ones by rank, best first, and then the rejected
+	// ones.
 	Candidates []raftfsm.Candidate
-	// Stale are those that answer and whose INFO is too old to judge them.
+	// Stale lists the replicas that were rejected because their INFO is too old.
 	Stale []raftfsm.Addr
 }
 
-// contender is a replica that can be promoted, with what it is ranked by.
+// contender is an eligible replica, with the values by which it is ranked.
 type contender struct {
 	raftfsm.Candidate
 	lineage.Data
-	missingWrites     time.Duration // how much it lacks of the master's writes, where that is more than is tolerated
-	failures          int
-	votes             int
-	disconnected      time.Duration // how long before the master's last answer it was cut off, by its offset or else by what it says of its link; 0 for not
-	extraDisconnected time.Duration // how much longer than the others it was, beyond the slack
-	longDisconnected  bool          // so much longer that a few failed attempts or votes against the others weigh less
-	keys              int64         // how many it has, where nothing else tells how new its data is
+	missingWrites time.Duration // 0 if it is within ToleratedLag
+	failures      int
+	votes         int
+	// disconnected is how long the replica has been disconnected: its period of missing writes if
+	// that is known, and otherwise the downtime of its link. It is 0 for a connected replica.
+	disconnected time.Duration
+	// extraDisconnected is how much longer it was disconnected than the best contender. It is 0 if
+	// the difference is within detector.LinkSlack.
+	extraDisconnected time.Duration
+	// longDisconnected is set if that difference is so large that it outweighs failed promotions
+	// and down votes of the other contenders.
+	longDisconnected bool
+	keys             int64 // only set if nothing else shows how recent its data is
 
 	missingModules []string
 	// upToDate is set if it is in sync, or ahead of a replica that is.
 	upToDate bool
 }
 
-// Select chooses the replica to promote and says why each other one is not. Where to is not zero, only that one may be
-// chosen. The order of the instances does not matter, and no two replicas are ever equal: the writes that it lacks beyond [ToleratedLag], how its data is related to the master's, a link
-// that broke long before the others', failed attempts, whether it is in sync, missing modules, votes against it, the state and age of its link, its keys where nothing else tells how new its data is, priority (the
-// lowest wins), the freshest offset of one history, run id, and the address last.
+// Select chooses the replica for an automatic failover, and explains why each other replica is not
+// chosen. If to is not zero, only that replica may be chosen.
+//
+// The ranking is a total order, so the order of the instances does not matter. Its keys are:
+//   - the period of missing writes, if it exceeds [ToleratedLag]
+//   - the relation of the replica's data to the master's
+//   - whether its link broke long before the links of the others
+//   - failed promotions
+//   - whether it is in sync
+//   - missing modules
+//   - down votes against it
+//   - how much earlier its link broke
+//   - its key count, if nothing else shows how recent its data is
+//   - replica-priority, lowest first
+//   - the highest offset within one history
+//   - the run ID, and finally the address
 func Select(v observed.View, to raftfsm.Addr) Selection {
 	return SelectWith(v, to, CheckAutomatic)
 }
 
-// CheckAutomatic is judge where nobody orders the failover.
+// CheckAutomatic returns the rejection code and the explanation if an automatic failover cannot
+// promote a replica. The code is "" if it can. In addition to the checks of every failover, the
+// fence must count the replica, and the restart guard must not have skipped it.
 func CheckAutomatic(v observed.View, in raftfsm.Instance, o detector.Observation) (code, detail string) {
 	code, detail = checkReplica(v, in, o)
 	if (code == "" || code == RejectStale) && slices.Contains(lineage.FindRestartLoss(v).Skipped, in.Addr) {
@@ -66,10 +89,11 @@ func CheckAutomatic(v observed.View, in raftfsm.Instance, o detector.Observation
 	return "", detail
 }
 
-// SelectManual is [Select] for a failover that a person orders: it may promote a replica that the fence does not count.
+// SelectManual is [Select] for a failover that an operator requests. It may choose a replica that
+// the fence does not count.
 func SelectManual(v observed.View, to raftfsm.Addr) Selection { return SelectWith(v, to, checkReplica) }
 
-// SelectWith is Select with what a replica is judged by.
+// SelectWith is [Select] with a custom eligibility check, which returns a rejection code or "".
 func SelectWith(v observed.View, to raftfsm.Addr, judge func(observed.View, raftfsm.Instance, detector.Observation) (code, detail string)) Selection {
 	var sel Selection
 	var able []contender
@@ -122,7 +146,7 @@ func SelectWith(v observed.View, to raftfsm.Addr, judge func(observed.View, raft
 	return sel
 }
 
-// newCandidate returns the measurement, as the failover keeps it.
+// newCandidate returns the measurements of a replica, in the form that a failover records.
 func newCandidate(v observed.View, in raftfsm.Instance, o detector.Observation) raftfsm.Candidate {
 	c := raftfsm.Candidate{Addr: in.Addr, RunID: in.RunID, Offset: -1, AgeMs: -1, BehindBytes: behindBytes(v, in, o), BehindMs: behindMs(v, o)}
 	if o.Info != nil {
@@ -134,18 +158,19 @@ func newCandidate(v observed.View, in raftfsm.Instance, o detector.Observation) 
 	return c
 }
 
-// linkDownTime returns for how long the replica's link to its master has been down; 0 while it is up.
+// linkDownTime returns how long the replica's link to its master has been down, or 0 if it is up.
 func linkDownTime(v observed.View, o detector.Observation) time.Duration {
 	switch {
 	case o.Info.MasterLinkUp:
 		return 0
 	case o.Info.MasterLinkDown < 0:
-		return math.MaxInt64 // never up since it started
+		return math.MaxInt64 // the link has not been up since the replica started
 	}
 	return o.Info.MasterLinkDown + v.Now.Sub(o.InfoAt)
 }
 
-// rank sorts the best first.
+// rank sorts the contenders, best first. It first computes how much longer each one was
+// disconnected than the best of them.
 func rank(able []contender, o raftfsm.Options) {
 	best := time.Duration(math.MaxInt64)
 	for _, c := range able {
@@ -159,6 +184,8 @@ func rank(able []contender, o raftfsm.Options) {
 	slices.SortFunc(able, compareContenders)
 }
 
+// compareContenders orders contenders by the keys that [Select] lists. [outrankedReason] must test
+// the same keys in the same order.
 func compareContenders(a, b contender) int {
 	return cmp.Or(
 		cmp.Compare(a.missingWrites, b.missingWrites),
@@ -173,7 +200,7 @@ func compareContenders(a, b contender) int {
 		cmp.Compare(a.Priority, b.Priority),
 		cmp.Compare(b.Shared, a.Shared),
 		cmp.Compare(a.History, b.History),
-		cmp.Compare(b.Offset, a.Offset), // of one history
+		cmp.Compare(b.Offset, a.Offset), // the histories are equal here
 		cmp.Compare(a.RunID, b.RunID),
 		a.Addr.Compare(b.Addr),
 	)
@@ -190,7 +217,7 @@ func compareBool(a, b bool) int {
 	return 1
 }
 
-// outrankedReason says by what c lost to the best.
+// outrankedReason explains the first ranking key in which c is worse than best.
 func outrankedReason(best, c contender) string {
 	switch {
 	case c.missingWrites != best.missingWrites:

@@ -5,25 +5,26 @@ import (
 	"time"
 )
 
-// agenda are the groups that are to be looked at again at their time lookAt, the earliest first. It is a heap because thousands may wait
-// while the loop wakes hundreds of times a second. A group's lookAt does not change while it is here.
+// agenda holds the groups that must be evaluated again at their wakeAt time, earliest first. It is
+// a heap because thousands of groups may be waiting while the loop wakes hundreds of times a
+// second. A group's wakeAt must not change while it is on the agenda.
 type agenda struct{ byTime byTime }
 
-// add has a group looked at at its time, if it has one.
+// add schedules a group for its wakeAt time, unless that is zero.
 func (a *agenda) add(s *group) {
 	if !s.wakeAt.IsZero() {
 		heap.Push(&a.byTime, s)
 	}
 }
 
-// remove takes a group off, if it is there.
+// remove takes a group off the agenda, if it is on it.
 func (a *agenda) remove(s *group) {
 	if s.heapPos != 0 {
 		heap.Remove(&a.byTime, s.heapPos-1)
 	}
 }
 
-// popDue takes off one of the groups whose time has come; nil when there is none.
+// popDue removes and returns the earliest group whose time has come, or nil if there is none.
 func (a *agenda) popDue(now time.Time) *group {
 	if len(a.byTime) == 0 || now.Before(a.byTime[0].wakeAt) {
 		return nil
@@ -31,7 +32,7 @@ func (a *agenda) popDue(now time.Time) *group {
 	return heap.Pop(&a.byTime).(*group)
 }
 
-// timeToNext returns how long it is until the next one.
+// timeToNext returns the time until the next group is due, or an hour if the agenda is empty.
 func (a *agenda) timeToNext(now time.Time) time.Duration {
 	if len(a.byTime) == 0 {
 		return time.Hour
@@ -39,7 +40,8 @@ func (a *agenda) timeToNext(now time.Time) time.Duration {
 	return max(a.byTime[0].wakeAt.Sub(now), 0)
 }
 
-// byTime is the agenda's heap, for package heap alone. A group's place in it is one more than its index.
+// byTime implements [heap.Interface] for the agenda. It keeps each group's heapPos at its index
+// plus one.
 type byTime []*group
 
 func (b byTime) Len() int           { return len(b) }
@@ -50,14 +52,14 @@ func (b byTime) Swap(i, j int) {
 	b[i].heapPos, b[j].heapPos = i+1, j+1
 }
 
-// Push is [heap.Interface]'s.
+// Push implements [heap.Interface].
 func (b *byTime) Push(x any) {
 	s := x.(*group)
 	*b = append(*b, s)
 	s.heapPos = len(*b)
 }
 
-// Pop is [heap.Interface]'s.
+// Pop implements [heap.Interface].
 func (b *byTime) Pop() any {
 	last := len(*b) - 1
 	s := (*b)[last]

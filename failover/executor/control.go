@@ -13,9 +13,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// controlPrefix begins the name of every control connection, of whatever node and term. The whole name is
-// sentineld-control:NODE:TERM:CLUSTER, where CLUSTER is how the cluster's id begins: two clusters may watch one instance, and
-// the terms of the one mean nothing to the other.
+// controlPrefix starts the name of every control connection. The full name is
+// sentineld-control:NODE:TERM:CLUSTER, with the first characters of the cluster ID as CLUSTER. The
+// cluster is part of the name because two clusters may monitor one instance, and their terms are
+// unrelated.
 const controlPrefix = "sentineld-control:"
 
 func (d *duties) controlName(st *raftfsm.State) string {
@@ -27,24 +28,28 @@ func clusterIDPrefix(st *raftfsm.State) string {
 	return id[:min(len(id), 8)]
 }
 
-// isOtherTerm reports whether a control connection is of the same cluster and of another term.
+// isOtherTerm reports whether the name of a control connection belongs to this cluster but to
+// another term.
 func (d *duties) isOtherTerm(st *raftfsm.State, name string) bool {
 	rest, ours := strings.CutSuffix(name, ":"+clusterIDPrefix(st))
 	return ours && !strings.HasSuffix(rest, ":"+strconv.FormatUint(d.term, 10))
 }
 
-// openControl gives a control connection to an instance, and what the instance said on it afterwards.
+// openControl returns a control connection to an instance, and an INFO that was read on it after
+// leadership was confirmed. It reuses the group's idle connection if there is one. The caller must
+// close the connection or pass it to keepConn.
 //
-// Redis knows no epoch, so the connection ties a command to a term: it stands and bears its name first, then a quorum confirms that
-// this node still leads in its term, and then commands go over that very connection, which never dials again by itself. A
-// node that is frozen between the confirmation and a command finds its connection killed by the next leader, whose first
-// act at an instance is to kill the control connections of other terms.
+// Redis knows nothing about epochs, so the connection ties a command to a term. The connection is
+// opened and named first. Then a quorum confirms that this node still leads in its term. Only then
+// are commands sent, on that same connection, which never redials. If this node freezes between the
+// confirmation and a command, it finds its connection closed, because the next leader's first
+// action on an instance is to kill the control connections of other terms.
 func (d *duties) openControl(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) (Conn, *detector.Info, error) {
 	if c := s.takeConn(a); c != nil {
 		if info, err := d.establishControl(ctx, s, a, c); err == nil {
 			return c, info, nil
 		}
-		_ = c.Close() // it stood for a while and may have been cut; a new one begins with the check again
+		_ = c.Close() // the idle connection may have broken, so start again with a new one
 	}
 	c, err := d.dial(ctx, m, a)
 	if err != nil {
@@ -55,12 +60,13 @@ func (d *duties) openControl(ctx context.Context, s *group, m *raftfsm.Master, a
 	}
 	info, err := d.establishControl(ctx, s, a, c)
 	if err != nil {
-		_ = c.Close() // the error says why it is of no use
+		_ = c.Close() // the first error is the one to report
 		return nil, nil, err
 	}
 	return c, info, nil
 }
 
+// dial opens and names a connection to an instance. It does not confirm leadership.
 func (d *duties) dial(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) (Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
 	defer cancel()
@@ -71,20 +77,21 @@ func (d *duties) dial(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) (C
 	return c, nil
 }
 
-// borrowedConn is the connection over which this node probes an instance, for as long as one step needs it.
+// borrowedConn is the probe's connection to an instance, lent to the executor for one step.
 type borrowedConn struct {
 	Conn
 	release func()
 }
 
-// Close closes it, and the probe makes a new one.
+// Close closes the connection and ends the loan. The probe then opens a new connection.
 func (b *borrowedConn) Close() error {
 	defer b.release()
 	return b.Conn.Close()
 }
 
-// borrow gives the connection over which this node probes an instance that takes no new one: its maxclients is reached, its name does not resolve
-// any more, or its password was changed.
+// borrow returns the probe's connection to an instance that accepts no new connection, for example
+// because it has reached maxclients, its name no longer resolves, or its password has changed. The
+// argument undialled is the error of the failed dial.
 func (d *duties) borrow(ctx context.Context, a raftfsm.Addr, undialled error) (Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
@@ -96,8 +103,9 @@ func (d *duties) borrow(ctx context.Context, a raftfsm.Addr, undialled error) (C
 	return &borrowedConn{Conn: c, release: giveBack}, nil
 }
 
-// establishControl makes a connection a control connection, locks former leaders out, and reads who is at its end. What the instance refuses of that is noted in
-// the group, and is no reason not to go on.
+// establishControl turns c into a control connection: it names c, confirms leadership, locks former
+// leaders out, and returns the instance's INFO. If the instance refuses the name or the lockout,
+// that is recorded in the group and is not an error.
 func (d *duties) establishControl(ctx context.Context, s *group, a raftfsm.Addr, c Conn) (*detector.Info, error) {
 	unnamed, err := d.nameConn(ctx, c)
 	if err != nil {
@@ -122,19 +130,22 @@ func (d *duties) establishControl(ctx context.Context, s *group, a raftfsm.Addr,
 		return nil, fmt.Errorf("%s: its probe is connected to process %s: %w", a, info.RunID, errOtherProcess)
 	}
 	s.recordInfo(a, info)
-	s.noteLockout(a, refused) // not before: what was seen over a connection that is dead by now may be another instance's
+	// The lockout is recorded only after the INFO: a connection that has died since may have led to
+	// another instance.
+	s.noteLockout(a, refused)
 	return info, nil
 }
 
-// nameConn gives a connection the name by which the next leader finds it. This is an exchange of its own: leadership is confirmed only once the name is
-// there. A connection that was dialled has it already.
+// nameConn gives a connection the name by which the next leader finds it. This is a separate round
+// trip, because the name must be set before leadership is confirmed. A dialled connection already
+// has the name.
 func (d *duties) nameConn(ctx context.Context, c Conn) (refused, err error) {
 	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
 	defer cancel()
 	return splitRefusal(c.SetName(ctx, d.controlName(d.e.o.Cluster.State())))
 }
 
-// splitRefusal distinguishes the refusal of an instance from the failure of a connection.
+// splitRefusal returns err as refused if it is an error reply from Redis, and as failed otherwise.
 func splitRefusal(err error) (refused, failed error) {
 	if _, ok := errors.AsType[redisconn.ReplyError](err); ok {
 		return err, nil
@@ -142,8 +153,9 @@ func splitRefusal(err error) (refused, failed error) {
 	return nil, err
 }
 
-// isRecordedProcess reports whether an instance is the process that the group has at its address. A connection that has stood for long may lead to one that has
-// lost the address to another.
+// isRecordedProcess reports whether an INFO comes from the process that the state records at
+// address a. A long-lived connection may lead to a process that has since lost the address to
+// another.
 func (d *duties) isRecordedProcess(s *group, a raftfsm.Addr, info *detector.Info) bool {
 	m, ok := d.e.o.Cluster.State().Master(s.name)
 	if !ok {
@@ -153,6 +165,7 @@ func (d *duties) isRecordedProcess(s *group, a raftfsm.Addr, info *detector.Info
 	return member && in.RunID != "" && in.RunID == info.RunID
 }
 
+// verifyLeadership confirms with a quorum that this node still leads in its term.
 func (d *duties) verifyLeadership(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
 	defer cancel()
@@ -162,8 +175,10 @@ func (d *duties) verifyLeadership(ctx context.Context) error {
 	return nil
 }
 
-// lockOut closes, once in a term, this cluster's control connections of other terms at an instance. refused is why the instance does not let it; unnamed
-// is why it does not take the names by which they are found.
+// lockOut closes this cluster's control connections of other terms on an instance, once per term.
+// The result refused is set if the instance did not allow a complete lockout. The argument unnamed
+// is the instance's refusal to name a connection, if any. It counts as such a refusal, because
+// unnamed connections cannot be found.
 func (d *duties) lockOut(ctx context.Context, s *group, a raftfsm.Addr, c Conn, unnamed error) (refused, err error) {
 	if tried, refused := s.lockout(a); tried && refused == nil {
 		return nil, nil
@@ -188,9 +203,12 @@ func (d *duties) lockOut(ctx context.Context, s *group, a raftfsm.Addr, c Conn, 
 	return unnamed, nil
 }
 
-// killUserConns closes all other connections of the user that the nodes log in as, where an instance does not let them be listed. The nodes connect
-// anew for their probes. They could not where this connection is a borrowed one, and would hold the instance down: there, nothing is closed. Nor is
-// it for the user default, who may be anybody.
+// killUserConns is the fallback lockout for an instance that refuses CLIENT LIST. It closes all
+// other connections of sentineld's user, and the nodes reconnect their probes.
+//
+// It closes nothing and returns the refusal unlisted in two cases. If c is borrowed, the nodes
+// could not reconnect and would consider the instance down. If the user is "default", applications
+// may share it.
 func (d *duties) killUserConns(ctx context.Context, s *group, a raftfsm.Addr, c Conn, unlisted error) (refused, err error) {
 	m, ok := d.e.o.Cluster.State().Master(s.name)
 	if _, old := c.(*borrowedConn); !ok || old || m.Options.AuthUser == "" || m.Options.AuthUser == "default" {
@@ -205,14 +223,16 @@ func (d *duties) killUserConns(ctx context.Context, s *group, a raftfsm.Addr, c 
 	return nil, nil
 }
 
-// reachable reports whether there is any sense in dialling an instance, by what this node last saw of it.
+// reachable reports whether an instance is worth dialling, according to this node's last
+// observation.
 func (d *duties) reachable(a raftfsm.Addr) bool {
 	o, ok := d.e.o.Fleet.Observe(a)
 	return ok && !o.Down && !o.AuthRejected
 }
 
-// lockOutAll locks former leaders out of the instances of a group that answer, before a failover that an earlier leadership opened is continued, and
-// before any is closed. At one that cannot be reached, that is done before the first command to it.
+// lockOutAll locks former leaders out of all reachable instances of a group. It runs before this
+// leader continues a failover that an earlier leader opened, and before a failover is closed. An
+// unreachable instance gets its lockout before the first command to it.
 func (d *duties) lockOutAll(ctx context.Context, s *group, m *raftfsm.Master) {
 	var each sync.WaitGroup
 	for _, in := range m.Instances {

@@ -1,4 +1,4 @@
-// Package executor is the leader's loop: it measures, asks package failover for the next step, performs it on Redis over a
-// control connection, and proposes what came of it. It holds no state that the log does not hold: a new leader's executor
-// goes on from the replicated state alone.
+// Package executor runs the leader's failover loop. It asks package failover for the next step of
+// each group, performs the step on Redis over a control connection, and commits the result. Its own
+// state may be lost at any time, because a new leader continues from the replicated state alone.
 package executor

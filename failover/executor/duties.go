@@ -9,26 +9,26 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// duties is one leadership. Its loop decides what is to be done about each group; a worker performs one step of one group, and no group
-// has two workers.
+// duties is the executor's state for one term of leadership. A single loop decides the next step of
+// each group, and a worker goroutine performs one step of one group. A group never has two workers.
 type duties struct {
 	e    *Executor
 	term uint64
-	// startIndex is the index of the state with which this leadership began.
+	// startIndex is the log index at which this leadership began.
 	startIndex uint64
 	groups     map[string]*group
 	due        dueGroups
-	// agenda are the groups that are due at a time, whether or not the state changes.
+	// agenda holds the groups that become due at a given time, even if nothing changes.
 	agenda agenda
-	// done brings back the group of a worker that has finished.
+	// done receives the group of each worker that has finished.
 	done      chan *group
 	running   int
-	seenIndex uint64 // index of the state last looked at
+	seenIndex uint64 // index of the last state that the loop examined
 	workers   sync.WaitGroup
 }
 
-// Duties does the leader's work until ctx ends, and returns after its last goroutine has. The term is that of the
-// leadership, whose Mark is applied here.
+// Duties does the leader's work in the given term until ctx is done, and returns after all of its
+// goroutines have exited. The term's Mark entry must already be applied on this node.
 func (e *Executor) Duties(ctx context.Context, term uint64) error {
 	d := &duties{
 		e: e, term: term, startIndex: e.o.Cluster.State().Index(), groups: map[string]*group{},
@@ -76,10 +76,11 @@ func (e *Executor) Duties(ctx context.Context, term uint64) error {
 	}
 }
 
-// dueGroups are the groups to be looked at: those that have no master before the others.
+// dueGroups holds the names of the groups that must be evaluated. Groups without a master go first.
 type dueGroups struct{ masterless, others map[string]bool }
 
-// markDue makes a group due. Whether it has a master changes only with the state, and then it is marked again.
+// markDue queues a group for evaluation. Its priority can only change with the state, and a change
+// of the state marks the group again.
 func (d *duties) markDue(st *raftfsm.State, name string) {
 	delete(d.due.masterless, name)
 	delete(d.due.others, name)
@@ -90,25 +91,26 @@ func (d *duties) markDue(st *raftfsm.State, name string) {
 	}
 }
 
-// hasNoMaster: its master is objectively down, or about to be replaced.
+// hasNoMaster reports whether the master is objectively down, or is being replaced.
 func hasNoMaster(m *raftfsm.Master) bool {
 	return m.IsODown() || m.Failover != nil && !m.Failover.Switched
 }
 
-// markAllDue makes every group due.
+// markAllDue queues every group for evaluation.
 func (d *duties) markAllDue(st *raftfsm.State) {
 	for m := range st.Masters() {
 		d.markDue(st, m.Name)
 	}
 }
 
-// markObserved makes those due of which something was observed, where their next step depends on it, or their master has not answered
-// this node for half of down-after: the replicas are asked for INFO then, which is news. So does another process in the master's place.
+// markObserved queues the groups that have new observations, if those can affect the next step.
+// That is the case if the group depends on observations, or if its master is unresponsive or has
+// restarted. In the last two cases, the resulting INFO requests produce further observations.
 func (d *duties) markObserved(now time.Time) {
 	st := d.e.o.Cluster.State()
 	for _, name := range d.e.o.Fleet.News() {
 		s := d.groups[name]
-		if s == nil || s.busy { // a busy one is looked at when its worker is done
+		if s == nil || s.busy { // a busy group is evaluated when its worker is done
 			continue
 		}
 		if m, ok := st.Master(name); s.dependsOnObservations || ok && (d.masterUnresponsive(m, now) || d.masterRestarted(m)) {
@@ -117,29 +119,32 @@ func (d *duties) markObserved(now time.Time) {
 	}
 }
 
-// masterUnresponsive reports whether the master of a group that is not resting has not answered this node for half of down-after.
+// masterUnresponsive reports whether the master has not replied to this node for half of
+// down-after. It is false for a paused or held group.
 func (d *duties) masterUnresponsive(m *raftfsm.Master, now time.Time) bool {
 	o, ok := d.e.o.Fleet.Observe(m.Address)
 	return ok && !m.Resting() && !o.AuthRejected && !o.LastReply.IsZero() && now.Sub(o.LastReply) >= m.Options.DownAfter/2
 }
 
-// masterRestarted reports whether the master answers as another process than the state knows.
+// masterRestarted reports whether the master's last INFO has another run ID than the state records.
 func (d *duties) masterRestarted(m *raftfsm.Master) bool {
 	o, ok := d.e.o.Fleet.Observe(m.Address)
 	return ok && o.Info != nil && o.Info.Restarted(m.Record(m.Address).RunID)
 }
 
+// workerDone returns a group to the loop, and queues it for its next step.
 func (d *duties) workerDone(s *group) {
 	d.running--
 	s.busy = false
 	d.markDue(d.e.o.Cluster.State(), s.name)
 }
 
-// dispatchDue decides about the groups that are due, as long as there are workers to be had, and starts one for each that has something to do.
+// dispatchDue queues the groups whose state has changed or whose time has come, and then evaluates
+// queued groups for as long as workers are available.
 func (d *duties) dispatchDue(ctx context.Context) {
 	st := d.e.o.Cluster.State()
 	if st.Index() < d.seenIndex {
-		d.markAllDue(st) // another history: restored
+		d.markAllDue(st) // the index went back, so the state was restored
 	} else {
 		for name := range st.ChangedSince(d.seenIndex) {
 			d.markDue(st, name)
@@ -153,7 +158,7 @@ func (d *duties) dispatchDue(ctx context.Context) {
 	for _, names := range []map[string]bool{d.due.masterless, d.due.others} {
 		for name := range names {
 			if d.running >= d.e.o.Parallel {
-				return // the rest stays due until a worker is done
+				return // the remaining groups stay due until a worker is done
 			}
 			delete(names, name)
 			d.dispatch(ctx, st, name)
@@ -161,11 +166,13 @@ func (d *duties) dispatchDue(ctx context.Context) {
 	}
 }
 
-// dispatch decides about one group that is due. There is a worker to be had.
+// dispatch evaluates one group, and either starts a worker for its next step or puts it on the
+// agenda. It drops a group that is no longer monitored. The caller ensures that a worker is
+// available.
 func (d *duties) dispatch(ctx context.Context, st *raftfsm.State, name string) {
 	s := d.groups[name]
 	if s != nil && s.busy {
-		return // looked at again when its worker is done
+		return // it is evaluated again when its worker is done
 	}
 	if s != nil {
 		d.agenda.remove(s)
@@ -189,7 +196,7 @@ func (d *duties) dispatch(ctx context.Context, st *raftfsm.State, name string) {
 	}
 }
 
-// startWorker has a worker perform one step of a group, for stepLimit at most.
+// startWorker performs one step of a group in a new goroutine, limited to stepTimeout.
 func (d *duties) startWorker(ctx context.Context, s *group, step steps.Step) {
 	s.busy = true
 	d.running++
@@ -207,7 +214,7 @@ func (d *duties) startWorker(ctx context.Context, s *group, step steps.Step) {
 	})
 }
 
-// backOffAfterFailure makes the group wait a little longer after each failure in a row.
+// backOffAfterFailure delays the group's next step. The delay grows with each consecutive failure.
 func (d *duties) backOffAfterFailure(s *group, step steps.Step, err error) {
 	s.failures++
 	wait := backoff(s.failures)
@@ -215,7 +222,7 @@ func (d *duties) backOffAfterFailure(s *group, step steps.Step, err error) {
 	d.e.o.Log.Warn("step failed; retrying", "master", s.name, "step", stepName(step), "error", err, "wait_ms", wait.Milliseconds())
 }
 
-// backoff is 10 ms, doubling up to 2 s.
+// backoff returns the delay after consecutive failures. It doubles from 10 ms up to 2 s.
 func backoff(failures int) time.Duration {
 	return min(10*time.Millisecond<<min(failures-1, 8), 2*time.Second)
 }

@@ -18,63 +18,70 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Errors of the package.
 var (
 	errOptions = errors.New("executor: Cluster, Fleet, Dial, LookupHost and Log must be set")
-	// errChanged: the group changed between a decision and its execution; it is decided anew.
+	// errChanged means that the group changed between a decision and its execution, so the decision
+	// must be made again.
 	errChanged = errors.New("the group changed in the meantime")
-	// errNotLockedOut says that an earlier leader may still hold a connection to the candidate.
+	// errNotLockedOut means that an earlier leader may still have a connection to the candidate.
 	errNotLockedOut = errors.New("the failover stays open until previous leaders are locked out of the candidate")
-	// errOtherProcess: another process has the instance's address by now, or it was restarted and the group does not know it yet.
+	// errOtherProcess means that another process now has the instance's address, or that the
+	// instance has restarted and the state does not record that yet.
 	errOtherProcess = errors.New("the instance has a different run ID on record")
 )
 
-// Cluster is the replicated log as the executor needs it.
+// Cluster is the executor's interface to the Raft node.
 type Cluster interface {
-	// Self is this node's Raft server id.
+	// Self returns this node's Raft server ID.
 	Self() string
 	State() *raftfsm.State
-	// Changed is closed when the state after the one that State gave is applied. Take the channel first, then the state.
+	// Changed returns a channel that is closed when the next state is applied. To miss no change,
+	// call Changed before State.
 	Changed() <-chan struct{}
-	// Propose commits a command and returns after it is applied on this node. It completes the header, all but the actor.
-	// Where this node does not lead any more, another leader may commit it.
+	// Propose commits a command and returns after this node has applied it. It fills in the header,
+	// except for the actor. If this node loses leadership, another leader may commit the command.
 	Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error)
-	// ProposeIn commits what was decided in a leadership: nobody else does, and not after the term.
+	// ProposeIn commits a command only if this node still leads in the given term.
 	ProposeIn(ctx context.Context, term uint64, c *raftlogv1.Command) (raftfsm.Result, error)
 	// Verify confirms with a quorum that this node still leads in the given term.
 	Verify(ctx context.Context, term uint64) error
-	// Renewed holds the nodes that stood by their reports in this leadership, this node included.
+	// Renewed returns the nodes, including this one, that have renewed their reports in this
+	// leadership.
 	Renewed() map[string]bool
-	// Heard are the Raft server ids of the members that the leader heard lately; nil where this node does not lead.
+	// Heard returns the Raft server IDs of the nodes that the leader has had recent contact with.
+	// It returns nil if this node is not the leader.
 	Heard() []string
-	// Refuses reports, on the leader, whether a member that is heard takes no entries.
+	// Refuses reports whether a reachable node rejects log entries. Only the leader knows.
 	Refuses(id string) bool
-	// NotProbing are, on the leader, the Raft server ids of the other voters that have neither an answer from a master nor a verdict on it.
+	// NotProbing returns the Raft server IDs of the other voters that have no reply from a master
+	// but do not consider it down either. Only the leader knows.
 	NotProbing(master string) []string
-	// Behind are, on the leader, the Raft server ids of the members that it hears and that may not know yet that an entry is committed.
+	// Behind returns the Raft server IDs of the reachable nodes that may not know yet that an entry
+	// is committed. Only the leader knows.
 	Behind(index uint64) []string
-	// Leader is the Raft server id of the leader that this node hears; "" for none.
+	// Leader returns the Raft server ID of the leader, or "" if this node has no contact with one.
 	Leader() string
 	// TransferLeadership hands leadership to a voter.
 	TransferLeadership(ctx context.Context, raftID string) error
 }
 
-// Fleet is what this node sees of the instances.
+// Fleet is the executor's interface to this node's probes.
 type Fleet interface {
 	Observe(a raftfsm.Addr) (detector.Observation, bool)
-	// Refresh asks for a fresh INFO without waiting for it.
+	// Refresh requests a new INFO and does not wait for it.
 	Refresh(a raftfsm.Addr)
-	// Changed is closed when any verdict or INFO changes. Take the channel first, then observe.
+	// Changed returns a channel that is closed when the down status or the INFO of any instance
+	// changes. To miss no change, call Changed before Observe.
 	Changed() <-chan struct{}
-	// News are the groups of which that was reported since the last call.
+	// News returns the groups that have had such a change since the last call.
 	News() []string
-	// Braked is why this node withholds its verdicts; "" where it does not.
+	// Braked returns why this node withholds its down votes, or "" if it does not.
 	Braked() string
-	// Lend gives the connection over which an instance is probed until giveBack is called.
+	// Lend returns the probe's connection to an instance, for use until giveBack is called.
 	Lend(ctx context.Context, a raftfsm.Addr) (c *redisconn.Conn, giveBack func(), err error)
 }
 
-// Conn is a control connection to one instance; internal/redisconn describes each method.
+// Conn is a control connection to one instance. Package internal/redisconn documents the methods.
 type Conn interface {
 	SetName(ctx context.Context, name string) error
 	Info(ctx context.Context) (*detector.Info, error)
@@ -97,75 +104,89 @@ type Conn interface {
 	Close() error
 }
 
-// Options of an Executor. Cluster, Fleet, Dial, LookupHost and Log must be set.
+// Options configures an Executor. Cluster, Fleet, Dial, LookupHost and Log must be set.
 type Options struct {
 	Cluster Cluster
 	Fleet   Fleet
-	// Dial connects to the instance a of the group m and names the connection. The connection must never dial again by itself
-	// and never repeat a command.
+	// Dial connects to instance a of group m and names the connection. The connection must never
+	// redial or repeat a command.
 	Dial func(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, clientName string) (Conn, error)
-	// LookupHost gives the IP addresses of a host name.
+	// LookupHost returns the IP addresses of a host name.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
-	// Find looks for the master of an unverified group. nil takes it to be at its address.
+	// Find searches for the master of an unverified group. If it is nil, the master is assumed to
+	// be at the group's address.
 	Find func(ctx context.Context, m *raftfsm.Master) Found
-	// Keep makes a file of what write gives it, whole or not at all, and returns its path. An error of write is returned. nil keeps no lost writes.
+	// Keep atomically creates a file from the output of write, and returns its path or the error
+	// from write. If it is nil, lost writes are not saved.
 	Keep func(name string, write func(io.Writer) error) (path string, err error)
-	// Parallel is how many groups are worked on at the same time; 0 = 256.
+	// Parallel is the maximum number of groups that are worked on concurrently. The default is 256.
 	Parallel int
-	// Deadline bounds each dial, each exchange with Redis and each confirmation of leadership; 0 = 1 s.
+	// Deadline limits each dial, each exchange with Redis and each confirmation of leadership. The
+	// default is 1 s.
 	Deadline time.Duration
-	// OnPoint is called at each point that is passed, before anything follows upon it; nil is nobody.
+	// OnPoint, if set, is called synchronously at each [Point].
 	OnPoint func(Point)
 	Log     *slog.Logger
 }
 
 const (
-	// defaultParallel lets hundreds of failovers run side by side: a worker does little but wait for Redis and for disks.
+	// defaultParallel lets hundreds of failovers run concurrently. A worker mostly waits for Redis
+	// and for disks.
 	defaultParallel = 256
 	defaultDeadline = time.Second
-	// proposeDeadline bounds a proposal. It is only a guard: while this node leads, a commit takes milliseconds.
+	// proposeDeadline limits a proposal. It is only a safeguard: while this node leads, a commit
+	// takes milliseconds.
 	proposeDeadline = 5 * time.Second
-	// stepTimeout bounds a whole step. It is only a guard: each dial, exchange and proposal has a deadline of its own, and most steps take milliseconds.
-	// Letting go of 10,000 clients takes seconds.
+	// stepTimeout limits a whole step. It is only a safeguard: each dial, exchange and proposal has
+	// its own deadline, and most steps take milliseconds. Disconnecting 10,000 clients takes
+	// seconds.
 	stepTimeout = 30 * time.Second
-	// fullScanInterval looks at every group, lest a change be missed: a link that went down shows in no committed fact.
+	// fullScanInterval is how often every group is evaluated, so that no change is missed. A broken
+	// replication link, for example, changes nothing in the state.
 	fullScanInterval = 5 * time.Second
-	// transferInterval bounds how often this node gives leadership away for the sake of Redis.
+	// transferInterval is the minimum time between two leadership transfers to a node that has
+	// better access to Redis.
 	transferInterval = 30 * time.Second
-	// transferRetryDelay is for how long a voter that did not take leadership over is not offered it again. Each attempt interrupts all duties.
+	// transferRetryDelay is how long a voter that failed to take over leadership is not offered it
+	// again. Each attempt interrupts all of the leader's work.
 	transferRetryDelay = time.Minute
-	// orderRetention is for how long the moment of an order is kept until the duties take it on. After it the failover is continued like another leadership's.
+	// orderRetention is how long the time of an operator's request is kept for the loop to claim.
+	// After that, the failover is continued as if another leader had opened it.
 	orderRetention = time.Minute
 )
 
-// Executor carries out what package failover decides. It does so only inside [Executor.Duties].
+// Executor performs the steps that package failover chooses. It acts only while [Executor.Duties]
+// runs.
 type Executor struct {
 	o    Options
-	loop watchdog.Loop // of the duties; it rests where there are none
+	loop watchdog.Loop // monitors the loop in Duties, and is idle otherwise
 
 	mu sync.Mutex
-	// stepStarts is when the present step of each group with a worker was begun.
+	// stepStarts is when each running worker began its step.
 	stepStarts   map[*group]time.Time
 	lastTransfer time.Time
-	// failedTransfers is when each voter last did not take leadership over. It outlasts the duties, which end with each attempt.
+	// failedTransfers is when each voter last failed to take over leadership. It is not part of
+	// duties, because every attempt ends the duties.
 	failedTransfers map[string]time.Time
-	// pendingOrders is when the orders of this leadership were proposed, until its duties take them on; nil while there are no duties.
+	// pendingOrders is when each operator request of this leadership was proposed, until the loop
+	// claims it. It is nil while Duties is not running.
 	pendingOrders map[operation]time.Time
-	// lastInputs are how the duties looked at each group last; none where they are not at work.
+	// lastInputs holds the inputs of the last decision about each group. It is empty while Duties
+	// is not running.
 	lastInputs map[string]decisionInputs
 }
 
-// decisionInputs is what a leadership goes by beside the state.
+// decisionInputs are the inputs of a decision that only the running leader has.
 type decisionInputs struct {
 	memory     observed.Memory
 	startIndex uint64
 	observe    observer
 }
 
-// operation is an order for a group.
+// operation identifies an operator's request for a group.
 type operation struct{ master, id string }
 
-// New validates the options and starts nothing.
+// New validates the options and returns an Executor. It starts no goroutine.
 func New(o Options) (*Executor, error) {
 	if o.Cluster == nil || o.Fleet == nil || o.Dial == nil || o.LookupHost == nil || o.Log == nil {
 		return nil, errOptions
@@ -179,7 +200,8 @@ func New(o Options) (*Executor, error) {
 	return &Executor{o: o, lastInputs: map[string]decisionInputs{}, failedTransfers: map[string]time.Time{}, stepStarts: map[*group]time.Time{}}, nil
 }
 
-// Stuck returns for how long the duties have been looking at what is due without coming to an end, or a worker has been at one step beyond stepLimit.
+// Stuck returns how long the current iteration of the loop has been running, or by how much a
+// worker has exceeded stepTimeout, whichever is longer.
 func (e *Executor) Stuck() time.Duration {
 	stuck := e.loop.Stuck()
 	e.mu.Lock()
@@ -190,7 +212,8 @@ func (e *Executor) Stuck() time.Duration {
 	return stuck
 }
 
-// setStepStart notes when a worker began a step of a group; the zero time is its end.
+// setStepStart records when a worker began a step of a group. The zero time marks the end of the
+// step.
 func (e *Executor) setStepStart(s *group, began time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -201,7 +224,7 @@ func (e *Executor) setStepStart(s *group, began time.Time) {
 	}
 }
 
-// passPoint passes a failpoint.
+// passPoint calls the OnPoint hook, and triggers the failpoint if it is armed.
 func (e *Executor) passPoint(p Point) {
 	if e.o.OnPoint != nil {
 		e.o.OnPoint(p)
@@ -209,7 +232,8 @@ func (e *Executor) passPoint(p Point) {
 	hit(p)
 }
 
-// reserveTransfer reports whether leadership may be given away now, and counts it.
+// reserveTransfer reports whether leadership may be transferred now. If so, it records the attempt,
+// which blocks others for transferInterval.
 func (e *Executor) reserveTransfer(now time.Time) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -220,7 +244,8 @@ func (e *Executor) reserveTransfer(now time.Time) bool {
 	return true
 }
 
-// noteFailedTransfer notes that a voter did not take leadership over. Another one may be offered it at once.
+// noteFailedTransfer records that a voter did not take over leadership. Another voter may be
+// offered it immediately.
 func (e *Executor) noteFailedTransfer(voter string) {
 	now := time.Now()
 	e.mu.Lock()
@@ -230,7 +255,8 @@ func (e *Executor) noteFailedTransfer(voter string) {
 	e.failedTransfers[voter] = now
 }
 
-// transferFailedRecently reports whether a voter did not take leadership over lately.
+// transferFailedRecently reports whether a voter failed to take over leadership within
+// transferRetryDelay.
 func (e *Executor) transferFailedRecently(voter string, now time.Time) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -238,7 +264,8 @@ func (e *Executor) transferFailedRecently(voter string, now time.Time) bool {
 	return ok && now.Sub(at) < transferRetryDelay
 }
 
-// resetOrders begins or ends a leadership: what was ordered in another one is continued like any failover.
+// resetOrders discards the pending operator requests when a leadership begins or ends. A request
+// from another leadership is continued like any other failover.
 func (e *Executor) resetOrders(leads bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -248,8 +275,9 @@ func (e *Executor) resetOrders(leads bool) {
 	}
 }
 
-// noteOrder keeps the moment of an order that is about to be proposed, and reports whether it did. One that has its failover already may
-// be another leadership's; the state is looked at under the lock, so that it is none older than this leadership.
+// noteOrder records the time of an operator's request that is about to be proposed, and reports
+// whether it did. It skips a request that already has a failover, because another leader may have
+// opened that. The state is read under the lock, so that it is not older than this leadership.
 func (e *Executor) noteOrder(o operation) bool {
 	now := time.Now()
 	e.mu.Lock()
@@ -258,13 +286,14 @@ func (e *Executor) noteOrder(o operation) bool {
 	if _, twice := e.pendingOrders[o]; twice || e.pendingOrders == nil || !ok || hasOperation(m, o.id) {
 		return false
 	}
-	// One whose failover was called off before the duties came to it is taken by nobody.
+	// If a failover is aborted before the loop sees it, its entry is never claimed.
 	maps.DeleteFunc(e.pendingOrders, func(_ operation, at time.Time) bool { return now.Sub(at) >= orderRetention })
 	e.pendingOrders[o] = now
 	return true
 }
 
-// takeOrder gives when an order was proposed in this leadership, if it was, and forgets it.
+// takeOrder removes an operator's request, and returns when it was proposed. It returns false if
+// the request is not pending in this leadership.
 func (e *Executor) takeOrder(o operation) (at time.Time, ok bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -273,7 +302,7 @@ func (e *Executor) takeOrder(o operation) (at time.Time, ok bool) {
 	return at, ok
 }
 
-// baseView returns what a decision looks at when nothing is remembered.
+// baseView returns the view of a group without the leader's memory.
 func (e *Executor) baseView(s *raftfsm.State, m *raftfsm.Master) observed.View {
 	v := observed.View{
 		State: s, Master: m, Observe: memoize(e.o.Fleet.Observe), Now: time.Now(), Self: e.o.Cluster.Self(), Renewed: e.o.Cluster.Renewed(),
@@ -288,11 +317,12 @@ func (e *Executor) baseView(s *raftfsm.State, m *raftfsm.Master) observed.View {
 	return v
 }
 
-// observer gives what is seen of an instance.
+// observer returns the latest observation of an instance.
 type observer = func(raftfsm.Addr) (detector.Observation, bool)
 
-// memoize returns what an observer gives, the same for as long as one decision asks: a reading that came between two of its questions
-// would make it one about two different moments. It is for one goroutine.
+// memoize wraps observe so that it always returns the same observation for an instance. Otherwise a
+// reading that arrives during a decision would make the decision mix two moments. The result is not
+// safe for concurrent use.
 func memoize(observe observer) observer {
 	type seen struct {
 		of raftfsm.Addr
@@ -312,7 +342,7 @@ func memoize(observe observer) observer {
 	}
 }
 
-// saveInputs keeps how the duties looked at a group, for whoever asks what they would do.
+// saveInputs stores the inputs of the last decision about a group, for [Executor.explainView].
 func (e *Executor) saveInputs(name string, v observed.View, observe observer) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -325,7 +355,8 @@ func (e *Executor) forgetInputs(name string) {
 	delete(e.lastInputs, name)
 }
 
-// explainView returns what an explanation looks at: what the duties would, where they are at work, so that it says what they do.
+// explainView returns the view for a prediction. On the leader it includes the inputs of the last
+// decision, so that the prediction matches what the loop does.
 func (e *Executor) explainView(s *raftfsm.State, m *raftfsm.Master) observed.View {
 	v := e.baseView(s, m)
 	e.mu.Lock()
@@ -336,7 +367,8 @@ func (e *Executor) explainView(s *raftfsm.State, m *raftfsm.Master) observed.Vie
 	return v
 }
 
-// usableNodes returns the members that a failover can count on. One that takes no entries still has its vote, as long as the others can commit it.
+// usableNodes returns the reachable nodes that a failover can rely on. A node that rejects log
+// entries still counts, as long as the other voters form a majority that can commit its vote.
 func (e *Executor) usableNodes(s *raftfsm.State) []string {
 	heard := e.o.Cluster.Heard()
 	if !slices.ContainsFunc(heard, e.o.Cluster.Refuses) {

@@ -13,16 +13,16 @@ import (
 // stopTime is how long the kernel may take to stop all threads.
 const stopTime = 10 * time.Millisecond
 
-// armed are the points that are still to come, in their order.
+// armed holds the failpoints that have not been reached yet, in order.
 var armed = struct {
 	sync.Mutex
 	points []string
 }{points: strings.Split(os.Getenv("SENTINELD_FAILPOINT"), ",")}
 
-// hit kills or freezes the process at the first of the points that are armed.
+// hit kills or freezes the process if p is the next armed failpoint.
 func hit(p Point) {
 	armed.Lock()
-	defer armed.Unlock() // nobody passes another point meanwhile
+	defer armed.Unlock() // no other goroutine passes a point in the meantime
 	if len(armed.points) == 0 {
 		return
 	}
@@ -41,5 +41,6 @@ func hit(p Point) {
 	if signal == syscall.SIGKILL {
 		select {}
 	}
-	time.Sleep(stopTime) // the signal may come to another thread first, and nothing is to follow upon the point until then
+	// Another thread may receive the signal first, and this one must not continue until then.
+	time.Sleep(stopTime)
 }

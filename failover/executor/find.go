@@ -8,21 +8,24 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Found is the master of an unverified group.
+// Found is the result of a search for the master of an unverified group.
 type Found struct {
 	Address raftfsm.Addr
-	// Pause is why the cluster must not act on it yet; "" where it may.
+	// Pause is the reason to pause the group, or "" if the cluster may act on it.
 	Pause string
-	// Missing is why there is none, and what is waited for; "" where it was found.
+	// Missing explains why no master was found and what the search waits for. It is "" if the
+	// master was found.
 	Missing string
-	// Nobody: it is missing because nobody answers who could be it.
+	// Nobody is set if no master was found because no instance that could be the master responds.
 	Nobody bool
 }
 
-// findDeadline bounds the search for a master.
+// findDeadline limits the search for a master.
 const findDeadline = 12 * time.Second
 
-// findMaster looks for the master of an unverified group, and commits where it is.
+// findMaster searches for the master of an unverified group, and commits its address. If that
+// fails, it records the reason in the group's memory. It always returns nil, because the rules
+// schedule the next search.
 func (d *duties) findMaster(ctx context.Context, s *group, m *raftfsm.Master) error {
 	found := Found{Address: m.Address}
 	if d.e.o.Find != nil {

@@ -16,40 +16,46 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// group is what this leadership keeps of one group. It belongs to the loop while it is not busy, and to its worker while it
-// is; what mu guards is shared by the goroutines of one worker.
+// group is the leader's local state for one group. The loop owns it while busy is false, and the
+// worker owns it while busy is true. The fields below mu are shared by the goroutines of one
+// worker.
 type group struct {
 	name                  string
 	busy                  bool
-	dependsOnObservations bool // its next step depends on what is observed
+	dependsOnObservations bool // a new observation can change the next step
 	memory                observed.Memory
-	// wakeAt is when to look again without a change; zero for never. notBefore holds it back after a failure.
+	// wakeAt is when to evaluate the group again even if nothing changes, or zero for never.
+	// notBefore delays the next step after a failure.
 	wakeAt          time.Time
 	notBefore       time.Time
 	failures        int
-	heapPos         int // on the agenda; 0 where it is not there
+	heapPos         int // index in the agenda plus one, or 0
 	refreshedAt     map[raftfsm.Addr]time.Time
-	repointFailures map[raftfsm.Addr]int       // attempts in a row to repoint an instance that failed
-	redialAt        map[raftfsm.Addr]time.Time // until when a connection is not opened ahead, after a failure
-	// corrected are the instances that were told to follow a master in no failover, and whom; until they are seen to.
+	repointFailures map[raftfsm.Addr]int       // consecutive failures of each instance
+	redialAt        map[raftfsm.Addr]time.Time // when a failed predial may be retried
+	// corrected maps each instance with a recorded correction to the master that it was repointed
+	// to. The entry is removed once the instance is seen to replicate from the master.
 	corrected    map[raftfsm.Addr]raftfsm.Addr
-	waitReason   string    // why nothing is done
-	waitingSince time.Time // since when, zero once it is logged
-	// lastClient is the newest connection at the old master of the open failover that was found when its clients were let go.
+	waitReason   string    // why the group is idle
+	waitingSince time.Time // when that reason began; zero once it is logged
+	// lastClient is the highest client ID that was found on the old master of the open failover
+	// when its clients were disconnected.
 	lastClient int64
-	// begunEpoch is the epoch of the failover that this leadership opened, and begunAt when it proposed it.
+	// begunEpoch is the epoch of the last failover that this leader opened, and begunAt is when it
+	// was proposed.
 	begunEpoch uint64
 	begunAt    time.Time
 
 	mu    sync.Mutex
 	conns map[raftfsm.Addr]Conn
-	// lockouts are the instances that this leadership has looked at for control connections of other terms. None is left that can do harm where there
-	// is no error; else that is why the instance did not let them be found or closed.
+	// lockouts has an entry for each instance that this leader has checked for control connections
+	// of other terms. A nil error means that none is left. Otherwise the error is the instance's
+	// refusal to list or close them.
 	lockouts map[raftfsm.Addr]error
 	readings map[raftfsm.Addr]reading
 }
 
-// reading is an INFO that came over a control connection; it counts while it is newer than the fleet's.
+// reading is an INFO from a control connection. It is used until the probe has a newer one.
 type reading struct {
 	info *detector.Info
 	at   time.Time
@@ -63,7 +69,8 @@ func newGroup(name string) *group {
 	}
 }
 
-// decide remembers the present look at the group and gives the step to perform; nil where there is only waiting to do.
+// decide updates the group's memory and returns the next step for a worker. It handles steps that
+// only wait or request INFO itself, and then returns nil.
 func (d *duties) decide(s *group) steps.Step {
 	now := time.Now()
 	st := d.e.o.Cluster.State()
@@ -114,8 +121,8 @@ func (d *duties) decide(s *group) steps.Step {
 	return step
 }
 
-// pruneRemoved drops what is kept of instances that the group does not have any more. Replicas come at ever new addresses, and another one may get an
-// address again.
+// pruneRemoved drops the state and the connections of instances that have left the group. Replicas
+// may keep appearing at new addresses, and an address may later be reused by another instance.
 func (s *group) pruneRemoved(m *raftfsm.Master) {
 	s.refreshedAt, s.repointFailures, s.redialAt = withoutRemoved(m, s.refreshedAt), withoutRemoved(m, s.repointFailures), withoutRemoved(m, s.redialAt)
 	mem := &s.memory
@@ -124,13 +131,14 @@ func (s *group) pruneRemoved(m *raftfsm.Master) {
 	defer s.mu.Unlock()
 	for a, c := range s.conns {
 		if _, member := m.Instance(a); !member {
-			_ = c.Close() // nothing was in flight on it
+			_ = c.Close() // no command is in flight
 		}
 	}
 	s.conns, s.lockouts, s.readings = withoutRemoved(m, s.conns), withoutRemoved(m, s.lockouts), withoutRemoved(m, s.readings)
 }
 
-// withoutRemoved returns what a map has of the instances of a group: the map itself where it has nothing else, else a copy.
+// withoutRemoved returns the entries of a map that belong to current instances of the group. It
+// copies the map only if it must drop an entry.
 func withoutRemoved[V any](m *raftfsm.Master, all map[raftfsm.Addr]V) map[raftfsm.Addr]V {
 	gone := func(a raftfsm.Addr, _ V) bool {
 		_, member := m.Instance(a)
@@ -146,7 +154,8 @@ func withoutRemoved[V any](m *raftfsm.Master, all map[raftfsm.Addr]V) map[raftfs
 	return all
 }
 
-// clearCorrected takes instances off the list of those corrected, once they follow: the next correction of one is another.
+// clearCorrected removes instances from corrected once they replicate from the master or have left
+// the group, so that their next correction is recorded again.
 func (s *group) clearCorrected(v observed.View) {
 	for a := range s.corrected {
 		if _, member := v.Master.Instance(a); !member || followsMaster(v, a) {
@@ -155,7 +164,7 @@ func (s *group) clearCorrected(v observed.View) {
 	}
 }
 
-// followsMaster reports whether an instance was seen to follow the committed master.
+// followsMaster reports whether an instance was seen with a working link and needs no repointing.
 func followsMaster(v observed.View, a raftfsm.Addr) bool {
 	o, ok := v.Observe(a)
 	master, seen := v.Observe(v.Master.Address)
@@ -166,7 +175,9 @@ func followsMaster(v observed.View, a raftfsm.Addr) bool {
 	return !misdirected
 }
 
-// idle notes when to look again, and logs once why nothing is done, where that lasts: a new master, say, has not been read yet.
+// idle schedules the next evaluation of a group that has nothing to do, and closes its idle
+// connections unless a failover is open or a vote is cast. It logs the reason once, and only if it
+// lasts for a second, because short waits are normal.
 func (d *duties) idle(s *group, m *raftfsm.Master, reason string, wait time.Duration) {
 	s.wakeAfter(wait)
 	if len(m.Votes) == 0 && m.Failover == nil {
@@ -182,18 +193,19 @@ func (d *duties) idle(s *group, m *raftfsm.Master, reason string, wait time.Dura
 	}
 }
 
-// wakeAfter notes when to look again; 0 = when something changes.
+// wakeAfter schedules the next evaluation. With a wait of 0, the group waits for a change instead.
 func (s *group) wakeAfter(wait time.Duration) {
 	if wait > 0 {
 		s.wakeAt = time.Now().Add(wait)
 	}
 }
 
-// urgentRefresh is how often an instance is asked for INFO at most where that is urgent.
+// urgentRefresh is the minimum interval between urgent INFO requests to an instance.
 const urgentRefresh = 50 * time.Millisecond
 
-// refresh asks for INFO, each instance at most once in half a probe period, unless it is urgent. An urgent request within [urgentRefresh] of the last one is
-// put off, and the next look at the group is scheduled for the end of that time.
+// refresh requests INFO from the instances, at most once in half a probe period unless it is
+// urgent. An urgent request within [urgentRefresh] of the last one is postponed, and the group's
+// next evaluation is scheduled for the end of that time.
 func (d *duties) refresh(s *group, m *raftfsm.Master, instances []raftfsm.Addr, urgent bool) {
 	now, least := time.Now(), detector.ProbePeriod(m.Options.DownAfter)/2
 	for _, a := range instances {
@@ -211,7 +223,8 @@ func (d *duties) refresh(s *group, m *raftfsm.Master, instances []raftfsm.Addr, 
 	}
 }
 
-// viewOf returns the group as this leadership sees it: the fleet's observations, and what was read since over control connections.
+// viewOf returns the leader's view of a group. It includes the memory and the INFO from control
+// connections, and omits nodes that recently failed to take over leadership.
 func (d *duties) viewOf(s *group, st *raftfsm.State, m *raftfsm.Master) observed.View {
 	v := d.e.baseView(st, m)
 	v.Memory, v.LeadershipIndex = s.memory, d.startIndex
@@ -220,35 +233,38 @@ func (d *duties) viewOf(s *group, st *raftfsm.State, m *raftfsm.Master) observed
 	return v
 }
 
-// observer gives the fleet's observations, with what was read since over control connections.
+// observer returns a function that yields the probes' observations, updated with any newer INFO
+// from a control connection.
 func (d *duties) observer(s *group) observer {
 	return func(a raftfsm.Addr) (detector.Observation, bool) {
 		o, ok := d.e.o.Fleet.Observe(a)
 		s.mu.Lock()
 		r, have := s.readings[a]
 		s.mu.Unlock()
-		if ok && have && !r.at.Before(o.InfoAt) { // of the same moment, this one followed upon a command
+		// on a tie, prefer the reading that followed a command
+		if ok && have && !r.at.Before(o.InfoAt) {
 			o = o.With(r.info, r.at)
 		}
 		return o, ok
 	}
 }
 
-// recordInfo keeps an INFO that came over a control connection.
+// recordInfo stores an INFO that was read on a control connection.
 func (s *group) recordInfo(a raftfsm.Addr, i *detector.Info) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.readings[a] = reading{info: i, at: time.Now()}
 }
 
-// noteLockout records that former leaders were locked out of an instance, or why it refused that.
+// noteLockout records that former leaders were locked out of an instance, or why the instance
+// refused that.
 func (s *group) noteLockout(a raftfsm.Addr, refused error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lockouts[a] = refused
 }
 
-// lockout returns what noteLockout has recorded of an instance.
+// lockout returns what [group.noteLockout] has recorded for an instance.
 func (s *group) lockout(a raftfsm.Addr) (tried bool, refused error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -256,7 +272,8 @@ func (s *group) lockout(a raftfsm.Addr) (tried bool, refused error) {
 	return tried, refused
 }
 
-// lockoutDetail returns what a failover's history says where an earlier leader's connection may have been left; "" where none was.
+// lockoutDetail returns the note for the failover's history if an instance refused the lockout, and
+// "" otherwise.
 func (s *group) lockoutDetail(a raftfsm.Addr) string {
 	if _, refused := s.lockout(a); refused != nil {
 		return "previous leaders could not be locked out: " + refused.Error()
@@ -270,7 +287,8 @@ func (s *group) connected(a raftfsm.Addr) bool {
 	return s.conns[a] != nil
 }
 
-// takeConn gives the standing connection to a, if any, and leaves it to the caller.
+// takeConn removes the idle connection to an instance from the group and returns it. It returns nil
+// if there is none.
 func (s *group) takeConn(a raftfsm.Addr) Conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -279,7 +297,8 @@ func (s *group) takeConn(a raftfsm.Addr) Conn {
 	return c
 }
 
-// keepConn puts a connection that works aside for the next step. One that was borrowed is given back.
+// keepConn stores a connection for the next step. A borrowed connection is returned to its probe
+// instead.
 func (s *group) keepConn(a raftfsm.Addr, c Conn) {
 	if b, ok := c.(*borrowedConn); ok {
 		b.release()
@@ -288,22 +307,22 @@ func (s *group) keepConn(a raftfsm.Addr, c Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if old := s.conns[a]; old != nil {
-		_ = old.Close() // the newer one is as good
+		_ = old.Close() // the newer connection replaces it
 	}
 	s.conns[a] = c
 }
 
-// closeConns closes the standing connections.
+// closeConns closes the group's idle connections.
 func (s *group) closeConns() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range s.conns {
-		_ = c.Close() // nothing was in flight on it
+		_ = c.Close() // no command is in flight
 	}
 	clear(s.conns)
 }
 
-// notePromotionFailure counts a failed attempt to promote an instance and leaves it alone for a while.
+// notePromotionFailure counts a failed promotion of an instance, and delays the next command to it.
 func (s *group) notePromotionFailure(a raftfsm.Addr, why string) {
 	failed := s.memory.Attempts.Failed[a] + 1
 	s.memory.Attempts.Failed = cloneWith(s.memory.Attempts.Failed, a, failed)
@@ -311,7 +330,8 @@ func (s *group) notePromotionFailure(a raftfsm.Addr, why string) {
 	s.delayRetry(a, backoff(failed))
 }
 
-// noteRepointFailure counts a failed attempt to repoint an instance and leaves it alone for a while.
+// noteRepointFailure counts a failed attempt to repoint an instance, and delays the next one by up
+// to 10 s.
 func (s *group) noteRepointFailure(a raftfsm.Addr) {
 	s.repointFailures[a]++
 	s.delayRetry(a, min(10*time.Millisecond<<min(s.repointFailures[a], 11), 10*time.Second))
@@ -321,12 +341,13 @@ func (s *group) delayRetry(a raftfsm.Addr, wait time.Duration) {
 	s.memory.Follow.RetryAt = cloneWith(s.memory.Follow.RetryAt, a, time.Now().Add(wait))
 }
 
-// noteRepointed notes that an instance was told to follow.
+// noteRepointed records when an instance was told to replicate from the master.
 func (s *group) noteRepointed(a raftfsm.Addr, at time.Time) {
 	s.memory.Follow.RepointedAt = cloneWith(s.memory.Follow.RepointedAt, a, at)
 }
 
-// cloneWith is a copy of m that has v for a. The maps of a memory are shared with views that others may read at the same time.
+// cloneWith returns a copy of m in which a maps to v. The maps in the memory must not be modified,
+// because other goroutines may be reading them through a view.
 func cloneWith[V any](m map[raftfsm.Addr]V, a raftfsm.Addr, v V) map[raftfsm.Addr]V {
 	m = maps.Clone(m)
 	if m == nil {

@@ -13,8 +13,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// limitWrites gives the master the settings that the option fence wants. It may do without a replica only once that is committed, and a replica counts only
-// once the master needs it: whoever dies in between leaves too much behind and never too little.
+// limitWrites sends the fence's min-replicas settings to the master, and commits the fence. The
+// order matters. The removal of a replica is committed before the master's setting is lowered, and
+// an addition is committed after the setting is raised. If the leader crashes between the two
+// steps, min-replicas-to-write is too high, never too low.
 func (d *duties) limitWrites(ctx context.Context, s *group, m *raftfsm.Master, step steps.LimitWrites) error {
 	c, info, err := d.openControl(ctx, s, m, m.Address)
 	if err != nil {
@@ -46,14 +48,15 @@ func (d *duties) limitWrites(ctx context.Context, s *group, m *raftfsm.Master, s
 	return d.commitLimits(ctx, m, step.Fence, nil, nil)
 }
 
-// limitsRetry is the pause after an instance has refused to have its settings read or changed. It may be promoted all the same.
+// limitsRetry is the delay after the min-replicas settings of an instance could not be read or
+// changed. The instance may still be promoted.
 const limitsRetry = 5 * time.Second
 
 func (s *group) delayLimitsRetry(a raftfsm.Addr) {
 	s.memory.Fence.RetryAt = cloneWith(s.memory.Fence.RetryAt, a, time.Now().Add(limitsRetry))
 }
 
-// getLimits returns the settings of what is at the end of a connection.
+// getLimits reads the min-replicas settings of the instance behind c.
 func (d *duties) getLimits(ctx context.Context, c Conn) (raftfsm.WriteLimits, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
 	defer cancel()
@@ -66,8 +69,9 @@ func (d *duties) setLimits(ctx context.Context, c Conn, limits raftfsm.WriteLimi
 	return c.SetWriteLimits(ctx, limits)
 }
 
-// allowWritesWithoutReplicas lets an instance take writes on its own, before it is made the master: nobody follows it yet. Where it refuses that, its clients wait
-// for a replica.
+// allowWritesWithoutReplicas sets min-replicas-to-write to 0 on an instance of a fenced group that
+// is about to be promoted, because it has no replicas yet. A failure is only logged: the new master
+// then rejects writes until a replica is in sync.
 func (d *duties) allowWritesWithoutReplicas(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, c Conn) {
 	if !hasRecordedLimits(m, a) || !m.Options.Fence {
 		return
@@ -81,7 +85,8 @@ func (d *duties) allowWritesWithoutReplicas(ctx context.Context, s *group, m *ra
 	}
 }
 
-// commitLimits commits on which replicas the writes of the master depend, the settings that were found at instances, and which of them have theirs back.
+// commitLimits commits the fence f, or no fence if f is nil. The command also records the original
+// settings that were found on instances, and the instances that have their original settings back.
 func (d *duties) commitLimits(ctx context.Context, m *raftfsm.Master, f *raftfsm.Fence, found []*raftlogv1.WriteLimits, back []*raftlogv1.Address) error {
 	c := &raftlogv1.Fence{Master: m.Name, Generation: m.Generation, Found: found, PutBack: back}
 	if f != nil {
@@ -94,7 +99,8 @@ func (d *duties) commitLimits(ctx context.Context, m *raftfsm.Master, f *raftfsm
 	return err
 }
 
-// readLimits commits the settings that instances have, before anything changes them.
+// readLimits reads and commits the original min-replicas settings of instances, before anything
+// changes them. An instance that fails is retried later.
 func (d *duties) readLimits(ctx context.Context, s *group, m *raftfsm.Master, instances []raftfsm.Addr) error {
 	var found []*raftlogv1.WriteLimits
 	for _, a := range instances {
@@ -126,12 +132,15 @@ func (d *duties) readLimits(ctx context.Context, s *group, m *raftfsm.Master, in
 	return nil
 }
 
+// hasRecordedLimits reports whether the state has the original min-replicas settings of an
+// instance.
 func hasRecordedLimits(m *raftfsm.Master, a raftfsm.Addr) bool {
 	_, known := m.LimitsOf(a)
 	return known
 }
 
-// putBackLimits gives instances that have other settings than their own those again, in their configuration files, too.
+// putBackLimits restores the original min-replicas settings of instances. If the option fence is
+// off, it also commits that they are restored. An instance that fails is retried later.
 func (d *duties) putBackLimits(ctx context.Context, s *group, m *raftfsm.Master, instances []raftfsm.Addr) error {
 	var back []*raftlogv1.Address
 	for _, a := range instances {
@@ -149,6 +158,8 @@ func (d *duties) putBackLimits(ctx context.Context, s *group, m *raftfsm.Master,
 	return d.commitLimits(ctx, m, nil, nil, back)
 }
 
+// putBackInstanceLimits restores the original min-replicas settings of one instance, and saves them
+// to its configuration file.
 func (d *duties) putBackInstanceLimits(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) error {
 	c, _, err := d.openControl(ctx, s, m, a)
 	if err != nil {
@@ -157,7 +168,7 @@ func (d *duties) putBackInstanceLimits(ctx context.Context, s *group, m *raftfsm
 	defer s.keepConn(a, c)
 	own, _ := m.LimitsOf(a)
 	if has, err := d.getLimits(ctx, c); err != nil || has == own && m.Options.Fence {
-		return err // without the fence its file is to have them, too
+		return err // if the fence is off, continue even with equal settings, to rewrite the file
 	}
 	if err := d.setLimits(ctx, c, own); err != nil {
 		return err

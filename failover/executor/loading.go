@@ -9,8 +9,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// pauseTimeout limits one attempt to pause or unpause writes. A master that is loading may be slow to
-// respond, and must not delay its own failover.
+// pauseTimeout limits one attempt to pause or unpause writes. A master that is loading may be slow
+// to respond, and must not delay its own failover.
 const pauseTimeout = 250 * time.Millisecond
 
 // pauseWrites pauses the writes of a master that is loading. A failure is no error, because the
@@ -20,13 +20,14 @@ func (d *duties) pauseWrites(ctx context.Context, s *group, m *raftfsm.Master, s
 	s.memory.WritePause = observed.WritePause{RunID: step.RunID, PausedAt: time.Now()}
 }
 
-// unpauseWrites lifts that pause. If this fails, the pause expires.
+// unpauseWrites lifts the pause that pauseWrites has set. If this fails, the pause expires.
 func (d *duties) unpauseWrites(ctx context.Context, s *group, m *raftfsm.Master) {
 	d.sendToMaster(ctx, s, m, func(ctx context.Context, c Conn) error { return c.Unpause(ctx) })
 	s.memory.WritePause = observed.WritePause{}
 }
 
-// sendToMaster sends a command that changes no role, and so needs no confirmation of leadership.
+// sendToMaster runs send on a new connection to the master, and only logs a failure. The command
+// must not change a role, because leadership is not confirmed.
 func (d *duties) sendToMaster(ctx context.Context, s *group, m *raftfsm.Master, send func(context.Context, Conn) error) {
 	ctx, cancel := context.WithTimeout(ctx, pauseTimeout)
 	defer cancel()

@@ -20,7 +20,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// keepTimeout is for how long a master waits to be demoted, at most, until the writes that this costs it are kept.
+// keepTimeout is the longest that the demotion of a master is delayed to save its lost writes.
 const keepTimeout = time.Second
 
 var (
@@ -28,16 +28,18 @@ var (
 	errDivergenceUnknown = errors.New("the point at which it diverged from the master is unknown, because one of them restarted or both were promoted since")
 )
 
-// lostWrites are the writes that a master loses by being demoted.
+// lostWrites describes the writes that a master loses through its demotion.
 type lostWrites struct {
 	redisconn.Writes
-	// file is where they are kept, deletionsFile where those to keys that were deleted in the end are; "" for nowhere.
+	// file is the path of the saved writes. deletionsFile has the writes to keys that were later
+	// deleted. Each is "" if there is no such file.
 	file, deletionsFile string
-	// err is why they are not kept, or not all of them.
+	// err is why some or all of the writes were not saved.
 	err error
 }
 
-// keepTask is the work of keeping them. Where the disk is slow it outlasts keepLimit.
+// keepTask is the background task that saves lost writes. With a slow disk, it can outlast
+// keepTimeout. Its methods accept a nil receiver.
 type keepTask struct {
 	limited bool // the instance's min-replicas-to-write was changed
 	done    chan struct{}
@@ -47,8 +49,8 @@ type keepTask struct {
 	complete bool
 }
 
-// keepWrites stops the writes of a master that is about to be demoted, and keeps those that the committed one never had. It returns once that is done, or
-// keepLimit has passed.
+// keepWrites stops writes on a master that is about to be demoted, and starts to save the writes
+// that the committed master never had. It returns when the task is done, or after keepTimeout.
 func (d *duties) keepWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn, old, master *detector.Info) *keepTask {
 	ctx, cancel := context.WithTimeout(ctx, keepTimeout)
 	k := &keepTask{done: make(chan struct{})}
@@ -57,7 +59,7 @@ func (d *duties) keepWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 	var unstopped error
 	if known {
 		if old.Offset >= offset {
-			_ = c.MarkDatabase(ctx, old.Database) // else it is reported as unknown
+			_ = c.MarkDatabase(ctx, old.Database) // on failure, the database is reported as unknown
 		}
 		k.limited, unstopped = d.stopWrites(ctx, m, a, c)
 	}
@@ -68,7 +70,8 @@ func (d *duties) keepWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 		switch {
 		case known:
 			l = d.saveWrites(ctx, m, a, redisconn.Place{ReplID: old.ReplID, Offset: offset, Earlier: earlier, Database: old.Database})
-		case f == nil || f.LostRunID != old.RunID: // else it came back without its data, and the new master has that
+		case f == nil || f.LostRunID != old.RunID:
+			// otherwise it restarted without its data, which the new master has
 			l.err = errDivergenceUnknown
 		}
 		if l.err == nil && l.Commands+l.Deletions > 0 && unstopped != nil {
@@ -84,10 +87,11 @@ func (d *duties) keepWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 	return k
 }
 
-// diskTimeout is for how long the work on a group waits for the disk of this node.
+// diskTimeout is how long a worker waits for this node's disk.
 const diskTimeout = 5 * time.Second
 
-// wait says in words what is kept, once the file is written or diskLimit has passed; "" where nothing is lost.
+// wait waits up to diskTimeout for the task, and returns a description of what was saved. It
+// returns "" if no writes were lost.
 func (k *keepTask) wait() string {
 	if k == nil {
 		return ""
@@ -113,7 +117,8 @@ func (k *keepTask) savedFiles() raftfsm.KeptFiles {
 	}
 }
 
-// savedAll reports whether the task has finished and has saved every write that the master never had.
+// savedAll reports whether the task has finished and has saved every write that the master never
+// had.
 func (k *keepTask) savedAll() bool {
 	if k == nil {
 		return false
@@ -126,7 +131,8 @@ func (k *keepTask) savedAll() bool {
 	}
 }
 
-// allowWrites lets clients go on. A replica whose writes are stopped does not take its master's either.
+// allowWrites lifts the write pause that stopWrites has set. This is needed after a demotion too,
+// because a paused replica does not apply its master's writes.
 func (d *duties) allowWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.e.o.Deadline)
 	defer cancel()
@@ -135,11 +141,13 @@ func (d *duties) allowWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.A
 	}
 }
 
-// unreachableMinReplicas is a min-replicas-to-write that no master comes up to.
+// unreachableMinReplicas is a min-replicas-to-write that no master can satisfy.
 const unreachableMinReplicas = 1000
 
-// stopWrites has the writes of clients wait until they are disconnected. Where Redis cannot do that, before 6.2, or not for us, it refuses them by its
-// min-replicas-to-write, and limited is true. Like the option fence this commits first what the instance had, which it gets back as a replica.
+// stopWrites pauses client writes on an instance until its clients are disconnected. If the pause
+// is unavailable, before Redis 6.2 or without the ACL permission, it makes the instance reject
+// writes through min-replicas-to-write and returns true. Like the fence, it first commits the
+// original settings, which are restored once the instance is a replica.
 func (d *duties) stopWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, c Conn) (limited bool, err error) {
 	refused, err := splitRefusal(c.PauseWrites(ctx, keepTimeout+d.e.o.Deadline+pauseSlack))
 	if refused == nil {
@@ -158,7 +166,9 @@ func (d *duties) stopWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 	return true, d.setLimits(ctx, c, raftfsm.WriteLimits{ToWrite: unreachableMinReplicas, MaxLag: 10})
 }
 
-// saveWrites writes them into a file. Its name tells one loss from another: a second attempt to demote the instance finds the same writes again, and more.
+// saveWrites reads the lost writes of an instance from position p and saves them to files. The file
+// name identifies the loss, so a second attempt to demote the instance, which finds the same writes
+// and possibly more, uses the same name.
 func (d *duties) saveWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, p redisconn.Place) (l lostWrites) {
 	epoch := m.Epoch
 	if f := lastSwitchFrom(m, a); f != nil {
@@ -192,10 +202,11 @@ func (d *duties) saveWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 	return l
 }
 
-// maxFileName bounds a file's name in bytes: file systems take 255.
+// maxFileName limits the length of a file name in bytes. File systems allow 255.
 const maxFileName = 200
 
-// fileName is a name with what file systems and shells do not take replaced.
+// fileName returns a name for a lost-writes file. It replaces characters that are unsafe in file
+// systems or shells, and keeps only the end of a long name.
 func fileName(name string) string {
 	name = strings.Map(func(r rune) rune {
 		if unicode.In(r, unicode.L, unicode.M, unicode.N) || strings.ContainsRune("._-", r) {
@@ -203,7 +214,8 @@ func fileName(name string) string {
 		}
 		return '_'
 	}, name)
-	return strings.ToValidUTF8(name[max(0, len(name)-maxFileName):], "") + ".resp" // without half a character
+	// drop a character that was cut in half
+	return strings.ToValidUTF8(name[max(0, len(name)-maxFileName):], "") + ".resp"
 }
 
 func (l lostWrites) files() raftfsm.KeptFiles {
@@ -211,7 +223,8 @@ func (l lostWrites) files() raftfsm.KeptFiles {
 	return raftfsm.KeptFiles{Paths: paths, DatabaseUnknown: l.Unselected > 0}
 }
 
-// describe returns what history says of them; "" where none are lost.
+// describe returns the description of the saved writes for the failover history, or "" if no writes
+// were lost.
 func (l lostWrites) describe(node string) string {
 	var clauses []string
 	if l.file != "" {
@@ -235,7 +248,8 @@ func (l lostWrites) describe(node string) string {
 	return frozen.KeptWrites(clauses)
 }
 
-// keptSuffix adds that to what is said of a demotion.
+// keptSuffix returns the text to append to the description of a demotion if it lost writes, and ""
+// otherwise.
 func keptSuffix(kept string) string {
 	if kept == "" {
 		return ""

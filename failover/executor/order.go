@@ -16,8 +16,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Begin commits the failover of an order. It is the leader's: its duties carry the failover out. The replicas are measured first, for
-// at most the executor's deadline. What the policy or the state machine refuses is a [raftfsm.Refusal].
+// Begin commits the failover or switchover that an operator has requested, and [Executor.Duties]
+// then performs it. Call it on the leader. It first reads the instances, which the executor's
+// deadline limits. If the rules or the state machine refuse the request, the error is a
+// [raftfsm.Refusal].
 func (e *Executor) Begin(ctx context.Context, o failover.Order) (raftfsm.Result, error) {
 	_, b, err := e.planOrder(ctx, o)
 	if err != nil {
@@ -39,7 +41,8 @@ func (e *Executor) Begin(ctx context.Context, o failover.Order) (raftfsm.Result,
 	return res, res.Err()
 }
 
-// Rehearse returns the failover that Begin would commit, and refuses what Begin would.
+// Rehearse is a dry run of [Executor.Begin]. It returns the failover that Begin would commit, or
+// the same refusal.
 func (e *Executor) Rehearse(ctx context.Context, o failover.Order) (*raftfsm.Failover, error) {
 	st, b, err := e.planOrder(ctx, o)
 	if err != nil {
@@ -53,11 +56,13 @@ func (e *Executor) Rehearse(ctx context.Context, o failover.Order) (*raftfsm.Fai
 	return m.Failover, nil
 }
 
-// planOrder measures the group and plans the failover of a command. It also returns the state that the plan is based on.
+// planOrder measures the group and plans the failover for an operator's request. It also returns
+// the state that the plan is based on.
 //
-// With a short down-after, a reading expires within milliseconds, so one slow response can leave the group without a valid one.
-// If measuring was slow and the command would be refused for the state of an instance, prepare measures again, until the
-// executor's deadline. If a failover begins meanwhile, the refusal stands: the command was meant for the former master.
+// With a short down-after, a reading expires within milliseconds, so one slow response can leave
+// the group without a valid one. If measuring was slow and the request would be refused for the
+// state of an instance, planOrder measures again, until the executor's deadline. If a failover
+// begins meanwhile, the refusal stands: the request was meant for the former master.
 func (e *Executor) planOrder(ctx context.Context, o failover.Order) (*raftfsm.State, steps.Begin, error) {
 	first, monitored := e.o.Cluster.State().Master(o.Master)
 	began := time.Now()
@@ -74,12 +79,15 @@ func (e *Executor) planOrder(ctx context.Context, o failover.Order) (*raftfsm.St
 	return st, b, err
 }
 
-// dependsOnReadings reports whether err is a refusal that a newer reading of the instances could lift.
+// dependsOnReadings reports whether err is a refusal that a newer reading of the instances could
+// lift.
 func dependsOnReadings(err error) bool {
 	refusal, ok := errors.AsType[raftfsm.Refusal](err)
 	return ok && (refusal.Code == raftfsm.BadCandidate || refusal.Code == raftfsm.MasterDown)
 }
 
+// planOrderOnce is one attempt of [Executor.planOrder]. It does not refuse a repeated request, so
+// that the state machine can return the first result.
 func (e *Executor) planOrderOnce(ctx context.Context, o failover.Order) (*raftfsm.State, steps.Begin, error) {
 	sel, err := e.measure(ctx, o.Master, func(v observed.View) candidates.Selection {
 		if o.Kind == raftfsm.KindForced && !o.To.IsZero() {
@@ -112,14 +120,16 @@ func (e *Executor) planOrderOnce(ctx context.Context, o failover.Order) (*raftfs
 	return st, b, nil
 }
 
-// blockCodes are the state machine's words for what stands in the way of a switchover; all others are the candidate's.
+// blockCodes maps the blockers of a switchover to refusal codes. Any other blocker is reported as
+// BadCandidate.
 var blockCodes = map[string]raftfsm.Code{
 	failover.BlockHeld: raftfsm.Paused, failover.BlockInProgress: raftfsm.InProgress, failover.BlockFeatureLevel: raftfsm.LevelTooHigh,
 	failover.BlockMasterDown: raftfsm.MasterDown, failover.BlockMasterUnseen: raftfsm.MasterDown, failover.BlockMasterRole: raftfsm.MasterDown,
 	failover.BlockMasterLoading: raftfsm.MasterDown, failover.BlockMasterBusy: raftfsm.MasterDown,
 }
 
-// switchoverRefusal refuses a switchover for all that stands in its way; the first is the refusal's own.
+// switchoverRefusal returns a refusal that lists all blockers and has the code of the first, or nil
+// if there are none.
 func switchoverRefusal(name string, blockers []failover.Blocker) error {
 	if len(blockers) == 0 {
 		return nil
@@ -135,8 +145,8 @@ func switchoverRefusal(name string, blockers []failover.Blocker) error {
 	return raftfsm.Refusal{Code: code, Detail: fmt.Sprintf("%s cannot be switched over: %s", name, strings.Join(why, "; "))}
 }
 
-// Explain says what a failover of the group would do now, from what this node observes, after the replicas were measured
-// as they would be before one: for at most the executor's deadline.
+// Explain predicts what a failover of the group would do now, from this node's observations. Like a
+// real failover, it first reads the instances, for at most the executor's deadline.
 func (e *Executor) Explain(ctx context.Context, s *raftfsm.State, m *raftfsm.Master) (failover.Explanation, error) {
 	if _, err := e.measure(ctx, m.Name, nil); err != nil {
 		return failover.Explanation{}, err
@@ -144,25 +154,29 @@ func (e *Executor) Explain(ctx context.Context, s *raftfsm.State, m *raftfsm.Mas
 	return failover.Explain(e.explainView(s, m)), nil
 }
 
-// Ready reports whether a failover of the group would succeed, by what was read last.
+// Ready reports whether a failover of the group would succeed, from the latest observations and
+// without contacting any instance.
 func (e *Executor) Ready(s *raftfsm.State, m *raftfsm.Master) failover.Readiness {
 	v := e.explainView(s, m)
 	v.AllowOldInfo = true
 	return failover.Ready(v)
 }
 
-// Glance is Explain by what was read last, without asking anybody: for gauges.
+// Glance is [Executor.Explain] without contacting any instance, which suits metrics. It uses the
+// latest observations.
 func (e *Executor) Glance(s *raftfsm.State, m *raftfsm.Master) failover.Explanation {
 	v := e.explainView(s, m)
 	v.AllowOldInfo = true
 	return failover.Explain(v)
 }
 
-// measure has the INFO of every instance that answers read afresh, and selects, where there is anything to select for.
+// measure requests a new INFO from every responding instance of a group, and waits for them until a
+// timeout. It then returns the result of selects, or an empty selection if selects is nil.
 func (e *Executor) measure(ctx context.Context, name string, selects func(observed.View) candidates.Selection) (candidates.Selection, error) {
 	began := time.Now()
 	wait := e.o.Deadline
-	if m, ok := e.o.Cluster.State().Master(name); ok { // or one that is gone would make the readings of the others too old
+	// a long wait for a dead instance would make the other readings stale
+	if m, ok := e.o.Cluster.State().Master(name); ok {
 		wait = min(wait, 3*detector.ProbePeriod(m.Options.DownAfter)/2)
 	}
 	limit := time.NewTimer(wait)
@@ -175,7 +189,8 @@ func (e *Executor) measure(ctx context.Context, name string, selects func(observ
 			return candidates.Selection{}, raftfsm.Refusal{Code: raftfsm.NotFound, Detail: fmt.Sprintf("no master named %q", name)}
 		}
 		missing, since := false, began
-		if o, ok := e.o.Fleet.Observe(m.Address); ok && o.InfoAt.After(since) { // what the master has shown later says nothing of what a replica lacked before
+		// read the replicas after the master, or its newer writes would look like lag
+		if o, ok := e.o.Fleet.Observe(m.Address); ok && o.InfoAt.After(since) {
 			since = o.InfoAt
 		}
 		for _, in := range m.Instances {
@@ -200,7 +215,7 @@ func (e *Executor) measure(ctx context.Context, name string, selects func(observ
 	}
 }
 
-// hasOperation reports whether an operation has its failover already.
+// hasOperation reports whether the group has an open or past failover with the given operation ID.
 func hasOperation(m *raftfsm.Master, operationID string) bool {
 	if m.Failover != nil && m.Failover.OperationID == operationID {
 		return true

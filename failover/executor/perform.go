@@ -15,7 +15,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// perform does one step. An error means that the group is looked at again a little later; what did happen is seen then.
+// perform executes one step. After an error, the group is evaluated again after a short delay, and
+// that evaluation sees whatever part of the step took effect.
 func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 	st := d.e.o.Cluster.State()
 	m, ok := st.Master(s.name)
@@ -114,7 +115,8 @@ func (d *duties) perform(ctx context.Context, s *group, step steps.Step) error {
 	return nil
 }
 
-// claimOrder makes an order that was proposed in this leadership a failover that it opened: nothing of it is continued.
+// claimOrder marks the open failover as opened by this leader if it comes from an operator's
+// request in this leadership. The failover is then not treated as resumed from an earlier leader.
 func (d *duties) claimOrder(s *group, m *raftfsm.Master) {
 	if f := m.Failover; f != nil && s.begunEpoch != f.Epoch {
 		if at, ours := d.e.takeOrder(operation{m.Name, f.OperationID}); ours {
@@ -123,7 +125,8 @@ func (d *duties) claimOrder(s *group, m *raftfsm.Master) {
 	}
 }
 
-// transfer gives leadership away. A voter that does not take it over is not offered it again for a minute.
+// transfer hands leadership to another voter. If that fails, the voter is not offered it again for
+// transferRetryDelay.
 func (d *duties) transfer(ctx context.Context, st *raftfsm.State, m *raftfsm.Master, step steps.Transfer) error {
 	d.e.o.Log.Warn("transferring leadership", "master", m.Name, "to", st.NodeName(step.To), "reason", step.Reason)
 	ctx, cancel := context.WithTimeout(ctx, proposeDeadline)
@@ -135,8 +138,9 @@ func (d *duties) transfer(ctx context.Context, st *raftfsm.State, m *raftfsm.Mas
 	return nil
 }
 
-// predial opens a named connection to the replica that would be chosen now. Nothing that changes anything is sent on it before it is
-// confirmed. That it failed says nothing about a promotion.
+// predial opens a named connection to the likely candidate in advance. No command that changes
+// anything is sent on it until leadership is confirmed. A failure is only logged, and does not
+// count as a failed promotion.
 func (d *duties) predial(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr) error {
 	c, err := d.dial(ctx, m, a)
 	if err != nil {
@@ -148,7 +152,8 @@ func (d *duties) predial(ctx context.Context, s *group, m *raftfsm.Master, a raf
 	return nil
 }
 
-// beginFailover commits the failover that names the candidate.
+// beginFailover commits an automatic failover, or the replacement of an open one, which names the
+// candidate.
 func (d *duties) beginFailover(ctx context.Context, s *group, b steps.Begin) error {
 	d.e.o.Log.Info("failover begins", "master", s.name, "from", b.From.String(), "to", b.To.String(), "reason", b.Reason,
 		"replaces", b.Replaces, "candidates", describeCandidates(b.Candidates), "old_offset", b.OldOffset)
@@ -167,7 +172,7 @@ func (d *duties) beginFailover(ctx context.Context, s *group, b steps.Begin) err
 	return nil
 }
 
-// newOperationID names a failover that nobody ordered: 128 random bits.
+// newOperationID returns 128 random bits as the ID of a failover that no operator requested.
 func newOperationID() (string, error) {
 	var b [16]byte
 	if _, err := rand.Read(b[:]); err != nil {
@@ -192,7 +197,7 @@ func beginCommand(master, operation, actor string, b steps.Begin) *raftlogv1.Com
 	}
 }
 
-// describeCandidates are candidates for a log line.
+// describeCandidates formats candidates for a log line.
 func describeCandidates(cs []raftfsm.Candidate) []string {
 	out := make([]string, len(cs))
 	for i, c := range cs {
@@ -205,8 +210,10 @@ func describeCandidates(cs []raftfsm.Candidate) []string {
 	return out
 }
 
-// endFailover closes the failover, after the connections of other terms are gone from its instances. A failover that is given up stays open
-// until that is so at its candidate, where it can be reached: somebody may still be about to promote it.
+// endFailover locks former leaders out of the instances, and commits the end of the failover. An
+// aborted failover stays open until the lockout was attempted on its candidate, because a former
+// leader may still be about to promote it. That does not apply if the candidate is unreachable or
+// the failover has timed out.
 func (d *duties) endFailover(ctx context.Context, s *group, m *raftfsm.Master, step steps.End) error {
 	d.lockOutAll(ctx, s, m)
 	if f := m.Failover; f != nil && !f.Switched && d.reachable(f.To) && !step.TimedOut {
@@ -228,7 +235,8 @@ func (d *duties) endFailover(ctx context.Context, s *group, m *raftfsm.Master, s
 	return nil
 }
 
-// propose commits a command. A refusal on its merits is an error here: the group is not what the step was decided on.
+// propose commits a command in this leadership's term. If the state machine refuses the command,
+// the error wraps errChanged, because the group has changed since the decision.
 func (d *duties) propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, proposeDeadline)
 	defer cancel()
@@ -242,8 +250,9 @@ func (d *duties) propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Res
 	return res, nil
 }
 
-// sinceBegin returns how long ago the failover was decided, in milliseconds: by this node's monotonic clock where it opened the failover
-// in this leadership, else by the wall clocks of the two nodes, and never below 0.
+// sinceBegin returns the milliseconds since the failover began. It uses the monotonic clock if this
+// leader opened the failover. Otherwise it compares the wall clocks of two nodes, and never returns
+// less than 0.
 func (s *group) sinceBegin(f *raftfsm.Failover, now time.Time) float64 {
 	if s.begunEpoch == f.Epoch {
 		return ms(now.Sub(s.begunAt))
@@ -251,10 +260,10 @@ func (s *group) sinceBegin(f *raftfsm.Failover, now time.Time) float64 {
 	return max(0, float64(now.UnixMilli()-f.BegunAtMs))
 }
 
-// maxText bounds, in bytes, a text that is committed: parts of it come from Redis.
+// maxText limits the length of a committed text in bytes, because parts of it come from Redis.
 const maxText = 400
 
-// sanitize makes a text fit to be committed.
+// sanitize makes a text safe to commit: valid UTF-8, and cut to maxText.
 func sanitize(s string) string { return text.Cut(strings.ToValidUTF8(s, "?"), maxText) }
 
 func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }

@@ -1,12 +1,13 @@
 package executor
 
-// Point is a place between two effects. A build with the tag "failpoints" kills or freezes the process when it comes to
-// the points that the environment variable SENTINELD_FAILPOINT names, one after the other, with commas between: NAME sends
-// SIGKILL, NAME:freeze SIGSTOP.
+// Point is a failpoint: a named place between two side effects. A build with the tag "failpoints"
+// reads a comma-separated list of points from the environment variable SENTINELD_FAILPOINT, and
+// triggers them in order. NAME sends SIGKILL to the process, and NAME:freeze sends SIGSTOP.
 type Point string
 
-// The points, in the order of a failover: before and after each command to Redis, and before and after each commit. A name begins with the step of the
-// history in which the point lies: "fence" is the one that locks former leaders out.
+// The failpoints, in the order of a failover. There is one before and one after each Redis command
+// and each commit. Each name begins with the corresponding step in the failover history, in which
+// "fence" is the lockout of former leaders.
 const (
 	BeforeBegin     Point = "begin.before-commit"
 	AfterBegin      Point = "begin.after-commit"
@@ -41,7 +42,7 @@ const (
 	AfterReappoint  Point = "reappoint.after-command"
 )
 
-// Points lists them all.
+// Points returns all failpoints.
 func Points() []Point {
 	return []Point{
 		BeforeBegin, AfterBegin, BeforeFence, AfterFence, BeforePause, AfterPause, BeforeDown, AfterDown, AfterCheck, BeforePromote, AfterPromote, BeforeSwitch, AfterSwitch,

@@ -16,8 +16,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// promote makes the failover's candidate a master, where it is not one already, and commits it. A candidate that fails is
-// blamed: the next look chooses another, at once and under a new epoch, or tries it again a little later.
+// promote makes the failover's candidate a master, unless it already is one, and commits the
+// switch. A failure of the candidate is recorded in the memory and is not an error. The next
+// evaluation then chooses another candidate under a new epoch, or retries this one after a delay.
 func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step steps.Promote) error {
 	f := step.Failover
 	if s.begunEpoch != f.Epoch {
@@ -70,14 +71,14 @@ func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step 
 	return d.recordSteps(ctx, s, f, stepLog.newStep(raftfsm.StepSwitch, f.To, began, ""))
 }
 
-// controlCandidate returns the connection over which the candidate is promoted; nil where the candidate failed, or where the
-// failover was called off while the connection was made.
+// controlCandidate opens the control connection to the candidate. It returns a nil connection and
+// no error if the candidate failed, or if the failover was aborted in the meantime.
 func (d *duties) controlCandidate(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover, t *stepLog) (Conn, *detector.Info, error) {
 	began := time.Now()
 	c, info, err := d.openControl(ctx, s, m, f.To)
 	if err != nil {
 		if ctx.Err() == nil && d.verifyLeadership(ctx) != nil {
-			return nil, nil, err // it is not the candidate that failed
+			return nil, nil, err // leadership failed, not the candidate
 		}
 		s.notePromotionFailure(f.To, err.Error())
 		d.e.o.Log.Warn("candidate cannot be reached", "master", m.Name, "epoch", f.Epoch, "candidate", f.To.String(), "error", err)
@@ -91,7 +92,8 @@ func (d *duties) controlCandidate(ctx context.Context, s *group, m *raftfsm.Mast
 	return c, info, nil
 }
 
-// promoteCandidate sends REPLICAOF NO ONE.
+// promoteCandidate sends REPLICAOF NO ONE to the candidate, adds the step to t, and returns the
+// candidate's new INFO.
 func (d *duties) promoteCandidate(ctx context.Context, s *group, c Conn, f *raftfsm.Failover, t *stepLog) (*detector.Info, error) {
 	began := time.Now()
 	d.e.passPoint(BeforePromote)
@@ -107,8 +109,9 @@ func (d *duties) promoteCandidate(ctx context.Context, s *group, c Conn, f *raft
 	return info, nil
 }
 
-// sendPromote promotes what is at the end of a connection. Once begun, the exchange is finished, within its deadline, though ctx
-// ends: half of it would leave a master that nobody knows of.
+// sendPromote promotes the instance behind c. Once the exchange has begun, it runs until its own
+// deadline even if ctx is canceled, because an interrupted exchange could leave a master that the
+// cluster does not know about.
 func (d *duties) sendPromote(ctx context.Context, c Conn) (*detector.Info, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -118,7 +121,8 @@ func (d *duties) sendPromote(ctx context.Context, c Conn) (*detector.Info, error
 	return c.Promote(ctx)
 }
 
-// rewriteFailure says that a configuration file could not be rewritten: the role comes back wrong after a restart.
+// rewriteFailure describes a failed CONFIG REWRITE, or returns "" for a nil error. After such a
+// failure, the instance has the wrong role when it restarts.
 func rewriteFailure(rewriteErr error) string {
 	if rewriteErr == nil {
 		return ""
@@ -126,8 +130,9 @@ func rewriteFailure(rewriteErr error) string {
 	return "configuration not saved: " + rewriteErr.Error()
 }
 
-// isStillWanted reports whether the failover is still open, not switched, and not called off. Until the switch commits, the committed
-// master is the truth.
+// isStillWanted reports whether the failover is still open, has not switched, and would not be
+// aborted by the rules now. Until the switch is committed, the committed master remains
+// authoritative.
 func (d *duties) isStillWanted(s *group, f *raftfsm.Failover) bool {
 	st := d.e.o.Cluster.State()
 	m, ok := st.Master(s.name)
@@ -138,7 +143,8 @@ func (d *duties) isStillWanted(s *group, f *raftfsm.Failover) bool {
 	return !called
 }
 
-// switchMaster commits the candidate as the master: the end of the urgent part. It is false where the failover was called off.
+// switchMaster commits the promoted candidate as the master, which ends the urgent part of a
+// failover. It returns false if the failover is no longer wanted.
 func (d *duties) switchMaster(ctx context.Context, s *group, f *raftfsm.Failover, info *detector.Info, t *stepLog) (bool, error) {
 	d.e.passPoint(BeforeSwitch)
 	if !d.isStillWanted(s, f) {
@@ -169,7 +175,8 @@ func (d *duties) switchMaster(ctx context.Context, s *group, f *raftfsm.Failover
 	return true, nil
 }
 
-// recordSteps adds a step to the open failover. Where the failover is closed by now, or full, there is nothing to add it to.
+// recordSteps commits one step to the record of the open failover. It drops the step without an
+// error if the failover is already closed or its record is full.
 func (d *duties) recordSteps(ctx context.Context, s *group, f *raftfsm.Failover, step *raftlogv1.Step) error {
 	d.e.passPoint(BeforeRecord)
 	_, err := d.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RecordStep{RecordStep: &raftlogv1.RecordStep{
@@ -186,9 +193,10 @@ func (d *duties) recordSteps(ctx context.Context, s *group, f *raftfsm.Failover,
 	return nil
 }
 
-// saveMasterConfig has the new master keep its role in its configuration file and records that. That waits for the disk of the
-// instance, twice: no client is to wait for it. A master that restarts before comes back as a replica, and is made a master
-// again or replaced like any other.
+// saveMasterConfig makes the new master save its role to its configuration file, and records that
+// step. It is separate from the promotion, because it waits twice for the instance's disk and
+// clients must not wait for that. A master that restarts before the save comes back as a replica,
+// and is then reappointed or replaced as usual.
 func (d *duties) saveMasterConfig(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover) error {
 	t, began := &stepLog{group: s, f: f}, time.Now()
 	d.e.passPoint(BeforeSave)
@@ -215,7 +223,8 @@ func (d *duties) saveConfig(ctx context.Context, c Conn) error {
 	return c.SaveConfig(ctx)
 }
 
-// reappoint makes the committed master a master again, which says that it is a replica and has all that the others have.
+// reappoint promotes the committed master again after it has become a replica. It first checks,
+// with the INFO from the control connection, that the rules still call for that.
 func (d *duties) reappoint(ctx context.Context, s *group, m *raftfsm.Master, step steps.Reappoint) error {
 	c, _, err := d.openControl(ctx, s, m, m.Address)
 	if err != nil {
@@ -245,13 +254,15 @@ func (d *duties) reappoint(ctx context.Context, s *group, m *raftfsm.Master, ste
 	return nil
 }
 
-// stepLog collects the steps that SwitchMaster carries.
+// stepLog collects the steps of a failover that are committed together with SwitchMaster.
 type stepLog struct {
 	group *group
 	f     *raftfsm.Failover
 	steps []*raftlogv1.Step
 }
 
+// newStep returns the record of a step that started at began and ends now. It does not add the step
+// to the log.
 func (t *stepLog) newStep(name string, a raftfsm.Addr, began time.Time, detail string) *raftlogv1.Step {
 	now := time.Now()
 	return &raftlogv1.Step{

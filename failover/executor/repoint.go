@@ -17,23 +17,25 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// repointResult is what became of one instance that was to follow.
+// repointResult is the result of repointing one instance.
 type repointResult struct {
-	repointed   bool // it was told to follow the master, or nobody if it is quarantined
+	repointed   bool // it accepted REPLICAOF, to the master or, if quarantined, to nowhere
 	quarantined bool
 	began       time.Time
 	ended       time.Time
-	infoBefore  *detector.Info // what it said of itself before
+	infoBefore  *detector.Info // its INFO before the command
 	demoted     bool
-	taken       bool // it had been in sync here, and was with a master outside the group
+	taken       bool // an outside master had taken it from this group
 	detail      string
-	kept        string // what became of the writes that the demotion cost it, in words; "" for none
+	kept        string // describes the writes that the demotion lost; "" if there were none
 	keptFiles   raftfsm.KeptFiles
-	limited     bool // its min-replicas-to-write was changed, and is to be put back
+	limited     bool // its min-replicas-to-write was changed and must be restored
 	err         error
 }
 
-// repoint orders instances to follow the committed master, all at the same time: there are no more than parallel-syncs.
+// repoint makes the instances replicate from the committed master, and records the results. It
+// handles them concurrently, because the rules have already applied parallel-syncs. An instance
+// that fails is retried later, and causes no error.
 func (d *duties) repoint(ctx context.Context, s *group, m *raftfsm.Master, actions []steps.Follow) error {
 	outcomes := make([]repointResult, len(actions))
 	var each sync.WaitGroup
@@ -64,8 +66,9 @@ func (d *duties) repoint(ctx context.Context, s *group, m *raftfsm.Master, actio
 	return failed
 }
 
-// recordRepoint records that an instance was made to follow. In a failover the return of its old master is a step, and so
-// is, later, that a replica follows; what was put right otherwise is reported by itself.
+// recordRepoint commits that an instance was repointed. A demotion is always recorded. Outside a
+// failover, a repointed replica is recorded as a correction. During a failover it is recorded
+// later, once it is in sync.
 func (d *duties) recordRepoint(ctx context.Context, s *group, a raftfsm.Addr, o repointResult) error {
 	m, ok := d.e.o.Cluster.State().Master(s.name)
 	switch {
@@ -79,7 +82,7 @@ func (d *duties) recordRepoint(ctx context.Context, s *group, a raftfsm.Addr, o 
 	return d.recordCorrection(ctx, s, m, a, &raftlogv1.Correct{Kind: raftfsm.CorrectionRepointed, Detail: sanitize(o.detail), Taken: o.taken})
 }
 
-// repointOne makes one instance follow the committed master, if it still has to by what both say on control connections.
+// repointOne opens a control connection to one instance and calls [duties.repointOnConn].
 func (d *duties) repointOne(ctx context.Context, s *group, m *raftfsm.Master, act steps.Follow) repointResult {
 	c, info, err := d.openControl(ctx, s, m, act.Addr)
 	if err != nil {
@@ -87,17 +90,20 @@ func (d *duties) repointOne(ctx context.Context, s *group, m *raftfsm.Master, ac
 	}
 	o := d.repointOnConn(ctx, s, m, act, c, info)
 	if o.err != nil {
-		_ = c.Close() // a new one begins with the check
+		_ = c.Close() // the next attempt starts with a new connection
 	} else {
 		s.keepConn(act.Addr, c)
 	}
 	return o
 }
 
+// repointOnConn repoints, demotes or quarantines the instance behind c, if its current INFO and the
+// master's still call for that. Before a demotion, it saves the lost writes if keep-lost-writes is
+// on. If all of them are saved, the instance needs no quarantine.
 func (d *duties) repointOnConn(ctx context.Context, s *group, m *raftfsm.Master, act steps.Follow, c Conn, info *detector.Info) repointResult {
 	demote := info.Role == raftfsm.RoleMaster
 	if demote && !act.Demote {
-		return repointResult{} // it became a master since the decision, which must be made anew
+		return repointResult{} // it became a master after the decision, which must be made again
 	}
 	v, master, order, err := d.recheckAction(ctx, s, m, act.Addr, info)
 	if err != nil || order.Reason == "" {
@@ -121,7 +127,8 @@ func (d *duties) repointOnConn(ctx context.Context, s *group, m *raftfsm.Master,
 		task = d.keepWrites(ctx, m, act.Addr, c, info, master)
 		defer d.allowWrites(ctx, m, act.Addr, c)
 		o.limited = task.limited
-		if _, _, order, err = d.recheckAction(ctx, s, m, act.Addr, info); err != nil || order.Reason == "" { // that took a while
+		// saving took time, so check again
+		if _, _, order, err = d.recheckAction(ctx, s, m, act.Addr, info); err != nil || order.Reason == "" {
 			task.wait()
 			return repointResult{limited: o.limited, err: err}
 		}
@@ -138,7 +145,8 @@ func (d *duties) repointOnConn(ctx context.Context, s *group, m *raftfsm.Master,
 		task.wait()
 		return repointResult{limited: o.limited, err: err}
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.e.o.Deadline) // once begun, it is finished
+	// once begun, the exchange is finished
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.e.o.Deadline)
 	defer cancel()
 	had, rewriteErr, err := c.Follow(ctx, to, demote || o.quarantined)
 	d.e.passPoint(after)
@@ -164,7 +172,8 @@ func (d *duties) repointOnConn(ctx context.Context, s *group, m *raftfsm.Master,
 	return o
 }
 
-// recheckAction decides again what an instance must be told, by what it and the committed master report now.
+// recheckAction decides again how to reconfigure an instance, from its current INFO and the
+// master's. It returns errChanged if the group has changed or is suspended.
 func (d *duties) recheckAction(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, info *detector.Info) (v observed.View, master *detector.Info, order topology.Action, err error) {
 	if master, err = d.masterInfo(ctx, s, m, info.Role == raftfsm.RoleMaster); err != nil {
 		return v, nil, order, err
@@ -178,8 +187,8 @@ func (d *duties) recheckAction(ctx context.Context, s *group, m *raftfsm.Master,
 	return v, master, topology.ActionFor(v, a, info, master), nil
 }
 
-// withOffsetAtLeast returns what an instance said of itself, and that it had more by the time it was told to follow: clients wrote to it
-// until then.
+// withOffsetAtLeast returns the INFO with its offset raised to had, if that is higher. Clients may
+// have written to the instance between the INFO and its demotion.
 func withOffsetAtLeast(was *detector.Info, had int64) *detector.Info {
 	if had <= was.Offset {
 		return was
@@ -189,8 +198,9 @@ func withOffsetAtLeast(was *detector.Info, had int64) *detector.Info {
 	return &more
 }
 
-// masterInfo returns what the committed master says of itself. Before another one is demoted, which costs it its data, the
-// master is asked at this moment; otherwise the last reading will do.
+// masterInfo returns the INFO of the committed master. If ask is set, or there is no reading, it
+// reads the INFO on a control connection and fails unless the instance still has the master role.
+// Callers set ask before a demotion, which discards the demoted instance's data.
 func (d *duties) masterInfo(ctx context.Context, s *group, m *raftfsm.Master, ask bool) (*detector.Info, error) {
 	if !ask {
 		if o, ok := d.viewOf(s, d.e.o.Cluster.State(), m).Observe(m.Address); ok && o.Info != nil {
@@ -208,9 +218,10 @@ func (d *duties) masterInfo(ctx context.Context, s *group, m *raftfsm.Master, as
 	return info, nil
 }
 
-// recordDemotion records that a master beside the committed one was made a replica: of an old master with what may have been lost, in
-// the open failover if that is its own. The record of a past one is corrected: the state machine takes what the old master says to the byte if
-// its process has survived, and of one that was restarted only that an exact 0 is doubtful.
+// recordDemotion commits the demotion of a second master. For the old master of a failover it
+// includes the loss, as a step of that failover if it is still open, and otherwise as a correction
+// of its record. The state machine accepts an exact loss if the old master's process survived. From
+// a restarted process, it only concludes that an exact loss of 0 is doubtful.
 func (d *duties) recordDemotion(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, o repointResult) error {
 	f := lastSwitchFrom(m, a)
 	if f == nil {
@@ -238,11 +249,13 @@ func (d *duties) recordDemotion(ctx context.Context, s *group, m *raftfsm.Master
 	return d.recordCorrection(ctx, s, m, a, c)
 }
 
-// amendLevel is the feature level from which the loss of a past failover can be corrected.
+// amendLevel is the feature level from which the recorded loss of a past failover can be corrected.
 const amendLevel = 3
 
-// recordCorrection says what was put right on the instance a in no failover: once, until the instance was seen to follow. Where the state machine refuses it,
-// because the group has changed or the cluster is not upgraded yet, it is not told at all.
+// recordCorrection commits that the instance at address a was reconfigured outside a failover. It
+// does so only once until the instance is seen to replicate from the master. If the state machine
+// refuses the command, because the group has changed or the cluster is not upgraded yet, the
+// correction is not recorded.
 func (d *duties) recordCorrection(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, c *raftlogv1.Correct) error {
 	if s.corrected[a] == m.Address {
 		return nil
@@ -257,7 +270,7 @@ func (d *duties) recordCorrection(ctx context.Context, s *group, m *raftfsm.Mast
 	return err
 }
 
-// lastSwitchFrom returns the newest failover that took the mastership from an instance; nil for none.
+// lastSwitchFrom returns the newest failover that replaced the instance as the master, or nil.
 func lastSwitchFrom(m *raftfsm.Master, a raftfsm.Addr) *raftfsm.Failover {
 	if f := m.Failover; f != nil && f.Switched && f.From == a {
 		return f
@@ -280,7 +293,8 @@ func describeLoss(l raftfsm.Loss) string {
 	return "an unknown amount"
 }
 
-// recordFollowing notes in the open failover that instances follow.
+// recordFollowing adds a step to the open failover for each instance that now replicates from the
+// new master.
 func (d *duties) recordFollowing(ctx context.Context, s *group, m *raftfsm.Master, following []raftfsm.Addr) error {
 	f := m.Failover
 	if f == nil {

@@ -15,32 +15,36 @@ import (
 )
 
 const (
-	// resolveInterval is how often every host name is looked up. The names of a group that changes are looked up then, too.
+	// resolveInterval is how often every host name is looked up. The names of a group are also
+	// looked up whenever the group changes.
 	resolveInterval = 10 * time.Second
-	// resolveCacheTime is how long an answer, or that there was none, serves again.
+	// resolveCacheTime is how long the result of a lookup, or its failure, is reused.
 	resolveCacheTime = time.Second
-	// resolveTimeout bounds one look-up, resolveParallel how many are under way.
+	// resolveTimeout limits one lookup, and resolveParallel limits the number of concurrent
+	// lookups.
 	resolveTimeout  = 2 * time.Second
 	resolveParallel = 16
 )
 
-// resolver keeps the committed IP addresses of host names true, in one leadership. Clients are given those; the instances
-// themselves are dialled by name. A name that cannot be resolved keeps the address that it has.
+// resolver keeps the committed IP addresses of host names up to date during one leadership. Clients
+// are given these addresses, but the instances are dialled by name. A name that does not resolve
+// keeps its last address.
 type resolver struct {
 	d         *duties
-	seenIndex uint64 // index of the state last looked at
+	seenIndex uint64 // index of the last state that was examined
 
 	mu      sync.Mutex
 	answers map[string]answer
 }
 
-// answer is what looking a host name up gave: no IP where it failed.
+// answer is the cached result of a lookup. It has no IP addresses if the lookup failed.
 type answer struct {
 	at  time.Time
 	ips []string
 }
 
-// runResolver runs until ctx ends.
+// runResolver resolves host names after each change of the state and at every resolveInterval,
+// until ctx is done.
 func (d *duties) runResolver(ctx context.Context) {
 	r := &resolver{d: d, answers: map[string]answer{}}
 	tick := time.NewTicker(resolveInterval)
@@ -58,7 +62,8 @@ func (d *duties) runResolver(ctx context.Context) {
 	}
 }
 
-// resolveGroups looks up the host names of the groups that changed, or of all, and commits what differs.
+// resolveGroups looks up the host names of the changed groups, or of all groups, and commits the
+// addresses that differ.
 func (r *resolver) resolveGroups(ctx context.Context, all bool) {
 	st := r.d.e.o.Cluster.State()
 	if st.CheckLevel(resolveCommand("", 0, nil)) != nil {
@@ -97,10 +102,10 @@ func (r *resolver) resolveGroups(ctx context.Context, all bool) {
 			return nil
 		})
 	}
-	_ = each.Wait() // each says for itself what failed
+	_ = each.Wait() // the goroutines log their own failures
 }
 
-// pruneAnswers drops the answers of hosts that no group has any more.
+// pruneAnswers drops the cached answers for all hosts that are not in hosts.
 func (r *resolver) pruneAnswers(hosts map[string][]string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -111,7 +116,8 @@ func (r *resolver) pruneAnswers(hosts map[string][]string) {
 	}
 }
 
-// lookUp gives the IP addresses of a host, the preferred first; none where there is no answer.
+// lookUp returns the usable IP addresses of a host in order of preference, from the cache if
+// possible. It returns none if the lookup fails.
 func (r *resolver) lookUp(ctx context.Context, host string) []string {
 	r.mu.Lock()
 	last, asked := r.answers[host]
@@ -138,8 +144,8 @@ func (r *resolver) lookUp(ctx context.Context, host string) []string {
 	return ips
 }
 
-// usableIPs returns the addresses of an answer that a client can be given, in the resolver's order. A foreign name has no loopback
-// address.
+// usableIPs returns the addresses from a lookup that can be given to a client, in their original
+// order. It omits loopback addresses if noLoopback is set.
 func usableIPs(found []string, foreign bool) []string {
 	var out []string
 	for _, text := range found {
@@ -151,8 +157,9 @@ func usableIPs(found []string, foreign bool) []string {
 	return out
 }
 
-// excludesLoopback reports whether a loopback address is no answer for a name: on the machine that bears it, hosts files often give
-// one (127.0.1.1), which means nothing to the other machines of the cluster.
+// excludesLoopback reports whether loopback addresses must be ignored for a host name. A machine's
+// hosts file often maps its own name to 127.0.1.1, which is useless to the other machines of the
+// cluster. Loopback is accepted for a loopback name, or if all nodes are on loopback.
 func excludesLoopback(host string, st *raftfsm.State) bool {
 	return !raftfsm.Addr{Host: host}.IsLoopback() && slices.ContainsFunc(st.Servers(), func(s raftfsm.Server) bool {
 		at, err := raftfsm.ParseAddr(s.Address)
@@ -160,7 +167,9 @@ func excludesLoopback(host string, st *raftfsm.State) bool {
 	})
 }
 
-// replacementIP returns the address to commit in the place of one; "" for none. One that all machines can reach gives way to no loopback.
+// replacementIP returns the address from ips that should replace the committed one, or "" to keep
+// it. A committed address stays while it is in ips, and a routable address is never replaced by a
+// loopback address.
 func replacementIP(committed string, ips []string) string {
 	if slices.Contains(ips, committed) {
 		return ""
@@ -175,7 +184,8 @@ func replacementIP(committed string, ips []string) string {
 	return ips[i]
 }
 
-// commit makes the group know what a host of it has as its address. One that it has already stays while the host still has it.
+// commit updates the committed IP addresses of the group's instances on one host. An instance keeps
+// its address as long as the host still resolves to it.
 func (r *resolver) commit(ctx context.Context, name, host string, ips []string) {
 	m, ok := r.d.e.o.Cluster.State().Master(name)
 	if !ok {
@@ -197,7 +207,7 @@ func (r *resolver) commit(ctx context.Context, name, host string, ips []string) 
 		return
 	}
 	if _, err := r.d.propose(ctx, resolveCommand(name, m.Generation, hosts)); err != nil {
-		// The group has changed, or leadership has: either is looked at again.
+		// The group or the leader has changed, and either change causes another lookup.
 		r.d.e.o.Log.Info("address of a host name not committed", "master", name, "host", host, "ip", hosts[0].GetIp(), "error", err)
 		return
 	}
@@ -210,15 +220,17 @@ func resolveCommand(master string, generation uint64, hosts []*raftlogv1.Resolve
 	}}}
 }
 
-// replicaOfAddr returns the address by which replicas are told of an instance: its own, or, where that is a name with several addresses and not all of them answer,
-// the first that does. Redis tries one address of a name only, and stays without a master where nobody listens there.
+// replicaOfAddr returns the address to use in a REPLICAOF command that points at instance a. That
+// is normally a itself. If a is a host name with several IP addresses and only some respond, it is
+// the first that responds. Redis tries only one address of a name, and never connects if nothing
+// listens there.
 func (d *duties) replicaOfAddr(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr) raftfsm.Addr {
 	if !a.IsName() {
 		return a
 	}
 	limit, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
-	found, _ := d.e.o.LookupHost(limit, a.Host) // without an answer the name is all there is
+	found, _ := d.e.o.LookupHost(limit, a.Host) // if the lookup fails, the name is used
 	ips := usableIPs(found, excludesLoopback(a.Host, d.e.o.Cluster.State()))
 	if some := d.respondingIPs(ctx, m, a, ips); len(some) < len(ips) {
 		return raftfsm.Addr{Host: some[0], Port: a.Port}
@@ -226,7 +238,8 @@ func (d *duties) replicaOfAddr(ctx context.Context, m *raftfsm.Master, a raftfsm
 	return a
 }
 
-// respondingIPs returns those of the addresses of a host at which an instance answers; all where it answers at none, or there is no choice.
+// respondingIPs returns the addresses in ips at which the instance responds. It returns all of them
+// if there is only one, or if none responds.
 func (d *duties) respondingIPs(ctx context.Context, m *raftfsm.Master, a raftfsm.Addr, ips []string) []string {
 	if len(ips) < 2 {
 		return ips
@@ -243,7 +256,8 @@ func (d *duties) respondingIPs(ctx context.Context, m *raftfsm.Master, a raftfsm
 			}
 			switch redisconn.CauseOf(err) {
 			case raftfsm.CauseRefused, raftfsm.CauseUnreachable, raftfsm.CauseTimeout:
-			default: // it speaks, if only to say that its certificate has the name
+			default:
+				// any other result, even a certificate for another name, shows that it responds
 				answers[i] = true
 			}
 		})

@@ -17,29 +17,34 @@ import (
 )
 
 const (
-	// catchUpTimeout is how long the candidate has, while writes are paused, to receive what the master has; checkLimit how long it
-	// has once nobody is the master. A candidate that is well takes a millisecond or two.
+	// catchUpTimeout is how long the candidate has to catch up while writes are paused.
+	// finalCheckTimeout is how long it has after the old master has stepped down. A healthy
+	// candidate needs a millisecond or two.
 	catchUpTimeout    = 500 * time.Millisecond
 	finalCheckTimeout = 300 * time.Millisecond
-	// shortCatchUpTimeout is levelLimit where the master is to be replaced in any case.
+	// shortCatchUpTimeout replaces catchUpTimeout if the master is replaced whether or not the
+	// handover succeeds.
 	shortCatchUpTimeout = 100 * time.Millisecond
-	// pauseSlack is how much longer than all that the pause is leased, so that it ends by itself should this node be frozen.
+	// pauseSlack is the margin by which a write pause outlasts the steps that need it. The pause
+	// then expires, even if this node is frozen.
 	pauseSlack = 500 * time.Millisecond
-	// exchangeTimeout bounds one exchange with either of the two while the clients of both wait.
+	// exchangeTimeout limits one exchange with either instance while clients are waiting.
 	exchangeTimeout = 300 * time.Millisecond
-	// catchUpPollInterval is the pause between two readings of both.
+	// catchUpPollInterval is the interval between two readings of both instances while clients are
+	// waiting.
 	catchUpPollInterval = 300 * time.Microsecond
-	// retryPollInterval is that where no client waits.
+	// retryPollInterval is the same interval while no client is waiting.
 	retryPollInterval = 10 * time.Millisecond
-	// movePause is the pause between two batches of connections that are closed.
+	// movePause is the delay between two batches of closed client connections.
 	movePause = 10 * time.Millisecond
-	// moveTimePerConn is what one connection adds to the time in which all are to be closed; one takes a third of a millisecond on a
-	// busy machine.
+	// moveTimePerConn is the time allowed for closing each client connection. One takes a third of
+	// a millisecond on a busy machine.
 	moveTimePerConn = time.Millisecond
 )
 
-// handover is the old master of a failover on its way to give way to the candidate. Nothing is committed while clients wait: it can be broken
-// off anywhere, and whoever leads then goes on from what the two instances say of themselves.
+// handover is one attempt to pass the master role from the old master to the candidate without
+// losing writes. Nothing is committed while clients wait. The attempt can be interrupted at any
+// point, and the next leader continues from the INFO of the two instances.
 type handover struct {
 	d         *duties
 	s         *group
@@ -47,22 +52,25 @@ type handover struct {
 	f         *raftfsm.Failover
 	t         *stepLog
 	old, cand Conn
-	// paused: writes wait at the old one. unpausable: it cannot have them wait. down: it was told to be a replica, and may be one.
+	// paused is set while writes are paused on the old master. unpausable is set if the old master
+	// refused the pause. steppedDown is set if it was sent REPLICAOF and may be a replica now.
 	paused, unpausable, steppedDown bool
-	// stayedMaster: the old one was seen to be the master, and was not told anything else.
+	// stayedMaster is set if the old master was seen with the master role and has certainly not
+	// stepped down.
 	stayedMaster bool
-	// pausedUntil is until when they wait. Nobody steps down later: the candidate may lack by then what was written since, and the
-	// old one would copy the candidate's data in place of its own.
+	// pausedUntil is when the write pause expires. The old master must not step down after that: it
+	// may have new writes that the candidate is missing, and would lose them in a resync.
 	pausedUntil time.Time
-	// maxOldOffset is the most that the old one was seen to have. One that is told to follow a candidate which lags copies that one's
-	// data, and then has less.
+	// maxOldOffset is the highest offset that the old master was seen to have. Its current offset
+	// can be lower, if it has resynced from a lagging candidate.
 	maxOldOffset int64
 }
 
-// infoPair is what both said of themselves.
+// infoPair holds the INFO of the old master and of the candidate.
 type infoPair struct{ old, cand *detector.Info }
 
-// switchOver makes a switchover's candidate the master and commits it, from wherever things stand, or rolls back.
+// switchOver continues a switchover from its current stage until the switch is committed, or rolls
+// it back. If unpaused writes made the handover fail, it tries once more.
 func (d *duties) switchOver(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover) error {
 	if s.begunEpoch != f.Epoch {
 		d.e.o.Log.Info("switchover resumed", "master", m.Name, "epoch", f.Epoch, "to", f.To.String())
@@ -99,8 +107,10 @@ func (d *duties) switchOver(ctx context.Context, s *group, m *raftfsm.Master, f 
 	return d.recordSteps(ctx, s, f, step)
 }
 
-// tryHandOver has the old master of an automatic failover, which this node reaches though others do not, hand over first. It gives the connection to the
-// candidate to go on with, nil where that is lost, and what the promoted candidate says of itself, nil where the old master did not give way at once.
+// tryHandOver attempts a lossless handover in an automatic failover, when this node can still reach
+// the old master. It returns the connection to the candidate, or nil if that was lost. It also
+// returns the INFO of the promoted candidate, or nil if the handover failed and the caller must
+// promote the candidate.
 func (d *duties) tryHandOver(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover, cand Conn, t *stepLog) (Conn, *detector.Info) {
 	h := &handover{d: d, s: s, m: m, f: f, t: t, cand: cand}
 	short, cancel := context.WithTimeout(ctx, exchangeTimeout)
@@ -118,7 +128,9 @@ func (d *duties) tryHandOver(ctx context.Context, s *group, m *raftfsm.Master, f
 	if err == nil {
 		return h.cand, says
 	}
-	if errors.Is(err, errUnpausedWrites) && h.steppedDown { // as a replica it would copy the candidate: it is demoted later, when its writes are counted and kept
+	// As a replica, the old master would resync from the candidate. Promote it again, so that it is
+	// demoted later, when its writes can be counted and saved.
+	if errors.Is(err, errUnpausedWrites) && h.steppedDown {
 		_, backErr := d.sendPromote(ctx, old)
 		err = errors.Join(err, backErr)
 	}
@@ -128,8 +140,8 @@ func (d *duties) tryHandOver(ctx context.Context, s *group, m *raftfsm.Master, f
 	return h.cand, nil
 }
 
-// connect gets control connections to both at the same time. Where an earlier leader has promoted the candidate already, the old
-// one is not needed.
+// connect opens control connections to both instances concurrently, and returns their INFO. The old
+// master may be unreachable if an earlier leader has already promoted the candidate.
 func (h *handover) connect(ctx context.Context) (infoPair, error) {
 	var both infoPair
 	var oldErr, candErr error
@@ -149,13 +161,13 @@ func (h *handover) connect(ctx context.Context) (infoPair, error) {
 	return both, nil
 }
 
-// isPromoted reports whether the candidate is the master, from this group.
+// isPromoted reports whether the candidate's INFO shows that it has been promoted from this group.
 func (h *handover) isPromoted(is *detector.Info) bool {
 	already, _ := candidates.CheckPromotable(h.d.viewOf(h.s, h.d.e.o.Cluster.State(), h.m), h.f.To, is)
 	return already
 }
 
-// keepConns gives the connections back for the steps that follow.
+// keepConns returns both connections to the group for later steps.
 func (h *handover) keepConns() {
 	if h.old != nil {
 		h.s.keepConn(h.f.From, h.old)
@@ -166,8 +178,10 @@ func (h *handover) keepConns() {
 	h.old, h.cand = nil, nil
 }
 
-// proceed gives what the candidate says of itself once it is the master and has all that the old one had. Once begun, it goes
-// on though ctx ends, within its limits: the less remains for the next leader.
+// proceed runs the remaining stages of the handover. It returns the candidate's INFO once the
+// candidate is the master and has all of the old master's data. The argument limit is the time that
+// the candidate has to catch up. Once begun, proceed continues within its own timeouts even if ctx
+// is canceled, so that less remains for the next leader.
 func (h *handover) proceed(ctx context.Context, limit time.Duration, both infoPair) (*detector.Info, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -193,7 +207,7 @@ func (h *handover) proceed(ctx context.Context, limit time.Duration, both infoPa
 		}
 	case candidates.StageDemoted:
 		h.steppedDown = true
-	case candidates.StageDiverged: // it has its why
+	case candidates.StageDiverged: // already handled, because this stage always has a reason
 	}
 	began := time.Now()
 	last, err := h.waitForCatchUp(ctx, finalCheckTimeout)
@@ -208,11 +222,12 @@ func (h *handover) proceed(ctx context.Context, limit time.Duration, both infoPa
 	return h.promote(ctx)
 }
 
-// errUnpausedWrites is why the candidate lacks something where writes cannot be paused.
+// errUnpausedWrites means that the candidate could not catch up because writes could not be paused.
 var errUnpausedWrites = errors.New("new writes arrived because they could not be paused (Redis before 6.2, or no ACL permission for CLIENT PAUSE)")
 
-// startOver makes the old master the master again, where it had stepped down, and waits until the candidate has caught up, so that the hand-over can be
-// tried once more. No client waits meanwhile. Should this leadership end, both are as they were before the hand-over.
+// startOver prepares a second attempt at the handover. It promotes the old master again if it has
+// stepped down, and waits up to max-wait for the candidate to catch up. No client waits in the
+// meantime. If leadership is lost, both instances have their original roles.
 func (h *handover) startOver(ctx context.Context, why error) (both infoPair, err error) {
 	h.d.e.o.Log.Info("retrying the switchover", "master", h.s.name, "epoch", h.f.Epoch, "reason", why.Error())
 	if h.steppedDown {
@@ -242,8 +257,10 @@ func (h *handover) startOver(ctx context.Context, why error) (both infoPair, err
 	}
 }
 
-// commitHistory commits the replication id of an old master that was made the master again, by this leader or an earlier one. The next leader knows by
-// that id alone that the candidate was promoted from this group. A probe may never see this short history, so its lineage branch is committed here too.
+// commitHistory commits the new replication ID of an old master that this or an earlier leader has
+// promoted again. The next leader needs that ID to recognize that the candidate was promoted from
+// this group. A probe may never see this short history, so its lineage branch is committed here
+// too.
 func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error {
 	st := h.d.e.o.Cluster.State()
 	m, ok := st.Master(h.m.Name)
@@ -267,13 +284,15 @@ func (h *handover) commitHistory(ctx context.Context, old *detector.Info) error 
 	return err
 }
 
-// stepDown pauses writes, waits until the candidate is level, and makes the old master its replica.
+// stepDown pauses writes, waits for the candidate to catch up, and makes the old master a replica
+// of the candidate.
 func (h *handover) stepDown(ctx context.Context, limit time.Duration) error {
 	to := h.d.replicaOfAddr(ctx, h.m, h.f.To)
 	if err := h.pause(ctx, limit); err != nil {
 		return err
 	}
-	// Without a pause, too: what the candidate lacks must be on its way, or the old one would copy its data in place of its own.
+	// This is needed even without a pause. Any writes that the candidate is missing must already be
+	// in transit, or the old master would lose them in a resync.
 	began := time.Now()
 	if _, err := h.waitForCatchUp(ctx, limit); err != nil {
 		return err
@@ -298,7 +317,8 @@ func (h *handover) stepDown(ctx context.Context, limit time.Duration) error {
 	return nil
 }
 
-// pause has writes wait at the old master. A server that cannot do that has them fail instead, for as short.
+// pause pauses writes on the old master. A refusal is not an error: writes then fail briefly during
+// the handover instead of waiting.
 func (h *handover) pause(ctx context.Context, limit time.Duration) error {
 	began := time.Now()
 	h.d.e.passPoint(BeforePause)
@@ -319,7 +339,8 @@ func (h *handover) pause(ctx context.Context, limit time.Duration) error {
 	return nil
 }
 
-// waitForCatchUp reads both until the candidate has all that the old master has.
+// waitForCatchUp polls both instances until the candidate has all the data that the old master was
+// ever seen to have. It fails after the given limit.
 func (h *handover) waitForCatchUp(ctx context.Context, limit time.Duration) (infoPair, error) {
 	until := time.Now().Add(limit)
 	for {
@@ -342,7 +363,8 @@ func (h *handover) waitForCatchUp(ctx context.Context, limit time.Duration) (inf
 	}
 }
 
-// readBoth asks both, the candidate last: it may have what was written in between.
+// readBoth reads the INFO of both instances. It reads the candidate last, so that it has had time
+// to receive what the old master reported.
 func (h *handover) readBoth(ctx context.Context) (both infoPair, err error) {
 	if both.old, err = h.info(ctx, h.old); err != nil {
 		return both, fmt.Errorf("master %s does not respond: %w", h.f.From, err)
@@ -359,7 +381,8 @@ func (h *handover) info(ctx context.Context, c Conn) (*detector.Info, error) {
 	return c.Info(ctx)
 }
 
-// promote makes the candidate the master. Where its answer is lost, it is asked once more what it is.
+// promote makes the candidate a master. If the command fails, it reconnects to check whether the
+// promotion took effect and only the reply was lost.
 func (h *handover) promote(ctx context.Context) (*detector.Info, error) {
 	began := time.Now()
 	h.d.e.passPoint(BeforePromote)
@@ -369,7 +392,7 @@ func (h *handover) promote(ctx context.Context) (*detector.Info, error) {
 	info, err := h.cand.Promote(within)
 	h.d.e.passPoint(AfterPromote)
 	if err != nil {
-		_ = h.cand.Close() // the error says why it is of no use
+		_ = h.cand.Close() // the promotion's error is the one to report
 		h.cand = nil
 		again, cancel := context.WithTimeout(ctx, exchangeTimeout)
 		defer cancel()
@@ -389,14 +412,15 @@ func (h *handover) promote(ctx context.Context) (*detector.Info, error) {
 	return info, nil
 }
 
-// unpauseIfMaster lets the old master's clients write on, where it is still the master.
+// unpauseIfMaster lifts the write pause, unless the old master has stepped down.
 func (h *handover) unpauseIfMaster(ctx context.Context) {
 	if h.paused && !h.steppedDown {
 		h.unpauseWrites(ctx)
 	}
 }
 
-// unpauseWrites ends the pause of writes: at one that is a replica by now, those that wait are refused and look for the new master.
+// unpauseWrites lifts the write pause on the old master, if there is one. If it is a replica by
+// now, the waiting writes are rejected, and their clients look for the new master.
 func (h *handover) unpauseWrites(ctx context.Context) {
 	if !h.paused {
 		return
@@ -409,9 +433,11 @@ func (h *handover) unpauseWrites(ctx context.Context) {
 	h.paused = false
 }
 
-// rollBack commits that a switchover is given up, and then makes its old master the master again, where it had stepped down.
-// Should this node not come to that, the next leader does it, as for any committed master that calls itself a replica. h is this
-// leadership's attempt, nil for none: what an old master has that may have stepped down is not known before it is the master.
+// rollBack commits the abort of a switchover, and then promotes the old master again if it has
+// stepped down. If this node fails in between, the next leader reappoints the master.
+//
+// The argument h is this leader's handover attempt, or nil. The loss is recorded as unknown unless
+// h shows that the old master never stepped down.
 func (d *duties) rollBack(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover, h *handover, reason string) error {
 	d.e.passPoint(BeforeBack)
 	loss := raftfsm.LossUnknown
@@ -422,7 +448,7 @@ func (d *duties) rollBack(ctx context.Context, s *group, m *raftfsm.Master, f *r
 		Master: m.Name, Epoch: f.Epoch, Outcome: raftfsm.OutcomeAborted, Reason: sanitize(reason), Loss: &raftlogv1.Loss{Kind: loss},
 	}}})
 	if _, watched := d.e.o.Cluster.State().Master(m.Name); !watched && h != nil && h.steppedDown {
-		// Nobody watches it any more: what was taken from it in the midst of this is given back.
+		// The group is no longer monitored, so no leader would undo the step-down later.
 		_, backErr := d.sendPromote(ctx, h.old)
 		return errors.Join(err, backErr)
 	}
@@ -432,7 +458,7 @@ func (d *duties) rollBack(ctx context.Context, s *group, m *raftfsm.Master, f *r
 	d.e.passPoint(AfterBack)
 	d.e.o.Log.Warn("switchover rolled back", "master", m.Name, "epoch", f.Epoch, "reason", reason)
 	if h != nil {
-		h.keepConns() // the old master may take no second connection
+		h.keepConns() // the old master may not accept a second connection
 	}
 	within, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
 	defer cancel()
@@ -453,9 +479,9 @@ func (d *duties) rollBack(ctx context.Context, s *group, m *raftfsm.Master, f *r
 	return nil
 }
 
-// moveClients lets the clients of the old master go, once in a leadership: writes that still wait are refused, and all connections of
-// applications are closed, some at a time, so that they come back to the new master. Its configuration is saved, too. Where a member that
-// did not know of the switch may have sent some of them back, those are closed later.
+// moveClients disconnects the clients of the old master, so that they reconnect to the new one, and
+// records that step. If some nodes did not know of the switch yet and may have sent clients back,
+// it notes in the memory that a second pass is needed.
 func (d *duties) moveClients(ctx context.Context, s *group, m *raftfsm.Master, f *raftfsm.Failover) error {
 	again := s.memory.Move.Epoch == f.Epoch
 	if !again {
@@ -479,6 +505,10 @@ func (d *duties) moveClients(ctx context.Context, s *group, m *raftfsm.Master, f
 	return d.recordSteps(ctx, s, f, t.newStep(raftfsm.StepMove, f.From, began, detail))
 }
 
+// disconnectClients lifts the write pause on a former master, which rejects the waiting writes, and
+// closes its application connections in batches. The first pass also saves the configuration. A
+// second pass, with again set, closes only the connections opened since the first. It does nothing
+// if the instance is not a replica.
 func (d *duties) disconnectClients(ctx context.Context, s *group, m *raftfsm.Master, a raftfsm.Addr, again bool) (closed int, err error) {
 	c, info, err := d.openControl(ctx, s, m, a)
 	if err != nil {
@@ -486,7 +516,7 @@ func (d *duties) disconnectClients(ctx context.Context, s *group, m *raftfsm.Mas
 	}
 	defer s.keepConn(a, c)
 	if info.Role != raftfsm.RoleReplica {
-		return 0, nil // demoting it will disconnect its clients
+		return 0, nil // its demotion will disconnect the clients
 	}
 	within, cancel := context.WithTimeout(ctx, d.e.o.Deadline)
 	defer cancel()
@@ -495,13 +525,14 @@ func (d *duties) disconnectClients(ctx context.Context, s *group, m *raftfsm.Mas
 	}
 	ids, err := c.Applications(within)
 	ids = slices.DeleteFunc(ids, func(id int64) bool { return id <= s.lastClient })
-	if refused, _ := splitRefusal(err); refused != nil { // they cannot be told from the nodes' connections, which are made anew
+	// without a client list, close the nodes' connections too; they reconnect
+	if refused, _ := splitRefusal(err); refused != nil {
 		closed, err = c.KillAll(within)
 	} else if err == nil {
 		all, cancel := context.WithTimeout(ctx, d.e.o.Deadline+time.Duration(len(ids))*moveTimePerConn)
 		defer cancel()
 		closed, err = c.KillClients(all, ids, movePause)
-		s.lastClient = slices.Max(append(ids, s.lastClient)) // ids grow
+		s.lastClient = slices.Max(append(ids, s.lastClient)) // client IDs only increase
 	}
 	if again {
 		return closed, err

@@ -1,4 +1,15 @@
-// Package fence keeps a master that is cut off from taking writes, by the settings of Redis: the option fence.
+// Package fence implements the option fence, which uses the min-replicas settings of Redis to make
+// a partitioned master reject writes.
+//
+// A partitioned master normally keeps accepting writes, which are lost once a replica has replaced
+// it. With the fence, its writes depend on all of its in-sync replicas, so Redis rejects writes as
+// soon as one is missing, and a promoted replica is always missing. Replicas that can never be
+// promoted are counted too, because Redis would accept their acknowledgements in place of another
+// replica's.
+//
+// If a replica is lost while most nodes still reach the master, the fence stops counting it. That
+// change is committed before the master's settings are lowered. The replica is not promoted
+// automatically until it is in sync and counted again.
 package fence
 
 import (
@@ -13,38 +24,40 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// A master that is cut off goes on to take writes, which are lost once a replica has taken its place. With the option fence its writes depend on all of its
-// replicas: Redis itself refuses them as soon as one is missing, and one is, wherever a replica is promoted. Also
-// those count that are never promoted, because Redis takes their answers for those of others. Whoever is lost while
-// most nodes reach the master is given up, by a commit before the master may do without it, and is promoted no more until it is in sync and counts again.
-
-// fenceLevel is the feature level from which the state machine knows on which replicas a master's writes depend.
+// fenceLevel is the feature level from which the state records the replicas that a master's writes
+// depend on.
 const fenceLevel = 7
 
 const (
-	// linkCheckInterval is how often a master with the option fence is read: by then it tells that a replica is silent.
+	// linkCheckInterval is how often a fenced master is read, to notice unresponsive replicas.
 	linkCheckInterval = time.Second
-	// normalLag is what replicas that are in sync lag behind; they answer once a second.
+	// normalLag is the lag of an in-sync replica, which sends an acknowledgement once a second.
 	normalLag = time.Second
-	// reapplyInterval is how often the master is given its settings again: INFO only says whether somebody else has set one to 0.
+	// reapplyInterval is how often the settings are sent to the master again. INFO only reveals an
+	// outside change if it sets one of them to 0.
 	reapplyInterval = time.Minute
-	// disconnectWindow is within what time a master loses a replica that this node has lost, where both broke by the same.
+	// disconnectWindow is how soon after this node the master loses its connection to a replica, if
+	// both connections broke for the same reason.
 	disconnectWindow = 200 * time.Millisecond
 )
 
-// Slack is for how long beyond its min-replicas-max-lag a master takes writes at most: Redis compares whole seconds, once a second.
+// Slack is the longest time that a master accepts writes beyond its min-replicas-max-lag. Redis
+// compares whole seconds, and only once a second.
 const Slack = 2100 * time.Millisecond
 
-// MaxLag returns the min-replicas-max-lag of a master with the option fence: it refuses writes before a replica takes its place, as far as that is possible.
-// A replica that is silent is to be noticed before.
+// MaxLag returns the min-replicas-max-lag for a fenced master, between 4 and 10 s. If down-after
+// allows it, the master rejects writes before a replica replaces it. The lower limit leaves time to
+// notice an unresponsive replica first.
 func MaxLag(o raftfsm.Options) time.Duration {
 	return min(max(o.DownAfter.Truncate(time.Second)-Slack.Truncate(time.Second), 4*time.Second), 10*time.Second)
 }
 
-// unresponsiveLag returns the lag from which on a replica is silent, if it still has it at the next reading: a master that was busy has heard nobody.
+// unresponsiveLag returns the lag above which a replica counts as unresponsive. The next reading
+// must confirm the lag, because a master that was busy has not processed any acknowledgements.
 func unresponsiveLag(o raftfsm.Options) time.Duration { return MaxLag(o) - 2*time.Second }
 
-// hasLaggingReplica reports whether the master has not heard one of the replicas for that long on which its writes depend.
+// hasLaggingReplica reports whether the master reports more than [unresponsiveLag] for a replica
+// that its writes depend on.
 func hasLaggingReplica(v observed.View) bool {
 	master, _ := v.Info(v.Master.Address)
 	return master != nil && v.Master.Fence != nil && slices.ContainsFunc(master.Replicas, func(l detector.ReplicaLine) bool {
@@ -52,7 +65,7 @@ func hasLaggingReplica(v observed.View) bool {
 	})
 }
 
-// Remember returns the memory of the fence after one more look at the group.
+// Remember returns the fence's part of the memory, updated from the view.
 func Remember(v observed.View) observed.Fence {
 	mem := v.Memory.Fence
 	if v.MasterChanged() {
@@ -65,7 +78,8 @@ func Remember(v observed.View) observed.Fence {
 	return mem
 }
 
-// LimitWrites returns what brings the settings of the group's instances in line with the option fence; nil where they are.
+// LimitWrites returns the next step that brings the min-replicas settings of the instances in line
+// with the option fence, or nil if they already are.
 func LimitWrites(v observed.View) steps.Step {
 	m := v.Master
 	if v.State.FeatureLevel() < fenceLevel || m.Failover != nil && !m.Failover.Switched {
@@ -85,7 +99,7 @@ func LimitWrites(v observed.View) steps.Step {
 		return step
 	}
 	if others := respondingInstances(v, func(a raftfsm.Addr) bool {
-		i, _ := v.Info(a) // a master that is to be demoted must not take writes again
+		i, _ := v.Info(a) // a master that awaits demotion must not accept writes again
 		return a != m.Address && !v.Memory.Fence.HasOwnLimits[a] && hasRecordedLimits(v, a) && i != nil && i.Role == raftfsm.RoleReplica
 	}); len(others) > 0 {
 		return steps.PutBackLimits{Instances: others}
@@ -93,8 +107,10 @@ func LimitWrites(v observed.View) steps.Step {
 	return nil
 }
 
-// limitMaster returns what the master's own settings lack; nil for nothing. Until a replica is in sync with a new master none was given up, and it takes writes
-// on its own. From then on its own min-replicas-to-write holds, too.
+// limitMaster returns the step that updates the master's min-replicas settings, or nil if they are
+// up to date. A new master accepts writes without replicas until the first one is in sync, and
+// until then the fence excludes no replica. After that, the master's original min-replicas-to-write
+// is the minimum.
 func limitMaster(v observed.View, master *detector.Info) steps.Step {
 	m := v.Master
 	step := steps.LimitWrites{Fence: m.Fence, Limits: raftfsm.WriteLimits{MaxLag: uint32(MaxLag(m.Options) / time.Second)}}
@@ -114,12 +130,15 @@ func limitMaster(v observed.View, master *detector.Info) steps.Step {
 	return step
 }
 
+// hasRecordedLimits reports whether the state has the original min-replicas settings of an
+// instance.
 func hasRecordedLimits(v observed.View, a raftfsm.Addr) bool {
 	_, known := v.Master.LimitsOf(a)
 	return known
 }
 
-// liftFence gives the instances their own settings again. One that does not answer has its turn when it is back.
+// liftFence returns the next step that removes the fence and restores the original settings of the
+// instances, or nil. An instance that does not respond is handled when it is back.
 func liftFence(v observed.View) steps.Step {
 	if v.Master.Fence != nil {
 		return steps.LiftFence{}
@@ -130,7 +149,8 @@ func liftFence(v observed.View) steps.Step {
 	return nil
 }
 
-// respondingInstances returns the instances that answer, and of which something holds.
+// respondingInstances returns the instances that respond, are not waiting for a retry, and satisfy
+// the predicate.
 func respondingInstances(v observed.View, holds func(raftfsm.Addr) bool) []raftfsm.Addr {
 	var out []raftfsm.Addr
 	for _, in := range v.Master.Instances {
@@ -141,8 +161,10 @@ func respondingInstances(v observed.View, holds func(raftfsm.Addr) bool) []raftf
 	return out
 }
 
-// requiredReplicas returns the replicas on which the writes of the master are to depend; none where none of them could be promoted. Those that are lost are given up before others are added, and none is while
-// most nodes do not reach the master: it may be on their side.
+// requiredReplicas returns the replicas that the master's writes must depend on. It returns none if
+// none of them could be promoted. Lost replicas are removed before new ones are added. No replica
+// is removed while at least half of the voters consider the master down, because the replica may be
+// on their side of a partition.
 func requiredReplicas(v observed.View, master *detector.Info) []raftfsm.Addr {
 	m := v.Master
 	var kept, added []raftfsm.Addr
@@ -171,7 +193,8 @@ func requiredReplicas(v observed.View, master *detector.Info) []raftfsm.Addr {
 	return kept
 }
 
-// isCountable reports whether a replica is in service and in sync with the master, and lags no more than so much.
+// isCountable reports whether a replica is in sync with the master, is not in maintenance mode, and
+// has at most the given lag.
 func isCountable(v observed.View, master *detector.Info, in raftfsm.Instance, lag time.Duration) bool {
 	o, _ := v.Observe(in.Addr)
 	if in.Maintenance != nil || !v.Master.Belongs(in.Addr) || o.Info == nil {
@@ -181,14 +204,15 @@ func isCountable(v observed.View, master *detector.Info, in raftfsm.Instance, la
 	if ip, err := raftfsm.NewAddr(in.IP, int(in.Addr.Port)); !listed && err == nil {
 		line, listed = observed.ReplicaLine(master, ip)
 	}
-	if !listed && slices.ContainsFunc(v.Master.Conflicts, func(c raftfsm.Conflict) bool { return c.Other == v.Master.Name }) { // it is listed by another address
+	// the master lists it under another address
+	if !listed && slices.ContainsFunc(v.Master.Conflicts, func(c raftfsm.Conflict) bool { return c.Other == v.Master.Name }) {
 		return o.Connected && !o.Down && topology.Follows(v, in.Addr, o.Info, master)
 	}
 	return listed && line.State == observed.Online && line.Lag >= 0 && line.Lag <= lag
 }
 
-// hasDisconnectedReplica reports whether this node has lost its connection to a replica on which the writes of the master depend. The master may have lost it, too, and
-// refuses writes then.
+// hasDisconnectedReplica reports whether this node has lost its connection to a replica that the
+// master's writes depend on. The master may have lost the replica too, and then rejects writes.
 func hasDisconnectedReplica(v observed.View) bool {
 	return v.Master.Fence != nil && slices.ContainsFunc(v.Master.Fence.Replicas, func(a raftfsm.Addr) bool {
 		o, ok := v.Observe(a)
@@ -196,7 +220,9 @@ func hasDisconnectedReplica(v observed.View) bool {
 	})
 }
 
-// WatchLinks returns when to read a master with the option fence again, where step has nothing sooner to do.
+// WatchLinks adds the regular readings of a fenced master to an idle step. It replaces a Rest with
+// a Measure if a reading is due, and otherwise shortens the Rest to end at the next reading. Other
+// steps are returned unchanged.
 func WatchLinks(v observed.View, step steps.Step) steps.Step {
 	rest, idle := step.(steps.Rest)
 	m := v.Master
@@ -219,7 +245,7 @@ func WatchLinks(v observed.View, step steps.Step) steps.Step {
 	return rest
 }
 
-// replicaInSyncSince reports whether a replica was seen in sync after a moment.
+// replicaInSyncSince reports whether any replica was seen in sync after the given time.
 func replicaInSyncSince(v observed.View, at time.Time) bool {
 	return slices.ContainsFunc(v.Master.Replicas(), func(in raftfsm.Instance) bool {
 		o, _ := v.Observe(in.Addr)

@@ -6,21 +6,24 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Comparison is how the data of an instance relates to that of the committed master, by replication
-// IDs and offsets.
+// Comparison describes how the data of an instance relates to the data of the committed master,
+// based on replication IDs and offsets.
 type Comparison struct {
 	// Base is the last position that the instance reached in a history of the group. Its offset is
-	// exact if Exact is set, -1 if it is unknown, and EndOfHistory if the instance was that history's master.
+	// exact if Exact is set, -1 if it is unknown, and EndOfHistory if the instance was that
+	// history's master.
 	Base  raftfsm.Position
 	Exact bool
 	// Ahead is set unless the master is known to have everything up to Base.
 	Ahead bool
-	// OwnWrites is set if the instance may have writes after Base, in a history that the master never had.
+	// OwnWrites is set if the instance may have writes after Base, in a history that the master
+	// never had.
 	OwnWrites bool
-	// LaterWrites is set if it may have further writes of Base's history, which came after its last reading.
+	// LaterWrites is set if the instance may have more writes of Base's history, which arrived
+	// after its last reading.
 	LaterWrites bool
-	// Baseline is the key count to compare the instance with. It is normally what the master had when
-	// it left the history of the instance, so that later deletions and writes do not matter.
+	// Baseline is the key count to compare the instance with. It is normally what the master had
+	// when it left the history of the instance, so that later deletions and writes do not matter.
 	Baseline raftfsm.KeyCount
 	// Departure is the branch at which the master left Base's history; zero if there is none.
 	Departure raftfsm.Branch
@@ -35,12 +38,14 @@ func (c Comparison) OnlyBehind() bool { return !c.Ahead && !c.OwnWrites && !c.La
 // Compare compares the data of an instance with that of the master, whose INFO must have been read.
 func Compare(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison {
 	c := compareWithAncestry(v, in, i)
-	if i.Role == raftfsm.RoleMaster { // unlike a replica, it deletes its expired keys
+	if i.Role == raftfsm.RoleMaster { // unlike a replica, a master deletes its expired keys
 		c.Baseline.ExpiredPercent = 0
 	}
 	return c
 }
 
+// compareWithAncestry locates the instance, and walks back through abandoned histories until it
+// reaches a history that the master's data descends from.
 func compareWithAncestry(v observed.View, in raftfsm.Instance, i *detector.Info) Comparison {
 	l := masterBranches(v)
 	c := locatePosition(v, l, in, i)
@@ -68,8 +73,9 @@ func compareWithAncestry(v observed.View, in raftfsm.Instance, i *detector.Info)
 	}
 }
 
-// withBaseline sets the baseline. If the master has everything that the instance began its own history
-// with, only the keys that the instance has gained since then count.
+// withBaseline returns c with its baseline set from the master's key count. If the master has all
+// the data that the instance began its own history with, only the keys that the instance has gained
+// since then count.
 func (c Comparison) withBaseline(master raftfsm.KeyCount) Comparison {
 	c.Baseline = master
 	if !c.Ahead {
@@ -78,7 +84,8 @@ func (c Comparison) withBaseline(master raftfsm.KeyCount) Comparison {
 	return c
 }
 
-// branchIncludes reports whether a branch began with all data up to a position in its parent.
+// branchIncludes reports whether a branch began with all data up to a position in its parent
+// history.
 func branchIncludes(b raftfsm.Branch, p raftfsm.Position) bool {
 	switch {
 	case b.Parent.Offset == raftfsm.EndOfHistory:
@@ -89,13 +96,14 @@ func branchIncludes(b raftfsm.Branch, p raftfsm.Position) bool {
 	return p.Offset <= b.Parent.Offset
 }
 
-// locatePosition finds the position of an instance in the histories of the group, from the best evidence
-// there is: its replication IDs, this node's last reading before a restart, or the state.
+// locatePosition finds the position of an instance in the histories of the group. It uses the best
+// available evidence: the instance's replication IDs, then this node's last reading before a
+// restart, then the state.
 func locatePosition(v observed.View, l branches, in raftfsm.Instance, i *detector.Info) Comparison {
 	o, _ := v.Observe(in.Addr)
 	s := o.With(i, o.InfoAt).Start
 	replica := i.Role == raftfsm.RoleReplica
-	unsynced := !replica || i.ReplID == s.Loaded.ReplID // since the restart or promotion
+	unsynced := !replica || i.ReplID == s.Loaded.ReplID // no resync since the restart or promotion
 	var ownStart int64
 	if s.Witnessed() && unsynced {
 		ownStart = s.LeastKeys

@@ -9,13 +9,17 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// ForeignLevel is the feature level from which the cluster itself begins the maintenance of an instance that is not of the group, and ends it.
+// ForeignLevel is the feature level from which the cluster automatically begins and ends the
+// maintenance of an instance that does not belong to the group.
 const ForeignLevel = 5
 
-// replacedLevel is the feature level from which the state knows that another process has the address of an instance.
+// replacedLevel is the feature level from which the state records that a different process has
+// taken over the address of an instance.
 const replacedLevel = 9
 
-// HasGroupHistory reports whether an instance shows a history of the group at this moment. The master may have begun one that is not committed yet.
+// HasGroupHistory reports whether an INFO shows a replication history that is related to the
+// master's. It checks both the committed history and the master's last INFO, because the master may
+// have begun a history that is not committed yet.
 func HasGroupHistory(v observed.View, i *detector.Info) bool {
 	if i.History().Related(observed.HistoryOf(v.MasterRecord())) {
 		return true
@@ -24,26 +28,31 @@ func HasGroupHistory(v observed.View, i *detector.Info) bool {
 	return master != nil && i.History().Related(master.History())
 }
 
-// HasOldMasterHistory reports whether a replica has the history of a master that a failover has replaced. The new master may not show that history: an append-only file keeps none.
+// HasOldMasterHistory reports whether a replica has the history of a master that a failover has
+// replaced. The new master may not show that history, because an AOF does not store replication
+// IDs.
 func HasOldMasterHistory(v observed.View, i *detector.Info) bool {
 	return i.Role == raftfsm.RoleReplica && slices.ContainsFunc(v.Failovers(), func(f *raftfsm.Failover) bool {
 		return f.Switched && observed.IsKnownID(f.OldReplID) && f.OldReplID == i.ReplID
 	})
 }
 
-// BelongsToGroup reports whether data of the group was read at an address, now or before, or it was the committed master's.
+// BelongsToGroup reports whether the instance shows the group's data now, has shown it before, or
+// has been the committed master.
 func BelongsToGroup(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	return HasGroupHistory(v, i) || v.Master.Belongs(in.Addr)
 }
 
-// ProcessReplaced reports whether another process has the address of an instance since data of the group was read there, and shows none of it: a member that lost its
-// data in a restart, or somebody else's Redis.
+// ProcessReplaced reports whether a new process has taken over the address of an instance and shows
+// none of the group's data. It is either a member that lost its data in a restart, or an unrelated
+// Redis.
 func ProcessReplaced(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	return v.State.FeatureLevel() >= replacedLevel && (in.Replaced || i.Restarted(in.RunID)) && !HasGroupHistory(v, i)
 }
 
-// AddressReused reports whether such a process is a replica of a master outside the group: of another one of this cluster, or one whose data it has and no member does.
-// Its address was given to somebody else.
+// AddressReused reports whether the address of an instance now belongs to an unrelated Redis. That
+// is the case if the process was replaced and is a replica of an outside master: either an instance
+// of another group in this cluster, or a server whose data no member has.
 func AddressReused(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	if i == nil || i.Role != raftfsm.RoleReplica || !ProcessReplaced(v, in, i) {
 		return false
@@ -61,8 +70,10 @@ func AddressReused(v observed.View, in raftfsm.Instance, i *detector.Info) bool 
 	})
 }
 
-// IsForeign reports whether the Redis at an address of the group is none of the group's: the master merely lists it, or another cluster has taken it and this one
-// has let it go. Nothing is done to it, and nothing waits for it. A replica that waits for its first copy from the master is not foreign.
+// IsForeign reports whether the Redis at an address of the group does not belong to the group.
+// Either the master merely lists the address, the address was reused, or the cluster has given the
+// instance up to another cluster. A foreign instance is neither reconfigured nor waited for. A
+// replica that waits for its first full resync from the master is not foreign.
 func IsForeign(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	switch {
 	case i == nil || HasGroupHistory(v, i), NeverLinked(v, in, i), HasFirstSync(v, in, i):
@@ -73,13 +84,14 @@ func IsForeign(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	return !v.Master.Belongs(in.Addr) && (i.Role == raftfsm.RoleMaster || (i.MasterLinkUp || FollowsReplica(v, i)) && !i.SyncInProgress)
 }
 
-// MaintainedByCluster reports whether the cluster itself has begun the maintenance of an instance.
+// MaintainedByCluster reports whether the cluster, and not an operator, has put an instance into
+// maintenance mode.
 func MaintainedByCluster(v observed.View, in raftfsm.Instance) bool {
 	return v.State.FeatureLevel() >= ForeignLevel && in.Maintenance != nil && in.Maintenance.Actor == ""
 }
 
-// TakenByOutsideMaster reports whether somebody else has taken a replica: it was in sync here, and has a whole copy of the data of a master outside the group now, or is getting one.
-// Below the feature level that counts it nobody has.
+// TakenByOutsideMaster reports whether a replica that was once in sync in this group has resynced,
+// or is resyncing, from a master outside the group. It is always false below [ForeignLevel].
 func TakenByOutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	in, _ := v.Master.Instance(a)
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
@@ -87,25 +99,31 @@ func TakenByOutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) boo
 		return false
 	}
 	if master, _ := v.Info(v.Master.Address); i.SyncInProgress && master != nil {
-		_, listed := observed.ReplicaLine(master, a) // else it copies the committed master, by another name
+		// if it is listed, it resyncs from the committed master under another name
+		_, listed := observed.ReplicaLine(master, a)
 		return !listed
 	}
 	return i.InSync() && !HasGroupHistory(v, i)
 }
 
-// FollowsReplica reports whether a replica follows a member of the group that is not the committed master.
+// FollowsReplica reports whether a replica is configured to replicate from a member of the group
+// other than the committed master.
 func FollowsReplica(v observed.View, i *detector.Info) bool {
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	_, member := v.Master.Instance(at)
 	return err == nil && member && at != v.Master.Address
 }
 
-// NeverLinked reports whether an instance is named as a replica of the group, by a configuration file say, and says that it is one and has had no master since it started.
+// NeverLinked reports whether an instance is an unconfirmed replica, named for example in a
+// configuration file, that has not been connected to any master since it started. It is always
+// false in a restored group.
 func NeverLinked(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	return in.Unconfirmed && !v.Master.Restored && i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.MasterLinkDown < 0 && !i.SyncInProgress && !i.Loading
 }
 
-// targetsGroupMaster reports whether an instance looks for a member, or for whom another member looks, too: it is of the group, whatever its data is.
+// targetsGroupMaster reports whether an instance is configured to replicate from a member of the
+// group, or from the same address as another member. Such an instance belongs to the group,
+// whatever data it has.
 func targetsGroupMaster(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	return err == nil && slices.ContainsFunc(v.Master.Instances, func(in raftfsm.Instance) bool {
@@ -114,8 +132,12 @@ func targetsGroupMaster(v observed.View, a raftfsm.Addr, i *detector.Info) bool 
 	})
 }
 
-// OutsideMaster returns the master outside the group whose data an instance has, because it follows that one or did until the link broke; false where there is none. A link
-// that is down may be one of before it was a master itself: Redis 6.0 does not tell. A full copy would have taken its second history.
+// OutsideMaster returns the master outside the group whose data a replica has, because the replica
+// replicates from it or did so until the link broke. It returns false if there is none.
+//
+// On Redis 6.0, a link that is reported as down may date from before the instance was a master
+// itself. A full resync would have cleared the second replication ID, so a broken link counts only
+// if that ID is unset.
 func OutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) (raftfsm.Addr, bool) {
 	if i == nil || i.Role != raftfsm.RoleReplica || !i.MasterLinkUp && (i.MasterLinkDown < 0 || observed.IsKnownID(i.ReplID2)) || a != v.Master.Address && v.Master.OwnHistory(i.ReplID) {
 		return raftfsm.Addr{}, false
@@ -125,7 +147,8 @@ func OutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) (raftfsm.A
 		if in.Addr == at || in.IP == at.Host && in.Addr.Port == at.Port {
 			return true
 		}
-		o, _ := v.Observe(in.Addr) // a member by another name lists it
+		// a member that lists the replica is its master, under another name
+		o, _ := v.Observe(in.Addr)
 		if o.Info == nil || in.Addr == a {
 			return false
 		}
@@ -134,13 +157,15 @@ func OutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) (raftfsm.A
 	})
 }
 
-// HasOutsideData reports whether an instance has the data of a master outside the group: it follows that one, or has copied the committed master, which does.
+// HasOutsideData reports whether an instance has the data of a master outside the group, either
+// directly or through a committed master that replicates from it.
 func HasOutsideData(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	_, is := OutsideMaster(v, a, i)
 	return is || OutsideDataReason(v, i) != ""
 }
 
-// OutsideDataReason says which data an instance has where the committed master was told to follow another one outside the group, and both have that one's; "" where it is not so.
+// OutsideDataReason explains why an instance cannot be promoted if the committed master replicates
+// from a server outside the group, and the instance shares that data. Otherwise it returns "".
 func OutsideDataReason(v observed.View, i *detector.Info) string {
 	master, _ := v.Observe(v.Master.Address)
 	at, is := OutsideMaster(v, v.Master.Address, master.Info)

@@ -14,30 +14,34 @@ import (
 // reconnect and resync from it, and then the data is gone everywhere. The restart guard therefore
 // replaces such a master with a replica that still has the data.
 
-// guardLevel is the feature level from which the state machine allows that.
+// guardLevel is the feature level from which the state machine accepts a failover by the restart
+// guard.
 const guardLevel = 6
 
-// GuardWindow is how long the guard acts after the master serves again. By then its replicas have
-// resynced, unless something prevents it.
+// GuardWindow is how long the guard may act after the master serves again. By then the replicas
+// have resynced, unless something prevents it.
 const GuardWindow = 10 * time.Second
 
-// ReplyTimeout is how long the guard waits for a replica if another one has the lost data. A
-// disk-based resync can begin after that time.
+// ReplyTimeout is how long the guard waits for a replica's reply if another replica has the lost
+// data. A disk-based resync can begin after that time.
 const ReplyTimeout = 100 * time.Millisecond
 
-// RestartLoss is a restart in which the committed master lost data.
+// RestartLoss describes a restart in which the committed master lost data.
 type RestartLoss struct {
-	RunID  string    // the new process; "" if there is no such restart
-	At     time.Time // when it began to serve
+	RunID string    // the new process; "" if there is no such restart
+	At    time.Time // when the new process began to serve
+	// Reason describes the loss for the operator.
 	Reason string
 	// Holders are the instances that have the lost data.
 	Holders []raftfsm.Addr
-	// Stale are the replicas to read before anything is decided, and Skipped those that the guard
-	// does not wait for: see [skippedReplicas].
+	// Stale are the replicas that must be read before anything is decided. Skipped are the replicas
+	// that the guard does not wait for: see [skippedReplicas].
 	Stale, Skipped []raftfsm.Addr
 }
 
-// FindRestartLoss reports whether the committed master restarted without data that a replica still has.
+// FindRestartLoss checks whether the committed master restarted without data that a replica still
+// has. If not, the result has no RunID, but it may still list stale replicas that could reveal such
+// a loss.
 func FindRestartLoss(v observed.View) RestartLoss {
 	if !inGuardWindow(v) {
 		return RestartLoss{}
@@ -46,7 +50,8 @@ func FindRestartLoss(v observed.View) RestartLoss {
 	master, _ := v.Observe(m.Address)
 	open := ReplacesLossyMaster(v, m.Failover)
 	out := RestartLoss{RunID: master.Info.RunID, At: master.Start.At}
-	var most, ready *detector.Info // the holder with most keys, and the best one that could take over now
+	// the holder with the most keys, and the best holder that could take over now
+	var most, ready *detector.Info
 	for _, in := range v.Replicas() {
 		o, _ := v.Observe(in.Addr)
 		if !v.Responds(in.Addr) || o.Info == nil || in.Maintenance != nil || !m.Belongs(in.Addr) ||
@@ -83,14 +88,15 @@ func GuardEnabled(v observed.View) bool {
 	return m.Options.RestartGuard && v.State.FeatureLevel() >= guardLevel && !m.Restored && !m.InMaintenance(m.Address)
 }
 
-// inGuardWindow reports whether the master has just been restarted, and the guard may act.
+// inGuardWindow reports whether the master has just been restarted, so that the guard may act.
 func inGuardWindow(v observed.View) bool {
 	m := v.Master
 	master, _ := v.Info(m.Address)
 	switch {
 	case !GuardEnabled(v) || master == nil || master.Loading:
 		return false
-	case master.Role != raftfsm.RoleMaster: // it cannot take writes, so there is no time limit
+	case master.Role != raftfsm.RoleMaster:
+		// a replica accepts no writes, so there is no time limit
 		return !master.MasterLinkUp && !master.SyncInProgress && len(OtherMasters(v)) == 0 && (ReplacesLossyMaster(v, m.Failover) || CameBackEmpty(v, master))
 	}
 	o, _ := v.Observe(m.Address)
@@ -122,7 +128,8 @@ func hasLostData(v observed.View, in raftfsm.Instance, i *detector.Info, inSync 
 	}
 	c := Compare(v, in, i)
 	switch {
-	case c.OnlyBehind() && !(start.Estimated && inSync && c.Base == start.Parent): // at that very position, the replica is the better witness
+	case c.OnlyBehind() && !(start.Estimated && inSync && c.Base == start.Parent):
+		// at exactly that position, the replica's data is better evidence than the estimate
 		return false
 	case start.Source == detector.SourceNothing:
 		return i.Keys > 0
@@ -133,8 +140,10 @@ func hasLostData(v observed.View, in raftfsm.Instance, i *detector.Info, inSync 
 	return (inSync || probablyEmpty) && start.Lacks(i.Dataset())
 }
 
-// isProvenAhead reports whether offsets show that an instance, which is not only behind, has all data up to a position. Its last recorded position counts only if it
-// has restarted with about as much as it had there.
+// isProvenAhead reports whether offsets show that an instance has all data up to a position. The
+// caller has established that the instance is not merely behind the master. A position that was
+// recorded before a restart counts only if the instance restarted with about as much data as it had
+// there.
 func isProvenAhead(v observed.View, a raftfsm.Addr, c Comparison, p raftfsm.Position) bool {
 	o, _ := v.Observe(a)
 	reached := c.Exact || o.Start.Estimated && c.Base == o.Start.Parent
@@ -151,7 +160,8 @@ func hasResynced(v observed.View, i *detector.Info) bool {
 	return i.History().Continues(master.Info.ReplID) || committed || unknown
 }
 
-// readSinceRestart reports whether an instance was read recently, and since the master serves again.
+// readSinceRestart reports whether an instance was read recently, and since the master serves
+// again.
 func readSinceRestart(v observed.View, a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
 	master, _ := v.Observe(v.Master.Address)
@@ -169,15 +179,16 @@ func unreadSinceRestart(v observed.View) []raftfsm.Addr {
 	})
 }
 
-// replyOverdue reports whether this node has no connection to an instance, or has waited [ReplyTimeout] for its reply.
+// replyOverdue reports whether this node has no connection to an instance, or has waited
+// [ReplyTimeout] for its reply.
 func replyOverdue(v observed.View, o detector.Observation) bool {
 	return !o.Connected || !o.LastPingSent.IsZero() && v.Now.Sub(o.LastPingSent) >= ReplyTimeout
 }
 
-// skippedReplicas returns the replicas that have not responded since the restart, and that the guard does
-// not wait for. Such a replica may have died with the master, and by the time it is considered
-// down, the others have resynced. The guard does wait for one that was seen to be ahead of the ready
-// replica, until the resync of the ready replica begins.
+// skippedReplicas returns the replicas that have not responded since the restart, and that the
+// guard does not wait for. Such a replica may have died with the master, and by the time it is
+// considered down, the others have resynced. The guard does wait for a replica that was seen to be
+// ahead of the ready replica, until the resync of the ready replica begins.
 func skippedReplicas(v observed.View, ready *detector.Info) []raftfsm.Addr {
 	return slices.DeleteFunc(v.ReplicaAddrs(), func(a raftfsm.Addr) bool {
 		o, _ := v.Observe(a)
@@ -186,7 +197,7 @@ func skippedReplicas(v observed.View, ready *detector.Info) []raftfsm.Addr {
 	})
 }
 
-// describeLoss describes what a restarted master loaded, and what the replica at an address has.
+// describeLoss contrasts what a restarted master loaded with what the replica at address a has.
 func describeLoss(master *detector.Start, a raftfsm.Addr, replica *detector.Info) string {
 	switch {
 	case master.Keys.Total < replica.Keys:
@@ -197,15 +208,15 @@ func describeLoss(master *detector.Start, a raftfsm.Addr, replica *detector.Info
 	return fmt.Sprintf("%d KiB of data; %s has %d KiB", master.Loaded.Size>>10, a, replica.Size>>10)
 }
 
-// HasNoneOfLostData reports whether the master is to be replaced because it lost data, and the instance
-// has none of that data.
+// HasNoneOfLostData reports whether the master must be replaced because it lost data, and the
+// instance does not have that data either.
 func HasNoneOfLostData(v observed.View, a raftfsm.Addr) bool {
 	lost := FindRestartLoss(v)
 	return lost.RunID != "" && !slices.Contains(lost.Holders, a)
 }
 
-// MasterLostCandidateData reports whether the master restarted during an open failover, without data that
-// the candidate has. The candidate may be promoted already.
+// MasterLostCandidateData reports whether the master restarted during an open failover, without
+// data that the candidate has. The candidate may already be promoted.
 func MasterLostCandidateData(v observed.View, f *raftfsm.Failover) bool {
 	master, _ := v.Info(v.Master.Address)
 	candidate, _ := v.Info(f.To)
@@ -217,8 +228,8 @@ func MasterLostCandidateData(v observed.View, f *raftfsm.Failover) bool {
 	return restarted && candidate != nil && hasLostData(v, in, candidate, f.Dropped.None() || v.State.FeatureLevel() < raftfsm.QuarantineLevel)
 }
 
-// ReplacesLossyMaster reports whether a failover replaces the present process of the committed master
-// because that process lost data.
+// ReplacesLossyMaster reports whether f is a failover that has not switched yet, and that replaces
+// the committed master's current process because that process lost data.
 func ReplacesLossyMaster(v observed.View, f *raftfsm.Failover) bool {
 	if f == nil || f.Switched || f.LostRunID == "" {
 		return false
@@ -227,15 +238,16 @@ func ReplacesLossyMaster(v observed.View, f *raftfsm.Failover) bool {
 	return master == nil || master.RunID == f.LostRunID
 }
 
-// FailoverRescuesData reports whether a failover is to save data that the committed master has lost. An
-// automatic failover that is already open does that even without restart-guard.
+// FailoverRescuesData reports whether an open or due failover serves to rescue data that the
+// committed master has lost. An automatic failover that is already open does that even without
+// restart-guard.
 func FailoverRescuesData(v observed.View) bool {
 	f := v.Master.Failover
 	return GuardReplacesMaster(v) || f != nil && !f.Switched && f.Kind == raftfsm.KindAutomatic && MasterLostCandidateData(v, f)
 }
 
-// GuardReplacesMaster reports whether restart-guard replaces the committed master. Only such a failover may
-// promote a replica that the fence has given up.
+// GuardReplacesMaster reports whether the restart guard is replacing the committed master, or is
+// about to. Only such an automatic failover may promote a replica that the fence no longer counts.
 func GuardReplacesMaster(v observed.View) bool {
 	return ReplacesLossyMaster(v, v.Master.Failover) || FindRestartLoss(v).RunID != ""
 }
@@ -246,22 +258,23 @@ func ResyncedAfterLoss(v observed.View, i *detector.Info) bool {
 	return master != nil && i.ReplID == master.ReplID && FailoverRescuesData(v)
 }
 
-// StillHasLostData reports whether a replica that is resyncing from such a master still has its own data.
-// It does until it begins to load the new data. Redis before 7.0 hides its offset meanwhile.
+// StillHasLostData reports whether a replica that is resyncing from a master that lost its data
+// still has its own copy. It keeps that copy until it begins to load the new data. Redis before 7.0
+// hides the offset during that time.
 func StillHasLostData(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	return i.SyncInProgress && (i.Keys > 0 || i.Offset > 1) && i.History().Continues(in.SyncedReplID) && FailoverRescuesData(v)
 }
 
-// CandidateIsEmpty reports whether the candidate of a failover that is to save data lost that data
-// before its promotion. A candidate that is still at the offset at which it was chosen was empty by
-// right: its keys were deleted after the master's last save.
+// CandidateIsEmpty reports whether the candidate of a restart-guard failover lost its data before
+// it was promoted. A candidate that is still at the offset at which it was chosen is legitimately
+// empty: its keys were deleted after the master's last save.
 func CandidateIsEmpty(f *raftfsm.Failover, promoted *detector.Info) bool {
 	unchanged := candidateOffset(f) > 1 && promoted.SecondOffset-1 == candidateOffset(f)
 	return f.LostRunID != "" && promoted.Keys == 0 && !unchanged
 }
 
 // InSync reports whether a replica was connected and responsive until the master exited, and has
-// not restarted since. If no exit is known, the present moment takes its place.
+// not restarted since. If no exit is known, it reports whether the replica is in sync now.
 func InSync(v observed.View, a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
 	master, _ := v.Observe(v.Master.Address)

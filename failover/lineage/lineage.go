@@ -8,10 +8,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// branches is the committed lineage of a master, plus its present history if that is not committed
-// yet. The last branch is the master's present history.
+// branches lists the replication histories that the group's masters have begun, oldest first. It is
+// the committed [raftfsm.Lineage], plus the master's current history if that is not committed yet.
+// The last branch is always the master's current history.
 type branches raftfsm.Lineage
 
+// masterBranches returns the committed lineage, completed from the master's latest observation.
 func masterBranches(v observed.View) branches {
 	l := v.Master.Lineage
 	master, _ := v.Observe(v.Master.Address)
@@ -21,7 +23,7 @@ func masterBranches(v observed.View) branches {
 	return branches(l)
 }
 
-// index returns the newest branch before the index end that began a history, or -1.
+// index returns the index of the newest branch before end that began the history replID, or -1.
 func (l branches) index(replID string, end int) int {
 	for n := end - 1; n >= 0; n-- {
 		if l[n].ReplID == replID {
@@ -31,15 +33,15 @@ func (l branches) index(replID string, end int) int {
 	return -1
 }
 
-// includesID reports whether a history is, or was, the master's.
+// includesID reports whether replID is a current or former history of the master.
 func (l branches) includesID(replID string) bool {
 	return observed.IsKnownID(replID) && slices.ContainsFunc(l, func(b raftfsm.Branch) bool {
 		return b.ReplID == replID || b.Parent.ReplID == replID
 	})
 }
 
-// ancestry returns the branches that lead to the master's present data, newest first. The other
-// branches were abandoned by a restart or a failover.
+// ancestry returns the indexes of the branches that lead to the master's current data, newest
+// first. The other branches were abandoned by a restart or a failover.
 func (l branches) ancestry() (branches []int) {
 	for n := len(l) - 1; n >= 0; n = l.index(l[n].Parent.ReplID, n) {
 		branches = append(branches, n)
@@ -86,7 +88,8 @@ func (l branches) lastRecorded(in raftfsm.Instance) raftfsm.Position {
 }
 
 // MasterBranch returns the branch that the lineage is missing according to a new reading of the
-// committed master. It returns false if there is none, or if the state does not record lineages yet.
+// committed master. It returns false if there is none, or if the state does not record lineages
+// yet.
 func MasterBranch(v observed.View, master *detector.Info) (raftfsm.Branch, bool) {
 	o, _ := v.Observe(v.Master.Address)
 	b, missing := o.With(master, v.Now).Branch(v.Master.Lineage)

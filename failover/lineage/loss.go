@@ -6,14 +6,18 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Loss returns what a failover may have lost of the old master's writes, in bytes of the replication stream. old is what the
-// old master says of itself when it is seen again, before it follows anybody; nil while it was not.
+// Loss returns how much of the old master's replication stream a failover may have lost, in bytes.
+// The argument old is the old master's INFO from when it was seen again, before it was demoted. It
+// is nil if the old master has not been seen.
 //
-// It is exact only where the old master's process survived and still has its offset. Otherwise the offset last seen of it
-// bounds the loss from below: it may have gone on unseen. Where not even the history is known to be the same, the loss is
-// unknown; a restarted process comes back with the offset of its last save, which proves nothing. Where the old master gave way
-// first and the promoted one had every byte of it, nothing is lost; unless it comes back as a master, restarted, which may have
-// been written to before the switch was known.
+// The result is exact only if the old master's process survived and still has its offset. Otherwise
+// its last observed offset gives a lower bound, because it may have accepted more writes
+// unobserved. If not even the history is known to be the same, the loss is unknown: a restarted
+// process has the offset of its last save, which proves nothing.
+//
+// If the old master stepped down first and the promoted replica had all of its data, nothing is
+// lost. The exception is an old master that restarts as a master, because clients may have written
+// to it before they learned of the switch.
 func Loss(f *raftfsm.Failover, promoted raftfsm.Instance, old *detector.Info) raftfsm.Loss {
 	if old == nil || old.Role != raftfsm.RoleMaster {
 		return f.LossSeen(promoted)
@@ -24,15 +28,17 @@ func Loss(f *raftfsm.Failover, promoted raftfsm.Instance, old *detector.Info) ra
 		}
 	}
 	least := f.LossBound(promoted)
-	// It was a replica for a moment and is a master again, or was restarted from a dump.
+	// The old master has begun a new history: it was briefly a replica, or it was restarted from an
+	// RDB file.
 	if from, ok := old.History().Departs(observed.HistoryOf(promoted)); ok && old.History().PromotedFrom(f.OldReplID) && old.Offset-from+1 > least.Bytes {
 		return raftfsm.Loss{Kind: raftfsm.LossLowerBound, Bytes: old.Offset - from + 1}
 	}
 	return least
 }
 
-// OpenFailoverLoss is that of the open failover, with what this leadership has seen of the old master; else as it was when the new one was
-// promoted, which may have been restarted since.
+// OpenFailoverLoss returns the loss of the open failover, using what this leader has seen of the
+// old master. If it has seen nothing, the loss that was recorded at the promotion is kept, because
+// the new master may have restarted since.
 func OpenFailoverLoss(v observed.View, f *raftfsm.Failover) raftfsm.Loss {
 	if v.Memory.Follow.OldMaster == nil && f.Loss != (raftfsm.Loss{}) {
 		return f.Loss
@@ -41,15 +47,18 @@ func OpenFailoverLoss(v observed.View, f *raftfsm.Failover) raftfsm.Loss {
 	return Loss(f, promoted, v.Memory.Follow.OldMaster)
 }
 
-// LostWritesOffset returns where in the replication stream of a master beside the committed one the part begins that the committed one never had, and an earlier offset that
-// INFO once showed, -1 for none. ok is false where that is not known: the two have no history in common, or one came back from a copy on its disk.
+// LostWritesOffset returns the offset in an old master's replication stream at which the writes
+// begin that the committed master never had. The result earlier is an offset that the old master's
+// INFO showed before the failover, or -1. The result ok is false if the offset is unknown, because
+// the two share no history or one of them was restarted from disk.
 func LostWritesOffset(m *raftfsm.Master, f *raftfsm.Failover, old, master *detector.Info) (offset, earlier int64, ok bool) {
 	earlier = -1
 	if f != nil && f.OldReplID == old.ReplID {
 		earlier = f.OldOffset
 	}
 	offset, ok = old.History().Departs(master.History())
-	if !ok && f != nil { // the committed one was promoted from the one that replaced the old one
+	// the committed master may be a later successor, so try the one that f promoted
+	if !ok && f != nil {
 		promoted, _ := m.Instance(f.To)
 		offset, ok = old.History().Departs(observed.HistoryOf(promoted))
 	}

@@ -8,7 +8,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// OtherMasters returns the members other than the committed one that say they are masters.
+// OtherMasters returns the members, other than the committed master, that report the master role.
+// Quarantined and foreign instances are left out.
 func OtherMasters(v observed.View) []raftfsm.Addr {
 	var out []raftfsm.Addr
 	for _, in := range v.Replicas() {
@@ -19,7 +20,8 @@ func OtherMasters(v observed.View) []raftfsm.Addr {
 	return out
 }
 
-// PromotedSuccessor returns the one other member that is a master, by a fresh reading, and was promoted from this group since the last switch.
+// PromotedSuccessor returns the only other master of the group, if a fresh INFO shows that it was
+// promoted from this group since the last switch.
 func PromotedSuccessor(v observed.View) (raftfsm.Addr, bool) {
 	masters := OtherMasters(v)
 	if len(masters) != 1 || !IsPromoted(v, masters[0]) || isFormerMaster(v, masters[0]) {
@@ -28,7 +30,8 @@ func PromotedSuccessor(v observed.View) (raftfsm.Addr, bool) {
 	return masters[0], true
 }
 
-// IsPromoted reports whether an instance was seen to be a master that began its history where it left this group's.
+// IsPromoted reports whether a fresh INFO shows that an instance is a master whose history branches
+// off from the group's history.
 func IsPromoted(v observed.View, a raftfsm.Addr) bool {
 	i, fresh := v.Info(a)
 	in, member := v.Master.Instance(a)
@@ -38,8 +41,10 @@ func IsPromoted(v observed.View, a raftfsm.Addr) bool {
 	return PromotedFromGroup(v, in, i)
 }
 
-// PromotedFromGroup reports whether the history of an instance was begun where the group's was left. The group's is the committed master's, or, where
-// that has come over to the new one already and gone on there, the one that it left itself.
+// PromotedFromGroup reports whether the history of an instance branches off from the group's
+// history. The group's history is that of the committed master. If the committed master already
+// replicates from the promoted instance, the group's history is the one that the committed master
+// left.
 func PromotedFromGroup(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	id, second := i.ReplID, i.ReplID2
 	if !observed.IsKnownID(second) || id == second {
@@ -47,24 +52,27 @@ func PromotedFromGroup(v observed.View, in raftfsm.Instance, i *detector.Info) b
 	}
 	f, master := v.Master.Failover, v.MasterRecord()
 	if second == in.ReplID && (observed.IsKnownID(in.KeptReplID) || f != nil && f.To == in.Addr) {
-		return true // it was promoted after a restart, which had left it with a history that nobody else knows, or is the candidate
+		// it was promoted after a restart had given it a history of its own, or it is the candidate
+		return true
 	}
 	if f != nil && f.To == in.Addr && promotedAsChosen(f, i) {
-		return true // the state may not have its history: that of an unconfirmed instance is not committed
+		return true // the state does not record the history of an unconfirmed instance
 	}
 	return second == master.ReplID || second == master.ReplID2 && id == master.ReplID || second == in.SyncedReplID || (f != nil && second == f.OldReplID)
 }
 
-// promotedAsChosen reports whether the candidate of a failover left its history in the process, and at the offset, at which it was chosen. A replica without a
-// history reports offset 1 in place of 0.
+// promotedAsChosen reports whether the candidate of a failover was promoted in the same process,
+// and at the same offset, at which it was chosen. A replica without a history reports offset 1
+// instead of 0.
 func promotedAsChosen(f *raftfsm.Failover, i *detector.Info) bool {
 	return slices.ContainsFunc(f.Candidates, func(c raftfsm.Candidate) bool {
 		return c.Addr == f.To && c.RunID == i.RunID && max(c.Offset, 1) == max(i.SecondOffset-1, 1)
 	})
 }
 
-// isFormerMaster reports whether an instance is an old master as it was before a failover took the mastership from it: it too was
-// promoted from this group, once. To adopt it would undo that failover, and lose what was written since.
+// isFormerMaster reports whether an instance is an old master that still has its history from
+// before a failover replaced it. It may look like a successor, because it was once promoted from
+// this group too. Adopting it would undo the failover and lose the writes made since.
 func isFormerMaster(v observed.View, a raftfsm.Addr) bool {
 	i, _ := v.Info(a)
 	for _, f := range v.Failovers() {
@@ -78,15 +86,17 @@ func isFormerMaster(v observed.View, a raftfsm.Addr) bool {
 	return false
 }
 
-// LeftByFailover reports whether it is this cluster's own doing that an instance is a master beside the committed one: it is the old
-// master of a failover and was not brought back since, or a candidate that the last failover abandoned. What it says of
-// its histories is the proof: the roles that the state knows come and go.
+// LeftByFailover reports whether a second master is the result of this cluster's own failovers.
+// That is the case for an old master that has not rejoined the group, and for an abandoned
+// candidate. The evidence is the instance's replication IDs, because the roles in the state are
+// transient.
 func LeftByFailover(v observed.View, a raftfsm.Addr) bool {
 	return ReplacedAsMaster(v, a) || isAbandonedCandidate(v, a)
 }
 
-// ReplacedAsMaster reports whether an instance lost the mastership in a failover and has had no data since of what came after it: it
-// was in sync with none of the later masters, and was not promoted out of their histories.
+// ReplacedAsMaster reports whether a failover replaced an instance as the master, and the instance
+// has received no later data. That means it was never in sync with a later master, and was not
+// promoted from a later master's history.
 func ReplacedAsMaster(v observed.View, a raftfsm.Addr) bool {
 	i, _ := v.Info(a)
 	in, _ := v.Master.Instance(a)
@@ -103,15 +113,20 @@ func ReplacedAsMaster(v observed.View, a raftfsm.Addr) bool {
 	return false
 }
 
-// isStillMaster reports whether the old master of a failover has been a master ever since. Its histories alone do not tell where the failover went back to
-// its own predecessor, which had never been demoted.
+// isStillMaster reports whether the old master of a failover has kept the master role ever since.
+// [ReplacedAsMaster] needs this if the failover went back to an earlier master that was never
+// demoted, because the histories alone are then ambiguous.
 func isStillMaster(f *raftfsm.Failover, old *detector.Info) bool {
 	return old.Role == raftfsm.RoleMaster && (observed.IsKnownID(f.OldReplID) && old.ReplID == f.OldReplID || f.LostRunID != "" && old.RunID == f.LostRunID && !observed.IsKnownID(old.ReplID2))
 }
 
-// isAbandonedCandidate reports whether an instance is a candidate that was promoted and given up, by the last failover or by one since the switch before that.
-// Nobody was ever sent to it: one that holds what was written since is somebody else's doing, and would lose it. Nor is it abandoned where the master came back without
-// the data that it has, or where a later failover has chosen a master with less.
+// isAbandonedCandidate reports whether an instance was promoted by a failover that then gave it up,
+// so that it is safe to demote. It considers the last failover, and the earlier ones back to the
+// previous switch.
+//
+// Clients were never sent to such a candidate. If it has accepted writes, something else has put it
+// to use, and a demotion would lose them. The result is also false if the master came back without
+// data that the candidate has, or if a later failover chose a master with less data.
 func isAbandonedCandidate(v observed.View, a raftfsm.Addr) bool {
 	i, _ := v.Info(a)
 	failovers := v.Failovers()
@@ -119,7 +134,7 @@ func isAbandonedCandidate(v observed.View, a raftfsm.Addr) bool {
 		return false
 	}
 	master, _ := v.Info(v.Master.Address)
-	last := true // f is the last failover, or was replaced by that
+	last := true // f is the last failover, or part of its chain of replacements
 	for n, f := range failovers {
 		if n > 0 && f.Switched {
 			return false
@@ -127,7 +142,8 @@ func isAbandonedCandidate(v observed.View, a raftfsm.Addr) bool {
 		last = last && (n == 0 || failovers[n-1].Replaces == f.Epoch)
 		if !f.Switched && f.To == a {
 			if f.LostRunID != "" && EmptyWhileOthersHaveKeys(v, a, i) {
-				return true // it has copied the loss that it was to make good, and has nothing to lose
+				// it has resynced from the master that lost its data, so it has nothing to lose
+				return true
 			}
 			return i.History().PromotedFrom(f.OldReplID) && i.SecondOffset > candidateOffset(f) && i.Offset < i.SecondOffset &&
 				!hasWhatMasterLost(i, master, f.OldReplID) && (last || hasAllUpToBranch(master, i))
@@ -136,12 +152,14 @@ func isAbandonedCandidate(v observed.View, a raftfsm.Addr) bool {
 	return false
 }
 
-// hasAllUpToBranch reports whether the master has all that another instance had when its present history began, by a promotion or a restart.
+// hasAllUpToBranch reports whether the master has all the data that another instance had when a
+// promotion or a restart began that instance's current history.
 func hasAllUpToBranch(master, other *detector.Info) bool {
 	return master != nil && master.History().HasAllOf(detector.History{ReplID: other.ReplID2, Offset: other.SecondOffset - 1})
 }
 
-// candidateOffset returns the offset at which the candidate of a failover was chosen; -1 for unknown.
+// candidateOffset returns the offset at which the candidate of a failover was chosen, or -1 if it
+// is unknown.
 func candidateOffset(f *raftfsm.Failover) int64 {
 	for _, c := range f.Candidates {
 		if c.Addr == f.To {
@@ -151,7 +169,8 @@ func candidateOffset(f *raftfsm.Failover) int64 {
 	return -1
 }
 
-// HasAllData reports whether the committed master, though a replica, holds data of the group and no less of it than any sibling.
+// HasAllData reports whether the committed master, which has become a disconnected replica, still
+// has the group's data and at least as much of it as every other instance.
 func HasAllData(v observed.View, master *detector.Info) bool {
 	if master.MasterLinkUp || master.SyncInProgress || master.Loading || master.AsyncLoading || !observed.IsKnownID(master.ReplID) {
 		return false
@@ -168,7 +187,8 @@ func HasAllData(v observed.View, master *detector.Info) bool {
 			continue
 		}
 		i, fresh := v.Info(in.Addr)
-		if IsForeign(v, in, i) || i != nil && i.Keys == 0 && v.NoWritesSinceStart(in.Addr, i) && !i.MasterLinkUp && i.MasterLinkDown < 0 { // it has had nothing since its start
+		// it has had no data since it started
+		if IsForeign(v, in, i) || i != nil && i.Keys == 0 && v.NoWritesSinceStart(in.Addr, i) && !i.MasterLinkUp && i.MasterLinkDown < 0 {
 			continue
 		}
 		if i == nil || !fresh || !own.HasAllOf(i.History()) {
@@ -178,8 +198,9 @@ func HasAllData(v observed.View, master *detector.Info) bool {
 	return true
 }
 
-// OnlyOtherMasterWithData returns the one member beside the committed master that says it is a master, and has data; false where it must not be adopted. One that was
-// restarted and has no key does not count.
+// OnlyOtherMasterWithData returns the only other member that reports the master role and has keys.
+// It returns false if there is no such member, or if that member must not be adopted. Masters that
+// are empty since their restart are ignored.
 func OnlyOtherMasterWithData(v observed.View) (raftfsm.Addr, bool) {
 	masters := slices.DeleteFunc(OtherMasters(v), func(a raftfsm.Addr) bool {
 		i, fresh := v.Info(a)
@@ -192,13 +213,15 @@ func OnlyOtherMasterWithData(v observed.View) (raftfsm.Addr, bool) {
 	return masters[0], fresh && i.Keys > 0
 }
 
-// IsOtherMaster reports whether an instance says that it is a master, and is not the committed one. It is demoted before anything else is asked of it.
+// IsOtherMaster reports whether an instance reports the master role although it is not the
+// committed master. Such an instance is demoted before anything else is done with it.
 func IsOtherMaster(v observed.View, a raftfsm.Addr) bool {
 	i, _ := v.Info(a)
 	return a != v.Master.Address && i != nil && i.Role == raftfsm.RoleMaster
 }
 
-// LastAbortedFailover returns the last failover of the group, where it was from the committed master and ended without a switch; else nil.
+// LastAbortedFailover returns the group's last failover if it tried to replace the committed master
+// and ended without a switch. It returns nil otherwise, and while a failover is open.
 func LastAbortedFailover(v observed.View) *raftfsm.Failover {
 	m := v.Master
 	if m.Failover != nil || len(m.History) == 0 {
@@ -211,8 +234,9 @@ func LastAbortedFailover(v observed.View) *raftfsm.Failover {
 	return f
 }
 
-// SteppedDownInAbortedFailover reports whether the committed master is a replica because it gave way to the candidate of the last failover, which ended
-// without a switch under a leader that did not come to the rest. There is nothing to wait for: it has what it had.
+// SteppedDownInAbortedFailover reports whether the committed master is a replica only because it
+// stepped down for the candidate of the last failover, which was aborted by a leader that did not
+// finish the rollback. The master still has its data, so it can be promoted immediately.
 func SteppedDownInAbortedFailover(v observed.View, master *detector.Info) bool {
 	f := LastAbortedFailover(v)
 	if f == nil {

@@ -1,4 +1,6 @@
-// Package lineage says whose data is whose: which instance has the data of a group and how new it is, what a restart has lost, and who was a master before.
+// Package lineage traces the ancestry of the data in a group through replication IDs and offsets.
+// It determines which instances have the group's data and how recent that data is, what a master
+// has lost in a restart or a failover, and which instances were masters before.
 package lineage
 
 import (
@@ -10,24 +12,29 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Relation is how the data of a replica is related to that of the committed master; the nearest is the lowest.
+// Relation classifies the data of a replica relative to the data of the committed master. A lower
+// value is closer to the master's data, and is preferred in a failover.
 type Relation int
 
 const (
-	// Current data is of the master's present history, or has branched off from it.
+	// Current data belongs to the master's current history, or has branched off from it.
 	Current Relation = iota
-	// Previous data is a beginning of that history, from before the master was promoted.
+	// Previous data is a prefix of the history that the master had before it was promoted.
 	Previous
-	// Orphaned data is of the history under which the replica was last in sync here. The master has begun another that
-	// nobody has taken over: it came back without its data, and the replicas alone still have the group's.
+	// Orphaned data belongs to the history in which the replica was last in sync. The master has
+	// since begun a new history that no replica shares: it restarted without its data, and only the
+	// replicas still have the group's data.
 	Orphaned
-	// FromAOF data is what the append-only file of a restarted instance holds: the group's, without its history (see keeps).
+	// FromAOF data is the group's data as a restarted instance loaded it from its AOF, without a
+	// replication ID. See hasGroupDataInAOF.
 	FromAOF
-	// Superseded data is that of a former master, and lacks what was written since another took its place.
+	// Superseded data belongs to a former master, and is missing the writes made since that master
+	// was replaced.
 	Superseded
-	// Older data is what a replica had before a full copy that never came to its end.
+	// Older data is of unknown age, for example what a replica had before a full resync that never
+	// finished. It is a last resort.
 	Older
-	// Empty means that the replica has no data, and neither has anybody else that answers.
+	// Empty means that neither the replica nor any other instance that responds has data.
 	Empty
 	// None means that the data is not known to be the group's.
 	None
@@ -54,20 +61,23 @@ func (k Relation) String() string {
 	return "not from this master"
 }
 
-// Data is what there is to compare of the data of two replicas. Offsets of different histories are never compared.
+// Data holds the values by which the data of two replicas is ranked. Offsets of different histories
+// are never compared.
 type Data struct {
 	Relation Relation
-	// Shared is how far the data follows the master's present history; -1 where it does not at all.
+	// Shared is the offset up to which the data matches the master's current history, or -1 if it
+	// does not match at all.
 	Shared int64
-	// History is the replication id of the data.
+	// History is the replication ID of the data.
 	History string
 }
 
-// Classify compares the data of an instance with the group's.
+// Classify determines how the data of an instance relates to the group's data.
 func Classify(v observed.View, in raftfsm.Instance, i *detector.Info) Data {
 	l, master := i.History(), v.MasterRecord()
 	out := Data{Relation: None, Shared: -1, History: l.ReplID}
-	// The histories of data that is not whole tell nothing of it: it may be an old file's.
+	// If the data is incomplete, its replication IDs prove nothing: they may come from an old RDB
+	// file.
 	switch whole := i.Role != raftfsm.RoleReplica || i.SyncInProgress || i.Promotable(in.SyncedReplID, MasterOffset(v, i)); {
 	case HasFirstSync(v, in, i):
 		out.Relation, out.Shared = Current, l.Offset
@@ -76,7 +86,7 @@ func Classify(v observed.View, in raftfsm.Instance, i *detector.Info) Data {
 	case whole && l.PromotedFrom(master.ReplID):
 		out.Relation, out.Shared = Current, min(l.Offset, l.SecondOffset-1)
 	case whole && observed.IsKnownID(master.ReplID2) && l.Continues(master.ReplID2) && !ReplacedAsMaster(v, in.Addr):
-		if FailoverRescuesData(v) { // the master came back with an older part of it
+		if FailoverRescuesData(v) { // the master came back with an older part of that history
 			out.Relation = Orphaned
 		} else if l.IsPrefixOf(detector.History{ReplID2: master.ReplID2, SecondOffset: master.SecondOffset}) {
 			out.Relation, out.Shared = Previous, l.Offset
@@ -91,7 +101,7 @@ func Classify(v observed.View, in raftfsm.Instance, i *detector.Info) Data {
 	return out
 }
 
-// HistoryMismatchReason says in words why the data of a replica is not of the group.
+// HistoryMismatchReason explains why the data of a replica is not the group's data.
 func HistoryMismatchReason(v observed.View, i *detector.Info) string {
 	master := v.MasterRecord()
 	if observed.IsKnownID(master.ReplID2) && i.History().Continues(master.ReplID2) {
@@ -100,14 +110,17 @@ func HistoryMismatchReason(v observed.View, i *detector.Info) string {
 	return fmt.Sprintf("its replication ID is %s, but the master's is %s", observed.ShortID(i.ReplID), observed.ShortID(master.ReplID))
 }
 
-// HasFirstSync reports whether a replica has copied the committed master, which died before anybody read it again: Redis begins another history for its first
-// replica. One that had its link in the first minute after its start had no other master before.
+// HasFirstSync reports whether a replica has completed its first resync from the committed master,
+// although the state does not record that. This happens if the master dies before it is read again,
+// because Redis begins a new history for its first replica. A replica whose link was up in the
+// first minute after its start is assumed to have had no other master.
 func HasFirstSync(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	return in.SyncedReplID == "" && !i.SyncInProgress && !i.Loading && !i.AsyncLoading && (i.Keys > 0 || i.Offset > 1) &&
 		Names(v.Master, i) && i.Uptime-i.MasterLinkDown <= time.Minute && (i.ReplID == v.MasterRecord().ReplID || !masterHistoryReplicated(v))
 }
 
-// masterHistoryReplicated reports whether any replica has taken over the master's present history: then that is the group's data.
+// masterHistoryReplicated reports whether any replica has adopted the master's current history. If
+// so, that history is the group's data.
 func masterHistoryReplicated(v observed.View) bool {
 	id := v.MasterRecord().ReplID
 	if !observed.IsKnownID(id) {
@@ -124,8 +137,9 @@ func masterHistoryReplicated(v observed.View) bool {
 	return false
 }
 
-// MasterOffset returns the offset that the master is known to have come to in the history of the replica's data, -1 for unknown. What was read of it
-// long before it fell silent does not say: a node that has just begun to lead may have read it a minute ago.
+// MasterOffset returns the offset that the master is known to have reached in the history of a
+// replica's data, or -1 if it is unknown. An INFO from long before the master's last reply does not
+// count: a node that has just become the leader may have read it a minute ago.
 func MasterOffset(v observed.View, i *detector.Info) int64 {
 	o, ok := v.Observe(v.Master.Address)
 	if !ok || o.Info == nil || !o.Info.History().SameHistory(i.History()) || o.LastReply.Sub(o.InfoAt) > observed.IdleInfoAge {
@@ -134,12 +148,14 @@ func MasterOffset(v observed.View, i *detector.Info) int64 {
 	return o.Info.Offset
 }
 
-// Names reports whether a replica had a link to the instance at the group's address since it started: that one was the master then, also where it is gone.
+// Names reports whether a replica has been connected to the instance at the group's address since
+// the replica started. That shows that the instance was the master, even if it is gone now.
 func Names(m *raftfsm.Master, i *detector.Info) bool {
 	return TargetsMaster(m, i) && (i.MasterLinkUp || i.MasterLinkDown >= 0)
 }
 
-// TargetsMaster reports whether an instance is a replica of the committed master, with or without a link.
+// TargetsMaster reports whether an instance is configured as a replica of the committed master,
+// whether or not its link is up.
 func TargetsMaster(m *raftfsm.Master, i *detector.Info) bool {
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	return i.Role == raftfsm.RoleReplica && err == nil && at == m.Address

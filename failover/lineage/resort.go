@@ -8,9 +8,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Where no replica has data that is known to be the master's, one is left that has older data, or none at all. It takes over once nobody else can have more.
+// If no replica has data that is known to be the master's, the last resort is an instance with
+// older data, or with no data at all. It takes over once no other instance can have more.
 
-// lastResortRelation returns how the data of such an instance is related while nobody is the master, or that is back without its data; None where it is not such a one.
+// lastResortRelation returns Older or Empty if an instance qualifies as a last resort, and None
+// otherwise. An instance qualifies only while the group has no master, or while a failover rescues
+// data that the master has lost.
 func lastResortRelation(v observed.View, in raftfsm.Instance, i *detector.Info) Relation {
 	m := v.Master
 	master, _ := v.Info(m.Address)
@@ -20,9 +23,11 @@ func lastResortRelation(v observed.View, in raftfsm.Instance, i *detector.Info) 
 		return Empty
 	case i.Keys <= 0 || i.Role != raftfsm.RoleReplica:
 	case in.Addr == m.Address, CameBackEmpty(v, master),
-		NeverLinked(v, in, i) && targetsGroupMaster(v, in.Addr, i),                                  // the configuration file names it
-		i.Offset <= 1 && (observed.IsKnownID(in.SyncedReplID) || observed.IsKnownID(in.KeptReplID)), // a full copy broke off
-		i.History().PromotedFrom(in.SyncedReplID),                                                   // it was promoted by hand, and has not got its copy since
+		NeverLinked(v, in, i) && targetsGroupMaster(v, in.Addr, i), // the configuration file names it
+		// a full resync was interrupted
+		i.Offset <= 1 && (observed.IsKnownID(in.SyncedReplID) || observed.IsKnownID(in.KeptReplID)),
+		// it was promoted manually, and has not resynced since
+		i.History().PromotedFrom(in.SyncedReplID),
 		loadedOldFile(v, in, i),
 		isOnlyOneWithKeys(v, in.Addr, i):
 		return Older
@@ -30,15 +35,17 @@ func lastResortRelation(v observed.View, in raftfsm.Instance, i *detector.Info) 
 	return None
 }
 
-// loadedOldFile reports whether a replica of the master was restarted from an RDB file of the group that is older than its last sync. Nothing shows how old the
-// file is, so it does not count if max-failover-loss-milliseconds is set.
+// loadedOldFile reports whether a replica of the master was restarted from an RDB file of the group
+// that is older than its last sync. Nothing shows how old the file is, so it does not count if
+// max-failover-loss-milliseconds is set.
 func loadedOldFile(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	older := observed.IsKnownID(in.SyncedReplID) && !i.History().Continues(in.SyncedReplID) && masterBranches(v).includesID(i.ReplID)
 	return older && v.Master.Options.MaxFailoverLoss == 0 && TargetsMaster(v.Master, i) && i.MasterLinkDown < 0 && !i.SyncInProgress
 }
 
-// isOnlyOneWithKeys reports whether a replica of the master is the only member with keys among those that answer. Nothing tells how old these are, so that it
-// does not count where max-failover-loss-milliseconds is set.
+// isOnlyOneWithKeys reports whether a replica of the master is the only responding member that has
+// keys. Nothing shows how old the keys are, so it does not count if max-failover-loss-milliseconds
+// is set.
 func isOnlyOneWithKeys(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	return v.Master.Options.MaxFailoverLoss == 0 && TargetsMaster(v.Master, i) && !i.SyncInProgress && !slices.ContainsFunc(v.Instances(), func(in raftfsm.Instance) bool {
 		o, _ := v.Observe(in.Addr)
@@ -46,8 +53,8 @@ func isOnlyOneWithKeys(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	})
 }
 
-// NoneHasData reports whether nobody else can have any data: each other member answers and has none, had none when it was last read, or is gone and kept
-// nothing.
+// NoneHasData reports whether no instance of the group can have any data. Each one was empty when
+// it was last read and is not loading, or has exited without persisting anything.
 func NoneHasData(v observed.View) bool {
 	for _, in := range v.Instances() {
 		o, _ := v.Observe(in.Addr)
@@ -58,7 +65,8 @@ func NoneHasData(v observed.View) bool {
 	return true
 }
 
-// ReturnedWithData are masters beside the committed one that are back with keys, though it took over because nobody had any. They would lose them.
+// ReturnedWithData returns the other masters that came back with keys after the committed master
+// was promoted because no instance had any data. Demoting them would lose those keys.
 func ReturnedWithData(v observed.View, master *detector.Info) []raftfsm.Addr {
 	for _, f := range v.Failovers() {
 		if !f.Switched {
@@ -75,7 +83,7 @@ func ReturnedWithData(v observed.View, master *detector.Info) []raftfsm.Addr {
 	return nil
 }
 
-// IsGoneWithoutData reports whether an instance has ended and kept nothing on its disk.
+// IsGoneWithoutData reports whether an instance has exited and has no data on disk.
 func IsGoneWithoutData(v observed.View, a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
 	return o.Down && o.Cause == raftfsm.CauseRefused && o.Info != nil && !o.Info.AOF && o.SavesNothing && !o.Writes.HasDump()

@@ -8,11 +8,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// A process that was restarted says less of its data than one that runs on: an append-only file keeps no replication id, and a container keeps no
-// role. What the state holds of the instance then says whose data it has, and which role was its own.
+// A restarted process reveals less about its data than one that kept running: an AOF stores no
+// replication ID, and a container does not keep its role. The state's record of the instance then
+// shows whose data it has and which role it had.
 
-// FallbackRelation returns the relation of an instance that could not be promoted by its INFO alone. It returns None unless the state shows that the data is the
-// group's. For example, a replica that restarts from its append-only file says that it never had a link, and the state knows that it was in sync: Kept.
+// FallbackRelation classifies the data of an instance that cannot be promoted on the evidence of
+// its INFO alone. It returns None unless the state shows that the data is the group's, or the
+// instance is a last resort. For example, a replica that restarts from its AOF reports that it
+// never had a link, but the state records that it was in sync, so the result is FromAOF.
 func FallbackRelation(v observed.View, in raftfsm.Instance, i *detector.Info) Relation {
 	switch {
 	case i.Loading || i.AsyncLoading || EmptyWhileOthersHaveKeys(v, in.Addr, i), HasOutsideData(v, in.Addr, i):
@@ -25,8 +28,10 @@ func FallbackRelation(v observed.View, in raftfsm.Instance, i *detector.Info) Re
 	return lastResortRelation(v, in, i)
 }
 
-// hasGroupDataInAOF reports whether a restarted instance has the group's data in its append-only file. The file must have been complete when the instance was last in
-// sync, or was the master. No copy may have begun since the restart. It does not count where another member has gone on with a newer history.
+// hasGroupDataInAOF reports whether a restarted instance has loaded the group's data from its AOF.
+// The file must have been complete when the instance was last in sync or was the master, and no
+// resync may have begun since the restart. The data does not count if another member has continued
+// with a newer history.
 func hasGroupDataInAOF(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	primary := in.Addr == v.Master.Address
 	stayed := i.Role == raftfsm.RoleReplica && i.MasterLinkDown < 0 && i.Offset <= 1 ||
@@ -35,7 +40,8 @@ func hasGroupDataInAOF(v observed.View, in raftfsm.Instance, i *detector.Info) b
 	return kept && stayed && i.AOF && i.Keys > 0 && !i.MasterLinkUp && !observed.IsKnownID(i.ReplID2)
 }
 
-// EmptyWhileOthersHaveKeys reports whether an instance has no key while another member that answers has some.
+// EmptyWhileOthersHaveKeys reports whether an instance has no keys while another member that is not
+// down has some.
 func EmptyWhileOthersHaveKeys(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	if i.Keys != 0 {
 		return false
@@ -48,8 +54,9 @@ func EmptyWhileOthersHaveKeys(v observed.View, a raftfsm.Addr, i *detector.Info)
 	return false
 }
 
-// CameBackEmpty reports whether the committed master came back from a restart without the data that others hold. Nobody is made to follow it then: they would
-// copy its emptiness.
+// CameBackEmpty reports whether the committed master restarted without any data while other members
+// still have some. No instance is then repointed to it, because the resync would erase that
+// instance's data.
 func CameBackEmpty(v observed.View, master *detector.Info) bool {
 	return master != nil && master.Untouched && EmptyWhileOthersHaveKeys(v, v.Master.Address, master)
 }
@@ -59,14 +66,17 @@ func hasWhatMasterLost(candidate, master *detector.Info, history string) bool {
 	return candidate != nil && master != nil && candidate.History().Continues(history) && MasterLostMostKeys(master, candidate, history)
 }
 
-// MasterLostMostKeys reports whether the master came back without the data of a history that another instance has. Clients may write to it as soon as it is back, so
-// that it has keys again: fewer than half as many. One that only shows another history may have all data, by its append-only file.
+// MasterLostMostKeys reports whether the master came back without the data of a history that
+// another instance still has. A different history alone is no proof, because the master may have
+// loaded everything from its AOF. Clients may also write to it as soon as it is back, so it need
+// not be empty. The test is that it has fewer than half as many keys as the other instance.
 func MasterLostMostKeys(master, other *detector.Info, history string) bool {
 	return observed.IsKnownID(history) && !master.History().Continues(history) && master.Keys >= 0 && 2*master.Keys < other.Keys
 }
 
-// RestartedAsMaster reports whether an instance was a replica here and calls itself a master only because its process was restarted without its configuration.
-// Nobody has written to it, and the committed master has not lost the data that it has.
+// RestartedAsMaster reports whether a former replica has the master role only because it was
+// restarted without its replication settings, and is safe to demote. It has accepted no writes, and
+// the committed master has not lost the data that it has.
 func RestartedAsMaster(v observed.View, a raftfsm.Addr, master *detector.Info) bool {
 	in, _ := v.Master.Instance(a)
 	i, fresh := v.Info(a)
@@ -74,8 +84,10 @@ func RestartedAsMaster(v observed.View, a raftfsm.Addr, master *detector.Info) b
 		v.Master.Belongs(a) && !CameBackEmpty(v, master) && !MasterLostMostKeys(master, i, in.SyncedReplID)
 }
 
-// wasUnrecordedReplica reports whether an old master followed its successor and was restarted before the state had it as a replica. Its dump is of a history in which
-// it was never seen in sync, and the committed master has all of that dump. A replica that is promoted by hand has the same offsets, but was seen in sync.
+// wasUnrecordedReplica reports whether an old master replicated from its successor, and restarted
+// before the state recorded it as a replica. Its RDB file then belongs to a history in which it was
+// never seen in sync, and the committed master has all the data in that file. A manually promoted
+// replica has the same offsets, but was seen in sync.
 func wasUnrecordedReplica(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
 	return i.Offset < i.SecondOffset && in.SyncedReplID != i.ReplID2 && hasAllUpToBranch(master, i) &&
 		slices.ContainsFunc(v.Failovers(), func(f *raftfsm.Failover) bool { return f.Switched && f.From == in.Addr })

@@ -1,5 +1,6 @@
-// Package observed is a group as one node sees it at one moment: what the state holds of it, what was read of its instances, and what the present leadership
-// remembers. It only tells what is there; the packages beside it decide.
+// Package observed describes a group as one node sees it at one moment: the replicated state, the
+// latest probe results, and the memory of the current leadership. It only provides facts. The other
+// packages under failover make the decisions.
 package observed
 
 import (
@@ -9,149 +10,167 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Memory is what one leadership remembers of a group between two decisions. All of it may be lost: a new leader begins with
-// the zero value and comes to the same end, only more slowly.
+// Memory is what the leader remembers about a group between two decisions. It is not replicated and
+// may be lost at any time. A new leader starts with the zero value and reaches the same result,
+// only more slowly.
 type Memory struct {
-	// Master and Open say since when things are as they are. Every rule may read them.
+	// Master and Open record when the current conditions began. Every rule may read them.
 	Master Master
 	Open   OpenFailover
 
-	// Each further part belongs to the rule that stands beside it. The executor notes there what came of that rule's steps.
+	// Each remaining field belongs to the rules named next to it. The executor records the results
+	// of those rules' steps in the field.
 	Search       Search       // findMaster
-	Attempts     Attempts     // begin, and beforeSwitch where it begins another failover
+	Attempts     Attempts     // beginIfDue, and continueFailover when it replaces the candidate
 	WritePause   WritePause   // pauseUntilChecked
-	Roles        Roles        // compareRoles, and confirm, which ends its doubt
+	Roles        Roles        // compareRoles and confirmState
 	Fence        Fence        // limitWrites
 	Move         Move         // moveClients
-	Follow       Follow       // follow
-	LastFailover LastFailover // readPending
+	Follow       Follow       // reconcileReplicas
+	LastFailover LastFailover // recheckAfterAbort
 }
 
-// Master is what was seen of the committed master over time.
+// Master is what the leader has observed of the committed master over time.
 type Master struct {
-	// Addr is the committed master, as it has been since Since.
+	// Addr is the committed master, and Since is when this leader first saw it as the master.
 	Addr  raftfsm.Addr
 	Since time.Time
-	// DownSince is when it was first seen objectively down, ReplicaSince when it was first seen to call itself a
-	// replica, MinoritySince when this node was first seen to hold it down against the majority.
+	// DownSince is when the master was first seen to be objectively down. ReplicaSince is when it
+	// was first seen to report the replica role. MinoritySince is when this node was first seen to
+	// consider it down while the majority did not. Each is zero if its condition does not apply.
 	DownSince     time.Time
 	ReplicaSince  time.Time
 	MinoritySince time.Time
 	Absence       Absence
-	// RunIDWithKeys is the run id of its last process that was read as a master with keys.
+	// RunIDWithKeys is the run ID of the master's last process that was seen as a master with keys.
 	RunIDWithKeys string
 }
 
-// OpenFailover is what was seen of the open failover over time.
+// OpenFailover records when the leader observed the stages of the open failover.
 type OpenFailover struct {
-	// Epoch is that of the failover last seen, Since when this leadership first saw it and SwitchedSince when it first saw it switched. ChainSince is when it first
-	// saw the failover at the beginning of the chain that replaced each other.
+	// Epoch identifies the failover that was seen last. Since is when this leader first saw it, and
+	// SwitchedSince is when this leader first saw it switched. If failovers replaced each other,
+	// ChainSince is when this leader saw the first failover of that chain.
 	Epoch         uint64
 	Since         time.Time
 	SwitchedSince time.Time
 	ChainSince    time.Time
 }
 
-// Roles is what is remembered of the roles of the instances.
+// Roles is what the leader remembers about the roles of the instances.
 type Roles struct {
-	// SuspendedAt is when the group was last seen at rest. Somebody may have changed its roles until then.
+	// SuspendedAt is when the group was last seen paused or held. An operator may have changed
+	// roles until then, so older readings prove nothing.
 	SuspendedAt time.Time
-	// SoleMaster: in this leadership, and since it was away last, the committed master was seen to be the only one.
+	// SoleMaster is set if the committed master was seen to be the only master, in this leadership
+	// and since the master's last absence.
 	SoleMaster bool
-	// EmptyMasterRunID is the run id of the empty master because of which the group is held. It stays until the order that ends the hold is carried out.
+	// EmptyMasterRunID is the run ID of the empty master that caused the current hold. It is kept
+	// until the command that ends the hold has been carried out.
 	EmptyMasterRunID string
 }
 
-// WritePause is the restarted process whose writes were last paused, and when.
+// WritePause records which restarted process last had its writes paused, and when.
 type WritePause struct {
 	RunID    string
 	PausedAt time.Time
 }
 
-// Move names the failover whose old master's clients were let go. Early: some members still sent clients to it.
+// Move identifies the failover whose old master has had its clients disconnected. Early is set if
+// some nodes were still sending clients to the old master at that time.
 type Move struct {
 	Epoch uint64
 	Early bool
 }
 
-// Follow is what the instances were told since the switch.
+// Follow tracks the reconfiguration of the instances since the last switch.
 type Follow struct {
-	// RepointedAt is when each instance was last told to follow the committed master.
+	// RepointedAt is when each instance was last told to replicate from the committed master.
 	RepointedAt map[raftfsm.Addr]time.Time
-	// RetryAt is until when an instance is told nothing, because the last attempt failed.
+	// RetryAt is the earliest time for another command to an instance whose last command failed.
 	RetryAt map[raftfsm.Addr]time.Time
-	// SavedEpoch is the epoch of the failover whose new master was told to save its configuration; Unsaved counts the attempts at that which never came to it.
+	// SavedEpoch is the epoch of the failover whose new master was told to save its configuration.
+	// SaveFailures counts the attempts that got no reply from that master.
 	SavedEpoch   uint64
 	SaveFailures int
-	// OldMaster is what the old master said of itself before it was demoted; nil while it was not seen.
+	// OldMaster is the old master's INFO from just before its demotion. It is nil until the old
+	// master has been seen again.
 	OldMaster *detector.Info
 }
 
-// InBackoff reports whether an instance is to be left alone for now.
+// InBackoff reports whether an instance must not be sent a command yet, because the last one
+// failed.
 func (f Follow) InBackoff(a raftfsm.Addr, now time.Time) bool { return now.Before(f.RetryAt[a]) }
 
-// Attempts are those that failed since the master was last well.
+// Attempts records the failover attempts that have failed since the master was last healthy.
 type Attempts struct {
-	// Failed counts them on each candidate. The last one failed At, and Why.
+	// Failed counts the failed promotions of each candidate. LastFailedAt and LastError describe
+	// the most recent failure.
 	Failed       map[raftfsm.Addr]int
 	LastFailedAt time.Time
 	LastError    string
-	// Aborted counts the automatic failovers that were given up. The next one begins at Again.
+	// Aborted counts the aborted automatic failovers. The next one may begin at RetryAt.
 	Aborted int
 	RetryAt time.Time
 }
 
-// LastFailover is what is remembered of the failover that ended last.
+// LastFailover is what the leader remembers about the failover that ended most recently.
 type LastFailover struct {
-	// Since is when it ended, or when this leadership began. Each instance that it gave up was first read after that at Reread.
+	// Since is when the failover ended, or when this leadership began if that is later. FirstReadAt
+	// is when each instance that the failover may have changed was first read after Since.
 	Since       time.Time
 	FirstReadAt map[raftfsm.Addr]time.Time
 }
 
-// Fence is what is remembered of the settings by which a master's writes depend on its replicas.
+// Fence is what the leader remembers about the min-replicas settings of the instances.
 type Fence struct {
-	// Applied are what the master was last given, and Own the instances that were seen to have their own settings since they were master last.
+	// Applied holds the settings that were last sent to the master. HasOwnLimits holds the
+	// instances that are known to have their original settings again since they were last a master.
 	Applied      AppliedLimits
 	HasOwnLimits map[raftfsm.Addr]bool
-	// RetryAt is when an instance whose settings could not be read or changed is tried once more.
+	// RetryAt is when to retry an instance whose settings could not be read or changed.
 	RetryAt map[raftfsm.Addr]time.Time
-	// Disconnected: this node has no connection to a replica on which the master's writes depend, the last time since CutAt.
+	// Disconnected is set while this node has no connection to a replica that the master's writes
+	// depend on. ConnChangedAt is when Disconnected last changed.
 	Disconnected  bool
 	ConnChangedAt time.Time
-	// LagSince is when the master was first seen to have heard nothing of such a replica for a while.
+	// LagSince is when the master was first seen to report a high lag for such a replica.
 	LagSince time.Time
 }
 
-// Search is what the last search for the master of an unverified group came to.
+// Search is the result of the last search for the master of an unverified group.
 type Search struct {
-	// NotFoundReason says why it was not found, at the moment At.
+	// NotFoundReason explains why the search, which ran at At, found no master.
 	NotFoundReason string
 	At             time.Time
-	// NoMasterSince is since when that was because nobody answered who could be it; zero for another reason.
+	// NoMasterSince is when searches began to fail because no possible master responded. It is zero
+	// if the last search failed for another reason.
 	NoMasterSince time.Time
 }
 
-// Absence is what this leadership remembers of the committed master's last absence: it gave no answer, or another process took its place. Somebody may
-// have promoted a replica meanwhile.
+// Absence describes the last period in which the committed master did not respond, or was
+// restarted. An operator or another tool may have promoted a replica during that period.
 type Absence struct {
-	// Ongoing: it is absent, and gave its last reply at Heard.
+	// Ongoing is set while the master is absent. LastReply is its last reply before the absence.
 	Ongoing   bool
 	LastReply time.Time
-	// RunID is of the process that was read last.
+	// RunID identifies the master's process that was read last.
 	RunID string
-	// FirstInfo is what it said first after its return, which was read at Ended; nil where it was never away.
+	// FirstInfo is the master's first INFO after the absence, and EndedAt is when it was read.
+	// FirstInfo is nil if the master has not been absent.
 	FirstInfo *detector.Info
 	EndedAt   time.Time
 }
 
-// AppliedLimits are the settings that a process was given, and when.
+// AppliedLimits records which min-replicas settings were sent to a process, and when.
 type AppliedLimits struct {
 	RunID string
 	raftfsm.WriteLimits
 	At time.Time
 }
 
-// TrueSince returns when a condition began to hold: its former value, now, or never.
+// TrueSince updates the time at which a condition became true. It returns zero if the condition is
+// false, now if it has just become true, and began otherwise.
 func TrueSince(holds bool, began, now time.Time) time.Time {
 	switch {
 	case !holds:

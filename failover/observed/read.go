@@ -8,8 +8,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Info returns the INFO that this node last read of an instance that it does not hold down; fresh reports whether it is young
-// enough to act on.
+// Info returns the last INFO that this node read from an instance, or nil if there is none or this
+// node considers the instance down. The result fresh reports whether the INFO is recent enough to
+// act on.
 func (v View) Info(a raftfsm.Addr) (i *detector.Info, fresh bool) {
 	o, ok := v.Observe(a)
 	if !ok || o.Down || o.Info == nil {
@@ -18,7 +19,8 @@ func (v View) Info(a raftfsm.Addr) (i *detector.Info, fresh bool) {
 	return o.Info, v.Now.Sub(o.InfoAt) <= v.MaxInfoAge()
 }
 
-// MaxInfoAge returns how old INFO may be to decide by: two probe periods.
+// MaxInfoAge returns the maximum age of a fresh INFO. It is two probe periods, or [IdleInfoAge] if
+// AllowOldInfo is set.
 func (v View) MaxInfoAge() time.Duration {
 	if v.AllowOldInfo {
 		return IdleInfoAge
@@ -26,13 +28,15 @@ func (v View) MaxInfoAge() time.Duration {
 	return 2 * v.ProbePeriod()
 }
 
-// IdleInfoAge is how old a reading may be to find a group in order by: INFO is read every 10 s where nothing happens, and every 15 s at least.
+// IdleInfoAge is the maximum age of an INFO that may show a group to be healthy. In an idle group,
+// INFO is read every 10 s, and at least every 15 s.
 const IdleInfoAge = 20 * time.Second
 
-// ProbePeriod is between two PINGs to an instance.
+// ProbePeriod returns the interval between two PINGs to an instance.
 func (v View) ProbePeriod() time.Duration { return detector.ProbePeriod(v.Master.Options.DownAfter) }
 
-// ReadUnderCurrentMaster reports whether the last INFO of an instance came in this leadership, and since the committed master is this one.
+// ReadUnderCurrentMaster reports whether the last INFO of an instance was read in this leadership,
+// and after the last change of the committed master.
 func (v View) ReadUnderCurrentMaster(a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
 	return !o.InfoAt.Before(v.Memory.Master.Since)
@@ -44,30 +48,35 @@ func (v View) Responds(a raftfsm.Addr) bool {
 	return ok && !o.Down && !o.AuthRejected && !o.LastReply.IsZero()
 }
 
-// Unresponsive reports whether an instance that answered this node has not done so for half of down-after.
+// Unresponsive reports whether an instance that used to reply to this node has not replied for half
+// of down-after.
 func (v View) Unresponsive(a raftfsm.Addr) bool {
 	o, ok := v.Observe(a)
 	return ok && !o.AuthRejected && !o.LastReply.IsZero() && v.Now.Sub(o.LastReply) >= v.Master.Options.DownAfter/2
 }
 
-// RespondedRecently reports whether an instance gave this node an acceptable reply a moment ago.
+// RespondedRecently reports whether an instance is not down and has replied to this node within
+// [VoteGracePeriod] or two probe periods, whichever is longer.
 func (v View) RespondedRecently(a raftfsm.Addr) bool {
 	o, ok := v.Observe(a)
 	return ok && !o.Down && !o.LastReply.IsZero() && v.Now.Sub(o.LastReply) < max(VoteGracePeriod, 2*v.ProbePeriod())
 }
 
-// VoteGracePeriod is how long votes from before this leadership are doubted where this node does not hold the master down itself. A
-// node that was restarted stands by its old votes before it has probed anything; by then it has taken them back.
+// VoteGracePeriod is how long the leader distrusts down votes from before its leadership if it does
+// not consider the master down itself. A restarted node renews its old votes before it has probed
+// anything. After this period, it has withdrawn the ones that are wrong.
 const VoteGracePeriod = 2 * time.Second
 
-// NoWritesSinceStart reports whether the process that an INFO is of has taken no write since it started.
+// NoWritesSinceStart reports whether the process that returned the INFO has accepted no write since
+// it started.
 func (v View) NoWritesSinceStart(a raftfsm.Addr, i *detector.Info) bool {
 	o, _ := v.Observe(a)
 	o.Info = i
 	return o.Untouched()
 }
 
-// ReplicaLine returns what the master says of a replica, where it lists it by its address.
+// ReplicaLine returns the line for a replica in the master's INFO. It returns false if the master
+// lists no replica with that address.
 func ReplicaLine(master *detector.Info, a raftfsm.Addr) (detector.ReplicaLine, bool) {
 	i := slices.IndexFunc(master.Replicas, func(l detector.ReplicaLine) bool { return l.Addr == a })
 	if i < 0 {
@@ -76,5 +85,5 @@ func ReplicaLine(master *detector.Info, a raftfsm.Addr) (detector.ReplicaLine, b
 	return master.Replicas[i], true
 }
 
-// Online is what a master says of a replica that it sends its stream to.
+// Online is the state that a master reports for a replica that receives its replication stream.
 const Online = "online"

@@ -6,10 +6,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// TimeFormat is a moment of the day, for reasons.
+// TimeFormat is the layout of a time of day in the reason of a step.
 const TimeFormat = "15:04:05.000 UTC"
 
-// JoinAddrs lists addresses in a sentence.
+// JoinAddrs formats addresses as a comma-separated list, and shortens a long list.
 func JoinAddrs(addrs []raftfsm.Addr) string {
 	words := make([]string, len(addrs))
 	for i, a := range addrs {
@@ -18,10 +18,10 @@ func JoinAddrs(addrs []raftfsm.Addr) string {
 	return text.Few(words, ", ")
 }
 
-// IsKnownID reports whether Redis shows a replication id, and not that there is none.
+// IsKnownID reports whether id is a real replication ID, and not empty or all zeros.
 func IsKnownID(id string) bool { return id != "" && id != zeroReplID }
 
-// ShortID is as much of a replication id as a person compares.
+// ShortID abbreviates a replication ID for a message.
 func ShortID(id string) string {
 	switch {
 	case !IsKnownID(id):
@@ -32,10 +32,11 @@ func ShortID(id string) string {
 	return id
 }
 
-// zeroReplID is what Redis shows for no history.
+// zeroReplID is the replication ID that Redis reports if there is no history.
 const zeroReplID = "0000000000000000000000000000000000000000"
 
-// HistoryOf returns what the state holds of the history of an instance's data.
+// HistoryOf returns the replication history that the state records for an instance. The state has
+// no offsets, so Offset is -1.
 func HistoryOf(in raftfsm.Instance) detector.History {
 	return detector.History{ReplID: in.ReplID, ReplID2: in.ReplID2, SecondOffset: in.SecondOffset, Offset: -1}
 }

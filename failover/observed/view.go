@@ -8,52 +8,59 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// View is everything that a decision about one group may look at. Decisions are functions of it alone.
+// View is the complete input of a decision about one group. A decision depends on nothing else.
 type View struct {
 	State  *raftfsm.State
 	Master *raftfsm.Master
-	// Observe gives what this node last saw of an instance.
+	// Observe returns this node's latest observation of an instance.
 	Observe func(raftfsm.Addr) (detector.Observation, bool)
 	Now     time.Time
-	// Self is the Raft server id of the node that decides.
+	// Self is the Raft server ID of the node that decides.
 	Self string
-	// Renewed holds the nodes that stood by their reports in the present leadership. Nobody else's vote opens or continues
-	// an automatic failover.
+	// Renewed holds the nodes that have renewed their reports in the current leadership. Only their
+	// votes can begin or continue an automatic failover.
 	Renewed map[string]bool
-	// Reachable holds the Raft server ids of the members that the leader heard lately; nil where this node does not lead. Nobody
-	// else is offered leadership.
+	// Reachable holds the Raft server IDs of the nodes that the leader has had recent contact with.
+	// It is nil if this node is not the leader. Leadership is only offered to these nodes.
 	Reachable []string
-	// NotProbing are, on the leader, members that have neither an answer from the group's master nor a verdict on it.
+	// NotProbing holds the nodes that have no reply from the group's master but do not consider it
+	// down either. Only the leader knows this about other nodes.
 	NotProbing []string
-	// UnawareOfSwitch are, on the leader, members that may not know yet of the switch of the open failover, and send clients to the old master.
+	// UnawareOfSwitch holds the nodes that may not know yet that the open failover has switched the
+	// master, and so still send clients to the old master. It is only set on the leader.
 	UnawareOfSwitch []string
-	// Leader is the Raft server id of the leader that this node hears; "" for none.
+	// Leader is the Raft server ID of the leader, or "" if this node has no contact with one.
 	Leader string
-	// BrakeReason is why this node withholds its verdicts, doubting itself; "" where it does not.
+	// BrakeReason explains why this node distrusts its own probes and withholds its down votes. It
+	// is "" normally.
 	BrakeReason string
-	// AllowOldInfo: INFO may be as old as it is where nothing happens. That is enough to tell what would be, and not to act on.
+	// AllowOldInfo accepts INFO up to [IdleInfoAge] as fresh. That is good enough to predict a
+	// failover, but not to perform one.
 	AllowOldInfo bool
-	// Predicted: the master lives, and the view shows it dead to tell what would be. The replicas were not read since.
+	// Predicted is set if the master is alive and the view only simulates its failure. The replicas
+	// have then not been read since the simulated failure.
 	Predicted bool
-	// LeadershipIndex is the index of the state with which the present leadership began; votes up to it are older than it.
+	// LeadershipIndex is the log index at which the current leadership began. Votes up to this
+	// index were cast under an earlier leader.
 	LeadershipIndex uint64
 	Memory          Memory
 }
 
-// MasterRecord returns what the state knows of the committed master.
+// MasterRecord returns the state's record of the committed master.
 func (v View) MasterRecord() raftfsm.Instance {
 	in, _ := v.Master.Instance(v.Master.Address)
 	return in
 }
 
-// MasterIsReplica reports whether the committed master says of itself that it is a replica: in the state, and by the last
-// INFO that this node read.
+// MasterIsReplica reports whether the committed master has the replica role, both in the state and
+// in the last INFO that this node read.
 func (v View) MasterIsReplica() bool {
 	i, _ := v.Info(v.Master.Address)
 	return i != nil && i.Role == raftfsm.RoleReplica && v.MasterRecord().Role == raftfsm.RoleReplica
 }
 
-// Instances returns the instances that take part in replication and in automatic decisions: all but the quarantined ones. The caller must not change the slice.
+// Instances returns the instances that take part in replication and in automatic decisions: all but
+// the quarantined ones. The caller must not change the slice.
 func (v View) Instances() []raftfsm.Instance {
 	quarantined := func(in raftfsm.Instance) bool { return in.Quarantine != nil }
 	if !slices.ContainsFunc(v.Master.Instances, quarantined) {
@@ -67,7 +74,7 @@ func (v View) Replicas() []raftfsm.Instance {
 	return slices.DeleteFunc(v.Master.Replicas(), func(in raftfsm.Instance) bool { return in.Quarantine != nil })
 }
 
-// AllAddrs returns the addresses of all instances, the master among them.
+// AllAddrs returns the addresses of all instances, including the master and quarantined instances.
 func (v View) AllAddrs() []raftfsm.Addr {
 	var out []raftfsm.Addr
 	for _, in := range v.Master.Instances {
@@ -76,7 +83,7 @@ func (v View) AllAddrs() []raftfsm.Addr {
 	return out
 }
 
-// ReplicaAddrs returns the addresses of all but the master.
+// ReplicaAddrs returns [View.AllAddrs] without the committed master.
 func (v View) ReplicaAddrs() []raftfsm.Addr {
 	var out []raftfsm.Addr
 	for _, in := range v.Master.Replicas() {
@@ -85,7 +92,7 @@ func (v View) ReplicaAddrs() []raftfsm.Addr {
 	return out
 }
 
-// StaleAddrs returns those that answer and were not read lately.
+// StaleAddrs returns the instances that respond but have no fresh INFO.
 func (v View) StaleAddrs() []raftfsm.Addr {
 	var out []raftfsm.Addr
 	for _, in := range v.Master.Instances {
@@ -96,7 +103,7 @@ func (v View) StaleAddrs() []raftfsm.Addr {
 	return out
 }
 
-// Failovers returns those of the group, the newest first.
+// Failovers returns the open failover and the past failovers of the group, newest first.
 func (v View) Failovers() []*raftfsm.Failover {
 	var out []*raftfsm.Failover
 	if v.Master.Failover != nil {
@@ -108,12 +115,13 @@ func (v View) Failovers() []*raftfsm.Failover {
 	return out
 }
 
-// DownByQuorum reports whether the quorum holds an instance down. The state machine lets nobody but an operator adopt such a one.
+// DownByQuorum reports whether a quorum of nodes considers an instance down. The state machine lets
+// only an operator adopt such an instance as the master.
 func (v View) DownByQuorum(a raftfsm.Addr) bool {
 	return v.State.DownVotes(v.Master, a) >= v.Master.Options.Quorum
 }
 
-// HasDownVote reports whether a node holds an instance down, for whatever cause.
+// HasDownVote reports whether a node has voted an instance down, for any cause.
 func (v View) HasDownVote(node string, a raftfsm.Addr) bool {
 	for _, vote := range v.Master.Votes {
 		if vote.Node == node && vote.Instance == a {
@@ -123,7 +131,8 @@ func (v View) HasDownVote(node string, a raftfsm.Addr) bool {
 	return false
 }
 
-// NoMasterSince returns since when the group has had no master; zero where it has one.
+// NoMasterSince returns when the committed master was first seen to be objectively down or, failing
+// that, to be a replica. It returns zero if the group has a working master.
 func (v View) NoMasterSince() time.Time {
 	if v.Memory.Master.DownSince.IsZero() {
 		return v.Memory.Master.ReplicaSince
@@ -131,5 +140,5 @@ func (v View) NoMasterSince() time.Time {
 	return v.Memory.Master.DownSince
 }
 
-// MasterChanged reports whether the committed master is another one than at the last look.
+// MasterChanged reports whether the committed master has changed since the memory was last updated.
 func (v View) MasterChanged() bool { return v.Memory.Master.Addr != v.Master.Address }

@@ -1,4 +1,5 @@
-// Package steps is what can be done next about a group. The packages beside it decide which, and failover/executor does it.
+// Package steps defines the actions that the leader can take on a group. Package failover chooses
+// the next step, and failover/executor performs it. The executor logs a step by its type name.
 package steps
 
 import (
@@ -7,11 +8,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Step is what is to be done next about a group: one of the types below. It is derived anew from the state and fresh
-// observations each time, so that whoever leads goes on from wherever things stand.
+// Step is the next action for a group, and is one of the types in this package. It is always
+// derived from the state and fresh observations, so any leader can continue from the current
+// situation.
 type Step interface{ step() }
 
-// Rest does nothing until something changes, or until For has passed where that is not 0.
+// Rest does nothing until something changes. If For is not 0, the group is evaluated again after
+// that time at the latest.
 type Rest struct {
 	Reason string
 	For    time.Duration
@@ -19,30 +22,34 @@ type Rest struct {
 
 func (Rest) step() {}
 
-// Measure asks the instances for INFO again. The group is looked at again when that is there, at the latest after For.
+// Measure requests a new INFO from the instances. The group is evaluated again when the INFO
+// arrives, or after For at the latest.
 type Measure struct {
 	Instances []raftfsm.Addr
 	Reason    string
 	For       time.Duration
-	// Urgent says that the last reading does not count, however young it is.
+	// Urgent requests a new INFO even if the last one is recent.
 	Urgent bool
-	// AwaitsData says that a replica could be promoted, and an instance that may have more data is waited for.
+	// AwaitsData is set if a replica could be promoted, but the failover waits for an instance that
+	// may have more data.
 	AwaitsData bool
 }
 
 func (Measure) step() {}
 
-// Prepare gets ready for a failover that may be near. It may open a named connection to the candidate ahead, and changes nothing.
+// Prepare gets ready for a failover that may be imminent. It may open a control connection to the
+// likely candidate in advance, but changes nothing.
 type Prepare struct {
 	Candidate raftfsm.Addr
-	// Instances are asked for INFO meanwhile, once every For.
+	// Instances are asked for INFO in the meantime, at the interval For.
 	Instances []raftfsm.Addr
 	For       time.Duration
 }
 
 func (Prepare) step() {}
 
-// Begin opens a failover. Where Replaces is not 0, that takes over from the open one.
+// Begin opens a failover. If Replaces is not 0, the new failover replaces the open one with that
+// epoch.
 type Begin struct {
 	Kind       raftfsm.FailoverKind
 	Generation uint64
@@ -50,17 +57,21 @@ type Begin struct {
 	Candidates []raftfsm.Candidate
 	Replaces   uint64
 	Reason     string
-	// MaxWait is how long a switchover may take until the candidate is promoted; 0 for the other kinds.
+	// MaxWait limits the time until a switchover has promoted its candidate. It is 0 for other
+	// kinds of failover.
 	MaxWait time.Duration
-	// OldOffset and OldReplID are the old master's as last seen, OldOffsetAgeMs how long ago; -1 for never.
+	// OldOffset and OldReplID are the old master's last known position, and OldOffsetAgeMs is the
+	// age of that reading. The offset and the age are -1 if there is no reading.
 	OldOffset      int64
 	OldOffsetAgeMs int64
 	OldReplID      string
-	// LostRunID is the master's process that came back without its data; "" where the failover has another reason.
+	// LostRunID is the run ID of the master's process that restarted without its data. It is "" if
+	// the failover has another reason.
 	LostRunID string
 	// Dropped is the period of writes that the candidate is missing.
 	Dropped raftfsm.Dropped
-	// NoData is set if the candidate is empty, and was selected because no instance is known to have data.
+	// NoData is set if the candidate is empty, and was selected because no instance is known to
+	// have data.
 	NoData bool
 	// FirstReason is the reason of the first failover in the chain, if this one replaces another.
 	FirstReason string
@@ -68,22 +79,25 @@ type Begin struct {
 
 func (Begin) step() {}
 
-// Promote makes the failover's candidate a master, where it is not one already, and then the committed one.
+// Promote makes the failover's candidate a master, unless it already is one, and then commits the
+// switch.
 type Promote struct {
 	Failover *raftfsm.Failover
-	// AlreadyPromoted says that the candidate was seen to be promoted; only the commit is missing.
+	// AlreadyPromoted is set if the candidate was seen to be promoted, so that only the commit is
+	// missing.
 	AlreadyPromoted bool
 }
 
 func (Promote) step() {}
 
-// HandOver has the old master of a switchover give way to the candidate, from wherever that stands. It pauses writes, waits until the
-// candidate is level, demotes the old master, checks the level once more, promotes the candidate, and commits that.
+// HandOver performs a switchover, starting from whichever stage it has reached. It pauses writes,
+// waits for the candidate to catch up, demotes the old master, compares the offsets again, promotes
+// the candidate and commits the switch.
 type HandOver struct{ Failover *raftfsm.Failover }
 
 func (HandOver) step() {}
 
-// RollBack gives a switchover up, and makes its old master the master as before.
+// RollBack aborts a switchover and makes the old master the master again.
 type RollBack struct {
 	Failover *raftfsm.Failover
 	Reason   string
@@ -91,26 +105,29 @@ type RollBack struct {
 
 func (RollBack) step() {}
 
-// Move lets the clients of the open failover's old master go, so that they find the new one.
+// Move disconnects the clients of the open failover's old master, so that they find the new master.
 type Move struct{ Failover *raftfsm.Failover }
 
 func (Move) step() {}
 
-// Save has the new master of the open failover keep its role in its configuration file.
+// Save makes the new master of the open failover write its role to its configuration file.
 type Save struct{ Failover *raftfsm.Failover }
 
 func (Save) step() {}
 
-// Repoint tells instances to follow the committed master. There are never more of them than parallel-syncs leaves room
-// for, the masters that are to be demoted apart: an old master must not keep taking writes for want of room.
+// Repoint makes instances replicate from the committed master. The number of replicas respects
+// parallel-syncs. Demotions are exempt from that limit, because an old master must not keep
+// accepting writes while it waits for a slot.
 type Repoint struct{ Actions []Follow }
 
 func (Repoint) step() {}
 
-// Follow is one instance that is to follow the committed master. If its data must be kept, the executor quarantines it instead.
+// Follow names one instance that must replicate from the committed master. If its data must be
+// kept, the executor quarantines it instead.
 type Follow struct {
 	Addr raftfsm.Addr
-	// Demote is set where the instance says that it is a master. Its offsets are recorded first and its clients disconnected.
+	// Demote is set if the instance reports the master role. The executor then records its offset
+	// first, and disconnects its clients.
 	Demote bool
 	Reason string
 }
@@ -128,7 +145,8 @@ type EndQuarantine struct {
 
 func (EndQuarantine) step() {}
 
-// PauseWrites keeps the master's process, which is loading its data, from acknowledging writes for a while.
+// PauseWrites keeps the master's process, which is loading its data, from acknowledging writes for
+// a while.
 type PauseWrites struct {
 	RunID string
 	For   time.Duration
@@ -136,7 +154,7 @@ type PauseWrites struct {
 
 func (PauseWrites) step() {}
 
-// UnpauseWrites lifts that pause.
+// UnpauseWrites lifts the pause that [PauseWrites] has set.
 type UnpauseWrites struct{}
 
 func (UnpauseWrites) step() {}
@@ -149,12 +167,13 @@ type Guess struct {
 
 func (Guess) step() {}
 
-// ReadLimits commits the settings of instances before anything changes them.
+// ReadLimits commits the original min-replicas settings of instances, before anything changes them.
 type ReadLimits struct{ Instances []raftfsm.Addr }
 
 func (ReadLimits) step() {}
 
-// LimitWrites makes the writes of the master depend on the replicas of Fence, which is nil for none, until one is in sync. Limits are the master's settings then.
+// LimitWrites sends the min-replicas settings in Limits to the master, so that its writes depend on
+// the replicas in Fence. Fence is nil until a replica is in sync with a new master.
 type LimitWrites struct {
 	Fence  *raftfsm.Fence
 	Limits raftfsm.WriteLimits
@@ -162,17 +181,17 @@ type LimitWrites struct {
 
 func (LimitWrites) step() {}
 
-// LiftFence lets every replica be promoted again.
+// LiftFence removes the fence from the state, so that every replica may be promoted again.
 type LiftFence struct{}
 
 func (LiftFence) step() {}
 
-// PutBackLimits gives instances their own settings again.
+// PutBackLimits restores the original min-replicas settings of instances.
 type PutBackLimits struct{ Instances []raftfsm.Addr }
 
 func (PutBackLimits) step() {}
 
-// Record notes in the open failover that the instances follow.
+// Record notes in the open failover that the instances now replicate from the new master.
 type Record struct{ Following []raftfsm.Addr }
 
 func (Record) step() {}
@@ -183,13 +202,15 @@ type End struct {
 	Outcome raftfsm.FailoverOutcome
 	Reason  string
 	Loss    raftfsm.Loss
-	// TimedOut says that failover-timeout has passed; nothing is waited for any more.
+	// TimedOut is set if failover-timeout has expired. The failover is then closed even if former
+	// leaders are not locked out of the candidate.
 	TimedOut bool
 }
 
 func (End) step() {}
 
-// Adopt commits as the master another member that is one already, and was promoted from this group.
+// Adopt commits another instance of the group as the master. The instance already has the master
+// role.
 type Adopt struct {
 	Address raftfsm.Addr
 	Reason  string
@@ -197,7 +218,8 @@ type Adopt struct {
 
 func (Adopt) step() {}
 
-// Hold holds a group whose instances contradict the state in a way that only an operator can settle.
+// Hold puts a group on hold, because its instances contradict the state in a way that only an
+// operator can resolve.
 type Hold struct {
 	Reason string
 	// EmptyMaster is set if the master is empty and another instance has data.
@@ -206,17 +228,18 @@ type Hold struct {
 
 func (Hold) step() {}
 
-// Reappoint makes the committed master a master again, where it calls itself a replica and has all that its siblings have.
+// Reappoint promotes the committed master again, after it was found to have the replica role.
 type Reappoint struct{ Reason string }
 
 func (Reappoint) step() {}
 
-// EndPause ends the pause that has run out at UntilMs.
+// EndPause ends the pause that expired at UntilMs.
 type EndPause struct{ UntilMs int64 }
 
 func (EndPause) step() {}
 
-// BeginMaintenance has the Redis at the address left alone, because it is none of the group's. Revision is the group's that this was judged by.
+// BeginMaintenance puts an instance into maintenance mode, because the Redis at its address does
+// not belong to the group. Revision is the revision of the group that the decision was based on.
 type BeginMaintenance struct {
 	Instance raftfsm.Addr
 	Revision uint64
@@ -225,17 +248,18 @@ type BeginMaintenance struct {
 
 func (BeginMaintenance) step() {}
 
-// EndMaintenance ends the instance's maintenance that lasts until UntilMs. It has run out, or the cluster itself began it and, by the group's
-// Revision, its reason is gone.
+// EndMaintenance ends the maintenance that lasts until UntilMs. Either it has expired, or the
+// cluster began it and its reason no longer applies at the group's Revision.
 type EndMaintenance struct {
 	Instance raftfsm.Addr
 	UntilMs  int64
-	Revision uint64 // 0 for any
+	Revision uint64 // 0 matches any revision
 }
 
 func (EndMaintenance) step() {}
 
-// Await commits until when the master is waited for instead of a failover. Its Await is nil where the master serves again.
+// Await commits how long the failover waits for the master to return. A nil Await field ends the
+// wait, because the master is available again.
 type Await struct {
 	Await  *raftfsm.Await
 	Reason string
@@ -243,12 +267,13 @@ type Await struct {
 
 func (Await) step() {}
 
-// Confirm commits that the instances of a group that was enforced or restored are as committed.
+// Confirm commits that the instances of an enforced or restored group match the state.
 type Confirm struct{}
 
 func (Confirm) step() {}
 
-// Transfer gives leadership to a voter that reaches what the group needs, where this node cannot.
+// Transfer hands leadership to a voter that can reach an instance which this node needs but cannot
+// reach.
 type Transfer struct {
 	To     string
 	Reason string
@@ -256,10 +281,12 @@ type Transfer struct {
 
 func (Transfer) step() {}
 
-// A group may be known before its instance was seen, as by the configuration file of a new cluster. That may not be up yet, be a replica or be watched by Redis
-// Sentinels. So nobody gets an order until the leader has found the master. Where there is none, the instance at the group's address becomes it.
-
-// Verify looks for the master of an unverified group, from its address on.
+// Verify searches for the master of an unverified group, starting at the group's address.
+//
+// A group can be known before any of its instances was seen, for example from the configuration
+// file of a new cluster. The instance at its address may not be running yet, may be a replica, or
+// may still be monitored by Redis Sentinel. No instance is therefore reconfigured until the leader
+// has found the master. If there is no master, the leader appoints one.
 type Verify struct{}
 
 func (Verify) step() {}

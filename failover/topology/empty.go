@@ -11,9 +11,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// wouldEmpty reports whether an instance would lose all that it has by following the master, and nobody has deleted that: the master has no key, and the
-// instance's data is of another history, or was written since the two parted. A master that was seen with keys was emptied in use: for example a cache that was
-// flushed while its old master was away. Its offset does not tell that, for PINGs and PUBLISH raise it.
+// wouldEmpty reports whether a resync from an empty master would erase keys that no client has
+// deleted. That is the case if the instance's data belongs to an unrelated history, or was written
+// after the two diverged.
+//
+// A master that was seen with keys was emptied by its clients, for example a cache that was flushed
+// while its old master was away. Its offset cannot show that, because PINGs and PUBLISH also raise
+// the offset.
 func wouldEmpty(v observed.View, i, master *detector.Info) bool {
 	if master.Keys != 0 || i.Keys <= 0 {
 		return false
@@ -24,11 +28,14 @@ func wouldEmpty(v observed.View, i, master *detector.Info) bool {
 	return !its.Related(own) || known && i.Offset >= parted && (its.PromotedFrom(master.ReplID) || unused)
 }
 
-// needsHold reports whether the group must be held to keep an instance from being emptied. That is the fallback if the instance cannot be quarantined.
+// needsHold reports whether the group must be held to keep an instance from being emptied. That is
+// the fallback if the instance cannot be quarantined.
 func needsHold(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
 	return !QuarantineEnabled(v) && in.Waiver != raftfsm.WaiverDiscarded && wouldEmpty(v, i, master) && !operatorChoseEmptyMaster(v, master)
 }
 
+// holdForEmpty returns the step that holds the group because a resync would erase the instance at
+// address a. It may return a Measure first: see [HoldIfFresh].
 func holdForEmpty(v observed.View, a raftfsm.Addr, i *detector.Info) steps.Step {
 	if v.State.FeatureLevel() < raftfsm.TypedReasonsLevel {
 		return HoldIfFresh(v, []raftfsm.Addr{a}, frozen.EmptyMasterReason(a.String(), i.Keys, v.Master.Address.String()))
@@ -42,7 +49,7 @@ func holdForEmpty(v observed.View, a raftfsm.Addr, i *detector.Info) steps.Step 
 	return step
 }
 
-// RememberEmptyMaster returns [observed.Roles.EmptyMasterRunID] after one more look at the group.
+// RememberEmptyMaster returns the updated value of [observed.Roles.EmptyMasterRunID].
 func RememberEmptyMaster(v observed.View) string {
 	switch m := v.Master; {
 	case m.HeldForEmptyMaster():
@@ -53,13 +60,16 @@ func RememberEmptyMaster(v observed.View) string {
 	return ""
 }
 
-// operatorChoseEmptyMaster reports whether an operator has chosen this master although the hold said that it is empty. An order that ends another hold empties nobody. Under a
-// leader that has not seen the hold the group is held again.
+// operatorChoseEmptyMaster reports whether an operator has enforced this master although the hold
+// said that it is empty. Enforcing a hold that had another reason never empties an instance. A
+// leader that has not seen the hold returns false, and so holds the group again.
 func operatorChoseEmptyMaster(v observed.View, master *detector.Info) bool {
 	return v.Master.Enforce && v.Memory.Roles.EmptyMasterRunID != "" && v.Memory.Roles.EmptyMasterRunID == master.RunID
 }
 
-// EnforcingEmptyMaster reports whether an instance is still to be told to follow an empty master, as an operator has ordered. Without that order the group would be held again.
+// EnforcingEmptyMaster reports whether an operator has enforced an empty master, and an instance
+// with keys must still be repointed to it. The enforcement must not end before then, or the group
+// would be held again.
 func EnforcingEmptyMaster(v observed.View) bool {
 	master, _ := v.Info(v.Master.Address)
 	return master != nil && operatorChoseEmptyMaster(v, master) && slices.ContainsFunc(v.Replicas(), func(in raftfsm.Instance) bool {

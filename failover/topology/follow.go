@@ -1,4 +1,5 @@
-// Package topology says who is to follow whom, once it is decided who the master is.
+// Package topology decides how to reconfigure the instances of a group once its master is known:
+// which ones are repointed, demoted, quarantined or ignored.
 package topology
 
 import (
@@ -13,22 +14,26 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// ConnectTimeout is for how long an instance that was told to follow is given to connect, before it ceases to count as one of
-// the parallel syncs and may be told again.
+// ConnectTimeout is how long a repointed instance has to connect to the master. After that it no
+// longer counts toward parallel-syncs unless it is syncing, and may be repointed again.
 const ConnectTimeout = 10 * time.Second
 
-// Plan is how the instances of a group stand to the committed master.
+// Plan describes how the instances of a group differ from the committed topology, and what to do
+// about it.
 type Plan struct {
-	Actions     []steps.Follow
-	Following   []raftfsm.Addr // link up, and the master's history
-	Stale       []raftfsm.Addr // to be read again before anything is decided about them
-	Done        bool           // every replica that is up follows
-	WaitReason  string         // why nothing is done though something differs
-	Alternative steps.Step     // a maintenance or a hold, for an instance that must not be told to follow; nil for none
+	Actions    []steps.Follow
+	Following  []raftfsm.Addr // instances that replicate from the master
+	Stale      []raftfsm.Addr // instances that must be read again before a decision
+	Done       bool           // every replica that is up replicates from the master
+	WaitReason string         // why no instance may be reconfigured now
+	// Alternative is the step, such as a maintenance or a hold, for an instance that must not be
+	// repointed. It is nil if there is none.
+	Alternative steps.Step
 }
 
-// Reconcile says what makes the instances of a group follow the committed master. It belongs to no failover and looks only at
-// how things are: replicas after a failover, an old master that returned, a candidate that was abandoned.
+// Reconcile plans the commands that make the instances of a group replicate from the committed
+// master. It depends only on the current situation and not on a particular failover, so it covers
+// replicas after a failover, an old master that has returned, and an abandoned candidate alike.
 func Reconcile(v observed.View) Plan {
 	m := v.Master
 	r := Plan{Done: true}
@@ -77,12 +82,14 @@ func Reconcile(v observed.View) Plan {
 	return r
 }
 
-// Demotes reports whether somebody beside the master takes writes, which are lost the longer that lasts.
+// Demotes reports whether the plan demotes a second master. That is urgent, because every write
+// that such a master accepts is lost.
 func (r Plan) Demotes() bool {
 	return slices.ContainsFunc(r.Actions, func(f steps.Follow) bool { return f.Demote })
 }
 
-// planInstance judges one instance: what to do about it, and whether it counts as one that syncs at this moment.
+// planInstance adds the status of one instance to the plan. It returns the command for the
+// instance, if any, and whether the instance currently occupies a parallel-syncs slot.
 func (r *Plan) planInstance(v observed.View, in raftfsm.Instance, master *detector.Info) (act *steps.Follow, busy bool) {
 	i, fresh := v.Info(in.Addr)
 	if IgnoredForMaintenance(in, i) || v.Master.Hold != nil && i != nil && master != nil && !master.History().HasAllOf(i.History()) {
@@ -128,7 +135,8 @@ func (r *Plan) planInstance(v observed.View, in raftfsm.Instance, master *detect
 		r.Alternative = step
 		return nil, false
 	}
-	if hasUnprotectedData(v, in, i, master) { // it waits for its quarantine, or for that of a more complete copy
+	// it waits for its own quarantine, or for that of a more complete copy
+	if hasUnprotectedData(v, in, i, master) {
 		return nil, false
 	}
 	if needsHold(v, in, i, master) {
@@ -138,8 +146,9 @@ func (r *Plan) planInstance(v observed.View, in raftfsm.Instance, master *detect
 	return &steps.Follow{Addr: in.Addr, Demote: i.Role == raftfsm.RoleMaster, Reason: reason}, false
 }
 
-// formerMaster returns the master that the last failover replaced. It may have to copy everything, and serves nobody meanwhile
-// that was served before: the others, which go on from where they are, do not wait for it.
+// formerMaster returns the master that the last failover replaced, or the zero address. That
+// instance does not count toward parallel-syncs. It may need a full resync but was not serving as a
+// replica, so the replicas, which can continue from their offsets, do not wait for it.
 func formerMaster(m *raftfsm.Master) raftfsm.Addr {
 	f := m.Failover
 	if f == nil && len(m.History) > 0 {
@@ -151,35 +160,40 @@ func formerMaster(m *raftfsm.Master) raftfsm.Addr {
 	return f.From
 }
 
-// IsSuspended reports whether the instances of a group are left alone: it is held, or paused, and not in the midst of a failover that went on all the
-// same: one that an operator ordered in a pause, or one of a master that died while the group was held.
+// IsSuspended reports whether a pause or a hold forbids reconfiguring the instances. A failover
+// that has switched in spite of it may still finish: a manual failover during a pause, or the
+// failover of a master that died during a hold.
 func IsSuspended(m *raftfsm.Master) bool {
 	f := m.Failover
 	ordered := f != nil && f.Switched && f.Kind != raftfsm.KindAutomatic
 	return m.Hold != nil && !switchedDespiteHold(m) || m.Pause != nil && !ordered
 }
 
-// switchedDespiteHold reports whether the open failover has switched although the group was held before it.
+// switchedDespiteHold reports whether the open failover began during the current hold and has
+// switched the master.
 func switchedDespiteHold(m *raftfsm.Master) bool {
 	f := m.Failover
 	return m.Hold != nil && f != nil && f.Switched && m.Hold.SinceMs <= f.BegunAtMs
 }
 
-// IgnoredForMaintenance reports whether an instance is in maintenance and nothing is to be done about it. One that says it is a master is
-// not left alone: a second master takes writes that are lost, whoever is at work on it.
+// IgnoredForMaintenance reports whether an instance must not be reconfigured because it is in
+// maintenance mode. An instance with the master role is never ignored, because writes to a second
+// master are lost.
 func IgnoredForMaintenance(in raftfsm.Instance, i *detector.Info) bool {
 	return in.Maintenance != nil && (i == nil || i.Role != raftfsm.RoleMaster)
 }
 
-// Follows reports whether an instance is a replica of the master: its link is up and its history is the master's, however the address is spelled. An address that another member
-// has is no spelling of the master's: such a replica hangs on a replica and would stand still with it.
+// Follows reports whether an instance replicates directly from the master: its link is up and it
+// has the master's history, under whatever name it knows the master. A replica of another replica
+// does not count, because it would stall together with that replica.
 func Follows(v observed.View, a raftfsm.Addr, i, master *detector.Info) bool {
 	return i.Role == raftfsm.RoleReplica && i.MasterLinkUp && !i.SyncInProgress && i.History().SameHistory(master.History()) &&
 		!lineage.FollowsReplica(v, i) && !listedElsewhere(v, a, master)
 }
 
-// listedElsewhere reports whether another member than the committed master lists an instance as its replica. An address that is no member's, such as a
-// host name, does not say whom it follows.
+// listedElsewhere reports whether another member lists the instance as its replica, and the master
+// does not. This reveals the instance's real master if it is configured with an unknown address,
+// such as a host name.
 func listedElsewhere(v observed.View, a raftfsm.Addr, master *detector.Info) bool {
 	if _, listed := observed.ReplicaLine(master, a); listed {
 		return false
@@ -194,16 +208,19 @@ func listedElsewhere(v observed.View, a raftfsm.Addr, master *detector.Info) boo
 	})
 }
 
-// repointedRecently reports whether an instance was told to follow within [ConnectTimeout].
+// repointedRecently reports whether an instance was repointed within [ConnectTimeout].
 func repointedRecently(v observed.View, a raftfsm.Addr) bool {
 	at, ok := v.Memory.Follow.RepointedAt[a]
 	return ok && v.Now.Sub(at) < ConnectTimeout
 }
 
-// wrongMasterReason says why an instance must be told whom to follow: it says that it is a master, its data is of another history,
-// or its link is down and it looks elsewhere. One that looks at the committed master is left alone: it is on its way. An
-// address that nobody of the group has may be another spelling of the master's, and its link be down for a moment only:
-// that is given down-after.
+// wrongMasterReason reports whether, and why, an instance must be repointed: it has the master
+// role, is connected to the wrong instance, or is trying to connect to the wrong instance. The
+// caller has established that [Follows] is false.
+//
+// An instance that is configured with the committed master's address is still connecting, and needs
+// no command. An unknown address may be another name of the master, so a broken link to it is given
+// down-after to recover.
 func wrongMasterReason(v observed.View, a raftfsm.Addr, i, master *detector.Info) (reason string, wrong bool) {
 	m := v.Master
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
@@ -223,15 +240,15 @@ func wrongMasterReason(v observed.View, a raftfsm.Addr, i, master *detector.Info
 	case i.MasterLinkUp:
 		return fmt.Sprintf("it was replicating from %s:%d, which has a different replication history", i.MasterHost, i.MasterPort), true
 	case !member && lineage.ProcessReplaced(v, in, i) && (i.SyncInProgress || i.MasterLinkDown < 0 && i.Uptime < m.Options.DownAfter):
-		return "", false // whose data it copies is known once it has it
+		return "", false // whose data it is loading is known only after the resync
 	case member || i.MasterLinkDown < 0 || i.MasterLinkDown >= m.Options.DownAfter:
 		return fmt.Sprintf("it was trying to replicate from %s:%d", i.MasterHost, i.MasterPort), true
 	}
 	return "", false
 }
 
-// mayRepoint reports whether an instance may be repointed: it is known to be of this group, and the master's address does not lead
-// it to itself.
+// mayRepoint reports whether it is safe to repoint an instance: it is known to belong to this
+// group, and the master's address would not make it replicate from itself.
 func mayRepoint(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	m := v.Master
 	if in.Addr == m.Address || in.RunID != "" && in.RunID == v.MasterRecord().RunID || i.RunID != "" && i.RunID == v.MasterRecord().RunID {
@@ -244,9 +261,10 @@ func mayRepoint(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	return !lineage.IsForeign(v, in, i) && (lineage.BelongsToGroup(v, in, i) && known || lineage.NeverLinked(v, in, i))
 }
 
-// NeedsRepoint reports whether the instance a must be told to follow the committed master by what both say of themselves at this
-// moment, and why. The instances of the view are not looked at again. Where the master is another process than the one that this was decided by,
-// it was away, and who is a master beside it must be judged anew.
+// NeedsRepoint reports whether, and why, the instance at address a must be repointed. It uses the
+// given INFO of the instance and of the master instead of those in the view. If the master has
+// restarted since the decision, a second master is not demoted, because it may have been promoted
+// during the outage and must be evaluated again.
 func NeedsRepoint(v observed.View, a raftfsm.Addr, i, master *detector.Info) (reason string, wrong bool) {
 	in, member := v.Master.Instance(a)
 	switch {
@@ -260,15 +278,17 @@ func NeedsRepoint(v observed.View, a raftfsm.Addr, i, master *detector.Info) (re
 	return wrongMasterReason(v, a, i, master)
 }
 
-// Action is what one instance must be told.
+// Action is the reconfiguration that one instance needs.
 type Action struct {
-	// Reason is why it must be told anything; "" if it need not be.
+	// Reason explains why the instance must be reconfigured. It is "" if no command is needed.
 	Reason string
-	// Quarantine is set if it must be quarantined. Otherwise it is to follow the committed master.
+	// Quarantine is set if the instance must be quarantined. Otherwise it must replicate from the
+	// committed master.
 	Quarantine *raftfsm.Quarantine
 }
 
-// ActionFor decides what the instance a must be told, by what it and the master report at this moment. The executor asks right before it sends the command.
+// ActionFor decides how to reconfigure the instance at address a, from its current INFO and the
+// master's. The executor calls it immediately before it sends the command.
 func ActionFor(v observed.View, a raftfsm.Addr, i, master *detector.Info) Action {
 	if q := EvidenceToQuarantine(v, a, i, master); q != nil && !master.Restarted(v.Memory.Master.Absence.RunID) {
 		return Action{Reason: q.Reason(), Quarantine: q}
@@ -277,8 +297,9 @@ func ActionFor(v observed.View, a raftfsm.Addr, i, master *detector.Info) Action
 	return Action{Reason: reason}
 }
 
-// HoldIfFresh holds a group because of what its instances say of themselves, once all of that was read just now, and since the committed master
-// is this one, as far as this leadership knows. What was read before was said of another.
+// HoldIfFresh returns a Hold because of the roles or data of the rivals. If the INFO of a rival or
+// of the master is stale, or predates the current master or leadership, it returns a Measure
+// instead, because that INFO may describe an earlier situation.
 func HoldIfFresh(v observed.View, rivals []raftfsm.Addr, reason string) steps.Step {
 	var stale []raftfsm.Addr
 	master, _ := v.Observe(v.Master.Address)

@@ -11,8 +11,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// beginForeignMaintenance begins the maintenance of an instance that the master merely lists, or whose address is somebody else's; nil where it is in one. The master may have begun another
-// history since it was read, which is the one that the instance shows: it is read again first.
+// beginForeignMaintenance returns the step that puts a foreign instance into maintenance mode. It
+// returns nil if the instance is already in maintenance mode, or the feature level is too low. If
+// the master's INFO is older than the instance's, the master is read again first: it may have begun
+// the history that the instance shows.
 func beginForeignMaintenance(v observed.View, in raftfsm.Instance) steps.Step {
 	o, _ := v.Observe(in.Addr)
 	master, _ := v.Observe(v.Master.Address)
@@ -29,11 +31,13 @@ func beginForeignMaintenance(v observed.View, in raftfsm.Instance) steps.Step {
 	return steps.BeginMaintenance{Instance: in.Addr, Revision: v.Master.Revision, Reason: reason}
 }
 
-// retakeWindow is the time in which a replica is told to come back once; the second time it is let go.
+// retakeWindow is the period in which the cluster reclaims a replica from an outside master only
+// once.
 const retakeWindow = time.Hour
 
-// releaseContestedReplica returns the maintenance of a replica that was taken once more within an hour: two clusters that pull at one replica have it copy everything
-// each time. nil where it is to be told to come back.
+// releaseContestedReplica returns the step that puts a replica into maintenance mode if an outside
+// master has taken it for the second time within [retakeWindow]. Two clusters that compete for a
+// replica would cause a full resync each time. It returns nil if the replica should be repointed.
 func releaseContestedReplica(v observed.View, in raftfsm.Instance, i *detector.Info) steps.Step {
 	before := in.TakenAtMs[0]
 	if before == 0 || v.Now.Sub(time.UnixMilli(before)) > retakeWindow || !lineage.TakenByOutsideMaster(v, in.Addr, i) {
@@ -46,7 +50,8 @@ func releaseContestedReplica(v observed.View, in raftfsm.Instance, i *detector.I
 	}
 }
 
-// EndForeignMaintenance returns the end of a maintenance that the cluster itself has begun, of an instance that shows the history of the group; nil where there is none.
+// EndForeignMaintenance returns the step that ends a maintenance which the cluster began, once the
+// instance shows the group's history again. It returns nil if there is no such instance.
 func EndForeignMaintenance(v observed.View) steps.Step {
 	for _, in := range v.Master.Instances {
 		if i, _ := v.Info(in.Addr); i != nil && lineage.MaintainedByCluster(v, in) && !i.Loading && lineage.HasGroupHistory(v, i) && !lineage.TakenByOutsideMaster(v, in.Addr, i) {

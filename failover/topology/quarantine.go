@@ -24,9 +24,9 @@ func QuarantineEnabled(v observed.View) bool {
 	return v.Master.Options.Quarantine && v.State.FeatureLevel() >= raftfsm.QuarantineLevel
 }
 
-// NextQuarantine returns the step that quarantines an instance for which among is true, or nil if none
-// has to be. It does not wait for a command of ours to threaten the data, because a replica of a
-// restarted master resyncs on its own.
+// NextQuarantine returns the step that quarantines an instance for which among is true, or nil if
+// none needs it. It does not wait until the cluster is about to repoint the instance, because a
+// replica of a restarted master resyncs on its own.
 func NextQuarantine(v observed.View, among func(raftfsm.Addr) bool) steps.Step {
 	m := v.Master
 	master, masterFresh := v.Info(m.Address)
@@ -51,8 +51,8 @@ func NextQuarantine(v observed.View, among func(raftfsm.Addr) bool) steps.Step {
 	return nil
 }
 
-// EvidenceToQuarantine returns the evidence for quarantining an instance now, or nil. Of several copies of
-// one diverged history, only the most complete one is quarantined.
+// EvidenceToQuarantine returns the evidence for quarantining an instance now, or nil if it needs no
+// quarantine. Of several copies of one diverged history, only the most complete one is quarantined.
 func EvidenceToQuarantine(v observed.View, a raftfsm.Addr, i, master *detector.Info) *raftfsm.Quarantine {
 	in, member := v.Master.Instance(a)
 	if !member || !hasUnprotectedData(v, in, i, master) {
@@ -72,7 +72,7 @@ func EvidenceToQuarantine(v observed.View, a raftfsm.Addr, i, master *detector.I
 }
 
 // hasUnprotectedData reports whether an instance has significant data that neither the master nor a
-// quarantined instance has. It must not be resynced.
+// quarantined instance has. Such an instance must not be resynced.
 func hasUnprotectedData(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
 	return significantData(v, in, i, master) != nil && !slices.ContainsFunc(v.Master.Instances, func(kept raftfsm.Instance) bool {
 		o, fresh := v.Info(kept.Addr)
@@ -80,7 +80,8 @@ func hasUnprotectedData(v observed.View, in raftfsm.Instance, i, master *detecto
 	})
 }
 
-// significantData returns why the data of an instance is worth keeping, or nil if a resync may discard it.
+// significantData returns why the data of an instance is worth keeping, or nil if a resync may
+// discard it.
 func significantData(v observed.View, in raftfsm.Instance, i, master *detector.Info) *raftfsm.Quarantine {
 	if !QuarantineEnabled(v) || !isAtRisk(v, in, i, master) {
 		return nil
@@ -109,8 +110,8 @@ func significantData(v observed.View, in raftfsm.Instance, i, master *detector.I
 }
 
 // hasDroppedWrites reports whether an instance has writes from a significant period that a failover
-// dropped. If the leader did not see how long the promoted replica had been disconnected, as after a
-// power failure, the period counts as significant once offsets or keys show that the instance is
+// dropped. If the leader did not see how long the promoted replica had been disconnected, as after
+// a power failure, the period counts as significant once offsets or keys show that the instance is
 // ahead. Keys show nothing for a replica whose position is unknown: it may have missed deletions.
 func hasDroppedWrites(c lineage.Comparison, i *detector.Info) bool {
 	switch dropped := c.Departure.Dropped; {
@@ -122,8 +123,9 @@ func hasDroppedWrites(c lineage.Comparison, i *detector.Info) bool {
 	return c.Departure.Failover && (c.Exact || c.Base.Offset >= 0 && i.Dataset().Unexpired(c.Baseline) > c.Baseline.Total)
 }
 
-// isAtRisk reports whether an instance of the group has keys, and is going to resync from the master.
-// A copy of a live master outside the group is not at risk, because that master has the data.
+// isAtRisk reports whether an instance of the group has keys, and is going to resync from the
+// master. A copy of a live master outside the group is not at risk, because that master has the
+// data.
 func isAtRisk(v observed.View, in raftfsm.Instance, i, master *detector.Info) bool {
 	switch {
 	case i.Keys <= 0 || i.Loading || i.History().SameHistory(master.History()):
@@ -131,7 +133,8 @@ func isAtRisk(v observed.View, in raftfsm.Instance, i, master *detector.Info) bo
 	case in.Quarantine != nil || in.Waiver == raftfsm.WaiverDiscarded || IgnoredForMaintenance(in, i):
 		return false
 	case lineage.TargetsMaster(v.Master, i):
-		// If it is connected, it has resynced already, or has not noticed yet that the master restarted.
+		// If it is connected, it has resynced already, or has not noticed yet that the master
+		// restarted.
 		return !i.MasterLinkUp && (v.Master.Belongs(in.Addr) || v.Master.Guessed || mayRepoint(v, in, i))
 	}
 	_, outside := lineage.OutsideMaster(v, in.Addr, i)
@@ -167,9 +170,9 @@ func (c dataCopy) contains(d dataCopy) bool {
 	return c.info.Keys >= d.info.Keys && (c.LaterWrites || c.Base.Offset >= d.Base.Offset || d.Base.Offset == raftfsm.EndOfHistory)
 }
 
-// MaintainQuarantine returns what a quarantined instance needs: the end of its quarantine if there is nothing
-// left to protect, or REPLICAOF if a restart or an operator has reconfigured it. It returns nil if
-// all quarantined instances are as they should be.
+// MaintainQuarantine returns the step that a quarantined instance needs: the end of its quarantine
+// if there is nothing left to protect, or another REPLICAOF if a restart or an operator has
+// reconfigured it. It returns nil if no quarantined instance needs anything.
 func MaintainQuarantine(v observed.View) steps.Step {
 	if IsSuspended(v.Master) {
 		return nil
@@ -194,8 +197,9 @@ func IsIsolated(i *detector.Info) bool {
 	return i.Role == raftfsm.RoleReplica && i.MasterHost == raftfsm.Nowhere.Host && i.MasterPort == int(raftfsm.Nowhere.Port)
 }
 
-// quarantineEndReason reports whether a quarantine no longer protects anything. Only proof ends it: the
-// instance is empty or has resynced, or offsets show that the master has all of its writes.
+// quarantineEndReason reports whether, and why, a quarantine no longer protects anything. Only
+// proof ends it: the instance is empty or has resynced, or offsets show that the master has all of
+// its writes.
 func quarantineEndReason(v observed.View, in raftfsm.Instance, i *detector.Info) (raftfsm.QuarantineEnd, bool) {
 	master, fresh := v.Info(v.Master.Address)
 	switch {
