@@ -31,7 +31,8 @@ func awaitMaster(v observed.View, best raftfsm.Addr) steps.Step {
 func endAwait(v observed.View) steps.Step {
 	m := v.Master
 	master, fresh := v.Info(m.Address)
-	if m.Await == nil || isSuspended(v) || m.IsODown() || !fresh || master.Role != raftfsm.RoleMaster || master.Loading || !v.RespondedRecently(m.Address) {
+	serving := fresh && master.Role == raftfsm.RoleMaster && !master.Loading && !m.IsODown()
+	if m.Await == nil || isSuspended(v) || !serving || !v.RespondedRecently(m.Address) {
 		return nil
 	}
 	return steps.Await{Reason: "the master is available again"}

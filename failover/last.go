@@ -50,7 +50,9 @@ func recheckAfterAbort(v observed.View) steps.Step {
 		_, member := v.Master.Instance(a)
 		o, seen := v.Observe(a)
 		first, once := v.Memory.LastFailover.FirstReadAt[a]
-		if member && seen && o.Info != nil && !o.Down && !o.AuthRejected && !(once && o.InfoAt.Sub(first) >= v.ProbePeriod()/2) {
+		readable := seen && o.Info != nil && !o.Down && !o.AuthRejected
+		readTwice := once && o.InfoAt.Sub(first) >= v.ProbePeriod()/2
+		if member && readable && !readTwice {
 			out = append(out, a)
 		}
 	}
@@ -88,7 +90,9 @@ func rememberLastFailover(v observed.View) observed.LastFailover {
 func undoStepDown(v observed.View) steps.Step {
 	m := v.Master
 	master, fresh := v.Info(m.Address)
-	if m.Pause == nil || m.Hold != nil || !fresh || master.Role != raftfsm.RoleReplica || len(lineage.OtherMasters(v)) > 0 || !lineage.SteppedDownInAbortedFailover(v, master) {
+	onlyPaused := m.Pause != nil && m.Hold == nil
+	isReplica := fresh && master.Role == raftfsm.RoleReplica
+	if !onlyPaused || !isReplica || len(lineage.OtherMasters(v)) > 0 || !lineage.SteppedDownInAbortedFailover(v, master) {
 		return nil
 	}
 	return steps.Reappoint{Reason: "the switchover was aborted, and " + m.Address.String() + " is still a replica"}

@@ -32,10 +32,11 @@ func pauseUntilChecked(v observed.View) steps.Step {
 	}
 	since := v.Now.Sub(v.Memory.WritePause.PausedAt)
 	paused := v.Memory.WritePause.RunID == master.RunID && since < writePauseLease
+	pausable := master.Loading && detector.From7(master.Version)
 	switch {
 	case paused && !master.Loading:
 		return steps.UnpauseWrites{}
-	case !master.Loading || !detector.From7(master.Version) || isSuspended(v) || failoverImminent(v) || !mayBeReplaced(v, master):
+	case !pausable || isSuspended(v) || failoverImminent(v) || !mayBeReplaced(v, master):
 		return nil
 	case paused && since < writePauseRenewal:
 		return steps.Rest{Reason: "the master is loading its data", For: writePauseRenewal - since}

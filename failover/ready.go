@@ -343,8 +343,12 @@ const linkTimeout = 10 * time.Second
 // unresponsive or loading master.
 func disconnectedFor(v observed.View, a raftfsm.Addr, o detector.Observation) time.Duration {
 	i := o.Info
-	if i == nil || i.Role != raftfsm.RoleReplica || i.MasterLinkUp || i.SyncInProgress || i.Loading || o.AuthRejected || candidates.AwaitsFullResync(v, a) ||
-		!v.RespondedRecently(v.Master.Address) || v.Unresponsive(v.Master.Address) {
+	if i == nil || i.Role != raftfsm.RoleReplica || i.MasterLinkUp || o.AuthRejected {
+		return 0
+	}
+	resyncing := i.SyncInProgress || i.Loading || candidates.AwaitsFullResync(v, a)
+	masterResponds := v.RespondedRecently(v.Master.Address) && !v.Unresponsive(v.Master.Address)
+	if resyncing || !masterResponds {
 		return 0
 	}
 	master, _ := v.Observe(v.Master.Address)

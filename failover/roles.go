@@ -55,7 +55,8 @@ func compareRoles(v observed.View) steps.Step {
 	for _, a := range masters {
 		in, _ := m.Instance(a)
 		o, _ := v.Observe(a)
-		if lineage.LeftByFailover(v, a) || lineage.RestartedAsMaster(v, a, master) || (o.Info.Keys == 0 || in.Unconfirmed) && v.NoWritesSinceStart(a, o.Info) {
+		nothingToLose := (o.Info.Keys == 0 || in.Unconfirmed) && v.NoWritesSinceStart(a, o.Info)
+		if lineage.LeftByFailover(v, a) || lineage.RestartedAsMaster(v, a, master) || nothingToLose {
 			continue
 		}
 		// the restart of an unconfirmed instance is never committed
@@ -287,7 +288,9 @@ func awaitsDemotion(v observed.View, a raftfsm.Addr, master *detector.Info) bool
 // case the committed master is promoted again. The result is nil if this is not the situation.
 func handleSwappedRoles(v observed.View, master *detector.Info, masters []raftfsm.Addr) steps.Step {
 	at, err := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
-	if err != nil || v.MasterRecord().RoleBefore != raftfsm.RoleMaster || len(masters) != 1 || masters[0] != at || !v.Master.Belongs(at) || v.DownByQuorum(at) {
+	restartedAsReplica := v.MasterRecord().RoleBefore == raftfsm.RoleMaster
+	targetsOtherMaster := err == nil && len(masters) == 1 && masters[0] == at
+	if !restartedAsReplica || !targetsOtherMaster || !v.Master.Belongs(at) || v.DownByQuorum(at) {
 		return nil
 	}
 	i, fresh := v.Info(at)
@@ -313,10 +316,13 @@ func appointMaster(v observed.View, since time.Time, reason string) steps.Step {
 	master, _ := v.Info(v.Master.Address)
 	own, sel := candidates.ReappointRelation(v, master), candidates.Select(v, raftfsm.Addr{})
 	best, _ := v.Info(sel.Best)
-	if best != nil && best.MasterLinkUp && lineage.TargetsMaster(v.Master, best) && best.ReplID != master.ReplID && readBefore(v, v.Master.Address, sel.Best) {
+	connected := best != nil && best.MasterLinkUp && lineage.TargetsMaster(v.Master, best)
+	if connected && best.ReplID != master.ReplID && readBefore(v, v.Master.Address, sel.Best) {
 		return steps.Measure{Instances: []raftfsm.Addr{v.Master.Address}, Reason: "the master may have been promoted since its last INFO", For: v.ProbePeriod(), Urgent: true}
 	}
-	if its := candidates.BestRelation(v, sel); own == lineage.None || own > its || own == lineage.Older && its == lineage.Older && looksNewer(best, master) {
+	its := candidates.BestRelation(v, sel)
+	bothOlder := own == lineage.Older && its == lineage.Older
+	if own == lineage.None || own > its || bothOlder && looksNewer(best, master) {
 		return planFailover(v, since, reason, "")
 	}
 	if deadline := since.Add(observed.FailoverTimeout(v.Master.Options)); own > lineage.FromAOF && v.Now.Before(deadline) {

@@ -12,7 +12,11 @@ import (
 // DependsOnObservations reports, from the state alone, whether the next step for a group can change
 // when an observation changes. If not, the executor need not evaluate the group after every probe.
 func DependsOnObservations(m *raftfsm.Master) bool {
-	if m.Options.Fence || m.Await != nil || m.Failover != nil || m.IsODown() || len(m.Votes) > 0 || m.Enforce || (m.Restored || m.Unverified) && !m.Resting() || m.Pause != nil && m.Pause.UntilMs != 0 {
+	failureSuspected := m.IsODown() || len(m.Votes) > 0
+	failoverPending := m.Await != nil || m.Failover != nil
+	awaitsConfirmation := m.Enforce || (m.Restored || m.Unverified) && !m.Resting()
+	pauseExpires := m.Pause != nil && m.Pause.UntilMs != 0
+	if m.Options.Fence || failureSuspected || failoverPending || awaitsConfirmation || pauseExpires {
 		return true
 	}
 	if m.Resting() {
@@ -128,7 +132,9 @@ func limitWrites(v observed.View) steps.Step {
 // state.
 func confirmState(v observed.View) steps.Step {
 	m := v.Master
-	if (m.Enforce || m.Restored) && !m.Resting() && m.Failover == nil && len(m.VotesAgainst(m.Address)) == 0 && isSoleMaster(v) && !topology.EnforcingEmptyMaster(v) {
+	unconfirmed := (m.Enforce || m.Restored) && !m.Resting()
+	stable := m.Failover == nil && len(m.VotesAgainst(m.Address)) == 0
+	if unconfirmed && stable && isSoleMaster(v) && !topology.EnforcingEmptyMaster(v) {
 		return steps.Confirm{}
 	}
 	return nil

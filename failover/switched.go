@@ -17,7 +17,12 @@ import (
 // the switch yet and may have sent clients back, the step is repeated once all nodes know.
 func moveClients(v observed.View) steps.Step {
 	f, moved := v.Master.Failover, v.Memory.Move
-	if f != nil && (f.HandedOver() || f.Kind == raftfsm.KindPlanned) && v.Responds(f.From) && (moved.Epoch != f.Epoch || moved.Early && len(v.UnawareOfSwitch) == 0) {
+	if f == nil {
+		return nil
+	}
+	steppedDown := f.HandedOver() || f.Kind == raftfsm.KindPlanned
+	secondPassDue := moved.Early && len(v.UnawareOfSwitch) == 0
+	if steppedDown && v.Responds(f.From) && (moved.Epoch != f.Epoch || secondPassDue) {
 		return steps.Move{Failover: f}
 	}
 	return nil
@@ -40,7 +45,8 @@ const saveAttempts = 3
 // file. Each leader does this once, because repeating it is harmless.
 func needsConfigSave(v observed.View, f *raftfsm.Failover) bool {
 	m := v.Master
-	return v.Memory.Follow.SaveFailures < saveAttempts && v.Memory.Follow.SavedEpoch != f.Epoch && v.Responds(m.Address) && len(m.VotesAgainst(m.Address)) == 0 && !topology.IsSuspended(m)
+	pending := v.Memory.Follow.SaveFailures < saveAttempts && v.Memory.Follow.SavedEpoch != f.Epoch
+	return pending && v.Responds(m.Address) && len(m.VotesAgainst(m.Address)) == 0 && !topology.IsSuspended(m)
 }
 
 // finishFailover returns the step that records progress in a switched failover, or ends it. It

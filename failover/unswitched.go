@@ -51,6 +51,7 @@ func continueFailover(v observed.View) steps.Step {
 // continues.
 func abortReason(v observed.View, f *raftfsm.Failover, promoted bool) string {
 	m := v.Master
+	bothRespond := v.Responds(m.Address) && v.Responds(f.To)
 	switch {
 	case m.Hold != nil && !(f.Kind == raftfsm.KindAutomatic && failsOverDespiteHold(v)):
 		return "the master is held: " + m.Hold.Reason
@@ -58,7 +59,7 @@ func abortReason(v observed.View, f *raftfsm.Failover, promoted bool) string {
 		return fmt.Sprintf("failover-timeout (%s) expired", observed.FailoverTimeout(m.Options))
 	case f.Kind != raftfsm.KindAutomatic:
 		return ""
-	case lineage.ReplacesLossyMaster(v, f) && !promoted && v.Responds(m.Address) && v.Responds(f.To) && lineage.FindRestartLoss(v).RunID == "":
+	case lineage.ReplacesLossyMaster(v, f) && !promoted && bothRespond && lineage.FindRestartLoss(v).RunID == "":
 		return "no replica still has the data that the master lost"
 	case m.Pause != nil && !promoted:
 		return "the master is paused: " + m.Pause.Reason

@@ -74,7 +74,8 @@ func betterLeader(v observed.View, a raftfsm.Addr) (to string, ok bool) {
 	}
 	fewest := 0
 	for _, s := range v.State.Servers() {
-		if !s.Voter || s.ID == v.Self || !slices.Contains(v.Reachable, s.ID) || v.State.Drained(s.ID) || v.HasDownVote(s.ID, a) {
+		mayLead := s.Voter && slices.Contains(v.Reachable, s.ID) && !v.State.Drained(s.ID)
+		if !mayLead || s.ID == v.Self || v.HasDownVote(s.ID, a) {
 			continue
 		}
 		n := 0

@@ -163,7 +163,9 @@ func LastResortWait(v observed.View, best raftfsm.Addr, r lineage.Relation, dead
 		// the votes against it are withdrawn.
 		i, _ := v.Info(in.Addr)
 		starting := v.Responds(in.Addr) && (i == nil || v.DownByQuorum(in.Addr))
-		if starting || i != nil && i.Loading || !v.Responds(in.Addr) && !lineage.IsGoneWithoutData(v, in.Addr) {
+		loading := i != nil && i.Loading
+		mayReturnWithData := !v.Responds(in.Addr) && !lineage.IsGoneWithoutData(v, in.Addr)
+		if starting || loading || mayReturnWithData {
 			return deadline, fmt.Sprintf("the data of %s is %s; waiting for %s, which may have more data", best, r, in.Addr)
 		}
 	}
@@ -187,7 +189,9 @@ func UncertainDataWait(v observed.View, sel Selection) (until time.Time, why str
 	relation := BestRelation(v, sel)
 	// The master responds again. A restart may have given it a new history, so offsets no longer
 	// show that the replica's data is older than the master's.
-	if master, _ := v.Info(v.Master.Address); relation > lineage.Previous && master != nil && master.Role == raftfsm.RoleMaster && v.Responds(v.Master.Address) &&
+	master, _ := v.Info(v.Master.Address)
+	masterIsBack := master != nil && master.Role == raftfsm.RoleMaster && v.Responds(v.Master.Address)
+	if relation > lineage.Previous && masterIsBack &&
 		!lineage.CameBackEmpty(v, master) && !lineage.MasterLostMostKeys(master, i, in.SyncedReplID) {
 		return deadline, fmt.Sprintf("%s may have less data than %s, which responds again; the failover is delayed", sel.Best, v.Master.Address)
 	}

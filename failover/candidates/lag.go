@@ -18,7 +18,8 @@ import (
 // at offset 0 until its first acknowledgement, so that value is ignored.
 func Behind(a raftfsm.Addr, master, replica detector.Observation, now time.Time, maxAge time.Duration) int64 {
 	m, r := master.Info, replica.Info
-	if m == nil || r == nil || m.Offset < 0 || r.Offset < 0 || !r.History().SameHistory(m.History()) {
+	haveOffsets := m != nil && r != nil && m.Offset >= 0 && r.Offset >= 0
+	if !haveOffsets || !r.History().SameHistory(m.History()) {
 		return -1
 	}
 	line, listed := observed.ReplicaLine(m, a)
@@ -28,10 +29,11 @@ func Behind(a raftfsm.Addr, master, replica detector.Observation, now time.Time,
 		has = max(has, line.Offset)
 	}
 	acknowledged := listed && line.State == observed.Online && (line.Offset > 0 || m.Offset == 0)
+	masterIsFresh := !master.Down && now.Sub(master.InfoAt) <= maxAge
 	switch {
 	case has <= m.Offset:
 		return m.Offset - has
-	case !later && acknowledged && line.Offset <= m.Offset && !master.Down && now.Sub(master.InfoAt) <= maxAge:
+	case !later && acknowledged && line.Offset <= m.Offset && masterIsFresh:
 		return m.Offset - line.Offset
 	}
 	return -1

@@ -29,6 +29,7 @@ func checkNamedData(v observed.View, in raftfsm.Instance, i *detector.Info) (cod
 	if in.Quarantine != nil {
 		detail = "it is quarantined, and promoting it replaces the data of all other instances"
 	}
+	linkBroke := i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.MasterLinkDown >= 0
 	switch {
 	case !lineage.BelongsToGroup(v, in, i) && !(i.Keys > 0 && lineage.TargetsMaster(v.Master, i)):
 		return RejectHistory, "the master lists it as a replica, but it has never been seen with the master's data"
@@ -38,7 +39,7 @@ func checkNamedData(v observed.View, in raftfsm.Instance, i *detector.Info) (cod
 		return RejectSyncing, "a full resync is replacing its data"
 	case lineage.EmptyWhileOthersHaveKeys(v, in.Addr, i):
 		return RejectNeverSynced, "it is empty, but other instances have data"
-	case i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.MasterLinkDown >= 0 && i.Offset <= 1 && lineage.MasterOffset(v, i) > 1:
+	case linkBroke && i.Offset <= 1 && lineage.MasterOffset(v, i) > 1:
 		return RejectNeverSynced, "its last full resync did not complete"
 	}
 	return "", detail

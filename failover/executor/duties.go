@@ -123,7 +123,8 @@ func (d *duties) markObserved(now time.Time) {
 // down-after. It is false for a paused or held group.
 func (d *duties) masterUnresponsive(m *raftfsm.Master, now time.Time) bool {
 	o, ok := d.e.o.Fleet.Observe(m.Address)
-	return ok && !m.Resting() && !o.AuthRejected && !o.LastReply.IsZero() && now.Sub(o.LastReply) >= m.Options.DownAfter/2
+	usedToReply := ok && !o.AuthRejected && !o.LastReply.IsZero()
+	return usedToReply && !m.Resting() && now.Sub(o.LastReply) >= m.Options.DownAfter/2
 }
 
 // masterRestarted reports whether the master's last INFO has another run ID than the state records.

@@ -168,7 +168,8 @@ func (s *group) clearCorrected(v observed.View) {
 func followsMaster(v observed.View, a raftfsm.Addr) bool {
 	o, ok := v.Observe(a)
 	master, seen := v.Observe(v.Master.Address)
-	if !ok || !seen || o.Info == nil || master.Info == nil || o.Info.Role != raftfsm.RoleReplica || !o.Info.MasterLinkUp {
+	bothRead := ok && seen && o.Info != nil && master.Info != nil
+	if !bothRead || o.Info.Role != raftfsm.RoleReplica || !o.Info.MasterLinkUp {
 		return false
 	}
 	_, misdirected := topology.NeedsRepoint(v, a, o.Info, master.Info)

@@ -92,7 +92,8 @@ func LimitWrites(v observed.View) steps.Step {
 		return steps.ReadLimits{Instances: unread}
 	}
 	master, _ := v.Info(m.Address)
-	if master == nil || master.Role != raftfsm.RoleMaster || master.Loading || v.Now.Before(v.Memory.Fence.RetryAt[m.Address]) || lineage.FindRestartLoss(v).RunID != "" {
+	serving := master != nil && master.Role == raftfsm.RoleMaster && !master.Loading
+	if !serving || v.Now.Before(v.Memory.Fence.RetryAt[m.Address]) || lineage.FindRestartLoss(v).RunID != "" {
 		return nil
 	}
 	if step := limitMaster(v, master); step != nil {
@@ -100,7 +101,8 @@ func LimitWrites(v observed.View) steps.Step {
 	}
 	if others := respondingInstances(v, func(a raftfsm.Addr) bool {
 		i, _ := v.Info(a) // a master that awaits demotion must not accept writes again
-		return a != m.Address && !v.Memory.Fence.HasOwnLimits[a] && hasRecordedLimits(v, a) && i != nil && i.Role == raftfsm.RoleReplica
+		isReplica := a != m.Address && i != nil && i.Role == raftfsm.RoleReplica
+		return isReplica && !v.Memory.Fence.HasOwnLimits[a] && hasRecordedLimits(v, a)
 	}); len(others) > 0 {
 		return steps.PutBackLimits{Instances: others}
 	}

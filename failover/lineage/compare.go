@@ -130,7 +130,8 @@ func locatePosition(v observed.View, l branches, in raftfsm.Instance, i *detecto
 		return c
 	}
 	// A replica that was only restarted has no more than it had when it was last in sync.
-	restarted := replica && i.MasterLinkDown < 0 && in.RoleBefore != raftfsm.RoleMaster && (!s.Witnessed() || !s.Promoted && !s.Before.Master)
+	neverMaster := in.RoleBefore != raftfsm.RoleMaster && (!s.Witnessed() || !s.Promoted && !s.Before.Master)
+	restarted := replica && i.MasterLinkDown < 0 && neverMaster
 	return Comparison{Base: l.lastRecorded(in), OwnWrites: !restarted}
 }
 

@@ -81,7 +81,8 @@ func IsForeign(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	case MaintainedByCluster(v, in), AddressReused(v, in, i):
 		return true
 	}
-	return !v.Master.Belongs(in.Addr) && (i.Role == raftfsm.RoleMaster || (i.MasterLinkUp || FollowsReplica(v, i)) && !i.SyncInProgress)
+	replicatesElsewhere := (i.MasterLinkUp || FollowsReplica(v, i)) && !i.SyncInProgress
+	return !v.Master.Belongs(in.Addr) && (i.Role == raftfsm.RoleMaster || replicatesElsewhere)
 }
 
 // MaintainedByCluster reports whether the cluster, and not an operator, has put an instance into
@@ -118,7 +119,8 @@ func FollowsReplica(v observed.View, i *detector.Info) bool {
 // configuration file, that has not been connected to any master since it started. It is always
 // false in a restored group.
 func NeverLinked(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
-	return in.Unconfirmed && !v.Master.Restored && i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.MasterLinkDown < 0 && !i.SyncInProgress && !i.Loading
+	neverConnected := !i.MasterLinkUp && i.MasterLinkDown < 0 && !i.SyncInProgress && !i.Loading
+	return in.Unconfirmed && !v.Master.Restored && i.Role == raftfsm.RoleReplica && neverConnected
 }
 
 // targetsGroupMaster reports whether an instance is configured to replicate from a member of the
@@ -128,7 +130,8 @@ func targetsGroupMaster(v observed.View, a raftfsm.Addr, i *detector.Info) bool 
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	return err == nil && slices.ContainsFunc(v.Master.Instances, func(in raftfsm.Instance) bool {
 		o, _ := v.Info(in.Addr)
-		return in.Addr == at || in.Addr != a && o != nil && o.Role == raftfsm.RoleReplica && o.MasterHost == i.MasterHost && o.MasterPort == i.MasterPort
+		otherReplica := in.Addr != a && o != nil && o.Role == raftfsm.RoleReplica
+		return in.Addr == at || otherReplica && o.MasterHost == i.MasterHost && o.MasterPort == i.MasterPort
 	})
 }
 
@@ -139,7 +142,11 @@ func targetsGroupMaster(v observed.View, a raftfsm.Addr, i *detector.Info) bool 
 // itself. A full resync would have cleared the second replication ID, so a broken link counts only
 // if that ID is unset.
 func OutsideMaster(v observed.View, a raftfsm.Addr, i *detector.Info) (raftfsm.Addr, bool) {
-	if i == nil || i.Role != raftfsm.RoleReplica || !i.MasterLinkUp && (i.MasterLinkDown < 0 || observed.IsKnownID(i.ReplID2)) || a != v.Master.Address && v.Master.OwnHistory(i.ReplID) {
+	if i == nil || i.Role != raftfsm.RoleReplica {
+		return raftfsm.Addr{}, false
+	}
+	resynced := i.MasterLinkUp || i.MasterLinkDown >= 0 && !observed.IsKnownID(i.ReplID2)
+	if !resynced || a != v.Master.Address && v.Master.OwnHistory(i.ReplID) {
 		return raftfsm.Addr{}, false
 	}
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)

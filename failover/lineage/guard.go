@@ -54,8 +54,8 @@ func FindRestartLoss(v observed.View) RestartLoss {
 	var most, ready *detector.Info
 	for _, in := range v.Replicas() {
 		o, _ := v.Observe(in.Addr)
-		if !v.Responds(in.Addr) || o.Info == nil || in.Maintenance != nil || !m.Belongs(in.Addr) ||
-			o.Info.Role != raftfsm.RoleReplica && !ReplacedAsMaster(v, in.Addr) {
+		available := v.Responds(in.Addr) && o.Info != nil && in.Maintenance == nil && m.Belongs(in.Addr)
+		if !available || o.Info.Role != raftfsm.RoleReplica && !ReplacedAsMaster(v, in.Addr) {
 			continue
 		}
 		inSync := open || o.InSyncUntil(master.Start.Exited)
@@ -63,9 +63,10 @@ func FindRestartLoss(v observed.View) RestartLoss {
 			continue
 		}
 		out.Holders = append(out.Holders, in.Addr)
+		promotable := o.Info.Priority > 0 && (inSync || o.Info.SyncInProgress)
 		if !readSinceRestart(v, in.Addr) {
 			out.Stale = append(out.Stale, in.Addr)
-		} else if o.Info.Priority > 0 && (inSync || o.Info.SyncInProgress) && !replyOverdue(v, o) && (ready == nil || o.Info.Offset > ready.Offset) {
+		} else if promotable && !replyOverdue(v, o) && (ready == nil || o.Info.Offset > ready.Offset) {
 			ready = o.Info
 		}
 		if most == nil || o.Info.Keys > most.Keys {
@@ -97,7 +98,8 @@ func inGuardWindow(v observed.View) bool {
 		return false
 	case master.Role != raftfsm.RoleMaster:
 		// a replica accepts no writes, so there is no time limit
-		return !master.MasterLinkUp && !master.SyncInProgress && len(OtherMasters(v)) == 0 && (ReplacesLossyMaster(v, m.Failover) || CameBackEmpty(v, master))
+		disconnected := !master.MasterLinkUp && !master.SyncInProgress
+		return disconnected && len(OtherMasters(v)) == 0 && (ReplacesLossyMaster(v, m.Failover) || CameBackEmpty(v, master))
 	}
 	o, _ := v.Observe(m.Address)
 	return ReplacesLossyMaster(v, m.Failover) || v.Now.Sub(o.Start.At) <= GuardWindow && wasRestarted(v)
@@ -120,7 +122,8 @@ func wasRestarted(v observed.View) bool {
 func hasLostData(v observed.View, in raftfsm.Instance, i *detector.Info, inSync bool) bool {
 	master, _ := v.Observe(v.Master.Address)
 	start := master.Start
-	if i.Loading || i.Keys < 0 || i.Keys == 0 && start.Keys.Total == 0 || hasResynced(v, i) {
+	bothEmpty := i.Keys == 0 && start.Keys.Total == 0
+	if i.Loading || i.Keys < 0 || bothEmpty || hasResynced(v, i) {
 		return false
 	}
 	if master.Info.Role != raftfsm.RoleMaster {
@@ -192,8 +195,11 @@ func replyOverdue(v observed.View, o detector.Observation) bool {
 func skippedReplicas(v observed.View, ready *detector.Info) []raftfsm.Addr {
 	return slices.DeleteFunc(v.ReplicaAddrs(), func(a raftfsm.Addr) bool {
 		o, _ := v.Observe(a)
-		return o.Info == nil || o.Info.Role != raftfsm.RoleReplica || readSinceRestart(v, a) || !replyOverdue(v, o) ||
-			!ready.SyncInProgress && o.Info.ReplID == ready.ReplID && o.Info.Offset > ready.Offset
+		if o.Info == nil || o.Info.Role != raftfsm.RoleReplica {
+			return true
+		}
+		worthWaitingFor := !ready.SyncInProgress && o.Info.ReplID == ready.ReplID && o.Info.Offset > ready.Offset
+		return readSinceRestart(v, a) || !replyOverdue(v, o) || worthWaitingFor
 	})
 }
 
@@ -243,7 +249,8 @@ func ReplacesLossyMaster(v observed.View, f *raftfsm.Failover) bool {
 // restart-guard.
 func FailoverRescuesData(v observed.View) bool {
 	f := v.Master.Failover
-	return GuardReplacesMaster(v) || f != nil && !f.Switched && f.Kind == raftfsm.KindAutomatic && MasterLostCandidateData(v, f)
+	automaticOpen := f != nil && !f.Switched && f.Kind == raftfsm.KindAutomatic
+	return GuardReplacesMaster(v) || automaticOpen && MasterLostCandidateData(v, f)
 }
 
 // GuardReplacesMaster reports whether the restart guard is replacing the committed master, or is
@@ -262,7 +269,8 @@ func ResyncedAfterLoss(v observed.View, i *detector.Info) bool {
 // still has its own copy. It keeps that copy until it begins to load the new data. Redis before 7.0
 // hides the offset during that time.
 func StillHasLostData(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
-	return i.SyncInProgress && (i.Keys > 0 || i.Offset > 1) && i.History().Continues(in.SyncedReplID) && FailoverRescuesData(v)
+	hasData := i.Keys > 0 || i.Offset > 1
+	return i.SyncInProgress && hasData && i.History().Continues(in.SyncedReplID) && FailoverRescuesData(v)
 }
 
 // CandidateIsEmpty reports whether the candidate of a restart-guard failover lost its data before

@@ -58,7 +58,9 @@ func PromotedFromGroup(v observed.View, in raftfsm.Instance, i *detector.Info) b
 	if f != nil && f.To == in.Addr && promotedAsChosen(f, i) {
 		return true // the state does not record the history of an unconfirmed instance
 	}
-	return second == master.ReplID || second == master.ReplID2 && id == master.ReplID || second == in.SyncedReplID || (f != nil && second == f.OldReplID)
+	masterJoinedIt := second == master.ReplID2 && id == master.ReplID
+	fromOldMaster := f != nil && second == f.OldReplID
+	return second == master.ReplID || masterJoinedIt || second == in.SyncedReplID || fromOldMaster
 }
 
 // promotedAsChosen reports whether the candidate of a failover was promoted in the same process,
@@ -117,7 +119,9 @@ func ReplacedAsMaster(v observed.View, a raftfsm.Addr) bool {
 // [ReplacedAsMaster] needs this if the failover went back to an earlier master that was never
 // demoted, because the histories alone are then ambiguous.
 func isStillMaster(f *raftfsm.Failover, old *detector.Info) bool {
-	return old.Role == raftfsm.RoleMaster && (observed.IsKnownID(f.OldReplID) && old.ReplID == f.OldReplID || f.LostRunID != "" && old.RunID == f.LostRunID && !observed.IsKnownID(old.ReplID2))
+	sameHistory := observed.IsKnownID(f.OldReplID) && old.ReplID == f.OldReplID
+	sameLossyProcess := f.LostRunID != "" && old.RunID == f.LostRunID && !observed.IsKnownID(old.ReplID2)
+	return old.Role == raftfsm.RoleMaster && (sameHistory || sameLossyProcess)
 }
 
 // isAbandonedCandidate reports whether an instance was promoted by a failover that then gave it up,
@@ -145,7 +149,9 @@ func isAbandonedCandidate(v observed.View, a raftfsm.Addr) bool {
 				// it has resynced from the master that lost its data, so it has nothing to lose
 				return true
 			}
-			return i.History().PromotedFrom(f.OldReplID) && i.SecondOffset > candidateOffset(f) && i.Offset < i.SecondOffset &&
+			promotedByFailover := i.History().PromotedFrom(f.OldReplID) && i.SecondOffset > candidateOffset(f)
+			unwritten := i.Offset < i.SecondOffset
+			return promotedByFailover && unwritten &&
 				!hasWhatMasterLost(i, master, f.OldReplID) && (last || hasAllUpToBranch(master, i))
 		}
 	}
@@ -172,7 +178,8 @@ func candidateOffset(f *raftfsm.Failover) int64 {
 // HasAllData reports whether the committed master, which has become a disconnected replica, still
 // has the group's data and at least as much of it as every other instance.
 func HasAllData(v observed.View, master *detector.Info) bool {
-	if master.MasterLinkUp || master.SyncInProgress || master.Loading || master.AsyncLoading || !observed.IsKnownID(master.ReplID) {
+	resyncing := master.SyncInProgress || master.Loading || master.AsyncLoading
+	if master.MasterLinkUp || resyncing || !observed.IsKnownID(master.ReplID) {
 		return false
 	}
 	own := master.History()
@@ -187,8 +194,9 @@ func HasAllData(v observed.View, master *detector.Info) bool {
 			continue
 		}
 		i, fresh := v.Info(in.Addr)
-		// it has had no data since it started
-		if IsForeign(v, in, i) || i != nil && i.Keys == 0 && v.NoWritesSinceStart(in.Addr, i) && !i.MasterLinkUp && i.MasterLinkDown < 0 {
+		neverConnected := i != nil && !i.MasterLinkUp && i.MasterLinkDown < 0
+		emptySinceStart := neverConnected && i.Keys == 0 && v.NoWritesSinceStart(in.Addr, i)
+		if IsForeign(v, in, i) || emptySinceStart {
 			continue
 		}
 		if i == nil || !fresh || !own.HasAllOf(i.History()) {
@@ -243,6 +251,7 @@ func SteppedDownInAbortedFailover(v observed.View, master *detector.Info) bool {
 		return false
 	}
 	at, err := raftfsm.NewAddr(master.MasterHost, master.MasterPort)
-	return err == nil && at == f.To &&
-		observed.IsKnownID(f.OldReplID) && master.ReplID == f.OldReplID && master.Offset >= f.OldOffset && !master.SyncInProgress && !master.Loading
+	targetsCandidate := err == nil && at == f.To
+	keptItsData := observed.IsKnownID(f.OldReplID) && master.ReplID == f.OldReplID && master.Offset >= f.OldOffset
+	return targetsCandidate && keptItsData && !master.SyncInProgress && !master.Loading
 }

@@ -115,8 +115,13 @@ func HistoryMismatchReason(v observed.View, i *detector.Info) string {
 // because Redis begins a new history for its first replica. A replica whose link was up in the
 // first minute after its start is assumed to have had no other master.
 func HasFirstSync(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
-	return in.SyncedReplID == "" && !i.SyncInProgress && !i.Loading && !i.AsyncLoading && (i.Keys > 0 || i.Offset > 1) &&
-		Names(v.Master, i) && i.Uptime-i.MasterLinkDown <= time.Minute && (i.ReplID == v.MasterRecord().ReplID || !masterHistoryReplicated(v))
+	resyncing := i.SyncInProgress || i.Loading || i.AsyncLoading
+	hasData := i.Keys > 0 || i.Offset > 1
+	if in.SyncedReplID != "" || resyncing || !hasData {
+		return false
+	}
+	hadNoOtherMaster := Names(v.Master, i) && i.Uptime-i.MasterLinkDown <= time.Minute
+	return hadNoOtherMaster && (i.ReplID == v.MasterRecord().ReplID || !masterHistoryReplicated(v))
 }
 
 // masterHistoryReplicated reports whether any replica has adopted the master's current history. If

@@ -17,8 +17,10 @@ import (
 func lastResortRelation(v observed.View, in raftfsm.Instance, i *detector.Info) Relation {
 	m := v.Master
 	master, _ := v.Info(m.Address)
+	needsMaster := m.IsODown() || FailoverRescuesData(v) || v.MasterIsReplica()
+	isMember := m.Belongs(in.Addr) || NeverLinked(v, in, i)
 	switch {
-	case !m.IsODown() && !FailoverRescuesData(v) && !v.MasterIsReplica() || !m.Belongs(in.Addr) && !NeverLinked(v, in, i) || i.MasterLinkUp:
+	case !needsMaster || !isMember || i.MasterLinkUp:
 	case i.Keys == 0 && v.NoWritesSinceStart(in.Addr, i) && NoneHasData(v):
 		return Empty
 	case i.Keys <= 0 || i.Role != raftfsm.RoleReplica:
@@ -40,7 +42,8 @@ func lastResortRelation(v observed.View, in raftfsm.Instance, i *detector.Info) 
 // max-failover-loss-milliseconds is set.
 func loadedOldFile(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	older := observed.IsKnownID(in.SyncedReplID) && !i.History().Continues(in.SyncedReplID) && masterBranches(v).includesID(i.ReplID)
-	return older && v.Master.Options.MaxFailoverLoss == 0 && TargetsMaster(v.Master, i) && i.MasterLinkDown < 0 && !i.SyncInProgress
+	unsyncedSinceStart := i.MasterLinkDown < 0 && !i.SyncInProgress
+	return older && v.Master.Options.MaxFailoverLoss == 0 && TargetsMaster(v.Master, i) && unsyncedSinceStart
 }
 
 // isOnlyOneWithKeys reports whether a replica of the master is the only responding member that has
@@ -49,7 +52,8 @@ func loadedOldFile(v observed.View, in raftfsm.Instance, i *detector.Info) bool 
 func isOnlyOneWithKeys(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 	return v.Master.Options.MaxFailoverLoss == 0 && TargetsMaster(v.Master, i) && !i.SyncInProgress && !slices.ContainsFunc(v.Instances(), func(in raftfsm.Instance) bool {
 		o, _ := v.Observe(in.Addr)
-		return in.Addr != a && v.Responds(in.Addr) && (o.Info == nil || o.Info.Loading || o.Info.Keys != 0)
+		mayHaveKeys := o.Info == nil || o.Info.Loading || o.Info.Keys != 0
+		return in.Addr != a && v.Responds(in.Addr) && mayHaveKeys
 	})
 }
 
@@ -58,7 +62,9 @@ func isOnlyOneWithKeys(v observed.View, a raftfsm.Addr, i *detector.Info) bool {
 func NoneHasData(v observed.View) bool {
 	for _, in := range v.Instances() {
 		o, _ := v.Observe(in.Addr)
-		if v.Responds(in.Addr) && o.Info != nil && o.Info.Loading || !IsGoneWithoutData(v, in.Addr) && (o.Info == nil || o.Info.Keys != 0) {
+		loading := v.Responds(in.Addr) && o.Info != nil && o.Info.Loading
+		seenEmpty := o.Info != nil && o.Info.Keys == 0
+		if loading || !IsGoneWithoutData(v, in.Addr) && !seenEmpty {
 			return false
 		}
 	}
@@ -86,5 +92,7 @@ func ReturnedWithData(v observed.View, master *detector.Info) []raftfsm.Addr {
 // IsGoneWithoutData reports whether an instance has exited and has no data on disk.
 func IsGoneWithoutData(v observed.View, a raftfsm.Addr) bool {
 	o, _ := v.Observe(a)
-	return o.Down && o.Cause == raftfsm.CauseRefused && o.Info != nil && !o.Info.AOF && o.SavesNothing && !o.Writes.HasDump()
+	exited := o.Down && o.Cause == raftfsm.CauseRefused
+	volatile := o.Info != nil && !o.Info.AOF && o.SavesNothing
+	return exited && volatile && !o.Writes.HasDump()
 }

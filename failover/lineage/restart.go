@@ -17,12 +17,13 @@ import (
 // instance is a last resort. For example, a replica that restarts from its AOF reports that it
 // never had a link, but the state records that it was in sync, so the result is FromAOF.
 func FallbackRelation(v observed.View, in raftfsm.Instance, i *detector.Info) Relation {
+	disconnectedWithKeys := !i.SyncInProgress && i.Keys > 0 && !i.MasterLinkUp
 	switch {
 	case i.Loading || i.AsyncLoading || EmptyWhileOthersHaveKeys(v, in.Addr, i), HasOutsideData(v, in.Addr, i):
 		return None
 	case !i.SyncInProgress && hasGroupDataInAOF(v, in, i):
 		return FromAOF
-	case !i.SyncInProgress && i.Keys > 0 && !i.MasterLinkUp && v.Master.Belongs(in.Addr) && ReplacedAsMaster(v, in.Addr):
+	case disconnectedWithKeys && v.Master.Belongs(in.Addr) && ReplacedAsMaster(v, in.Addr):
 		return Superseded
 	}
 	return lastResortRelation(v, in, i)
@@ -34,10 +35,12 @@ func FallbackRelation(v observed.View, in raftfsm.Instance, i *detector.Info) Re
 // with a newer history.
 func hasGroupDataInAOF(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	primary := in.Addr == v.Master.Address
-	stayed := i.Role == raftfsm.RoleReplica && i.MasterLinkDown < 0 && i.Offset <= 1 ||
-		i.Role == raftfsm.RoleMaster && in.RoleBefore == raftfsm.RoleReplica && v.NoWritesSinceStart(in.Addr, i)
-	kept := observed.IsKnownID(in.KeptReplID) && (primary || in.KeptReplID == in.SyncedReplID) && (v.Master.OwnHistory(in.KeptReplID) || !masterHistoryReplicated(v))
-	return kept && stayed && i.AOF && i.Keys > 0 && !i.MasterLinkUp && !observed.IsKnownID(i.ReplID2)
+	unsyncedReplica := i.Role == raftfsm.RoleReplica && i.MasterLinkDown < 0 && i.Offset <= 1
+	unusedMaster := i.Role == raftfsm.RoleMaster && in.RoleBefore == raftfsm.RoleReplica && v.NoWritesSinceStart(in.Addr, i)
+	fileWasComplete := observed.IsKnownID(in.KeptReplID) && (primary || in.KeptReplID == in.SyncedReplID)
+	fileIsCurrent := fileWasComplete && (v.Master.OwnHistory(in.KeptReplID) || !masterHistoryReplicated(v))
+	loadedFromAOF := i.AOF && i.Keys > 0 && !i.MasterLinkUp && !observed.IsKnownID(i.ReplID2)
+	return fileIsCurrent && (unsyncedReplica || unusedMaster) && loadedFromAOF
 }
 
 // EmptyWhileOthersHaveKeys reports whether an instance has no keys while another member that is not
@@ -80,8 +83,11 @@ func MasterLostMostKeys(master, other *detector.Info, history string) bool {
 func RestartedAsMaster(v observed.View, a raftfsm.Addr, master *detector.Info) bool {
 	in, _ := v.Master.Instance(a)
 	i, fresh := v.Info(a)
-	return fresh && i.Role == raftfsm.RoleMaster && v.NoWritesSinceStart(a, i) && (in.RoleBefore == raftfsm.RoleReplica || wasUnrecordedReplica(v, in, i, master)) &&
-		v.Master.Belongs(a) && !CameBackEmpty(v, master) && !MasterLostMostKeys(master, i, in.SyncedReplID)
+	if !fresh || i.Role != raftfsm.RoleMaster || !v.NoWritesSinceStart(a, i) {
+		return false
+	}
+	wasReplica := in.RoleBefore == raftfsm.RoleReplica || wasUnrecordedReplica(v, in, i, master)
+	return wasReplica && v.Master.Belongs(a) && !CameBackEmpty(v, master) && !MasterLostMostKeys(master, i, in.SyncedReplID)
 }
 
 // wasUnrecordedReplica reports whether an old master replicated from its successor, and restarted

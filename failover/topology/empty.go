@@ -25,7 +25,8 @@ func wouldEmpty(v observed.View, i, master *detector.Info) bool {
 	its, own := i.History(), master.History()
 	parted, known := its.Departs(own)
 	unused := v.Memory.Master.RunIDWithKeys != master.RunID
-	return !its.Related(own) || known && i.Offset >= parted && (its.PromotedFrom(master.ReplID) || unused)
+	hasOwnWrites := known && i.Offset >= parted
+	return !its.Related(own) || hasOwnWrites && (its.PromotedFrom(master.ReplID) || unused)
 }
 
 // needsHold reports whether the group must be held to keep an instance from being emptied. That is

@@ -92,7 +92,8 @@ func (r Plan) Demotes() bool {
 // instance, if any, and whether the instance currently occupies a parallel-syncs slot.
 func (r *Plan) planInstance(v observed.View, in raftfsm.Instance, master *detector.Info) (act *steps.Follow, busy bool) {
 	i, fresh := v.Info(in.Addr)
-	if IgnoredForMaintenance(in, i) || v.Master.Hold != nil && i != nil && master != nil && !master.History().HasAllOf(i.History()) {
+	protectedByHold := v.Master.Hold != nil && i != nil && master != nil && !master.History().HasAllOf(i.History())
+	if IgnoredForMaintenance(in, i) || protectedByHold {
 		return nil, false
 	}
 	if i == nil {
@@ -187,7 +188,8 @@ func IgnoredForMaintenance(in raftfsm.Instance, i *detector.Info) bool {
 // has the master's history, under whatever name it knows the master. A replica of another replica
 // does not count, because it would stall together with that replica.
 func Follows(v observed.View, a raftfsm.Addr, i, master *detector.Info) bool {
-	return i.Role == raftfsm.RoleReplica && i.MasterLinkUp && !i.SyncInProgress && i.History().SameHistory(master.History()) &&
+	connected := i.Role == raftfsm.RoleReplica && i.MasterLinkUp && !i.SyncInProgress
+	return connected && i.History().SameHistory(master.History()) &&
 		!lineage.FollowsReplica(v, i) && !listedElsewhere(v, a, master)
 }
 
@@ -226,6 +228,7 @@ func wrongMasterReason(v observed.View, a raftfsm.Addr, i, master *detector.Info
 	at, err := raftfsm.NewAddr(i.MasterHost, i.MasterPort)
 	_, member := m.Instance(at)
 	in, _ := m.Instance(a)
+	justStarted := i.MasterLinkDown < 0 && i.Uptime < m.Options.DownAfter
 	switch {
 	case i.Role == raftfsm.RoleMaster:
 		return "it reported that it was a master", true
@@ -239,7 +242,7 @@ func wrongMasterReason(v observed.View, a raftfsm.Addr, i, master *detector.Info
 		return fmt.Sprintf("it was replicating from %s:%d, which is another replica", i.MasterHost, i.MasterPort), true
 	case i.MasterLinkUp:
 		return fmt.Sprintf("it was replicating from %s:%d, which has a different replication history", i.MasterHost, i.MasterPort), true
-	case !member && lineage.ProcessReplaced(v, in, i) && (i.SyncInProgress || i.MasterLinkDown < 0 && i.Uptime < m.Options.DownAfter):
+	case !member && lineage.ProcessReplaced(v, in, i) && (i.SyncInProgress || justStarted):
 		return "", false // whose data it is loading is known only after the resync
 	case member || i.MasterLinkDown < 0 || i.MasterLinkDown >= m.Options.DownAfter:
 		return fmt.Sprintf("it was trying to replicate from %s:%d", i.MasterHost, i.MasterPort), true
@@ -251,7 +254,9 @@ func wrongMasterReason(v observed.View, a raftfsm.Addr, i, master *detector.Info
 // group, and the master's address would not make it replicate from itself.
 func mayRepoint(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 	m := v.Master
-	if in.Addr == m.Address || in.RunID != "" && in.RunID == v.MasterRecord().RunID || i.RunID != "" && i.RunID == v.MasterRecord().RunID {
+	masterRunID := v.MasterRecord().RunID
+	isMasterProcess := masterRunID != "" && (in.RunID == masterRunID || i.RunID == masterRunID)
+	if in.Addr == m.Address || isMasterProcess {
 		return false
 	}
 	if m.Address.IsLoopback() && !in.Addr.IsLoopback() {
@@ -267,8 +272,9 @@ func mayRepoint(v observed.View, in raftfsm.Instance, i *detector.Info) bool {
 // during the outage and must be evaluated again.
 func NeedsRepoint(v observed.View, a raftfsm.Addr, i, master *detector.Info) (reason string, wrong bool) {
 	in, member := v.Master.Instance(a)
+	exempt := !member || in.Quarantine != nil || IgnoredForMaintenance(in, i)
 	switch {
-	case !member || in.Quarantine != nil || IgnoredForMaintenance(in, i) || Follows(v, a, i, master) || !mayRepoint(v, in, i):
+	case exempt || Follows(v, a, i, master) || !mayRepoint(v, in, i):
 		return "", false
 	case hasUnprotectedData(v, in, i, master) || needsHold(v, in, i, master):
 		return "", false

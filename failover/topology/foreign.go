@@ -54,7 +54,9 @@ func releaseContestedReplica(v observed.View, in raftfsm.Instance, i *detector.I
 // instance shows the group's history again. It returns nil if there is no such instance.
 func EndForeignMaintenance(v observed.View) steps.Step {
 	for _, in := range v.Master.Instances {
-		if i, _ := v.Info(in.Addr); i != nil && lineage.MaintainedByCluster(v, in) && !i.Loading && lineage.HasGroupHistory(v, i) && !lineage.TakenByOutsideMaster(v, in.Addr, i) {
+		i, _ := v.Info(in.Addr)
+		loaded := i != nil && !i.Loading
+		if loaded && lineage.MaintainedByCluster(v, in) && lineage.HasGroupHistory(v, i) && !lineage.TakenByOutsideMaster(v, in.Addr, i) {
 			return steps.EndMaintenance{Instance: in.Addr, UntilMs: in.Maintenance.UntilMs, Revision: v.Master.Revision}
 		}
 	}

@@ -30,13 +30,17 @@ func QuarantineEnabled(v observed.View) bool {
 func NextQuarantine(v observed.View, among func(raftfsm.Addr) bool) steps.Step {
 	m := v.Master
 	master, masterFresh := v.Info(m.Address)
-	if !QuarantineEnabled(v) || IsSuspended(m) || m.IsODown() || master == nil || master.Role != raftfsm.RoleMaster || master.Loading {
+	serving := !m.IsODown() && master != nil && master.Role == raftfsm.RoleMaster && !master.Loading
+	if !QuarantineEnabled(v) || IsSuspended(m) || !serving {
 		return nil
 	}
 	disputed := len(m.VotesAgainst(m.Address)) > 0
 	for _, in := range v.Replicas() {
 		i, fresh := v.Info(in.Addr)
-		if i == nil || !among(in.Addr) || disputed && !lineage.TargetsMaster(m, i) || v.Memory.Follow.InBackoff(in.Addr, v.Now) {
+		if i == nil || !among(in.Addr) {
+			continue
+		}
+		if disputed && !lineage.TargetsMaster(m, i) || v.Memory.Follow.InBackoff(in.Addr, v.Now) {
 			continue
 		}
 		q := EvidenceToQuarantine(v, in.Addr, i, master)
