@@ -161,9 +161,9 @@ func adoptExternalPromotion(v observed.View) steps.Step {
 		if o == nil || !fresh || other.Addr == successor || o.ReplID == i.ReplID {
 			continue
 		}
-		if lacks := describeMissingData(v, in, i, other, o); lacks != "" {
+		if missing := describeMissingData(v, in, i, other, o); missing != "" {
 			return steps.Hold{Reason: fmt.Sprintf("replica %s was promoted while %s was down, but %s has %s",
-				successor, v.Master.Address, other.Addr, lacks)}
+				successor, v.Master.Address, other.Addr, missing)}
 		}
 	}
 	return steps.Adopt{Address: successor, Reason: fmt.Sprintf("it was already promoted from a replica to master, and %s is down", v.Master.Address)}
@@ -198,19 +198,19 @@ func isUsedAsMaster(v observed.View, successor raftfsm.Addr) bool {
 // have a history that the master has lost, they are compared in that history.
 func describeMissingData(v observed.View, successor raftfsm.Instance, i *detector.Info, other raftfsm.Instance, o *detector.Info) string {
 	own, its := lineage.Classify(v, successor, i), lineage.Classify(v, other, o)
-	had, taken := its.Shared, own.Shared
+	otherOffset, promotedOffset := its.Shared, own.Shared
 	switch {
 	case its.Relation == lineage.None:
 		return ""
 	case its.Relation == lineage.Orphaned && own.Relation == lineage.Orphaned && o.ReplID == i.ReplID2:
-		had, taken = o.Offset, i.SecondOffset-1
+		otherOffset, promotedOffset = o.Offset, i.SecondOffset-1
 	case its.Relation == lineage.Orphaned || own.Relation == lineage.Orphaned || own.Relation == lineage.None:
 		return "data that cannot be compared with the promoted instance's data"
 	}
-	if had <= taken {
+	if otherOffset <= promotedOffset {
 		return ""
 	}
-	return fmt.Sprintf("%d bytes of writes that the promoted instance never received", had-taken)
+	return fmt.Sprintf("%d bytes of writes that the promoted instance never received", otherOffset-promotedOffset)
 }
 
 // transferOrRemeasure returns the step for a due failover that has no candidate. It transfers

@@ -107,15 +107,15 @@ func (c QuorumCheck) OK() bool { return c.QuorumOK && c.MajorityOK }
 
 // Text returns Redis Sentinel's reply to CKQUORUM, without the leading OK or NOQUORUM.
 func (c QuorumCheck) Text() string {
-	words := []string{fmt.Sprintf("%d usable Sentinels", c.Usable)}
+	sentences := []string{fmt.Sprintf("%d usable Sentinels", c.Usable)}
 	if c.OK() {
-		words = append(words, "Quorum and failover authorization can be reached")
+		sentences = append(sentences, "Quorum and failover authorization can be reached")
 	}
 	if !c.QuorumOK {
-		words = append(words, "Not enough available Sentinels to reach the specified quorum for this master")
+		sentences = append(sentences, "Not enough available Sentinels to reach the specified quorum for this master")
 	}
 	if !c.MajorityOK {
-		words = append(words, "Not enough available Sentinels to reach the majority and authorize a failover")
+		sentences = append(sentences, "Not enough available Sentinels to reach the majority and authorize a failover")
 	}
-	return strings.Join(words, ". ")
+	return strings.Join(sentences, ". ")
 }

@@ -175,12 +175,12 @@ func (c *cluster) vote(n *node) {
 	for _, in := range m.Instances {
 		held := slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return v.Node == n.id && v.Instance == in.Addr })
 		o := n.obs[in.Addr]
-		verdict := &raftlogv1.Verdict{Master: m.Name, Instance: in.Addr.Proto(), Generation: m.Generation, Cause: o.Cause}
+		report := &raftlogv1.Verdict{Master: m.Name, Instance: in.Addr.Proto(), Generation: m.Generation, Cause: o.Cause}
 		switch {
 		case o.Down && !held:
-			r.Down = append(r.Down, verdict)
+			r.Down = append(r.Down, report)
 		case !o.Down && held && o.Judged():
-			r.Up = append(r.Up, verdict)
+			r.Up = append(r.Up, report)
 		}
 	}
 	if len(r.GetDown())+len(r.GetUp()) > 0 {

@@ -18,20 +18,20 @@ import (
 // of min-replicas-to-write. INFO shows how many replicas are in sync, but only whether the setting
 // is 0. The required number is known only if the fence has set it.
 func writeRejectionWarnings(v observed.View) []Blocker {
-	m, needs := v.Master, 1
+	m, required := v.Master, 1
 	master, _ := v.Info(m.Address)
 	if master == nil || master.Role != raftfsm.RoleMaster || !master.LimitsWrites {
 		return nil
 	}
 	if m.Fence != nil {
-		needs = max(needs, len(m.Fence.Replicas))
+		required = max(required, len(m.Fence.Replicas))
 	}
-	mend := fmt.Sprintf("To accept writes anyway, run CONFIG SET min-replicas-to-write 0 on %s", m.Address)
+	remedy := fmt.Sprintf("To accept writes anyway, run CONFIG SET min-replicas-to-write 0 on %s", m.Address)
 	switch good := master.GoodReplicas; {
-	case good < needs:
-		return []Blocker{{BlockWritesRefused, fmt.Sprintf("%s rejects all writes (NOREPLICAS): it has %s in sync, fewer than min-replicas-to-write requires. %s", m.Address, text.Count(good, "replica"), mend)}}
+	case good < required:
+		return []Blocker{{BlockWritesRefused, fmt.Sprintf("%s rejects all writes (NOREPLICAS): it has %s in sync, fewer than min-replicas-to-write requires. %s", m.Address, text.Count(good, "replica"), remedy)}}
 	case m.Fence == nil && good < len(m.Replicas()):
-		return []Blocker{{BlockWritesLimited, fmt.Sprintf("%s has only %s in sync. If its min-replicas-to-write is higher, it rejects all writes (NOREPLICAS). %s", m.Address, text.Count(good, "replica"), mend)}}
+		return []Blocker{{BlockWritesLimited, fmt.Sprintf("%s has only %s in sync. If its min-replicas-to-write is higher, it rejects all writes (NOREPLICAS). %s", m.Address, text.Count(good, "replica"), remedy)}}
 	}
 	return nil
 }
@@ -67,10 +67,10 @@ func (r Readiness) Faults() []Blocker {
 // OK or NOQUORUM.
 func (r Readiness) CheckQuorum() (ok bool, text string) {
 	var why []string
-	verdict := "A failover would lose writes now"
+	summary := "A failover would lose writes now"
 	for _, b := range r.Faults() {
 		if b.Code != BlockReplication || !r.lossy {
-			verdict = "No failover could succeed now"
+			summary = "No failover could succeed now"
 		}
 		// Sentinel's own text covers these
 		if b.Code != BlockVotersUnheard && b.Code != BlockQuorumImpossible && b.Code != BlockNoLeader {
@@ -84,7 +84,7 @@ func (r Readiness) CheckQuorum() (ok bool, text string) {
 	if r.Quorum.OK() { // omit "can be reached", or the reader would stop there
 		text = fmt.Sprintf("%d usable Sentinels", r.Quorum.Usable)
 	}
-	return false, text + ". " + verdict + ": " + strings.Join(why, "; ")
+	return false, text + ". " + summary + ": " + strings.Join(why, "; ")
 }
 
 // Ready predicts, from the state and the latest observations, whether a failover would succeed. It
@@ -110,8 +110,8 @@ func Ready(v observed.View) Readiness {
 	}
 	if slices.ContainsFunc(without, func(b Blocker) bool { return b.Code == BlockReplication }) {
 		if best := candidates.Select(v, raftfsm.Addr{}).Best; !best.IsZero() {
-			lacks, known := candidates.MissingWrites(v, best)
-			r.Complete = known && lacks <= candidates.MaxImmediateLoss(v.Master.Options)
+			missingWrites, known := candidates.MissingWrites(v, best)
+			r.Complete = known && missingWrites <= candidates.MaxImmediateLoss(v.Master.Options)
 			r.lossy = known && dataWaitReason(r.next) == ""
 		}
 	}
@@ -191,11 +191,11 @@ func votersNotProbing(v observed.View) []string {
 		if !v.State.IsVoter(id) {
 			continue
 		}
-		blind := slices.Contains(v.NotProbing, id)
+		getsNoReplies := slices.Contains(v.NotProbing, id)
 		for _, vote := range m.Votes {
-			blind = blind || vote.Node == id && vote.Instance == m.Address && raftfsm.Counts(vote.Cause)
+			getsNoReplies = getsNoReplies || vote.Node == id && vote.Instance == m.Address && raftfsm.Counts(vote.Cause)
 		}
-		if blind {
+		if getsNoReplies {
 			out = append(out, v.State.NodeName(id))
 		}
 	}
@@ -225,7 +225,7 @@ func unknownReplicaBlocker(v observed.View) (Blocker, bool) {
 // faults of the other replicas as warnings. Otherwise it returns blockers that explain why none
 // could.
 func replicaBlockers(v observed.View) (blockers, warnings []Blocker) {
-	m, able := v.Master, false
+	m, hasEligible := v.Master, false
 	if len(m.Instances) < 2 {
 		if b, is := unknownReplicaBlocker(v); is {
 			return []Blocker{b}, nil
@@ -242,12 +242,12 @@ func replicaBlockers(v observed.View) (blockers, warnings []Blocker) {
 			broken = append(broken, b)
 			continue
 		}
-		if !able {
+		if !hasEligible {
 			code, _ := candidates.CheckAutomatic(v, *in, o)
-			able = code == ""
+			hasEligible = code == ""
 		}
 	}
-	if able {
+	if hasEligible {
 		return nil, broken
 	}
 	blockers = noCandidateBlockers(v, candidates.Select(v, raftfsm.Addr{}), raftfsm.Addr{})
@@ -267,9 +267,9 @@ func replicaFault(v observed.View, a raftfsm.Addr, o detector.Observation) (Bloc
 			"it cannot reach the master or cannot authenticate, so check its log, masterauth and masteruser",
 			a, o.Info.MasterHost, o.Info.MasterPort, cut.Truncate(time.Second))}, true
 	case o.Info != nil && o.Info.MasterLinkUp && v.RespondedRecently(v.Master.Address) && candidates.IsLagging(v, o):
-		lacks, _ := candidates.MissingWrites(v, a)
+		missingWrites, _ := candidates.MissingWrites(v, a)
 		return Blocker{BlockReplication, fmt.Sprintf("replica %s has a replication lag of %s, although its link to %s:%d is up; "+
-			"check the replica's load and its network path to the master", a, lacks.Round(time.Second), o.Info.MasterHost, o.Info.MasterPort)}, true
+			"check the replica's load and its network path to the master", a, missingWrites.Round(time.Second), o.Info.MasterHost, o.Info.MasterPort)}, true
 	case len(o.Denied) > 0:
 		return Blocker{BlockRights, fmt.Sprintf("replica %s does not allow sentineld to run %s, which a failover needs; grant the missing ACL permissions to sentineld's user",
 			a, strings.ToUpper(strings.Join(o.Denied, ", ")))}, true

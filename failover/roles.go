@@ -249,17 +249,17 @@ func handleMasterAsReplica(v observed.View, master *detector.Info, masters []raf
 	if lineage.SteppedDownInAbortedFailover(v, master) {
 		return steps.Reappoint{Reason: fmt.Sprintf("the failover was aborted, and %s is still a replica", m.Address)}
 	}
-	patience := m.Options.DownAfter // an operator may be in the middle of a manual switchover
+	gracePeriod := m.Options.DownAfter // an operator may be in the middle of a manual switchover
 	if v.MasterRecord().RoleBefore == raftfsm.RoleMaster {
-		patience = min(patience, restartedAsReplicaWait)
+		gracePeriod = min(gracePeriod, restartedAsReplicaWait)
 	}
 	if demotionRacedFailover(v) {
-		patience = min(patience, racedFailoverWait)
+		gracePeriod = min(gracePeriod, racedFailoverWait)
 	}
-	if wait := v.Now.Sub(v.Memory.Master.ReplicaSince); wait < patience {
+	if wait := v.Now.Sub(v.Memory.Master.ReplicaSince); wait < gracePeriod {
 		return steps.Measure{
 			Instances: v.AllAddrs(), Reason: "the master reports that it is a replica",
-			For: min(v.ProbePeriod(), patience-wait),
+			For: min(v.ProbePeriod(), gracePeriod-wait),
 		}
 	}
 	at, _ := raftfsm.NewAddr(master.MasterHost, master.MasterPort)

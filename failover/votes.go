@@ -14,8 +14,8 @@ import (
 // [observed.VoteGracePeriod] and has not responded to this node recently.
 func confirmedVotes(v observed.View) int {
 	o, _ := v.Observe(v.Master.Address)
-	stood := !v.Memory.Master.DownSince.IsZero() && v.Now.Sub(v.Memory.Master.DownSince) >= observed.VoteGracePeriod
-	believed := o.Down || stood && !v.RespondedRecently(v.Master.Address)
+	graceExpired := !v.Memory.Master.DownSince.IsZero() && v.Now.Sub(v.Memory.Master.DownSince) >= observed.VoteGracePeriod
+	trustOldVotes := o.Down || graceExpired && !v.RespondedRecently(v.Master.Address)
 	n := 0
 	for _, vote := range v.Master.VotesAgainst(v.Master.Address) {
 		old := vote.Index <= v.LeadershipIndex
@@ -23,7 +23,7 @@ func confirmedVotes(v observed.View) int {
 		case !raftfsm.Counts(vote.Cause) || !v.State.IsVoter(vote.Node) || !v.Renewed[vote.Node]:
 		case vote.Node == v.Self && !o.Down:
 			// this node's own vote no longer matches what it observes
-		case old && !believed:
+		case old && !trustOldVotes:
 		default:
 			n++
 		}

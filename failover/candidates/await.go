@@ -27,7 +27,7 @@ const ToleratedLag = 10 * time.Second
 // MissingWrites returns the period of writes that a replica is missing: the time from the first
 // missing write to the master's last reply. It is 0 if nothing is missing. The result ok is false
 // if this node has not observed enough to know. The replica's INFO must have been read.
-func MissingWrites(v observed.View, replica raftfsm.Addr) (lacks time.Duration, ok bool) {
+func MissingWrites(v observed.View, replica raftfsm.Addr) (missing time.Duration, ok bool) {
 	r, _ := v.Observe(replica)
 	o, _ := v.Observe(v.Master.Address)
 	first, ok := o.Writes.Lacks(r.Info.History(), r.InfoAt)
@@ -119,23 +119,23 @@ func PlanAwait(v observed.View, best raftfsm.Addr) *raftfsm.Await {
 	if m.Await != nil {
 		out.SinceMs = m.Await.SinceMs
 	}
-	lacks, ok := MissingWrites(v, best)
+	missing, ok := MissingWrites(v, best)
 	known := m.Await != nil && m.Await.Replica == best
 	// prefer the figure from the leader that saw the master last
-	if known && (!ok || lacks > ToleratedLag) {
-		lacks, ok = time.Duration(m.Await.LacksMs)*time.Millisecond, true
+	if known && (!ok || missing > ToleratedLag) {
+		missing, ok = time.Duration(m.Await.LacksMs)*time.Millisecond, true
 	}
 	if !ok {
 		return nil
 	}
-	out.LacksMs = lacks.Milliseconds()
+	out.LacksMs = missing.Milliseconds()
 	switch most := m.Options.MaxFailoverLoss; {
-	case most > 0 && lacks > most:
+	case most > 0 && missing > most:
 		return &out
-	case lacks <= ToleratedLag || !known && persistedCopyHolder(v, i).IsZero():
+	case missing <= ToleratedLag || !known && persistedCopyHolder(v, i).IsZero():
 		return nil
 	}
-	out.UntilMs = out.SinceMs + min(lacks, observed.FailoverTimeout(m.Options)).Milliseconds()
+	out.UntilMs = out.SinceMs + min(missing, observed.FailoverTimeout(m.Options)).Milliseconds()
 	return &out
 }
 

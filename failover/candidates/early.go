@@ -72,8 +72,8 @@ func DroppedWrites(v observed.View, replica raftfsm.Addr) raftfsm.Dropped {
 	if o, _ := v.Observe(replica); o.Info == nil {
 		return raftfsm.Dropped{}
 	}
-	lacks, known := MissingWrites(v, replica)
-	if lacks <= ToleratedLag && isUpToDate(v, replica) {
+	missing, known := MissingWrites(v, replica)
+	if missing <= ToleratedLag && isUpToDate(v, replica) {
 		return raftfsm.Dropped{Known: true}
 	}
 	if !known {
@@ -81,5 +81,5 @@ func DroppedWrites(v observed.View, replica raftfsm.Addr) raftfsm.Dropped {
 	}
 	// The master may have taken writes after it was last read, so a disconnected replica is never
 	// known to miss none.
-	return raftfsm.Dropped{Known: true, Period: max(lacks, time.Millisecond)}
+	return raftfsm.Dropped{Known: true, Period: max(missing, time.Millisecond)}
 }

@@ -94,14 +94,14 @@ func CheckAutomatic(v observed.View, in raftfsm.Instance, o detector.Observation
 func SelectManual(v observed.View, to raftfsm.Addr) Selection { return SelectWith(v, to, checkReplica) }
 
 // SelectWith is [Select] with a custom eligibility check, which returns a rejection code or "".
-func SelectWith(v observed.View, to raftfsm.Addr, judge func(observed.View, raftfsm.Instance, detector.Observation) (code, detail string)) Selection {
+func SelectWith(v observed.View, to raftfsm.Addr, check func(observed.View, raftfsm.Instance, detector.Observation) (code, detail string)) Selection {
 	var sel Selection
-	var able []contender
-	var unable []raftfsm.Candidate
+	var eligible []contender
+	var rejected []raftfsm.Candidate
 	for _, in := range v.Master.Replicas() {
 		o, _ := v.Observe(in.Addr)
 		c := newCandidate(v, in, o)
-		code, detail := judge(v, in, o)
+		code, detail := check(v, in, o)
 		if !to.IsZero() && to != in.Addr {
 			code, detail = rejectNotRequested(to, detail)
 		}
@@ -110,39 +110,39 @@ func SelectWith(v observed.View, to raftfsm.Addr, judge func(observed.View, raft
 		}
 		if code != "" {
 			c.Rejection, c.Detail = code, detail
-			unable = append(unable, c)
+			rejected = append(rejected, c)
 			continue
 		}
 		c.Detail = detail
-		lacks, known := MissingWrites(v, in.Addr)
-		cut := lacks
+		missing, known := MissingWrites(v, in.Addr)
+		cut := missing
 		if !known {
 			cut = linkDownTime(v, o)
 		}
-		if lacks <= ToleratedLag {
-			lacks = 0
+		if missing <= ToleratedLag {
+			missing = 0
 		}
-		able = append(able, contender{
-			missingWrites: lacks.Truncate(time.Second),
+		eligible = append(eligible, contender{
+			missingWrites: missing.Truncate(time.Second),
 			Candidate:     c, Data: lineage.Classify(v, in, o.Info), failures: v.Memory.Attempts.Failed[in.Addr],
 			votes: v.State.DownVotes(v.Master, in.Addr), disconnected: cut, missingModules: MissingModules(v, in.Addr), upToDate: isUpToDate(v, in.Addr),
 		})
-		if last := &able[len(able)-1]; last.Relation == lineage.Older {
+		if last := &eligible[len(eligible)-1]; last.Relation == lineage.Older {
 			last.keys = o.Info.Keys
 		}
 	}
-	rank(able, v.Master.Options)
-	for i, c := range able {
+	rank(eligible, v.Master.Options)
+	for i, c := range eligible {
 		if i == 0 {
 			sel.Best, sel.OK = c.Addr, true
 			c.Chosen = true
 		} else {
-			c.Rejection, c.Detail = RejectOutranked, outrankedReason(able[0], c)
+			c.Rejection, c.Detail = RejectOutranked, outrankedReason(eligible[0], c)
 		}
 		sel.Candidates = append(sel.Candidates, c.Candidate)
 	}
-	slices.SortFunc(unable, func(a, b raftfsm.Candidate) int { return a.Addr.Compare(b.Addr) })
-	sel.Candidates = append(sel.Candidates, unable...)
+	slices.SortFunc(rejected, func(a, b raftfsm.Candidate) int { return a.Addr.Compare(b.Addr) })
+	sel.Candidates = append(sel.Candidates, rejected...)
 	return sel
 }
 
@@ -171,17 +171,17 @@ func linkDownTime(v observed.View, o detector.Observation) time.Duration {
 
 // rank sorts the contenders, best first. It first computes how much longer each one was
 // disconnected than the best of them.
-func rank(able []contender, o raftfsm.Options) {
+func rank(eligible []contender, o raftfsm.Options) {
 	best := time.Duration(math.MaxInt64)
-	for _, c := range able {
+	for _, c := range eligible {
 		best = min(best, c.disconnected)
 	}
-	for i := range able {
-		if over := able[i].disconnected - best; over > detector.LinkSlack {
-			able[i].extraDisconnected, able[i].longDisconnected = over.Truncate(time.Second), over > detector.LinkSlack+10*o.DownAfter
+	for i := range eligible {
+		if over := eligible[i].disconnected - best; over > detector.LinkSlack {
+			eligible[i].extraDisconnected, eligible[i].longDisconnected = over.Truncate(time.Second), over > detector.LinkSlack+10*o.DownAfter
 		}
 	}
-	slices.SortFunc(able, compareContenders)
+	slices.SortFunc(eligible, compareContenders)
 }
 
 // compareContenders orders contenders by the keys that [Select] lists. [outrankedReason] must test

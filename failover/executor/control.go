@@ -91,15 +91,15 @@ func (b *borrowedConn) Close() error {
 
 // borrow returns the probe's connection to an instance that accepts no new connection, for example
 // because it has reached maxclients, its name no longer resolves, or its password has changed. The
-// argument undialled is the error of the failed dial.
-func (d *duties) borrow(ctx context.Context, a raftfsm.Addr, undialled error) (Conn, error) {
+// argument dialErr is the error of the failed dial.
+func (d *duties) borrow(ctx context.Context, a raftfsm.Addr, dialErr error) (Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	c, giveBack, err := d.e.o.Fleet.Lend(ctx, a)
 	if err != nil {
-		return nil, fmt.Errorf("%w; %w", undialled, err)
+		return nil, fmt.Errorf("%w; %w", dialErr, err)
 	}
-	d.e.o.Log.Warn("cannot open a new connection; using the probe's connection", "instance", a.String(), "error", undialled)
+	d.e.o.Log.Warn("cannot open a new connection; using the probe's connection", "instance", a.String(), "error", dialErr)
 	return &borrowedConn{Conn: c, release: giveBack}, nil
 }
 

@@ -77,11 +77,11 @@ func (d *duties) allowWritesWithoutReplicas(ctx context.Context, s *group, m *ra
 		return
 	}
 	s.memory.Fence.Applied, s.memory.Fence.HasOwnLimits = observed.AppliedLimits{}, nil
-	alone := raftfsm.WriteLimits{MaxLag: uint32(fence.MaxLag(m.Options) / time.Second)}
-	if err := d.setLimits(ctx, c, alone); err != nil {
+	noReplicas := raftfsm.WriteLimits{MaxLag: uint32(fence.MaxLag(m.Options) / time.Second)}
+	if err := d.setLimits(ctx, c, noReplicas); err != nil {
 		d.e.o.Log.Warn("the new master rejects writes until a replica is in sync", "master", m.Name, "instance", a.String(), "error", err)
 	} else if o, ok := d.observer(s)(a); ok && o.Info != nil {
-		s.memory.Fence.Applied = observed.AppliedLimits{RunID: o.Info.RunID, WriteLimits: alone, At: time.Now()}
+		s.memory.Fence.Applied = observed.AppliedLimits{RunID: o.Info.RunID, WriteLimits: noReplicas, At: time.Now()}
 	}
 }
 

@@ -39,9 +39,9 @@ func (d *duties) promote(ctx context.Context, s *group, m *raftfsm.Master, step 
 		return nil
 	case already:
 	case failover.MayHandOver(d.viewOf(s, d.e.o.Cluster.State(), m), f):
-		var handed *detector.Info
-		if c, handed = d.tryHandOver(ctx, s, m, f, c, stepLog); handed != nil {
-			info = handed
+		var promoted *detector.Info
+		if c, promoted = d.tryHandOver(ctx, s, m, f, c, stepLog); promoted != nil {
+			info = promoted
 			break
 		}
 		if c == nil {
@@ -139,8 +139,8 @@ func (d *duties) isStillWanted(s *group, f *raftfsm.Failover) bool {
 	if !ok || m.Failover == nil || m.Failover.Epoch != f.Epoch || m.Failover.Switched {
 		return false
 	}
-	_, called := failover.Next(d.viewOf(s, st, m)).(steps.End)
-	return !called
+	_, aborted := failover.Next(d.viewOf(s, st, m)).(steps.End)
+	return !aborted
 }
 
 // switchMaster commits the promoted candidate as the master, which ends the urgent part of a

@@ -146,11 +146,11 @@ func (r *resolver) lookUp(ctx context.Context, host string) []string {
 
 // usableIPs returns the addresses from a lookup that can be given to a client, in their original
 // order. It omits loopback addresses if noLoopback is set.
-func usableIPs(found []string, foreign bool) []string {
+func usableIPs(found []string, noLoopback bool) []string {
 	var out []string
 	for _, text := range found {
 		a, err := netip.ParseAddr(text)
-		if ip := a.Unmap(); err == nil && raftfsm.IsIP(ip.String()) && !(foreign && ip.IsLoopback()) {
+		if ip := a.Unmap(); err == nil && raftfsm.IsIP(ip.String()) && !(noLoopback && ip.IsLoopback()) {
 			out = append(out, ip.String())
 		}
 	}

@@ -121,12 +121,12 @@ func (d *duties) tryHandOver(ctx context.Context, s *group, m *raftfsm.Master, f
 	}
 	h.old = old
 	defer s.keepConn(f.From, old)
-	says, err := h.info(ctx, cand)
+	candInfo, err := h.info(ctx, cand)
 	if err == nil {
-		says, err = h.proceed(ctx, shortCatchUpTimeout, infoPair{is, says})
+		candInfo, err = h.proceed(ctx, shortCatchUpTimeout, infoPair{is, candInfo})
 	}
 	if err == nil {
-		return h.cand, says
+		return h.cand, candInfo
 	}
 	// As a replica, the old master would resync from the candidate. Promote it again, so that it is
 	// demoted later, when its writes can be counted and saved.
@@ -396,8 +396,8 @@ func (h *handover) promote(ctx context.Context) (*detector.Info, error) {
 		h.cand = nil
 		again, cancel := context.WithTimeout(ctx, exchangeTimeout)
 		defer cancel()
-		c, now, lookErr := h.d.openControl(again, h.s, h.m, h.f.To)
-		if lookErr != nil {
+		c, now, controlErr := h.d.openControl(again, h.s, h.m, h.f.To)
+		if controlErr != nil {
 			return nil, fmt.Errorf("candidate %s was not promoted: %w", h.f.To, err)
 		}
 		h.cand, info = c, now

@@ -11,11 +11,11 @@ const TimeFormat = "15:04:05.000 UTC"
 
 // JoinAddrs formats addresses as a comma-separated list, and shortens a long list.
 func JoinAddrs(addrs []raftfsm.Addr) string {
-	words := make([]string, len(addrs))
+	parts := make([]string, len(addrs))
 	for i, a := range addrs {
-		words[i] = a.String()
+		parts[i] = a.String()
 	}
-	return text.Few(words, ", ")
+	return text.Few(parts, ", ")
 }
 
 // IsKnownID reports whether id is a real replication ID, and not empty or all zeros.

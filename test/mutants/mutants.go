@@ -93,7 +93,7 @@ var mutants = []mutant{
 	},
 
 	{
-		"a replica is promoted on a reading that is ten times too old", "failover/candidates/judge.go",
+		"a replica is promoted on a reading that is ten times too old", "failover/candidates/eligibility.go",
 		"case age > v.MaxInfoAge():", "case age > 10*v.MaxInfoAge():",
 	},
 	{
@@ -102,14 +102,14 @@ var mutants = []mutant{
 	},
 	{
 		"a max-failover-loss below 10 s is passed over", "failover/candidates/await.go",
-		"case most > 0 && lacks > most:", "case most > 0 && lacks > max(most, ToleratedLag):",
+		"case most > 0 && missing > most:", "case most > 0 && missing > max(most, ToleratedLag):",
 	},
 	{
 		"a new leader believes the votes of before its leadership", "failover/votes.go",
 		"old := vote.Index <= v.LeadershipIndex", "old := false",
 	},
 	{
-		"a failover whose master is back goes on, once its candidate is promoted", "failover/unswitched.go",
+		"a failover whose master is back goes on, once its candidate is promoted", "failover/before_switch.go",
 		"case !m.IsODown() && v.MasterRecord().Role", "case !promoted && !m.IsODown() && v.MasterRecord().Role",
 	},
 	{

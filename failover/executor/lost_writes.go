@@ -56,12 +56,12 @@ func (d *duties) keepWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 	k := &keepTask{done: make(chan struct{})}
 	f := lastSwitchFrom(m, a)
 	offset, earlier, known := lineage.LostWritesOffset(m, f, old, master)
-	var unstopped error
+	var stopErr error
 	if known {
 		if old.Offset >= offset {
 			_ = c.MarkDatabase(ctx, old.Database) // on failure, the database is reported as unknown
 		}
-		k.limited, unstopped = d.stopWrites(ctx, m, a, c)
+		k.limited, stopErr = d.stopWrites(ctx, m, a, c)
 	}
 	d.workers.Go(func() {
 		defer cancel()
@@ -74,8 +74,8 @@ func (d *duties) keepWrites(ctx context.Context, m *raftfsm.Master, a raftfsm.Ad
 			// otherwise it restarted without its data, which the new master has
 			l.err = errDivergenceUnknown
 		}
-		if l.err == nil && l.Commands+l.Deletions > 0 && unstopped != nil {
-			l.err = fmt.Errorf("its writes could not be stopped: %w", unstopped)
+		if l.err == nil && l.Commands+l.Deletions > 0 && stopErr != nil {
+			l.err = fmt.Errorf("its writes could not be stopped: %w", stopErr)
 		}
 		k.complete = l.err == nil && l.Commands+l.Deletions > 0
 		k.files = l.files()
