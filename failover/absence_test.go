@@ -11,7 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// states commits what an instance was last seen to say of itself.
+// states commits the facts from the last observed INFO of an instance.
 func (s *scene) states(a raftfsm.Addr) {
 	s.t.Helper()
 	i, in := s.obs[a].Info, s.master().Record(a)
@@ -20,7 +20,7 @@ func (s *scene) states(a raftfsm.Addr) {
 	})
 }
 
-// secondMaster returns what is done about a second master.
+// secondMaster returns what the rules do about a second master.
 func secondMaster(s *scene) string {
 	switch step := s.next().(type) {
 	case steps.Adopt:
@@ -37,8 +37,9 @@ func secondMaster(s *scene) string {
 	return ""
 }
 
-// The master was restarted between two looks at it, and a replica that is read next was promoted meanwhile. Once all were seen to follow since, one that is
-// promoted is promoted beside a master that is there.
+// The master restarted between two readings, and a replica was promoted during that unobserved
+// outage. Once all replicas have been seen to replicate again, a later promotion counts as a second
+// master next to a live one.
 func TestAnAbsenceThatWasNotSeen(t *testing.T) {
 	for _, seen := range []bool{false, true} {
 		s := newScene(t, 2)
@@ -61,7 +62,8 @@ func TestAnAbsenceThatWasNotSeen(t *testing.T) {
 	}
 }
 
-// The master was restarted after it was decided to demote another, and before that one is reported.
+// The master restarts after the decision to demote another instance, but before the command is
+// sent.
 func TestNobodyIsDemotedForAnotherProcess(t *testing.T) {
 	s := newScene(t, 2)
 	s.next()

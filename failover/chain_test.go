@@ -11,7 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// fail is a failed attempt on the failover's candidate.
+// fail records a failed promotion of the failover's candidate.
 func (s *scene) fail() {
 	failed := maps.Clone(s.v.Memory.Attempts.Failed)
 	if failed == nil {
@@ -21,7 +21,8 @@ func (s *scene) fail() {
 	s.v.Memory.Attempts.Failed, s.v.Memory.Attempts.LastFailedAt = failed, s.now
 }
 
-// Every candidate refuses for an hour: failovers come ever more slowly, say briefly why, and end with failover-timeout.
+// Every candidate refuses for an hour. The failovers become less frequent, have short reasons, and
+// end at failover-timeout.
 func TestFailoversOfAChainAreFewAndBounded(t *testing.T) {
 	s := newScene(t, 2, "failover-timeout", "60000")
 	s.down(addr(1), "a", "b")
@@ -53,7 +54,7 @@ func TestFailoversOfAChainAreFewAndBounded(t *testing.T) {
 	}
 }
 
-// 128 steps are all that a record holds: the failover is closed all the same.
+// A failover records at most 128 steps, and is closed even if its record is full.
 func TestFullFailoverIsClosed(t *testing.T) {
 	s := newScene(t, 2)
 	s.down(addr(1), "a", "b")

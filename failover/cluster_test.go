@@ -13,45 +13,49 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// cluster is a scene whose instances are models of Redis, and whose three nodes probe them, vote, and do what Next says.
+// cluster is a scene with simulated Redis instances, and three nodes that probe them, vote, and
+// perform the steps that Next returns.
 type cluster struct {
 	*scene
 	servers []*redis
 	nodes   []*node
 	leader  *node
 	pinged  time.Time
-	// wait is why nothing is done now; "" where there is nothing to do.
+	// wait is why the leader is waiting, or "" if there is nothing to do.
 	wait string
-	// cared: the next step depends on what is observed. lookAt is when the group is looked at again in any case, index the state's when it was last.
+	// cared is set if the next step depends on observations. lookAt is when the group is evaluated
+	// again in any case, and index is the state's index at the last evaluation.
 	cared  bool
 	lookAt time.Time
 	index  uint64
-	calm   int // looks at which nothing has happened
+	calm   int // rounds in which nothing has happened
 	backup *raftfsm.State
-	// dieAt is what the leader does last before it dies; "" where it lives on.
+	// dieAt is the leader's last action before it dies, or "" if it survives.
 	dieAt string
-	// leaderless: no node leads.
+	// leaderless is set while no node leads.
 	leaderless bool
-	moved      time.Time // when leadership was given away last
-	restless   bool      // after every step another node leads
-	failures   int       // steps in a row that did not come to their end
-	notBefore  time.Time // when the next one is tried
-	// played are the events of a random schedule that happened, faultless is for how long nothing has been wrong since.
+	moved      time.Time // when leadership was last transferred
+	restless   bool      // the leader changes after every step
+	failures   int       // consecutive failed steps
+	notBefore  time.Time // when the next step may be tried
+	// played holds the events of a random schedule that have happened. faultless is how long there
+	// has been no fault since.
 	played    []string
 	faultless time.Duration
-	// log is what was done. once: nothing more is done when it says anything.
+	// log lists what the cluster did. If once is set, the cluster stops after the first entry.
 	log  strings.Builder
 	once bool
-	// given: the old master of the open failover gave way first.
+	// given is set if the old master of the open failover stepped down first.
 	given bool
-	// emptyChosen: an operator has ended the last hold, which said that the master has no keys, in favour of that master.
+	// emptyChosen is set if the last hold reported an empty master, and an operator chose that
+	// master anyway.
 	emptyChosen bool
 }
 
-// warmUp is for how long a group is watched before a scenario begins: it is found in order then.
+// warmUp is how long a group is monitored before a scenario begins, so that it starts healthy.
 const warmUp = 15 * time.Second
 
-// newCluster has the first of the servers as its master. It is watched for as long as it takes to be found in order.
+// newCluster returns a healthy cluster whose master is the first of the servers.
 func newCluster(t testing.TB, level uint32, servers []*redis, kv ...string) *cluster {
 	c := &cluster{scene: newNodes(t), servers: servers}
 	if level > 1 {
@@ -77,7 +81,7 @@ func newCluster(t testing.TB, level uint32, servers []*redis, kv ...string) *clu
 	return c
 }
 
-// leads makes a node the leader, which remembers nothing.
+// leads makes a node the leader, with an empty memory.
 func (c *cluster) leads(n *node) {
 	c.newLeader()
 	c.failures, c.notBefore = 0, time.Time{}
@@ -92,7 +96,7 @@ func (c *cluster) server(a raftfsm.Addr) *redis {
 	return c.servers[i]
 }
 
-// moves starts an instance at another address. Nobody lives at its former one.
+// moves starts an instance at another address, and leaves its former address unused.
 func (c *cluster) moves(r *redis, to string) {
 	gone := &redis{name: "Former" + r.name, addr: r.addr, absent: true}
 	r.addr, _ = raftfsm.ParseAddr(to)
@@ -109,10 +113,10 @@ func (c *cluster) set(kv ...string) {
 	c.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: set}})
 }
 
-// calmAfter is after how many looks at which nothing happened time goes by in steps of a second.
+// calmAfter is the number of uneventful rounds after which time advances in steps of a second.
 const calmAfter = 100
 
-// pass lets time go by. The leader does what there is to do.
+// pass advances time, while the leader performs any steps that are due.
 func (c *cluster) pass(d time.Duration) {
 	for until := c.now.Add(d); c.now.Before(until) && !(c.once && c.log.Len() > 0); {
 		tick := detector.ProbePeriod(c.master().Options.DownAfter)
@@ -129,7 +133,8 @@ func (c *cluster) pass(d time.Duration) {
 	}
 }
 
-// observeAll has the instances replicate, and the nodes probe them and commit what has changed.
+// observeAll runs one round: the instances replicate, and the nodes probe them and commit any
+// changes.
 func (c *cluster) observeAll() {
 	ping := c.now.Sub(c.pinged) >= 10*time.Second
 	if ping {
@@ -142,7 +147,7 @@ func (c *cluster) observeAll() {
 		r.expireKeys(c.now)
 	}
 	if c.hasLeader() {
-		c.state(c.leader) // what was read the last time
+		c.state(c.leader) // commit what was read in the previous round
 	}
 	c.replicate()
 	c.v.Renewed, c.v.Reachable, c.v.NotProbing, c.v.UnawareOfSwitch = map[string]bool{}, []string{}, nil, nil
@@ -175,10 +180,10 @@ func (c *cluster) observeAll() {
 	}
 }
 
-// hasLeader reports whether a majority of the nodes is there to agree on anything.
+// hasLeader reports whether there is a leader that reaches a majority of the nodes.
 func (c *cluster) hasLeader() bool { return !c.leaderless && 2*len(c.v.Reachable) > len(c.nodes) }
 
-// replicate has every replica take what its master has.
+// replicate brings every replica up to date with its master.
 func (c *cluster) replicate() {
 	for _, r := range c.servers {
 		r.hear(c.server(r.of), c.now)
@@ -190,8 +195,9 @@ func (c *cluster) replicate() {
 	}
 }
 
-// act does what there is to do at this moment. As the executor does, it looks at a group only where the state has changed, the
-// master is silent or restarted, or the next step depends on what is observed; and every 5 s.
+// act performs the steps that are due now. Like the executor, it evaluates a group only every 5 s,
+// unless the state has changed, the master is unresponsive or has restarted, or the next step
+// depends on observations.
 func (c *cluster) act() {
 	if !c.hasLeader() {
 		c.wait = "there is no leader"
@@ -220,7 +226,7 @@ func (c *cluster) act() {
 	}
 }
 
-// step does the next thing, and reports whether there was any but to wait.
+// step performs the next step, and reports whether there was anything to do other than wait.
 func (c *cluster) step() bool {
 	step := c.next()
 	if p, is := step.(steps.Promote); is && c.v.Memory.Follow.InBackoff(p.Failover.To, c.now) {
@@ -261,7 +267,7 @@ func (c *cluster) step() bool {
 	return true
 }
 
-// fail has the group left alone for a moment after a step that did not come to its end.
+// fail delays the next step after a failed one.
 func (c *cluster) fail() {
 	c.failures++
 	c.notBefore = c.now.Add(min(10*time.Millisecond<<min(c.failures-1, 8), 2*time.Second))

@@ -24,7 +24,8 @@ func demotes(t *testing.T, s *scene) bool {
 	return true
 }
 
-// promotedAgain has an instance promoted out of the history id at an offset, and written bytes to since.
+// promotedAgain promotes an instance from the history id at an offset, and then adds the given
+// number of written bytes.
 func promotedAgain(s *scene, a raftfsm.Addr, id string, offset, written int64) {
 	s.see(a, func(o *detector.Observation) {
 		o.Down = false
@@ -33,7 +34,8 @@ func promotedAgain(s *scene, a raftfsm.Addr, id string, offset, written int64) {
 	s.fact(a, raftfsm.RoleMaster, "e"+replID[1:], "")
 }
 
-// The candidate of a failover that was to save data has copied the loss before it was promoted. It is demoted as long as nobody has written to it.
+// The candidate of a restart-guard failover resynced from the empty master before it was promoted.
+// It is demoted as long as no client has written to it.
 func TestACandidateThatCopiedTheLossIsDemoted(t *testing.T) {
 	for keys, want := range map[int64]bool{0: true, 3: false} {
 		s := newScene(t, 2)
@@ -63,8 +65,8 @@ func TestHoldOnlyOnFreshReadings(t *testing.T) {
 	is[steps.Hold](t, s.next())
 }
 
-// What was read of the old master just before a switch says nothing against the new one, however young it is: not to a leader that comes
-// right after it, and not to the one that made it.
+// An INFO of the old master from just before a switch is no evidence against the new master,
+// however recent it is. That applies both to the leader that made the switch and to its successor.
 func TestHoldOnlyOnReadingsSinceTheSwitch(t *testing.T) {
 	end := func(s *scene) {
 		s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_EndFailover{EndFailover: &raftlogv1.EndFailover{
@@ -101,7 +103,8 @@ func TestHoldOnlyOnReadingsSinceTheSwitch(t *testing.T) {
 	}
 }
 
-// Nor does it where a person made another the master, without a failover, and neither does what the master said before.
+// The same applies if an operator chose another master without a failover, and to the new master's
+// own earlier INFO.
 func TestHoldOnlyOnReadingsOfThisMaster(t *testing.T) {
 	s := newScene(t, 1)
 	s.promoted(addr(2), 1001)
@@ -122,7 +125,7 @@ func TestHoldOnlyOnReadingsOfThisMaster(t *testing.T) {
 	is[steps.Hold](t, s.next())
 }
 
-// The votes are of before this leadership, and the master answers this node.
+// The votes predate this leadership, and the master responds to this node.
 func TestOldVotesAgainstAMasterThatAnswers(t *testing.T) {
 	s := newScene(t, 1, "down-after-milliseconds", "30000")
 	s.down(addr(1), "b", "c")
@@ -133,7 +136,8 @@ func TestOldVotesAgainstAMasterThatAnswers(t *testing.T) {
 	}
 }
 
-// A master that has been silent for half of down-after may be about to be voted down: the way to the candidate is opened.
+// A master that has been unresponsive for half of down-after may soon be voted down, so the leader
+// connects to the candidate in advance.
 func TestSilenceIsPreparedFor(t *testing.T) {
 	s := newScene(t, 1)
 	s.see(addr(1), func(o *detector.Observation) { o.LastReply = s.now.Add(-499 * time.Millisecond) })
@@ -146,7 +150,8 @@ func TestSilenceIsPreparedFor(t *testing.T) {
 	is[steps.Rest](t, s.next())
 }
 
-// The leader's own vote counts only while it sees the master down itself, though it has not been taken back in the log yet.
+// The leader's own vote counts only while it sees the master down, even if the vote is not yet
+// withdrawn in the log.
 func TestTheLeadersOwnVoteIsWhatItSees(t *testing.T) {
 	s := newScene(t, 1)
 	s.v.Self, s.v.Renewed = "a", map[string]bool{"a": true, "b": true}
@@ -158,7 +163,8 @@ func TestTheLeadersOwnVoteIsWhatItSees(t *testing.T) {
 	is[steps.Begin](t, s.next())
 }
 
-// The master follows a stranger, and an operator makes it a master again. Its replica shows the new history before the master itself is read: nobody takes its place.
+// The master replicates from an outside server, and an operator promotes it again. Its replica
+// shows the new history before the master itself is read. The master must not be replaced.
 func TestMasterIsReadAfterItsReplicaBeforeItIsReplaced(t *testing.T) {
 	s := newScene(t, 1)
 	s.see(addr(1), func(o *detector.Observation) {

@@ -12,7 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// codes are those of blockers, each of which must say something.
+// codes returns the codes of blockers, and checks that each has a detail.
 func codes(t *testing.T, all []failover.Blocker) []string {
 	t.Helper()
 	var out []string
@@ -25,13 +25,14 @@ func codes(t *testing.T, all []failover.Blocker) []string {
 	return out
 }
 
-// set gives an option of the master its value.
+// set sets an option of the master.
 func set(s *scene, name, value string) {
 	s.t.Helper()
 	s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: name, Value: value}}}}})
 }
 
-// What stands in the way is reported by its code: of a failover first, then of a switchover. The scenarios have the ordinary cases.
+// Blockers are reported by code, first for a failover and then for a switchover. The scenarios
+// cover the common cases.
 func TestBlockers(t *testing.T) {
 	see := func(n int, change func(*scene, *detector.Observation)) func(*scene) {
 		return func(s *scene) { s.see(addr(n), func(o *detector.Observation) { change(s, o) }) }
@@ -130,7 +131,7 @@ func TestBlockers(t *testing.T) {
 	}
 }
 
-// What ckquorum says is by whom the asked node knows to be heard.
+// The reply to CKQUORUM depends on which voters the queried node knows to be reachable.
 func TestCheckQuorum(t *testing.T) {
 	s := newScene(t, 1)
 	for _, c := range []struct {
@@ -156,7 +157,8 @@ func TestCheckQuorum(t *testing.T) {
 	}
 }
 
-// A switchover takes whom it was told to, or nobody; and where the best of a failover is not fit for it, the next.
+// A switchover promotes the requested replica or none. Without a request, it takes the next replica
+// if the best one for a failover is not eligible.
 func TestPreflightChooses(t *testing.T) {
 	s := newScene(t, 2)
 	s.raise(raftfsm.Level)
@@ -182,7 +184,7 @@ func TestPreflightChooses(t *testing.T) {
 	}
 }
 
-// How far a replica is behind is reported by what was seen of both, in one history, and never guessed.
+// Replication lag comes from readings of both instances within one history, and is never guessed.
 func TestBehind(t *testing.T) {
 	for _, c := range []struct {
 		name      string
@@ -267,7 +269,7 @@ func TestBehind(t *testing.T) {
 	}
 }
 
-// A glance takes what was read last for good as long as it is as old as it is where nothing happens, on whichever node.
+// With AllowOldInfo, any node accepts an INFO that is as old as is normal in an idle group.
 func TestGlance(t *testing.T) {
 	for _, c := range []struct {
 		age             time.Duration
@@ -286,7 +288,7 @@ func TestGlance(t *testing.T) {
 	}
 }
 
-// BenchmarkExplain: gauges are made of it for every group at every scrape.
+// BenchmarkExplain matters because every metrics scrape calls Explain for every group.
 func BenchmarkExplain(b *testing.B) {
 	s := newScene(b, 2)
 	s.raise(raftfsm.Level)

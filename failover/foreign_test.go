@@ -11,7 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// other has another master of this cluster at 10.0.0.9.
+// other adds a second monitored master at 10.0.0.9.
 func (s *scene) other() {
 	s.t.Helper()
 	s.apply(&raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
@@ -19,14 +19,15 @@ func (s *scene) other() {
 	}}})
 }
 
-// A replica's address is given to somebody else's Redis once its process is gone. That one is left alone, whoever leads, before the state knows of it and after; the
-// member's own process, and another one that merely has a stale configuration, are told whom to follow.
+// A replica exits, and an unrelated Redis gets its address. Every leader ignores that process,
+// before and after the state records it. The member's own process, and a new one that merely has a
+// stale configuration, are repointed.
 func TestAnAddressIsNotAnIdentity(t *testing.T) {
-	lone := "c" + replID[1:] // what a former master has begun that was restarted
+	lone := "c" + replID[1:] // the history of a former master after its restart
 	for _, c := range []struct {
 		name   string
 		change func(i *detector.Info)
-		want   string // of the step: maintenance, repoint or nothing
+		want   string // the step: maintenance, repoint or nothing
 	}{
 		{"a replica of another master of this cluster", func(i *detector.Info) { i.MasterHost = "10.0.0.9" }, "maintenance"},
 		{"one that copies its data", func(i *detector.Info) {
@@ -59,7 +60,7 @@ func TestAnAddressIsNotAnIdentity(t *testing.T) {
 				s.see(addr(2), func(o *detector.Observation) { o.Info = i })
 				if committed {
 					s.factOf(&raftlogv1.InstanceFacts{Address: addr(2).Proto(), RunId: i.RunID, Role: i.Role, ReplId: i.ReplID, SecondOffset: -1, SyncedReplId: replID})
-					if i.Role == raftfsm.RoleReplica { // else a person has to choose
+					if i.Role == raftfsm.RoleReplica { // otherwise an operator has to choose
 						s.newLeader()
 					}
 				}
@@ -84,7 +85,8 @@ func TestAnAddressIsNotAnIdentity(t *testing.T) {
 	}
 }
 
-// The address of a master that is gone is given to a replica of another one. Its own replica takes its place; where it has none, the stranger is no master of its own.
+// A master exits, and a replica of another master gets its address. The master's own replica
+// replaces it. If it has none, the unrelated process is not made the master.
 func TestAMastersAddressIsSomebodyElses(t *testing.T) {
 	for _, replicas := range []int{0, 1} {
 		s := newScene(t, replicas)

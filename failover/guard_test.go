@@ -10,7 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// What a restarted master says of its data, and what its replicas have, decides whether it is replaced though it answers.
+// Whether a restarted master is replaced although it responds depends on the data that it and its
+// replicas report.
 func TestAMasterThatLostItsData(t *testing.T) {
 	own := "c" + replID[1:] // of the new process
 	sized := func(size int64, and func(*detector.Info)) func(*detector.Info) {
@@ -25,7 +26,7 @@ func TestAMasterThatLostItsData(t *testing.T) {
 	for _, c := range []struct {
 		name             string
 		master, replicas func(i *detector.Info)
-		newNode          bool // it has read none of the instances before
+		newNode          bool // the node has not read any instance before
 		later            time.Duration
 		replaced         bool
 	}{
@@ -131,7 +132,7 @@ func TestAMasterThatLostItsData(t *testing.T) {
 					}
 				})
 			}
-			if c.later > 0 { // as if nobody had looked before
+			if c.later > 0 { // as if the group had not been evaluated before
 				s.view()
 				s.pass(c.later)
 			}
@@ -143,7 +144,7 @@ func TestAMasterThatLostItsData(t *testing.T) {
 			if !begins {
 				return
 			}
-			i := s.obs[addr(1)].Info // what it says of itself is committed meanwhile
+			i := s.obs[addr(1)].Info // its facts are committed in the meantime
 			s.factOf(&raftlogv1.InstanceFacts{Address: addr(1).Proto(), RunId: i.RunID, Role: i.Role, ReplId: i.ReplID, ReplId2: i.ReplID2, SecondOffset: i.SecondOffset})
 			if again, begins := s.next().(steps.Begin); !begins || again.To != b.To {
 				t.Errorf("once the new ids are committed: %#v, want a failover to %s", s.next(), b.To)

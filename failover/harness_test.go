@@ -13,7 +13,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Replication ids of the tests: the group's, and one of nobody here.
+// The replication IDs of the tests: the group's, and an unrelated one.
 const (
 	replID    = "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
 	foreignID = "ffffffffffffffffffffffffffffffffffffffff"
@@ -23,7 +23,8 @@ var start = time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
 
 func addr(n int) raftfsm.Addr { return raftfsm.Addr{Host: fmt.Sprintf("10.0.0.%d", n), Port: 6379} }
 
-// scene is one group under test: the real state machine, and observations as the test wants them.
+// scene is one group under test, with the real state machine and observations that the test
+// controls.
 type scene struct {
 	t   testing.TB
 	st  *raftfsm.State
@@ -32,7 +33,8 @@ type scene struct {
 	v   observed.View
 }
 
-// newScene has the master 10.0.0.1 with replicas 10.0.0.2 and on, all well, down-after 1 s and quorum 2 of 3.
+// newScene returns a healthy group with the master 10.0.0.1, replicas from 10.0.0.2, a down-after
+// of 1 s and a quorum of 2 of 3.
 func newScene(t testing.TB, replicas int, kv ...string) *scene {
 	s := newNodes(t)
 	s.monitor(addr(1), kv...)
@@ -46,7 +48,7 @@ func newScene(t testing.TB, replicas int, kv ...string) *scene {
 	return s
 }
 
-// newNodes is a scene of three nodes that watch nothing yet.
+// newNodes returns a scene with three nodes that monitor nothing yet.
 func newNodes(t testing.TB) *scene {
 	s := &scene{t: t, st: raftfsm.New(), now: start, obs: map[raftfsm.Addr]detector.Observation{}}
 	var servers []raftfsm.Server
@@ -61,7 +63,7 @@ func newNodes(t testing.TB) *scene {
 	return s
 }
 
-// monitor puts the group under watch, down-after 1 s and quorum 2.
+// monitor starts to monitor the group, with a down-after of 1 s and a quorum of 2.
 func (s *scene) monitor(master raftfsm.Addr, kv ...string) {
 	s.t.Helper()
 	options := []*raftlogv1.OptionValue{{Name: "quorum", Value: "2"}, {Name: "down-after-milliseconds", Value: "1000"}}
@@ -130,7 +132,7 @@ func (s *scene) factOf(f *raftlogv1.InstanceFacts) {
 	}}})
 }
 
-// see changes what is observed of an instance, which was read just now.
+// see changes the observation of an instance, and marks it as just read.
 func (s *scene) see(a raftfsm.Addr, change func(o *detector.Observation)) {
 	o, before := s.obs[a], s.obs[a]
 	if o.Info != nil {
@@ -149,7 +151,7 @@ func (s *scene) see(a raftfsm.Addr, change func(o *detector.Observation)) {
 	s.obs[a] = o
 }
 
-// down makes nodes hold an instance down, and this node see it so.
+// down makes the nodes vote an instance down, and makes this node observe it as down.
 func (s *scene) down(a raftfsm.Addr, nodes ...string) {
 	s.t.Helper()
 	for _, id := range nodes {
@@ -192,7 +194,7 @@ func (s *scene) view() observed.View {
 
 func (s *scene) next() steps.Step { return failover.Next(s.view()) }
 
-// pass lets time go by, with everything that answers read again.
+// pass advances time, and reads every responding instance again.
 func (s *scene) pass(d time.Duration) {
 	s.now = s.now.Add(d)
 	for a, o := range s.obs {
@@ -203,7 +205,7 @@ func (s *scene) pass(d time.Duration) {
 	}
 }
 
-// begin commits the failover that Next wants.
+// begin commits the failover that Next returns.
 func (s *scene) begin() *raftfsm.Failover {
 	s.t.Helper()
 	b, ok := s.next().(steps.Begin)
@@ -220,7 +222,7 @@ func (s *scene) commit(b steps.Begin) *raftfsm.Failover {
 	return s.master().Failover
 }
 
-// beginning is the command that opens a failover.
+// beginning returns the command that opens a failover.
 func (s *scene) beginning(b steps.Begin) *raftlogv1.Command {
 	c := &raftlogv1.BeginFailover{
 		Master: "m", Generation: b.Generation, OperationId: fmt.Sprint(s.st.Index()), Kind: b.Kind, From: b.From.Proto(),
@@ -241,7 +243,7 @@ func (s *scene) hold(step steps.Hold) {
 	}}})
 }
 
-// end commits the end of the failover that Next wants.
+// end commits the end of the failover that Next returns.
 func (s *scene) end() steps.End {
 	s.t.Helper()
 	e, ok := s.next().(steps.End)
@@ -254,7 +256,7 @@ func (s *scene) end() steps.End {
 	return e
 }
 
-// newLeader forgets what a leadership remembers; votes up to now are older than the next one.
+// newLeader clears the leader's memory, so that all existing votes predate the new leadership.
 func (s *scene) newLeader() {
 	s.v.Memory, s.v.LeadershipIndex = observed.Memory{}, s.st.Index()
 }
@@ -266,7 +268,7 @@ func (s *scene) promoted(a raftfsm.Addr, second int64) {
 	})
 }
 
-// switched commits the failover's candidate, and has the new master's configuration saved.
+// switched commits the failover's candidate as the master, and marks its configuration as saved.
 func (s *scene) switched() {
 	s.t.Helper()
 	f := s.master().Failover

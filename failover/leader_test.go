@@ -16,25 +16,25 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// refreshInfo has instances read at the next look.
+// refreshInfo requests a new INFO from the instances in the next round.
 func (c *cluster) refreshInfo(all ...raftfsm.Addr) {
 	for _, a := range all {
 		c.leader.asked[a] = true
 	}
 }
 
-// logf tells what was done.
+// logf adds a line to the log of what the cluster did.
 func (c *cluster) logf(format string, args ...any) {
 	fmt.Fprintf(&c.log, "%s %s\n", c.now.Format("15:04:05.0"), fmt.Sprintf(format, args...))
 }
 
-// reach gives the server at an address where the leader reaches it.
+// reach returns the server at an address, if the leader can reach it.
 func (c *cluster) reach(a raftfsm.Addr) (*redis, bool) {
 	r := c.server(a)
 	return r, r != nil && r.responds() && !c.leader.unreached[a]
 }
 
-// perform does a step as the executor does, to the instances and to the state.
+// perform applies a step to the instances and the state, as the executor does.
 func (c *cluster) perform(step steps.Step) {
 	m := c.master()
 	switch step := step.(type) {
@@ -140,7 +140,8 @@ func (c *cluster) record(name string, a raftfsm.Addr) {
 	}}})
 }
 
-// promote makes the failover's candidate the master, where it may be one. The old master hands over first where it still answers.
+// promote makes the failover's candidate the master, if it is eligible. If the old master still
+// responds, it hands over first.
 func (c *cluster) promote(f *raftfsm.Failover) {
 	r, ok := c.reach(f.To)
 	if !ok {
@@ -175,13 +176,14 @@ func (c *cluster) promote(f *raftfsm.Failover) {
 	c.switchTo(f, r)
 }
 
-// What a leader can have done last.
+// The actions after which a scenario can kill the leader.
 const (
 	promoted = "promoted"
 	demoted  = "demoted"
 )
 
-// interrupted has the leader die in the midst of what it does, where it is to.
+// interrupted kills the leader if the scenario asked for that at this point, and reports whether it
+// did.
 func (c *cluster) interrupted(at string) bool {
 	if c.dieAt != at {
 		return false
@@ -192,7 +194,7 @@ func (c *cluster) interrupted(at string) bool {
 	return true
 }
 
-// notePromotionFailure notes that an attempt on a candidate has failed.
+// notePromotionFailure records a failed promotion of a candidate.
 func (c *cluster) notePromotionFailure(a raftfsm.Addr, why string) {
 	mem := &c.v.Memory
 	mem.Attempts.Failed = with(mem.Attempts.Failed, a, mem.Attempts.Failed[a]+1)
@@ -201,7 +203,7 @@ func (c *cluster) notePromotionFailure(a raftfsm.Addr, why string) {
 	c.logf("%s is not promoted: it %s", a, why)
 }
 
-// with is a copy of m that has v for a.
+// with returns a copy of m in which a maps to v.
 func with[V any](m map[raftfsm.Addr]V, a raftfsm.Addr, v V) map[raftfsm.Addr]V {
 	out := map[raftfsm.Addr]V{a: v}
 	for k, old := range m {
@@ -212,7 +214,8 @@ func with[V any](m map[raftfsm.Addr]V, a raftfsm.Addr, v V) map[raftfsm.Addr]V {
 	return out
 }
 
-// stepDown has the old master stop taking writes and follow the candidate, which has all of them then; else it says why that cannot be.
+// stepDown stops writes on the old master and makes it a replica of the candidate, which then has
+// all of its writes. If that is impossible, it returns the reason.
 func (c *cluster) stepDown(v observed.View, f *raftfsm.Failover, old, to *redis) string {
 	stage, why := candidates.StageOf(v, f, old.info(c.servers, c.now), to.info(c.servers, c.now))
 	if why != "" {
@@ -232,7 +235,7 @@ func (c *cluster) stepDown(v observed.View, f *raftfsm.Failover, old, to *redis)
 	return ""
 }
 
-// handOver carries a switchover out, or rolls it back.
+// handOver performs a switchover, or rolls it back.
 func (c *cluster) handOver(f *raftfsm.Failover) {
 	old, answers := c.reach(f.From)
 	to, ok := c.reach(f.To)
@@ -306,7 +309,8 @@ func (c *cluster) end(e steps.End) {
 	}}})
 }
 
-// repoint makes an instance follow the committed master, if it still has to by what both say.
+// repoint makes an instance replicate from the committed master, if the INFO of both still calls
+// for that.
 func (c *cluster) repoint(a steps.Follow) {
 	r, ok := c.reach(a.Addr)
 	head, there := c.reach(c.master().Address)
@@ -389,7 +393,8 @@ func (c *cluster) lastEvent() (last raftfsm.Event) {
 	return last
 }
 
-// lead tells an instance to follow a master, which must not cost it its data unless an operator has ordered that.
+// lead makes an instance replicate from a master, and checks that this loses no data unless an
+// operator asked for it.
 func (c *cluster) lead(r, master *redis) {
 	in, _ := c.master().Instance(r.addr)
 	if in.Waiver == raftfsm.WaiverNone && topology.QuarantineEnabled(c.view()) && c.isLastBetterCopy(r, master) {
@@ -401,7 +406,8 @@ func (c *cluster) lead(r, master *redis) {
 	r.follow(master.addr)
 }
 
-// isLastBetterCopy reports whether r has significantly more keys than the master has and began with, and neither the master nor any other instance ever had them.
+// isLastBetterCopy reports whether r has significantly more keys than the master has and began
+// with, and neither the master nor any other instance ever had them.
 func (c *cluster) isLastBetterCopy(r, master *redis) bool {
 	had := max(master.keys, master.began)
 	extra := min(r.keysUnknownTo(&master.data, c.now), r.keys-had)
@@ -416,7 +422,7 @@ func (c *cluster) hasQuarantinedCopy(r *redis) bool {
 	})
 }
 
-// choose notes which master an operator wants for a group that is held.
+// choose records which master an operator has chosen for a held group.
 func (c *cluster) choose(master raftfsm.Addr) {
 	if m := c.master(); m.Hold != nil {
 		c.emptyChosen = master == m.Address && m.HeldForEmptyMaster()
@@ -429,7 +435,7 @@ func (c *cluster) try(command *raftlogv1.Command) {
 	c.st, _ = raftfsm.Apply(c.st, c.st.Index()+1, command)
 }
 
-// lastFrom is the newest failover that took the mastership from an instance; nil for none.
+// lastFrom returns the newest failover that replaced an instance as the master, or nil.
 func lastFrom(m *raftfsm.Master, a raftfsm.Addr) *raftfsm.Failover {
 	if f := m.Failover; f != nil && f.Switched && f.From == a {
 		return f
@@ -442,7 +448,7 @@ func lastFrom(m *raftfsm.Master, a raftfsm.Addr) *raftfsm.Failover {
 	return nil
 }
 
-// describeLoss says what a failover has lost.
+// describeLoss describes what a failover has lost.
 func describeLoss(l raftfsm.Loss) string {
 	switch {
 	case l == raftfsm.Loss{Kind: raftfsm.LossExact}:
@@ -461,7 +467,7 @@ var outcomes = map[raftfsm.FailoverOutcome]string{
 	raftfsm.OutcomeCompleted: "ended", raftfsm.OutcomeTimedOut: "timed out", raftfsm.OutcomeAborted: "been given up",
 }
 
-// limit brings the settings by which masters refuse writes in line with the option fence.
+// limit performs the steps that bring the min-replicas settings in line with the option fence.
 func (c *cluster) limit(step steps.Step) {
 	m := c.master()
 	f := &raftlogv1.Fence{Master: m.Name, Generation: m.Generation, On: m.Fence != nil}

@@ -13,13 +13,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// On whom the writes of a master are to depend where they depended on 10.0.0.2 and 10.0.0.3.
+// The master's writes depend on 10.0.0.2 and 10.0.0.3. Each case checks which replicas they depend
+// on after a change.
 func TestWhoCountsForTheFence(t *testing.T) {
 	second, third, fourth := addr(2), addr(3), addr(4)
 	for _, c := range []struct {
 		name   string
 		change func(s *scene, master *detector.Info)
-		want   []raftfsm.Addr // nil: nothing is to be done
+		want   []raftfsm.Addr // nil if no step is expected
 	}{
 		{"all is well", func(*scene, *detector.Info) {}, nil},
 		{"one is gone", func(_ *scene, m *detector.Info) { m.Replicas = m.Replicas[1:] }, []raftfsm.Addr{third}},
@@ -58,7 +59,7 @@ func TestWhoCountsForTheFence(t *testing.T) {
 			s.see(addr(1), func(o *detector.Observation) { o.Info = info })
 			v := s.view()
 			v.Memory.Fence.Applied = observed.AppliedLimits{RunID: info.RunID, WriteLimits: raftfsm.WriteLimits{ToWrite: 2, MaxLag: 4}, At: v.Now}
-			v.Memory.Fence.LagSince = v.Now.Add(-time.Second) // of those that lag
+			v.Memory.Fence.LagSince = v.Now.Add(-time.Second) // applies to the replicas that lag
 			v.Memory.Fence.HasOwnLimits = map[raftfsm.Addr]bool{second: true, third: true, fourth: true}
 			step, wanted := failover.Next(v).(steps.LimitWrites)
 			if wanted != (c.want != nil) {
@@ -75,7 +76,7 @@ func online(a raftfsm.Addr) detector.ReplicaLine {
 	return detector.ReplicaLine{Addr: a, State: "online", Offset: 1000}
 }
 
-// fence turns the option on, and has the writes of the master depend on replicas.
+// fence turns the option on, and makes the master's writes depend on the replicas.
 func (s *scene) fence(replicas ...raftfsm.Addr) {
 	s.t.Helper()
 	s.apply(&raftlogv1.Command{

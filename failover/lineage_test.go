@@ -10,7 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// rejection is why a replica was not chosen.
+// rejection returns why a replica was not chosen.
 func rejection(t *testing.T, cs []raftfsm.Candidate, a raftfsm.Addr) string {
 	t.Helper()
 	for _, c := range cs {
@@ -22,8 +22,9 @@ func rejection(t *testing.T, cs []raftfsm.Candidate, a raftfsm.Addr) string {
 	return ""
 }
 
-// The master came back without its data and died again. While no replica has taken over the new history, the replicas hold
-// the only copy; afterwards the former history is not the group's any more, however long it is.
+// The master came back without its data and died again. Until a replica adopts the new history, the
+// replicas have the only copy. After that, the former history is no longer the group's, however
+// long it is.
 func TestHistoryThatTheMasterHasLost(t *testing.T) {
 	s := newScene(t, 2)
 	s.fact(addr(1), raftfsm.RoleMaster, foreignID, "")
@@ -38,7 +39,8 @@ func TestHistoryThatTheMasterHasLost(t *testing.T) {
 	}
 }
 
-// A replica whose link broke days ago wins by nothing: not by a vote against its sibling, not by a failed attempt on it.
+// A replica whose link broke days ago never wins, even if the other replica has a down vote or a
+// failed promotion.
 func TestLinkOfLongAgo(t *testing.T) {
 	s := newScene(t, 2)
 	s.see(addr(3), func(o *detector.Observation) {

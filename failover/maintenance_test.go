@@ -12,7 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// maintained is a scene whose cluster is at the level of maintenance, with 10.0.0.2 in it, until a moment or 0.
+// maintained returns a scene in which 10.0.0.2 is in maintenance mode until the given time, or
+// indefinitely for 0.
 func maintained(t *testing.T, replicas int, until int64) *scene {
 	t.Helper()
 	s := newScene(t, replicas)
@@ -27,7 +28,7 @@ func maintained(t *testing.T, replicas int, until int64) *scene {
 	return s
 }
 
-// What is wrong with an instance in maintenance is its operator's.
+// The problems of an instance in maintenance mode are left to the operator.
 func TestMaintenanceIsLeftAlone(t *testing.T) {
 	misdirected := func(s *scene) {
 		s.see(addr(2), func(o *detector.Observation) { o.Info.MasterHost, o.Info.ReplID = "10.9.9.9", foreignID })
@@ -75,7 +76,8 @@ func TestMaintenanceIsLeftAlone(t *testing.T) {
 	})
 }
 
-// What an instance in maintenance says of itself keeps no group under watch, unless it says that it is a master.
+// The INFO of an instance in maintenance mode does not make the group depend on observations,
+// unless the instance reports the master role.
 func TestMaintenanceNeedsNoCare(t *testing.T) {
 	s := maintained(t, 2, 0)
 	s.fact(addr(2), raftfsm.RoleReplica, foreignID, "")

@@ -11,7 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// An operator who names a replica and accepts loss is refused only what would lose everything, or cannot be done.
+// If an operator names a replica and accepts the loss, the failover is refused only if it is
+// impossible or would lose everything.
 func TestNamedReplica(t *testing.T) {
 	for _, c := range []struct {
 		name   string

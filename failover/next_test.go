@@ -12,7 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// is fails unless the step has the type of want, and gives it.
+// is returns the step as a T, and fails the test if it has another type.
 func is[T steps.Step](t *testing.T, got steps.Step) T {
 	t.Helper()
 	want, ok := got.(T)
@@ -105,8 +105,8 @@ func TestReconcileLeavesAlone(t *testing.T) {
 	}
 }
 
-// A replica that was told to follow one master is told at once when another takes over, and does not wait for the old
-// master's copy of everything.
+// A replica that was just repointed is repointed again immediately after another failover, and does
+// not wait for the old master's full resync.
 func TestSecondFailoverRepointsAtOnce(t *testing.T) {
 	s := newScene(t, 3)
 	s.down(addr(1), "a", "b")
@@ -120,7 +120,7 @@ func TestSecondFailoverRepointsAtOnce(t *testing.T) {
 	s.begin()
 	s.promoted(addr(3), 1002)
 	s.switched()
-	s.see(addr(2), func(o *detector.Observation) { // it is back, and copies
+	s.see(addr(2), func(o *detector.Observation) { // it is back, and resyncing
 		o.Down, o.Info.Role, o.Info.MasterHost, o.Info.MasterLinkUp, o.Info.SyncInProgress = false, raftfsm.RoleReplica, "10.0.0.3", false, true
 	})
 	if r := is[steps.Repoint](t, s.next()); len(r.Actions) != 1 || r.Actions[0].Addr != addr(4) {
@@ -153,7 +153,8 @@ func TestLoss(t *testing.T) {
 	}
 }
 
-// The new master keeps its role in its file as soon as nobody beside it takes writes, and not for ever where that fails.
+// The new master saves its role as soon as no second master accepts writes. If saving fails, it is
+// not retried forever.
 func TestNewMasterSaves(t *testing.T) {
 	switched := func(t *testing.T) *scene {
 		s := newScene(t, 2)
@@ -166,7 +167,8 @@ func TestNewMasterSaves(t *testing.T) {
 	}
 	t.Run("the old master is demoted first", func(t *testing.T) {
 		s := switched(t)
-		s.see(addr(1), func(o *detector.Observation) { o.Down = false }) // it is back, as the master that it was
+		// it is back, and still a master
+		s.see(addr(1), func(o *detector.Observation) { o.Down = false })
 		if r := is[steps.Repoint](t, s.next()); !r.Actions[0].Demote {
 			t.Errorf("got %+v; want the first one demoted", r)
 		}
@@ -190,7 +192,7 @@ func TestNewMasterSaves(t *testing.T) {
 	})
 }
 
-// One node that cannot reach the new master keeps nobody from closing the failover.
+// One node that cannot reach the new master does not keep the failover open.
 func TestFailoverEndsInSpiteOfAVote(t *testing.T) {
 	s := newScene(t, 1)
 	s.down(addr(1), "a", "b")
@@ -198,6 +200,6 @@ func TestFailoverEndsInSpiteOfAVote(t *testing.T) {
 	s.promoted(addr(2), 1001)
 	s.switched()
 	s.down(addr(2), "c")
-	s.v.Memory.Follow.SavedEpoch = 0 // nor does what is left to do on it
+	s.v.Memory.Follow.SavedEpoch = 0 // nor does a pending save on that master
 	is[steps.End](t, s.next())
 }

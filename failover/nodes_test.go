@@ -9,7 +9,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// node is what one node of the cluster sees.
+// node holds the observations of one node of the cluster.
 type node struct {
 	id        string
 	up        bool
@@ -18,11 +18,12 @@ type node struct {
 	lags      bool                  // it has not applied the last entries yet
 	unreached map[raftfsm.Addr]bool // instances that it does not reach
 	obs       map[raftfsm.Addr]detector.Observation
-	synced    map[raftfsm.Addr]string          // the history under which an instance was read in sync, and that it has shown since
-	asked     map[raftfsm.Addr]bool            // instances to be read again
-	readAt    map[raftfsm.Addr]uint64          // the group's revision when an instance was read last
-	tracks    map[raftfsm.Addr]*detector.Track // for the outages of the instances
-	turned    map[raftfsm.Addr]time.Time       // when an instance was seen to change its role last
+	// the history in which an instance was seen in sync, if it has shown it ever since
+	synced map[raftfsm.Addr]string
+	asked  map[raftfsm.Addr]bool            // instances to be read again
+	readAt map[raftfsm.Addr]uint64          // the group's revision at the last reading of an instance
+	tracks map[raftfsm.Addr]*detector.Track // for the outages of the instances
+	turned map[raftfsm.Addr]time.Time       // when an instance was last seen to change its role
 }
 
 func newNode(id string, now time.Time) *node {
@@ -31,14 +32,15 @@ func newNode(id string, now time.Time) *node {
 	return n
 }
 
-// forget has the node begin to watch.
+// forget resets the node's observations, as if it had just started.
 func (n *node) forget(now time.Time) {
 	n.began, n.obs, n.synced = now, map[raftfsm.Addr]detector.Observation{}, map[raftfsm.Addr]string{}
 	n.tracks = map[raftfsm.Addr]*detector.Track{}
 	n.asked, n.readAt, n.turned = map[raftfsm.Addr]bool{}, map[raftfsm.Addr]uint64{}, map[raftfsm.Addr]time.Time{}
 }
 
-// infoEvery is how often an instance is read where nothing happens: a new master every second for a minute, and one with max-failover-loss-milliseconds always.
+// infoEvery returns how often an instance of an idle group is read. A new master is read every
+// second for a minute, and a master with max-failover-loss-milliseconds always is.
 func (n *node) infoEvery(a raftfsm.Addr, c *cluster) time.Duration {
 	if turned, ok := n.turned[a]; a == c.master().Address && (ok && c.now.Sub(turned) < time.Minute || c.master().Options.MaxFailoverLoss > 0) {
 		return time.Second
@@ -46,7 +48,7 @@ func (n *node) infoEvery(a raftfsm.Addr, c *cluster) time.Duration {
 	return 10 * time.Second
 }
 
-// probe is one probe of an instance by a node.
+// probe probes one instance from this node.
 func (n *node) probe(r *redis, c *cluster) {
 	o := n.obs[r.addr]
 	o.Addr = r.addr
@@ -107,7 +109,7 @@ func (n *node) probe(r *redis, c *cluster) {
 		o = o.With(i, c.now)
 		o.Writes = o.Writes.Add(c.now, i, c.master().Options.FailoverTimeout)
 		if i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && r.addr != c.master().Address {
-			n.asked[c.master().Address] = true // as much as it lacks is lost with its master
+			n.asked[c.master().Address] = true // the replica's lag is what a failover would lose
 		}
 		n.readAt[r.addr] = c.master().Revision
 	}
@@ -115,7 +117,8 @@ func (n *node) probe(r *redis, c *cluster) {
 	n.obs[r.addr] = o
 }
 
-// track gives the result of a probe to the product's own tracker, which knows since when an instance has not served.
+// track passes the result of a probe to the real tracker, which records since when an instance has
+// not served.
 func (n *node) track(r *redis, c *cluster) {
 	t := n.tracks[r.addr]
 	if t == nil {
@@ -138,7 +141,8 @@ func (n *node) track(r *redis, c *cluster) {
 	t.Judge(c.now, detector.Limits{DownAfter: c.master().Options.DownAfter})
 }
 
-// crashed reports whether the master has not served for crash-after-milliseconds since a crash, and its replicas agree.
+// crashed reports whether the master has not served for crash-after-milliseconds since a crash, and
+// its replicas agree.
 func (n *node) crashed(r *redis, c *cluster) bool {
 	m := c.master()
 	since, crashed := n.tracks[r.addr].Crashed()
@@ -167,7 +171,7 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// vote commits what a node holds down, and what not any more.
+// vote commits a node's new and withdrawn down votes.
 func (c *cluster) vote(n *node) {
 	m := c.master()
 	known, _ := c.st.Node(n.id)
@@ -188,7 +192,7 @@ func (c *cluster) vote(n *node) {
 	}
 }
 
-// expire drops what a node holds that is gone.
+// expire drops the votes of a node that is gone.
 func (c *cluster) expire(n *node) {
 	known, _ := c.st.Node(n.id)
 	if slices.ContainsFunc(c.master().Votes, func(v raftfsm.Vote) bool { return v.Node == n.id }) {
@@ -196,7 +200,7 @@ func (c *cluster) expire(n *node) {
 	}
 }
 
-// state commits what the instances say of themselves, as far as the node reaches them.
+// state commits the facts about the instances that the node can reach.
 func (c *cluster) state(n *node) {
 	m := c.master()
 	if m.Failover != nil && !m.Failover.Switched {
@@ -211,7 +215,8 @@ func (c *cluster) state(n *node) {
 		hearsay := was.Unconfirmed && r.addr != m.Address && !listed && was.Quarantine == nil
 		if hearsay && head != nil && head.Role == raftfsm.RoleMaster {
 			untold := was.ReplID != "" && was.ReplID != m.Record(m.Address).ReplID
-			if !m.Unverified && !m.Restored && !untold && !(i != nil && i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.MasterLinkDown < 0) { // it may not have been told yet whom to follow
+			// it may not have been repointed yet
+			if !m.Unverified && !m.Restored && !untold && !(i != nil && i.Role == raftfsm.RoleReplica && !i.MasterLinkUp && i.MasterLinkDown < 0) {
 				facts.Gone = append(facts.Gone, r.addr.Proto())
 			}
 			continue
@@ -219,7 +224,7 @@ func (c *cluster) state(n *node) {
 		if i == nil || i.Loading || !member && !listed || hearsay && !(m.Unverified && r.of == m.Address) {
 			continue
 		}
-		if n.readAt[r.addr] != m.Revision { // what it said then may be the reason why the state has changed
+		if n.readAt[r.addr] != m.Revision { // its earlier INFO may be what changed the state
 			n.asked[r.addr] = true
 			continue
 		}

@@ -11,7 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// measure has every instance read now, as is done before an order and an explanation.
+// measure reads every instance now, as the executor does before a manual failover or an
+// explanation.
 func (c *cluster) measure() {
 	for _, r := range c.servers {
 		c.leader.asked[r.addr] = true
@@ -19,7 +20,7 @@ func (c *cluster) measure() {
 	c.observeAll()
 }
 
-// order orders a failover, as the executor does.
+// order begins a manual failover, as the executor does.
 func (c *cluster) order(kind raftfsm.FailoverKind, to raftfsm.Addr) {
 	c.measure()
 	v := c.view()
@@ -54,7 +55,7 @@ func (c *cluster) order(kind raftfsm.FailoverKind, to raftfsm.Addr) {
 	c.submit(c.beginning(b))
 }
 
-// until is a moment from now in Unix milliseconds, 0 for none.
+// until returns the time d from now in Unix milliseconds, or 0 for no limit.
 func (c *cluster) until(d time.Duration) int64 {
 	if d == 0 {
 		return 0
@@ -62,7 +63,7 @@ func (c *cluster) until(d time.Duration) int64 {
 	return c.now.Add(d).UnixMilli()
 }
 
-// submit applies what an operator orders, or says why that is refused.
+// submit applies an operator's command, or logs why it is refused.
 func (c *cluster) submit(command *raftlogv1.Command) (accepted bool) {
 	command.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(command), Proposer: "a", ProposedAtMs: c.now.UnixMilli(), Actor: "ada"}
 	var res raftfsm.Result
@@ -94,7 +95,7 @@ func (c *cluster) maintain(a raftfsm.Addr, d time.Duration, end bool) {
 	}}})
 }
 
-// monitorAgain removes the group and has the instance watched as its master.
+// monitorAgain removes the group, and monitors it again with the instance as its master.
 func (c *cluster) monitorAgain(r *redis) {
 	var kv []string
 	for _, o := range c.master().Options.Values() {
@@ -113,7 +114,7 @@ func (c *cluster) monitorAgain(r *redis) {
 	c.leads(c.leader)
 }
 
-// recover makes the state what it was when the backup was made.
+// recover restores the state from the backup.
 func (c *cluster) recover() {
 	c.st = raftfsm.Recover(c.backup, c.st.Index()+1, "another", c.st.Servers(), c.now.UnixMilli())
 	c.leads(c.leader)
@@ -125,7 +126,7 @@ func (c *cluster) copiesTake(d time.Duration) {
 	}
 }
 
-// powerFails ends all instances and all nodes.
+// powerFails kills all instances and all nodes.
 func (c *cluster) powerFails() {
 	for _, r := range c.servers {
 		r.up = false
@@ -135,7 +136,7 @@ func (c *cluster) powerFails() {
 	}
 }
 
-// dies ends a node. Another one leads where it did.
+// dies kills a node. If it was the leader, another node takes over.
 func (c *cluster) dies(n *node) {
 	n.up, n.died = false, c.now
 	if n == c.leader {
@@ -143,7 +144,7 @@ func (c *cluster) dies(n *node) {
 	}
 }
 
-// elect makes the first other node that is up the leader; none where there is no other.
+// elect makes the first other running node the leader. If there is none, the cluster has no leader.
 func (c *cluster) elect() {
 	if i := slices.IndexFunc(c.nodes, func(n *node) bool { return n.up && n != c.leader }); i >= 0 {
 		c.leads(c.nodes[i])

@@ -12,7 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// cut has a replica tell that its link has been down for so long; negative: since it started, or was told to follow.
+// cut makes a replica report that its link has been down for the given time. A negative time means
+// since it started or was repointed.
 func cut(a raftfsm.Addr, since time.Duration) func(*scene) {
 	return func(s *scene) {
 		s.see(a, func(o *detector.Observation) {
@@ -21,7 +22,7 @@ func cut(a raftfsm.Addr, since time.Duration) func(*scene) {
 	}
 }
 
-// outage gives the master an outage that began so long ago, and ended a second ago.
+// outage gives the master an outage that began the given time ago, and ended a second ago.
 func outage(ago time.Duration) func(*scene) {
 	return func(s *scene) {
 		s.see(addr(1), func(o *detector.Observation) {
@@ -38,14 +39,14 @@ func all(do ...func(*scene)) func(*scene) {
 	}
 }
 
-// lists has the master list a replica.
+// lists makes the master list a replica.
 func lists(a raftfsm.Addr) func(*scene) {
 	return func(s *scene) {
 		s.see(addr(1), func(o *detector.Observation) { o.Info.Replicas = []detector.ReplicaLine{{Addr: a}} })
 	}
 }
 
-// What calls a group well means that a failover would succeed now; what is broken beside that is a warning.
+// A group counts as healthy if a failover would succeed now. Any other problem is a warning.
 func TestReady(t *testing.T) {
 	deny := func(a raftfsm.Addr) func(*scene) {
 		return func(s *scene) { s.see(a, func(o *detector.Observation) { o.Denied = []string{"replicaof"} }) }
@@ -62,7 +63,7 @@ func TestReady(t *testing.T) {
 		do       func(*scene)
 		blockers list
 		warnings list
-		// answer to CKQUORUM, or how it begins where something is in the way.
+		// answer is the reply to CKQUORUM, or its beginning if there is a blocker.
 		answer string
 	}{
 		{"well", 2, all(), nil, nil, well},
@@ -229,7 +230,7 @@ func TestReady(t *testing.T) {
 	}
 }
 
-// BenchmarkReady: the leader judges every group by it whenever somebody asks how the cluster is.
+// BenchmarkReady matters because the leader calls Ready for every group on each status request.
 func BenchmarkReady(b *testing.B) {
 	s := newScene(b, 2)
 	s.raise(raftfsm.Level)

@@ -9,14 +9,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// redis is a Redis server as far as failovers depend on it: its role, its data and what a restart leaves of both. A write is one key
-// and one byte of the replication stream.
+// redis simulates the parts of a Redis server that failovers depend on: its role, its data, and
+// what survives a restart. A write is one key and one byte of the replication stream.
 type redis struct {
 	name string
 	addr raftfsm.Addr
 	data
 
-	up, hangs, cut bool // cut: nobody reaches it, and it reaches nobody
+	up, hangs, cut bool // cut means that it is partitioned from everything
 	absent         bool // it is started only later
 	starts         int
 	runID          string
@@ -24,23 +24,23 @@ type redis struct {
 	loaded         time.Time // when it has loaded its data
 	written        int64     // since the start
 	empty          bool      // it has loaded nothing
-	began          int64     // the keys that it had when it was last started or promoted
+	began          int64     // its key count when it was last started or promoted
 	backlog        bool      // without one, an RDB file has no replication id
 	commands       int       // numbers its writes
 
 	role   raftfsm.Role
-	of     raftfsm.Addr // whom a replica follows
-	spelt  string       // the name by which it was told of that one; "" for its address
-	turns  int          // how often it has closed the connections of its replicas: it was started, or has another role or master
+	of     raftfsm.Addr // the master of a replica
+	spelt  string       // the name under which it knows that master; "" for its address
+	turns  int          // how often a restart or a change of role or master has disconnected its replicas
 	link   bool         // to its master
-	turn   int          // that one's turns when the link was made
-	lost   time.Time    // when the link broke; zero where it never was up
+	turn   int          // the master's turns when the link was made
+	lost   time.Time    // when the link broke; zero if it was never up
 	heard  time.Time    // when the last byte came from the master
 	barred bool         // the master does not accept it
 	deaf   bool         // what the master sends is dropped
 
-	copying   time.Duration // how long a full copy takes; below 0 it never ends
-	copyUntil time.Time     // zero where none is under way
+	copying   time.Duration // how long a full resync takes; negative for forever
+	copyUntil time.Time     // zero if no full resync is in progress
 
 	version   string
 	modules   []string
@@ -48,16 +48,16 @@ type redis struct {
 	limits    raftfsm.WriteLimits
 	histories int
 	aof       bool
-	saves     bool  // it writes its dump when it is stopped in order
+	saves     bool  // it writes its RDB file on a clean shutdown
 	leftover  bool  // it keeps the RDB file of its last full resync
 	dump      *data // the RDB file
 	config    conf  // the configuration file
-	fixed     bool  // that cannot be rewritten
+	fixed     bool  // the configuration file cannot be rewritten
 	lists     []raftfsm.Addr
 	moves     string // master_failover_state
 
 	saving, rewriting bool
-	// What it has against the nodes.
+	// How it rejects the nodes.
 	rejects, oldLogin, unfit bool
 	denied                   []string
 }
@@ -67,20 +67,20 @@ type conf struct {
 	of   raftfsm.Addr
 }
 
-// silence is for how long a master and its replica believe in a link that carries nothing (repl-timeout).
+// silence is how long a master and its replica keep a link that carries nothing (repl-timeout).
 const silence = time.Minute
 
 func (r *redis) responds() bool { return r.up && !r.hangs && !r.cut }
 
 func (r *redis) loads(now time.Time) bool { return now.Before(r.loaded) }
 
-// begin begins a history of its own where it is.
+// begin starts a new replication history at the current offset.
 func (r *redis) begin(former string, end int64) {
 	r.histories++
 	r.id, r.former, r.formerEnd = fmt.Sprintf("%s%d", r.name, r.histories), former, end
 }
 
-// start starts the process with what its files hold.
+// start starts the process with the contents of its files.
 func (r *redis) start(now time.Time) {
 	r.starts++
 	r.runID = fmt.Sprintf("%s-%d", r.name, r.starts)
@@ -103,7 +103,7 @@ func (r *redis) start(now time.Time) {
 		case r.role != raftfsm.RoleMaster && r.id != "":
 		case detector.From7(r.version) && r.id != "":
 			r.begin(r.id, r.offset+1)
-		default: // it does not say of which history its data is
+		default: // it does not report which history its data belongs to
 			r.begin("", -1)
 			r.offset = 0
 		}
@@ -111,7 +111,7 @@ func (r *redis) start(now time.Time) {
 	r.began, r.backlog = r.keys, r.role == raftfsm.RoleMaster && r.former != ""
 }
 
-// stop ends the process in order.
+// stop shuts the process down cleanly.
 func (r *redis) stop() {
 	if r.saves {
 		r.save()
@@ -119,7 +119,7 @@ func (r *redis) stop() {
 	r.up = false
 }
 
-// renew changes the replication id, as Redis does when it creates or frees its backlog.
+// renew changes the replication ID, as Redis does when it creates or frees its backlog.
 func (r *redis) renew(backlog bool) {
 	r.backlog = backlog
 	r.begin("", -1)
@@ -166,7 +166,7 @@ func (r *redis) expireKeys(now time.Time) {
 	}
 }
 
-// refuses reports whether a master takes no writes for want of replicas that are in sync.
+// refuses reports whether a master rejects writes because too few replicas are in sync.
 func (r *redis) refuses(all []*redis, now time.Time) bool {
 	good := uint32(0)
 	for _, o := range all {
@@ -212,7 +212,7 @@ func (r *redis) rewrite() {
 	}
 }
 
-// hear has a replica notice that its master has closed the connection.
+// hear lets a replica notice that its master has closed the connection.
 func (r *redis) hear(m *redis, now time.Time) {
 	if m != nil && m.turns != r.turn {
 		r.unlink(now)
@@ -220,7 +220,8 @@ func (r *redis) hear(m *redis, now time.Time) {
 	}
 }
 
-// replicate brings a replica up to date with its master, which is nil where nobody lives at that address.
+// replicate brings a replica up to date with its master m, which is nil if no server has that
+// address.
 func (r *redis) replicate(m *redis, now time.Time) {
 	if !r.up || r.hangs || r.loads(now) || r.role != raftfsm.RoleReplica {
 		return
@@ -238,7 +239,8 @@ func (r *redis) replicate(m *redis, now time.Time) {
 				r.save()
 			}
 		}
-	case serves && m.backlog && r.offset > 0 && (r.id == m.id && r.offset <= m.offset || r.id == m.former && r.offset < m.formerEnd): // a partial copy
+	case serves && m.backlog && r.offset > 0 && (r.id == m.id && r.offset <= m.offset || r.id == m.former && r.offset < m.formerEnd):
+		// a partial resync
 		if r.id != m.id {
 			r.id, r.former, r.formerEnd = m.id, r.id, r.offset+1
 		}
@@ -253,7 +255,8 @@ func (r *redis) replicate(m *redis, now time.Time) {
 		if r.copying == 0 {
 			r.replicate(m, now)
 		}
-	case r.link && m != nil && m.up && !r.barred && now.Sub(r.heard) < silence: // nobody closed the connection
+	case r.link && m != nil && m.up && !r.barred && now.Sub(r.heard) < silence:
+		// the connection is still open
 	default:
 		r.unlink(now)
 		r.copyUntil = time.Time{}
@@ -272,7 +275,7 @@ func (r *redis) take(m *redis, now time.Time) {
 	r.writes, r.batches, r.backlog = m.writes, m.batches, true
 }
 
-// info is what it says of itself in INFO.
+// info returns the server's INFO.
 func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 	i := &detector.Info{
 		Version: r.version, RunID: r.runID, Role: r.role, Uptime: now.Sub(r.started).Truncate(time.Second),
@@ -322,7 +325,7 @@ func (r *redis) info(all []*redis, now time.Time) *detector.Info {
 	return i
 }
 
-// lose takes its files away.
+// lose deletes the server's files.
 func (r *redis) lose() *redis {
 	r.forget()
 	r.dump = nil

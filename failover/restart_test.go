@@ -10,7 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// newKeeping is a scene at the present level whose instances have an append-only file and keys, which the state knows.
+// newKeeping returns a scene at the current feature level whose instances have keys and an AOF, as
+// the state records.
 func newKeeping(t *testing.T, replicas int) *scene {
 	s := newScene(t, replicas)
 	s.raise(raftfsm.Level)
@@ -24,7 +25,8 @@ func newKeeping(t *testing.T, replicas int) *scene {
 	return s
 }
 
-// restarted has an instance come back as another process, with what an append-only file keeps: neither its history nor its offset.
+// restarted restarts an instance from its AOF, which keeps neither the replication ID nor the
+// offset.
 func (s *scene) restarted(n int, role raftfsm.Role, change func(i *detector.Info)) {
 	s.t.Helper()
 	id := string(rune('0'+n)) + replID[1:]
@@ -44,7 +46,8 @@ func (s *scene) restarted(n int, role raftfsm.Role, change func(i *detector.Info
 	})
 }
 
-// After a power loss both replicas are back with all data and without the history that would prove it, and the master's host is gone.
+// After a power failure, both replicas are back with all data but without the history that would
+// prove it. The master's host is gone.
 func TestReplicaThatItsAppendOnlyFileKept(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -81,7 +84,7 @@ func TestReplicaThatItsAppendOnlyFileKept(t *testing.T) {
 				return
 			}
 			s.commit(b)
-			// Its promotion is recognised by a leader that has not seen it.
+			// A leader that has not seen the promotion still recognizes it.
 			was := s.obs[b.To].Info.ReplID
 			s.see(b.To, func(o *detector.Observation) {
 				o.Info.Role, o.Info.ReplID, o.Info.ReplID2, o.Info.SecondOffset, o.Info.MasterHost = raftfsm.RoleMaster, "e"+replID[1:], was, 1, ""

@@ -17,20 +17,23 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// TestScenarios plays the scenarios of testdata. Their commands are
+// TestScenarios plays the scenarios in testdata. They have these commands:
 //
-//	group [OPTION=VALUE ...]   one instance a line, the master first; options as in sentinel.conf, the feature level, and unverified where nobody has seen it yet; without a line the same instances anew
-//	next [DURATION]            the next thing that the cluster does, or all that it does in that time
-//	explain [switchover]       what a failover would do now, or a switchover; node=b asks another node than the leader
-//	ckquorum                   the answer to SENTINEL CKQUORUM
-//	instances                  what the instances are now, and what data they have
+//	group [OPTION=VALUE ...]   starts a new group, with one instance per line and the master first
+//	next [DURATION]            shows the cluster's next action, or all actions in that time
+//	explain [switchover]       shows what a failover, or a switchover, would do now
+//	ckquorum                   shows the reply to SENTINEL CKQUORUM
+//	instances                  shows the real role and data of each instance
 //
-// What happens first stands below a command, one event a line.
+// The options of group are those of sentinel.conf, the feature level, and unverified for a master
+// that has not been seen yet. Without any line, group reuses the previous instances. The argument
+// node=b queries that node instead of the leader. The events that happen first are listed below a
+// command, one per line.
 //
-// `go test ./failover -run TestScenarios -rewrite` writes what is done today into the files.
+// `go test ./failover -run TestScenarios -rewrite` writes the actual output into the files.
 func TestScenarios(t *testing.T) { play(t, "testdata") }
 
-// play plays the scenarios of a folder.
+// play runs the scenarios in a folder.
 func play(t *testing.T, folder string) {
 	datadriven.Walk(t, folder, func(t *testing.T, path string) {
 		var c *cluster
@@ -65,7 +68,7 @@ func play(t *testing.T, folder string) {
 	})
 }
 
-// group makes the cluster of a scenario.
+// group creates the cluster of a scenario.
 func group(t testing.TB, args []datadriven.CmdArg, instances string) *cluster {
 	var options []string
 	level := uint64(raftfsm.Level)
@@ -128,7 +131,8 @@ type event struct {
 	do   func(c *cluster, w eventArgs)
 }
 
-// events are what can happen, as a scenario has it. I is an instance, N a number, T a duration, W a word, and n a node.
+// events lists the events that a scenario can contain. I stands for an instance, N for a number, T
+// for a duration, W for a word, and n for a node.
 var events = []event{
 	{form("T later"), func(c *cluster, w eventArgs) { c.pass(w.duration(0)) }},
 
@@ -250,7 +254,7 @@ var events = []event{
 	{form("an operator recovers the cluster from the backup"), func(c *cluster, _ eventArgs) { c.recover() }},
 }
 
-// eventArgs are those of an event that stand for something.
+// eventArgs holds the values of an event's placeholders.
 type eventArgs struct {
 	c    *cluster
 	text []string
@@ -284,14 +288,14 @@ func (w eventArgs) duration(i int) time.Duration {
 	return d
 }
 
-// form makes an expression of an event's form.
+// form compiles the pattern of an event to a regular expression.
 func form(s string) *regexp.Regexp {
 	return regexp.MustCompile("^" + regexp.MustCompile(`\b[INTWn]\b`).ReplaceAllStringFunc(s, func(w string) string {
 		return map[string]string{"I": `([A-Z]\w*)`, "N": `(\d+)`, "T": `(\d[\w.]*)`, "n": `([abc])`, "W": `(\S+)`}[w]
 	}) + "$")
 }
 
-// play has an event happen.
+// play applies one event.
 func (c *cluster) play(line string) {
 	for _, e := range events {
 		if m := e.form.FindStringSubmatch(line); m != nil {
@@ -304,7 +308,8 @@ func (c *cluster) play(line string) {
 	c.t.Fatalf("nobody knows what %q means", line)
 }
 
-// runNext says what the cluster did while the events happened, and does in the time that the command names.
+// runNext returns what the cluster did during the events, and in the time that the command
+// specifies.
 func (c *cluster) runNext(d *datadriven.TestData) string {
 	wait := longest
 	if len(d.CmdArgs) > 0 {
@@ -319,10 +324,10 @@ func (c *cluster) runNext(d *datadriven.TestData) string {
 	return c.log.String()
 }
 
-// longest is how long the next thing that is done is waited for.
+// longest limits the wait for the cluster's next action.
 const longest = 10 * time.Minute
 
-// named has the names of the instances in place of their addresses.
+// named replaces the addresses in a text with the names of the instances.
 func (c *cluster) named(text string) string {
 	for _, r := range c.servers {
 		text = strings.ReplaceAll(text, r.addr.String(), r.name)
@@ -330,7 +335,7 @@ func (c *cluster) named(text string) string {
 	return strings.ReplaceAll(text, raftfsm.Nowhere.String(), "nowhere")
 }
 
-// queryView is the view of the node that a command names, or of the leader.
+// queryView returns the view of the node that a command names, or of the leader.
 func (c *cluster) queryView(d *datadriven.TestData) observed.View {
 	v := c.view()
 	if !d.HasArg("node") {
@@ -349,7 +354,7 @@ func (c *cluster) queryView(d *datadriven.TestData) observed.View {
 	return v
 }
 
-// explain says in words what a failover would do, or a switchover.
+// explain describes what a failover or a switchover would do.
 func (c *cluster) explain(d *datadriven.TestData) string {
 	c.measure()
 	e := failover.Explain(c.queryView(d))
@@ -374,7 +379,7 @@ func (c *cluster) explain(d *datadriven.TestData) string {
 	return b.String()
 }
 
-// checkQuorum is the answer to SENTINEL CKQUORUM.
+// checkQuorum returns the reply to SENTINEL CKQUORUM.
 func (c *cluster) checkQuorum(d *datadriven.TestData) string {
 	v := c.queryView(d)
 	v.AllowOldInfo = true
@@ -385,7 +390,7 @@ func (c *cluster) checkQuorum(d *datadriven.TestData) string {
 	return "NOQUORUM " + text + "\n"
 }
 
-// instances tells what is so, whoever knows it.
+// instances describes the real state of the instances, whether or not the cluster knows it.
 func (c *cluster) instances() string {
 	var b strings.Builder
 	for _, r := range c.servers {

@@ -26,8 +26,10 @@ var (
 	seed      = flag.Uint64("seed", 1, "the seed of the first one; each further one has the next")
 )
 
-// TestSchedules plays random schedules of events, in the words of the scenarios. What each must hold to is in [cluster.lead], [cluster.promote], [cluster.converge], [cluster.rescue] and [cluster.predict]. One that does not
-// is shortened, and printed as a scenario for testdata. `go test ./failover -run TestSchedules -schedules 10000` plays more of them.
+// TestSchedules plays random schedules of scenario events. The invariants are checked in
+// [cluster.lead], [cluster.promote], [cluster.converge], [cluster.rescue] and [cluster.predict]. A
+// schedule that violates one is minimized, and printed as a scenario for testdata. To play more
+// schedules, run `go test ./failover -run TestSchedules -schedules 10000`.
 func TestSchedules(t *testing.T) {
 	var next atomic.Uint64
 	var mu sync.Mutex
@@ -71,10 +73,10 @@ type schedule struct {
 	events    []string
 }
 
-// violation is what a schedule has shown to be wrong.
+// violation is a broken invariant that a schedule has revealed.
 type violation struct{ kind, what string }
 
-// panicTB has a test that fails end with a flaw.
+// panicTB turns a fatal test failure into a panic with a violation.
 type panicTB struct{ testing.TB }
 
 func (panicTB) Helper() {}
@@ -95,7 +97,7 @@ var digits = regexp.MustCompile(`[0-9.:]+`)
 
 func (panicTB) Fatal(args ...any) { panic(violation{"fatal", fmt.Sprint(args...)}) }
 
-// chance is an event that may happen in a schedule: how often, compared with others, and when.
+// chance is an event that may occur in a schedule, with its relative weight and its precondition.
 type chance struct {
 	weight int
 	event  string
@@ -198,7 +200,7 @@ func withPatterns(all []chance) []chance {
 
 const crashAfter = "crash-after-milliseconds=500 down-after-milliseconds=4000"
 
-// random is the schedule of a seed.
+// random returns the schedule for a seed.
 func random(seed uint64) schedule {
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	pick := func(all ...string) string { return all[rnd.IntN(len(all))] }
@@ -244,10 +246,11 @@ func random(seed uint64) schedule {
 	return s
 }
 
-// blanks are the words of an event's form that stand for something.
+// blanks matches the placeholders in the pattern of an event.
 var blanks = regexp.MustCompile(`\b[INTWn]\b`)
 
-// play has the events of a schedule happen that can, and then all faults end. c has played them.
+// play applies the events of a schedule that are possible, and then ends all faults. It returns the
+// cluster that played them, and any violation.
 func (s schedule) play() (c *cluster, f *violation) {
 	defer func() {
 		switch e := recover().(type) {
@@ -321,7 +324,8 @@ func (c *cluster) repairAll() {
 	}
 }
 
-// converge holds the group to what it must come to once no fault is left: a master, and all others follow it.
+// converge checks the state that a group must reach once no fault is left: it has a master, and all
+// other instances replicate from it.
 func (c *cluster) converge() {
 	timeout := c.master().Options.FailoverTimeout
 	for began := c.now; ; c.pass(time.Second) {
@@ -336,10 +340,12 @@ func (c *cluster) converge() {
 	}
 }
 
-// rescue has an operator name the replica with the most keys where the cluster promotes nobody by itself. That order must give the group a master with these keys.
+// rescue forces a failover to the replica with the most keys if the cluster promotes none
+// automatically. The group must then have a master with those keys.
 func (c *cluster) rescue() {
 	if len(c.leftToOperator()) > 0 {
-		c.pass(2*c.master().Options.FailoverTimeout + 30*time.Second) // it may find a way all the same, and all have loaded their data then
+		// the cluster may still recover, and all instances finish loading
+		c.pass(2*c.master().Options.FailoverTimeout + 30*time.Second)
 	}
 	all := c.leftToOperator()
 	if len(all) == 0 {
@@ -354,7 +360,8 @@ func (c *cluster) rescue() {
 	}
 }
 
-// leftToOperator returns the replicas with keys of a group that has no master, and gets none by itself.
+// leftToOperator returns the replicas with keys in a group that has no master and will not get one
+// automatically.
 func (c *cluster) leftToOperator() []*redis {
 	m := c.master()
 	if head := c.server(m.Address); head.up && head.role == raftfsm.RoleMaster || m.Hold != nil || m.Unverified || !c.unpromotable() {
@@ -369,19 +376,22 @@ func (c *cluster) leftToOperator() []*redis {
 	return out
 }
 
-// predict holds the prediction to what then happens: the master dies, and the replica takes over that [failover.Explain] names, or none where it says why.
+// predict checks the prediction of [failover.Explain] by killing the master. The predicted replica
+// must take over, or none if there was a blocker.
 func (c *cluster) predict() {
-	c.pass(10 * time.Second) // until all is read that has changed
+	c.pass(10 * time.Second) // until all changes have been read
 	m := c.master()
 	for _, in := range m.Instances {
-		if r := c.server(in.Addr); !r.up && in.Addr == m.Address || r.up && !r.link && in.Addr != m.Address && in.Quarantine == nil { // it is about to be told whom to follow
+		// it is about to be repointed
+		if r := c.server(in.Addr); !r.up && in.Addr == m.Address || r.up && !r.link && in.Addr != m.Address && in.Quarantine == nil {
 			return
 		}
 	}
 	c.measure()
 	e := failover.Explain(c.view())
 	for _, b := range e.Failover {
-		if slices.Contains([]string{failover.BlockInProgress, failover.BlockBackoff, failover.BlockCooldown, failover.BlockSyncing, failover.BlockMasterRole, failover.BlockUnverified}, b.Code) { // which ends by itself
+		// these blockers are temporary
+		if slices.Contains([]string{failover.BlockInProgress, failover.BlockBackoff, failover.BlockCooldown, failover.BlockSyncing, failover.BlockMasterRole, failover.BlockUnverified}, b.Code) {
 			return
 		}
 		e.Choice.Best = m.Address
@@ -394,7 +404,7 @@ func (c *cluster) predict() {
 	}
 }
 
-// healthProblem says what is not as it should be of a group that nobody holds; "" for nothing.
+// healthProblem describes what is wrong with a group that is not held, or returns "".
 func (c *cluster) healthProblem() string {
 	m := c.master()
 	head := c.server(m.Address)
@@ -403,10 +413,10 @@ func (c *cluster) healthProblem() string {
 		r := c.server(in.Addr)
 		_, member := m.Instance(r.of)
 		return r.link && !member
-	}): // it follows a master outside the group
+	}): // it replicates from a master outside the group
 		return ""
 	case m.Hold != nil, m.Unverified, c.unpromotable():
-		return "" // only a person can settle it
+		return "" // only an operator can resolve it
 	case !head.up:
 		return "the master is down"
 	case head.role != raftfsm.RoleMaster:
@@ -418,7 +428,8 @@ func (c *cluster) healthProblem() string {
 		if r.up && in.Quarantine != nil && (r.role != raftfsm.RoleReplica || r.of != raftfsm.Nowhere) {
 			return "a quarantined instance is not isolated"
 		}
-		if r.absent || in.Quarantine != nil || in.Maintenance != nil || in.Unconfirmed && (r.role == raftfsm.RoleMaster || r.link && followed.Unconfirmed) { // a reset has the cluster forget it
+		// a reset makes the cluster forget it
+		if r.absent || in.Quarantine != nil || in.Maintenance != nil || in.Unconfirmed && (r.role == raftfsm.RoleMaster || r.link && followed.Unconfirmed) {
 			continue
 		}
 		if r.role != raftfsm.RoleReplica || r.of != head.addr || !r.link || r.id != head.id {
@@ -428,9 +439,10 @@ func (c *cluster) healthProblem() string {
 	return ""
 }
 
-// unpromotable reports whether the cluster promotes nobody by itself. That is so where the master has copied an instance outside the group, and where all
-// instances, or all with keys, are unfit: they may never be the master, the fence does not count them, they are gone for good, or they have come to a new
-// address and never finished a copy there.
+// unpromotable reports whether the cluster will promote no instance automatically. That is the case
+// if the master has resynced from a server outside the group. It is also the case if all instances,
+// or all with keys, are ineligible: they may never be the master, the fence does not count them,
+// they are permanently gone, or they have moved to a new address and never finished a resync there.
 func (c *cluster) unpromotable() bool {
 	m := c.master()
 	head := c.server(m.Address)
@@ -450,7 +462,7 @@ func (c *cluster) unpromotable() bool {
 	return lost || !anyFit
 }
 
-// scenario is what was played, as testdata has it.
+// scenario formats the played events as a scenario for testdata.
 func (c *cluster) scenario(s schedule) string {
 	if c.wait != "" {
 		c.logf("waits: %s", c.wait)
@@ -460,7 +472,7 @@ func (c *cluster) scenario(s schedule) string {
 		max(c.faultless, time.Second), strings.Join(c.played, "\n"), strings.Join(log[:min(len(log), 40)], ""), c.named(c.instances()))
 }
 
-// shorten leaves out of a schedule what is not needed for its flaw.
+// shorten removes the events from a schedule that are not needed to reproduce its violation.
 func (s schedule) shorten(kind string) schedule {
 	fails := func(s schedule) bool {
 		_, f := s.play()

@@ -11,7 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Why the only replica cannot be promoted. The scenarios have the words, and this the codes that the API carries.
+// The only replica cannot be promoted. The scenarios check the messages, and this test checks the
+// codes that the API returns.
 func TestReject(t *testing.T) {
 	info := func(change func(i *detector.Info)) func(s *scene) {
 		return func(s *scene) { s.see(addr(2), func(o *detector.Observation) { change(o.Info) }) }
@@ -69,7 +70,8 @@ func TestReject(t *testing.T) {
 	}
 }
 
-// untouched is a group whose replica lost its link at offset 1, where the master was, too, when it was read so long before it fell silent.
+// untouched makes the replica lose its link at offset 1. The master had the same offset when it was
+// last read, which was age before it stopped responding.
 func (s *scene) untouched(age time.Duration) {
 	s.see(addr(2), func(o *detector.Observation) {
 		o.Info.MasterLinkUp, o.Info.MasterLinkDown, o.Info.Offset = false, time.Second, 1
@@ -92,7 +94,8 @@ func TestRejectLoopback(t *testing.T) {
 	}
 }
 
-// Of two that can be promoted, 10.0.0.2 would win by its run id; each case makes 10.0.0.3 better or worse by one thing.
+// Of two eligible replicas, 10.0.0.2 would win by its run ID. Each case makes 10.0.0.3 better or
+// worse in one respect.
 func TestRank(t *testing.T) {
 	both := func(change2, change3 func(i *detector.Info)) func(s *scene) {
 		return func(s *scene) {
@@ -145,7 +148,7 @@ func TestRank(t *testing.T) {
 	}
 }
 
-// The choice is a total order: whatever the group looks like, the order does not depend on where a replica stands in it.
+// The ranking is a total order, so it never depends on the position of a replica in the group.
 func TestSelectIsATotalOrder(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -180,7 +183,7 @@ func TestSelectIsATotalOrder(t *testing.T) {
 	}
 }
 
-// keyOf is what two replicas that differ in their address alone have in common.
+// keyOf returns the values that two replicas share if they differ only in their address.
 func keyOf(i *detector.Info) *struct {
 	offset   int64
 	priority int

@@ -7,7 +7,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/failover/steps"
 )
 
-// A candidate that this cluster itself promoted and abandoned is no successor: nobody was ever sent to it.
+// A candidate that this cluster promoted and abandoned is not a successor, because no client was
+// ever sent to it.
 func TestAbandonedCandidateIsNoSuccessor(t *testing.T) {
 	s := newScene(t, 2)
 	s.down(addr(1), "a", "b")

@@ -14,7 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// planned commits the failover of a switchover to a replica, under a new leader.
+// planned commits a switchover to a replica, and changes the leader.
 func (s *scene) planned(to raftfsm.Addr) *raftfsm.Failover {
 	s.t.Helper()
 	s.raise(3)
@@ -24,8 +24,8 @@ func (s *scene) planned(to raftfsm.Addr) *raftfsm.Failover {
 	return f
 }
 
-// That the candidate had every byte proves nothing of an old master that came back as one: it took writes, maybe, before the
-// switch was known.
+// That the candidate had every byte proves nothing if the old master comes back as a master. It may
+// have accepted writes before clients learned of the switch.
 func TestLossAfterTheCheck(t *testing.T) {
 	f := &raftfsm.Failover{OldReplID: replID, OldOffset: 1000, Steps: []raftfsm.Step{{Name: raftfsm.StepCheck}}}
 	promoted := raftfsm.Instance{Role: raftfsm.RoleMaster, ReplID: "b" + replID[1:], ReplID2: replID, SecondOffset: 1001}
@@ -48,7 +48,8 @@ func TestLossAfterTheCheck(t *testing.T) {
 	}
 }
 
-// What is known of the loss from the switch on is not forgotten because the new master restarts before the end.
+// The loss that is known at the switch is kept even if the new master restarts before the failover
+// ends.
 func TestTheLossOutlivesTheNewMastersProcess(t *testing.T) {
 	s := newScene(t, 1)
 	s.raise(3)
@@ -69,13 +70,13 @@ func TestTheLossOutlivesTheNewMastersProcess(t *testing.T) {
 	}
 }
 
-// Both sides of a failover that ended without a switch are read twice: under a new leader, and under the one that ended it. Who is
-// down is not waited for.
+// Both instances of a failover that ended without a switch are read twice, by a new leader as well
+// as by the one that ended it. An instance that is down is not waited for.
 func TestSidesOfAGivenUpFailoverAreReadTwice(t *testing.T) {
 	half := detector.ProbePeriod(newScene(t, 2).master().Options.DownAfter) / 2
 	for _, c := range []struct {
 		name  string
-		fresh bool // the leader is another than the one that ended it
+		fresh bool // another leader ended the failover
 		after func(s *scene)
 		want  []raftfsm.Addr
 	}{
@@ -107,7 +108,8 @@ func TestSidesOfAGivenUpFailoverAreReadTwice(t *testing.T) {
 	}
 }
 
-// A candidate that was given up before another became the master is read twice after the failover, and demoted where a late order made a master of it.
+// An abandoned candidate is read twice after the failover, and is demoted if a late command has
+// promoted it.
 func TestGivenUpCandidateIsReadTwice(t *testing.T) {
 	s := newScene(t, 3)
 	s.down(addr(1), "a", "b")

@@ -8,7 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// find asks who the master of an unverified group is, from its address on.
+// find searches for the master of an unverified group, starting at the group's address.
 func (c *cluster) find() {
 	m, mem := c.master(), &c.v.Memory
 	at, why := m.Address, m.Address.String()

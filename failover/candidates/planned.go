@@ -62,7 +62,7 @@ const (
 	StageBegin Stage = iota
 	// StageDemoted means that the old master has stepped down, so neither instance is a master.
 	StageDemoted
-	// StageDiverged means that the two instances no longer replicate the same history.
+	// StageDiverged means that the candidate is no longer a replica with the old master's history.
 	StageDiverged
 )
 

@@ -11,11 +11,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// A person promotes a replica while the master is away for less than down-after, and clients write there. The master comes back.
+// An operator promotes a replica while the master is away for less than down-after, and clients
+// write to it. Then the master comes back.
 func TestAReplicaPromotedByHandKeepsItsWrites(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		// unseen is what the master took and the replica never had.
+		// unseen is the writes that the master accepted and the replica never received.
 		unseen int64
 		back   func(*fakeredis.Instance)
 		held   bool
@@ -59,7 +60,8 @@ func TestAReplicaPromotedByHandKeepsItsWrites(t *testing.T) {
 	}
 }
 
-// The leader dies right after it adopted another master: the next one demotes the former, which came back without any trace of the group.
+// The leader dies right after it has adopted another master. The next leader demotes the former
+// master, which came back without any trace of the group.
 func TestAnAdoptionIsFinishedByTheNextLeader(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1, "down-after-milliseconds", "30000")
@@ -85,8 +87,8 @@ func TestAnAdoptionIsFinishedByTheNextLeader(t *testing.T) {
 	})
 }
 
-// The master comes back without its data after a replica was promoted and before the switch, and a client writes to it at once. The promoted replica has the
-// only copy, and keeps it.
+// The master comes back without its data between the promotion of a replica and the switch, and a
+// client immediately writes to it. The promoted replica has the only copy, and keeps it.
 func TestMasterComesBackEmptyBeforeTheSwitch(t *testing.T) {
 	for _, pause := range []time.Duration{0, 300 * time.Millisecond, 2 * time.Second} {
 		play(t, func(t *testing.T, w *harness) {
@@ -114,12 +116,13 @@ func TestMasterComesBackEmptyBeforeTheSwitch(t *testing.T) {
 	}
 }
 
-// Containers keep no configuration. All instances are restarted, with their append-only files, and each says that it is a master: those that were replicas
-// are replicas again, whatever a version says of its file.
+// Containers keep no configuration, so after a restart from their AOFs all instances report the
+// master role. The former replicas become replicas again, whatever their Redis version reports
+// about the file.
 func TestFullRestartWithoutConfiguration(t *testing.T) {
 	for _, c := range []struct {
 		version string
-		written int64 // to a former replica, at once
+		written int64 // to a former replica, right after the restart
 	}{{"6.2.14", 0}, {"6.2.14", 50}, {"7.0.15", 0}} {
 		play(t, func(t *testing.T, w *harness) {
 			all := w.redis(2)
@@ -149,8 +152,8 @@ func TestFullRestartWithoutConfiguration(t *testing.T) {
 	}
 }
 
-// A power loss: the replicas come back from their append-only files, which keep no history, and the master's host does not. That their data is the group's is
-// on the record.
+// After a power failure, the replicas come back from their AOFs, which keep no history, and the
+// master's host stays down. The state records that their data is the group's.
 func TestReplicasAreBackFromTheirFiles(t *testing.T) {
 	for _, aof := range []bool{true, false} {
 		play(t, func(t *testing.T, w *harness) {
@@ -175,7 +178,8 @@ func TestReplicasAreBackFromTheirFiles(t *testing.T) {
 	}
 }
 
-// Whatever else is to be asked of an old master that returned, it is made a replica first: it may not let its settings be read, for the fence.
+// An old master that returns is demoted before anything else, because it may refuse to let the
+// fence read its settings.
 func TestAReturnedMasterIsDemotedBeforeItIsRead(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2, "fence", "on")

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The agenda gives each group once, at the last time it was put there for, in the order of time.
+// The agenda returns each group once, in order of the time for which it was last scheduled.
 func TestAgenda(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	base := time.Now()

@@ -12,7 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// corrections are the events of what was put right, in order: the kind, the instance and why.
+// corrections returns the kind, instance and reason of each correction event, in order.
 func (w *harness) corrections() (out []string) {
 	w.t.Helper()
 	events, _ := w.nodes["a"].State().EventsSince(raftfsm.Cursor{})
@@ -26,7 +26,7 @@ func (w *harness) corrections() (out []string) {
 
 func isCorrect(c *raftlogv1.Command) bool { return c.GetCorrect() != nil }
 
-// expectCorrections compares them by their beginnings.
+// expectCorrections checks that the corrections begin with the given texts.
 func (w *harness) expectCorrections(want ...string) {
 	w.t.Helper()
 	got := w.corrections()
@@ -35,7 +35,7 @@ func (w *harness) expectCorrections(want ...string) {
 	}
 }
 
-// Whatever is put right in no failover is reported, once each time that it happens.
+// Each correction outside a failover is reported once.
 func TestCorrectionsAreReported(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -62,7 +62,7 @@ func TestCorrectionsAreReported(t *testing.T) {
 	})
 }
 
-// An old master that returns after its failover has ended: what may be lost stands on the record.
+// An old master returns after its failover has ended. The possible loss is recorded.
 func TestReturnOfAnOldMasterIsReported(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -78,7 +78,8 @@ func TestReturnOfAnOldMasterIsReported(t *testing.T) {
 	})
 }
 
-// In a failover its record says everything: its replicas' new master is no correction, and the old one's return is reported once.
+// During a failover, its own record is enough. Repointing its replicas is not a correction, and the
+// old master's return is reported once.
 func TestAFailoverIsNoCorrection(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(3)
@@ -99,7 +100,8 @@ func TestAFailoverIsNoCorrection(t *testing.T) {
 	})
 }
 
-// A command that fails corrects nothing; one that has to be repeated, because the instance never comes to follow, is reported once.
+// A failed command is not a correction. A command that is repeated, because the instance never
+// starts to replicate, is reported once.
 func TestARetryIsNotReportedAgain(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -141,8 +143,8 @@ func TestNothingIsReportedBelowTheLevel(t *testing.T) {
 	})
 }
 
-// An old master whose process has survived says, after its failover has ended, to the byte what was lost, and the past failover is
-// corrected; one that was restarted proves nothing.
+// If an old master's process has survived, its offset gives the exact loss even after the failover
+// has ended, and the record is corrected. A restarted process proves nothing.
 func TestThePastFailoversLossIsCorrected(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -187,12 +189,13 @@ func TestThePastFailoversLossIsCorrected(t *testing.T) {
 	}
 }
 
-// The exact 0 of a switchover is taken back where the old master, which was never seen to follow the new one, comes back as a
-// master: it may have taken writes.
+// A switchover's exact loss of 0 is withdrawn if the old master, which was never seen to replicate
+// from the new one, comes back as a master. It may have accepted writes.
 func TestAnExactZeroIsTakenBack(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
-		all[0].FailRewrite("ERR Rewriting config file: Permission denied") // it will come back as what it was
+		// it will come back as a master
+		all[0].FailRewrite("ERR Rewriting config file: Permission denied")
 		var once sync.Once
 		w.lead("a", func(p Point) {
 			if p == AfterSwitch {

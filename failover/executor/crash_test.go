@@ -7,7 +7,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// A master whose process is gone need not be waited for as long as one that is silent, where its replicas have lost it, too.
+// If the master's process is gone and its replicas have lost it too, the failover need not wait as
+// long as for an unresponsive master.
 func TestACrashIsNotWaitedFor(t *testing.T) {
 	for _, c := range []struct {
 		name    string

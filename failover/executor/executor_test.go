@@ -16,7 +16,7 @@ func TestCrashFailover(t *testing.T) {
 		all := w.redis(2)
 		w.lead("a", nil)
 		w.pass(6 * time.Second)
-		all[2].SetLag(100) // the other one is fresher
+		all[2].SetLag(100) // the other replica has newer data
 		all[0].Write(100)
 		w.pass(100 * time.Millisecond)
 		all[0].Crash()
@@ -82,7 +82,8 @@ func TestOldMasterReturnsToANewLeader(t *testing.T) {
 	})
 }
 
-// The old master goes on taking writes behind a partition: they are lost, and counted exactly when it is seen again.
+// The old master keeps accepting writes behind a partition. They are lost, and are counted exactly
+// when it is seen again.
 func TestPartitionedMasterLosesACountedAmount(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -250,7 +251,7 @@ func TestPausedMasterIsNotTouched(t *testing.T) {
 	})
 }
 
-// What somebody did to a group in a pause is not undone by what was read before it.
+// An operator's change during a pause is not undone on the basis of readings from before it.
 func TestReplicaPromotedInAPauseKeepsItsWrites(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -301,7 +302,7 @@ func TestUnconfirmedVotesOpenNothing(t *testing.T) {
 		all := w.redis(2)
 		all[0].Crash()
 		w.mu.Lock()
-		w.leader = "c" // somebody takes the reports
+		w.leader = "c" // some node must accept the reports
 		w.silent["b"], w.silent["c"] = true, true
 		w.mu.Unlock()
 		w.pass(3 * time.Second)
@@ -372,7 +373,7 @@ func TestMasterTurnedReplicaIsReappointed(t *testing.T) {
 		all := w.redis(2)
 		w.lead("a", nil)
 		w.pass(20 * time.Second)
-		w.replicaOfManually(all[0], "10.0.9.9", "6379") // nobody is there
+		w.replicaOfManually(all[0], "10.0.9.9", "6379") // no server has that address
 		w.until("restored", 30*time.Second, func() bool { return all[0].State().Master && w.converged() })
 		if w.master().Address != addr(1) || w.begins() != 0 {
 			t.Errorf("master %s, %d failovers; want master %v and no failover", w.master().Address, w.begins(), addr(1))
@@ -394,7 +395,8 @@ func TestLeaderInTheWrongPlaceHandsOver(t *testing.T) {
 	})
 }
 
-// A replica is not repointed to a master that a node holds down: the master may be about to be replaced.
+// A replica is not repointed to a master that has a down vote, because that master may be about to
+// be replaced.
 func TestNothingIsRepointedUnderADownVote(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2, "quorum", "3")

@@ -11,7 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// The leader explains by what its duties remember: failovers that were given up hold the next one back, and that is reported.
+// The leader's explanation uses its memory, so it reports the back-off after aborted failovers.
 func TestExplainSaysWhatTheDutiesWaitFor(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		w.redis(1, "failover-timeout", "2000")

@@ -9,15 +9,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// A group whose masters die one after another: two failovers are free, the third waits for failover-cooldown after the second,
-// and an operator's does not. Each failover says how far its candidates were behind.
+// The masters of a group die one after another. Two failovers happen without delay, the third waits
+// for failover-cooldown after the second, and a manual one does not wait. Each failover records the
+// lag of its candidates.
 func TestFlappingMaster(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		level   uint32
 		options []string
 		ordered bool
-		// least and most are how long after the second switch the third one comes
+		// least and most limit the time between the second switch and the third.
 		least, most time.Duration
 	}{
 		{name: "waits", level: raftfsm.Level, least: 10 * time.Second, most: 11 * time.Second},

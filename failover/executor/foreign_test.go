@@ -10,7 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// details are those of the events of a kind, in order.
+// details returns the details of the events of a kind, in order.
 func (w *harness) details(kind string) (out []string) {
 	w.t.Helper()
 	events, _ := w.nodes["a"].State().EventsSince(raftfsm.Cursor{})
@@ -22,7 +22,8 @@ func (w *harness) details(kind string) (out []string) {
 	return out
 }
 
-// A replica announces an address at which another Redis lives: that one gets no order, though the master lists it, and the group goes on without it.
+// A replica announces an address at which an unrelated Redis runs. That server gets no command
+// although the master lists it, and the group works without it.
 func TestAForeignInstanceGetsNoOrder(t *testing.T) {
 	for _, level := range []uint32{4, raftfsm.Level} {
 		playAt(t, level, func(t *testing.T, w *harness) {
@@ -54,7 +55,8 @@ func TestAForeignInstanceGetsNoOrder(t *testing.T) {
 
 const foreignLevel = 5
 
-// Another cluster makes a replica follow its own master every 10 s: this one gives in at the second time, and takes it back once the other one does.
+// Another cluster repoints a replica to its own master every 10 s. This cluster gives the replica
+// up the second time, and takes it back once the other cluster gives it up.
 func TestTwoClustersDoNotPullForEver(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)

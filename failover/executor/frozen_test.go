@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// All questions of one decision are about one moment, and the next decision is about its own, whoever asks: the duties, or somebody who
-// wants it explained.
+// Each decision sees the observations of one moment, and the next decision sees newer ones. That
+// applies to the loop and to explanations.
 func TestADecisionSeesOneMoment(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		w.redis(1)

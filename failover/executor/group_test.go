@@ -10,7 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// closable is a connection that is only closed.
+// closable is a connection that supports only Close.
 type closable struct {
 	Conn
 	closed bool
@@ -21,7 +21,7 @@ func (c *closable) Close() error {
 	return nil
 }
 
-// Of instances that the group does not have any more nothing is kept, and of the others everything.
+// The state of instances that have left the group is dropped, and the state of the others is kept.
 func TestFormerInstancesAreForgotten(t *testing.T) {
 	m := &raftfsm.Master{Name: "m", Address: addr(1), Instances: []raftfsm.Instance{{Addr: addr(1)}, {Addr: addr(2)}}}
 	s, now := newGroup("m"), time.Now()

@@ -11,8 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// A master without persistence that is restarted within down-after comes back empty, and its replicas are about to copy that. One of them takes its place
-// before, although the master answers.
+// A master without persistence restarts empty within down-after, and its replicas are about to
+// resync from it. One of them replaces it first, although the master responds.
 func TestAnEmptyRestartLosesNothing(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -41,7 +41,7 @@ func TestAnEmptyRestartLosesNothing(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
 				all := w.redis(2, c.options...)
-				for _, i := range all { // it counts from when the link broke
+				for _, i := range all { // the delay counts from when the link broke
 					i.SetLinkDelay(10*time.Millisecond, c.away+50*time.Millisecond)
 				}
 				w.lead("a", nil)
@@ -72,12 +72,13 @@ func at(all []*fakeredis.Instance, a raftfsm.Addr) *fakeredis.Instance {
 	return all[slices.IndexFunc(all, func(i *fakeredis.Instance) bool { return i.Addr() == a })]
 }
 
-// A copy by way of the disk takes the replicas' data within a part of a probe period. So the failover waits for no turn of the probe, also where the master
-// was read, or asked for, just before the leader needs it anew, and for no replica that is silent.
+// A disk-based resync erases the replicas' data within a fraction of a probe period. The failover
+// therefore does not wait for the next regular probe, even if the master was read or queried just
+// before the leader needs a new INFO. It does not wait for an unresponsive replica either.
 func TestAnEmptyRestartWaitsForNoProbe(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		late  time.Duration             // the leader's look at a failover, after the probes have seen it
+		late  time.Duration             // the delay between the probes' observation and the leader's evaluation
 		fault func(*fakeredis.Instance) // of the replica with the better priority
 	}{
 		{name: "the leader looks at once"},
@@ -89,7 +90,7 @@ func TestAnEmptyRestartWaitsForNoProbe(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
 				all := w.redis(2, "down-after-milliseconds", "30000")
-				for _, i := range all { // it counts from when the link broke
+				for _, i := range all { // the delay counts from when the link broke
 					i.SetLinkDelay(10*time.Millisecond, 150*time.Millisecond)
 				}
 				all[1].SetPriority(1)

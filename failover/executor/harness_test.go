@@ -29,7 +29,8 @@ var (
 	errNotYet  = errors.New("the condition is false")
 )
 
-// harness is three nodes with real fleets and executors over one log that runs the real state machine, and a simulated Redis network.
+// harness runs three nodes with real fleets and executors. They share one log with the real state
+// machine, and a simulated Redis network.
 type harness struct {
 	t   *testing.T
 	net *fakeredis.Net
@@ -43,27 +44,27 @@ type harness struct {
 	leader  string
 	term    uint64
 	dead    map[string]bool
-	silent  map[string]bool // renews no reports
-	behind  []string        // do not know what is committed
-	// stubborn nodes do not take leadership over; transfers are those to whom it was offered.
+	silent  map[string]bool // nodes that do not renew their reports
+	behind  []string        // nodes that do not know what is committed
+	// stubborn nodes do not take over leadership. transfers lists the nodes that it was offered to.
 	stubborn  map[string]bool
 	transfers []string
-	// deadline is the executors' deadline, parallel how many groups they work on at once; 0 = the default.
+	// deadline and parallel are the executors' options of the same names. 0 means the default.
 	deadline time.Duration
 	parallel int
-	// dialling, not nil, is asked before each control connection.
+	// dialling, if set, is called before each control connection is opened.
 	dialling func(context.Context, raftfsm.Addr) error
-	// unlent: no probe lends its connection.
+	// unlent is set if no probe lends its connection.
 	unlent bool
-	// hosts are what names resolve to; one that is not here does not, and one without a list never gets an answer. lookups
-	// are those that were looked up, in order.
+	// hosts maps names to their addresses. A missing name does not resolve, and a lookup of a name
+	// without a list never returns. lookups lists the names that were looked up, in order.
 	hosts   map[string][]string
 	lookups []string
-	// skew is how far the wall clock of whoever proposes is off.
+	// skew is the error of the proposer's wall clock.
 	skew    time.Duration
 	nodes   map[string]*member
 	running sync.WaitGroup
-	// lost is where lost writes are read from and kept; nil for nowhere. It is set before there is a leader.
+	// lost, if set, provides lost writes and stores them. It must be set before there is a leader.
 	lost *lostStream
 }
 
@@ -75,20 +76,21 @@ type member struct {
 	stop  context.CancelFunc
 }
 
-// leadership is one leadership as its executor sees it: it does not notice by itself that it is over.
+// leadership is one term as its executor sees it. It does not notice on its own that it has ended.
 type leadership struct {
 	*member
 	term uint64
-	// cut is the last state that reached the node before it was cut off; nil while it is not.
+	// cut is the last state that the node received before it was partitioned, or nil if it is not
+	// partitioned.
 	cut *raftfsm.State
 	e   *Executor
-	// hold, not nil, keeps who asks for the members that are heard waiting.
+	// hold, if set, blocks callers of Heard.
 	hold atomic.Pointer[chan struct{}]
-	// interrupt ends the present duties, and new ones begin.
+	// interrupt ends the current call of Duties, and a new one begins.
 	interrupt atomic.Pointer[context.CancelFunc]
 }
 
-// cutOff leaves the leader with the state it has, and without a quorum.
+// cutOff partitions the leader, which keeps its current state and has no quorum.
 func (o *leadership) cutOff() {
 	o.w.mu.Lock()
 	defer o.w.mu.Unlock()
@@ -110,7 +112,7 @@ func play(t *testing.T, test func(t *testing.T, w *harness)) {
 	playAt(t, raftfsm.Level, test)
 }
 
-// playAt runs a test of nodes that support a feature level.
+// playAt runs a test with nodes that support the given feature level.
 func playAt(t *testing.T, level uint32, test func(t *testing.T, w *harness)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -169,7 +171,7 @@ func (w *harness) start(id string) {
 	w.running.Go(func() { _ = f.Run(ctx) })
 }
 
-// kill ends a node.
+// kill stops a node.
 func (w *harness) kill(id string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -278,10 +280,10 @@ func (n *member) Leading() bool {
 	return n.w.leader == n.id
 }
 
-// commitTime is what a commit takes.
+// commitTime is how long a commit takes.
 const commitTime = 2 * time.Millisecond
 
-// Propose is carried out by whoever leads.
+// Propose commits through whichever node leads.
 func (n *member) Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
 	select {
 	case <-ctx.Done():
@@ -297,7 +299,8 @@ func (n *member) Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Res
 	return n.w.apply(n.id, c), nil
 }
 
-// ProposeIn is carried out by this leader, and refused by the state machine where another has taken over meanwhile.
+// ProposeIn commits through this leader. The state machine refuses the command if another leader
+// has taken over.
 func (o *leadership) ProposeIn(ctx context.Context, term uint64, c *raftlogv1.Command) (raftfsm.Result, error) {
 	if err := o.Verify(ctx, term); err != nil {
 		return raftfsm.Result{}, err
@@ -318,7 +321,7 @@ func (o *leadership) Verify(ctx context.Context, term uint64) error {
 	return ctx.Err()
 }
 
-// Renewed: a node renews its reports while what it sees bears out each of its votes.
+// Renewed returns the nodes whose observations still support all of their votes.
 func (o *leadership) Renewed() map[string]bool {
 	o.w.mu.Lock()
 	st, up := o.w.state, map[string]*member{}
@@ -349,7 +352,8 @@ func (o *leadership) NotProbing(master string) (out []string) {
 		return nil
 	}
 	for _, id := range slices.Sorted(maps.Keys(nodes)) {
-		// Fleet.Unjudged applies the same rule to all masters, which is too slow for every decision about hundreds of them.
+		// Fleet.Unjudged applies the same rule to all masters, which is too slow for every decision
+		// about hundreds of them.
 		if seen, ok := nodes[id].fleet.Observe(m.Address); id != o.id && (!ok || !seen.Judged()) {
 			out = append(out, id)
 		}
@@ -394,7 +398,7 @@ func (o *leadership) TransferLeadership(_ context.Context, id string) error {
 	case o.w.dead[id]:
 		return errors.New("it does not answer")
 	case o.w.stubborn[id]:
-		(*o.interrupt.Load())() // this node leads on, with new duties
+		(*o.interrupt.Load())() // this node keeps leading, with a new call of Duties
 		return errors.New("it was not elected")
 	}
 	o.w.leader = ""
@@ -413,14 +417,14 @@ func (w *harness) onDial(f func(context.Context, raftfsm.Addr) error) {
 	w.dialling = f
 }
 
-// lendNothing has every probe keep its connection for itself.
+// lendNothing stops the probes from lending their connections.
 func (w *harness) lendNothing() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.unlent = true
 }
 
-// lender is a fleet that lends where the harness lets it.
+// lender is a fleet that lends connections only if the harness allows it.
 type lender struct {
 	*probe.Fleet
 	w *harness
@@ -436,7 +440,7 @@ func (l lender) Lend(ctx context.Context, a raftfsm.Addr) (*redisconn.Conn, func
 	return l.Fleet.Lend(ctx, a)
 }
 
-// depose ends the present leadership as far as the log is concerned.
+// depose ends the current leadership in the log.
 func (w *harness) depose() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -445,7 +449,7 @@ func (w *harness) depose() {
 
 func addr(n int) raftfsm.Addr { return raftfsm.Addr{Host: fmt.Sprintf("10.0.0.%d", n), Port: 6379} }
 
-// redis adds a master at 10.0.0.1 and replicas behind it.
+// redis adds a master at 10.0.0.1, and replicas at the following addresses.
 func (w *harness) redis(replicas int, kv ...string) []*fakeredis.Instance {
 	w.t.Helper()
 	all := []*fakeredis.Instance{w.net.Add(addr(1).String())}
@@ -457,7 +461,7 @@ func (w *harness) redis(replicas int, kv ...string) []*fakeredis.Instance {
 	}
 	w.monitor(kv...)
 	w.mu.Lock()
-	w.leader = "c" // takes the facts, and does nothing else
+	w.leader = "c" // it accepts the facts, and does nothing else
 	w.mu.Unlock()
 	w.pass(15 * time.Second) // the replicas are found and read
 	return all
@@ -505,7 +509,8 @@ func (w *harness) until(what string, limit time.Duration, cond func() bool) {
 	}
 }
 
-// converged: one master, the committed one, everybody who runs follows it, and no failover is open.
+// converged reports whether the committed master is the only master, all running instances
+// replicate from it, and no failover is open.
 func (w *harness) converged() bool {
 	m := w.master()
 	if m.Failover != nil {
@@ -537,7 +542,7 @@ func (w *harness) describe() string {
 	return b.String()
 }
 
-// commands are those that changed a role, in order.
+// commands returns the commands that changed a role, in order.
 func (w *harness) commands() (out []string) {
 	for _, c := range w.net.Log() {
 		if name := strings.ToLower(c.Args[0]); (name == "replicaof" || name == "slaveof") && c.Err == "" {
@@ -564,14 +569,14 @@ func (w *harness) begins() int {
 	return w.count(func(c *raftlogv1.Command) bool { return c.GetBeginFailover() != nil })
 }
 
-// offered are the nodes to whom leadership was offered, in order.
+// offered returns the nodes that leadership was offered to, in order.
 func (w *harness) offered() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.transfers)
 }
 
-// last is the record of the newest failover that has ended.
+// last returns the record of the newest failover that has ended.
 func (w *harness) last() *raftfsm.Failover {
 	w.t.Helper()
 	h := w.master().History
@@ -588,7 +593,7 @@ func stepNames(f *raftfsm.Failover) (out []string) {
 	return out
 }
 
-// replicaOfManually is what somebody does behind our back.
+// replicaOfManually sends REPLICAOF to an instance, as an operator would who bypasses the cluster.
 func (w *harness) replicaOfManually(i *fakeredis.Instance, replicaOf ...string) {
 	w.t.Helper()
 	dialer := redisconn.Dialer{DialContext: w.net.From("by-hand")}

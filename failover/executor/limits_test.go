@@ -9,7 +9,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// limits are an instance's min-replicas-to-write and min-replicas-max-lag.
+// limits returns an instance's min-replicas-to-write and min-replicas-max-lag.
 func limits(i *fakeredis.Instance) string {
 	return i.Config("min-replicas-to-write") + " " + i.Config("min-replicas-max-lag")
 }
@@ -23,7 +23,8 @@ func (w *harness) set(kv ...string) {
 	w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: c}})
 }
 
-// The writes of a fenced master depend on every replica that is in sync. One that is lost is given up, and is no candidate until it is in sync again.
+// The writes of a fenced master depend on every in-sync replica. A lost replica is dropped from the
+// fence, and is not a candidate until it is in sync again.
 func TestFenceFollowsTheReplicas(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2, "fence", "on", "down-after-milliseconds", "10000")
@@ -59,7 +60,8 @@ func TestFenceFollowsTheReplicas(t *testing.T) {
 	})
 }
 
-// A new master's writes depend on a replica as soon as one follows it. Until then its replicas may be promoted, and it takes writes without them.
+// A new master's writes depend on a replica as soon as one is in sync. Until then, its replicas may
+// be promoted, and it accepts writes without them.
 func TestANewMasterIsFencedAtOnce(t *testing.T) {
 	for delay := time.Duration(0); delay < time.Second; delay += 100 * time.Millisecond {
 		play(t, func(t *testing.T, w *harness) {
@@ -81,7 +83,8 @@ func TestANewMasterIsFencedAtOnce(t *testing.T) {
 	}
 }
 
-// Whoever was given up is not promoted, however healthy it looks: the master may have gone on without it.
+// A replica that was dropped from the fence is not promoted, however healthy it looks, because the
+// master may have accepted writes without it.
 func TestAReplicaThatWasGivenUpIsNoCandidate(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1, "fence", "on")
@@ -102,7 +105,8 @@ func TestAReplicaThatWasGivenUpIsNoCandidate(t *testing.T) {
 	})
 }
 
-// What instances had before is put back, also on one that is away when the option is turned off.
+// The original settings are restored, even on an instance that is down when the option is turned
+// off.
 func TestFencePutsBackWhatItFound(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -138,7 +142,8 @@ func (w *harness) fence() []raftfsm.Addr {
 	return nil
 }
 
-// Replicas that refuse CONFIG are promoted as soon as any others, while the fence is on in vain.
+// Replicas that refuse CONFIG are promoted as quickly as any others, although the fence cannot
+// work.
 func TestFenceThatIsRefusedDelaysNoFailover(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2, "fence", "on")
@@ -152,7 +157,8 @@ func TestFenceThatIsRefusedDelaysNoFailover(t *testing.T) {
 	})
 }
 
-// A replica that freezes while its settings are read holds up no failover, and where its deadline is missing the step has one.
+// A replica that freezes while its settings are read does not delay a failover. If the exchange has
+// no deadline, the step's deadline applies.
 func TestReplicaThatFreezesAtItsLimits(t *testing.T) {
 	for _, c := range []struct{ deadline, within time.Duration }{{0, 3 * time.Second}, {time.Hour, stepTimeout + 3*time.Second}} {
 		play(t, func(t *testing.T, w *harness) {
@@ -167,7 +173,8 @@ func TestReplicaThatFreezesAtItsLimits(t *testing.T) {
 	}
 }
 
-// A master that a person adopts takes writes at once, whatever it needed when it was the master last.
+// A master that an operator adopts accepts writes immediately, whatever settings it had when it was
+// last the master.
 func TestAnAdoptedMasterTakesWrites(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2, "fence", "on")
@@ -186,7 +193,8 @@ func TestAnAdoptedMasterTakesWrites(t *testing.T) {
 	})
 }
 
-// What an operator has set himself holds beside the fence, and what he changes on the master is changed back.
+// An operator's original setting still applies with the fence, and a later change on the master is
+// reverted.
 func TestFenceBesideAnOperatorsSettings(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2, "fence", "on")

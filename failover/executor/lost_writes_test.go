@@ -18,7 +18,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// lostStream is what the executors find in replication streams, which simulated servers do not have, and the disk that they write it to.
+// lostStream fakes the replication stream, which simulated servers do not have, and the disk that
+// lost writes are saved to.
 type lostStream struct {
 	read func(ctx context.Context, p redisconn.Place, out, deletions io.Writer) (redisconn.Writes, error)
 	keep func(name string, write func(io.Writer) error) (string, error)
@@ -34,7 +35,8 @@ func (s streaming) ReadWrites(ctx context.Context, p redisconn.Place, out, delet
 	return s.stream.read(ctx, p, out, deletions)
 }
 
-// A master that was cut off took writes alone. They are kept before they are wiped, and whatever goes wrong with that holds up the demotion for a second at most.
+// A partitioned master accepted writes. They are saved before the resync erases them, and any
+// failure to save them delays the demotion by at most a second.
 func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 	const text = "set a 1"
 	whole := func(_ context.Context, _ redisconn.Place, out, _ io.Writer) (redisconn.Writes, error) {
@@ -48,7 +50,8 @@ func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 		deny    []string
 		read    func(ctx context.Context, p redisconn.Place, out, deletions io.Writer) (redisconn.Writes, error)
 		disk    func() error
-		// told is how what history says of it begins, and file whether there is one.
+		// told is the beginning of the text in the failover history, and file is set if a file is
+		// expected.
 		told string
 		file bool
 		wait time.Duration
@@ -149,11 +152,12 @@ func TestLostWritesAreKeptBeforeTheDemotion(t *testing.T) {
 	}
 }
 
-// partition cuts a master off that goes on taking writes, and has it return once another one is master.
+// partition cuts off a master that keeps accepting writes, and reconnects it once it has been
+// replaced.
 func (w *harness) partition(all []*fakeredis.Instance) {
 	w.t.Helper()
 	w.pass(10 * time.Second)
-	all[0].Write(100) // which replicas have
+	all[0].Write(100) // these writes reach the replicas
 	w.pass(time.Second)
 	all[0].Drop()
 	for _, r := range all[1:] {
@@ -168,7 +172,8 @@ func (w *harness) partition(all []*fakeredis.Instance) {
 	all[0].Heal()
 }
 
-// A leader that dies while it reads leaves a master behind that refuses writes. The next one reads them again, and puts its settings back.
+// A leader that dies while it reads lost writes leaves behind a master that rejects writes. The
+// next leader reads them again, and restores the settings.
 func TestLostWritesAreReadByTheNextLeader(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2, "keep-lost-writes", "on")
@@ -201,7 +206,7 @@ func TestLostWritesAreReadByTheNextLeader(t *testing.T) {
 	})
 }
 
-// The duties end after the last of their work, also after a file on a disk that hangs.
+// Duties returns only after all of its work has finished, including a write to a disk that hangs.
 func TestNothingOutlastsTheDuties(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1, "keep-lost-writes", "on")
@@ -258,7 +263,7 @@ func TestLostWritesAreNotReadWithoutTheOption(t *testing.T) {
 	})
 }
 
-// TestFileName: a name is known again in the name of its file, in any language.
+// A master's name stays recognizable in the file name, in any language.
 func TestFileName(t *testing.T) {
 	for name, want := range map[string]string{
 		"캐시-7": "캐시-7.resp", "a/b:c": "a_b_c.resp", "é" + strings.Repeat("x", maxFileName-1): strings.Repeat("x", maxFileName-1) + ".resp",

@@ -15,7 +15,8 @@ func maintain(a raftfsm.Addr, until int64) *raftlogv1.Command {
 	}
 }
 
-// Maintenance that was extended meanwhile does not end at its first end, and what was left alone follows afterwards.
+// An extended maintenance does not end at its original expiry, and the instance is repointed
+// afterwards.
 func TestMaintenanceIsEndedByItsOwnEnd(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -42,7 +43,8 @@ func TestMaintenanceIsEndedByItsOwnEnd(t *testing.T) {
 	})
 }
 
-// The old master of a failover that comes back in the midst of its maintenance takes no writes beside the new one.
+// An old master that comes back while it is in maintenance mode does not keep accepting writes next
+// to the new master.
 func TestMaintenanceKeepsNoSecondMaster(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)

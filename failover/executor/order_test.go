@@ -12,8 +12,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// An order is carried out by the leadership that committed it as a failover of its own: nothing is taken over, former leaders are locked out
-// of none but the two before, and its steps are reported by the monotonic clock, whatever the wall clock says meanwhile.
+// The leader that commits a manual failover treats it as its own and not as resumed. It locks
+// former leaders out of only the two instances involved at first, and times the steps by the
+// monotonic clock, even if the wall clock changes.
 func TestAnOrderIsThisLeaderships(t *testing.T) {
 	for _, kind := range []raftfsm.FailoverKind{raftfsm.KindPlanned, raftfsm.KindForced} {
 		t.Run(kind.String(), func(t *testing.T) {
@@ -55,7 +56,8 @@ func TestAnOrderIsThisLeaderships(t *testing.T) {
 	}
 }
 
-// What was ordered in one leadership is continued by the next, though it is of the same node: somebody else may have led in between.
+// A manual failover from one leadership is resumed by the next, even on the same node, because
+// another node may have led in between.
 func TestAnOrderIsNotTheNextLeaderships(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		w.redis(2)
@@ -94,7 +96,7 @@ func TestAnOrderIsNotTheNextLeaderships(t *testing.T) {
 	})
 }
 
-// An order that was called off before the duties came to it is not kept for ever.
+// A request whose failover was aborted before the loop saw it is not kept forever.
 func TestAnOrderCalledOffIsForgotten(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		w.redis(2)
@@ -113,7 +115,7 @@ func TestAnOrderCalledOffIsForgotten(t *testing.T) {
 	})
 }
 
-// awaits counts the orders whose moment is kept.
+// awaits returns the number of pending operator requests.
 func (e *Executor) awaits() int {
 	e.mu.Lock()
 	defer e.mu.Unlock()

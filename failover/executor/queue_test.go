@@ -14,7 +14,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// pairs adds masters of one replica each at 10.1.0.0 and 10.2.0.0, and lets them be found.
+// pairs adds masters from 10.1.0.0, with one replica each from 10.2.0.0, and waits until they are
+// discovered.
 func (w *harness) pairs(n int) (masters, replicas []*fakeredis.Instance) {
 	w.t.Helper()
 	for i := range n {
@@ -29,14 +30,14 @@ func (w *harness) pairs(n int) (masters, replicas []*fakeredis.Instance) {
 		}}})
 	}
 	w.mu.Lock()
-	w.leader = "c" // takes the facts, and does nothing else
+	w.leader = "c" // it accepts the facts, and does nothing else
 	w.mu.Unlock()
 	w.pass(30 * time.Second)
 	return masters, replicas
 }
 
-// More masters have replicas to be repointed than there are workers, and each attempt hangs until its deadline: a master that goes
-// down meanwhile is replaced before the next of them is tried.
+// More groups have replicas to repoint than there are workers, and each attempt hangs until its
+// deadline. A master that goes down in the meantime is replaced before the next attempt starts.
 func TestAMasterThatIsDownGoesFirst(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		w.parallel = 2
@@ -69,7 +70,8 @@ func TestAMasterThatIsDownGoesFirst(t *testing.T) {
 	})
 }
 
-// Many masters (200 with TEST_LONG) die at the same moment, far more than there are workers: each is replaced once, and each failover is completed.
+// Far more masters than workers (200 with TEST_LONG) die at the same moment. Each is replaced once,
+// and each failover completes.
 func TestHundredsOfMastersDieAtOnce(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		n := tier.Pick(50, 200)

@@ -18,7 +18,7 @@ import (
 
 var errNoWay = errors.New("no way there")
 
-// Every candidate refuses REPLICAOF, for ten minutes: the log does not fill with epochs.
+// Every candidate refuses REPLICAOF for ten minutes. The log must not fill up with epochs.
 func TestEveryCandidateRefuses(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -54,8 +54,8 @@ func TestTinyFailoverTimeoutFailsOver(t *testing.T) {
 	})
 }
 
-// Every node is killed just after the votes. When they return, an hour later, the master pauses for 4 s of the 30 that are
-// allowed: nobody has seen it down since, and nobody stands by the old votes.
+// Every node is killed just after voting. When the nodes return an hour later, the master stalls
+// for 4 s of the allowed 30 s. No node has seen it down since, so no node renews its old vote.
 func TestNodesReturnWhileTheMasterPauses(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2, "down-after-milliseconds", "30000")
@@ -89,7 +89,8 @@ func TestNodesReturnWhileTheMasterPauses(t *testing.T) {
 	})
 }
 
-// A replica is moved to another group by mistake and has come into sync there; the master hangs just as it is brought back.
+// A replica is moved to another group by mistake, and syncs there. The master hangs just as the
+// replica is brought back.
 func TestDataOfAnotherGroupIsNotPromoted(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -111,7 +112,8 @@ func TestDataOfAnotherGroupIsNotPromoted(t *testing.T) {
 	})
 }
 
-// One voter is dead, the other does not take leadership over: it is asked again after a while, and not all the time.
+// One voter is dead, and the other does not take over leadership. It is asked again after a while,
+// but not constantly.
 func TestLeadershipIsOfferedAgain(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
@@ -139,7 +141,8 @@ func TestLeadershipIsOfferedAgain(t *testing.T) {
 	})
 }
 
-// The way to the candidate is opened while the master is only silent, and nothing is lost where that fails.
+// The connection to the candidate is opened while the master is merely unresponsive, and a failure
+// to open it does no harm.
 func TestConnectionIsOpenedAhead(t *testing.T) {
 	for _, fails := range []int32{0, 1, 100} {
 		play(t, func(t *testing.T, w *harness) {
@@ -168,7 +171,7 @@ func TestConnectionIsOpenedAhead(t *testing.T) {
 	}
 }
 
-// named gives a connection of somebody to an instance.
+// named opens a connection to an instance with the given client name.
 func (w *harness) named(a raftfsm.Addr, name string) {
 	w.t.Helper()
 	d := redisconn.Dialer{DialContext: w.net.From("elsewhere")}
@@ -179,7 +182,7 @@ func (w *harness) named(a raftfsm.Addr, name string) {
 	w.t.Cleanup(func() { _ = c.Close() })
 }
 
-// Two clusters watch one instance: the one's terms mean nothing to the other.
+// Two clusters monitor one instance. The terms of one cluster mean nothing to the other.
 func TestControlConnectionsOfOthersAreLeftAlone(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -206,7 +209,8 @@ func TestControlConnectionsOfOthersAreLeftAlone(t *testing.T) {
 	})
 }
 
-// The connection that was opened ahead has broken when it is needed: another one is dialled at once, and the candidate is not blamed.
+// The connection that was opened in advance is broken when it is needed. Another one is dialled
+// immediately, and no failure is counted against the candidate.
 func TestConnectionOpenedAheadHasBroken(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
@@ -244,7 +248,8 @@ func (w *harness) cutControl(a raftfsm.Addr) {
 	}
 }
 
-// A failover that was called off stays open while its candidate could be reached and an earlier leader's connection to it may stand.
+// An aborted failover stays open while its candidate is reachable and an earlier leader may still
+// be connected to it.
 func TestAbortedFailoverWaitsForTheLockout(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
@@ -280,7 +285,7 @@ func TestAbortedFailoverWaitsForTheLockout(t *testing.T) {
 	})
 }
 
-// stopping is a connection during whose exchange everything is told to end.
+// stopping is a connection that triggers a shutdown in the middle of an exchange.
 type stopping struct {
 	Conn
 	stop context.CancelFunc
@@ -302,7 +307,7 @@ func TestExchangeThatHasBegunIsFinished(t *testing.T) {
 	}
 }
 
-// The end of a pause that was extended meanwhile does not end it.
+// An extended pause does not end at its original expiry.
 func TestPauseIsEndedByItsOwnEnd(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		w.redis(1)
@@ -326,7 +331,8 @@ func TestTextsAreMadeFitForTheLog(t *testing.T) {
 	}
 }
 
-// Votes that nobody stands by yet, and no way to the candidate: when both are mended it is still the first choice.
+// The votes are not renewed yet, and the candidate cannot be dialled. Once both are fixed, the
+// candidate is still the first choice.
 func TestFailedPreparationIsNoFailedAttempt(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -353,7 +359,8 @@ func TestFailedPreparationIsNoFailedAttempt(t *testing.T) {
 	})
 }
 
-// A leader is frozen as it is about to have a step committed; the failover is still open when it wakes, and another leads.
+// A leader freezes just before it commits a step. When it resumes, the failover is still open and
+// another node leads.
 func TestDecisionOfAnEndedLeadershipIsNotForwarded(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -386,7 +393,7 @@ func TestDecisionOfAnEndedLeadershipIsNotForwarded(t *testing.T) {
 	})
 }
 
-// A step that comes too late for its failover is no failure; any other refusal is.
+// A step that arrives after its failover has closed is not a failure, but any other refusal is.
 func TestStepOfAClosedFailover(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		w.redis(1)

@@ -7,8 +7,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// With a long down-after, the leader reconnects to a stopped replica only every 2 s. A switchover must not be refused
-// because of that: the leader connects and reads the replica when the operator asks.
+// With a long down-after, the leader reconnects to a stopped replica only every 2 s. A switchover
+// must not be refused because of that: the leader connects and reads the replica when the operator
+// asks.
 func TestSwitchoverToAReplicaThatHasJustRestarted(t *testing.T) {
 	for _, stopped := range []time.Duration{4100 * time.Millisecond, 5 * time.Second, 6 * time.Second, 7 * time.Second} {
 		t.Run(stopped.String(), func(t *testing.T) {
@@ -31,7 +32,8 @@ func TestSwitchoverToAReplicaThatHasJustRestarted(t *testing.T) {
 	}
 }
 
-// With a down-after of 1 s, a reading is valid for 200 ms. A replica on a busy host may respond more slowly than that.
+// With a down-after of 1 s, a reading is valid for 200 ms. A replica on a busy host may respond
+// more slowly than that.
 func TestSwitchoverToAReplicaThatRespondsSlowly(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		replica := w.redis(1)[1]
@@ -47,7 +49,8 @@ func TestSwitchoverToAReplicaThatRespondsSlowly(t *testing.T) {
 	})
 }
 
-// A master is replaced while the leader still measures for a switchover. The command must not move the new master.
+// A master is replaced while the leader still measures for a switchover. The command must not move
+// the new master.
 func TestSwitchoverOfAMasterThatIsReplacedMeanwhile(t *testing.T) {
 	for delay := time.Duration(0); delay < 200*time.Millisecond; delay += 40 * time.Millisecond {
 		t.Run(delay.String(), func(t *testing.T) {

@@ -27,14 +27,14 @@ func (w *harness) lookUp(ctx context.Context, host string) ([]string, error) {
 	return ips, nil
 }
 
-// resolves has a name resolve to addresses from now on.
+// resolves makes a name resolve to the given addresses from now on.
 func (w *harness) resolves(host string, ips ...string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.hosts[host] = ips
 }
 
-// lookedUp says how often a name was looked up.
+// lookedUp returns how often a name was looked up.
 func (w *harness) lookedUp(host string) (n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -52,7 +52,7 @@ func (w *harness) resolutions() int {
 
 func named(host string) raftfsm.Addr { return raftfsm.Addr{Host: host, Port: 6379} }
 
-// watch puts a master under watch that nobody needs to reach.
+// watch monitors a master that need not be reachable.
 func (w *harness) watch(name, host string) {
 	w.t.Helper()
 	w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
@@ -95,7 +95,7 @@ func TestHostNamesAreResolvedAndCommitted(t *testing.T) {
 			if got := w.resolutions() - commits; got != step.commits {
 				t.Errorf("%s: %d commits, want %d", step.what, got, step.commits)
 			}
-			// A commit changes the group, which looks once more.
+			// A commit changes the group, which causes another lookup.
 			if got := w.lookedUp(host) - lookups; got < 2 || got > 4+step.commits {
 				t.Errorf("%s: looked up %d times; want at least 2 and at most %v", step.what, got, 4+step.commits)
 			}
@@ -103,7 +103,8 @@ func TestHostNamesAreResolvedAndCommitted(t *testing.T) {
 	})
 }
 
-// On one machine all loopback addresses are good, and elsewhere those of localhost; what others can reach is better.
+// If all nodes are on one machine, any loopback address is accepted. Otherwise only those of
+// localhost are. An address that other machines can reach is preferred.
 func TestLoopbackAnswers(t *testing.T) {
 	for _, c := range []struct {
 		name, host, server string
@@ -136,7 +137,7 @@ func TestLoopbackAnswers(t *testing.T) {
 	}
 }
 
-// An instance that joins is not kept waiting for the next round, nor by a name that never gets an answer.
+// A new instance does not wait for the next round of lookups, or for a lookup that never returns.
 func TestANewHostNameIsResolvedAtOnce(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		w.resolves("silent.example")
@@ -162,7 +163,7 @@ func TestANewHostNameIsResolvedAtOnce(t *testing.T) {
 	})
 }
 
-// Many names that never get an answer hold up neither each other for long, nor a failover.
+// Many lookups that never return do not delay each other for long, and do not delay a failover.
 func TestSilentResolverHoldsUpNothingElse(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -224,7 +225,8 @@ func TestNothingIsResolvedBelowTheLevel(t *testing.T) {
 	})
 }
 
-// A name has two addresses, and Redis listens on one: replicas are told that one, for they would try the other alone.
+// A name has two addresses, and Redis listens on one. Replicas are given that address, because they
+// would try only the other.
 func TestAddressesThatAnswer(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		w.redis(1)

@@ -12,17 +12,18 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// A group whose state is old, because a backup was restored or the survivor of a lost cluster had lagged behind, is compared with
-// its instances before anything is done about it: nobody is demoted or repointed on what was true once.
+// The state of a group is old, because a backup was restored or the survivor of a lost cluster was
+// lagging. The state is compared with the instances first, so that none is demoted or repointed on
+// outdated information.
 func TestOldStateIsComparedFirst(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		// since is what has happened since the state was true.
+		// since is what has happened since the state was current.
 		since func(w *harness, all []*fakeredis.Instance)
-		// master is whom the cluster ends with; held that it decides nothing.
+		// master is the expected final master. held is set if the group is expected to be held.
 		master int
 		held   bool
-		// replicas are those that are left.
+		// replicas are the expected remaining replicas.
 		replicas []int
 	}{
 		{
@@ -49,7 +50,8 @@ func TestOldStateIsComparedFirst(t *testing.T) {
 			master: 2, replicas: []int{1, 3},
 		},
 		{
-			// The old one lists nobody: what it lacks must not be taken for having left.
+			// The old master lists no replicas, which must not be taken to mean that they have
+			// left.
 			name: "another was promoted, and the old master came back as a master",
 			since: func(w *harness, all []*fakeredis.Instance) {
 				all[0].Crash()
@@ -118,7 +120,7 @@ func TestOldStateIsComparedFirst(t *testing.T) {
 	}
 }
 
-// back takes the cluster back to an old state of it. Only one node goes on after a recovery.
+// back reverts the cluster to an old state. After a recovery, only one node continues.
 func (w *harness) back(old *raftfsm.State, by string) {
 	w.t.Helper()
 	if by == "restore" {
@@ -140,9 +142,9 @@ func (w *harness) back(old *raftfsm.State, by string) {
 	w.must(&raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{Name: "m", Options: []*raftlogv1.OptionValue{{Name: "quorum", Value: "1"}}}}})
 }
 
-// The master was failed over since a backup was taken, and its successor, which serves clients and a replica, cannot be reached by
-// any node: the replica that follows it is neither promoted beside it nor taken away from it, whether the former master is down
-// or came back.
+// The master was failed over after a backup was taken. Its successor serves clients and a replica,
+// but no node can reach it. That replica is neither promoted nor repointed, whether the former
+// master is down or has come back.
 func TestOldStateWhoseSuccessorIsOutOfReach(t *testing.T) {
 	for _, by := range []string{"restore", "recover"} {
 		for _, replicas := range []int{1, 2} {

@@ -12,13 +12,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// failoverPoints are passed by a crash failover whose old master returns while the failover is open.
+// failoverPoints are the points of a crash failover whose old master returns while the failover is
+// open.
 var failoverPoints = []Point{
 	BeforeBegin, AfterBegin, BeforeFence, AfterFence, BeforePromote, AfterPromote, BeforeSwitch, AfterSwitch,
 	BeforeSave, AfterSave, BeforeRepoint, AfterRepoint, BeforeDemote, AfterDemote, BeforeRecord, AfterRecord, BeforeEnd, AfterEnd,
 }
 
-// crash is a crash failover: the old master comes back a little later, as a master.
+// crash causes a crash failover, after which the old master comes back as a master.
 func (w *harness) crash(t *testing.T) {
 	t.Helper()
 	old := w.net.Instance(addr(1))
@@ -29,7 +30,7 @@ func (w *harness) crash(t *testing.T) {
 	w.until("begun", 10*time.Second, func() bool { return w.begins() > 0 || w.leaderless() })
 	w.pass(300 * time.Millisecond)
 	if w.master().IsODown() {
-		w.pass(3 * time.Second) // a restart now would call the failover off
+		w.pass(3 * time.Second) // a restart now would abort the failover
 	}
 	old.Restart(false)
 }
@@ -40,7 +41,8 @@ func (w *harness) leaderless() bool {
 	return w.leader == ""
 }
 
-// The leader dies at each point of a failover; another goes on from the replicated state alone.
+// The leader dies at each point of a failover, and another continues from the replicated state
+// alone.
 func TestANewLeaderGoesOnFromEveryPoint(t *testing.T) {
 	for _, target := range failoverPoints {
 		t.Run(string(target), func(t *testing.T) {
@@ -81,8 +83,9 @@ func TestANewLeaderGoesOnFromEveryPoint(t *testing.T) {
 	}
 }
 
-// The leader is frozen at each point, cut off, overtaken, and woken when all is done: nothing it sends takes effect. It does
-// not notice that its deadlines have passed, as a process does not that is stopped in the midst of a system call.
+// The leader is frozen at each point, partitioned, replaced, and resumed after the failover.
+// Nothing that it sends takes effect. It does not notice that its deadlines have passed, like a
+// process that is stopped in the middle of a system call.
 func TestStaleLeaderHarmsNothing(t *testing.T) {
 	for _, target := range failoverPoints {
 		t.Run(string(target), func(t *testing.T) {
@@ -94,15 +97,17 @@ func TestStaleLeaderHarmsNothing(t *testing.T) {
 	}
 }
 
-// variantPoints returns the points for the variants of TestStaleLeaderHarmsNothing. By default these are the points
-// just before an action, because a leader that is frozen there acts first when it resumes.
+// variantPoints returns the points for the variants of TestStaleLeaderHarmsNothing. By default
+// these are the points just before an action, because a leader that is frozen there acts first when
+// it resumes.
 func variantPoints() []Point {
 	return tier.Pick([]Point{
 		BeforeBegin, BeforeFence, BeforePromote, BeforeSwitch, BeforeSave, BeforeRepoint, BeforeDemote, BeforeRecord, BeforeEnd,
 	}, failoverPoints)
 }
 
-// The same where no control connection can be made, so that all orders go over the probes' connections.
+// The same test if no control connection can be opened, so that all commands use the probes'
+// connections.
 func TestStaleLeaderOnBorrowedConnectionsHarmsNothing(t *testing.T) {
 	for _, target := range variantPoints() {
 		t.Run(string(target), func(t *testing.T) {
@@ -115,7 +120,7 @@ func TestStaleLeaderOnBorrowedConnectionsHarmsNothing(t *testing.T) {
 	}
 }
 
-// The same where the connections of earlier leaders cannot be listed.
+// The same test if the connections of earlier leaders cannot be listed.
 func TestStaleLeaderWithDocumentedRightsHarmsNothing(t *testing.T) {
 	for _, target := range variantPoints() {
 		t.Run(string(target), func(t *testing.T) {
@@ -174,8 +179,8 @@ func (w *harness) freezeAt(t *testing.T, target Point) {
 	w.checkEpochs(t)
 }
 
-// Every node is killed just after the votes, or just after the failover, the master recovers, and the nodes return an hour later,
-// each standing by its old votes at first: nothing is promoted.
+// Every node is killed just after the votes, or just after the failover. The master recovers, and
+// the nodes return an hour later and at first renew their old votes. Nothing is promoted.
 func TestAllNodesReturnAfterTheMasterDid(t *testing.T) {
 	for _, target := range []Point{BeforeBegin, AfterBegin, BeforePromote} {
 		t.Run(string(target), func(t *testing.T) {
@@ -213,8 +218,9 @@ func TestAllNodesReturnAfterTheMasterDid(t *testing.T) {
 	}
 }
 
-// A leader is cut off with an open failover just before it confirms its leadership. Meanwhile its candidate dies, another is
-// promoted, and the candidate comes back as a replica: the quorum is what keeps the cut-off leader from promoting it.
+// A leader with an open failover is partitioned just before it confirms its leadership. Meanwhile
+// its candidate dies, another is promoted, and the first comes back as a replica. Only the quorum
+// check keeps the partitioned leader from promoting it.
 func TestCutOffLeaderIsStoppedByTheQuorum(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -252,8 +258,8 @@ func TestCutOffLeaderIsStoppedByTheQuorum(t *testing.T) {
 	})
 }
 
-// checkEpochs: one epoch has one candidate and switches once at most, epochs rise, and after a switch no command of an
-// earlier term took effect.
+// checkEpochs checks that each epoch has one candidate and at most one switch, that epochs
+// increase, and that no command from an earlier term took effect after a switch.
 func (w *harness) checkEpochs(t *testing.T) {
 	t.Helper()
 	w.mu.Lock()
@@ -283,14 +289,16 @@ func (w *harness) checkEpochs(t *testing.T) {
 	}
 }
 
-// decidedBy counts what a leader has had committed, all but what every node may say.
+// decidedBy counts the entries that a node has committed as the leader, without those that any node
+// may propose.
 func (w *harness) decidedBy(id string) int {
 	return w.count(func(c *raftlogv1.Command) bool {
 		return c.GetHeader().GetProposer() == id && c.GetReport() == nil && c.GetStateFacts() == nil
 	})
 }
 
-// An instance hangs as the leader dies. The next leader waits for it as long as the deadlines of its control connections, and not for down-after.
+// An instance hangs as the leader dies. The next leader waits for it only until the deadlines of
+// its control connections, and not for down-after.
 func TestANewLeaderMeetsAnInstanceThatHangs(t *testing.T) {
 	const old, candidate, other = 0, 1, 2
 	for _, c := range []struct {

@@ -14,13 +14,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// documented are the rights that the documentation of Redis and Valkey gives to Sentinel, in the version without ROLE.
+// documented lists the ACL permissions that the Redis and Valkey documentation grants to Sentinel,
+// in the version without ROLE.
 var documented = []string{"multi", "slaveof", "ping", "exec", "subscribe", "config|rewrite", "publish", "info", "client|setname", "client|kill", "script|kill"}
 
-// withoutKill are they without the one by which the connections of earlier leaders are closed.
+// withoutKill is the same list without the permission to close the connections of earlier leaders.
 var withoutKill = slices.DeleteFunc(slices.Clone(documented), func(r string) bool { return r == "client|kill" })
 
-// restrict has the nodes log in as a user with few rights, "" for the default one.
+// restrict makes the nodes authenticate as a user with few permissions. "" means the default user.
 func (w *harness) restrict(all []*fakeredis.Instance, user string, rights ...string) {
 	w.t.Helper()
 	for _, i := range all {
@@ -59,7 +60,7 @@ func TestFailoverWithDocumentedRights(t *testing.T) {
 		user   string
 		rights []string
 		detail string // in the history
-		kills  int    // of all connections of the user
+		kills  int    // how often all connections of the user are killed
 	}{
 		{"as documented", "sentinel", documented, "", 3},
 		{"and no CLIENT KILL", "sentinel", withoutKill, "previous leaders could not be locked out: NOPERM", 0},
@@ -117,8 +118,8 @@ func TestSwitchoverWithDocumentedRights(t *testing.T) {
 	})
 }
 
-// A replica of Redis 5 that serves no stale data refuses CLIENT and MULTI without its master: no connection can be named there, and it is promoted
-// all the same.
+// A Redis 5 replica that serves no stale data refuses CLIENT and MULTI while its master is down. No
+// connection can be named, but it is still promoted.
 func TestStaleReplicaOfOldRedisIsPromoted(t *testing.T) {
 	for _, version := range []string{"5.0.14", "6.0.20"} {
 		play(t, func(t *testing.T, w *harness) {
@@ -139,14 +140,15 @@ func TestStaleReplicaOfOldRedisIsPromoted(t *testing.T) {
 	}
 }
 
-// full has instances take no new connection; those that stand are the probes'.
+// full makes the instances refuse new connections. The probes keep their existing ones.
 func (w *harness) full(all []*fakeredis.Instance) {
 	for _, i := range all {
 		i.SetMaxClients(len(i.Clients()))
 	}
 }
 
-// The candidate and the other replicas take no new connection: the orders go over the leader's probe connections.
+// The candidate and the other replicas accept no new connections, so the commands use the leader's
+// probe connections.
 func TestFailoverWithoutNewConnections(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -167,7 +169,8 @@ func TestFailoverWithoutNewConnections(t *testing.T) {
 				w.logProbes()
 				all := w.redis(2)
 				all[2].SetPriority(200)
-				var confirming, confirmed atomic.Int64 // the commands that had been carried out by then, for the promotion
+				// the number of commands executed by then, for the promotion
+				var confirming, confirmed atomic.Int64
 				w.lead("a", func(p Point) {
 					switch p {
 					case BeforeFence:
@@ -206,8 +209,8 @@ func TestFailoverWithoutNewConnections(t *testing.T) {
 	}
 }
 
-// lent are the commands that went over the probe connection of an instance since it first had another name: the first n of the whole log, or those after
-// the first -n.
+// lent returns the commands that were sent on an instance's probe connection since it was first
+// renamed. It searches the first n commands of the whole log, or those after the first -n.
 func (w *harness) lent(a raftfsm.Addr, n int) (out []string) {
 	var id int64
 	for i, c := range w.net.Log() {
@@ -226,7 +229,7 @@ func (w *harness) lent(a raftfsm.Addr, n int) (out []string) {
 	return slices.Compact(out)
 }
 
-// After an error, a connection that was lent is closed: the probe makes a new one.
+// A borrowed connection is closed after an error, and the probe opens a new one.
 func TestLentConnectionIsClosedAfterAnError(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		w.logProbes()
@@ -250,8 +253,9 @@ func TestLentConnectionIsClosedAfterAnError(t *testing.T) {
 	})
 }
 
-// A leader stands still just before it promotes a replica that refuses the next leader, which cannot lock the first one out. When the first one goes on, another is the
-// master: what it promotes late is made a replica again.
+// A leader freezes just before it promotes a replica. That replica refuses the next leader, which
+// therefore cannot lock the first one out. When the first leader resumes, another instance is the
+// master, and the late promotion is undone.
 func TestLateOrderThatIsNotLockedOutIsUndone(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -283,7 +287,8 @@ func TestLateOrderThatIsNotLockedOutIsUndone(t *testing.T) {
 	})
 }
 
-// With few rights, a lockout on a borrowed connection would close the other nodes' for good: they would hold the new master down.
+// With few permissions, a lockout on a borrowed connection would permanently close the other nodes'
+// connections, and they would consider the new master down.
 func TestFullInstanceWithDocumentedRights(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)

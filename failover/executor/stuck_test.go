@@ -8,7 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// stuck looks for a while, and returns the longest that the duties were seen stuck.
+// stuck polls for a while, and returns the longest time that the executor reported being stuck.
 func (o *leadership) stuck(within time.Duration) (longest time.Duration) {
 	for end := time.Now().Add(within); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		longest = max(longest, o.e.Stuck())
@@ -16,7 +16,8 @@ func (o *leadership) stuck(within time.Duration) (longest time.Duration) {
 	return longest
 }
 
-// The duties are stuck when they do not come to an end of looking. A worker that waits for Redis holds nobody up.
+// The executor is stuck if an iteration of its loop does not finish. A worker that waits for Redis
+// blocks nothing.
 func TestStuck(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -49,7 +50,7 @@ func TestStuck(t *testing.T) {
 	})
 }
 
-// A worker that does not come back although its step's time is up is stuck.
+// A worker that does not return after its step has timed out is stuck.
 func TestWorkerIsStuck(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)

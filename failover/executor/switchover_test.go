@@ -17,13 +17,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// order begins a switchover to an instance, through a leader.
+// order begins a switchover to an instance, through the given leader.
 func (w *harness) order(id string, to raftfsm.Addr, wait time.Duration) (raftfsm.Result, error) {
 	w.t.Helper()
 	return w.orders(id).Begin(w.ctx, w.planned(to, wait))
 }
 
-// orders is a leader as those meet it who order something.
+// orders returns the executor through which an operator's request reaches the given leader.
 func (w *harness) orders(id string) *Executor {
 	w.t.Helper()
 	w.mu.Lock()
@@ -47,7 +47,7 @@ func (w *harness) mustOrder(id string, to raftfsm.Addr) {
 	}
 }
 
-// masters counts the instances that run and are masters.
+// masters counts the running instances that have the master role.
 func masters(all []*fakeredis.Instance) (n int) {
 	for _, i := range all {
 		if s := i.State(); s.Running && s.Master {
@@ -86,7 +86,8 @@ func TestSwitchover(t *testing.T) {
 	})
 }
 
-// A member that does not know of the switch yet sends clients back to the old master. They do not stay there.
+// A node that does not know of the switch yet sends clients back to the old master. They are
+// disconnected again.
 func TestClientsThatWereMissent(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -116,7 +117,8 @@ func TestClientsThatWereMissent(t *testing.T) {
 	})
 }
 
-// A rehearsal returns the failover that an order would commit, refuses what the order would be refused for, and commits nothing.
+// A rehearsal returns the failover that a request would commit, or the same refusal, and commits
+// nothing.
 func TestRehearsal(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -144,14 +146,15 @@ func TestRehearsal(t *testing.T) {
 	})
 }
 
-// What stands in the way is found before writes stop, or ends in a rollback; the old master is the master in the end.
+// An obstacle is either found before writes are paused or causes a rollback. In the end, the old
+// master is still the master.
 func TestSwitchoverIsRolledBack(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		at    Point
 		do    func(all []*fakeredis.Instance)
 		heal  func(all []*fakeredis.Instance)
-		limit time.Duration // writes may wait, or nobody be the master, for so long
+		limit time.Duration // the longest allowed time without writes
 		says  string
 	}{
 		{"the candidate does not catch up", BeforePause, func(all []*fakeredis.Instance) { all[1].SetLag(10); all[0].Write(100) }, func(all []*fakeredis.Instance) { all[1].SetLag(0) }, 1500 * time.Millisecond, addr(2).String()},
@@ -179,7 +182,7 @@ func TestSwitchoverIsRolledBack(t *testing.T) {
 				if f.Outcome != raftfsm.OutcomeAborted || f.Switched || !strings.Contains(f.EndReason, c.says) {
 					t.Errorf("got %v: %s; want it aborted without a switch, and %q in the reason", f.Outcome, f.EndReason, c.says)
 				}
-				// Who stepped down may have begun to copy the candidate.
+				// A master that stepped down may have begun to resync from the candidate.
 				if stepped := c.at == AfterDown || c.at == BeforePromote; (f.Loss.Kind == raftfsm.LossUnknown) != stepped || f.Loss.Kind == 0 {
 					t.Errorf("%s: lost %v; want an unknown loss once the master had stepped down, and only then", f.EndReason, f.Loss.Kind)
 				}
@@ -193,8 +196,8 @@ func TestSwitchoverIsRolledBack(t *testing.T) {
 	}
 }
 
-// Before Redis 6.2 writes cannot be made to wait. Where the candidate lacks one that came as the old master stepped down, it is tried
-// once more; a second time it is rolled back.
+// Before Redis 6.2, writes cannot be paused. If the candidate misses a write that arrives as the
+// old master steps down, the handover is tried once more. If that happens again, it is rolled back.
 func TestSwitchoverWhereWritesDoNotWait(t *testing.T) {
 	for _, times := range []int32{1, 2} {
 		t.Run(fmt.Sprint(times), func(t *testing.T) {
@@ -228,7 +231,8 @@ func TestSwitchoverWhereWritesDoNotWait(t *testing.T) {
 				if masters(all) != 1 {
 					t.Errorf("want one master; got\n%s", w.describe())
 				}
-				// After a gap, an instance that restarts from an older RDB file would look diverged, and might be quarantined.
+				// After a gap, an instance that restarts from an older RDB file would look
+				// diverged, and might be quarantined.
 				for i, l := 1, w.master().Lineage; f.Switched && i < len(l); i++ {
 					if l[i].Parent.ReplID != l[i-1].ReplID {
 						t.Errorf("the lineage has a gap before branch %d: %+v", i, l)
@@ -239,8 +243,8 @@ func TestSwitchoverWhereWritesDoNotWait(t *testing.T) {
 	}
 }
 
-// The leader dies at each point of a switchover; the next one finishes or rolls back, and nothing that the old master had is
-// lost.
+// The leader dies at each point of a switchover. The next leader finishes it or rolls it back, and
+// none of the old master's data is lost.
 func TestSwitchoverByANewLeaderAtEveryPoint(t *testing.T) {
 	for _, target := range []Point{
 		BeforeFence, AfterFence, BeforePause, AfterPause, BeforeDown, AfterDown, AfterCheck, BeforePromote, AfterPromote, BeforeSwitch,
@@ -286,7 +290,8 @@ func TestSwitchoverByANewLeaderAtEveryPoint(t *testing.T) {
 	}
 }
 
-// The old master dies at each step: before it has given way only a failover can follow, and it does.
+// The old master dies at each step. If it has not stepped down yet, only a failover can replace it,
+// and one does.
 func TestSwitchoverWhoseMasterDies(t *testing.T) {
 	for _, target := range []Point{BeforePause, AfterPause, BeforeDown, AfterDown, AfterCheck, AfterPromote, AfterSwitch, BeforeMove} {
 		for _, freeze := range []bool{false, true} {
@@ -325,8 +330,8 @@ func TestSwitchoverWhoseMasterDies(t *testing.T) {
 	}
 }
 
-// The group is removed while its old master has stepped down for a candidate that does not answer: it is given its role back,
-// though nobody watches it any more.
+// The group is removed after its old master has stepped down for a candidate that does not respond.
+// The old master is promoted again, although it is no longer monitored.
 func TestMasterIsRemovedInASwitchover(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
@@ -346,8 +351,8 @@ func TestMasterIsRemovedInASwitchover(t *testing.T) {
 	})
 }
 
-// A master gives way to the candidate of an automatic failover, which then does not answer, and the votes are taken back: it is
-// the master again at once.
+// A master steps down for the candidate of an automatic failover. The candidate then does not
+// respond, and the votes are withdrawn. The old master is promoted again immediately.
 func TestMasterThatGaveWayIsGivenBack(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1, "down-after-milliseconds", "30000")
@@ -378,7 +383,7 @@ func TestMasterThatGaveWayIsGivenBack(t *testing.T) {
 	})
 }
 
-// A master that two nodes cannot reach and the leader can gives way, and nothing is lost.
+// A master that only the leader can reach hands over, and nothing is lost.
 func TestAutomaticFailoverOfAMasterThatAnswers(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -403,7 +408,8 @@ func TestAutomaticFailoverOfAMasterThatAnswers(t *testing.T) {
 	})
 }
 
-// A master whose writes cannot be made to wait gives way, and one comes in between that the candidate lacks: it is counted.
+// A master that cannot pause writes hands over, and the candidate misses one write. That loss is
+// counted.
 func TestWriteBetweenTheLastReadingAndTheDemotion(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
@@ -432,7 +438,8 @@ func TestWriteBetweenTheLastReadingAndTheDemotion(t *testing.T) {
 	})
 }
 
-// A switchover is rolled back whose old master takes no second connection: it is a master again at once.
+// A switchover is rolled back, and its old master accepts no second connection. It is still
+// promoted again immediately.
 func TestRollbackOverTheOnlyConnection(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
@@ -455,10 +462,12 @@ func TestRollbackOverTheOnlyConnection(t *testing.T) {
 	})
 }
 
-// The leader and the old master are lost when the candidate is promoted and not committed yet. It has all that was acknowledged,
-// and the other replica may not: the next leader goes forward.
+// The leader and the old master are lost after the candidate is promoted but before the switch is
+// committed. The candidate has all acknowledged writes and the other replica may not, so the next
+// leader completes the switchover.
 func TestSwitchoverGoesForwardWithoutTheOldMaster(t *testing.T) {
-	for _, pause := range []time.Duration{0, 5 * time.Second} { // before the nodes hold it down, and after
+	// before and after the nodes vote it down
+	for _, pause := range []time.Duration{0, 5 * time.Second} {
 		t.Run(pause.String(), func(t *testing.T) {
 			play(t, func(t *testing.T, w *harness) {
 				all := w.redis(2)
@@ -496,7 +505,8 @@ func TestSwitchoverGoesForwardWithoutTheOldMaster(t *testing.T) {
 	}
 }
 
-// The leader is lost when the candidate is promoted: the next one lets the clients of the old master go all the same.
+// The leader is lost after the candidate is promoted. The next leader still disconnects the old
+// master's clients.
 func TestSwitchoverMovesClientsThoughItsLeaderIsLost(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)
@@ -521,8 +531,9 @@ func TestSwitchoverMovesClientsThoughItsLeaderIsLost(t *testing.T) {
 	})
 }
 
-// The leader is lost between the commit of a rollback and the old master's return to its role. Nobody is the master: the next
-// leader waits neither for down-after nor for the reading of the old master that is due every 10 s, but asks it at once.
+// The leader is lost after it has committed a rollback, but before it has promoted the old master
+// again, so there is no master. The next leader reads the old master immediately, and waits neither
+// for down-after nor for the regular reading every 10 s.
 func TestSwitchoverRolledBackByHalf(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1, "down-after-milliseconds", "30000")
@@ -551,7 +562,8 @@ func TestSwitchoverRolledBackByHalf(t *testing.T) {
 	})
 }
 
-// A master that cannot stop writes steps down only for a candidate that keeps up: of one that lags it would take a full copy.
+// A master that cannot pause writes steps down only for a candidate that keeps up, because a
+// lagging one would force it into a full resync.
 func TestSwitchoverWithoutAPauseWantsALevelCandidate(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(1)
@@ -571,8 +583,9 @@ func TestSwitchoverWithoutAPauseWantsALevelCandidate(t *testing.T) {
 	})
 }
 
-// The master of a switchover that is tried once more has another replication id. The leader dies once it has promoted the candidate, and the next one
-// knows whose history that one goes on with.
+// When a switchover is retried, its master has a new replication ID. The leader dies after it has
+// promoted the candidate, and the next leader still recognizes which history the candidate
+// continues.
 func TestSecondTryOfASwitchoverByANewLeader(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		all := w.redis(2)

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// That nothing is done is logged once, and only where it lasts: thousands of masters may be added at once.
+// A wait is logged once, and only if it lasts, because thousands of masters may be added at the
+// same time.
 func TestWaitingIsLoggedOnceItLasts(t *testing.T) {
 	play(t, func(t *testing.T, w *harness) {
 		var out bytes.Buffer
