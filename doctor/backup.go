@@ -8,14 +8,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// backups collects the steps that back up instances, each by a method that works in its state.
-type backups struct {
-	commands                    []string
-	saved, loading, unreachable []string
-	refusesStale                bool
+// backupPlan collects the steps that back up instances, each by a method that works in its state.
+type backupPlan struct {
+	commands                          []string
+	savedOnHost, loading, unreachable []string
+	refusesStale                      bool
 }
 
-func (b *backups) add(say *reporter, w Watched, in raftfsm.Instance) {
+func (b *backupPlan) add(say *reporter, w Watched, in raftfsm.Instance) {
 	switch o := w.Seen(in.Addr); {
 	case o.Down, o.Info == nil && !w.isMaster(in):
 		b.unreachable = append(b.unreachable, in.Addr.String())
@@ -23,18 +23,18 @@ func (b *backups) add(say *reporter, w Watched, in raftfsm.Instance) {
 		b.loading = append(b.loading, in.Addr.String()) // both --rdb and BGSAVE fail with LOADING
 	case w.isMaster(in) || o.Info.MasterLinkUp:
 		file := fmt.Sprintf("%s-%d.rdb", in.Addr.Host, in.Addr.Port)
-		b.commands = append(b.commands, say.with(file).fill(in.Addr, "{redis-cli} --rdb {value}"))
+		b.commands = append(b.commands, say.withValue(file).expand(in.Addr, "{redis-cli} --rdb {value}"))
 	default: // a replica rejects --rdb while its link is down
-		b.commands = append(b.commands, say.fill(in.Addr, "{redis-cli} BGSAVE"))
-		b.saved = append(b.saved, in.Addr.String())
+		b.commands = append(b.commands, say.expand(in.Addr, "{redis-cli} BGSAVE"))
+		b.savedOnHost = append(b.savedOnHost, in.Addr.String())
 		b.refusesStale = b.refusesStale || o.LastReplyClass == detector.ReplyMasterDown
 	}
 }
 
 // advice returns the steps that have no command, as sentences to append to other advice.
-func (b *backups) advice() (s string) {
-	if len(b.saved) > 0 {
-		s += ". When BGSAVE has finished on " + text.Few(b.saved, ", ") +
+func (b *backupPlan) advice() (s string) {
+	if len(b.savedOnHost) > 0 {
+		s += ". When BGSAVE has finished on " + text.Few(b.savedOnHost, ", ") +
 			", copy the RDB file out of the Redis data directory, because the next resync overwrites it"
 	}
 	if b.refusesStale {

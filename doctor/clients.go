@@ -14,23 +14,23 @@ import (
 const (
 	// blockedTooLong is how long a write may wait before the wait counts as a pause.
 	blockedTooLong = 2 * time.Second
-	// afterSwitch is how long clients may keep writing to a former master without a warning.
-	afterSwitch = time.Minute
+	// readOnlyGracePeriod is how long clients may keep writing to a former master without a warning.
+	readOnlyGracePeriod = time.Minute
 )
 
 // DrillClientName names the connection over which a crash drill pauses writes.
 const DrillClientName = "sentinelctl-drill"
 
-// judgeClients reports instances that block clients or reject them.
-func judgeClients(say *reporter, s Group) {
+// checkClients reports instances that block clients or reject them.
+func checkClients(say *reporter, s Group) {
 	for _, in := range s.Instances {
-		judgeMaxClients(say, s, in)
+		checkMaxClients(say, s, in)
 		switch {
-		case !in.met():
+		case !in.inspected():
 		case in.Addr == s.Master.Address:
-			judgePause(say, s.Master, in)
+			checkWritePause(say, s.Master, in)
 		case in.Role == raftfsm.RoleReplica:
-			judgeReadOnly(say, s.Master, in)
+			checkReadOnlyErrors(say, s.Master, in)
 		}
 	}
 }
@@ -40,10 +40,10 @@ func (in Instance) Paused() bool {
 	return in.AwaitsFailover || in.Clients.Paused || len(in.Blocked) > 0
 }
 
-// judgePause reports a master whose writes stay paused. sentineld itself pauses writes during a
+// checkWritePause reports a master whose writes stay paused. sentineld itself pauses writes during a
 // switchover or a drill, and while the master is loading.
-func judgePause(say *reporter, m *raftfsm.Master, in Instance) {
-	if !in.Paused() || switching(m) || in.Drill || in.Loading {
+func checkWritePause(say *reporter, m *raftfsm.Master, in Instance) {
+	if !in.Paused() || isSwitchPending(m) || in.Drill || in.Loading {
 		return
 	}
 	lasts := in.Symptoms.Of(detector.WritesPaused).Confirmed() ||
@@ -54,7 +54,7 @@ func judgePause(say *reporter, m *raftfsm.Master, in Instance) {
 	}
 	waiting := ""
 	if len(in.Blocked) > 0 {
-		waiting = "; waiting clients: " + callers(in.Blocked)
+		waiting = "; waiting clients: " + describeCallers(in.Blocked)
 	}
 	if in.AwaitsFailover {
 		advice := "cancel the FAILOVER command; no data is lost. To move the master, use sentinelctl switchover"
@@ -62,18 +62,18 @@ func judgePause(say *reporter, m *raftfsm.Master, in Instance) {
 			advice = "cancel the FAILOVER command. Its target has already been asked to take over, " +
 				"so stop that replica first. Otherwise, both instances may become masters (split-brain)"
 		}
-		say.of(in.Addr, "writes_blocked", "blocks all writes, because a FAILOVER command is waiting for a replica%s", waiting).
-			advise(advice, say.fill(in.Addr, "{redis-cli} FAILOVER ABORT"))
+		say.addForInstance(in.Addr, "writes_blocked", "blocks all writes, because a FAILOVER command is waiting for a replica%s", waiting).
+			setAdvice(advice, say.expand(in.Addr, "{redis-cli} FAILOVER ABORT"))
 		return
 	}
-	say.of(in.Addr, "writes_blocked", "blocks all writes (CLIENT PAUSE)%s", waiting)
+	say.addForInstance(in.Addr, "writes_blocked", "blocks all writes (CLIENT PAUSE)%s", waiting)
 }
 
-// switching reports whether a failover or a switchover is about to replace the master.
-func switching(m *raftfsm.Master) bool { return m.Failover != nil && !m.Failover.Switched }
+// isSwitchPending reports whether a failover or a switchover is about to replace the master.
+func isSwitchPending(m *raftfsm.Master) bool { return m.Failover != nil && !m.Failover.Switched }
 
-// callers lists the first few different clients, each with its command.
-func callers(calls []Call) string {
+// describeCallers lists the first few different clients, each with its command.
+func describeCallers(calls []Call) string {
 	var all []string
 	for _, c := range calls {
 		all = append(all, c.Client+" ("+c.Command+")")
@@ -82,27 +82,27 @@ func callers(calls []Call) string {
 	return text.Few(slices.Compact(all), ", ")
 }
 
-// judgeReadOnly reports an application that keeps sending writes to a replica.
-func judgeReadOnly(say *reporter, m *raftfsm.Master, in Instance) {
+// checkReadOnlyErrors reports an application that keeps sending writes to a replica.
+func checkReadOnlyErrors(say *reporter, m *raftfsm.Master, in Instance) {
 	errors := in.Symptoms.Of(detector.ReadOnly)
 	if !errors.Confirmed() || m.Failover != nil {
 		return
 	}
-	if all := switches(m); len(all) > 0 && since(all[0].SwitchedAtMs, errors.Last) < afterSwitch {
+	if all := switchedFailovers(m); len(all) > 0 && elapsedSince(all[0].SwitchedAtMs, errors.Last) < readOnlyGracePeriod {
 		return
 	}
 	from := ""
 	if len(in.Writers) > 0 {
-		from = "; writing clients: " + callers(in.Writers)
+		from = "; writing clients: " + describeCallers(in.Writers)
 	}
-	say.of(in.Addr, "readonly_errors", "is a replica, and has rejected %s with READONLY%s", text.Count(errors.Count, "write"), from)
+	say.addForInstance(in.Addr, "readonly_errors", "is a replica, and has rejected %s with READONLY%s", text.Count(errors.Count, "write"), from)
 }
 
-// judgeMaxClients reports an instance that rejects new connections. If a slot was free at the time
+// checkMaxClients reports an instance that rejects new connections. If a slot was free at the time
 // of the visit, the instance must be close to its limit: protected mode also raises the counter.
-func judgeMaxClients(say *reporter, s Group, in Instance) {
+func checkMaxClients(say *reporter, s Group, in Instance) {
 	c := in.Clients
-	hovering := in.met() && in.Symptoms.Of(detector.RejectedConnections).Confirmed() &&
+	hovering := in.inspected() && in.Symptoms.Of(detector.RejectedConnections).Confirmed() &&
 		c.Max > 0 && c.Connected >= c.Max/10*9
 	if !in.AtMaxClients && !hovering {
 		return
@@ -122,12 +122,12 @@ func judgeMaxClients(say *reporter, s Group, in Instance) {
 		}
 		holders = "; clients with the most connections: " + text.Few(all, ", ")
 	}
-	say.with(strconv.Itoa(int(in.Addr.Port))).of(in.Addr, code,
+	say.withValue(strconv.Itoa(int(in.Addr.Port))).addForInstance(in.Addr, code,
 		"has reached maxclients%s, and rejects new connections (ERR max number of clients reached)%s", limit, holders)
 }
 
-// judgeLoading reports a master that is loading its data. Only the probes are needed for that.
-func judgeLoading(say *reporter, w Watched) {
+// checkLoading reports a master that is loading its data. Only the probes are needed for that.
+func checkLoading(say *reporter, w Watched) {
 	m, o := w.Master, w.Seen(w.Master.Address)
 	if o.Info == nil || !o.Info.Loading || !o.Connected || o.Down {
 		return
@@ -136,30 +136,30 @@ func judgeLoading(say *reporter, w Watched) {
 	if o.Info.LoadedPercent > 0 { // before that, the estimate means nothing
 		progress += fmt.Sprintf(", about %v left", max(time.Second, o.Info.LoadingLeft))
 	}
-	f := say.line(m.Address, "master_loading", "", "master %s at %s is loading its data (%s), and rejects commands with LOADING",
+	f := say.addVerbatim(m.Address, "master_loading", "", "master %s at %s is loading its data (%s), and rejects commands with LOADING",
 		m.Name, m.Address, progress)
-	f.Settling = o.Info.Uptime < failoverTakes
+	f.Settling = o.Info.Uptime < usualFailoverTime
 }
 
-// whileResponding are the codes that describe what a running instance does. They stop being true
+// liveInstanceCodes are the codes that describe what a running instance does. They stop being true
 // when the instance exits or hangs.
-var whileResponding = []string{
+var liveInstanceCodes = []string{
 	"saving_fails", "master_full", "min_replicas_unmet", "writes_blocked", "max_clients", "replica_max_clients",
 	"readonly_errors", "rights_unknown",
 }
 
 // Outdated reports whether the state or the probes contradict a finding of an earlier visit.
 func Outdated(f Finding, m *raftfsm.Master, seen func(raftfsm.Addr) detector.Observation) bool {
-	if !slices.Contains(whileResponding, f.Code) {
+	if !slices.Contains(liveInstanceCodes, f.Code) {
 		return false
 	}
 	cause := seen(f.Instance).LatestCause
-	return raftfsm.Counts(cause) && cause != raftfsm.CauseError || f.Code == "writes_blocked" && switching(m)
+	return raftfsm.Counts(cause) && cause != raftfsm.CauseError || f.Code == "writes_blocked" && isSwitchPending(m)
 }
 
 // HurtsClients reports whether any finding is a problem that clients notice now.
 func HurtsClients(found []Finding) bool {
 	return slices.ContainsFunc(found, func(f Finding) bool {
-		return f.Severity == Problem && (f.Effect == noWrites || f.Effect == noConnections)
+		return f.Severity == Problem && (f.Effect == effectNoWrites || f.Effect == effectNoConnections)
 	})
 }

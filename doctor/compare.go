@@ -37,8 +37,8 @@ type comparer struct {
 	group  Group
 	master Instance
 	cli    string
-	// users are the instances at which a step changes a user.
-	users []raftfsm.Addr
+	// changedUsersOn are the instances at which a step changes a user.
+	changedUsersOn []raftfsm.Addr
 }
 
 // Compare compares each replica with the master. cli is how the reader calls redis-cli, as words of a shell.
@@ -47,110 +47,110 @@ func Compare(g Group, cli string) Comparison {
 	var met []Instance
 	for _, in := range g.Instances {
 		if g.Master.Quarantined(in.Addr) {
-			c.note("%s is quarantined and is not compared, because a change of its settings or a restart could delete its data", in.Addr)
+			c.addNote("%s is quarantined and is not compared, because a change of its settings or a restart could delete its data", in.Addr)
 			continue
 		}
-		if !in.met() {
-			c.differs(in, "answer", "none: "+cmp.Or(in.Silent, in.Rejected, map[bool]string{true: "it is a Sentinel"}[in.Sentinel], "the time limit was reached"), "")
+		if !in.inspected() {
+			c.addDifference(in, "answer", "none: "+cmp.Or(in.Silent, in.Rejected, map[bool]string{true: "it is a Sentinel"}[in.Sentinel], "the time limit was reached"), "")
 			continue
 		}
 		met = append(met, in)
 		if in.SettingsUnknown != "" {
-			c.note("most settings of %s are not compared, because sentineld's user needs +config|get: %s", in.Addr, in.SettingsUnknown)
+			c.addNote("most settings of %s are not compared, because sentineld's user needs +config|get: %s", in.Addr, in.SettingsUnknown)
 		}
 		if in.Setup.Users == nil {
-			c.note("the ACL users of %s are not compared, because sentineld's user needs +acl|list: %s", in.Addr, cmp.Or(in.Setup.UsersUnknown, "INFO is denied"))
+			c.addNote("the ACL users of %s are not compared, because sentineld's user needs +acl|list: %s", in.Addr, cmp.Or(in.Setup.UsersUnknown, "INFO is denied"))
 		}
 	}
-	if !c.master.met() {
-		c.note("nothing is compared, because the master %s could not be read", g.Master.Address)
+	if !c.master.inspected() {
+		c.addNote("nothing is compared, because the master %s could not be read", g.Master.Address)
 		return c.Comparison
 	}
-	c.replicationLogins(met) // before any password
+	c.compareReplicationCredentials(met) // before any password
 	for _, in := range met {
 		if in.Addr != c.master.Addr {
-			c.programs(in)
-			c.settings(in)
-			c.logins(in)
+			c.compareVersionAndModules(in)
+			c.compareSettings(in)
+			c.compareUsers(in)
 		}
 	}
 	risky := func(s Step) int { return min(len(s.Risk), 1) }
 	slices.SortStableFunc(c.Steps, func(a, b Step) int { return risky(a) - risky(b) })
 	for _, in := range met {
-		c.keep(in)
+		c.addPersistSteps(in)
 	}
 	return c.Comparison
 }
 
-func (c *comparer) differs(in Instance, name, has, wants string) {
+func (c *comparer) addDifference(in Instance, name, has, wants string) {
 	c.Differences = append(c.Differences, Difference{in.Addr, name, has, wants})
 }
 
-func (c *comparer) note(format string, args ...any) {
+func (c *comparer) addNote(format string, args ...any) {
 	c.Notes = append(c.Notes, fmt.Sprintf(format, args...))
 }
 
-// called is what the instances call a command.
-func (c *comparer) called(command string) string {
+// commandName is what the instances call a command.
+func (c *comparer) commandName(command string) string {
 	return cmp.Or(c.group.Master.Options.RenameCommand[strings.ToLower(command)], command)
 }
 
-// at is a call of redis-cli. It has no --askpass, which would take the next pasted line for the password.
-func (c *comparer) at(in Instance, words ...string) string {
+// cliCommand is a call of redis-cli. It has no --askpass, which would take the next pasted line for the password.
+func (c *comparer) cliCommand(in Instance, words ...string) string {
 	where := redisCLI(nil, in.Addr)[1:]
 	if !in.CertificateEnds.IsZero() {
 		where = append(where, "--tls")
 	}
-	return c.cli + " " + shell(append(where, words...)...)
+	return c.cli + " " + shellJoin(append(where, words...)...)
 }
 
-func (c *comparer) run(in Instance, risk, command string, args ...string) {
-	c.Steps = append(c.Steps, Step{in.Addr, c.at(in, append([]string{c.called(command)}, args...)...), risk})
+func (c *comparer) addStep(in Instance, risk, command string, args ...string) {
+	c.Steps = append(c.Steps, Step{in.Addr, c.cliCommand(in, append([]string{c.commandName(command)}, args...)...), risk})
 }
 
-// pipe takes a secret from one instance to another in the reader's shell: sed makes a command of the answer's line that begins with from. Where the
+// addPipedStep takes a secret from one instance to another in the reader's shell: sed makes a command of the answer's line that begins with from. Where the
 // question fails there is no such line, and nothing is set.
-func (c *comparer) pipe(question string, in Instance, risk, from, to string) {
+func (c *comparer) addPipedStep(question string, in Instance, risk, from, to string) {
 	escape := strings.NewReplacer(`\`, `\\`, "/", `\/`, "&", `\&`).Replace
 	script := "s/^" + strings.ReplaceAll(from, ".", `\.`) + "/" + escape(to) + "/p"
-	c.Steps = append(c.Steps, Step{in.Addr, question + " | sed -n " + shell(script) + " | " + c.at(in), risk})
+	c.Steps = append(c.Steps, Step{in.Addr, question + " | sed -n " + shellJoin(script) + " | " + c.cliCommand(in), risk})
 }
 
-// keep has an instance write down what the steps change.
-func (c *comparer) keep(in Instance) {
-	if slices.Contains(c.users, in.Addr) && in.Setup.Settings["aclfile"] != "" {
-		c.run(in, "", "ACL", "SAVE")
+// addPersistSteps has an instance write down what the steps change.
+func (c *comparer) addPersistSteps(in Instance) {
+	if slices.Contains(c.changedUsersOn, in.Addr) && in.Setup.Settings["aclfile"] != "" {
+		c.addStep(in, "", "ACL", "SAVE")
 	}
 	switch {
 	case !slices.ContainsFunc(c.Steps, func(s Step) bool { return s.Instance == in.Addr }):
 	case in.Setup.File:
-		c.run(in, "", "CONFIG", "REWRITE")
+		c.addStep(in, "", "CONFIG", "REWRITE")
 	default:
-		c.note("%s has no configuration file: the changes are lost when it restarts, unless you also change its command line", in.Addr)
+		c.addNote("%s has no configuration file: the changes are lost when it restarts, unless you also change its command line", in.Addr)
 	}
 }
 
-func program(in Instance) string {
+func productAndVersion(in Instance) string {
 	if in.Valkey != "" {
 		return "Valkey " + in.Valkey
 	}
 	return "Redis " + in.Version
 }
 
-func (c *comparer) programs(in Instance) {
+func (c *comparer) compareVersionAndModules(in Instance) {
 	if in.Version == "" || c.master.Version == "" { // INFO is refused
 		return
 	}
-	if has, wants := program(in), program(c.master); has != wants {
-		c.differs(in, "version", has, wants)
+	if has, wants := productAndVersion(in), productAndVersion(c.master); has != wants {
+		c.addDifference(in, "version", has, wants)
 	}
 	if has, wants := strings.Join(in.Setup.Modules, ", "), strings.Join(c.master.Setup.Modules, ", "); has != wants {
-		c.differs(in, "modules", has, wants)
+		c.addDifference(in, "modules", has, wants)
 	}
 }
 
-// alike are the settings that are compared, in the order in which they are set. A risk holds where when does. One without when has no command.
-var alike = []struct {
+// comparedSettings are the settings that are compared, in the order in which they are set. A risk holds where when does. One without when has no command.
+var comparedSettings = []struct {
 	name string
 	when func(has, wants string) bool
 	risk string
@@ -162,15 +162,15 @@ var alike = []struct {
 	{"appendonly", becomes("no"), "the instance stops writing its AOF"},
 	{"save", becomes(""), "the instance stops saving RDB files"},
 	{"stop-writes-on-bgsave-error", becomes("no"), "as a master, the instance accepts writes even if it cannot save them"},
-	{"maxclients", lower, "the instance rejects clients above the new limit"},
-	{"maxmemory-clients", lower, cutsOff},
-	{"client-output-buffer-limit", lower, cutsOff},
-	{"client-query-buffer-limit", lower, cutsOff},
-	{"proto-max-bulk-len", lower, "the instance rejects values above the new limit"},
-	{"repl-backlog-size", lower, "shorter replication outages cause a full resync"},
+	{"maxclients", lowersLimit, "the instance rejects clients above the new limit"},
+	{"maxmemory-clients", lowersLimit, riskDisconnect},
+	{"client-output-buffer-limit", lowersLimit, riskDisconnect},
+	{"client-query-buffer-limit", lowersLimit, riskDisconnect},
+	{"proto-max-bulk-len", lowersLimit, "the instance rejects values above the new limit"},
+	{"repl-backlog-size", lowersLimit, "shorter replication outages cause a full resync"},
 	{"repl-backlog-ttl", never, ""},
-	{"repl-timeout", lower, "a slow replication link or full resync times out sooner"},
-	{"timeout", lower, "the instance disconnects idle clients"},
+	{"repl-timeout", lowersLimit, "a slow replication link or full resync times out sooner"},
+	{"timeout", lowersLimit, "the instance disconnects idle clients"},
 	{"tcp-keepalive", never, ""},
 	{"lua-time-limit", never, ""},
 	{"notify-keyspace-events", func(has, _ string) bool { return has != "" }, "subscribers may miss keyspace events"},
@@ -181,12 +181,12 @@ var alike = []struct {
 	{"tls-auth-clients", nil, ""},
 }
 
-const cutsOff = "the instance disconnects clients that exceed the new limit"
+const riskDisconnect = "the instance disconnects clients that exceed the new limit"
 
 // Compared are the settings that [Compare] wants in an instance's Setup.
 func Compared() []string {
 	names := []string{"aclfile"}
-	for _, s := range alike {
+	for _, s := range comparedSettings {
 		names = append(names, s.name)
 	}
 	return names
@@ -199,15 +199,15 @@ func becomes(value string) func(_, _ string) bool {
 	return func(_, wants string) bool { return wants == value }
 }
 
-// lower reports whether any of the limits in a value is lowered, or may be. 0 is no limit.
-func lower(has, wants string) bool {
+// lowersLimit reports whether any of the limits in a value is lowered, or may be. 0 is no limit.
+func lowersLimit(has, wants string) bool {
 	return !slices.EqualFunc(strings.Fields(has), strings.Fields(wants), func(a, b string) bool {
-		return a == b || b == "0" || bytesOf(a) != 0 && bytesOf(b) > bytesOf(a)
+		return a == b || b == "0" || intOrZero(a) != 0 && intOrZero(b) > intOrZero(a)
 	})
 }
 
-// settingsOf has the settings of an instance as every version writes them, with those that INFO tells where CONFIG GET is refused.
-func settingsOf(in Instance) map[string]string {
+// normalizedSettings has the settings of an instance as every version writes them, with those that INFO tells where CONFIG GET is refused.
+func normalizedSettings(in Instance) map[string]string {
 	all := map[string]string{}
 	maps.Copy(all, in.Settings)
 	maps.Copy(all, in.Setup.Settings)
@@ -217,26 +217,26 @@ func settingsOf(in Instance) map[string]string {
 	return all
 }
 
-func (c *comparer) settings(in Instance) {
-	own, masters := settingsOf(in), settingsOf(c.master)
-	for _, s := range alike {
+func (c *comparer) compareSettings(in Instance) {
+	own, masters := normalizedSettings(in), normalizedSettings(c.master)
+	for _, s := range comparedSettings {
 		has, known := own[s.name]
 		wants, too := masters[s.name]
 		if !known || !too || has == wants {
 			continue
 		}
-		c.differs(in, s.name, has, wants)
+		c.addDifference(in, s.name, has, wants)
 		switch {
 		case s.when == nil:
-			c.note("change %s in the configuration file of %s; it takes effect after a restart", s.name, in.Addr)
+			c.addNote("change %s in the configuration file of %s; it takes effect after a restart", s.name, in.Addr)
 		case s.when(has, wants):
-			c.run(in, s.risk, "CONFIG", "SET", s.name, wants)
+			c.addStep(in, s.risk, "CONFIG", "SET", s.name, wants)
 		default:
-			risk := memoryRisk(in, s.name, wants, bytesOf(own["maxmemory"]))
+			risk := memoryRisk(in, s.name, wants, intOrZero(own["maxmemory"]))
 			if risk == "" {
 				own[s.name] = wants // the next steps find it so
 			}
-			c.run(in, risk, "CONFIG", "SET", s.name, wants)
+			c.addStep(in, risk, "CONFIG", "SET", s.name, wants)
 		}
 	}
 }
@@ -245,13 +245,13 @@ func (c *comparer) settings(in Instance) {
 func memoryRisk(in Instance, name, wants string, limit int64) string {
 	used, host := in.Figures["used_memory"], in.Figures["total_system_memory"]
 	reached := func(limit int64) bool { return limit != 0 && limit-limit/10 < used }
-	switch to := bytesOf(wants); {
+	switch to := intOrZero(wants); {
 	case name == "maxmemory" && reached(to) && (limit == 0 || to < limit):
-		return "the instance already uses " + size(used) + ", so it will evict keys or reject writes, now or when it is promoted"
+		return "the instance already uses " + formatBytes(used) + ", so it will evict keys or reject writes, now or when it is promoted"
 	case name == "maxmemory" && to == 0:
 		return "the instance no longer has a memory limit"
 	case name == "maxmemory" && host != 0 && to > host && limit != 0:
-		return "the host has only " + size(host) + " of memory"
+		return "the host has only " + formatBytes(host) + " of memory"
 	case name == "maxmemory-policy" && wants != "noeviction" && reached(limit):
 		return "the instance has reached maxmemory, so it will evict keys, now or when it is promoted"
 	}

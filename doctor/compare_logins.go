@@ -20,8 +20,8 @@ func passwordRule(pass raftfsm.Secret) string {
 	return fmt.Sprintf("#%x", sha256.Sum256([]byte(pass.Reveal())))
 }
 
-// secretWords says how a password differs from the one that is wanted.
-func secretWords(has, wants bool) (string, string) {
+// describePasswords says how a password differs from the one that is wanted.
+func describePasswords(has, wants bool) (string, string) {
 	word := map[bool]string{true: "a password", false: "no password"}
 	if has && wants {
 		return "a different password", "the expected password"
@@ -30,23 +30,23 @@ func secretWords(has, wants bool) (string, string) {
 }
 
 func (c *comparer) copyPassword(from Instance, source string, to Instance, name, risk string) {
-	config := c.called("CONFIG")
-	c.pipe(c.at(from, "--csv", config, "GET", source), to, risk, `"`+source+`",`, config+" SET "+name+" ")
+	config := c.commandName("CONFIG")
+	c.addPipedStep(c.cliCommand(from, "--csv", config, "GET", source), to, risk, `"`+source+`",`, config+" SET "+name+" ")
 }
 
-// mayAccept reports whether nothing shows that the master rejects the credentials of a replica.
-func (c *comparer) mayAccept(in Instance) bool {
+// masterMayAccept reports whether nothing shows that the master rejects the credentials of a replica.
+func (c *comparer) masterMayAccept(in Instance) bool {
 	if c.master.Setup.Users != nil {
-		return c.accepts(in.Masteruser, in.Masterauth)
+		return c.masterAccepts(in.Masteruser, in.Masterauth)
 	}
 	required := c.master.Requirepass
 	return !in.Masterauth.IsZero() && (in.Masteruser != "" || required.IsZero() || in.Masterauth == required)
 }
 
-// accepts reports whether the master is known to accept credentials for replication. A link that
+// masterAccepts reports whether the master is known to accept credentials for replication. A link that
 // is up proves nothing, because it may be older than a password change. Neither does requirepass
 // alone, because ACL SETUSER does not update it.
-func (c *comparer) accepts(user string, pass raftfsm.Secret) bool {
+func (c *comparer) masterAccepts(user string, pass raftfsm.Secret) bool {
 	user = cmp.Or(user, "default")
 	if pass.IsZero() {
 		return false
@@ -66,11 +66,11 @@ func (c *comparer) accepts(user string, pass raftfsm.Secret) bool {
 	return psync && slices.Contains(rules, "on") && slices.Contains(rules, passwordRule(pass))
 }
 
-// replicationLogins gives every instance the login of a replica that follows the master, or else the master's requirepass. The master's own masterauth is
+// compareReplicationCredentials gives every instance the login of a replica that follows the master, or else the master's requirepass. The master's own masterauth is
 // no model: it is not in use, and often missing.
-func (c *comparer) replicationLogins(all []Instance) {
+func (c *comparer) compareReplicationCredentials(all []Instance) {
 	from, source, user, pass := c.master, "requirepass", "", c.master.Requirepass
-	if i := slices.IndexFunc(all, func(in Instance) bool { return in.Role == raftfsm.RoleReplica && !in.LinkDown && c.mayAccept(in) }); i >= 0 {
+	if i := slices.IndexFunc(all, func(in Instance) bool { return in.Role == raftfsm.RoleReplica && !in.LinkDown && c.masterMayAccept(in) }); i >= 0 {
 		from, source, user, pass = all[i], "masterauth", all[i].Masteruser, all[i].Masterauth
 	}
 	if _, known := from.Settings[source]; !known {
@@ -80,19 +80,19 @@ func (c *comparer) replicationLogins(all []Instance) {
 		if _, known := in.Settings["masterauth"]; !known || in.Masterauth == pass && in.Masteruser == user {
 			continue
 		}
-		has, wants := secretWords(!in.Masterauth.IsZero(), !pass.IsZero())
+		has, wants := describePasswords(!in.Masterauth.IsZero(), !pass.IsZero())
 		if in.Masterauth != pass {
-			c.differs(in, "masterauth", has, wants)
+			c.addDifference(in, "masterauth", has, wants)
 		}
 		if in.Masteruser != user {
-			c.differs(in, "masteruser", in.Masteruser, user)
+			c.addDifference(in, "masteruser", in.Masteruser, user)
 		}
-		if !c.accepts(user, pass) {
+		if !c.masterAccepts(user, pass) {
 			why := "no replica has credentials that the master is known to accept"
 			if c.master.Setup.Users == nil {
 				why = "sentineld's user needs +acl|list to check which credentials the master accepts"
 			}
-			c.note("no command is suggested for masterauth of %s, because %s. "+
+			c.addNote("no command is suggested for masterauth of %s, because %s. "+
 				"The password that diff expects may be outdated: test it with AUTH on the master before you copy it", in.Addr, why)
 			continue
 		}
@@ -100,14 +100,14 @@ func (c *comparer) replicationLogins(all []Instance) {
 			c.copyPassword(from, source, in, "masterauth", "")
 		}
 		if in.Masteruser != user {
-			c.run(in, "", "CONFIG", "SET", "masteruser", user)
+			c.addStep(in, "", "CONFIG", "SET", "masteruser", user)
 		}
 	}
 }
 
-// rulesOf splits a user into its passwords and its other rules, both in an order of their own. Without all, those are left out that versions write
+// normalizeACLRules splits a user into its passwords and its other rules, both in an order of their own. Without all, those are left out that versions write
 // differently: channels, commands and databases. Each selector stays a list of rules by itself.
-func rulesOf(user raftfsm.Secret, all bool) (passwords, rules string) {
+func normalizeACLRules(user raftfsm.Secret, all bool) (passwords, rules string) {
 	var p, selectors []string
 	for i, selector := range strings.Split(user.Reveal(), " (") {
 		if i > 0 {
@@ -137,46 +137,46 @@ func rulesOf(user raftfsm.Secret, all bool) (passwords, rules string) {
 
 var plainName = regexp.MustCompile(`^[\w.:@-]+$`)
 
-const locksOut = "clients of this user then need the same password, and get the same ACL permissions, as on the master"
+const riskLockout = "clients of this user then need the same password, and get the same ACL permissions, as on the master"
 
-// logins compares requirepass and the users.
-func (c *comparer) logins(in Instance) {
+// compareUsers compares requirepass and the users.
+func (c *comparer) compareUsers(in Instance) {
 	own, masters := in.Setup.Users, c.master.Setup.Users
-	series := func(in Instance) string { p := program(in); return p[:max(strings.LastIndex(p, "."), 0)] }
+	series := func(in Instance) string { p := productAndVersion(in); return p[:max(strings.LastIndex(p, "."), 0)] }
 	same, both := series(in) == series(c.master), own != nil && masters != nil
-	passwords := func(user raftfsm.Secret) string { p, _ := rulesOf(user, false); return p }
+	passwords := func(user raftfsm.Secret) string { p, _ := normalizeACLRules(user, false); return p }
 	_, known := in.Settings["requirepass"]
 	_, too := c.master.Settings["requirepass"]
 	// Where users are known, requirepass counts only as far as it is the one password of the master's user default, and not of this one.
 	pass := c.master.Requirepass
 	required := known && too && in.Requirepass != pass && (!both || passwords(masters["default"]) == passwordRule(pass) && passwords(own["default"]) != passwordRule(pass))
 	if required {
-		has, wants := secretWords(!in.Requirepass.IsZero(), !pass.IsZero())
-		c.differs(in, "requirepass", has, wants)
+		has, wants := describePasswords(!in.Requirepass.IsZero(), !pass.IsZero())
+		c.addDifference(in, "requirepass", has, wants)
 		risk := map[bool]string{true: "anyone can then connect without a password", false: "clients, and the remaining commands, then need the master's password"}[pass.IsZero()]
-		c.users = append(c.users, in.Addr)
+		c.changedUsersOn = append(c.changedUsersOn, in.Addr)
 		c.copyPassword(c.master, "requirepass", in, "requirepass", risk)
 	}
 	if !both {
 		return
 	}
 	if !same {
-		c.note("only the passwords and key patterns of the ACL users of %s are compared, because its version formats channel and command rules differently", in.Addr)
+		c.addNote("only the passwords and key patterns of the ACL users of %s are compared, because its version formats channel and command rules differently", in.Addr)
 	}
 	names := maps.Clone(own)
 	maps.Copy(names, masters)
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		hasPass, has := rulesOf(own[name], same)
-		wantsPass, wants := rulesOf(masters[name], same)
-		risk := locksOut
+		hasPass, has := normalizeACLRules(own[name], same)
+		wantsPass, wants := normalizeACLRules(masters[name], same)
+		risk := riskLockout
 		switch {
 		case has == "" || wants == "":
-			c.differs(in, "user "+name, map[bool]string{true: "present"}[has != ""], map[bool]string{true: "present"}[wants != ""])
+			c.addDifference(in, "user "+name, map[bool]string{true: "present"}[has != ""], map[bool]string{true: "present"}[wants != ""])
 		case has != wants:
-			c.differs(in, "user "+name, has, wants)
+			c.addDifference(in, "user "+name, has, wants)
 		case hasPass != wantsPass && (name != "default" || !required):
-			has, wants := secretWords(hasPass != "nopass", wantsPass != "nopass")
-			c.differs(in, "user "+name, has, wants)
+			has, wants := describePasswords(hasPass != "nopass", wantsPass != "nopass")
+			c.addDifference(in, "user "+name, has, wants)
 		default:
 			continue
 		}
@@ -184,18 +184,18 @@ func (c *comparer) logins(in Instance) {
 		case wantsPass == "nopass":
 			risk = "anyone can then connect as " + name + " without a password, as on the master"
 		case !same:
-			risk = locksOut + "; this Redis version may reject the rules or interpret them differently"
+			risk = riskLockout + "; this Redis version may reject the rules or interpret them differently"
 		case has == "":
 			risk = ""
 		}
-		c.users = append(c.users, in.Addr)
+		c.changedUsersOn = append(c.changedUsersOn, in.Addr)
 		switch {
 		case wants == "":
-			c.run(in, "this deletes user "+name+" and its password, and disconnects its clients", "ACL", "DELUSER", name)
+			c.addStep(in, "this deletes user "+name+" and its password, and disconnects its clients", "ACL", "DELUSER", name)
 		case !plainName.MatchString(name) || strings.ContainsAny(masters[name].Reveal(), `"'`):
-			c.note("no command is suggested for user %s of %s, because redis-cli would misread its name or rules", name, in.Addr)
+			c.addNote("no command is suggested for user %s of %s, because redis-cli would misread its name or rules", name, in.Addr)
 		default:
-			c.pipe(c.at(c.master, "--raw", c.called("ACL"), "LIST"), in, risk, "user "+name+" ", c.called("ACL")+" SETUSER "+name+" reset ")
+			c.addPipedStep(c.cliCommand(c.master, "--raw", c.commandName("ACL"), "LIST"), in, risk, "user "+name+" ", c.commandName("ACL")+" SETUSER "+name+" reset ")
 		}
 	}
 }

@@ -20,32 +20,32 @@ type Copies struct {
 	First, Last, Offset, Cut int64
 }
 
-const cutOff = "client_output_buffer_limit_disconnections" // since Redis 7.4
+const bufferDisconnectsField = "client_output_buffer_limit_disconnections" // since Redis 7.4
 
-// betweenCopies is how long a replica may be without a link and without a copy before the count ends. A visit may fall between two copies.
-const betweenCopies = 30 * time.Second
+// maxResyncGap is how long a replica may be without a link and without a copy before the count ends. A visit may fall between two copies.
+const maxResyncGap = 30 * time.Second
 
 // Next returns the count after a visit. A link that is up between two copies does not end it; one that is up without a new copy does.
 func (c Copies) Next(s Group, now time.Time) Copies {
 	master := s.master()
 	full, known := master.Figures["sync_full"]
-	unlinked := len(s.unlinked()) > 0
+	unlinked := len(s.disconnectedReplicas()) > 0
 	switch {
 	case !known:
 		return c
 	case !c.Since.IsZero() && (full > c.Last || full == c.Last && slices.ContainsFunc(s.Instances, func(in Instance) bool { return in.Copying })):
 		c.Last, c.Active = full, now
 		return c
-	case unlinked && full == c.Last && now.Sub(c.Active) < betweenCopies:
+	case unlinked && full == c.Last && now.Sub(c.Active) < maxResyncGap:
 		return c
 	case unlinked:
-		return Copies{Since: now, First: full, Last: full, Offset: master.Offset, Cut: master.Figures[cutOff]}
+		return Copies{Since: now, First: full, Last: full, Offset: master.Offset, Cut: master.Figures[bufferDisconnectsField]}
 	}
 	return Copies{}
 }
 
-// unlinked returns the replicas that have no link.
-func (s Group) unlinked() (at []string) {
+// disconnectedReplicas returns the replicas that have no link.
+func (s Group) disconnectedReplicas() (at []string) {
 	for _, in := range s.Instances {
 		if s.linkBroken(in) {
 			at = append(at, in.Addr.String())
@@ -54,25 +54,25 @@ func (s Group) unlinked() (at []string) {
 	return at
 }
 
-// judgeCopies reports full copies that begin again and again, and the limit that ends them. Each replica may need one.
-func judgeCopies(say *reporter, s Group, now time.Time) {
+// checkResyncLoop reports full copies that begin again and again, and the limit that ends them. Each replica may need one.
+func checkResyncLoop(say *reporter, s Group, now time.Time) {
 	c, master := s.Copies, s.master()
 	n := c.Last - c.First
-	if n < int64(len(s.Instances)) || len(s.unlinked()) == 0 {
+	if n < int64(len(s.Instances)) || len(s.disconnectedReplicas()) == 0 {
 		return
 	}
-	what := fmt.Sprintf("has started %d full resyncs since %s, but replication is still down on %s", n, c.Since.UTC().Format("2006-01-02 15:04:05 UTC"), text.Few(s.unlinked(), ", "))
+	what := fmt.Sprintf("has started %d full resyncs since %s, but replication is still down on %s", n, c.Since.UTC().Format("2006-01-02 15:04:05 UTC"), text.Few(s.disconnectedReplicas(), ", "))
 	_, readable := master.Settings["client-output-buffer-limit"]
-	limit, ends := replicaBuffer(master), s.endsOfCopies()
-	cut, counted := master.Figures[cutOff]
+	limit, ends := replicaBufferLimit(master), s.resyncPeersByTimeout()
+	cut, counted := master.Figures[bufferDisconnectsField]
 	written, took := (master.Offset-c.Offset)/n, now.Sub(c.Since)/time.Duration(n) // in each copy
 	switch {
 	case !readable:
-		say.of(master.Addr, "copies_repeat", "%s; sentineld is not allowed to read the master's limits", what).advise(
+		say.addForInstance(master.Addr, "copies_repeat", "%s; sentineld is not allowed to read the master's limits", what).setAdvice(
 			"check the master's log to see why each full resync fails. If you grant CONFIG GET to sentineld's user, sentinelctl status shows which limit to raise, and how",
-			say.allowing("config get").fill(master.Addr, "{redis-cli} ACL SETUSER {value}"), say.fill(master.Addr, "sentinelctl doctor {master}"))
+			say.withACLRules("config get").expand(master.Addr, "{redis-cli} ACL SETUSER {value}"), say.expand(master.Addr, "sentinelctl doctor {master}"))
 	case limit > 0 && (cut > c.Cut || !counted && written >= limit/2):
-		f := say.of(master.Addr, "copies_repeat", "%s; the master disconnects replicas at its client-output-buffer-limit of %s", what, size(limit))
+		f := say.addForInstance(master.Addr, "copies_repeat", "%s; the master disconnects replicas at its client-output-buffer-limit of %s", what, formatBytes(limit))
 		free := master.Figures["total_system_memory"] - master.Figures["used_memory_rss"]
 		want := min(max(4*limit, 4*written, 256<<20), free/2) // the fork needs memory, too
 		if want <= limit {
@@ -80,33 +80,33 @@ func judgeCopies(say *reporter, s Group, now time.Time) {
 			return
 		}
 		var commands []string
-		for _, in := range s.configurable() {
-			if own := replicaBuffer(in); own > 0 && own < want {
+		for _, in := range s.instancesToConfigure() {
+			if own := replicaBufferLimit(in); own > 0 && own < want {
 				value := fmt.Sprintf("replica %d 0 0", want)
-				commands = append(commands, say.configure(in.Addr, "client-output-buffer-limit", value)...)
+				commands = append(commands, say.configSetCommands(in.Addr, "client-output-buffer-limit", value)...)
 			}
 		}
-		f.advise(fmt.Sprintf("raise client-output-buffer-limit for replicas to %s. "+
+		f.setAdvice(fmt.Sprintf("raise client-output-buffer-limit for replicas to %s. "+
 			"The master's host has %s of memory that Redis does not use. "+
-			"Less may be available because of other programs or a container limit", size(want), size(free))+permanent, commands...)
+			"Less may be available because of other programs or a container limit", formatBytes(want), formatBytes(free))+persistAdvice, commands...)
 	case len(ends) > 0 && took >= replTimeout(ends[0])/2:
 		timeout := replTimeout(ends[0])
 		want := max(10*timeout, time.Minute)
 		var commands []string
-		for _, in := range s.configurable() {
+		for _, in := range s.instancesToConfigure() {
 			if own := replTimeout(in); own > 0 && own < want {
-				commands = append(commands, say.configure(in.Addr, "repl-timeout", strconv.Itoa(int(want.Seconds())))...)
+				commands = append(commands, say.configSetCommands(in.Addr, "repl-timeout", strconv.Itoa(int(want.Seconds())))...)
 			}
 		}
-		say.of(master.Addr, "copies_repeat", "%s; each attempt takes %v, and the repl-timeout of %s is %v", what, took.Round(time.Second), ends[0].Addr, timeout).
-			advise("raise repl-timeout. Redis then takes longer to detect a dead replication link"+permanent, commands...)
+		say.addForInstance(master.Addr, "copies_repeat", "%s; each attempt takes %v, and the repl-timeout of %s is %v", what, took.Round(time.Second), ends[0].Addr, timeout).
+			setAdvice("raise repl-timeout. Redis then takes longer to detect a dead replication link"+persistAdvice, commands...)
 	default:
-		say.of(master.Addr, "copies_repeat", "%s", what)
+		say.addForInstance(master.Addr, "copies_repeat", "%s", what)
 	}
 }
 
-// endsOfCopies returns the master and the replicas without a link whose repl-timeout is known, the shortest first. Either end gives a copy up.
-func (s Group) endsOfCopies() []Instance {
+// resyncPeersByTimeout returns the master and the replicas without a link whose repl-timeout is known, the shortest first. Either end gives a copy up.
+func (s Group) resyncPeersByTimeout() []Instance {
 	ends := slices.DeleteFunc(slices.Clone(s.Instances), func(in Instance) bool {
 		return replTimeout(in) == 0 || !s.linkBroken(in) && in.Addr != s.Master.Address
 	})
@@ -115,17 +115,17 @@ func (s Group) endsOfCopies() []Instance {
 }
 
 func replTimeout(in Instance) time.Duration {
-	return time.Duration(bytesOf(in.Settings["repl-timeout"])) * time.Second
+	return time.Duration(intOrZero(in.Settings["repl-timeout"])) * time.Second
 }
 
-// replicaBuffer returns the lower of the hard and the soft limit of a replica's output buffer; 0 for none. The setting reads "... slave HARD SOFT SECONDS ...".
-func replicaBuffer(master Instance) int64 {
+// replicaBufferLimit returns the lower of the hard and the soft limit of a replica's output buffer; 0 for none. The setting reads "... slave HARD SOFT SECONDS ...".
+func replicaBufferLimit(master Instance) int64 {
 	words := strings.Fields(master.Settings["client-output-buffer-limit"])
 	i := slices.IndexFunc(words, func(w string) bool { return w == "slave" || w == "replica" })
 	if i < 0 || i+2 >= len(words) {
 		return 0
 	}
-	hard, soft := bytesOf(words[i+1]), bytesOf(words[i+2])
+	hard, soft := intOrZero(words[i+1]), intOrZero(words[i+2])
 	if hard == 0 || soft == 0 {
 		return hard + soft
 	}

@@ -11,21 +11,21 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// judgeDown reports a master that gives no good answer, and returns whether any node holds it down.
-func judgeDown(say *reporter, w Watched, blockers []failover.Blocker) bool {
+// checkMasterDown reports a master that gives no good answer, and returns whether any node holds it down.
+func checkMasterDown(say *reporter, w Watched, blockers []failover.Blocker) bool {
 	m := w.Master
 	seen, votes := w.Seen(m.Address), w.State.DownVotes(m, m.Address)
 	if w.Ready != nil {
-		judgeSilence(say, w, seen)
+		checkMasterUnresponsive(say, w, seen)
 	}
 	if !m.IsODown() && votes == 0 && (!seen.Down || !raftfsm.Counts(seen.Cause)) {
 		known, _ := m.Instance(m.Address)
 		switch {
 		case slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return v.Instance == m.Address && v.Cause == raftfsm.CauseAuth }): // each vote is reported
 		case seen.AuthRejected:
-			judgeRejection(say, w, m.Address, w.Node)
+			reportAuthRejection(say, w, m.Address, w.Node)
 		case known.Role == raftfsm.RoleUnknown && (seen.Info == nil || seen.Info.Role == raftfsm.RoleUnknown):
-			say.line(m.Address, "master_unseen", "master_unseen", "master %s at %s has never been reached%s", m.Name, m.Address, because(seen))
+			say.addVerbatim(m.Address, "master_unseen", "master_unseen", "master %s at %s has never been reached%s", m.Name, m.Address, faultSuffix(seen))
 		}
 		return false
 	}
@@ -36,31 +36,31 @@ func judgeDown(say *reporter, w Watched, blockers []failover.Blocker) bool {
 	} else if votes == 0 {
 		how = fmt.Sprintf("appears down to node %s, which has not voted yet", w.Node)
 	}
-	f := say.line(m.Address, "master_down", unhealthy, "master %s at %s %s", m.Name, m.Address, how)
-	f.What += because(seen)
+	f := say.addVerbatim(m.Address, "master_down", unhealthy, "master %s at %s %s", m.Name, m.Address, how)
+	f.What += faultSuffix(seen)
 	if len(blockers) > 0 {
 		why := "; failover is blocked: " + blockers[0].Detail
 		f.What, f.Text = f.What+why, f.Text+why
 	}
-	f.Settling = m.IsODown() && !m.Resting() && (len(blockers) == 0 || passes(blockers[0])) && since(m.ODownAtMs, w.Now) < failoverTakes
+	f.Settling = m.IsODown() && !m.Resting() && (len(blockers) == 0 || isTransient(blockers[0])) && elapsedSince(m.ODownAtMs, w.Now) < usualFailoverTime
 	adviseOnDown(f, say, w, blockers)
 	return true
 }
 
-// judgeSilence reports a master that gives no answer and does not count as down yet.
-func judgeSilence(say *reporter, w Watched, o detector.Observation) {
+// checkMasterUnresponsive reports a master that gives no answer and does not count as down yet.
+func checkMasterUnresponsive(say *reporter, w Watched, o detector.Observation) {
 	m, silence := w.Master, o.Silence(w.Now)
 	if o.LastAnyReply.After(o.LastReply) && !o.LastReply.IsZero() { // it answers, and that it is busy
 		silence = w.Now.Sub(o.LastReply)
 	}
 	if !o.Down && !o.AuthRejected && silence > detector.SilentFor {
-		say.line(m.Address, "master_silent", "master_silent", "master %s at %s has sent no valid reply for %v%s; it is considered down after %v",
-			m.Name, m.Address, silence.Truncate(time.Second), because(o), m.Options.DownAfter).Settling = !m.Resting()
+		say.addVerbatim(m.Address, "master_silent", "master_silent", "master %s at %s has sent no valid reply for %v%s; it is considered down after %v",
+			m.Name, m.Address, silence.Truncate(time.Second), faultSuffix(o), m.Options.DownAfter).Settling = !m.Resting()
 	}
 }
 
-// because returns what was wrong with an instance's last answer, to stand behind a sentence about it.
-func because(o detector.Observation) string {
+// faultSuffix returns what was wrong with an instance's last answer, to stand behind a sentence about it.
+func faultSuffix(o detector.Observation) string {
 	if o.Fault == "" {
 		return ""
 	}
@@ -73,43 +73,43 @@ func adviseOnDown(f *Finding, say *reporter, w Watched, blockers []failover.Bloc
 	has := func(codes ...string) bool {
 		return slices.ContainsFunc(blockers, func(b failover.Blocker) bool { return slices.Contains(codes, b.Code) })
 	}
-	resume := say.fill(m.Address, "sentinelctl resume {master}")
+	resume := say.expand(m.Address, "sentinelctl resume {master}")
 	aboutRestart := false // the advice says whether to start the master again
 	switch {
 	case has(failover.BlockQuorumImpossible), has(failover.BlockVotersUnheard) && w.Ready.Quorum.MajorityOK:
-		f.advise("lower the quorum to a majority of the voters, so that the remaining nodes can start a failover",
-			say.with(majority(w.State.Voters())).fill(m.Address, "sentinelctl set {master} quorum={value}"))
+		f.setAdvice("lower the quorum to a majority of the voters, so that the remaining nodes can start a failover",
+			say.withValue(majorityArg(w.State.Voters())).expand(m.Address, "sentinelctl set {master} quorum={value}"))
 	case has(failover.BlockNoLeader, failover.BlockVotersUnheard):
-		f.advise("restart or reconnect nodes until a majority is reachable", Catalogue["no_leader"].Commands...)
+		f.setAdvice("restart or reconnect nodes until a majority is reachable", Catalogue["no_leader"].Commands...)
 	case !m.IsODown():
 		f.Effect = "clients on the same side of the network as those nodes cannot write"
 	case has(failover.BlockNoReplica):
 		aboutRestart = true
-		f.advise("start Redis on "+m.Address.String()+", because there is no replica to promote", say.fill(m.Address, "{redis-cli} PING"))
+		f.setAdvice("start Redis on "+m.Address.String()+", because there is no replica to promote", say.expand(m.Address, "{redis-cli} PING"))
 	case has(failover.BlockNoGoodReplica, failover.BlockHistory, failover.BlockSyncing):
 		aboutRestart = true
 		adviseWithoutSuccessor(f, say, w)
 	case has(failover.BlockPaused) && len(blockers) == 1:
-		f.advise("resume automatic failover. The master then fails over to "+w.Successor().String()+" immediately", resume)
+		f.setAdvice("resume automatic failover. The master then fails over to "+w.Successor().String()+" immediately", resume)
 		return
 	}
 	if cause := w.Seen(m.Address).CurrentCause(); aboutRestart && (cause == raftfsm.CauseTimeout || cause == raftfsm.CauseError) {
 		f.Advice = "the Redis process may still be running with all its data. If so, do not kill it: unblock it or fix the network. If the process is gone, " + f.Advice
 	}
 	if has(failover.BlockPaused) {
-		f.advise(f.Advice+". Automatic failover is paused, so you must also resume it", append(slices.Clone(f.Commands), resume)...)
+		f.setAdvice(f.Advice+". Automatic failover is paused, so you must also resume it", append(slices.Clone(f.Commands), resume)...)
 	}
 }
 
-const givePriority = "{redis-cli} CONFIG SET replica-priority 100"
+const setPriorityCommand = "{redis-cli} CONFIG SET replica-priority 100"
 
-// restorePriority ends the advice for an emergency override. The promotion runs CONFIG REWRITE, so
+// restorePriorityAdvice ends the advice for an emergency override. The promotion runs CONFIG REWRITE, so
 // a restart does not undo the override.
-const restorePriority = ". After the failover, set replica-priority back to 0 and run CONFIG REWRITE, " +
+const restorePriorityAdvice = ". After the failover, set replica-priority back to 0 and run CONFIG REWRITE, " +
 	"because the promotion saves the temporary value to the configuration file"
 
-// overridePriority is the advice to make a replica with priority 0 eligible for promotion.
-func overridePriority(a raftfsm.Addr) string {
+// overridePriorityAdvice is the advice to make a replica with priority 0 eligible for promotion.
+func overridePriorityAdvice(a raftfsm.Addr) string {
 	return "set replica-priority above 0 on " + a.String() +
 		" so that it can be promoted. This overrides a setting that is usually deliberate"
 }
@@ -118,8 +118,8 @@ func overridePriority(a raftfsm.Addr) string {
 func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 	at := w.Master.Address
 	instead, commands := "fix a replica so that it can be promoted", f.Commands
-	if a := w.withoutPriority(); !a.IsZero() {
-		instead, commands = overridePriority(a)+restorePriority, say.commands(a, givePriority)
+	if a := w.bestZeroPriorityReplica(); !a.IsZero() {
+		instead, commands = overridePriorityAdvice(a)+restorePriorityAdvice, say.expandCommands(a, setPriorityCommand)
 	} else if allReplicasQuarantined(w.Master) {
 		instead = "promote a quarantined instance with sentinelctl failover --force --to"
 	}
@@ -131,11 +131,11 @@ func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 	}
 	switch o := w.Seen(at); {
 	case o.Info == nil:
-		f.advise(fmt.Sprintf("start Redis on %s only if it has an AOF or a recent RDB file, because the replicas resync from the data that it loads. "+
+		f.setAdvice(fmt.Sprintf("start Redis on %s only if it has an AOF or a recent RDB file, because the replicas resync from the data that it loads. "+
 			"This node does not know which files exist on that host. If Redis has neither file, %s",
 			at, instead), commands...)
 	case o.Info.AOF && !o.Info.AOFComplete:
-		f.advise(fmt.Sprintf("do not start Redis on %s. Its AOF was being rewritten or could not be written, so the replicas could resync from incomplete data. Instead, %s",
+		f.setAdvice(fmt.Sprintf("do not start Redis on %s. Its AOF was being rewritten or could not be written, so the replicas could resync from incomplete data. Instead, %s",
 			at, instead), commands...)
 		return
 	case o.Info.AOF:
@@ -149,13 +149,13 @@ func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 			break
 		}
 		// Without CONFIG GET, it is unknown whether a clean shutdown saves an RDB file.
-		f.advise(fmt.Sprintf(`start Redis on %s only if it saved its data on shutdown `+
+		f.setAdvice(fmt.Sprintf(`start Redis on %s only if it saved its data on shutdown `+
 			`(its log shows "Saving the final RDB snapshot", then "DB saved on disk"). `+
 			"Otherwise, the RDB file %s, and the replicas would lose those writes when they resync. "+
 			"If Redis did not save its data, %s",
 			at, gap, instead), commands...)
 	default:
-		f.advise(fmt.Sprintf("do not start Redis on %s. It has no known AOF or RDB file with its data, so the replicas would resync from it and lose their data. Instead, %s", at, instead), commands...)
+		f.setAdvice(fmt.Sprintf("do not start Redis on %s. It has no known AOF or RDB file with its data, so the replicas would resync from it and lose their data. Instead, %s", at, instead), commands...)
 		return
 	}
 	backUpFirst(f, say, w, uncompared)
@@ -167,13 +167,13 @@ func backUpFirst(f *Finding, say *reporter, w Watched, replicas []raftfsm.Instan
 	if len(replicas) == 0 {
 		return
 	}
-	var b backups
+	var b backupPlan
 	var names []string
 	for _, in := range replicas {
 		b.add(say, w, in)
 		names = append(names, in.Addr.String())
 	}
-	f.advise(fmt.Sprintf("back up %s first. A replica whose replication offset cannot be compared with the master's "+
+	f.setAdvice(fmt.Sprintf("back up %s first. A replica whose replication offset cannot be compared with the master's "+
 		"may have newer keys, which a resync would delete%s. After the backup, %s",
 		text.Few(names, ", "), b.advice(), f.Advice), b.commands...)
 }
@@ -212,7 +212,7 @@ func (w Watched) rdbGap() string {
 		case in.Quarantine != nil: // it does not resync
 		case o.Info != nil && o.Info.ReplID == master.Info.ReplID && o.Info.Offset > master.Info.Offset:
 			return fmt.Sprintf("may be missing the last %s of the replication stream that %s received",
-				size(o.Info.Offset-master.Info.Offset), in.Addr)
+				formatBytes(o.Info.Offset-master.Info.Offset), in.Addr)
 		case o.Info == nil, o.Down, o.Info.MasterLinkUp: // its final offset is unknown
 			return "may be missing writes that " + in.Addr.String() + " received"
 		}
@@ -220,8 +220,8 @@ func (w Watched) rdbGap() string {
 	return ""
 }
 
-// withoutPriority returns the replica with the most data of those that answer, have the master's history and priority 0; zero for none.
-func (w Watched) withoutPriority() (best raftfsm.Addr) {
+// bestZeroPriorityReplica returns the replica with the most data of those that answer, have the master's history and priority 0; zero for none.
+func (w Watched) bestZeroPriorityReplica() (best raftfsm.Addr) {
 	master, _ := w.Master.Instance(w.Master.Address)
 	most := int64(-1)
 	for _, in := range w.Master.Replicas() {

@@ -23,9 +23,9 @@ type Facts struct {
 	// Known are the findings that the nodes have made without an examination. A check that one of them belongs to does not pass.
 	Known []Finding
 
-	views views
-	// unanswered: nobody says that the nodes could agree on a failover.
-	unanswered bool
+	unreachedByNode unreachedSets
+	// failoverUnconfirmed: nobody says that the nodes could agree on a failover.
+	failoverUnconfirmed bool
 }
 
 // Node is what is known of a member.
@@ -211,4 +211,4 @@ type Instance struct {
 }
 
 // Figures are the numbers of INFO that checks read.
-var Figures = []string{"used_memory", "mem_not_counted_for_evict", "used_memory_rss", "total_system_memory", "evicted_keys", "sync_full", cutOff}
+var Figures = []string{"used_memory", "mem_not_counted_for_evict", "used_memory_rss", "total_system_memory", "evicted_keys", "sync_full", bufferDisconnectsField}

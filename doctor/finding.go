@@ -58,27 +58,29 @@ type Finding struct {
 	Unhealthy string
 }
 
-// advise puts advice that fits the cause in the place of the catalogue's.
-func (f *Finding) advise(advice string, commands ...string) { f.Advice, f.Commands = advice, commands }
+// setAdvice puts advice that fits the cause in the place of the catalogue's.
+func (f *Finding) setAdvice(advice string, commands ...string) {
+	f.Advice, f.Commands = advice, commands
+}
 
 // report collects findings. known are those that the nodes have made without an examination.
 type report struct {
 	findings []Finding
-	known    map[about]bool
+	known    map[findingKey]bool
 }
 
-// about is a code and whom it concerns.
-type about struct {
+// findingKey is a code and whom it concerns.
+type findingKey struct {
 	code    string
 	subject Subject
 }
 
-// check runs one: what it says nothing against has passed, unless it could not be made at all.
-func (r *report) check(s Subject, name, passed string, look func(say *reporter)) {
+// runCheck runs one: what it says nothing against has passed, unless it could not be made at all.
+func (r *report) runCheck(s Subject, name, passed string, look func(say *reporter)) {
 	say := &reporter{report: r, subject: s}
 	before := len(r.findings)
 	look(say)
-	if len(r.findings) == before && !say.unmade {
+	if len(r.findings) == before && !say.skipped {
 		r.findings = append(r.findings, Finding{Severity: OK, Code: name, Subject: s, What: passed})
 	}
 }
@@ -93,32 +95,32 @@ type reporter struct {
 	noConfigFile func(raftfsm.Addr) bool
 	// value stands for {value}.
 	value []string
-	// unmade: the check had nothing to look at, and has not passed.
-	unmade bool
+	// skipped: the check had nothing to look at, and has not passed.
+	skipped bool
 }
 
-// unless keeps the check from passing where a finding of one of the codes is known.
-func (s *reporter) unless(codes ...string) {
+// skipIfKnown keeps the check from passing where a finding of one of the codes is known.
+func (s *reporter) skipIfKnown(codes ...string) {
 	for _, code := range codes {
-		s.unmade = s.unmade || s.report.known[about{code, s.subject}]
+		s.skipped = s.skipped || s.report.known[findingKey{code, s.subject}]
 	}
 }
 
-// with returns a reporter whose {value} is these words.
-func (s *reporter) with(words ...string) *reporter {
+// withValue returns a reporter whose {value} is these words.
+func (s *reporter) withValue(words ...string) *reporter {
 	next := *s
 	next.value = words
 	return &next
 }
 
-// that adds what was found.
-func (s *reporter) that(code, format string, args ...any) *Finding {
-	return s.of(raftfsm.Addr{}, code, format, args...)
+// add adds what was found.
+func (s *reporter) add(code, format string, args ...any) *Finding {
+	return s.addForInstance(raftfsm.Addr{}, code, format, args...)
 }
 
-// of adds what was found at an instance, whose address begins the text.
-func (s *reporter) of(a raftfsm.Addr, code, format string, args ...any) *Finding {
-	f := s.line(a, code, "", format, args...)
+// addForInstance adds what was found at an instance, whose address begins the text.
+func (s *reporter) addForInstance(a raftfsm.Addr, code, format string, args ...any) *Finding {
+	f := s.addVerbatim(a, code, "", format, args...)
 	if !a.IsZero() {
 		f.What = a.String() + " " + f.What
 	}
@@ -128,42 +130,42 @@ func (s *reporter) of(a raftfsm.Addr, code, format string, args ...any) *Finding
 	return f
 }
 
-// line adds a finding whose text names its subject.
-func (s *reporter) line(a raftfsm.Addr, code, unhealthy, format string, args ...any) *Finding {
+// addVerbatim adds a finding whose text names its subject.
+func (s *reporter) addVerbatim(a raftfsm.Addr, code, unhealthy, format string, args ...any) *Finding {
 	entry, what := Catalogue[code], fmt.Sprintf(format, args...)
 	f := Finding{
 		Severity: entry.Severity, Code: code, Subject: s.subject, Instance: a, What: what, Text: what, Effect: entry.Effect, Why: entry.Why,
-		Advice: s.fill(a, entry.Advice), Unhealthy: unhealthy,
+		Advice: s.expand(a, entry.Advice), Unhealthy: unhealthy,
 	}
-	f.Commands = s.commands(a, entry.Commands...)
+	f.Commands = s.expandCommands(a, entry.Commands...)
 	s.report.findings = append(s.report.findings, f)
 	return &s.report.findings[len(s.report.findings)-1]
 }
 
-// commands fills in the commands for an instance. It omits CONFIG REWRITE if that would fail.
-func (s *reporter) commands(a raftfsm.Addr, templates ...string) (out []string) {
+// expandCommands fills in the commands for an instance. It omits CONFIG REWRITE if that would fail.
+func (s *reporter) expandCommands(a raftfsm.Addr, templates ...string) (out []string) {
 	for _, template := range templates {
-		if template != rewrite || s.noConfigFile == nil || !s.noConfigFile(a) {
-			out = append(out, s.fill(a, template))
+		if template != configRewriteCommand || s.noConfigFile == nil || !s.noConfigFile(a) {
+			out = append(out, s.expand(a, template))
 		}
 	}
 	return out
 }
 
-// configure returns the commands that change settings of an instance and persist them. The
+// configSetCommands returns the commands that change settings of an instance and persist them. The
 // arguments are pairs of a name and a value; without any, there are no commands.
-func (s *reporter) configure(a raftfsm.Addr, settings ...string) (out []string) {
+func (s *reporter) configSetCommands(a raftfsm.Addr, settings ...string) (out []string) {
 	if len(settings) == 0 {
 		return nil
 	}
 	for setting := range slices.Chunk(settings, 2) {
-		out = append(out, s.with(setting...).fill(a, "{redis-cli} CONFIG SET {value}"))
+		out = append(out, s.withValue(setting...).expand(a, "{redis-cli} CONFIG SET {value}"))
 	}
-	return append(out, s.commands(a, rewrite)...)
+	return append(out, s.expandCommands(a, configRewriteCommand)...)
 }
 
-// fill replaces the names in braces that an [Entry] may have. What it has put in is not looked at again: a name may have braces.
-func (s *reporter) fill(a raftfsm.Addr, template string) string {
+// expand replaces the names in braces that an [Entry] may have. What it has put in is not looked at again: a name may have braces.
+func (s *reporter) expand(a raftfsm.Addr, template string) string {
 	before, rest, found := strings.Cut(template, "{")
 	if !found {
 		return template
@@ -173,7 +175,7 @@ func (s *reporter) fill(a raftfsm.Addr, template string) string {
 	switch name {
 	case "master":
 		if strings.HasPrefix(template, "sentinelctl ") { // where it must not be read as a flag
-			return before + text.Args(s.subject.Master) + s.fill(a, rest)
+			return before + text.Args(s.subject.Master) + s.expand(a, rest)
 		}
 		words = []string{s.subject.Master}
 	case "node":
@@ -183,7 +185,7 @@ func (s *reporter) fill(a raftfsm.Addr, template string) string {
 	case "redis-cli":
 		words = redisCLI(s.master, a)
 	}
-	return before + shell(words...) + s.fill(a, rest)
+	return before + shellJoin(words...) + s.expand(a, rest)
 }
 
 // redisCLI returns the words by which redis-cli reaches an instance of a master, which may be nil. It asks for the password: none is ever shown.
@@ -198,8 +200,8 @@ func redisCLI(m *raftfsm.Master, a raftfsm.Addr) []string {
 	return words
 }
 
-// shell joins words, each quoted for a shell.
-func shell(words ...string) string {
+// shellJoin joins words, each quoted for a shell.
+func shellJoin(words ...string) string {
 	quoted := make([]string, len(words))
 	for i, w := range words {
 		quoted[i] = text.Shell(w)

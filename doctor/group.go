@@ -11,76 +11,76 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-func judgeGroup(r *report, f Facts, s Group) {
+func checkGroup(r *report, f Facts, s Group) {
 	m := s.Master
 	check := func(name, passed string, look func(say *reporter)) {
-		r.check(Subject{Master: m.Name}, name, passed, func(say *reporter) {
+		r.runCheck(Subject{Master: m.Name}, name, passed, func(say *reporter) {
 			say.master, say.noConfigFile = m, s.noConfigFile
 			look(say)
 		})
 	}
 	check("quorum", fmt.Sprintf("quorum %d of %d voters", m.Options.Quorum, f.Voters), func(say *reporter) {
-		say.unmade = m.Options.Quorum > f.Voters
+		say.skipped = m.Options.Quorum > f.Voters
 		if m.Options.Quorum == f.Voters && f.Voters > 1 {
-			say.with(majority(max(3, f.Voters))).that("quorum_all", "the quorum is %d, which requires all voters", m.Options.Quorum)
+			say.withValue(majorityArg(max(3, f.Voters))).add("quorum_all", "the quorum is %d, which requires all voters", m.Options.Quorum)
 		}
 	})
-	check("watched", "the master is up, and automatic failover is active", func(say *reporter) { judgeState(say, f, s) })
+	check("watched", "the master is up, and automatic failover is active", func(say *reporter) { checkMonitoring(say, f, s) })
 	check("reached", fmt.Sprintf("all %d instances respond and accept the credentials", len(s.Instances)), func(say *reporter) {
 		for _, in := range s.Instances {
-			judgeReach(say, f, m, in)
+			checkReachable(say, f, m, in)
 		}
 	})
 	check("clients", "no instance is blocking writes or rejecting connections", func(say *reporter) {
-		say.unmade = !s.master().met()
-		say.unless("writes_blocked", "max_clients", "readonly_errors", "master_loading")
-		judgeClients(say, s)
+		say.skipped = !s.master().inspected()
+		say.skipIfKnown("writes_blocked", "max_clients", "readonly_errors", "master_loading")
+		checkClients(say, s)
 	})
 	met, readable := 0, 0
 	for _, in := range s.Instances {
-		if in.met() {
+		if in.inspected() {
 			met++
 		}
-		if in.met() && in.Settings != nil {
+		if in.inspected() && in.Settings != nil {
 			readable++
 		}
 	}
 	check("commands", fmt.Sprintf("every command that sentineld needs is allowed on %d of %d instances", met, len(s.Instances)), func(say *reporter) {
-		say.unmade = met == 0
+		say.skipped = met == 0
 		for _, in := range s.Instances {
-			judgeRights(say, s, in)
+			checkPermissions(say, s, in)
 		}
 	})
-	check("replicas", "at least one replica is eligible for promotion", func(say *reporter) { judgeReplicas(say, s) })
+	check("replicas", "at least one replica is eligible for promotion", func(say *reporter) { checkPromotableReplica(say, s) })
 	check("failover", "a failover would succeed now", func(say *reporter) {
-		say.unmade = f.Leader == "" || f.unanswered || allReplicasQuarantined(m)
-		say.unless("held", "paused", "master_down", "quorum_unreachable", "quorum_unheard", "failover_blocked", "failover_stuck", "no_replica", "no_promotable",
+		say.skipped = f.Leader == "" || f.failoverUnconfirmed || allReplicasQuarantined(m)
+		say.skipIfKnown("held", "paused", "master_down", "quorum_unreachable", "quorum_unheard", "failover_blocked", "failover_stuck", "no_replica", "no_promotable",
 			"replica_syncing", "replication_down", "command_denied")
-		judgeLogins(say, s)
-		judgeCopies(say, s, f.Now)
+		checkMasterauth(say, s)
+		checkResyncLoop(say, s, f.Now)
 	})
 	check("settings", fmt.Sprintf("the settings are suitable for a master (%d of %d instances checked)", readable, len(s.Instances)), func(say *reporter) {
-		say.unmade = readable == 0
-		judgeSettings(say, s)
+		say.skipped = readable == 0
+		checkSettings(say, s)
 	})
 	check("tls", "no instance certificate expires soon", func(say *reporter) {
-		say.unmade = true
+		say.skipped = true
 		for _, in := range s.Instances {
-			say.unmade = say.unmade && in.CertificateEnds.IsZero()
-			judgeCertificate(say, f, in)
+			say.skipped = say.skipped && in.CertificateEnds.IsZero()
+			checkCertificate(say, f, in)
 		}
 	})
 }
 
-func judgeState(say *reporter, f Facts, s Group) {
-	say.unless("held", "paused", "master_down", "master_unseen", "address_conflict")
-	judgeSentinels(say, s)
+func checkMonitoring(say *reporter, f Facts, s Group) {
+	say.skipIfKnown("held", "paused", "master_down", "master_unseen", "address_conflict")
+	checkSentinels(say, s)
 	var slow []Call
 	for _, in := range s.Instances {
-		judgeMember(say, s.Master, in)
+		checkForeignReplica(say, s.Master, in)
 		slow = append(slow, in.Slow...)
 	}
-	judgeRepeats(say, s.Master, slow, f.Now)
+	checkRepeatedFailovers(say, s.Master, slow, f.Now)
 }
 
 // Sentinels returns the Redis Sentinels that watch any instance of a group that this cluster acts on, each once, and their names for people.
@@ -96,7 +96,7 @@ func (s Group) Sentinels() (all []Sentinel, who string) {
 	return all, text.Few(words, ", ")
 }
 
-func judgeSentinels(say *reporter, s Group) {
+func checkSentinels(say *reporter, s Group) {
 	all, who := s.Sentinels()
 	if len(all) == 0 {
 		return
@@ -106,35 +106,35 @@ func judgeSentinels(say *reporter, s Group) {
 	var commands []string
 	for _, one := range all {
 		if one.Master != "" {
-			commands = append(commands, sentinelRemove(one, tls))
+			commands = append(commands, sentinelRemoveCommand(one, tls))
 		}
 	}
-	f := say.that("sentinels_active", "Redis Sentinel is also monitoring this group: %s", who)
+	f := say.add("sentinels_active", "Redis Sentinel is also monitoring this group: %s", who)
 	if len(commands) > 0 {
-		f.advise("remove this master from each Redis Sentinel. "+
+		f.setAdvice("remove this master from each Redis Sentinel. "+
 			"The Sentinels keep monitoring their other masters. "+
 			"Run the commands one at a time, because a command prompts for a password if its Sentinel requires one",
 			commands...)
 	}
 }
 
-// sentinelRemove returns the shell command that makes a Sentinel stop monitoring the master. The
+// sentinelRemoveCommand returns the shell command that makes a Sentinel stop monitoring the master. The
 // nodes never connect to a Sentinel, so the command itself checks whether a password is required.
 // It cannot always pass --askpass: redis-cli 6.2 exits if a server without a password rejects AUTH.
-func sentinelRemove(s Sentinel, tls bool) string {
-	cli := shell(redisCLI(nil, s.Addr)...)
+func sentinelRemoveCommand(s Sentinel, tls bool) string {
+	cli := shellJoin(redisCLI(nil, s.Addr)...)
 	if tls {
 		cli += " --tls"
 	}
 	return fmt.Sprintf("%s $(%s PING 2>&1 | grep -q NOAUTH && echo --askpass) SENTINEL REMOVE %s",
-		cli, cli, shell(s.Master))
+		cli, cli, shellJoin(s.Master))
 }
 
 // master returns what was found at the committed master.
-func (s Group) master() Instance { return s.at(s.Master.Address) }
+func (s Group) master() Instance { return s.instanceAt(s.Master.Address) }
 
-// at returns what was found at an address; one that is no member's was not visited.
-func (s Group) at(a raftfsm.Addr) Instance {
+// instanceAt returns what was found at an address; one that is no member's was not visited.
+func (s Group) instanceAt(a raftfsm.Addr) Instance {
 	for _, in := range s.Instances {
 		if in.Addr == a {
 			return in
@@ -143,14 +143,14 @@ func (s Group) at(a raftfsm.Addr) Instance {
 	return Instance{Addr: a, Unvisited: true}
 }
 
-func (s Group) noConfigFile(a raftfsm.Addr) bool { return s.at(a).NoConfigFile }
+func (s Group) noConfigFile(a raftfsm.Addr) bool { return s.instanceAt(a).NoConfigFile }
 
-// configurable returns the master and then the replicas whose settings a fix should change too,
+// instancesToConfigure returns the master and then the replicas whose settings a fix should change too,
 // because any of them may become the master. Quarantined and unreachable replicas are omitted.
-func (s Group) configurable() []Instance {
+func (s Group) instancesToConfigure() []Instance {
 	all := []Instance{s.master()}
 	for _, in := range s.Instances {
-		if in.Addr != s.Master.Address && in.met() && !s.Master.Quarantined(in.Addr) {
+		if in.Addr != s.Master.Address && in.inspected() && !s.Master.Quarantined(in.Addr) {
 			all = append(all, in)
 		}
 	}
@@ -160,128 +160,128 @@ func (s Group) configurable() []Instance {
 // linkBroken reports whether a replica has no link to its master, although it should have one.
 func (s Group) linkBroken(in Instance) bool { return in.LinkDown && !s.Master.Quarantined(in.Addr) }
 
-// judgeMember reports an address of the master or its replicas at which the Redis belongs to neither.
-func judgeMember(say *reporter, m *raftfsm.Master, in Instance) {
+// checkForeignReplica reports an address of the master or its replicas at which the Redis belongs to neither.
+func checkForeignReplica(say *reporter, m *raftfsm.Master, in Instance) {
 	known, _ := m.Instance(in.Addr)
 	left := known.Maintenance != nil && known.Maintenance.Actor == ""
 	switch {
 	case !m.Belongs(in.Addr) && left:
-		say.of(in.Addr, "replica_foreign", "is ignored by the cluster: %s", known.Maintenance.Reason)
+		say.addForInstance(in.Addr, "replica_foreign", "is ignored by the cluster: %s", known.Maintenance.Reason)
 	case !m.Belongs(in.Addr) && in.Role == raftfsm.RoleMaster:
-		say.of(in.Addr, "replica_foreign", "is listed as a replica, but is a master and has never been seen with data of %s", m.Name)
+		say.addForInstance(in.Addr, "replica_foreign", "is listed as a replica, but is a master and has never been seen with data of %s", m.Name)
 	case left:
-		say.of(in.Addr, "replica_taken", "is ignored by the cluster: %s", known.Maintenance.Reason)
+		say.addForInstance(in.Addr, "replica_taken", "is ignored by the cluster: %s", known.Maintenance.Reason)
 	}
 }
 
 // noReason stands where nobody gave one.
 const noReason = "no reason was given"
 
-// judgeReach reports what nobody reaches; what others reach is said of the node that does not.
-func judgeReach(say *reporter, f Facts, m *raftfsm.Master, in Instance) {
+// checkReachable reports what nobody reaches; what others reach is said of the node that does not.
+func checkReachable(say *reporter, f Facts, m *raftfsm.Master, in Instance) {
 	known, _ := m.Instance(in.Addr)
 	switch {
 	case in.Unvisited:
-		say.of(in.Addr, "instance_unvisited", "was not checked")
+		say.addForInstance(in.Addr, "instance_unvisited", "was not checked")
 	case in.Expired: // it has a finding of its own
 	case in.AtMaxClients: // likewise
-		say.unmade = true
+		say.skipped = true
 	case in.Silent != "" && known.Maintenance != nil:
-		say.of(in.Addr, "instance_silent_maintained", "does not respond: %s", in.Silent)
+		say.addForInstance(in.Addr, "instance_silent_maintained", "does not respond: %s", in.Silent)
 	case in.Silent != "":
 		why := in.Silent
-		if others := slices.DeleteFunc(f.reachedBy(in.Addr), func(n string) bool { return n == f.Asked }); len(others) > 0 {
+		if others := slices.DeleteFunc(f.nodesReaching(in.Addr), func(n string) bool { return n == f.Asked }); len(others) > 0 {
 			why += "; it is reachable from " + strings.Join(others, ", ")
 		}
 		code := "instance_silent"
 		if in.Addr == m.Address {
 			code = "master_silent"
 		}
-		say.of(in.Addr, code, "does not respond to node %s: %s", f.Asked, why)
+		say.addForInstance(in.Addr, code, "does not respond to node %s: %s", f.Asked, why)
 	case in.TLSFailed:
-		say.of(in.Addr, "tls_refused", "cannot be reached over TLS: %s", in.Rejected)
+		say.addForInstance(in.Addr, "tls_refused", "cannot be reached over TLS: %s", in.Rejected)
 	case in.Rejected != "":
-		say.of(in.Addr, "login_rejected", "rejects the credentials: %s", in.Rejected)
+		say.addForInstance(in.Addr, "login_rejected", "rejects the credentials: %s", in.Rejected)
 	case in.Sentinel:
-		say.of(in.Addr, "not_redis", "is a Sentinel, not a Redis server")
+		say.addForInstance(in.Addr, "not_redis", "is a Sentinel, not a Redis server")
 	}
 }
 
-// met reports whether a visit could read the instance.
-func (in Instance) met() bool {
+// inspected reports whether a visit could read the instance.
+func (in Instance) inspected() bool {
 	return !in.Unvisited && in.Silent == "" && in.Rejected == "" && !in.Sentinel && !in.AtMaxClients
 }
 
-// allowing returns a reporter whose {value} is the user of the nodes and the rules that allow it the commands.
-func (s *reporter) allowing(commands ...string) *reporter {
+// withACLRules returns a reporter whose {value} is the user of the nodes and the rules that allow it the commands.
+func (s *reporter) withACLRules(commands ...string) *reporter {
 	words := []string{cmp.Or(s.master.Options.AuthUser, "default")}
 	for _, c := range commands {
 		words = append(words, "+"+strings.ReplaceAll(c, " ", "|"))
 	}
-	return s.with(words...)
+	return s.withValue(words...)
 }
 
-func judgeRights(say *reporter, s Group, in Instance) {
-	if !in.met() {
+func checkPermissions(say *reporter, s Group, in Instance) {
+	if !in.inspected() {
 		return
 	}
 	for _, c := range in.Denied {
-		say.allowing(c).of(in.Addr, "command_denied", "does not allow sentineld to run %s", strings.ToUpper(c))
+		say.withACLRules(c).addForInstance(in.Addr, "command_denied", "does not allow sentineld to run %s", strings.ToUpper(c))
 	}
 	for _, c := range in.Missing {
-		say.of(in.Addr, "command_missing", "does not recognize the command %s", strings.ToUpper(c))
+		say.addForInstance(in.Addr, "command_missing", "does not recognize the command %s", strings.ToUpper(c))
 	}
 	if len(in.Switchover) > 0 {
-		say.allowing(in.Switchover...).of(in.Addr, "switchover_limited", "does not allow sentineld to run %s", strings.ToUpper(strings.Join(in.Switchover, ", ")))
+		say.withACLRules(in.Switchover...).addForInstance(in.Addr, "switchover_limited", "does not allow sentineld to run %s", strings.ToUpper(strings.Join(in.Switchover, ", ")))
 	}
 	if len(in.Options) > 0 && s.Master.Options.Fence {
-		say.allowing(in.Options...).of(in.Addr, "fence_denied", "does not allow sentineld to run %s", strings.ToUpper(strings.Join(in.Options, ", ")))
+		say.withACLRules(in.Options...).addForInstance(in.Addr, "fence_denied", "does not allow sentineld to run %s", strings.ToUpper(strings.Join(in.Options, ", ")))
 	}
 	switch why, _, _ := strings.Cut(in.RightsUnknown, "\n"); { // Redis says the same to each command
 	case strings.Contains(why, "MISCONF"):
-		judgeSaving(say, in.Addr)
+		reportSaveFailure(say, in.Addr)
 	case why != "":
-		say.of(in.Addr, "rights_unknown", "could not be checked for ACL permissions: %s", why)
+		say.addForInstance(in.Addr, "rights_unknown", "could not be checked for ACL permissions: %s", why)
 	}
 }
 
-// judgeSaving reports an instance that answers MISCONF.
-func judgeSaving(say *reporter, a raftfsm.Addr) {
-	if f := say.of(a, "saving_fails", "cannot save its data and rejects writes (MISCONF)"); a != say.master.Address {
-		f.Effect = afterFailover
+// reportSaveFailure reports an instance that answers MISCONF.
+func reportSaveFailure(say *reporter, a raftfsm.Addr) {
+	if f := say.addForInstance(a, "saving_fails", "cannot save its data and rejects writes (MISCONF)"); a != say.master.Address {
+		f.Effect = effectAfterFailover
 	}
 }
 
-// judgeReplicas has the check pass where a visit has found a replica with a priority.
-func judgeReplicas(say *reporter, s Group) {
-	say.unmade = !slices.ContainsFunc(s.Instances, func(in Instance) bool {
-		return in.Addr != s.Master.Address && in.met() && in.Priority != 0 && !s.Master.Quarantined(in.Addr)
+// checkPromotableReplica has the check pass where a visit has found a replica with a priority.
+func checkPromotableReplica(say *reporter, s Group) {
+	say.skipped = !slices.ContainsFunc(s.Instances, func(in Instance) bool {
+		return in.Addr != s.Master.Address && in.inspected() && in.Priority != 0 && !s.Master.Quarantined(in.Addr)
 	})
-	say.unless("no_promotable")
+	say.skipIfKnown("no_promotable")
 }
 
-func judgeCertificate(say *reporter, f Facts, in Instance) {
+func checkCertificate(say *reporter, f Facts, in Instance) {
 	left := in.CertificateEnds.Sub(f.Now)
 	switch {
 	case in.Expired:
-		say.of(in.Addr, "certificate_expired", "has a certificate that is not valid now: %s", in.Silent)
+		say.addForInstance(in.Addr, "certificate_expired", "has a certificate that is not valid now: %s", in.Silent)
 	case in.CertificateEnds.IsZero():
 	case left <= 0:
-		say.of(in.Addr, "certificate_expired", "has a certificate that expired on %s", date(in.CertificateEnds))
+		say.addForInstance(in.Addr, "certificate_expired", "has a certificate that expired on %s", formatDate(in.CertificateEnds))
 	case left < certificateWarn:
-		say.of(in.Addr, "certificate_expires", "has a certificate that expires on %s, in %d days", date(in.CertificateEnds), int(left.Hours()/24))
+		say.addForInstance(in.Addr, "certificate_expires", "has a certificate that expires on %s, in %d days", formatDate(in.CertificateEnds), int(left.Hours()/24))
 	}
 }
 
-func date(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
+func formatDate(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
-// judgeLogins reports replicas without a link whose password is not the master's. One that has a link may know another password of the same
+// checkMasterauth reports replicas without a link whose password is not the master's. One that has a link may know another password of the same
 // user, and one with a user of its own is none of requirepass's business.
-func judgeLogins(say *reporter, s Group) {
+func checkMasterauth(say *reporter, s Group) {
 	wanted := s.master().Requirepass
 	for _, in := range s.Instances {
 		if s.linkBroken(in) && in.Masteruser == "" && !wanted.IsZero() && !in.Masterauth.IsZero() && in.Masterauth != wanted {
-			say.of(in.Addr, "masterauth_wrong", "has a masterauth that differs from the requirepass of master %s, and its replication link is down", s.Master.Address)
+			say.addForInstance(in.Addr, "masterauth_wrong", "has a masterauth that differs from the requirepass of master %s, and its replication link is down", s.Master.Address)
 		}
 	}
 }

@@ -9,14 +9,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// judgeHold reports a held master. Its commands only make backups. The commands that end a hold
+// reportHold reports a held master. Its commands only make backups. The commands that end a hold
 // exclude each other and lose data, so they appear in the advice.
-func judgeHold(say *reporter, w Watched) {
+func reportHold(say *reporter, w Watched) {
 	m := w.Master
-	f := say.line(raftfsm.Addr{}, "held", "held", "master %s is held: %s", m.Name, m.Hold.Reason)
+	f := say.addVerbatim(raftfsm.Addr{}, "held", "held", "master %s is held: %s", m.Name, m.Hold.Reason)
 	choices := []string{fmt.Sprintf(". To keep %s as the master, run: sentinelctl resume %s",
 		m.Address, text.Args(m.Name, "--enforce"))}
-	var b backups
+	var b backupPlan
 	for _, in := range m.Instances {
 		o, atStake := w.Seen(in.Addr), w.hasOwnData(in)
 		if atStake {
@@ -31,7 +31,7 @@ func judgeHold(say *reporter, w Watched) {
 			choices = append(choices, fmt.Sprintf("to keep %s instead, run REPLICAOF NO ONE on it, and then: %s", in.Addr, adopt))
 		}
 	}
-	f.advise(f.Advice+b.advice()+strings.Join(choices, "; "), append(f.Commands, b.commands...)...)
+	f.setAdvice(f.Advice+b.advice()+strings.Join(choices, "; "), append(f.Commands, b.commands...)...)
 }
 
 // isMaster reports whether an instance is a master, according to its last INFO or else the state.

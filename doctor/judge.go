@@ -13,14 +13,14 @@ import (
 // Limits between what is well and what is not.
 const (
 	// clockWarn is what human readers of histories notice, clockBad what shifts pauses and cooldowns by as much as they last.
-	clockWarn = time.Second
-	clockBad  = time.Minute
+	clockWarn    = time.Second
+	clockProblem = time.Minute
 	// The log and its snapshots take some tens of MiB.
-	diskWarn, diskBad = 512 << 20, 64 << 20
-	inodeWarn         = 1000
-	inodeBad          = 50
+	diskWarn, diskProblem = 512 << 20, 64 << 20
+	inodeWarn             = 1000
+	inodeProblem          = 50
 	// An election takes half a second at raft-timing default, and writes twice.
-	fsyncWarn, fsyncBad = 20 * time.Millisecond, 250 * time.Millisecond
+	fsyncWarn, fsyncProblem = 20 * time.Millisecond, 250 * time.Millisecond
 	// certificateWarn before its end.
 	certificateWarn = 30 * 24 * time.Hour
 )
@@ -33,7 +33,7 @@ func Diagnose(f Facts) *List {
 		groups[s.Master.Name] = s
 	}
 	f.Known = slices.DeleteFunc(slices.Clone(f.Known), func(x Finding) bool {
-		return x.Remembered && !groups[x.Subject.Master].keeps(x)
+		return x.Remembered && !groups[x.Subject.Master].keepsRemembered(x)
 	})
 	l := &List{}
 	l.Add(JudgeNodes(f))
@@ -46,8 +46,8 @@ func Diagnose(f Facts) *List {
 	return l
 }
 
-// keeps reports whether a finding that the leader remembers says more than this visit can.
-func (s Group) keeps(f Finding) bool {
+// keepsRemembered reports whether a finding that the leader remembers says more than this visit can.
+func (s Group) keepsRemembered(f Finding) bool {
 	if slices.ContainsFunc(s.Instances, func(in Instance) bool { return in.Unvisited }) {
 		return true
 	}
@@ -55,76 +55,76 @@ func (s Group) keeps(f Finding) bool {
 	case "copies_repeat", "readonly_errors":
 		return true
 	case "master_smaller":
-		return slices.ContainsFunc(s.Instances, func(in Instance) bool { return !in.met() })
+		return slices.ContainsFunc(s.Instances, func(in Instance) bool { return !in.inspected() })
 	case "max_clients", "replica_max_clients":
-		return s.at(f.Instance).AtMaxClients
+		return s.instanceAt(f.Instance).AtMaxClients
 	case "writes_blocked":
-		return s.at(f.Instance).Paused()
+		return s.instanceAt(f.Instance).Paused()
 	}
 	return false
 }
 
 // JudgeNodes finds what the examination of the nodes shows: of the cluster first, then of each node, in the order of the facts.
 func JudgeNodes(f Facts) []Finding {
-	r := f.begin()
-	judgeCluster(r, f)
+	r := f.newReport()
+	checkCluster(r, f)
 	for _, n := range f.Nodes {
-		judgeNode(r, f, n)
+		checkNode(r, f, n)
 	}
 	return r.findings
 }
 
 // JudgeGroups finds what the visits of the instances show, in the order of the facts.
 func JudgeGroups(f Facts) []Finding {
-	r := f.begin()
+	r := f.newReport()
 	for _, s := range f.Groups {
-		judgeGroup(r, f, s)
+		checkGroup(r, f, s)
 	}
 	return r.findings
 }
 
-// begin returns an empty report, and indexes the facts.
-func (f *Facts) begin() *report {
-	f.views = viewsOf(f.Nodes)
-	f.unanswered = slices.ContainsFunc(f.Known, func(x Finding) bool {
+// newReport returns an empty report, and indexes the facts.
+func (f *Facts) newReport() *report {
+	f.unreachedByNode = indexUnreached(f.Nodes)
+	f.failoverUnconfirmed = slices.ContainsFunc(f.Known, func(x Finding) bool {
 		return x.Code == "leader_unanswered" || x.Code == "no_majority" || x.Code == "verdicts_withheld"
 	})
-	return &report{known: index(f.Known)}
+	return &report{known: indexFindings(f.Known)}
 }
 
-func judgeCluster(r *report, f Facts) {
+func checkCluster(r *report, f Facts) {
 	var of Subject
-	r.check(of, "leader", "node "+f.Leader+" is the leader", func(say *reporter) { say.unmade = f.Leader == "" })
-	r.check(of, "voters", fmt.Sprintf("the cluster has %s and tolerates %s", text.Count(f.Voters, "voter"), text.Count((f.Voters-1)/2, "node failure")), func(say *reporter) {
-		say.unmade = f.Voters == 0
+	r.runCheck(of, "leader", "node "+f.Leader+" is the leader", func(say *reporter) { say.skipped = f.Leader == "" })
+	r.runCheck(of, "voters", fmt.Sprintf("the cluster has %s and tolerates %s", text.Count(f.Voters, "voter"), text.Count((f.Voters-1)/2, "node failure")), func(say *reporter) {
+		say.skipped = f.Voters == 0
 		switch {
 		case f.Voters == 1:
-			say.that("voters_one", "the cluster has only one voter")
+			say.add("voters_one", "the cluster has only one voter")
 		case f.Voters > 0 && f.Voters%2 == 0:
-			say.that("voters_even", "the cluster has an even number of voters (%d)", f.Voters)
+			say.add("voters_even", "the cluster has an even number of voters (%d)", f.Voters)
 		}
 	})
-	r.check(of, "members", fmt.Sprintf("the cluster has %d members, at least as many as cluster-peers lists", len(f.Nodes)), func(say *reporter) {
+	r.runCheck(of, "members", fmt.Sprintf("the cluster has %d members, at least as many as cluster-peers lists", len(f.Nodes)), func(say *reporter) {
 		peers := f.node(f.Asked).Config.Peers
-		say.unmade = len(peers) == 0 || f.Leader == ""
-		if !say.unmade && len(peers) > len(f.Nodes) {
-			say.that("member_missing", "cluster-peers lists %d nodes, but the member count is %d", len(peers), len(f.Nodes))
+		say.skipped = len(peers) == 0 || f.Leader == ""
+		if !say.skipped && len(peers) > len(f.Nodes) {
+			say.add("member_missing", "cluster-peers lists %d nodes, but the member count is %d", len(peers), len(f.Nodes))
 		}
 	})
-	r.check(of, "versions", "all nodes run the same version", func(say *reporter) {
-		if by := group(f.Nodes, func(n Node) string { return n.Version }); len(by) > 1 {
-			say.that("versions_differ", "nodes run different versions: %s", words(by))
+	r.runCheck(of, "versions", "all nodes run the same version", func(say *reporter) {
+		if by := groupNodesBy(f.Nodes, func(n Node) string { return n.Version }); len(by) > 1 {
+			say.add("versions_differ", "nodes run different versions: %s", describeValueGroups(by))
 		}
 	})
-	r.check(of, "configurations", "the settings that must match are the same on all nodes", func(say *reporter) { judgeSame(say, f.Nodes) })
-	r.check(of, "certificates", "no node certificate expires soon", func(say *reporter) {
+	r.runCheck(of, "configurations", "the settings that must match are the same on all nodes", func(say *reporter) { checkSharedSettings(say, f.Nodes) })
+	r.runCheck(of, "certificates", "no node certificate expires soon", func(say *reporter) {
 		for _, n := range f.Nodes {
 			switch end := n.Config.CertificateEnds; {
 			case end.IsZero():
 			case !end.After(f.Now):
-				say.unmade = true // the node says so itself
+				say.skipped = true // the node says so itself
 			case end.Sub(f.Now) < certificateWarn:
-				x := say.that("node_certificate_ends", "the certificate of node %s expires on %s", n.ID, date(end))
+				x := say.add("node_certificate_ends", "the certificate of node %s expires on %s", n.ID, formatDate(end))
 				if n.Config.File != "" {
 					x.Advice += ". The certificate paths of node " + n.ID + " are set in " + n.Config.File
 				}
@@ -133,8 +133,8 @@ func judgeCluster(r *report, f Facts) {
 	})
 }
 
-// judgeSame compares what all nodes must have in common.
-func judgeSame(say *reporter, nodes []Node) {
+// checkSharedSettings compares what all nodes must have in common.
+func checkSharedSettings(say *reporter, nodes []Node) {
 	for _, c := range []struct {
 		code, directive string
 		value           func(Config) string
@@ -151,43 +151,43 @@ func judgeSame(say *reporter, nodes []Node) {
 			return cmp.Or(strings.Join(slices.Sorted(slices.Values(c.Peers)), " "), "none")
 		}},
 	} {
-		by := group(nodes, func(n Node) string {
+		by := groupNodesBy(nodes, func(n Node) string {
 			if n.Config.ClusterName == "" {
 				return "" // nothing is known of it
 			}
 			return c.value(n.Config)
 		})
 		if len(by) > 1 {
-			say.that(c.code, "%s differs between nodes: %s", c.directive, words(by))
+			say.add(c.code, "%s differs between nodes: %s", c.directive, describeValueGroups(by))
 		}
 	}
 }
 
-// group is who has which value, in the order in which values come; "" is none.
-func group(nodes []Node, value func(Node) string) (by []holders) {
+// groupNodesBy is who has which value, in the order in which values come; "" is none.
+func groupNodesBy(nodes []Node, value func(Node) string) (by []valueGroup) {
 	for _, n := range nodes {
 		v := value(n)
 		if v == "" {
 			continue
 		}
-		i := slices.IndexFunc(by, func(h holders) bool { return h.value == v })
+		i := slices.IndexFunc(by, func(h valueGroup) bool { return h.value == v })
 		if i < 0 {
-			i, by = len(by), append(by, holders{value: v})
+			i, by = len(by), append(by, valueGroup{value: v})
 		}
-		by[i].who = append(by[i].who, n.ID)
+		by[i].nodes = append(by[i].nodes, n.ID)
 	}
 	return by
 }
 
-type holders struct {
+type valueGroup struct {
 	value string
-	who   []string
+	nodes []string
 }
 
-func words(by []holders) string {
+func describeValueGroups(by []valueGroup) string {
 	out := make([]string, len(by))
 	for i, h := range by {
-		out[i] = h.value + " on " + strings.Join(h.who, ", ")
+		out[i] = h.value + " on " + strings.Join(h.nodes, ", ")
 	}
 	return strings.Join(out, "; ")
 }

@@ -24,15 +24,15 @@ type List struct {
 // Add adds what one node or one examination has found. What is there already about the same instance or subject, by the same code, stays as it is.
 func (l *List) Add(found []Finding) {
 	type key struct {
-		about
+		findingKey
 		instance raftfsm.Addr
 	}
 	there := make(map[key]bool, len(l.Findings))
 	for _, f := range l.Findings {
-		there[key{about{f.Code, f.Subject}, f.Instance}] = true
+		there[key{findingKey{f.Code, f.Subject}, f.Instance}] = true
 	}
 	for _, f := range found {
-		k := key{about{f.Code, f.Subject}, f.Instance}
+		k := key{findingKey{f.Code, f.Subject}, f.Instance}
 		if f.Severity == 0 || there[k] || l.Omitted[f.Code] > 0 && f.Subject.Master != "" { // it may be among the omitted
 			continue
 		}
@@ -41,20 +41,20 @@ func (l *List) Add(found []Finding) {
 	}
 }
 
-// index returns which codes were found about whom.
-func index(all []Finding) map[about]bool {
-	out := make(map[about]bool, len(all))
+// indexFindings returns which codes were found about whom.
+func indexFindings(all []Finding) map[findingKey]bool {
+	out := make(map[findingKey]bool, len(all))
 	for _, f := range all {
-		out[about{f.Code, f.Subject}] = true
+		out[findingKey{f.Code, f.Subject}] = true
 	}
 	return out
 }
 
 // Order drops the findings whose cause has one, and puts the worst first.
 func (l *List) Order() {
-	found := index(l.Findings)
+	found := indexFindings(l.Findings)
 	l.Findings = slices.DeleteFunc(l.Findings, func(f Finding) bool {
-		return slices.ContainsFunc(causes[f.Code], func(code string) bool { return found[about{code, f.Subject}] || found[about{code: code}] })
+		return slices.ContainsFunc(supersededBy[f.Code], func(code string) bool { return found[findingKey{code, f.Subject}] || found[findingKey{code: code}] })
 	})
 	slices.SortStableFunc(l.Findings, func(a, b Finding) int { return cmp.Compare(a.rank(), b.rank()) })
 }
@@ -76,24 +76,24 @@ func (f *Finding) rank() int {
 		return 5
 	case f.Code == "no_majority", f.Code == "no_leader":
 		return 0
-	case f.Code == "master_down", effect == noWrites, effect == noConnections:
+	case f.Code == "master_down", effect == effectNoWrites, effect == effectNoConnections:
 		return 1
-	case effect == lostWrites:
+	case effect == effectLostWrites:
 		return 2
-	case effect != nothing:
+	case effect != effectNone:
 		return 3
 	}
 	return 4
 }
 
-// withoutReplica are the warnings that a master has no replica that could take over.
-var withoutReplica = []string{"no_replica", "replica_syncing"}
+// noReplicaCodes are the warnings that a master has no replica that could take over.
+var noReplicaCodes = []string{"no_replica", "replica_syncing"}
 
-func (f *Finding) leavesNoReplica() bool { return slices.Contains(withoutReplica, f.Code) }
+func (f *Finding) leavesNoReplica() bool { return slices.Contains(noReplicaCodes, f.Code) }
 
 // UseFrozenEffects words the effects as older nodes need them to sort the list.
 func (l *List) UseFrozenEffects() {
-	former := map[string]string{noWrites: frozen.EffectNoWrites, lostWrites: frozen.EffectLostWrites, nothing: frozen.EffectNone}
+	former := map[string]string{effectNoWrites: frozen.EffectNoWrites, effectLostWrites: frozen.EffectLostWrites, effectNone: frozen.EffectNone}
 	for i, f := range l.Findings {
 		l.Findings[i].Effect = cmp.Or(former[f.Effect], f.Effect)
 	}
@@ -157,7 +157,7 @@ func (l *List) Headline(healthy bool) string {
 // caveats names the warnings that a reader must not miss when there is no problem.
 func (l *List) caveats() string {
 	masters, unchecked := 0, false
-	for _, code := range withoutReplica {
+	for _, code := range noReplicaCodes {
 		masters += l.Omitted[code]
 	}
 	for _, f := range l.Findings {

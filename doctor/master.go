@@ -30,57 +30,57 @@ type Watched struct {
 	Successor func() raftfsm.Addr
 }
 
-// failoverTakes is how long a failover usually takes at most, from the quorum's verdict to the new master.
-const failoverTakes = 10 * time.Second
+// usualFailoverTime is how long a failover usually takes at most, from the quorum's verdict to the new master.
+const usualFailoverTime = 10 * time.Second
 
 // JudgeMaster finds what is wrong with a master without asking anybody. It is cheap where nothing is.
 func JudgeMaster(w Watched) []Finding {
 	m := w.Master
 	say := &reporter{report: &report{}, subject: Subject{Master: m.Name}, master: m, noConfigFile: w.noConfigFile}
 	blockers := w.blockers()
-	down := judgeDown(say, w, blockers)
-	judgeLoading(say, w)
-	judgeRecent(say, w)
+	down := checkMasterDown(say, w, blockers)
+	checkLoading(say, w)
+	checkRecentFailovers(say, w)
 	if m.Hold != nil {
-		judgeHold(say, w)
+		reportHold(say, w)
 	}
 	for _, in := range m.Instances {
 		if in.Quarantine != nil {
-			judgeQuarantine(say, w, in)
+			reportQuarantine(say, w, in)
 		}
 	}
-	judgeOpen(say, w, blockers)
+	checkOpenFailover(say, w, blockers)
 	if voters := w.State.Voters(); m.Options.Quorum > voters {
-		say.with(majority(voters)).line(raftfsm.Addr{}, "quorum_unreachable", "quorum_impossible", "master %s has quorum %d, but the cluster has only %s", m.Name, m.Options.Quorum, text.Count(voters, "voter"))
+		say.withValue(majorityArg(voters)).addVerbatim(raftfsm.Addr{}, "quorum_unreachable", "quorum_impossible", "master %s has quorum %d, but the cluster has only %s", m.Name, m.Options.Quorum, text.Count(voters, "voter"))
 	}
 	for _, vote := range m.Votes {
 		if vote.Cause == raftfsm.CauseAuth {
-			judgeRejection(say, w, vote.Instance, w.State.NodeName(vote.Node))
+			reportAuthRejection(say, w, vote.Instance, w.State.NodeName(vote.Node))
 		}
 	}
 	for _, b := range blockers {
 		switch {
 		case b.Code == failover.BlockNoGoodReplica && allReplicasQuarantined(m): // the finding of the quarantine reports it
 		case !down:
-			judgeBlocker(say, w, b)
+			reportBlocker(say, w, b)
 		case b.Code == failover.BlockNoGoodReplica, b.Code == failover.BlockHistory:
-			say.that("no_promotable", "%s", b.Detail).Advice = "follow the advice of the master_down finding first, then check each replica"
+			say.add("no_promotable", "%s", b.Detail).Advice = "follow the advice of the master_down finding first, then check each replica"
 		case b.Code == failover.BlockNoReplica:
-			judgeBlocker(say, w, b)
+			reportBlocker(say, w, b)
 		}
 	}
 	for _, c := range m.Disputed() {
-		say.line(c.Addr, "address_conflict", "address_conflict", "%s is listed as a replica of %s, but belongs to master %s", c.Addr, m.Name, c.Other)
+		say.addVerbatim(c.Addr, "address_conflict", "address_conflict", "%s is listed as a replica of %s, but belongs to master %s", c.Addr, m.Name, c.Other)
 	}
 	if w.Ready != nil {
 		if p := m.Pause; p != nil {
-			say.line(raftfsm.Addr{}, "paused", "", "master %s is paused by %s: %s", m.Name, cmp.Or(p.Actor, "the cluster"), cmp.Or(p.Reason, noReason))
+			say.addVerbatim(raftfsm.Addr{}, "paused", "", "master %s is paused by %s: %s", m.Name, cmp.Or(p.Actor, "the cluster"), cmp.Or(p.Reason, noReason))
 		}
-		judgeProbed(say, w)
+		checkProbedInstances(say, w)
 	}
 	for i, f := range say.report.findings {
-		if m.IsODown() && f.Effect == noFailover {
-			say.report.findings[i].Effect = noSuccessor
+		if m.IsODown() && f.Effect == effectNoFailover {
+			say.report.findings[i].Effect = effectNoSuccessor
 		}
 	}
 	return say.report.findings
@@ -99,8 +99,8 @@ func (w Watched) blockers() []failover.Blocker {
 	var lasting, passing []failover.Blocker
 	for _, b := range w.Ready.Blockers {
 		switch {
-		case b.Code == failover.BlockVotersUnheard && !w.Leads, b.Code == failover.BlockInProgress && !w.late():
-		case passes(b):
+		case b.Code == failover.BlockVotersUnheard && !w.Leads, b.Code == failover.BlockInProgress && !w.failoverOverdue():
+		case isTransient(b):
 			passing = append(passing, b)
 		default:
 			lasting = append(lasting, b)
@@ -109,21 +109,21 @@ func (w Watched) blockers() []failover.Blocker {
 	return append(lasting, passing...)
 }
 
-// passes reports whether a blocker ends without anybody's help.
-func passes(b failover.Blocker) bool {
+// isTransient reports whether a blocker ends without anybody's help.
+func isTransient(b failover.Blocker) bool {
 	return slices.Contains([]string{
 		failover.BlockCooldown, failover.BlockBackoff, failover.BlockWaiting, failover.BlockVotesUnconfirmed, failover.BlockSaving, failover.BlockSyncing,
 	}, b.Code)
 }
 
-// judgeBlocker reports what would keep a master that is up from being replaced.
-func judgeBlocker(say *reporter, w Watched, b failover.Blocker) {
+// reportBlocker reports what would keep a master that is up from being replaced.
+func reportBlocker(say *reporter, w Watched, b failover.Blocker) {
 	m, code, format := w.Master, "failover_blocked", "master %s is not ready for a failover: %s"
 	switch b.Code {
 	case failover.BlockHeld, failover.BlockInProgress, failover.BlockQuorumImpossible, failover.BlockNoLeader, failover.BlockBrake:
 		return // each has a finding of its own
 	case failover.BlockNoReplica:
-		say.line(raftfsm.Addr{}, "no_replica", "", "master %s has no replica", m.Name)
+		say.addVerbatim(raftfsm.Addr{}, "no_replica", "", "master %s has no replica", m.Name)
 		return
 	case failover.BlockPaused, failover.BlockRights, failover.BlockReplicaDown:
 		code = ""
@@ -142,9 +142,9 @@ func judgeBlocker(say *reporter, w Watched, b failover.Blocker) {
 	case failover.BlockReplication:
 		code, format = "replication_down", "master %s has no up-to-date replica: %s"
 	}
-	f := say.with(majority(w.State.Voters())).line(raftfsm.Addr{}, code, "failover_blocked", format, m.Name, b.Detail)
-	f.Settling = passes(b)
-	if a := w.withoutPriority(); code == "no_promotable" && !a.IsZero() {
+	f := say.withValue(majorityArg(w.State.Voters())).addVerbatim(raftfsm.Addr{}, code, "failover_blocked", format, m.Name, b.Detail)
+	f.Settling = isTransient(b)
+	if a := w.bestZeroPriorityReplica(); code == "no_promotable" && !a.IsZero() {
 		adviseOnPriority(f, say, w, a)
 	}
 }
@@ -162,53 +162,53 @@ func adviseOnPriority(f *Finding, say *reporter, w Watched, excluded raftfsm.Add
 		}
 	}
 	if len(broken) == 0 {
-		f.advise("add a replica that may be promoted, or "+overridePriority(excluded)+permanent,
-			say.commands(excluded, givePriority, rewrite)...)
+		f.setAdvice("add a replica that may be promoted, or "+overridePriorityAdvice(excluded)+persistAdvice,
+			say.expandCommands(excluded, setPriorityCommand, configRewriteCommand)...)
 		return
 	}
-	f.advise(fmt.Sprintf("fix %s first: the replica must be running, reach the master, and have the right masterauth. "+
-		"Only as a last resort, %s", text.Few(broken, ", "), overridePriority(excluded)),
-		say.fill(excluded, "sentinelctl doctor {master}"))
+	f.setAdvice(fmt.Sprintf("fix %s first: the replica must be running, reach the master, and have the right masterauth. "+
+		"Only as a last resort, %s", text.Few(broken, ", "), overridePriorityAdvice(excluded)),
+		say.expand(excluded, "sentinelctl doctor {master}"))
 }
 
-// majority returns the bare majority of so many voters, as a word of a command.
-func majority(voters int) string { return strconv.Itoa(voters/2 + 1) }
+// majorityArg returns the bare majority of so many voters, as a word of a command.
+func majorityArg(voters int) string { return strconv.Itoa(voters/2 + 1) }
 
-// judgeOpen reports a failover that has not ended.
-func judgeOpen(say *reporter, w Watched, blockers []failover.Blocker) {
+// checkOpenFailover reports a failover that has not ended.
+func checkOpenFailover(say *reporter, w Watched, blockers []failover.Blocker) {
 	m, f := w.Master, w.Master.Failover
 	if f == nil {
 		return
 	}
 	for _, b := range blockers {
 		if b.Code == failover.BlockInProgress {
-			say.line(raftfsm.Addr{}, "failover_stuck", "failover_stuck", "master %s has still not been replaced: %s", m.Name, b.Detail)
+			say.addVerbatim(raftfsm.Addr{}, "failover_stuck", "failover_stuck", "master %s has still not been replaced: %s", m.Name, b.Detail)
 		}
 	}
 	what, code := "failover", "failover_open"
 	if f.Kind == raftfsm.KindPlanned {
 		what = "switchover"
 	}
-	if w.late() {
+	if w.failoverOverdue() {
 		code = "failover_stuck"
 	}
-	say.line(raftfsm.Addr{}, code, "failover_open", "%s %d of master %s is still in progress", what, f.Epoch, m.Name).Settling = !w.late()
+	say.addVerbatim(raftfsm.Addr{}, code, "failover_open", "%s %d of master %s is still in progress", what, f.Epoch, m.Name).Settling = !w.failoverOverdue()
 }
 
-// late reports whether the open failover takes longer than it should: to its switch, or until the replicas follow.
-func (w Watched) late() bool {
+// failoverOverdue reports whether the open failover takes longer than it should: to its switch, or until the replicas follow.
+func (w Watched) failoverOverdue() bool {
 	f := w.Master.Failover
 	if !f.Switched {
-		return since(f.BegunAtMs, w.Now) > failoverTakes+time.Duration(f.MaxWaitMs)*time.Millisecond
+		return elapsedSince(f.BegunAtMs, w.Now) > usualFailoverTime+time.Duration(f.MaxWaitMs)*time.Millisecond
 	}
-	return since(f.SwitchedAtMs, w.Now) > w.Master.Options.FailoverTimeout
+	return elapsedSince(f.SwitchedAtMs, w.Now) > w.Master.Options.FailoverTimeout
 }
 
-// since returns the time from a moment that the state has, by the clock of the node that proposed it.
-func since(atMs int64, now time.Time) time.Duration { return now.Sub(time.UnixMilli(atMs)) }
+// elapsedSince returns the time from a moment that the state has, by the clock of the node that proposed it.
+func elapsedSince(atMs int64, now time.Time) time.Duration { return now.Sub(time.UnixMilli(atMs)) }
 
-// judgeProbed reports what is broken at instances, whether or not it stands in the way of a failover.
-func judgeProbed(say *reporter, w Watched) {
+// checkProbedInstances reports what is broken at instances, whether or not it stands in the way of a failover.
+func checkProbedInstances(say *reporter, w Watched) {
 	m := w.Master
 	for _, in := range m.Instances {
 		if in.Addr == m.Address || in.Maintenance != nil {
@@ -216,32 +216,32 @@ func judgeProbed(say *reporter, w Watched) {
 		}
 		switch o := w.Seen(in.Addr); {
 		case o.Down && o.Refusal == detector.ReplyMisconf:
-			judgeSaving(say, in.Addr)
+			reportSaveFailure(say, in.Addr)
 		case o.Down && raftfsm.Counts(o.Cause):
-			f := say.line(in.Addr, "instance_silent", "", "master %s: replica %s is down: %s", m.Name, in.Addr, o.Why())
+			f := say.addVerbatim(in.Addr, "instance_silent", "", "master %s: replica %s is down: %s", m.Name, in.Addr, o.Why())
 			if o.CurrentCause() == raftfsm.CauseError {
 				f.Advice = "the replica is running, but replies with an error. Fix the cause of that error"
 			}
 		case len(o.Denied) > 0:
-			say.allowing(o.Denied...).of(in.Addr, "command_denied", "does not allow sentineld to run %s", strings.ToUpper(text.Few(o.Denied, ", ")))
+			say.withACLRules(o.Denied...).addForInstance(in.Addr, "command_denied", "does not allow sentineld to run %s", strings.ToUpper(text.Few(o.Denied, ", ")))
 		}
 	}
 	for _, b := range w.Ready.Warnings {
 		switch b.Code {
 		case failover.BlockWritesRefused: // with a fence the leader gives a lost replica up
-			say.line(m.Address, "min_replicas_unmet", b.Code, "master %s: %s", m.Name, b.Detail).Settling = m.Options.Fence && m.Pause == nil
+			say.addVerbatim(m.Address, "min_replicas_unmet", b.Code, "master %s: %s", m.Name, b.Detail).Settling = m.Options.Fence && m.Pause == nil
 		case failover.BlockWritesLimited:
-			say.that("min_replicas_at_risk", "%s", b.Detail)
+			say.add("min_replicas_at_risk", "%s", b.Detail)
 		case failover.BlockReplication:
-			say.that("replica_link_down", "%s", b.Detail)
+			say.add("replica_link_down", "%s", b.Detail)
 		case failover.BlockFormerLogin, failover.BlockCopiedAddress, failover.BlockModuleMissing:
-			say.that(b.Code, "%s", b.Detail)
+			say.add(b.Code, "%s", b.Detail)
 		}
 	}
 }
 
-// judgeRejection says why an instance rejects a node, as far as this node sees the same.
-func judgeRejection(say *reporter, w Watched, a raftfsm.Addr, node string) {
+// reportAuthRejection says why an instance rejects a node, as far as this node sees the same.
+func reportAuthRejection(say *reporter, w Watched, a raftfsm.Addr, node string) {
 	code, why := "login_rejected", "rejects the password of node "+node
 	switch seen := w.Seen(a); {
 	case seen.Handshake != "":
@@ -251,5 +251,5 @@ func judgeRejection(say *reporter, w Watched, a raftfsm.Addr, node string) {
 	case w.Master.Options.AuthPass.IsZero():
 		why = fmt.Sprintf("requires a password from node %s, but none is configured", node)
 	}
-	say.line(a, code, "login_rejected", "%s of master %s %s", a, w.Master.Name, why)
+	say.addVerbatim(a, code, "login_rejected", "%s of master %s %s", a, w.Master.Name, why)
 }

@@ -227,7 +227,7 @@ func TestOrder(t *testing.T) {
 	l.Order()
 	var got []string
 	for _, f := range l.Findings {
-		if got = append(got, f.Code); f.Subject.Master != "" && f.Effect == noFailover {
+		if got = append(got, f.Code); f.Subject.Master != "" && f.Effect == effectNoFailover {
 			t.Errorf("%s says: %s", f.Code, f.Effect)
 		}
 	}
@@ -258,7 +258,7 @@ func TestEachProblemHasACommand(t *testing.T) {
 			t.Errorf("%s has no command", code)
 		}
 	}
-	for code, better := range causes {
+	for code, better := range supersededBy {
 		for _, c := range append(slices.Clone(better), code) {
 			if _, known := Catalogue[c]; !known {
 				t.Errorf("causes names %s, which the catalogue lacks", c)
@@ -300,7 +300,7 @@ func TestFullByItsFigures(t *testing.T) {
 			Settings: map[string]string{"maxmemory": c.limit, "maxmemory-policy": c.policy},
 			Figures:  map[string]int64{"used_memory": 1100, "mem_not_counted_for_evict": c.uncounted, "evicted_keys": c.evicted},
 		}
-		if in.full() != c.want {
+		if in.atMaxMemory() != c.want {
 			t.Errorf("%+v: got %t", c, !c.want)
 		}
 	}

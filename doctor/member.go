@@ -49,16 +49,16 @@ type NodeStatus struct {
 	Waiting string
 }
 
-// node adds a finding about a node, whose text names it.
-func (r *report) node(name, code, unhealthy, format string, args ...any) {
+// addForNode adds a finding about a node, whose text names it.
+func (r *report) addForNode(name, code, unhealthy, format string, args ...any) {
 	say := reporter{report: r, subject: Subject{Node: name}}
-	say.line(raftfsm.Addr{}, code, unhealthy, format, args...)
+	say.addVerbatim(raftfsm.Addr{}, code, unhealthy, format, args...)
 }
 
-// cluster adds a finding about the cluster.
-func (r *report) cluster(code, format string, args ...any) *Finding {
+// addForCluster adds a finding about the cluster.
+func (r *report) addForCluster(code, format string, args ...any) *Finding {
 	say := reporter{report: r}
-	return say.that(code, format, args...)
+	return say.add(code, format, args...)
 }
 
 // JudgeMember finds what is wrong with a node's part in Raft, and on the leader with that of the others, without asking anybody.
@@ -67,41 +67,41 @@ func JudgeMember(st *raftfsm.State, status NodeStatus) []Finding {
 	self := status.NodeID
 	switch {
 	case status.Role == "removed":
-		r.node(self, "node_removed", "node_removed", "node %s was removed from its cluster", self)
+		r.addForNode(self, "node_removed", "node_removed", "node %s was removed from its cluster", self)
 	case status.Waiting != "":
-		r.node(self, "node_no_cluster", "node_no_cluster", "no cluster yet: %s", status.Waiting)
+		r.addForNode(self, "node_no_cluster", "node_no_cluster", "no cluster yet: %s", status.Waiting)
 	case status.Loading:
-		r.node(self, "node_loading", "node_loading", "node %s has not caught up since it started", self)
+		r.addForNode(self, "node_loading", "node_loading", "node %s has not caught up since it started", self)
 	case status.LeaderID == "":
-		r.node(self, "node_no_leader", "node_no_leader", "node %s knows of no leader", self)
+		r.addForNode(self, "node_no_leader", "node_no_leader", "node %s knows of no leader", self)
 	case status.LastContact < 0 || status.LastContact > StaleContact:
-		r.node(self, "node_no_leader", "leader_unheard", "node %s has had no recent contact with the leader %s", self, st.NodeName(status.LeaderID))
+		r.addForNode(self, "node_no_leader", "leader_unheard", "node %s has had no recent contact with the leader %s", self, st.NodeName(status.LeaderID))
 	}
 	if status.Role == "leader" {
-		judgeFollowers(&r, st, status)
+		checkFollowers(&r, st, status)
 	}
 	return r.findings
 }
 
-func judgeFollowers(r *report, st *raftfsm.State, status NodeStatus) {
+func checkFollowers(r *report, st *raftfsm.State, status NodeStatus) {
 	for _, name := range status.Awaited {
-		r.node(name, "node_awaited", "node_awaited", "node %s agreed to join the new cluster, but has not joined yet", name)
+		r.addForNode(name, "node_awaited", "node_awaited", "node %s agreed to join the new cluster, but has not joined yet", name)
 	}
 	for _, who := range status.ForeignNodes {
-		r.node(who, "foreign_node", "foreign_node", "cluster-peers lists a node of another cluster: %s", who)
+		r.addForNode(who, "foreign_node", "foreign_node", "cluster-peers lists a node of another cluster: %s", who)
 	}
 	for _, v := range st.Servers() {
 		name := st.NodeName(v.ID)
 		switch {
 		case status.Heard != nil && !slices.Contains(status.Heard, v.ID):
-			r.node(name, "node_unheard", "node_unheard", "node %s is unreachable", name)
+			r.addForNode(name, "node_unheard", "node_unheard", "node %s is unreachable", name)
 		case slices.Contains(status.Joining, v.ID):
-			r.node(name, "node_joining", "node_joining", "node %s is not a voter yet", name)
+			r.addForNode(name, "node_joining", "node_joining", "node %s is not a voter yet", name)
 		case slices.Contains(status.Lagging, v.ID):
-			r.node(name, "node_lagging", "node_lagging", "node %s has not caught up with the leader's log", name)
+			r.addForNode(name, "node_lagging", "node_lagging", "node %s has not caught up with the leader's log", name)
 		}
 		if ahead, skewed := status.SkewedClocks[v.ID]; skewed {
-			r.node(name, "clock_wrong", "clock_differs", "the clocks of node %s and the leader %s differ by %v", name, status.NodeID, ahead.Abs().Round(time.Second))
+			r.addForNode(name, "clock_wrong", "clock_differs", "the clocks of node %s and the leader %s differ by %v", name, status.NodeID, ahead.Abs().Round(time.Second))
 		}
 	}
 }
@@ -110,7 +110,7 @@ func judgeFollowers(r *report, st *raftfsm.State, status NodeStatus) {
 func OfOlderNode(unhealthy, node, words string) []Finding {
 	var r report
 	other := map[string]string{"leader_unheard": "node_no_leader", "masters_unjudged": "node_not_probing", "clock_differs": "clock_wrong"}
-	r.node(node, cmp.Or(other[unhealthy], unhealthy), unhealthy, "%s", words)
+	r.addForNode(node, cmp.Or(other[unhealthy], unhealthy), unhealthy, "%s", words)
 	return r.findings
 }
 
@@ -118,10 +118,10 @@ func OfOlderNode(unhealthy, node, words string) []Finding {
 func JudgeProbes(node string, unjudged, all int, withheld string) []Finding {
 	var r report
 	if unjudged > 0 {
-		r.node(node, "node_not_probing", "masters_unjudged", "node %s has no response yet from %d of %d masters, and would not detect their failure", node, unjudged, all)
+		r.addForNode(node, "node_not_probing", "masters_unjudged", "node %s has no response yet from %d of %d masters, and would not detect their failure", node, unjudged, all)
 	}
 	if withheld != "" {
-		r.node(node, "verdicts_withheld", "verdicts_withheld", "node %s is withholding its down votes: %s", node, withheld)
+		r.addForNode(node, "verdicts_withheld", "verdicts_withheld", "node %s is withholding its down votes: %s", node, withheld)
 	}
 	return r.findings
 }
@@ -140,22 +140,22 @@ type Files struct {
 // JudgeFiles finds what is wrong with the files of a node.
 func JudgeFiles(node string, f Files, now time.Time) []Finding {
 	say := &reporter{report: &report{}, subject: Subject{Node: node}}
-	judgeDisk(say, f.Disk)
+	checkDisk(say, f.Disk)
 	if end := f.CertificateEnds; !end.IsZero() && !end.After(now) {
-		x := say.that("node_certificate_expired", "its certificate expired on %s", date(end))
+		x := say.add("node_certificate_expired", "its certificate expired on %s", formatDate(end))
 		if len(f.Certificates) > 0 {
 			x.Advice += ". Node " + node + " reads " + text.Few(f.Certificates, ", ")
 		}
 	}
 	for _, path := range f.LostWrites {
-		say.with(path).that("lost_writes", "writes lost in a failover are saved in %s", path)
+		say.withValue(path).add("lost_writes", "writes lost in a failover are saved in %s", path)
 	}
 	return say.report.findings
 }
 
 // NotExamined is the finding that the leader has yet to visit the instances of so many masters.
 func NotExamined(masters int) Finding {
-	f := new(report).cluster("not_examined", "the leader has not yet checked the Redis settings, ACL permissions and client errors of %s", text.Count(masters, "master"))
+	f := new(report).addForCluster("not_examined", "the leader has not yet checked the Redis settings, ACL permissions and client errors of %s", text.Count(masters, "master"))
 	f.Settling = true
 	return *f
 }
@@ -177,7 +177,7 @@ type Answers struct {
 func JudgeLeader(status NodeStatus) []Finding {
 	var r report
 	if status.LeaderID == "" && status.Role != "removed" && status.Waiting == "" {
-		r.cluster("no_leader", "node %s cannot reach a leader", status.NodeID)
+		r.addForCluster("no_leader", "node %s cannot reach a leader", status.NodeID)
 	}
 	return r.findings
 }
@@ -188,38 +188,38 @@ func JudgeAnswers(a Answers) []Finding {
 	st := a.State
 	if !a.Leader && a.Asker.LeaderID != "" {
 		leader := st.NodeName(a.Asker.LeaderID)
-		r.node(leader, "leader_unanswered", "leader_unanswered", "the leader %s did not respond to a status request from node %s", leader, a.Asker.NodeID)
+		r.addForNode(leader, "leader_unanswered", "leader_unanswered", "the leader %s did not respond to a status request from node %s", leader, a.Asker.NodeID)
 	}
 	for _, v := range st.Servers() {
 		n, registered := st.Node(v.ID)
 		why, silent := a.Silent[v.ID]
 		switch {
 		case !registered:
-			r.node(v.ID, "node_unregistered", "node_unregistered", "node %s has not registered yet; if it is running, check that no firewall blocks its raft-port, %s", v.ID, v.Address)
+			r.addForNode(v.ID, "node_unregistered", "node_unregistered", "node %s has not registered yet; if it is running, check that no firewall blocks its raft-port, %s", v.ID, v.Address)
 		case silent && slices.Contains(a.Heard, v.ID):
-			r.node(n.NodeID, "node_silent", "node_silent", "node %s does not respond at %s", n.NodeID, n.GRPC)
+			r.addForNode(n.NodeID, "node_silent", "node_silent", "node %s does not respond at %s", n.NodeID, n.GRPC)
 		case silent:
-			r.node(n.NodeID, "node_silent", "", "node %s is unreachable at %s: %s", n.NodeID, n.GRPC, why)
+			r.addForNode(n.NodeID, "node_silent", "", "node %s is unreachable at %s: %s", n.NodeID, n.GRPC, why)
 		}
-		if end, expired := expiry(why); expired {
-			r.node(n.NodeID, "node_certificate_expired", "", "node %s: its certificate expired on %s", n.NodeID, date(end))
+		if end, expired := parseCertificateExpiry(why); expired {
+			r.addForNode(n.NodeID, "node_certificate_expired", "", "node %s: its certificate expired on %s", n.NodeID, formatDate(end))
 		}
 	}
-	judgeMajority(&r, a)
+	checkWritableMajority(&r, a)
 	return r.findings
 }
 
-// expiry reads the end of a certificate from crypto/x509's error, of which gRPC keeps the words alone.
-func expiry(fault string) (time.Time, bool) {
+// parseCertificateExpiry reads the end of a certificate from crypto/x509's error, of which gRPC keeps the words alone.
+func parseCertificateExpiry(fault string) (time.Time, bool) {
 	_, rest, _ := strings.Cut(fault, "certificate has expired")
 	_, rest, _ = strings.Cut(rest, " is after ")
 	end, err := time.Parse(time.RFC3339, text.Cut(rest, len("2006-01-02T15:04:05Z")))
 	return end, err == nil
 }
 
-// judgeMajority reports that a full disk is among the reasons why no majority can write. A node whose disk is nearly full still counts while its log keeps up.
-func judgeMajority(r *report, a Answers) {
-	known := index(a.Findings)
+// checkWritableMajority reports that a full disk is among the reasons why no majority can write. A node whose disk is nearly full still counts while its log keeps up.
+func checkWritableMajority(r *report, a Answers) {
+	known := indexFindings(a.Findings)
 	var full, away []string
 	for _, v := range a.State.Servers() {
 		of := Subject{Node: a.State.NodeName(v.ID)}
@@ -228,7 +228,7 @@ func judgeMajority(r *report, a Answers) {
 		case !v.Voter:
 		case silent && !heard:
 			away = append(away, of.Node)
-		case known[about{"disk_full", of}] && (!heard || known[about{"node_lagging", of}]):
+		case known[findingKey{"disk_full", of}] && (!heard || known[findingKey{"node_lagging", of}]):
 			full = append(full, of.Node)
 		}
 	}
@@ -237,10 +237,10 @@ func judgeMajority(r *report, a Answers) {
 	}
 	what := fmt.Sprintf("no majority can write to the Raft log: the disk is full on %s", text.Few(full, ", "))
 	if len(away) == 0 {
-		r.cluster("no_majority", "%s", what)
+		r.addForCluster("no_majority", "%s", what)
 		return
 	}
-	r.cluster("no_majority", "%s; down or unreachable: %s", what, text.Few(away, ", ")).advise(
+	r.addForCluster("no_majority", "%s; down or unreachable: %s", what, text.Few(away, ", ")).setAdvice(
 		fmt.Sprintf("start sentineld on %s, and free disk space on %s. The cluster then resumes with its state intact", text.Few(away, ", "), text.Few(full, ", ")),
 		Catalogue["node_silent"].Commands...)
 }

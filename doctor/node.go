@@ -9,131 +9,131 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-func judgeNode(r *report, f Facts, n Node) {
+func checkNode(r *report, f Facts, n Node) {
 	of := Subject{Node: n.ID}
-	r.check(of, "answers", "responds to the queried node", func(say *reporter) {
+	r.runCheck(of, "answers", "responds to the queried node", func(say *reporter) {
 		switch {
 		case n.Unregistered:
-			say.that("node_unregistered", "is a member, but has not registered yet")
-		case n.Silent != "" && f.dead(n):
-			say.that("node_silent", "does not respond to node %s: %s; no node can reach any of its ports", f.Asked, n.Silent)
+			say.add("node_unregistered", "is a member, but has not registered yet")
+		case n.Silent != "" && f.isDead(n):
+			say.add("node_silent", "does not respond to node %s: %s; no node can reach any of its ports", f.Asked, n.Silent)
 		case n.Silent != "":
-			say.that("node_silent", "does not respond to node %s: %s", f.Asked, n.Silent)
+			say.add("node_silent", "does not respond to node %s: %s", f.Asked, n.Silent)
 		case n.Unable != "":
-			say.that("node_not_examined", "could not run its health checks: %s", n.Unable)
+			say.add("node_not_examined", "could not run its health checks: %s", n.Unable)
 		}
 	})
 	if n.Unregistered || n.Silent != "" || n.Unable != "" {
 		return
 	}
-	r.check(of, "membership", "is a cluster member with the role "+n.Role, func(say *reporter) { judgeMembership(say, f, n) })
-	r.check(of, "config", configPassed(n.Config), func(say *reporter) { judgeConfig(say, n.Config) })
-	r.check(of, "clock", "its clock agrees with the clock of the queried node", func(say *reporter) {
-		say.unmade = n.ID == f.Asked
-		judgeClock(say, n.Clock, f.Asked)
+	r.runCheck(of, "membership", "is a cluster member with the role "+n.Role, func(say *reporter) { checkMembership(say, f, n) })
+	r.runCheck(of, "config", configPassedText(n.Config), func(say *reporter) { checkConfig(say, n.Config) })
+	r.runCheck(of, "clock", "its clock agrees with the clock of the queried node", func(say *reporter) {
+		say.skipped = n.ID == f.Asked
+		checkClock(say, n.Clock, f.Asked)
 	})
-	r.check(of, "disk", diskPassed(n.Disk), func(say *reporter) { judgeDisk(say, n.Disk) })
-	r.check(of, "ports", "can reach every port of the other nodes", func(say *reporter) {
-		say.unmade = true
+	r.runCheck(of, "disk", diskPassedText(n.Disk), func(say *reporter) { checkDisk(say, n.Disk) })
+	r.runCheck(of, "ports", "can reach every port of the other nodes", func(say *reporter) {
+		say.skipped = true
 		for _, p := range n.Ports {
 			switch {
-			case f.dead(f.node(p.Of)): // which is said of that node
+			case f.isDead(f.node(p.Of)): // which is said of that node
 			case p.Closed == "":
-				say.unmade = false
+				say.skipped = false
 			default:
-				say.that("port_unreachable", "cannot reach the %s port of node %s at %s: %s", p.Kind, p.Of, p.Addr, p.Closed)
+				say.add("port_unreachable", "cannot reach the %s port of node %s at %s: %s", p.Kind, p.Of, p.Addr, p.Closed)
 			}
 		}
 	})
-	r.check(of, "names", "can resolve all required host names", func(say *reporter) {
+	r.runCheck(of, "names", "can resolve all required host names", func(say *reporter) {
 		for _, u := range n.Unresolved {
 			whose := "in cluster-peers"
 			if u.Master != "" {
 				whose = "of master " + u.Master
 			}
-			say.with(u.Host).that("name_unresolved", "cannot resolve the host name %s %s: %s", u.Host, whose, u.Error)
+			say.withValue(u.Host).add("name_unresolved", "cannot resolve the host name %s %s: %s", u.Host, whose, u.Error)
 		}
 	})
 	if !n.Probes {
 		return
 	}
-	r.check(of, "probes", "would detect the failure of any master", func(say *reporter) { say.unless("node_not_probing") })
-	r.check(of, "instances", "can reach every instance that other nodes can reach", func(say *reporter) { judgeView(say, f, n) })
+	r.runCheck(of, "probes", "would detect the failure of any master", func(say *reporter) { say.skipIfKnown("node_not_probing") })
+	r.runCheck(of, "instances", "can reach every instance that other nodes can reach", func(say *reporter) { checkInstanceReachability(say, f, n) })
 }
 
-// fewMissed are reported one by one.
-const fewMissed = 5
+// maxListedUnreachable are reported one by one.
+const maxListedUnreachable = 5
 
-// judgeView reports instances that a node does not reach and another does.
-func judgeView(say *reporter, f Facts, n Node) {
+// checkInstanceReachability reports instances that a node does not reach and another does.
+func checkInstanceReachability(say *reporter, f Facts, n Node) {
 	var missed []Unreached
 	for _, u := range n.Unreached {
-		if !u.Rejected && len(f.reachedBy(u.Addr)) > 0 {
+		if !u.Rejected && len(f.nodesReaching(u.Addr)) > 0 {
 			missed = append(missed, u)
 		}
 	}
-	if len(missed) > fewMissed {
+	if len(missed) > maxListedUnreachable {
 		u := missed[0]
-		say.of(u.Addr, "misses_instance", "of master %s and %d other instances are reachable from other nodes, but not from this node: %s", u.Master,
+		say.addForInstance(u.Addr, "misses_instance", "of master %s and %d other instances are reachable from other nodes, but not from this node: %s", u.Master,
 			len(missed)-1, u.Reason)
 		return
 	}
 	for _, u := range missed {
-		say.of(u.Addr, "misses_instance", "of master %s is reachable from %s, but not from this node: %s", u.Master,
-			strings.Join(f.reachedBy(u.Addr), ", "), u.Reason)
+		say.addForInstance(u.Addr, "misses_instance", "of master %s is reachable from %s, but not from this node: %s", u.Master,
+			strings.Join(f.nodesReaching(u.Addr), ", "), u.Reason)
 	}
 }
 
-func judgeMembership(say *reporter, f Facts, n Node) {
-	say.unless("node_removed", "node_no_cluster", "node_no_leader", "node_loading", "node_unheard", "node_lagging", "verdicts_withheld")
+func checkMembership(say *reporter, f Facts, n Node) {
+	say.skipIfKnown("node_removed", "node_no_cluster", "node_no_leader", "node_loading", "node_unheard", "node_lagging", "verdicts_withheld")
 	if n.Leader != f.Leader && n.Leader != "" && f.Leader != "" {
-		say.that("node_other_leader", "reports %s as the leader, but node %s reports %s", n.Leader, f.Asked, f.Leader)
+		say.add("node_other_leader", "reports %s as the leader, but node %s reports %s", n.Leader, f.Asked, f.Leader)
 	}
 	if n.Drain != nil {
-		say.that("node_drained", "is drained by %s: %s", cmp.Or(n.Drain.Actor, "the cluster"), cmp.Or(n.Drain.Reason, noReason))
+		say.add("node_drained", "is drained by %s: %s", cmp.Or(n.Drain.Actor, "the cluster"), cmp.Or(n.Drain.Reason, noReason))
 	}
 	if n.MaxLevel < f.Level {
-		say.that("level_too_low", "supports feature levels up to %d, but the cluster is at level %d", n.MaxLevel, f.Level)
+		say.add("level_too_low", "supports feature levels up to %d, but the cluster is at level %d", n.MaxLevel, f.Level)
 	}
 }
 
-func configPassed(c Config) string {
+func configPassedText(c Config) string {
 	if c.File == "" {
 		return "its configuration is valid (no configuration file)"
 	}
 	return "its configuration is valid and in effect: " + c.File
 }
 
-func judgeConfig(say *reporter, c Config) {
-	say.unmade = c.ClusterName == ""
+func checkConfig(say *reporter, c Config) {
+	say.skipped = c.ClusterName == ""
 	for _, f := range c.Faults {
-		say.with(c.File).that("config_fault", "%s", f)
+		say.withValue(c.File).add("config_fault", "%s", f)
 	}
 	for _, w := range c.Warnings {
-		say.that("config_warning", "%s", w)
+		say.add("config_warning", "%s", w)
 	}
 	for _, p := range c.Proxies {
 		if p.Closed != "" {
-			say.that("proxy_closed", "cannot serve the proxy for %s on port %s: %s", p.Master, p.Port, p.Closed)
+			say.add("proxy_closed", "cannot serve the proxy for %s on port %s: %s", p.Master, p.Port, p.Closed)
 		}
 		if p.Unknown {
-			say.that("proxy_unknown", "has a proxy on port %s for %s, but no master has that name", p.Port, p.Master)
+			say.add("proxy_unknown", "has a proxy on port %s for %s, but no master has that name", p.Port, p.Master)
 		}
 	}
 	if len(c.ReloadPending) > 0 {
-		say.that("reload_pending", "configuration changes are waiting for a reload: %s", strings.Join(c.ReloadPending, ", "))
+		say.add("reload_pending", "configuration changes are waiting for a reload: %s", strings.Join(c.ReloadPending, ", "))
 	}
 	if len(c.RestartPending) > 0 {
-		say.that("restart_pending", "configuration changes are waiting for a restart: %s", strings.Join(c.RestartPending, ", "))
+		say.add("restart_pending", "configuration changes are waiting for a restart: %s", strings.Join(c.RestartPending, ", "))
 	}
 }
 
-// judgeClock believes the difference as far as the way of the question allows.
-func judgeClock(say *reporter, c Clock, asked string) {
+// checkClock believes the difference as far as the way of the question allows.
+func checkClock(say *reporter, c Clock, asked string) {
 	apart := max(c.Ahead, -c.Ahead) - c.Within
 	code := ""
 	switch {
-	case apart >= clockBad:
+	case apart >= clockProblem:
 		code = "clock_wrong"
 	case apart >= clockWarn:
 		code = "clock_differs"
@@ -144,57 +144,57 @@ func judgeClock(say *reporter, c Clock, asked string) {
 	if c.Ahead < 0 {
 		side = "behind"
 	}
-	say.that(code, "its clock is %v %s the clock of node %s (margin of error %v)", max(c.Ahead, -c.Ahead).Round(time.Millisecond), side, asked,
+	say.add(code, "its clock is %v %s the clock of node %s (margin of error %v)", max(c.Ahead, -c.Ahead).Round(time.Millisecond), side, asked,
 		c.Within.Round(time.Millisecond))
 }
 
-func diskPassed(d Disk) string {
-	text := fmt.Sprintf("%s has %s free of %s", d.Dir, size(d.Free), size(d.Size))
+func diskPassedText(d Disk) string {
+	text := fmt.Sprintf("%s has %s free of %s", d.Dir, formatBytes(d.Free), formatBytes(d.Size))
 	if d.FsyncP50 == 0 {
 		return text + "; fsync has not been measured yet"
 	}
 	return fmt.Sprintf("%s, fsync takes %v", text, d.FsyncP50.Round(10*time.Microsecond))
 }
 
-func judgeDisk(say *reporter, d Disk) {
+func checkDisk(say *reporter, d Disk) {
 	if d.Dir == "" {
-		say.that("dir_none", "has no data directory (dir)")
+		say.add("dir_none", "has no data directory (dir)")
 		return
 	}
-	say = say.with(d.Dir)
+	say = say.withValue(d.Dir)
 	if d.Unknown != "" {
-		say.that("dir_unknown", "the file system of %s could not be checked: %s", d.Dir, d.Unknown)
+		say.add("dir_unknown", "the file system of %s could not be checked: %s", d.Dir, d.Unknown)
 	} else {
-		judgeRoom(say, d)
+		checkDiskSpace(say, d)
 	}
 	switch {
-	case d.FsyncP50 >= fsyncBad:
-		say.that("fsync_too_slow", "fsync in %s takes %v (median)", d.Dir, d.FsyncP50.Round(time.Millisecond))
+	case d.FsyncP50 >= fsyncProblem:
+		say.add("fsync_too_slow", "fsync in %s takes %v (median)", d.Dir, d.FsyncP50.Round(time.Millisecond))
 	case d.FsyncP50 >= fsyncWarn:
-		say.that("fsync_slow", "fsync in %s takes %v (median)", d.Dir, d.FsyncP50.Round(time.Millisecond))
+		say.add("fsync_slow", "fsync in %s takes %v (median)", d.Dir, d.FsyncP50.Round(time.Millisecond))
 	}
 }
 
-func judgeRoom(say *reporter, d Disk) {
+func checkDiskSpace(say *reporter, d Disk) {
 	if d.Memory {
-		say.that("dir_memory", "%s is on an in-memory file system", d.Dir)
+		say.add("dir_memory", "%s is on an in-memory file system", d.Dir)
 	}
 	switch {
-	case d.Free < diskBad:
-		say.that("disk_full", "%s has %s free of %s", d.Dir, size(d.Free), size(d.Size))
+	case d.Free < diskProblem:
+		say.add("disk_full", "%s has %s free of %s", d.Dir, formatBytes(d.Free), formatBytes(d.Size))
 	case d.Free < diskWarn:
-		say.that("disk_low", "%s has %s free of %s", d.Dir, size(d.Free), size(d.Size))
+		say.add("disk_low", "%s has %s free of %s", d.Dir, formatBytes(d.Free), formatBytes(d.Size))
 	}
 	switch {
 	case d.Inodes == 0:
-	case d.FreeInodes < inodeBad:
-		say.that("inodes_out", "%s has %d inodes free of %d", d.Dir, d.FreeInodes, d.Inodes)
+	case d.FreeInodes < inodeProblem:
+		say.add("inodes_out", "%s has %d inodes free of %d", d.Dir, d.FreeInodes, d.Inodes)
 	case d.FreeInodes < inodeWarn:
-		say.that("inodes_low", "%s has %d inodes free of %d", d.Dir, d.FreeInodes, d.Inodes)
+		say.add("inodes_low", "%s has %d inodes free of %d", d.Dir, d.FreeInodes, d.Inodes)
 	}
 }
 
-func size(n int64) string {
+func formatBytes(n int64) string {
 	switch {
 	case n >= 1<<30:
 		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
@@ -214,8 +214,8 @@ func (f Facts) node(id string) Node {
 	return Node{}
 }
 
-// dead reports whether a node does not answer and no other one reaches any of its ports.
-func (f Facts) dead(n Node) bool {
+// isDead reports whether a node does not answer and no other one reaches any of its ports.
+func (f Facts) isDead(n Node) bool {
 	if n.Silent == "" {
 		return false
 	}
@@ -231,11 +231,11 @@ func (f Facts) dead(n Node) bool {
 	return tried
 }
 
-// views are the instances that each node misses, by its place among the nodes.
-type views []map[raftfsm.Addr]bool
+// unreachedSets are the instances that each node misses, by its place among the nodes.
+type unreachedSets []map[raftfsm.Addr]bool
 
-func viewsOf(nodes []Node) views {
-	out := make(views, len(nodes))
+func indexUnreached(nodes []Node) unreachedSets {
+	out := make(unreachedSets, len(nodes))
 	for i, n := range nodes {
 		out[i] = make(map[raftfsm.Addr]bool, len(n.Unreached))
 		for _, u := range n.Unreached {
@@ -245,11 +245,11 @@ func viewsOf(nodes []Node) views {
 	return out
 }
 
-// reachedBy are the nodes that watch an instance and reach it.
-func (f Facts) reachedBy(a raftfsm.Addr) []string {
+// nodesReaching are the nodes that watch an instance and reach it.
+func (f Facts) nodesReaching(a raftfsm.Addr) []string {
 	var out []string
 	for i, n := range f.Nodes {
-		if n.Probes && !n.MoreUnreached && !f.views[i][a] {
+		if n.Probes && !n.MoreUnreached && !f.unreachedByNode[i][a] {
 			out = append(out, n.ID)
 		}
 	}

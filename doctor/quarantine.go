@@ -20,10 +20,10 @@ func allReplicasQuarantined(m *raftfsm.Master) bool {
 	return len(m.Instances) > 1 && !slices.ContainsFunc(m.Instances, func(in raftfsm.Instance) bool { return in.Addr != m.Address && in.Quarantine == nil })
 }
 
-// judgeQuarantine reports a quarantined instance. The finding leaves the cluster healthy, because the decision may take an operator days.
-func judgeQuarantine(say *reporter, w Watched, in raftfsm.Instance) {
+// reportQuarantine reports a quarantined instance. The finding leaves the cluster healthy, because the decision may take an operator days.
+func reportQuarantine(say *reporter, w Watched, in raftfsm.Instance) {
 	m := w.Master
-	f := say.of(in.Addr, "quarantined", "is quarantined: %s", in.Quarantine.Reason())
+	f := say.addForInstance(in.Addr, "quarantined", "is quarantined: %s", in.Quarantine.Reason())
 	f.Commands[1] = "sentinelctl failover " + text.Args(m.Name, "--force", "--to", in.Addr.String())
 	facts := ""
 	if i := w.Seen(m.Address).Info; i != nil && i.Keys >= 0 && i.Keys != in.Quarantine.MasterKeys {
@@ -35,11 +35,11 @@ func judgeQuarantine(say *reporter, w Watched, in raftfsm.Instance) {
 		} else {
 			facts += ". This copy exists only in memory"
 		}
-		f.Advice = say.fill(in.Addr, "first save the copy with {redis-cli} BGSAVE (redis-cli --rdb does not work on a quarantined instance). Then ") + f.Advice
+		f.Advice = say.expand(in.Addr, "first save the copy with {redis-cli} BGSAVE (redis-cli --rdb does not work on a quarantined instance). Then ") + f.Advice
 	}
 	if w.Ready != nil && slices.ContainsFunc(w.Ready.Warnings, func(b failover.Blocker) bool { return b.Code == failover.BlockWritesRefused }) {
 		facts += ". The master rejects writes (NOREPLICAS), because min-replicas-to-write needs this replica"
-		f.Effect = noWrites
+		f.Effect = effectNoWrites
 	}
 	if allReplicasQuarantined(m) {
 		facts += ". If the master fails, no replica can take over automatically"

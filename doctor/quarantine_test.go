@@ -51,7 +51,7 @@ func TestExaminationSkipsAQuarantinedInstance(t *testing.T) {
 		},
 	}}
 	r := &report{}
-	judgeGroup(r, Facts{Now: now, Leader: "a", Voters: 3}, g)
+	checkGroup(r, Facts{Now: now, Leader: "a", Voters: 3}, g)
 	for _, f := range r.findings {
 		if f.Severity != OK || f.Code == "replicas" || f.Code == "failover" {
 			t.Errorf("got %s: %s", f.Code, f.What)

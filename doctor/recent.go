@@ -8,8 +8,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// judgeRecent reports the automatic failovers of the last hour: when, why, and what was lost.
-func judgeRecent(say *reporter, w Watched) {
+// checkRecentFailovers reports the automatic failovers of the last hour: when, why, and what was lost.
+func checkRecentFailovers(say *reporter, w Watched) {
 	all := recentFailovers(w.Master, w.Now)
 	if len(all) == 0 {
 		return
@@ -17,17 +17,17 @@ func judgeRecent(say *reporter, w Watched) {
 	var each []string
 	for _, f := range all {
 		at := time.UnixMilli(f.SwitchedAtMs).UTC().Format("15:04:05 UTC")
-		each = append(each, fmt.Sprintf("at %s from %s (%s; %s)", at, f.From, whyReplaced(f), lossOf(f)))
+		each = append(each, fmt.Sprintf("at %s from %s (%s; %s)", at, f.From, describeFailoverCause(f), describeLoss(f)))
 	}
 	times := ""
 	if len(all) > 1 {
 		times = fmt.Sprintf(" %d times:", len(all))
 	}
-	say.line(raftfsm.Addr{}, "recent_failover", "", "master %s failed over%s %s", w.Master.Name, times, text.Few(each, ", "))
+	say.addVerbatim(raftfsm.Addr{}, "recent_failover", "", "master %s failed over%s %s", w.Master.Name, times, text.Few(each, ", "))
 }
 
-// whyReplaced describes the fault of the former master.
-func whyReplaced(f *raftfsm.Failover) string {
+// describeFailoverCause describes the fault of the former master.
+func describeFailoverCause(f *raftfsm.Failover) string {
 	if f.LostRunID != "" {
 		return "it restarted with missing data"
 	}
@@ -49,15 +49,15 @@ func whyReplaced(f *raftfsm.Failover) string {
 	return f.OriginalReason()
 }
 
-// lossOf describes the writes that a failover lost, as sentinelctl history does.
-func lossOf(f *raftfsm.Failover) string {
+// describeLoss describes the writes that a failover lost, as sentinelctl history does.
+func describeLoss(f *raftfsm.Failover) string {
 	switch loss := f.Loss; {
 	case loss.Kind == raftfsm.LossExact && loss.Bytes == 0:
 		return "no writes lost"
 	case loss.Kind == raftfsm.LossExact:
-		return size(loss.Bytes) + " of writes lost"
+		return formatBytes(loss.Bytes) + " of writes lost"
 	case loss.Kind == raftfsm.LossLowerBound && loss.Bytes > 0:
-		return "at least " + size(loss.Bytes) + " of writes lost"
+		return "at least " + formatBytes(loss.Bytes) + " of writes lost"
 	}
 	return "data loss unknown"
 }

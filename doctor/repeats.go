@@ -14,12 +14,12 @@ import (
 
 // Failovers repeat where there are so many automatic ones within RepeatWithin.
 const (
-	repeatFrom   = 3
-	RepeatWithin = time.Hour
+	minRepeatedFailovers = 3
+	RepeatWithin         = time.Hour
 )
 
-// switches returns the failovers that have switched a master, the newest first.
-func switches(m *raftfsm.Master) (all []*raftfsm.Failover) {
+// switchedFailovers returns the failovers that have switched a master, the newest first.
+func switchedFailovers(m *raftfsm.Master) (all []*raftfsm.Failover) {
 	if f := m.Failover; f != nil && f.Switched {
 		all = append(all, f)
 	}
@@ -33,8 +33,8 @@ func switches(m *raftfsm.Master) (all []*raftfsm.Failover) {
 
 // recentFailovers returns the automatic failovers of the last hour, the newest first, except drills.
 func recentFailovers(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
-	return slices.DeleteFunc(switches(m), func(f *raftfsm.Failover) bool {
-		return f.Kind != raftfsm.KindAutomatic || f.Drill || since(f.SwitchedAtMs, now) > RepeatWithin
+	return slices.DeleteFunc(switchedFailovers(m), func(f *raftfsm.Failover) bool {
+		return f.Kind != raftfsm.KindAutomatic || f.Drill || elapsedSince(f.SwitchedAtMs, now) > RepeatWithin
 	})
 }
 
@@ -42,14 +42,14 @@ func recentFailovers(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
 // watched has dealt with them. Those of drills do not count.
 func Repeated(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
 	all := recentFailovers(m, now)
-	if len(all) < repeatFrom || m.Generation > all[0].SwitchedIndex {
+	if len(all) < minRepeatedFailovers || m.Generation > all[0].SwitchedIndex {
 		return nil
 	}
 	return all
 }
 
-// judgeRepeats reports failovers that repeat, with the commands that have blocked the masters.
-func judgeRepeats(say *reporter, m *raftfsm.Master, slow []Call, now time.Time) {
+// checkRepeatedFailovers reports failovers that repeat, with the commands that have blocked the masters.
+func checkRepeatedFailovers(say *reporter, m *raftfsm.Master, slow []Call, now time.Time) {
 	all := Repeated(m, now)
 	if all == nil {
 		return
@@ -60,7 +60,7 @@ func judgeRepeats(say *reporter, m *raftfsm.Master, slow []Call, now time.Time) 
 		if votes := all[0].Votes; len(votes) > 0 {
 			what += "; cause of the last one: " + raftfsm.CauseWord(votes[0].Cause)
 		}
-		say.that("failovers_repeat", "%s", what)
+		say.add("failovers_repeat", "%s", what)
 		return
 	}
 	slices.SortStableFunc(slow, func(a, b Call) int { return cmp.Compare(b.Took, a.Took) })
@@ -69,7 +69,7 @@ func judgeRepeats(say *reporter, m *raftfsm.Master, slow []Call, now time.Time) 
 		calls = append(calls, fmt.Sprintf("%s from client %s took %v", strings.TrimSpace(c.Command+" "+c.Key), c.Client, c.Took.Round(time.Millisecond)))
 	}
 	patience := (2*slow[0].Took + time.Second).Truncate(time.Second)
-	say.that("failovers_repeat", "%s. Redis accepted connections but did not respond. Slowest commands in SLOWLOG: %s", what, text.Few(calls, ", ")).advise(
+	say.add("failovers_repeat", "%s. Redis accepted connections but did not respond. Slowest commands in SLOWLOG: %s", what, text.Few(calls, ", ")).setAdvice(
 		"stop that client, or make its command faster. Until then, raise down-after-milliseconds, which also delays the failover after a real failure",
-		say.with(strconv.FormatInt(patience.Milliseconds(), 10)).fill(m.Address, "sentinelctl set {master} down-after-milliseconds={value}"))
+		say.withValue(strconv.FormatInt(patience.Milliseconds(), 10)).expand(m.Address, "sentinelctl set {master} down-after-milliseconds={value}"))
 }

@@ -11,39 +11,39 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// judgeSettings compares each replica with the master, and looks at what would be so once it is the master.
-func judgeSettings(say *reporter, s Group) {
+// checkSettings compares each replica with the master, and looks at what would be so once it is the master.
+func checkSettings(say *reporter, s Group) {
 	master := s.master()
 	passwords := slices.ContainsFunc(s.Instances, func(in Instance) bool { return in.Settings["requirepass"] != "" })
 	for _, in := range s.Instances {
-		if !in.met() {
+		if !in.inspected() {
 			continue
 		}
 		if in.SettingsUnknown != "" {
-			say.allowing("config get").of(in.Addr, "settings_unknown", "does not let sentineld read some of its settings: %s", in.SettingsUnknown)
+			say.withACLRules("config get").addForInstance(in.Addr, "settings_unknown", "does not let sentineld read some of its settings: %s", in.SettingsUnknown)
 		}
 		if v, known := in.Settings["masterauth"]; known && v == "" && passwords {
-			say.of(in.Addr, "masterauth_missing", "has no masterauth, but the group uses requirepass")
+			say.addForInstance(in.Addr, "masterauth_missing", "has no masterauth, but the group uses requirepass")
 		}
-		judgeMinReplicas(say, s, in)
+		checkMinReplicas(say, s, in)
 		if in.Addr == s.Master.Address {
-			judgeRestart(say, s, in)
-			judgeSmaller(say, s, in)
-			judgeFull(say, s, in)
+			checkRestartSafety(say, s, in)
+			checkSmallerMaster(say, s, in)
+			checkMaxMemory(say, s, in)
 			continue
 		}
 		if s.Master.Quarantined(in.Addr) {
 			continue // it is no candidate, and its extra keys have a finding of their own
 		}
-		judgeWritable(say, master, in)
-		if master.met() {
-			judgePair(say, master, in)
+		checkWritableReplica(say, master, in)
+		if master.inspected() {
+			checkReplicaAgainstMaster(say, master, in)
 		}
 	}
 }
 
-// judgeRestart looks at what replicas copy of a master that is restarted without its data, and how soon.
-func judgeRestart(say *reporter, s Group, master Instance) {
+// checkRestartSafety looks at what replicas copy of a master that is restarted without its data, and how soon.
+func checkRestartSafety(say *reporter, s Group, master Instance) {
 	save, known := master.Settings["save"]
 	diskless, delay := master.Settings["repl-diskless-sync"], master.Settings["repl-diskless-sync-delay"]
 	waiting := master.Settings["repl-diskless-sync-max-replicas"] // so many end the delay; 0 for none
@@ -55,34 +55,34 @@ func judgeRestart(say *reporter, s Group, master Instance) {
 	if cut {
 		delay += ", but repl-diskless-sync-max-replicas " + waiting + " ends that delay early"
 	}
-	say.of(master.Addr, "restart_unsafe", "has no persistence, and uses repl-diskless-sync %s and repl-diskless-sync-delay %s", diskless, delay)
+	say.addForInstance(master.Addr, "restart_unsafe", "has no persistence, and uses repl-diskless-sync %s and repl-diskless-sync-delay %s", diskless, delay)
 }
 
-// judgeWritable looks whether clients write to a replica that lets them. Their keys are at risk also once it is read-only.
-func judgeWritable(say *reporter, master, in Instance) {
+// checkWritableReplica looks whether clients write to a replica that lets them. Their keys are at risk also once it is read-only.
+func checkWritableReplica(say *reporter, master, in Instance) {
 	// Both were not read at one moment. Each key that came or went in between has taken some bytes of the stream.
 	const leastBytes = 7
 	more := in.Keys - master.Keys
-	surplus := master.met() && in.Role == raftfsm.RoleReplica && !in.LinkDown && more*leastBytes > max(in.Offset-master.Offset, master.Offset-in.Offset)
+	surplus := master.inspected() && in.Role == raftfsm.RoleReplica && !in.LinkDown && more*leastBytes > max(in.Offset-master.Offset, master.Offset-in.Offset)
 	switch writable := in.Settings["replica-read-only"] == "no"; {
 	case writable && len(in.Writers) > 0:
-		say.of(in.Addr, "replica_written", "is a replica with replica-read-only no, and clients are writing to it: %s", callers(in.Writers))
+		say.addForInstance(in.Addr, "replica_written", "is a replica with replica-read-only no, and clients are writing to it: %s", describeCallers(in.Writers))
 	case surplus && (writable || in.Offset >= master.Offset):
-		say.of(in.Addr, "replica_written", "is a replica, but has %s more than the master; no writing client is connected now",
+		say.addForInstance(in.Addr, "replica_written", "is a replica, but has %s more than the master; no writing client is connected now",
 			text.Count(more, "key"))
 	case writable:
-		say.of(in.Addr, "replica_writable", "has replica-read-only no")
+		say.addForInstance(in.Addr, "replica_writable", "has replica-read-only no")
 	}
 }
 
 // writeBuffers is a generous estimate of the memory that Redis needs to receive an ordinary write.
 const writeBuffers = 1 << 20
 
-// full reports whether an instance refuses writes for want of memory. Redis up to 7.0 then refuses the commands by which its rights are tried, too.
+// atMaxMemory reports whether an instance refuses writes for want of memory. Redis up to 7.0 then refuses the commands by which its rights are tried, too.
 // Redis 8 and Valkey queue them: they are full where they are above their limit and evict nothing.
 // An instance may also hover just below its limit, which the buffers of each write then exceed.
-func (in Instance) full() bool {
-	limit, policy := bytesOf(in.Settings["maxmemory"]), in.Settings["maxmemory-policy"]
+func (in Instance) atMaxMemory() bool {
+	limit, policy := intOrZero(in.Settings["maxmemory"]), in.Settings["maxmemory-policy"]
 	used := in.Figures["used_memory"] - in.Figures["mem_not_counted_for_evict"]
 	oom := in.Symptoms.Of(detector.OutOfMemory) // a single error may come from one oversized write
 	hovering := oom.Confirmed() && used > limit/10*9 && !strings.HasPrefix(policy, "allkeys") ||
@@ -91,60 +91,60 @@ func (in Instance) full() bool {
 	return limit > 0 && (used > limit && (keeps || oom.Confirmed()) || hovering) || in.OutOfMemory
 }
 
-func judgeFull(say *reporter, s Group, master Instance) {
-	if !master.full() {
+func checkMaxMemory(say *reporter, s Group, master Instance) {
+	if !master.atMaxMemory() {
 		return
 	}
-	limit := bytesOf(master.Settings["maxmemory"])
+	limit := intOrZero(master.Settings["maxmemory"])
 	megabytes := (max(limit, master.Figures["used_memory"])/4*5)>>20 + 1
 	more := strconv.FormatInt(megabytes, 10) + "mb"
-	f := say.with(more).of(master.Addr, "master_full", "has reached maxmemory %s (policy %s), and rejects writes (OOM command not allowed)",
-		memory(limit), master.Settings["maxmemory-policy"])
-	for _, in := range s.configurable()[1:] {
-		if in.limitBelow(megabytes << 20) {
-			f.Commands = append(f.Commands, say.configure(in.Addr, "maxmemory", more)...)
+	f := say.withValue(more).addForInstance(master.Addr, "master_full", "has reached maxmemory %s (policy %s), and rejects writes (OOM command not allowed)",
+		formatMemoryLimit(limit), master.Settings["maxmemory-policy"])
+	for _, in := range s.instancesToConfigure()[1:] {
+		if in.maxMemoryBelow(megabytes << 20) {
+			f.Commands = append(f.Commands, say.configSetCommands(in.Addr, "maxmemory", more)...)
 		}
 	}
 }
 
-// limitBelow reports whether the instance has a maxmemory below limit. A limit of 0 is unlimited.
-func (in Instance) limitBelow(limit int64) bool {
-	own := bytesOf(in.Settings["maxmemory"])
+// maxMemoryBelow reports whether the instance has a maxmemory below limit. A limit of 0 is unlimited.
+func (in Instance) maxMemoryBelow(limit int64) bool {
+	own := intOrZero(in.Settings["maxmemory"])
 	return own != 0 && (limit == 0 || own < limit)
 }
 
-// judgeSmaller looks whether a master is at a limit that the one before it did not have.
-func judgeSmaller(say *reporter, s Group, master Instance) {
-	all := switches(s.Master)
-	limit, evicted := bytesOf(master.Settings["maxmemory"]), master.Figures["evicted_keys"]
-	if len(all) == 0 || limit == 0 || !master.full() && (evicted == 0 || master.Figures["used_memory"] < limit/10*9) { // evicted counts since its start
+// checkSmallerMaster looks whether a master is at a limit that the one before it did not have.
+func checkSmallerMaster(say *reporter, s Group, master Instance) {
+	all := switchedFailovers(s.Master)
+	limit, evicted := intOrZero(master.Settings["maxmemory"]), master.Figures["evicted_keys"]
+	if len(all) == 0 || limit == 0 || !master.atMaxMemory() && (evicted == 0 || master.Figures["used_memory"] < limit/10*9) { // evicted counts since its start
 		return
 	}
-	former := s.at(all[0].From)
-	had, _, known := both(former, master, "maxmemory")
-	hadPolicy, policy, _ := both(former, master, "maxmemory-policy")
+	former := s.instanceAt(all[0].From)
+	had, _, known := settingOfBoth(former, master, "maxmemory")
+	hadPolicy, policy, _ := settingOfBoth(former, master, "maxmemory-policy")
 	fix := func(in Instance) []string {
 		var settings []string
-		if known && in.limitBelow(bytesOf(had)) {
+		if known && in.maxMemoryBelow(intOrZero(had)) {
 			settings = append(settings, "maxmemory", had)
 		}
 		if own, read := in.Settings["maxmemory-policy"]; read && hadPolicy == "noeviction" && own != hadPolicy {
 			settings = append(settings, "maxmemory-policy", hadPolicy)
 		}
-		return say.configure(in.Addr, settings...)
+		return say.configSetCommands(in.Addr, settings...)
 	}
 	if len(fix(master)) == 0 {
 		return
 	}
 	var commands []string
-	for _, in := range s.configurable() {
+	for _, in := range s.instancesToConfigure() {
 		commands = append(commands, fix(in)...)
 	}
-	f := say.of(master.Addr, "master_smaller", "has reached maxmemory %s (policy %s) and evicted %s; the former master %s has maxmemory %s (policy %s)",
-		memory(limit), policy, text.Count(evicted, "key"), former.Addr, memory(bytesOf(had)), hadPolicy)
+	f := say.addForInstance(master.Addr, "master_smaller", "has reached maxmemory %s (policy %s) and evicted %s; the former master %s has maxmemory %s (policy %s)",
+		formatMemoryLimit(limit), policy, text.Count(evicted, "key"), former.Addr, formatMemoryLimit(intOrZero(had)), hadPolicy)
 	f.Commands = commands
-	if master.full() {
-		f.Effect = noWrites
+	if master.atMaxMemory() {
+		f.Effect = effectNoWrites
 	}
 }
 
@@ -154,43 +154,43 @@ func JudgeSuccessors(s Group) []Finding {
 	say.noConfigFile = s.noConfigFile
 	for _, in := range s.Instances {
 		if in.Priority != 0 && !s.Master.Quarantined(in.Addr) {
-			judgePair(say, s.master(), in)
+			checkReplicaAgainstMaster(say, s.master(), in)
 		}
 	}
 	return slices.DeleteFunc(say.report.findings, func(f Finding) bool { return f.Severity != Problem })
 }
 
-// judgePair looks at what a replica lacks of its master.
-func judgePair(say *reporter, master, in Instance) {
-	if a, b := release(master.Version), release(in.Version); a != nil && b != nil {
+// checkReplicaAgainstMaster looks at what a replica lacks of its master.
+func checkReplicaAgainstMaster(say *reporter, master, in Instance) {
+	if a, b := parseVersion(master.Version), parseVersion(in.Version); a != nil && b != nil {
 		switch order := slices.Compare(b[:2], a[:2]); {
 		case order < 0:
-			say.of(in.Addr, "version_older", "runs Redis %s, but the master runs %s", in.Version, master.Version)
+			say.addForInstance(in.Addr, "version_older", "runs Redis %s, but the master runs %s", in.Version, master.Version)
 		case order > 0 || slices.Compare(b, a) != 0:
-			say.of(in.Addr, "version_mixed", "runs Redis %s, but the master runs %s", in.Version, master.Version)
+			say.addForInstance(in.Addr, "version_mixed", "runs Redis %s, but the master runs %s", in.Version, master.Version)
 		}
 	}
-	had, has, known := both(master, in, "maxmemory")
-	if most, limit := bytesOf(had), bytesOf(has); known && most != limit {
+	had, has, known := settingOfBoth(master, in, "maxmemory")
+	if most, limit := intOrZero(had), intOrZero(has); known && most != limit {
 		code := "maxmemory_differs"
 		if limit != 0 && (most == 0 || limit < most) {
 			code = "maxmemory_smaller"
 		}
-		say.with(had).of(in.Addr, code, "has maxmemory %s, but the master has %s", memory(limit), memory(most))
+		say.withValue(had).addForInstance(in.Addr, code, "has maxmemory %s, but the master has %s", formatMemoryLimit(limit), formatMemoryLimit(most))
 	}
-	if had, has, known = both(master, in, "maxmemory-policy"); known && had != has {
+	if had, has, known = settingOfBoth(master, in, "maxmemory-policy"); known && had != has {
 		code := "eviction_differs"
 		if had == "noeviction" {
 			code = "eviction_worse"
 		}
-		say.of(in.Addr, code, "has maxmemory-policy %s, but the master has %s", has, had)
+		say.addForInstance(in.Addr, code, "has maxmemory-policy %s, but the master has %s", has, had)
 	}
-	judgePersistence(say, master, in)
+	checkPersistence(say, master, in)
 }
 
-func judgePersistence(say *reporter, master, in Instance) {
-	hadLog, hasLog, logKnown := both(master, in, "appendonly")
-	hadSave, hasSave, saveKnown := both(master, in, "save")
+func checkPersistence(say *reporter, master, in Instance) {
+	hadLog, hasLog, logKnown := settingOfBoth(master, in, "appendonly")
+	hadSave, hasSave, saveKnown := settingOfBoth(master, in, "save")
 	if !logKnown || !saveKnown || hadLog == hasLog && (hadSave == "") == (hasSave == "") {
 		return
 	}
@@ -202,11 +202,11 @@ func judgePersistence(say *reporter, master, in Instance) {
 	if hadLog == "yes" {
 		setting = []string{"appendonly", "yes"}
 	}
-	say.with(setting...).of(in.Addr, code, "has appendonly %s and save %q, but the master has appendonly %s and save %q", hasLog, hasSave, hadLog, hadSave)
+	say.withValue(setting...).addForInstance(in.Addr, code, "has appendonly %s and save %q, but the master has appendonly %s and save %q", hasLog, hasSave, hadLog, hadSave)
 }
 
-// judgeMinReplicas: as the master it would have all others as replicas, and one less without the old master.
-func judgeMinReplicas(say *reporter, s Group, in Instance) {
+// checkMinReplicas: as the master it would have all others as replicas, and one less without the old master.
+func checkMinReplicas(say *reporter, s Group, in Instance) {
 	if s.Master.Options.Fence {
 		return // the cluster itself keeps it in step with the replicas
 	}
@@ -219,28 +219,28 @@ func judgeMinReplicas(say *reporter, s Group, in Instance) {
 		if err == nil {
 			required = fmt.Sprintf(" (%d)", least)
 		}
-		say.of(in.Addr, "min_replicas_unmet", "rejects all writes (NOREPLICAS): it has %s in sync, fewer than min-replicas-to-write requires%s",
+		say.addForInstance(in.Addr, "min_replicas_unmet", "rejects all writes (NOREPLICAS): it has %s in sync, fewer than min-replicas-to-write requires%s",
 			text.Count(in.GoodReplicas, "replica"), required)
 	case err != nil || least == 0:
 	case least > others:
-		f := say.of(in.Addr, "min_replicas_unmet", "has min-replicas-to-write %d, but the group has only %s", least, text.Count(others, "other instance"))
+		f := say.addForInstance(in.Addr, "min_replicas_unmet", "has min-replicas-to-write %d, but the group has only %s", least, text.Count(others, "other instance"))
 		if in.Addr != s.Master.Address {
-			f.Effect = afterFailover
+			f.Effect = effectAfterFailover
 		}
 	case least > others-1:
-		say.of(in.Addr, "min_replicas_after_failover", "has min-replicas-to-write %d, but after a failover the new master would have only %s",
+		say.addForInstance(in.Addr, "min_replicas_after_failover", "has min-replicas-to-write %d, but after a failover the new master would have only %s",
 			least, text.Count(others-1, "replica"))
 	}
 }
 
-// both are a setting of two instances, known only where both show it.
-func both(master, in Instance, name string) (had, has string, known bool) {
+// settingOfBoth are a setting of two instances, known only where both show it.
+func settingOfBoth(master, in Instance, name string) (had, has string, known bool) {
 	had, ok := master.Settings[name]
 	has, too := in.Settings[name]
 	return had, has, ok && too
 }
 
-func bytesOf(v string) int64 {
+func intOrZero(v string) int64 {
 	n, err := strconv.ParseInt(v, 10, 64)
 	if err != nil {
 		return 0
@@ -248,15 +248,15 @@ func bytesOf(v string) int64 {
 	return n
 }
 
-func memory(n int64) string {
+func formatMemoryLimit(n int64) string {
 	if n == 0 {
 		return "0 (no limit)"
 	}
-	return size(n)
+	return formatBytes(n)
 }
 
-// release reads a version as its three numbers; nil where it is none.
-func release(v string) []int {
+// parseVersion reads a version as its three numbers; nil where it is none.
+func parseVersion(v string) []int {
 	words := strings.SplitN(v, ".", 3)
 	if len(words) != 3 {
 		return nil

@@ -41,7 +41,7 @@ func TestFixesPersistOnEveryInstance(t *testing.T) {
 		}},
 		{"copies_repeat", "client-output-buffer-limit 'replica 268435456 0 0'", func(g *Group) {
 			resyncs(g)
-			g.Instances[0].Figures = map[string]int64{cutOff: 4, "total_system_memory": 1 << 30}
+			g.Instances[0].Figures = map[string]int64{bufferDisconnectsField: 4, "total_system_memory": 1 << 30}
 		}},
 	} {
 		f := well()
@@ -52,7 +52,7 @@ func TestFixesPersistOnEveryInstance(t *testing.T) {
 		got := strings.NewReplacer("redis-cli -h ", "", " -p 6379 CONFIG", "", c.setting, "X").
 			Replace(strings.Join(x.Commands, "; "))
 		want := "r1 SET X; r1 REWRITE; r2 SET X; r2 REWRITE; r3 SET X"
-		if got != want || !strings.HasSuffix(x.Advice, permanent) {
+		if got != want || !strings.HasSuffix(x.Advice, persistAdvice) {
 			t.Errorf("%s: got %q and %q, want %q", c.code, got, x.Advice, want)
 		}
 	}
@@ -62,7 +62,7 @@ func TestEverySettingIsPersisted(t *testing.T) {
 	for code, e := range Catalogue {
 		sets := strings.Contains(strings.Join(e.Commands, " "), "CONFIG SET")
 		temporary := code == "min_replicas_unmet"
-		if sets && (!strings.Contains(e.Advice, "chart values") || slices.Contains(e.Commands, rewrite) == temporary) {
+		if sets && (!strings.Contains(e.Advice, "chart values") || slices.Contains(e.Commands, configRewriteCommand) == temporary) {
 			t.Errorf("%s: got %q and %q", code, e.Advice, e.Commands)
 		}
 	}

@@ -45,7 +45,7 @@ func NewAddr(host string, port int) (Addr, error) {
 
 // checkHost accepts what a resolver could understand and refuses what could break a line of a protocol.
 func checkHost(host string) error {
-	if err := checkHostLetters(host); err != nil {
+	if err := checkHostChars(host); err != nil {
 		return err
 	}
 	if strings.Contains(host, ":") {
@@ -56,8 +56,8 @@ func checkHost(host string) error {
 	return nil
 }
 
-// checkHostLetters is the part of the rule every node must do the same: it depends on nothing that a Go release could change.
-func checkHostLetters(host string) error {
+// checkHostChars is the part of the rule every node must do the same: it depends on nothing that a Go release could change.
+func checkHostChars(host string) error {
 	if host == "" || len(host) > 253 {
 		return fmt.Errorf("host %q: must have 1 to 253 characters", host)
 	}
@@ -92,12 +92,12 @@ func CheckHost(host string) error {
 
 func isLetter(r rune) bool { return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' }
 
-// validAddr is an address of the log, if it may stand in the state.
-func validAddr(p *raftlogv1.Address) (Addr, error) {
+// checkedAddrOf is an address of the log, if it may stand in the state.
+func checkedAddrOf(p *raftlogv1.Address) (Addr, error) {
 	if port := p.GetPort(); port < 1 || port > 65535 {
 		return Addr{}, fmt.Errorf("port %d: must be 1 to 65535", port)
 	}
-	return AddrOf(p), checkHostLetters(p.GetHost())
+	return AddrOf(p), checkHostChars(p.GetHost())
 }
 
 // String is HOST:PORT, with brackets around an IPv6 address; "" for the zero Addr.

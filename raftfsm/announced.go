@@ -25,18 +25,18 @@ func (s *State) Located(a Addr) Addr {
 		return a
 	}
 	in, _ := m.Instance(a)
-	return in.located()
+	return in.resolvedAddr()
 }
 
-// announced returns what clients are given for an instance.
-func (t Settings) announced(in Instance) Addr {
+// announcedAddr returns what clients are given for an instance.
+func (t Settings) announcedAddr(in Instance) Addr {
 	if t.AnnounceHostnames {
 		return in.Addr
 	}
-	return in.located()
+	return in.resolvedAddr()
 }
 
-func (in Instance) located() Addr {
+func (in Instance) resolvedAddr() Addr {
 	if in.IP == "" {
 		return in.Addr
 	}
@@ -57,9 +57,9 @@ func (e Event) Announced() Event {
 	return e
 }
 
-// noteAnnounced notes on an event about m what clients are given for its addresses. There is nothing to note below level 2, which
+// fillAnnouncedIPs notes on an event about m what clients are given for its addresses. There is nothing to note below level 2, which
 // knows no addresses of host names.
-func (d *draft) noteAnnounced(m *Master, e *Event) {
+func (d *draft) fillAnnouncedIPs(m *Master, e *Event) {
 	t := d.s.Settings()
 	ip := func(a Addr) string {
 		if in, _ := m.Instance(a); !t.AnnounceHostnames {
@@ -73,33 +73,33 @@ func (d *draft) noteAnnounced(m *Master, e *Event) {
 	}
 }
 
-// announceAgain has clients hear the addresses of a group whose addresses were others before, under the settings of then: a switch
+// announceAddressChanges has clients hear the addresses of a group whose addresses were others before, under the settings of then: a switch
 // where that is so of the master, and each replica anew after a switch.
-func (d *draft) announceAgain(before, m *Master, was Settings) {
+func (d *draft) announceAddressChanges(before, m *Master, was Settings) {
 	now := d.s.Settings()
 	old, _ := before.Instance(m.Address)
 	master, _ := m.Instance(m.Address)
-	from, to := was.announced(old), now.announced(master)
+	from, to := was.announcedAddr(old), now.announcedAddr(master)
 	moved := from != to
 	if moved {
 		d.emitOn(m, EventSwitch, m.Address, Event{Epoch: m.Epoch, From: from, To: to})
 	}
 	heard := moved
 	for _, in := range m.Replicas() {
-		if old, _ := before.Instance(in.Addr); moved || was.announced(old) != now.announced(in) {
+		if old, _ := before.Instance(in.Addr); moved || was.announcedAddr(old) != now.announcedAddr(in) {
 			d.emitOn(m, EventSlave, in.Addr, Event{})
 			heard = true
 		}
 	}
 	if heard {
 		d.edit(m.Name)
-		d.announced[m.Name] = true
+		d.reannounced[m.Name] = true
 	}
 }
 
 // resolveHosts commits what host names have as their IP addresses. An instance that has left the group is passed over.
-func (d *draft) resolveHosts(c *raftlogv1.ResolveHosts) verdict {
-	m, v := d.masterAt(c.GetMaster(), c.GetGeneration())
+func (d *draft) resolveHosts(c *raftlogv1.ResolveHosts) applyStatus {
+	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
 		return v
 	}
@@ -115,11 +115,11 @@ func (d *draft) resolveHosts(c *raftlogv1.ResolveHosts) verdict {
 	for _, h := range c.GetHosts() {
 		if in, member := e.Instance(AddrOf(h.GetAddress())); member {
 			in.IP = h.GetIp()
-			d.put(e, in)
+			d.putInstance(e, in)
 		}
 	}
-	d.announceAgain(m, e, d.s.Settings())
-	return done()
+	d.announceAddressChanges(m, e, d.s.Settings())
+	return accept()
 }
 
 // IsName reports whether the host is a name that has to be resolved, and no IP address.
@@ -150,16 +150,16 @@ func isIPv4(s string) bool {
 func isIPv6(s string) bool {
 	head, tail, gap := strings.Cut(s, "::")
 	if !gap {
-		n, ok := groups(s, true)
+		n, ok := countIPv6Groups(s, true)
 		return ok && n == 8
 	}
-	n, ok := groups(head, false)
-	more, right := groups(tail, true)
+	n, ok := countIPv6Groups(head, false)
+	more, right := countIPv6Groups(tail, true)
 	return ok && right && n+more < 8
 }
 
-// groups counts groups of 16 bits between colons; an IPv4 address at the end of the whole stands for two.
-func groups(s string, last bool) (n int, ok bool) {
+// countIPv6Groups counts groups of 16 bits between colons; an IPv4 address at the end of the whole stands for two.
+func countIPv6Groups(s string, last bool) (n int, ok bool) {
 	for s != "" {
 		part, rest, more := strings.Cut(s, ":")
 		switch {

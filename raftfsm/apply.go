@@ -26,8 +26,8 @@ func ApplyServers(old *State, index uint64, servers []Server) *State {
 	return b.State()
 }
 
-// dropNodes forgets the nodes that are no members.
-func (d *draft) dropNodes(members []Server) {
+// dropNonMembers forgets the nodes that are no members.
+func (d *draft) dropNonMembers(members []Server) {
 	for n := range d.s.Nodes() {
 		if !slices.ContainsFunc(members, func(v Server) bool { return v.ID == n.RaftID }) {
 			d.s.nodes, _, _ = d.s.nodes.Delete([]byte(n.RaftID))
@@ -36,41 +36,41 @@ func (d *draft) dropNodes(members []Server) {
 	}
 }
 
-// verdict is how a command ended.
-type verdict struct {
+// applyStatus is how a command ended.
+type applyStatus struct {
 	code   Code
 	detail string
 	epoch  uint64
 }
 
-func done() verdict { return verdict{} }
+func accept() applyStatus { return applyStatus{} }
 
-func refuse(code Code, format string, args ...any) verdict {
-	return verdict{code: code, detail: fmt.Sprintf(format, args...)}
+func refuse(code Code, format string, args ...any) applyStatus {
+	return applyStatus{code: code, detail: fmt.Sprintf(format, args...)}
 }
 
 // draft is the next state while one command builds it.
 type draft struct {
-	s     *State
-	index uint64
-	head  *raftlogv1.Header
+	s      *State
+	index  uint64
+	header *raftlogv1.Header
 	// edited masters, and their names in the order of their first edit: map order must not reach the state.
-	edited map[string]*Master
-	order  []string
-	// announced masters have changed for clients, whether or not anything of their own has.
-	announced map[string]bool
-	collected collected
-	changed   bool
+	edited    map[string]*Master
+	editOrder []string
+	// reannounced masters have changed for clients, whether or not anything of their own has.
+	reannounced map[string]bool
+	pending     pendingOutput
+	changed     bool
 }
 
 func newDraft(old *State, index uint64, head *raftlogv1.Header) *draft {
 	next := *old
 	next.index, next.atMs = index, head.GetProposedAtMs()
-	return &draft{s: &next, index: index, head: head, edited: map[string]*Master{}, announced: map[string]bool{}}
+	return &draft{s: &next, index: index, header: head, edited: map[string]*Master{}, reannounced: map[string]bool{}}
 }
 
-func (d *draft) apply(c *raftlogv1.Command) verdict {
-	if term := d.head.GetTerm(); term != 0 && term < d.s.term {
+func (d *draft) apply(c *raftlogv1.Command) applyStatus {
+	if term := d.header.GetTerm(); term != 0 && term < d.s.term {
 		return refuse(StaleTerm, "the command is from term %d, but term %d has started since", term, d.s.term)
 	}
 	if err := d.s.CheckLevel(c); err != nil {
@@ -82,7 +82,7 @@ func (d *draft) apply(c *raftlogv1.Command) verdict {
 	switch op := c.GetOp().(type) {
 	case *raftlogv1.Command_Mark:
 		d.s.term = max(d.s.term, op.Mark.GetTerm())
-		return done()
+		return accept()
 	case *raftlogv1.Command_FoundCluster:
 		return d.foundCluster(op.FoundCluster)
 	case *raftlogv1.Command_RegisterNode:
@@ -98,7 +98,7 @@ func (d *draft) apply(c *raftlogv1.Command) verdict {
 	case *raftlogv1.Command_Remove:
 		return d.remove(op.Remove)
 	case *raftlogv1.Command_Set:
-		return d.set(op.Set)
+		return d.setOptions(op.Set)
 	case *raftlogv1.Command_Reset_:
 		return d.reset(op.Reset_)
 	case *raftlogv1.Command_Forget:
@@ -110,9 +110,9 @@ func (d *draft) apply(c *raftlogv1.Command) verdict {
 	case *raftlogv1.Command_Hold:
 		return d.hold(op.Hold)
 	case *raftlogv1.Command_Settle:
-		return d.confirm(op.Settle)
+		return d.confirmTopology(op.Settle)
 	case *raftlogv1.Command_Maintain:
-		return d.maintain(op.Maintain)
+		return d.setMaintenance(op.Maintain)
 	case *raftlogv1.Command_Configure:
 		return d.configure(op.Configure)
 	case *raftlogv1.Command_SetUser:
@@ -120,11 +120,11 @@ func (d *draft) apply(c *raftlogv1.Command) verdict {
 	case *raftlogv1.Command_SetProxy:
 		return d.setProxy(op.SetProxy)
 	case *raftlogv1.Command_Report:
-		return d.report(op.Report)
+		return d.applyReport(op.Report)
 	case *raftlogv1.Command_ExpireReports:
 		return d.expireReports(op.ExpireReports)
 	case *raftlogv1.Command_StateFacts:
-		return d.stateFacts(op.StateFacts)
+		return d.applyFacts(op.StateFacts)
 	case *raftlogv1.Command_ResolveHosts:
 		return d.resolveHosts(op.ResolveHosts)
 	case *raftlogv1.Command_BeginFailover:
@@ -138,21 +138,21 @@ func (d *draft) apply(c *raftlogv1.Command) verdict {
 	case *raftlogv1.Command_Adopt:
 		return d.adopt(op.Adopt)
 	case *raftlogv1.Command_Correct:
-		return d.correct(op.Correct)
+		return d.recordCorrection(op.Correct)
 	case *raftlogv1.Command_Fence:
-		return d.fence(op.Fence)
+		return d.setFence(op.Fence)
 	case *raftlogv1.Command_Await:
-		return d.await(op.Await)
+		return d.setAwait(op.Await)
 	case *raftlogv1.Command_MarkDrill:
 		return d.markDrill(op.MarkDrill)
 	case *raftlogv1.Command_Quarantine:
-		return d.quarantine(op.Quarantine)
+		return d.beginQuarantine(op.Quarantine)
 	case *raftlogv1.Command_EndQuarantine:
 		return d.endQuarantine(op.EndQuarantine)
 	case *raftlogv1.Command_Guess:
-		return d.guess(op.Guess)
+		return d.recordGuess(op.Guess)
 	case *raftlogv1.Command_Delivered:
-		return d.deliver(op.Delivered)
+		return d.advanceWebhookCursor(op.Delivered)
 	}
 	panic(fmt.Sprintf("raftfsm: entry %d contains a command that this build (level %d) does not support", d.index, Level))
 }
@@ -167,26 +167,26 @@ func (d *draft) edit(name string) *Master {
 		return nil
 	}
 	c := *m
-	d.track(&c)
+	d.markEdited(&c)
 	return &c
 }
 
-func (d *draft) track(m *Master) {
+func (d *draft) markEdited(m *Master) {
 	d.edited[m.Name] = m
-	d.order = append(d.order, m.Name)
+	d.editOrder = append(d.editOrder, m.Name)
 }
 
-// master finds a master by its name, or refuses the command.
-func (d *draft) master(name string) (*Master, verdict) {
+// requireMaster finds a master by its name, or refuses the command.
+func (d *draft) requireMaster(name string) (*Master, applyStatus) {
 	if m, ok := d.s.Master(name); ok {
-		return m, done()
+		return m, accept()
 	}
 	return nil, refuse(NotFound, "no master named %q", name)
 }
 
-// masterAt refuses a command that was decided on another generation of the master, too.
-func (d *draft) masterAt(name string, generation uint64) (*Master, verdict) {
-	m, v := d.master(name)
+// requireMasterAt refuses a command that was decided on another generation of the master, too.
+func (d *draft) requireMasterAt(name string, generation uint64) (*Master, applyStatus) {
+	m, v := d.requireMaster(name)
 	if m != nil && m.Generation != generation {
 		return nil, refuse(StaleGeneration, "master %s is at generation %d", m.Name, m.Generation)
 	}
@@ -195,13 +195,13 @@ func (d *draft) masterAt(name string, generation uint64) (*Master, verdict) {
 
 // emit adds an event of this entry.
 func (d *draft) emit(e Event) {
-	e.Cursor = Cursor{Index: d.index, Ordinal: uint32(len(d.collected.events))}
-	e.AtMs = d.head.GetProposedAtMs()
-	e.Actor = d.head.GetProposer()
+	e.Cursor = Cursor{Index: d.index, Ordinal: uint32(len(d.pending.events))}
+	e.AtMs = d.header.GetProposedAtMs()
+	e.Actor = d.header.GetProposer()
 	if d.s.level >= 5 {
-		e.By = clip(d.head.GetActor())
+		e.By = truncateText(d.header.GetActor())
 	}
-	d.collected.events = append(d.collected.events, e)
+	d.pending.events = append(d.pending.events, e)
 }
 
 // emitOn adds an event about an instance of m.
@@ -211,43 +211,43 @@ func (d *draft) emitOn(m *Master, kind string, instance Addr, e Event) {
 	if instance == m.Address {
 		e.Role = RoleMaster
 	}
-	d.noteAnnounced(m, &e)
+	d.fillAnnouncedIPs(m, &e)
 	d.emit(e)
 }
 
 // commit enters the edits.
 func (d *draft) commit() {
-	entered := make([]*Master, 0, len(d.order))
-	for _, name := range d.order {
+	entered := make([]*Master, 0, len(d.editOrder))
+	for _, name := range d.editOrder {
 		m := d.edited[name]
 		before, existed := d.s.Master(name)
-		if existed && same(before, m) && !d.announced[name] {
+		if existed && sameMaster(before, m) && !d.reannounced[name] {
 			continue
 		}
 		m.Revision = d.index
 		d.changed = true
 		if d.s.level >= 5 {
-			m.keepMembers(before)
+			m.markMembers(before)
 		}
 		if d.s.level >= 9 {
-			m.acceptReplaced()
+			m.clearReplacedFlags()
 		}
 		m.expireWaivers(before)
-		d.own(before, m)
-		d.note(name)
+		d.reindexInstances(before, m)
+		d.recordChange(name)
 		entered = append(entered, m)
 	}
-	d.s.enter(entered)
+	d.s.storeMasters(entered)
 }
 
-// note has a name stand at the newest end of the list of changes. What it is then bears the entry's index: the master's revision, or the
+// recordChange has a name stand at the newest end of the list of changes. What it is then bears the entry's index: the master's revision, or the
 // tombstone.
-func (d *draft) note(name string) {
-	d.collected.changes = append(d.collected.changes, change{name, d.index})
+func (d *draft) recordChange(name string) {
+	d.pending.changes = append(d.pending.changes, change{name, d.index})
 }
 
-// same reports whether an edit came to nothing. What is dear to compare comes last: most edits change something.
-func same(a, b *Master) bool {
+// sameMaster reports whether an edit came to nothing. What is dear to compare comes last: most edits change something.
+func sameMaster(a, b *Master) bool {
 	return a.Generation == b.Generation && a.Address == b.Address && a.Epoch == b.Epoch &&
 		a.ODown == b.ODown && a.Failover == b.Failover && a.Pause == b.Pause && a.Hold == b.Hold && a.Enforce == b.Enforce && a.Restored == b.Restored && a.Fence == b.Fence && a.Await == b.Await && a.Unverified == b.Unverified &&
 		a.AutomaticAtMs == b.AutomaticAtMs && a.AutomaticBeforeMs == b.AutomaticBeforeMs && a.Guessed == b.Guessed && slices.Equal(a.Lineage, b.Lineage) &&
@@ -255,8 +255,8 @@ func same(a, b *Master) bool {
 		slices.Equal(a.History, b.History) && a.Options.Equal(b.Options)
 }
 
-// enter puts each in the place of what was known under its name; dismiss takes one away.
-func (s *State) enter(edits []*Master) {
+// storeMasters puts each in the place of what was known under its name; dismiss takes one away.
+func (s *State) storeMasters(edits []*Master) {
 	if len(edits) == 0 {
 		return
 	}
@@ -272,23 +272,23 @@ func (s *State) enter(edits []*Master) {
 	s.masters, s.withVotes = masters.Commit(), voted.Commit()
 }
 
-func (s *State) dismiss(m *Master) {
+func (s *State) deleteMaster(m *Master) {
 	s.masters, _, _ = s.masters.Delete([]byte(m.Name))
 	s.withVotes, _, _ = s.withVotes.Delete([]byte(m.Name))
 }
 
-// own keeps the indexes of addresses and processes in step with the instances of m.
-func (d *draft) own(before, m *Master) {
+// reindexInstances keeps the indexes of addresses and processes in step with the instances of m.
+func (d *draft) reindexInstances(before, m *Master) {
 	if before != nil && slices.EqualFunc(before.Instances, m.Instances, func(a, b Instance) bool { return a.Addr == b.Addr && a.RunID == b.RunID }) {
 		return
 	}
 	if before != nil {
-		d.s.disown(before)
+		d.s.unindexInstances(before)
 	}
-	d.s.owns(m)
+	d.s.indexInstances(m)
 }
 
-func (s *State) disown(m *Master) {
+func (s *State) unindexInstances(m *Master) {
 	owners, processes := s.owners.Txn(), s.processes.Txn()
 	for _, in := range m.Instances {
 		if name, _ := owners.Get([]byte(in.Addr.String())); name == m.Name { // else the same entry has given it to another group
@@ -299,14 +299,14 @@ func (s *State) disown(m *Master) {
 	s.owners, s.processes = owners.Commit(), processes.Commit()
 }
 
-func (s *State) owns(m *Master) {
+func (s *State) indexInstances(m *Master) {
 	owners, processes := s.owners.Txn(), s.processes.Txn()
-	own(owners, processes, m)
+	addToIndexes(owners, processes, m)
 	s.owners, s.processes = owners.Commit(), processes.Commit()
 }
 
-// own enters the instances of m in the indexes of addresses and processes.
-func own(owners, processes *iradix.Txn[string], m *Master) {
+// addToIndexes enters the instances of m in the indexes of addresses and processes.
+func addToIndexes(owners, processes *iradix.Txn[string], m *Master) {
 	for _, in := range m.Instances {
 		owners.Insert([]byte(in.Addr.String()), m.Name)
 		if in.RunID != "" {
@@ -315,11 +315,11 @@ func own(owners, processes *iradix.Txn[string], m *Master) {
 	}
 }
 
-// maxText bounds a text that the state keeps, in bytes.
-const maxText = 512
+// maxTextBytes bounds a text that the state keeps, in bytes.
+const maxTextBytes = 512
 
-// clip cuts a text at the bound, between two characters.
-func clip(s string) string { return text.Cut(s, maxText) }
+// truncateText cuts a text at the bound, between two characters.
+func truncateText(s string) string { return text.Cut(s, maxTextBytes) }
 
 func insert[T any](t *iradix.Tree[T], key string, v T) *iradix.Tree[T] {
 	t, _, _ = t.Insert([]byte(key), v)

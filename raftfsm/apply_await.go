@@ -19,19 +19,19 @@ type Await struct {
 	LacksMs int64
 }
 
-// await commits that a master is waited for, or that it serves again.
-func (d *draft) await(c *raftlogv1.Await) verdict {
-	m, v := d.masterAt(c.GetMaster(), c.GetGeneration())
+// setAwait commits that a master is waited for, or that it serves again.
+func (d *draft) setAwait(c *raftlogv1.Await) applyStatus {
+	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
 		return v
 	}
 	next := awaitOf(c)
 	switch {
 	case next == nil && m.Await == nil, next != nil && m.Await != nil && *next == *m.Await:
-		return done()
+		return accept()
 	case next == nil:
 		d.edit(m.Name).Await = nil
-		return done()
+		return accept()
 	}
 	if _, member := m.Instance(next.Replica); !member || next.Replica == m.Address {
 		return refuse(BadCandidate, "%s is not a replica of %s", next.Replica, m.Name)
@@ -39,16 +39,16 @@ func (d *draft) await(c *raftlogv1.Await) verdict {
 	e := d.edit(m.Name)
 	e.Await = next
 	d.emitOn(e, EventAwait, e.Address, Event{Detail: d.awaitDetail(next)})
-	return done()
+	return accept()
 }
 
 func (d *draft) awaitDetail(a *Await) string {
 	lacks := time.Duration(a.LacksMs) * time.Millisecond
 	if a.UntilMs == 0 {
-		format := d.wording(frozen.AwaitCommand, "%s is missing the last %v of writes; only a manual failover can promote it")
+		format := d.textForLevel(frozen.AwaitCommand, "%s is missing the last %v of writes; only a manual failover can promote it")
 		return fmt.Sprintf(format, a.Replica, lacks)
 	}
-	format := d.wording(frozen.AwaitDeadline, "%s is missing the last %v of writes and will be promoted at %s")
+	format := d.textForLevel(frozen.AwaitDeadline, "%s is missing the last %v of writes and will be promoted at %s")
 	return fmt.Sprintf(format, a.Replica, lacks, time.UnixMilli(a.UntilMs).UTC().Format(time.RFC3339))
 }
 

@@ -7,11 +7,11 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-func (d *draft) foundCluster(c *raftlogv1.FoundCluster) verdict {
+func (d *draft) foundCluster(c *raftlogv1.FoundCluster) applyStatus {
 	switch d.s.cluster.ID {
 	case "":
 	case c.GetClusterId():
-		return done()
+		return accept()
 	default:
 		return refuse(AlreadyFounded, "cluster %s already exists; it cannot be bootstrapped again as %s", d.s.cluster.ID, c.GetClusterId())
 	}
@@ -19,10 +19,10 @@ func (d *draft) foundCluster(c *raftlogv1.FoundCluster) verdict {
 	d.s.level = 1
 	d.changed = true
 	d.emit(Event{Kind: EventFounded, Detail: c.GetClusterId()})
-	return done()
+	return accept()
 }
 
-func (d *draft) registerNode(c *raftlogv1.RegisterNode) verdict {
+func (d *draft) registerNode(c *raftlogv1.RegisterNode) applyStatus {
 	id := c.GetRaftId()
 	if !slices.ContainsFunc(d.s.servers, func(v Server) bool { return v.ID == id }) {
 		return refuse(UnknownNode, "node %s (%s) is not a member of the cluster", c.GetNodeId(), id)
@@ -44,7 +44,7 @@ func (d *draft) registerNode(c *raftlogv1.RegisterNode) verdict {
 	if known {
 		next.ReportBase, next.Revision, next.Drain = before.ReportBase, before.Revision, before.Drain
 		if next == *before {
-			return done()
+			return accept()
 		}
 	}
 	next.Revision = d.index
@@ -53,11 +53,11 @@ func (d *draft) registerNode(c *raftlogv1.RegisterNode) verdict {
 	if !known {
 		d.emit(Event{Kind: EventNode, Node: id, Instance: next.RESP, Detail: next.NodeID})
 	}
-	return done()
+	return accept()
 }
 
 // drainNode keeps a member from leading, or lets it lead again. One voter that may lead is always left.
-func (d *draft) drainNode(c *raftlogv1.DrainNode) verdict {
+func (d *draft) drainNode(c *raftlogv1.DrainNode) applyStatus {
 	n, ok := d.s.Node(c.GetNode())
 	if !ok {
 		return refuse(UnknownNode, "node %s is not registered", c.GetNode())
@@ -66,18 +66,18 @@ func (d *draft) drainNode(c *raftlogv1.DrainNode) verdict {
 	next.Revision = d.index
 	if c.GetEnd() {
 		if n.Drain == nil {
-			return done()
+			return accept()
 		}
 		next.Drain = nil
 		d.s.nodes = insert(d.s.nodes, n.RaftID, &next)
 		d.changed = true
 		d.emit(Event{Kind: EventDrainEnd, Node: n.RaftID, Detail: n.NodeID})
-		return done()
+		return accept()
 	}
-	p := Pause{Actor: d.head.GetActor(), Reason: clip(c.GetReason()), SinceMs: d.head.GetProposedAtMs()}
+	p := Pause{Actor: d.header.GetActor(), Reason: truncateText(c.GetReason()), SinceMs: d.header.GetProposedAtMs()}
 	if n.Drain != nil {
 		if n.Drain.Reason == p.Reason {
-			return done()
+			return accept()
 		}
 		p.SinceMs = n.Drain.SinceMs
 	}
@@ -88,13 +88,13 @@ func (d *draft) drainNode(c *raftlogv1.DrainNode) verdict {
 	d.s.nodes = insert(d.s.nodes, n.RaftID, &next)
 	d.changed = true
 	d.emit(Event{Kind: EventDrain, Node: n.RaftID, Detail: strings.TrimSpace(n.NodeID + " " + p.Reason)})
-	return done()
+	return accept()
 }
 
-func (d *draft) setFeatureLevel(c *raftlogv1.SetFeatureLevel) verdict {
+func (d *draft) setFeatureLevel(c *raftlogv1.SetFeatureLevel) applyStatus {
 	level := c.GetLevel()
 	if level <= d.s.level {
-		return done()
+		return accept()
 	}
 	for _, v := range d.s.servers {
 		n, ok := d.s.Node(v.ID)
@@ -106,11 +106,11 @@ func (d *draft) setFeatureLevel(c *raftlogv1.SetFeatureLevel) verdict {
 	d.s.rebuildArchive()
 	d.changed = true
 	d.emit(Event{Kind: EventFeatureLevel})
-	return done()
+	return accept()
 }
 
-// deliver moves the cursor of the webhooks. It never goes back: what was delivered is not delivered again.
-func (d *draft) deliver(c *raftlogv1.Delivered) verdict {
+// advanceWebhookCursor moves the cursor of the webhooks. It never goes back: what was delivered is not delivered again.
+func (d *draft) advanceWebhookCursor(c *raftlogv1.Delivered) applyStatus {
 	to := Cursor{Index: c.GetIndex(), Ordinal: c.GetOrdinal()}
 	if to.Index >= d.index {
 		return refuse(InvalidArgument, "the events of entry %d cannot have been delivered yet: the log is at entry %d", to.Index, d.index)
@@ -119,5 +119,5 @@ func (d *draft) deliver(c *raftlogv1.Delivered) verdict {
 		d.s.delivered = to
 		d.changed = true
 	}
-	return done()
+	return accept()
 }

@@ -9,10 +9,10 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// stateFacts commits one reading. An instance that is named and unknown was listed by the committed master: it joins the
+// applyFacts commits one reading. An instance that is named and unknown was listed by the committed master: it joins the
 // group, unless another one owns the address. A named unconfirmed one is confirmed.
-func (d *draft) stateFacts(c *raftlogv1.StateFacts) verdict {
-	m, v := d.masterAt(c.GetMaster(), c.GetGeneration())
+func (d *draft) applyFacts(c *raftlogv1.StateFacts) applyStatus {
+	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
 		return v
 	}
@@ -20,11 +20,11 @@ func (d *draft) stateFacts(c *raftlogv1.StateFacts) verdict {
 	for _, f := range c.GetInstances() {
 		a := AddrOf(f.GetAddress())
 		if before, known := e.Instance(a); known {
-			d.update(e, before, f)
+			d.updateInstance(e, before, f)
 			continue
 		}
-		if _, err := validAddr(f.GetAddress()); err == nil {
-			d.discover(e, Instance{Addr: a}, f)
+		if _, err := checkedAddrOf(f.GetAddress()); err == nil {
+			d.addReplica(e, Instance{Addr: a}, f)
 		}
 	}
 	for _, p := range c.GetGone() {
@@ -32,15 +32,15 @@ func (d *draft) stateFacts(c *raftlogv1.StateFacts) verdict {
 		in, known := e.Instance(a)
 		candidate := e.Failover != nil && e.Failover.To == a
 		if known && in.Unconfirmed && a != e.Address && !candidate && !e.Restored && in.Quarantine == nil {
-			d.drop(e, a, "")
+			d.dropInstance(e, a, "")
 		}
 		if d.s.level >= 9 && slices.ContainsFunc(e.Conflicts, func(c Conflict) bool { return c.Addr == a }) {
 			e.Conflicts = slices.DeleteFunc(slices.Clone(e.Conflicts), func(c Conflict) bool { return c.Addr == a })
 		}
 	}
 	e.extendLineage(c.GetBranch())
-	d.recount(e)
-	return done()
+	d.updateODown(e)
+	return accept()
 }
 
 // Bounds on a group. A master that lists more replicas, or ever new ones, does not fill the state.
@@ -48,52 +48,52 @@ const (
 	maxInstances = 256
 	// maxConflicts is as many replicas as a node reads of a master's list.
 	maxConflicts = 1024
-	// maxConflictsBefore9 is the bound of the levels below 9.
-	maxConflictsBefore9 = 64
+	// legacyMaxConflicts is the bound of the levels below 9.
+	legacyMaxConflicts = 64
 )
 
-func (d *draft) discover(m *Master, in Instance, f *raftlogv1.InstanceFacts) {
+func (d *draft) addReplica(m *Master, in Instance, f *raftlogv1.InstanceFacts) {
 	a := in.Addr
 	other, taken := d.s.Owner(a)
 	moves := taken && d.s.Moved(a, other, m)
-	twin := twin(m, a, f.GetRunId())
+	twin := findSameProcess(m, a, f.GetRunId())
 	switch {
 	case taken && other.Name != m.Name && !moves:
-		d.conflict(m, Conflict{Addr: a, Other: other.Name}, "belongs to "+other.Name)
+		d.recordConflict(m, Conflict{Addr: a, Other: other.Name}, "belongs to "+other.Name)
 		return
 	case twin != nil:
-		d.conflict(m, Conflict{Addr: a, Other: m.Name, Of: twin.Addr}, d.wording(frozen.SecondAddress, "is a second address of an instance in this group"))
+		d.recordConflict(m, Conflict{Addr: a, Other: m.Name, Of: twin.Addr}, d.textForLevel(frozen.SecondAddress, "is a second address of an instance in this group"))
 		return
-	case slices.ContainsFunc(m.Conflicts, func(c Conflict) bool { return c.Addr == a && c.Other == m.Name }), len(m.Instances) >= maxInstances && !d.makeRoom(m, a):
+	case slices.ContainsFunc(m.Conflicts, func(c Conflict) bool { return c.Addr == a && c.Other == m.Name }), len(m.Instances) >= maxInstances && !d.evictReplicaFor(m, a):
 		return
 	}
 	if moves {
-		d.drop(d.edit(other.Name), a, "is a replica of "+m.Name+" now")
+		d.dropInstance(d.edit(other.Name), a, "is a replica of "+m.Name+" now")
 	}
 	m.Conflicts = slices.DeleteFunc(slices.Clone(m.Conflicts), func(c Conflict) bool { return c.Addr == a })
 	in.Since = d.index
-	d.put(m, d.learn(m, in, f))
+	d.putInstance(m, d.mergeFacts(m, in, f))
 	d.emitOn(m, EventSlave, a, Event{})
 }
 
-// makeRoom drops the replica of a full group that has been down longest, and reports whether there was one. Where none is down, the new address waits for that.
-func (d *draft) makeRoom(m *Master, a Addr) bool {
+// evictReplicaFor drops the replica of a full group that has been down longest, and reports whether there was one. Where none is down, the new address waits for that.
+func (d *draft) evictReplicaFor(m *Master, a Addr) bool {
 	if d.s.level < 9 {
 		return false
 	}
-	gone, ok := d.s.longestDown(m)
+	gone, ok := d.s.longestDownReplica(m)
 	if !ok {
-		format := d.wording(frozen.GroupFull, "is not monitored: the group has reached its limit of %d instances, and no replica is down")
-		d.conflict(m, Conflict{Addr: a, Other: m.Name}, fmt.Sprintf(format, len(m.Instances)))
+		format := d.textForLevel(frozen.GroupFull, "is not monitored: the group has reached its limit of %d instances, and no replica is down")
+		d.recordConflict(m, Conflict{Addr: a, Other: m.Name}, fmt.Sprintf(format, len(m.Instances)))
 		return false
 	}
-	format := d.wording(frozen.MadeRoom, "was removed to make room for %s, because it has been down the longest")
-	d.drop(m, gone, fmt.Sprintf(format, a))
+	format := d.textForLevel(frozen.MadeRoom, "was removed to make room for %s, because it has been down the longest")
+	d.dropInstance(m, gone, fmt.Sprintf(format, a))
 	return true
 }
 
-// longestDown returns the replica that as many voters as the quorum hold down, and the first of them longest. One that a failover is about stays, and so does a quarantined one.
-func (s *State) longestDown(m *Master) (longest Addr, ok bool) {
+// longestDownReplica returns the replica that as many voters as the quorum hold down, and the first of them longest. One that a failover is about stays, and so does a quarantined one.
+func (s *State) longestDownReplica(m *Master) (longest Addr, ok bool) {
 	var since int64
 	for _, in := range m.Replicas() {
 		if f := m.Failover; f != nil && (f.From == in.Addr || f.To == in.Addr) || in.Quarantine != nil || s.DownVotes(m, in.Addr) < m.Options.Quorum {
@@ -117,14 +117,14 @@ func (s *State) Moved(a Addr, owner, m *Master) bool {
 	switch {
 	case s.level < 9 || owner.Name == m.Name || in == nil || needed:
 		return false
-	case s.rejected(owner, a):
+	case s.rejectsAuthOfQuorum(owner, a):
 		return slices.Contains(m.Conflicts, Conflict{Addr: a, Other: owner.Name})
 	}
 	return (in.Replaced || !owner.Belongs(a)) && in.Role == RoleReplica && m.OwnHistory(in.ReplID) && !owner.OwnHistory(in.ReplID)
 }
 
-// rejected reports whether an instance rejects the login of as many voters as the quorum.
-func (s *State) rejected(m *Master, a Addr) bool {
+// rejectsAuthOfQuorum reports whether an instance rejects the login of as many voters as the quorum.
+func (s *State) rejectsAuthOfQuorum(m *Master, a Addr) bool {
 	votes := 0
 	for _, v := range m.VotesAgainst(a) {
 		if v.Cause == CauseAuth && s.IsVoter(v.Node) {
@@ -134,11 +134,11 @@ func (s *State) rejected(m *Master, a Addr) bool {
 	return votes >= m.Options.Quorum
 }
 
-// conflict notes, once, why an address cannot join the group. There is one note an address. The oldest makes room.
-func (d *draft) conflict(m *Master, note Conflict, why string) {
+// recordConflict notes, once, why an address cannot join the group. There is one note an address. The oldest makes room.
+func (d *draft) recordConflict(m *Master, note Conflict, why string) {
 	a, most := note.Addr, maxConflicts
 	if d.s.level < 9 {
-		note.Of, most = Addr{}, maxConflictsBefore9
+		note.Of, most = Addr{}, legacyMaxConflicts
 	}
 	i := slices.IndexFunc(m.Conflicts, func(c Conflict) bool { return c.Addr == a })
 	switch full := i < 0 && len(m.Conflicts) >= most; {
@@ -155,8 +155,8 @@ func (d *draft) conflict(m *Master, note Conflict, why string) {
 	d.emitOn(m, EventConflict, a, Event{Detail: why})
 }
 
-// twin is another instance of the group with the run id: one process under two addresses is one instance.
-func twin(m *Master, a Addr, runID string) *Instance {
+// findSameProcess is another instance of the group with the run id: one process under two addresses is one instance.
+func findSameProcess(m *Master, a Addr, runID string) *Instance {
 	for i := range m.Instances {
 		if in := &m.Instances[i]; runID != "" && in.Addr != a && in.RunID == runID {
 			return in
@@ -165,15 +165,15 @@ func twin(m *Master, a Addr, runID string) *Instance {
 	return nil
 }
 
-func (d *draft) update(m *Master, before Instance, f *raftlogv1.InstanceFacts) {
-	if other := twin(m, before.Addr, f.GetRunId()); other != nil && before.RunID != f.GetRunId() && d.merge(m, before, *other) {
+func (d *draft) updateInstance(m *Master, before Instance, f *raftlogv1.InstanceFacts) {
+	if other := findSameProcess(m, before.Addr, f.GetRunId()); other != nil && before.RunID != f.GetRunId() && d.dropDuplicateAddress(m, before, *other) {
 		return
 	}
-	after := d.learn(m, before, f)
+	after := d.mergeFacts(m, before, f)
 	after.Unconfirmed = false
-	d.put(m, after)
+	d.putInstance(m, after)
 	if before.RunID != after.RunID {
-		d.keepApart(m, after)
+		d.holdIfProcessShared(m, after)
 	}
 	if before.RunID != "" && before.RunID != after.RunID {
 		d.emitOn(m, EventReboot, before.Addr, Event{})
@@ -187,24 +187,24 @@ func (d *draft) update(m *Master, before Instance, f *raftlogv1.InstanceFacts) {
 	}
 }
 
-// keepApart holds a group that has a process of another group among its instances, under another spelling of its address. What
+// holdIfProcessShared holds a group that has a process of another group among its instances, under another spelling of its address. What
 // one of the two does to the process the other would undo.
-func (d *draft) keepApart(m *Master, in Instance) {
+func (d *draft) holdIfProcessShared(m *Master, in Instance) {
 	other, ok := d.s.ProcessOwner(in.RunID, m.Name)
 	if !ok || m.Hold != nil {
 		return
 	}
-	format := d.wording(frozen.SharedInstance,
+	format := d.textForLevel(frozen.SharedInstance,
 		"%s also belongs to master %s under a different address; remove one of the two masters or forget the replica")
 	reason := fmt.Sprintf(format, in.Addr, other.Name)
-	m.Hold = &Pause{Reason: reason, SinceMs: d.head.GetProposedAtMs()}
+	m.Hold = &Pause{Reason: reason, SinceMs: d.header.GetProposedAtMs()}
 	d.emitOn(m, EventHold, in.Addr, Event{Detail: reason})
 }
 
-// merge drops one of two addresses of one process, and reports whether that was the instance in hand. The address that was
+// dropDuplicateAddress drops one of two addresses of one process, and reports whether that was the instance in hand. The address that was
 // known first stays as long as it answers, and the other is noted, since the master goes on listing it; where it is held
 // down, the process has moved and the other takes its place. The committed master's and a candidate's stay in any case.
-func (d *draft) merge(m *Master, in, other Instance) (dropped bool) {
+func (d *draft) dropDuplicateAddress(m *Master, in, other Instance) (dropped bool) {
 	needed := func(a Addr) bool { return a == m.Address || m.Failover != nil && m.Failover.To == a }
 	if needed(in.Addr) && needed(other.Addr) {
 		return false
@@ -220,16 +220,16 @@ func (d *draft) merge(m *Master, in, other Instance) (dropped bool) {
 		stays, goes = goes, stays
 	}
 	moved := d.s.DownVotes(m, goes) > 0
-	d.drop(m, goes, "")
+	d.dropInstance(m, goes, "")
 	if !moved {
-		d.conflict(m, Conflict{Addr: goes, Other: m.Name, Of: stays}, "is another address of "+stays.String())
+		d.recordConflict(m, Conflict{Addr: goes, Other: m.Name, Of: stays}, "is another address of "+stays.String())
 	}
 	return goes == in.Addr
 }
 
-// learn is an instance with what it states of itself. That it was in sync counts only under a history of this group: one that
+// mergeFacts is an instance with what it states of itself. That it was in sync counts only under a history of this group: one that
 // follows a foreign instance is in sync with the foreign instance.
-func (d *draft) learn(m *Master, in Instance, f *raftlogv1.InstanceFacts) Instance {
+func (d *draft) mergeFacts(m *Master, in Instance, f *raftlogv1.InstanceFacts) Instance {
 	out := withFacts(in, f)
 	if id := f.GetSyncedReplId(); m.OwnHistory(id) {
 		out.SyncedReplID = id
@@ -238,29 +238,29 @@ func (d *draft) learn(m *Master, in Instance, f *raftlogv1.InstanceFacts) Instan
 		out.KeptReplID = id
 	}
 	if d.s.level >= 5 {
-		out.RoleBefore = m.roleBefore(in, out)
+		out.RoleBefore = m.roleLostInRestart(in, out)
 	}
 	if d.s.level >= 9 {
-		out.Replaced = m.replaced(in, out)
+		out.Replaced = m.processReplaced(in, out)
 	}
 	return out
 }
 
-// replaced reports whether another process has the address of an instance since data of the group was read there, and shows none of it. The master's own
+// processReplaced reports whether another process has the address of an instance since data of the group was read there, and shows none of it. The master's own
 // history is the group's whatever it is, so that of a master counts whether it is one still.
-func (m *Master) replaced(was, now Instance) bool {
+func (m *Master) processReplaced(was, now Instance) bool {
 	if !was.Replaced && (was.RunID == "" || was.RunID == now.RunID) {
 		return false
 	}
 	if was.Addr == m.Address {
 		return now.Role == RoleReplica
 	}
-	return !m.hasHistoryOf(&now)
+	return !m.sharesHistoryWith(&now)
 }
 
-// acceptReplaced takes the note from those that turn out to have the group's data: its master's history may be committed after theirs.
-func (m *Master) acceptReplaced() {
-	own := func(in Instance) bool { return in.Replaced && in.Addr != m.Address && m.hasHistoryOf(&in) }
+// clearReplacedFlags takes the note from those that turn out to have the group's data: its master's history may be committed after theirs.
+func (m *Master) clearReplacedFlags() {
+	own := func(in Instance) bool { return in.Replaced && in.Addr != m.Address && m.sharesHistoryWith(&in) }
 	if !slices.ContainsFunc(m.Instances, own) {
 		return
 	}
@@ -270,13 +270,13 @@ func (m *Master) acceptReplaced() {
 	}
 }
 
-// hasHistoryOf reports whether a history of an instance is the committed master's, present or former.
-func (m *Master) hasHistoryOf(in *Instance) bool {
+// sharesHistoryWith reports whether a history of an instance is the committed master's, present or former.
+func (m *Master) sharesHistoryWith(in *Instance) bool {
 	return m.OwnHistory(in.ReplID) || in.ReplID2 != zeroReplID && m.OwnHistory(in.ReplID2)
 }
 
-// roleBefore returns the role that an instance has lost in a restart.
-func (m *Master) roleBefore(was, now Instance) Role {
+// roleLostInRestart returns the role that an instance has lost in a restart.
+func (m *Master) roleLostInRestart(was, now Instance) Role {
 	before := was.RoleBefore
 	if was.RunID != "" && was.RunID != now.RunID && before == RoleUnknown {
 		before = was.Role
@@ -294,24 +294,26 @@ func (m *Master) roleBefore(was, now Instance) Role {
 // another Redis lives. A restart does not undo it: a process without persistence shows none of its former histories.
 func (m *Master) Belongs(a Addr) bool {
 	in := m.Record(a)
-	return in != nil && (in.Member || m.shows(in))
+	return in != nil && (in.Member || m.hasMembershipEvidence(in))
 }
 
-// shows reports whether an instance is of the group by what is known of it now: it is, or was, the committed master, or has data of the group.
-func (m *Master) shows(in *Instance) bool {
-	return in.Addr == m.Address || in.SyncedReplID != "" || m.hasHistoryOf(in) || m.wasMoved(in.Addr)
+// hasMembershipEvidence reports whether an instance is of the group by what is known of it now: it is, or was, the committed master, or has data of the group.
+func (m *Master) hasMembershipEvidence(in *Instance) bool {
+	return in.Addr == m.Address || in.SyncedReplID != "" || m.sharesHistoryWith(in) || m.wasInSwitch(in.Addr)
 }
 
-// wasMoved reports whether a failover that is on the record took the mastership from an instance, or gave it to it.
-func (m *Master) wasMoved(a Addr) bool {
-	return m.Failover.moved(a) || slices.ContainsFunc(m.History, func(f *Failover) bool { return f.moved(a) })
+// wasInSwitch reports whether a failover that is on the record took the mastership from an instance, or gave it to it.
+func (m *Master) wasInSwitch(a Addr) bool {
+	return m.Failover.switchInvolved(a) || slices.ContainsFunc(m.History, func(f *Failover) bool { return f.switchInvolved(a) })
 }
 
-// moved reports whether a failover took the mastership from an instance, or gave it to it.
-func (f *Failover) moved(a Addr) bool { return f != nil && f.Switched && (f.From == a || f.To == a) }
+// switchInvolved reports whether a failover took the mastership from an instance, or gave it to it.
+func (f *Failover) switchInvolved(a Addr) bool {
+	return f != nil && f.Switched && (f.From == a || f.To == a)
+}
 
-// keepMembers notes who belongs to a group, by what was known before an entry and by what is known after it: the next one may take the proof away.
-func (m *Master) keepMembers(before *Master) {
+// markMembers notes who belongs to a group, by what was known before an entry and by what is known after it: the next one may take the proof away.
+func (m *Master) markMembers(before *Master) {
 	shared := true
 	for i := range m.Instances {
 		a := m.Instances[i].Addr
@@ -338,10 +340,10 @@ func withFacts(in Instance, f *raftlogv1.InstanceFacts) Instance {
 	return in
 }
 
-// put adds or replaces an instance, keeping address order.
-func (d *draft) put(m *Master, in Instance) {
+// putInstance adds or replaces an instance, keeping address order.
+func (d *draft) putInstance(m *Master, in Instance) {
 	list := slices.Clone(m.Instances)
-	in.share(list)
+	in.internReplIDs(list)
 	i, found := slices.BinarySearchFunc(list, in.Addr, func(x Instance, a Addr) int { return x.Addr.Compare(a) })
 	if found {
 		list[i] = in
@@ -351,8 +353,8 @@ func (d *draft) put(m *Master, in Instance) {
 	m.Instances = list
 }
 
-// share keeps one copy of the replication ids that the instances of a group have in common: they are most of what it takes in memory.
-func (in *Instance) share(others []Instance) {
+// internReplIDs keeps one copy of the replication ids that the instances of a group have in common: they are most of what it takes in memory.
+func (in *Instance) internReplIDs(others []Instance) {
 	for _, id := range []*string{&in.ReplID, &in.ReplID2, &in.SyncedReplID} {
 		for _, o := range others {
 			switch *id {
@@ -368,49 +370,49 @@ func (in *Instance) share(others []Instance) {
 	}
 }
 
-// correct says what was put right on an instance of the group, in no failover. Where that was the old master of a past one, and
+// recordCorrection says what was put right on an instance of the group, in no failover. Where that was the old master of a past one, and
 // it could tell what was lost, the record of that failover is corrected; nothing else changes.
-func (d *draft) correct(c *raftlogv1.Correct) verdict {
-	m, v := d.masterAt(c.GetMaster(), c.GetGeneration())
+func (d *draft) recordCorrection(c *raftlogv1.Correct) applyStatus {
+	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
 		return v
 	}
 	a, loss := AddrOf(c.GetInstance()), Loss{Kind: c.GetLoss().GetKind(), Bytes: c.GetLoss().GetBytes()}
-	kind, known := corrections[c.GetKind()]
+	kind, known := correctionEvents[c.GetKind()]
 	switch _, member := m.Instance(a); {
 	case !known:
 		return refuse(InvalidArgument, "master %s: unknown kind of correction %d", m.Name, c.GetKind())
-	case c.GetEpoch() != 0 && !loss.known() && c.GetKept() == "":
+	case c.GetEpoch() != 0 && !loss.isValid() && c.GetKept() == "":
 		return refuse(InvalidArgument, "master %s: a loss of kind %d with %d bytes is not a valid correction", m.Name, loss.Kind, loss.Bytes)
 	case (a == m.Address) != (c.GetKind() == CorrectionSentinels) || !member && c.GetEpoch() == 0: // an old master may be known by another address by now
 		return refuse(NotFound, "%s is not a replica of master %s", a, m.Name)
 	}
 	d.changed = true
 	if in, member := m.Instance(a); member && c.GetTaken() {
-		in.TakenAtMs = [2]int64{d.head.GetProposedAtMs(), in.TakenAtMs[0]}
-		d.put(d.edit(m.Name), in)
+		in.TakenAtMs = [2]int64{d.header.GetProposedAtMs(), in.TakenAtMs[0]}
+		d.putInstance(d.edit(m.Name), in)
 	}
 	if c.GetEpoch() != 0 {
-		d.amend(d.edit(m.Name), c.GetEpoch(), a, loss, clip(c.GetKept()), keptFilesOf(c.GetKeptFiles()))
+		d.amendFailoverLoss(d.edit(m.Name), c.GetEpoch(), a, loss, truncateText(c.GetKept()), keptFilesOf(c.GetKeptFiles()))
 	}
 	if f := m.Failover; f == nil || f.Epoch != c.GetEpoch() || c.GetKept() == "" { // else it is a step of that failover, which is told already
-		d.emitOn(m, kind, a, Event{Detail: clip(c.GetDetail()), Epoch: c.GetEpoch()})
+		d.emitOn(m, kind, a, Event{Detail: truncateText(c.GetDetail()), Epoch: c.GetEpoch()})
 	}
-	return done()
+	return accept()
 }
 
-// amend replaces what a past failover is said to have lost by what its old master has said, where that says more, and adds where the lost writes are
+// amendFailoverLoss replaces what a past failover is said to have lost by what its old master has said, where that says more, and adds where the lost writes are
 // kept. A record that is no longer kept cannot be corrected.
-func (d *draft) amend(m *Master, epoch uint64, from Addr, loss Loss, kept string, files KeptFiles) {
+func (d *draft) amendFailoverLoss(m *Master, epoch uint64, from Addr, loss Loss, kept string, files KeptFiles) {
 	amended := func(f *Failover) *Failover {
 		if f == nil || f.Epoch != epoch || f.From != from || !f.Switched {
 			return f
 		}
-		if d.s.level < 7 && (f.EndedIndex == 0 || !f.corrects(loss)) {
+		if d.s.level < 7 && (f.EndedIndex == 0 || !f.isLossImprovedBy(loss)) {
 			return f // the copy that the levels since make counts as a change, and raises the master's revision
 		}
 		g := *f
-		if f.EndedIndex != 0 && f.corrects(loss) {
+		if f.EndedIndex != 0 && f.isLossImprovedBy(loss) {
 			g.Loss = loss
 		}
 		if kept != "" {
@@ -425,8 +427,8 @@ func (d *draft) amend(m *Master, epoch uint64, from Addr, loss Loss, kept string
 	m.Failover = amended(m.Failover)
 }
 
-// corrections are their events.
-var corrections = map[raftlogv1.CorrectionKind]string{
+// correctionEvents are their events.
+var correctionEvents = map[raftlogv1.CorrectionKind]string{
 	CorrectionDemoted:   EventConvert,
 	CorrectionRepointed: EventFix,
 	CorrectionSentinels: EventSentinels,

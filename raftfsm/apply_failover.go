@@ -11,43 +11,43 @@ import (
 // MaxSteps bounds the record of one failover; a step beyond it is refused.
 const MaxSteps = 128
 
-func (d *draft) beginFailover(c *raftlogv1.BeginFailover) verdict {
-	m, v := d.master(c.GetMaster())
+func (d *draft) beginFailover(c *raftlogv1.BeginFailover) applyStatus {
+	m, v := d.requireMaster(c.GetMaster())
 	if m == nil {
 		return v
 	}
-	if f := m.operation(c.GetOperationId()); f != nil {
-		return verdict{epoch: f.Epoch}
+	if f := m.failoverByOperationID(c.GetOperationId()); f != nil {
+		return applyStatus{epoch: f.Epoch}
 	}
-	if v := d.mayBegin(m, c); v.code != OK {
+	if v := d.checkBeginFailover(m, c); v.code != OK {
 		return v
 	}
 	e := d.edit(m.Name)
 	if e.Failover != nil {
 		why := fmt.Sprintf("overtaken by epoch %d", d.s.epoch+1)
-		d.close(e, raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_OVERTAKEN, why, Loss{})
+		d.closeFailover(e, raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_OVERTAKEN, why, Loss{})
 	}
 	d.s.epoch++
 	e.Failover = &Failover{
 		OperationID: c.GetOperationId(), Epoch: d.s.epoch, Kind: c.GetKind(), From: m.Address, To: AddrOf(c.GetCandidate()),
-		Reason: clip(c.GetReason()), Votes: m.VotesAgainst(m.Address), Candidates: each(c.GetCandidates(), candidateOf),
-		Leader: d.head.GetProposer(), Replaces: c.GetReplaces(), OldOffset: c.GetOldOffset(), OldOffsetAgeMs: c.GetOldOffsetAgeMs(),
-		OldReplID: c.GetOldReplId(), ODownAtMs: m.ODownAtMs, BegunIndex: d.index, BegunAtMs: d.head.GetProposedAtMs(),
+		Reason: truncateText(c.GetReason()), Votes: m.VotesAgainst(m.Address), Candidates: mapSlice(c.GetCandidates(), candidateOf),
+		Leader: d.header.GetProposer(), Replaces: c.GetReplaces(), OldOffset: c.GetOldOffset(), OldOffsetAgeMs: c.GetOldOffsetAgeMs(),
+		OldReplID: c.GetOldReplId(), ODownAtMs: m.ODownAtMs, BegunIndex: d.index, BegunAtMs: d.header.GetProposedAtMs(),
 		MaxWaitMs: c.GetMaxWaitMs(), LostRunID: c.GetLostRunId(), Dropped: droppedOf(c.DroppedMs),
-		NoData: c.GetNoData(), FirstReason: clip(c.GetFirstReason()),
+		NoData: c.GetNoData(), FirstReason: truncateText(c.GetFirstReason()),
 	}
 	if d.s.level >= 3 {
-		e.Failover.Actor = clip(d.head.GetActor())
+		e.Failover.Actor = truncateText(d.header.GetActor())
 	}
 	d.emitOn(e, EventNewEpoch, e.Address, Event{Epoch: d.s.epoch})
 	d.emitOn(e, EventTryFailover, e.Address, Event{Epoch: d.s.epoch, Detail: e.Failover.Reason})
 	d.emitOn(e, EventSelected, e.Failover.To, Event{Epoch: d.s.epoch, From: e.Failover.From, To: e.Failover.To})
-	return verdict{epoch: d.s.epoch}
+	return applyStatus{epoch: d.s.epoch}
 }
 
-// mayBegin is the rule for opening a failover: the proposer saw the present group, nothing else is under way, and, where nobody
+// checkBeginFailover is the rule for opening a failover: the proposer saw the present group, nothing else is under way, and, where nobody
 // ordered it, the quorum's verdicts or the master's own word call for it, or it came back without its data.
-func (d *draft) mayBegin(m *Master, c *raftlogv1.BeginFailover) verdict {
+func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyStatus {
 	automatic := c.GetKind() == raftlogv1.FailoverKind_FAILOVER_KIND_AUTOMATIC
 	open := m.Failover
 	to := AddrOf(c.GetCandidate())
@@ -78,16 +78,16 @@ func (d *draft) mayBegin(m *Master, c *raftlogv1.BeginFailover) verdict {
 		return refuse(BadCandidate, "master %s may accept writes without replica %s (option fence)", m.Name, to)
 	case c.GetKind() == KindPlanned && m.IsODown():
 		return refuse(MasterDown, "master %s is objectively down, so a switchover without data loss is not possible", m.Name)
-	case automatic && c.GetReplaces() == 0 && !lost && d.s.level >= 3 && d.cooling(m) > 0:
-		return refuse(Cooldown, "master %s has failed over repeatedly; the next automatic failover can start in %d ms", m.Name, d.cooling(m))
+	case automatic && c.GetReplaces() == 0 && !lost && d.s.level >= 3 && d.cooldownLeftMs(m) > 0:
+		return refuse(Cooldown, "master %s has failed over repeatedly; the next automatic failover can start in %d ms", m.Name, d.cooldownLeftMs(m))
 	case d.s.DownVotes(m, to) >= m.Options.Quorum:
 		return refuse(BadCandidate, "%s is considered down by %d nodes", to, d.s.DownVotes(m, to))
 	}
-	return done()
+	return accept()
 }
 
-// cooling is for how many milliseconds after this entry no automatic failover of m may begin.
-func (d *draft) cooling(m *Master) int64 { return m.Cooling(d.head.GetProposedAtMs()) }
+// cooldownLeftMs is for how many milliseconds after this entry no automatic failover of m may begin.
+func (d *draft) cooldownLeftMs(m *Master) int64 { return m.Cooling(d.header.GetProposedAtMs()) }
 
 // Cooling is for how many milliseconds after nowMs no automatic failover may begin: two may follow each other, and from then on
 // each next one comes the option's time after the one before it, until twice that time lay between two. It goes by the clocks of
@@ -103,8 +103,8 @@ func (m *Master) Cooling(nowMs int64) int64 {
 	return 0
 }
 
-// operation finds the failover with an operation's id, open or past.
-func (m *Master) operation(id string) *Failover {
+// failoverByOperationID finds the failover with an operation's id, open or past.
+func (m *Master) failoverByOperationID(id string) *Failover {
 	if id == "" {
 		return nil
 	}
@@ -119,8 +119,8 @@ func (m *Master) operation(id string) *Failover {
 	return nil
 }
 
-func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) verdict {
-	m, v := d.openFailover(c.GetMaster(), c.GetEpoch())
+func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) applyStatus {
+	m, v := d.requireOpenFailover(c.GetMaster(), c.GetEpoch())
 	if m == nil {
 		return v
 	}
@@ -133,12 +133,12 @@ func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) verdict {
 	}
 	e := d.edit(m.Name)
 	f := *e.Failover
-	f.Switched, f.SwitchedIndex, f.SwitchedAtMs = true, d.index, d.head.GetProposedAtMs()
+	f.Switched, f.SwitchedIndex, f.SwitchedAtMs = true, d.index, d.header.GetProposedAtMs()
 	f.PromotedOffset = c.GetOffset()
-	f.Steps = appendSteps(f.Steps, each(c.GetSteps(), stepOf))
+	f.Steps = appendSteps(f.Steps, mapSlice(c.GetSteps(), stepOf))
 	e.Failover = &f
 	if in, known := e.Instance(to); known && c.GetPromoted() != nil {
-		d.put(e, d.learn(e, in, c.GetPromoted()))
+		d.putInstance(e, d.mergeFacts(e, in, c.GetPromoted()))
 	}
 	if d.s.level >= 3 { // at once: whoever overtakes the failover knows no more, and its new master may be another's replica by then
 		promoted, _ := e.Instance(to)
@@ -148,22 +148,22 @@ func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) verdict {
 	if f.Kind == KindAutomatic && d.s.level >= 3 {
 		e.AutomaticBeforeMs, e.AutomaticAtMs = e.AutomaticAtMs, f.SwitchedAtMs
 	}
-	d.emitOn(e, EventPromoted, to, Event{Epoch: f.Epoch, OffsetMs: f.atMs()})
-	d.install(e, from, to)
+	d.emitOn(e, EventPromoted, to, Event{Epoch: f.Epoch, OffsetMs: f.lastStepAtMs()})
+	d.installMaster(e, from, to)
 	e.extendLineage(c.GetBranch())
-	return done()
+	return accept()
 }
 
-// atMs returns the end of the last step, in milliseconds from the decision.
-func (f *Failover) atMs() float64 {
+// lastStepAtMs returns the end of the last step, in milliseconds from the decision.
+func (f *Failover) lastStepAtMs() float64 {
 	if len(f.Steps) == 0 {
 		return 0
 	}
 	return f.Steps[len(f.Steps)-1].AtMs
 }
 
-func (d *draft) recordStep(c *raftlogv1.RecordStep) verdict {
-	m, v := d.openFailover(c.GetMaster(), c.GetEpoch())
+func (d *draft) recordStep(c *raftlogv1.RecordStep) applyStatus {
+	m, v := d.requireOpenFailover(c.GetMaster(), c.GetEpoch())
 	if m == nil {
 		return v
 	}
@@ -179,17 +179,17 @@ func (d *draft) recordStep(c *raftlogv1.RecordStep) verdict {
 		f.Loss = f.LossSeen(promoted)
 	}
 	e.Failover = &f
-	kind, detail := stepEvent(step.Name), step.Detail
+	kind, detail := eventKindOfStep(step.Name), step.Detail
 	if kind == EventStep {
 		detail = strings.TrimSuffix(step.Name+": "+detail, ": ")
 	}
 	d.emitOn(e, kind, step.Instance, Event{Epoch: f.Epoch, OffsetMs: step.AtMs, Detail: detail})
-	return done()
+	return accept()
 }
 
 // markDrill marks an open or a past failover as a drill's.
-func (d *draft) markDrill(c *raftlogv1.MarkDrill) verdict {
-	m, v := d.master(c.GetMaster())
+func (d *draft) markDrill(c *raftlogv1.MarkDrill) applyStatus {
+	m, v := d.requireMaster(c.GetMaster())
 	if m == nil {
 		return v
 	}
@@ -205,10 +205,10 @@ func (d *draft) markDrill(c *raftlogv1.MarkDrill) verdict {
 		e, past := d.edit(m.Name), len(m.History)
 		e.History, e.Failover = all[:past:past], all[past]
 	}
-	return done()
+	return accept()
 }
 
-func stepEvent(name string) string {
+func eventKindOfStep(name string) string {
 	switch name {
 	case StepRepoint:
 		return EventReconfDone
@@ -233,8 +233,8 @@ const (
 	StepDemote  = "demote"
 )
 
-func (d *draft) endFailover(c *raftlogv1.EndFailover) verdict {
-	m, v := d.openFailover(c.GetMaster(), c.GetEpoch())
+func (d *draft) endFailover(c *raftlogv1.EndFailover) applyStatus {
+	m, v := d.requireOpenFailover(c.GetMaster(), c.GetEpoch())
 	if m == nil {
 		return v
 	}
@@ -243,24 +243,24 @@ func (d *draft) endFailover(c *raftlogv1.EndFailover) verdict {
 		return refuse(StaleEpoch, "the failover of %s with epoch %d cannot end with this outcome: switched is %t", m.Name, m.Failover.Epoch, m.Failover.Switched)
 	}
 	e := d.edit(m.Name)
-	d.close(e, c.GetOutcome(), clip(c.GetReason()), Loss{Kind: c.GetLoss().GetKind(), Bytes: c.GetLoss().GetBytes()})
-	return done()
+	d.closeFailover(e, c.GetOutcome(), truncateText(c.GetReason()), Loss{Kind: c.GetLoss().GetKind(), Bytes: c.GetLoss().GetBytes()})
+	return accept()
 }
 
-// openFailover finds the open failover of a master by its epoch.
-func (d *draft) openFailover(name string, epoch uint64) (*Master, verdict) {
-	m, v := d.master(name)
+// requireOpenFailover finds the open failover of a master by its epoch.
+func (d *draft) requireOpenFailover(name string, epoch uint64) (*Master, applyStatus) {
+	m, v := d.requireMaster(name)
 	if m != nil && (m.Failover == nil || m.Failover.Epoch != epoch) {
 		return nil, refuse(StaleEpoch, "no failover of %s with epoch %d is open", name, epoch)
 	}
 	return m, v
 }
 
-// close moves the open failover into the history, with what it has lost, where that is reported anew.
-func (d *draft) close(m *Master, outcome raftlogv1.FailoverOutcome, reason string, loss Loss) {
+// closeFailover moves the open failover into the history, with what it has lost, where that is reported anew.
+func (d *draft) closeFailover(m *Master, outcome raftlogv1.FailoverOutcome, reason string, loss Loss) {
 	f := *m.Failover
 	f.Outcome, f.EndReason, f.Loss = outcome, reason, d.lossAtEnd(&f, loss)
-	f.EndedIndex, f.EndedAtMs = d.index, d.head.GetProposedAtMs()
+	f.EndedIndex, f.EndedAtMs = d.index, d.header.GetProposedAtMs()
 	m.Failover = nil
 	kind := EventFailoverEnd
 	switch {
@@ -280,28 +280,28 @@ func appendSteps(steps, more []Step) []Step {
 
 func stepOf(p *raftlogv1.Step) Step {
 	return Step{
-		Name: p.GetName(), Instance: AddrOf(p.GetInstance()), AtMs: p.GetAtMs(), TookMs: p.GetTookMs(), Detail: clip(p.GetDetail()),
+		Name: p.GetName(), Instance: AddrOf(p.GetInstance()), AtMs: p.GetAtMs(), TookMs: p.GetTookMs(), Detail: truncateText(p.GetDetail()),
 	}
 }
 
 func candidateOf(p *raftlogv1.Candidate) Candidate {
 	return Candidate{
-		Addr: AddrOf(p.GetAddress()), Chosen: p.GetChosen(), Rejection: clip(p.GetRejection()), Detail: clip(p.GetDetail()),
+		Addr: AddrOf(p.GetAddress()), Chosen: p.GetChosen(), Rejection: truncateText(p.GetRejection()), Detail: truncateText(p.GetDetail()),
 		Offset: p.GetOffset(), Priority: int(p.GetPriority()), RunID: p.GetRunId(), AgeMs: p.GetAgeMs(),
-		BehindBytes: orUnknown(p.BehindBytes), BehindMs: orUnknown(p.BehindMs),
+		BehindBytes: measurementOf(p.BehindBytes), BehindMs: measurementOf(p.BehindMs),
 	}
 }
 
-// orUnknown is a measurement, -1 where there is none.
-func orUnknown(v *int64) int64 {
+// measurementOf is a measurement, -1 where there is none.
+func measurementOf(v *int64) int64 {
 	if v == nil {
 		return -1
 	}
 	return *v
 }
 
-// known is the inverse of orUnknown.
-func known(v int64) *int64 {
+// measurementProto is the inverse of orUnknown.
+func measurementProto(v int64) *int64 {
 	if v < 0 {
 		return nil
 	}

@@ -15,7 +15,7 @@ type Fence struct {
 }
 
 // refuseFenced refuses to remove a master whose instances still have the settings of the fence.
-func (m *Master) refuseFenced() verdict {
+func (m *Master) refuseFenced() applyStatus {
 	return refuse(Fenced, "master %s is fenced: once it is no longer monitored, it would reject writes as soon as it lost a replica; set its fence option to off first", m.Name)
 }
 
@@ -47,14 +47,14 @@ func (m *Master) findLimits(a Addr) (place int, known bool) {
 	return slices.BinarySearchFunc(m.OwnLimits, a, func(l InstanceLimits, a Addr) int { return l.Addr.Compare(a) })
 }
 
-// fence commits on which replicas the master's writes depend, and which settings instances had or have back. A replica is taken out only while most nodes
+// setFence commits on which replicas the master's writes depend, and which settings instances had or have back. A replica is taken out only while most nodes
 // reach the master. Otherwise it may be the replica that is to be promoted.
-func (d *draft) fence(c *raftlogv1.Fence) verdict {
-	m, v := d.masterAt(c.GetMaster(), c.GetGeneration())
+func (d *draft) setFence(c *raftlogv1.Fence) applyStatus {
+	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
 		return v
 	}
-	replicas, v := m.fencedReplicas(c)
+	replicas, v := m.checkFenceReplicas(c)
 	if v.code != OK {
 		return v
 	}
@@ -68,29 +68,29 @@ func (d *draft) fence(c *raftlogv1.Fence) verdict {
 	if !fence.Equal(m.Fence) {
 		e := d.edit(m.Name)
 		e.Fence = fence
-		d.emitOn(e, EventFence, e.Address, Event{Detail: fence.text()})
+		d.emitOn(e, EventFence, e.Address, Event{Detail: fence.describe()})
 	}
-	d.keepLimits(m, c)
-	return done()
+	d.updateOwnLimits(m, c)
+	return accept()
 }
 
-// fencedReplicas returns the replicas that a command names, in address order. It refuses others, and any during a failover.
-func (m *Master) fencedReplicas(c *raftlogv1.Fence) ([]Addr, verdict) {
+// checkFenceReplicas returns the replicas that a command names, in address order. It refuses others, and any during a failover.
+func (m *Master) checkFenceReplicas(c *raftlogv1.Fence) ([]Addr, applyStatus) {
 	if m.Failover != nil && !m.Failover.Switched {
 		return nil, refuse(InProgress, "a failover of %s is in progress (epoch %d)", m.Name, m.Failover.Epoch)
 	}
-	replicas := each(c.GetReplicas(), AddrOf)
+	replicas := mapSlice(c.GetReplicas(), AddrOf)
 	for _, a := range replicas {
 		if _, member := m.Instance(a); !member || a == m.Address {
 			return nil, refuse(BadCandidate, "%s is not a replica of %s", a, m.Name)
 		}
 	}
 	slices.SortFunc(replicas, Addr.Compare)
-	return slices.Compact(replicas), done()
+	return slices.Compact(replicas), accept()
 }
 
-// keepLimits records the settings that instances had before the cluster changed them, and drops the record of those that have them back.
-func (d *draft) keepLimits(m *Master, c *raftlogv1.Fence) {
+// updateOwnLimits records the settings that instances had before the cluster changed them, and drops the record of those that have them back.
+func (d *draft) updateOwnLimits(m *Master, c *raftlogv1.Fence) {
 	for _, f := range c.GetFound() {
 		own := limitsOf(f)
 		e := d.edit(m.Name)
@@ -98,7 +98,7 @@ func (d *draft) keepLimits(m *Master, c *raftlogv1.Fence) {
 			continue
 		}
 		if len(e.OwnLimits) >= maxInstances && d.s.level >= 9 {
-			e.dropLimits(func(a Addr) bool { return e.Record(a) == nil })
+			e.dropFirstLimits(func(a Addr) bool { return e.Record(a) == nil })
 		}
 		if i, _ := e.findLimits(own.Addr); len(e.OwnLimits) < maxInstances {
 			e.OwnLimits = slices.Insert(slices.Clone(e.OwnLimits), i, own)
@@ -129,8 +129,8 @@ func (d *draft) inheritLimits(m *Master) {
 	}
 }
 
-// dropLimits drops the record of the first instance for which gone holds.
-func (m *Master) dropLimits(gone func(Addr) bool) {
+// dropFirstLimits drops the record of the first instance for which gone holds.
+func (m *Master) dropFirstLimits(gone func(Addr) bool) {
 	if i := slices.IndexFunc(m.OwnLimits, func(l InstanceLimits) bool { return gone(l.Addr) }); i >= 0 {
 		m.OwnLimits = slices.Delete(slices.Clone(m.OwnLimits), i, i+1)
 	}
@@ -146,7 +146,7 @@ func (f *Fence) Equal(g *Fence) bool {
 	return (f == nil) == (g == nil) && (f == nil || slices.Equal(f.Replicas, g.Replicas))
 }
 
-func (f *Fence) text() string {
+func (f *Fence) describe() string {
 	if f == nil {
 		return "off"
 	}
@@ -165,14 +165,14 @@ func fenceRecord(f *Fence) *raftlogv1.Fence {
 	if f == nil {
 		return nil
 	}
-	return &raftlogv1.Fence{On: true, Replicas: each(f.Replicas, Addr.Proto)}
+	return &raftlogv1.Fence{On: true, Replicas: mapSlice(f.Replicas, Addr.Proto)}
 }
 
 func fenceOf(r *raftlogv1.Fence) *Fence {
 	if r == nil {
 		return nil
 	}
-	return &Fence{Replicas: each(r.GetReplicas(), AddrOf)}
+	return &Fence{Replicas: mapSlice(r.GetReplicas(), AddrOf)}
 }
 
 func (l InstanceLimits) record() *raftlogv1.WriteLimits {

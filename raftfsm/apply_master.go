@@ -18,30 +18,30 @@ func CheckName(name string) error {
 		return fmt.Errorf("master name %q: must be 1 to 128 bytes of UTF-8 text", name)
 	}
 	for _, r := range name {
-		if r <= ' ' || r >= 0x7f && r <= 0xa0 || r >= 0x2000 && r <= 0x200f && r != joiner || r == 0x2028 || r == 0x2029 || r == 0x3000 || r == 0xfeff {
+		if r <= ' ' || r >= 0x7f && r <= 0xa0 || r >= 0x2000 && r <= 0x200f && r != zeroWidthJoiner || r == 0x2028 || r == 0x2029 || r == 0x3000 || r == 0xfeff {
 			return fmt.Errorf("master name %q: spaces and control characters are not allowed", name)
 		}
 	}
 	return nil
 }
 
-func (d *draft) monitor(c *raftlogv1.Monitor) verdict {
+func (d *draft) monitor(c *raftlogv1.Monitor) applyStatus {
 	name := c.GetName()
 	if err := CheckName(name); err != nil {
 		return refuse(InvalidArgument, "%v", err)
 	}
-	addr, err := validAddr(c.GetAddress())
+	addr, err := checkedAddrOf(c.GetAddress())
 	if err != nil {
 		return refuse(InvalidArgument, "master %s: %v", name, err)
 	}
 	if m, ok := d.s.Master(name); ok {
-		return monitorAgain(m, addr, c)
+		return checkRepeatedMonitor(m, addr, c)
 	}
 	if _, removed := d.s.Tombstone(name); removed && c.GetSeed() {
 		return refuse(Removed, "master %s was removed; a configuration file cannot add it again, so use the monitor command", name)
 	}
 	if owner, taken := d.s.Owner(addr); taken {
-		return isTaken(addr, owner, name)
+		return refuseAddressTaken(addr, owner, name)
 	}
 	opts, err := DefaultOptions().With(c.GetOptions())
 	if err != nil {
@@ -50,19 +50,19 @@ func (d *draft) monitor(c *raftlogv1.Monitor) verdict {
 	if opts.Quorum < 1 {
 		return refuse(InvalidArgument, "master %s: the quorum must be 1 or greater", name)
 	}
-	if v := checkForeign(c); v.code != OK {
+	if v := checkImportedState(c); v.code != OK {
 		return v
 	}
 	m := &Master{
 		Name: name, Options: opts, Generation: d.index, Address: addr, Epoch: c.GetEpoch(), Unverified: c.GetUnverified(),
 		Instances: []Instance{{Addr: addr, SecondOffset: -1, Since: d.index}},
 	}
-	if reason := clip(c.GetPausedReason()); reason != "" {
+	if reason := truncateText(c.GetPausedReason()); reason != "" {
 		m.Pause = &Pause{
-			Actor: d.head.GetActor(), Reason: reason, SinceMs: d.head.GetProposedAtMs(), UntilMs: c.GetPausedUntilMs(),
+			Actor: d.header.GetActor(), Reason: reason, SinceMs: d.header.GetProposedAtMs(), UntilMs: c.GetPausedUntilMs(),
 		}
 	}
-	d.track(m)
+	d.markEdited(m)
 	d.s.tombstones, _, _ = d.s.tombstones.Delete([]byte(name))
 	d.emitOn(m, EventMonitor, addr, Event{Detail: "quorum " + strconv.Itoa(opts.Quorum)})
 	if m.Epoch > d.s.epoch {
@@ -73,15 +73,15 @@ func (d *draft) monitor(c *raftlogv1.Monitor) verdict {
 	for _, p := range c.GetReplicas() {
 		a := AddrOf(p)
 		if _, known := m.Instance(a); !known {
-			d.discover(m, Instance{Addr: a, Unconfirmed: true}, &raftlogv1.InstanceFacts{SecondOffset: -1})
+			d.addReplica(m, Instance{Addr: a, Unconfirmed: true}, &raftlogv1.InstanceFacts{SecondOffset: -1})
 		}
 	}
-	d.warnQuorum(m, c.GetSeed())
-	return done()
+	d.warnIfQuorumImpossible(m, c.GetSeed())
+	return accept()
 }
 
-// isTaken refuses an address to the master name, because another one has it.
-func isTaken(a Addr, owner *Master, name string) verdict {
+// refuseAddressTaken refuses an address to the master name, because another one has it.
+func refuseAddressTaken(a Addr, owner *Master, name string) applyStatus {
 	remedy := ""
 	if a != owner.Address {
 		remedy = fmt.Sprintf("; if a different Redis server runs there now, forget the replica %s first", a)
@@ -89,8 +89,8 @@ func isTaken(a Addr, owner *Master, name string) verdict {
 	return refuse(AddressTaken, "address %s belongs to master %s; master %s cannot also use it%s", a, owner.Name, name, remedy)
 }
 
-// checkForeign refuses what another control plane cannot have known of a master. Above its epoch there must be room to go on.
-func checkForeign(c *raftlogv1.Monitor) verdict {
+// checkImportedState refuses what another control plane cannot have known of a master. Above its epoch there must be room to go on.
+func checkImportedState(c *raftlogv1.Monitor) applyStatus {
 	if c.GetEpoch() > math.MaxInt64 {
 		return refuse(InvalidArgument, "master %s: epoch %d exceeds the maximum of %d", c.GetName(), c.GetEpoch(), math.MaxInt64)
 	}
@@ -98,17 +98,17 @@ func checkForeign(c *raftlogv1.Monitor) verdict {
 		return refuse(TooMany, "master %s: %d replicas exceed the limit of %d", c.GetName(), n, maxInstances-1)
 	}
 	for _, p := range c.GetReplicas() {
-		if _, err := validAddr(p); err != nil {
+		if _, err := checkedAddrOf(p); err != nil {
 			return refuse(InvalidArgument, "master %s: replica: %v", c.GetName(), err)
 		}
 	}
-	return done()
+	return accept()
 }
 
-// monitorAgain answers Monitor for a name that exists: fine where it asks for what is there already.
-func monitorAgain(m *Master, addr Addr, c *raftlogv1.Monitor) verdict {
+// checkRepeatedMonitor answers Monitor for a name that exists: fine where it asks for what is there already.
+func checkRepeatedMonitor(m *Master, addr Addr, c *raftlogv1.Monitor) applyStatus {
 	if c.GetSeed() {
-		return done()
+		return accept()
 	}
 	if _, member := m.Instance(addr); !member {
 		return refuse(DuplicateName, "master %s is already monitored at %s; %s is neither that master nor one of its replicas", m.Name, m.Address, addr)
@@ -120,19 +120,19 @@ func monitorAgain(m *Master, addr Addr, c *raftlogv1.Monitor) verdict {
 	if !opts.Equal(m.Options) {
 		return refuse(DuplicateName, "master %s is already monitored with different options; use the set command to change them", m.Name)
 	}
-	return done()
+	return accept()
 }
 
-func (d *draft) remove(c *raftlogv1.Remove) verdict {
-	m, v := d.master(c.GetName())
+func (d *draft) remove(c *raftlogv1.Remove) applyStatus {
+	m, v := d.requireMaster(c.GetName())
 	if m == nil {
 		return v
 	}
 	if m.Options.Fence {
 		return m.refuseFenced()
 	}
-	d.s.disown(m)
-	d.s.dismiss(m)
+	d.s.unindexInstances(m)
+	d.s.deleteMaster(m)
 	d.addTombstone(m.Name)
 	d.s.archive = d.s.archive.withoutMaster(m, d.s.level)
 	d.changed = true
@@ -144,7 +144,7 @@ func (d *draft) remove(c *raftlogv1.Remove) verdict {
 		d.emitOn(m, kind, m.Address, Event{Epoch: m.Failover.Epoch, Detail: "removed"})
 	}
 	d.emitOn(m, EventUnmonitor, m.Address, Event{})
-	return done()
+	return accept()
 }
 
 // maxTombstones is how many names are kept that were removed by hand: as many as there may be masters.
@@ -154,7 +154,7 @@ const maxTombstones = 10_000
 // first is forgotten.
 func (d *draft) addTombstone(name string) {
 	d.s.tombstones = insert(d.s.tombstones, name, d.index)
-	d.note(name)
+	d.recordChange(name)
 	if d.s.level < 9 || d.s.tombstones.Len() <= maxTombstones {
 		return
 	}
@@ -169,8 +169,8 @@ func (d *draft) addTombstone(name string) {
 	d.s.tombstones, _, _ = d.s.tombstones.Delete(first)
 }
 
-func (d *draft) set(c *raftlogv1.Set) verdict {
-	m, v := d.master(c.GetName())
+func (d *draft) setOptions(c *raftlogv1.Set) applyStatus {
+	m, v := d.requireMaster(c.GetName())
 	if m == nil {
 		return v
 	}
@@ -182,17 +182,17 @@ func (d *draft) set(c *raftlogv1.Set) verdict {
 		return refuse(InvalidArgument, "master %s: %v", m.Name, err)
 	}
 	if d.s.level >= 5 {
-		opts = opts.withFormer(m.Options, c.GetKeepFormerLogin())
+		opts = opts.withFormerCredentials(m.Options, c.GetKeepFormerLogin())
 	} else if opts.AuthPass != m.Options.AuthPass && opts.FormerAuthPass == m.Options.FormerAuthPass {
 		opts.FormerAuthPass = m.Options.AuthPass
 	}
 	if opts.Equal(m.Options) {
-		return done()
+		return accept()
 	}
 	e := d.edit(m.Name)
 	e.Options = opts
 	for _, v := range c.GetOptions() {
-		d.emitOn(e, EventSet, e.Address, Event{Detail: optionText(v)})
+		d.emitOn(e, EventSet, e.Address, Event{Detail: optionEventDetail(v)})
 	}
 	if !opts.Quarantine {
 		d.endQuarantines(e)
@@ -200,20 +200,20 @@ func (d *draft) set(c *raftlogv1.Set) verdict {
 	if !opts.sameDetection(m.Options) {
 		d.newGeneration(e)
 	}
-	d.recount(e)
-	d.warnQuorum(e, false)
-	return done()
+	d.updateODown(e)
+	d.warnIfQuorumImpossible(e, false)
+	return accept()
 }
 
-func optionText(v *raftlogv1.OptionValue) string {
+func optionEventDetail(v *raftlogv1.OptionValue) string {
 	if opt, ok := LookupOption(v.GetName()); ok && opt.Secret {
 		return opt.Name + " " + secretMask
 	}
 	return strings.ToLower(v.GetName()) + " " + v.GetValue()
 }
 
-// warnQuorum says on the record that a quorum can never be reached. Seeds come while a cluster still grows.
-func (d *draft) warnQuorum(m *Master, seed bool) {
+// warnIfQuorumImpossible says on the record that a quorum can never be reached. Seeds come while a cluster still grows.
+func (d *draft) warnIfQuorumImpossible(m *Master, seed bool) {
 	if voters := d.s.Voters(); !seed && m.Options.Quorum > voters {
 		d.emitOn(m, EventQuorumImpossible, m.Address, Event{Detail: quorumText(voters, m.Options.Quorum)})
 	}
@@ -227,7 +227,7 @@ func (d *draft) newGeneration(m *Master) {
 	m.Votes = nil
 }
 
-func (d *draft) reset(c *raftlogv1.Reset) verdict {
+func (d *draft) reset(c *raftlogv1.Reset) applyStatus {
 	n := 0
 	for m := range d.s.Masters() {
 		if !Glob(c.GetPattern(), m.Name) {
@@ -242,13 +242,13 @@ func (d *draft) reset(c *raftlogv1.Reset) verdict {
 		}
 		e.Conflicts = nil
 		d.emitOn(e, EventReset, e.Address, Event{})
-		d.recount(e)
+		d.updateODown(e)
 	}
-	return verdict{detail: strconv.Itoa(n)}
+	return applyStatus{detail: strconv.Itoa(n)}
 }
 
-func (d *draft) forget(c *raftlogv1.Forget) verdict {
-	m, v := d.master(c.GetName())
+func (d *draft) forget(c *raftlogv1.Forget) applyStatus {
+	m, v := d.requireMaster(c.GetName())
 	if m == nil {
 		return v
 	}
@@ -260,48 +260,48 @@ func (d *draft) forget(c *raftlogv1.Forget) verdict {
 		return refuse(InProgress, "%s is being promoted in a failover of %s (epoch %d)", a, m.Name, m.Failover.Epoch)
 	}
 	if _, ok := m.Instance(a); !ok {
-		return done()
+		return accept()
 	}
 	e := d.edit(m.Name)
-	d.drop(e, a, "")
+	d.dropInstance(e, a, "")
 	if d.s.level >= 9 {
-		d.reopen(e)
+		d.clearResolvedConflicts(e)
 	}
-	return done()
+	return accept()
 }
 
-// drop takes an instance out of the group, with the verdicts against it. The settings that it had before the fence are kept of a former master alone: the
+// dropInstance takes an instance out of the group, with the verdicts against it. The settings that it had before the fence are kept of a former master alone: the
 // fence changes those of no other.
-func (d *draft) drop(m *Master, a Addr, why string) {
+func (d *draft) dropInstance(m *Master, a Addr, why string) {
 	d.emitOn(m, EventForget, a, Event{Detail: why}) // while it is known what clients are given for it
-	if d.s.level >= 9 && m.Record(a).Role != RoleMaster && !m.wasMoved(a) {
-		m.dropLimits(func(b Addr) bool { return a == b })
+	if d.s.level >= 9 && m.Record(a).Role != RoleMaster && !m.wasInSwitch(a) {
+		m.dropFirstLimits(func(b Addr) bool { return a == b })
 	}
 	m.Instances = slices.DeleteFunc(slices.Clone(m.Instances), func(in Instance) bool { return in.Addr == a })
 	m.Votes = slices.DeleteFunc(slices.Clone(m.Votes), func(v Vote) bool { return v.Instance == a })
 	m.Fence = m.Fence.without(a)
 }
 
-func (d *draft) pause(c *raftlogv1.Pause) verdict {
-	m, v := d.master(c.GetName())
+func (d *draft) pause(c *raftlogv1.Pause) applyStatus {
+	m, v := d.requireMaster(c.GetName())
 	if m == nil {
 		return v
 	}
-	p := Pause{Actor: d.head.GetActor(), Reason: clip(c.GetReason()), SinceMs: d.head.GetProposedAtMs(), UntilMs: c.GetUntilMs()}
+	p := Pause{Actor: d.header.GetActor(), Reason: truncateText(c.GetReason()), SinceMs: d.header.GetProposedAtMs(), UntilMs: c.GetUntilMs()}
 	if was := m.Pause; was != nil {
 		p.SinceMs = was.SinceMs
 		if p == *was {
-			return done()
+			return accept()
 		}
 	}
 	e := d.edit(m.Name)
 	e.Pause = &p
 	d.emitOn(e, EventPause, e.Address, Event{Detail: p.Reason})
-	return done()
+	return accept()
 }
 
-func (d *draft) resume(c *raftlogv1.Resume) verdict {
-	m, v := d.master(c.GetName())
+func (d *draft) resume(c *raftlogv1.Resume) applyStatus {
+	m, v := d.requireMaster(c.GetName())
 	if m == nil {
 		return v
 	}
@@ -322,57 +322,57 @@ func (d *draft) resume(c *raftlogv1.Resume) verdict {
 	case moves && m.Failover != nil && !m.Failover.Switched:
 		return refuse(InProgress, "a failover of %s is in progress (epoch %d)", m.Name, m.Failover.Epoch)
 	case m.Pause == nil && m.Hold == nil && !moves:
-		return done()
+		return accept()
 	}
 	e := d.edit(m.Name)
 	e.Enforce = (c.GetEnforce() || !to.IsZero() && d.s.level >= 5) && m.Hold != nil
 	e.Pause, e.Hold = nil, nil
 	if m.Resting() {
-		d.emitOn(e, EventResume, e.Address, Event{Detail: clip(c.GetOverridden())})
+		d.emitOn(e, EventResume, e.Address, Event{Detail: truncateText(c.GetOverridden())})
 	}
 	if moves {
-		d.moveTo(e, to, "adopted by hand")
+		d.adoptMaster(e, to, "adopted by hand")
 	}
 	if (moves || e.Enforce) && d.s.level >= QuarantineLevel {
 		d.waiveOthers(e, m)
 	}
-	return done()
+	return accept()
 }
 
-// confirm records that the instances of a group were seen to be as committed, which ends a restore or an order to enforce the state. Of a group that
+// confirmTopology records that the instances of a group were seen to be as committed, which ends a restore or an order to enforce the state. Of a group that
 // nobody had seen yet, it records what was found.
-func (d *draft) confirm(c *raftlogv1.Settle) verdict {
-	m, v := d.masterAt(c.GetName(), c.GetGeneration())
+func (d *draft) confirmTopology(c *raftlogv1.Settle) applyStatus {
+	m, v := d.requireMasterAt(c.GetName(), c.GetGeneration())
 	if m == nil {
 		return v
 	}
 	if m.Unverified {
-		return d.verify(m, c)
+		return d.verifyMaster(m, c)
 	}
 	if m.Enforce || m.Restored {
 		e := d.edit(m.Name)
 		e.Enforce, e.Restored = false, false
 	}
-	return done()
+	return accept()
 }
 
-func (d *draft) hold(c *raftlogv1.Hold) verdict {
-	m, v := d.masterAt(c.GetName(), c.GetGeneration())
+func (d *draft) hold(c *raftlogv1.Hold) applyStatus {
+	m, v := d.requireMasterAt(c.GetName(), c.GetGeneration())
 	if m == nil {
 		return v
 	}
 	if m.Hold != nil {
-		return done()
+		return accept()
 	}
 	e := d.edit(m.Name)
-	e.Hold = &Pause{Actor: d.head.GetActor(), Reason: clip(c.GetReason()), SinceMs: d.head.GetProposedAtMs(), EmptyMaster: c.GetEmptyMaster()}
+	e.Hold = &Pause{Actor: d.header.GetActor(), Reason: truncateText(c.GetReason()), SinceMs: d.header.GetProposedAtMs(), EmptyMaster: c.GetEmptyMaster()}
 	e.Enforce = false
 	d.emitOn(e, EventHold, e.Address, Event{Detail: e.Hold.Reason})
-	return done()
+	return accept()
 }
 
-func (d *draft) adopt(c *raftlogv1.Adopt) verdict {
-	m, v := d.masterAt(c.GetMaster(), c.GetGeneration())
+func (d *draft) adopt(c *raftlogv1.Adopt) applyStatus {
+	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
 		return v
 	}
@@ -385,21 +385,21 @@ func (d *draft) adopt(c *raftlogv1.Adopt) verdict {
 	case !member:
 		return refuse(NotFound, "%s is not an instance of master %s", to, m.Name)
 	case to == m.Address:
-		return done()
+		return accept()
 	case m.Quarantined(to):
 		return refuse(BadCandidate, "%s is quarantined", to)
 	case d.s.level >= 2 && d.s.DownVotes(m, to) >= m.Options.Quorum:
 		return refuse(BadCandidate, "%s is considered down by %d nodes", to, d.s.DownVotes(m, to))
 	}
-	d.moveTo(d.edit(m.Name), to, clip(c.GetReason()))
-	return done()
+	d.adoptMaster(d.edit(m.Name), to, truncateText(c.GetReason()))
+	return accept()
 }
 
-// moveTo commits another member as master, outside a failover, under an epoch of its own.
-func (d *draft) moveTo(m *Master, to Addr, reason string) {
+// adoptMaster commits another member as master, outside a failover, under an epoch of its own.
+func (d *draft) adoptMaster(m *Master, to Addr, reason string) {
 	from := m.Address
 	if m.Failover != nil {
-		d.close(m, raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_OVERTAKEN, reason, Loss{})
+		d.closeFailover(m, raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_OVERTAKEN, reason, Loss{})
 	}
 	d.s.epoch++
 	m.Epoch = d.s.epoch
@@ -407,16 +407,16 @@ func (d *draft) moveTo(m *Master, to Addr, reason string) {
 		d.emitOn(m, EventNewEpoch, m.Address, Event{Epoch: m.Epoch})
 	}
 	d.emitOn(m, EventAdopt, to, Event{Epoch: m.Epoch, Detail: reason})
-	d.install(m, from, to)
+	d.installMaster(m, from, to)
 	m.Enforce = d.s.level >= 5 // the master until now may still say that it is one
 }
 
-// install makes to the committed master and announces it the way clients expect: the switch, then each replica anew.
-func (d *draft) install(m *Master, from, to Addr) {
+// installMaster makes to the committed master and announces it the way clients expect: the switch, then each replica anew.
+func (d *draft) installMaster(m *Master, from, to Addr) {
 	for _, a := range []Addr{from, to} {
 		if in, known := m.Instance(a); known && d.s.level >= 5 {
 			in.RoleBefore = RoleUnknown
-			d.put(m, in)
+			d.putInstance(m, in)
 		}
 	}
 	d.voidWaivers(m)
@@ -424,10 +424,10 @@ func (d *draft) install(m *Master, from, to Addr) {
 	m.ODown, m.ODownAtMs = 0, 0
 	m.Enforce, m.Restored, m.Unverified = false, false, false
 	if in, _ := m.Instance(to); in.Maintenance != nil {
-		d.over(m, in)
+		d.clearMaintenance(m, in)
 	}
 	if in, _ := m.Instance(to); in.Quarantine != nil {
-		d.release(m, in, WaiverNone, "it was promoted")
+		d.clearQuarantine(m, in, WaiverNone, "it was promoted")
 		d.waiveOthers(m, m)
 	}
 	d.newGeneration(m)

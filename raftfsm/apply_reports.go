@@ -8,9 +8,9 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// report takes a node's difference. Entries of it that the group has outgrown are passed over: the node sees in the state
+// applyReport takes a node's difference. Entries of it that the group has outgrown are passed over: the node sees in the state
 // that they are missing and judges anew.
-func (d *draft) report(c *raftlogv1.Report) verdict {
+func (d *draft) applyReport(c *raftlogv1.Report) applyStatus {
 	n, ok := d.s.Node(c.GetNode())
 	if !ok {
 		return refuse(UnknownNode, "node %s is not registered", c.GetNode())
@@ -18,33 +18,33 @@ func (d *draft) report(c *raftlogv1.Report) verdict {
 	if n.ReportBase != c.GetBase() {
 		return refuse(StaleBase, "node %s reports on base %d; its last report is %d", n.NodeID, c.GetBase(), n.ReportBase)
 	}
-	d.rebase(n)
+	d.advanceReportBase(n)
 	for _, v := range c.GetUp() {
-		if m := d.judged(v); m != nil {
-			d.takeBack(m, n.RaftID, AddrOf(v.GetInstance()))
+		if m := d.editMasterOfVerdict(v); m != nil {
+			d.withdrawVote(m, n.RaftID, AddrOf(v.GetInstance()))
 		}
 	}
 	for _, v := range c.GetDown() {
-		if m := d.judged(v); m != nil {
-			d.holdDown(m, n.RaftID, v)
+		if m := d.editMasterOfVerdict(v); m != nil {
+			d.recordVote(m, n.RaftID, v)
 		}
 	}
-	for _, name := range d.order {
-		d.recount(d.edited[name])
+	for _, name := range d.editOrder {
+		d.updateODown(d.edited[name])
 	}
-	return done()
+	return accept()
 }
 
-// rebase makes this entry the base of the node's next report.
-func (d *draft) rebase(n *Node) {
+// advanceReportBase makes this entry the base of the node's next report.
+func (d *draft) advanceReportBase(n *Node) {
 	next := *n
 	next.ReportBase = d.index
 	d.s.nodes = insert(d.s.nodes, n.RaftID, &next)
 	d.changed = true
 }
 
-// judged finds the master that a verdict is about; nil where it was judged under another generation or of no instance here.
-func (d *draft) judged(v *raftlogv1.Verdict) *Master {
+// editMasterOfVerdict finds the master that a verdict is about; nil where it was judged under another generation or of no instance here.
+func (d *draft) editMasterOfVerdict(v *raftlogv1.Verdict) *Master {
 	m, ok := d.s.Master(v.GetMaster())
 	if !ok || m.Generation != v.GetGeneration() {
 		return nil
@@ -55,7 +55,7 @@ func (d *draft) judged(v *raftlogv1.Verdict) *Master {
 	return d.edit(m.Name)
 }
 
-func (d *draft) takeBack(m *Master, node string, a Addr) {
+func (d *draft) withdrawVote(m *Master, node string, a Addr) {
 	i := slices.IndexFunc(m.Votes, func(v Vote) bool { return v.Node == node && v.Instance == a })
 	if i < 0 {
 		return
@@ -68,11 +68,11 @@ func (d *draft) takeBack(m *Master, node string, a Addr) {
 	d.emitOn(m, kind, a, Event{Node: node})
 }
 
-func (d *draft) holdDown(m *Master, node string, v *raftlogv1.Verdict) {
+func (d *draft) recordVote(m *Master, node string, v *raftlogv1.Verdict) {
 	a := AddrOf(v.GetInstance())
 	vote := Vote{
 		Instance: a, Node: node, Cause: v.GetCause(), SinceMs: v.GetSinceMs(),
-		ReportedAtMs: d.head.GetProposedAtMs(), Index: d.index,
+		ReportedAtMs: d.header.GetProposedAtMs(), Index: d.index,
 	}
 	votes := slices.Clone(m.Votes)
 	i, found := slices.BinarySearchFunc(votes, vote, compareVotes)
@@ -85,7 +85,7 @@ func (d *draft) holdDown(m *Master, node string, v *raftlogv1.Verdict) {
 		m.Votes = votes
 		return
 	case found:
-		d.takeBack(m, node, a)
+		d.withdrawVote(m, node, a)
 		votes = slices.Insert(slices.Clone(m.Votes), i, vote)
 	default:
 		votes = slices.Insert(votes, i, vote)
@@ -102,7 +102,7 @@ func compareVotes(a, b Vote) int {
 	return cmp.Or(a.Instance.Compare(b.Instance), strings.Compare(a.Node, b.Node))
 }
 
-func (d *draft) expireReports(c *raftlogv1.ExpireReports) verdict {
+func (d *draft) expireReports(c *raftlogv1.ExpireReports) applyStatus {
 	n, ok := d.s.Node(c.GetNode())
 	if !ok {
 		return refuse(UnknownNode, "node %s is not registered", c.GetNode())
@@ -110,7 +110,7 @@ func (d *draft) expireReports(c *raftlogv1.ExpireReports) verdict {
 	if n.ReportBase != c.GetBase() {
 		return refuse(StaleBase, "node %s has sent a newer report", n.NodeID)
 	}
-	d.rebase(n)
+	d.advanceReportBase(n)
 	for m := range d.s.MastersWithVotes() {
 		if !slices.ContainsFunc(m.Votes, func(v Vote) bool { return v.Node == n.RaftID }) {
 			continue
@@ -118,20 +118,20 @@ func (d *draft) expireReports(c *raftlogv1.ExpireReports) verdict {
 		e := d.edit(m.Name)
 		e.Votes = slices.DeleteFunc(slices.Clone(e.Votes), func(v Vote) bool { return v.Node == n.RaftID })
 		d.emitOn(e, EventReportsExpired, e.Address, Event{Node: n.RaftID})
-		d.recount(e)
+		d.updateODown(e)
 	}
-	return done()
+	return accept()
 }
 
-// recount decides objective down: as many voters as the quorum hold the committed master down. That the entry committed
+// updateODown decides objective down: as many voters as the quorum hold the committed master down. That the entry committed
 // implies a majority of the cluster.
-func (d *draft) recount(m *Master) {
-	d.reopen(m)
+func (d *draft) updateODown(m *Master) {
+	d.clearResolvedConflicts(m)
 	votes := d.s.DownVotes(m, m.Address)
 	down := votes >= m.Options.Quorum
 	switch {
 	case down && m.ODown == 0:
-		m.ODown, m.ODownAtMs = d.index, d.head.GetProposedAtMs()
+		m.ODown, m.ODownAtMs = d.index, d.header.GetProposedAtMs()
 		d.emitOn(m, EventODown, m.Address, Event{Detail: quorumText(votes, m.Options.Quorum)})
 	case !down && m.ODown != 0:
 		m.ODown, m.ODownAtMs = 0, 0
@@ -139,15 +139,15 @@ func (d *draft) recount(m *Master) {
 	}
 }
 
-// reopen forgets that addresses are other addresses of this group's instances once one of those is held down: its process may
+// clearResolvedConflicts forgets that addresses are other addresses of this group's instances once one of those is held down: its process may
 // have moved to one of them. From level 9 on only what is down, or has left, gives up its other addresses, and those wait no more for which there is room.
-func (d *draft) reopen(m *Master) {
+func (d *draft) clearResolvedConflicts(m *Master) {
 	own := func(c Conflict) bool { return c.Other == m.Name }
 	if !slices.ContainsFunc(m.Conflicts, own) {
 		return
 	}
 	if d.s.level >= 9 {
-		m.Conflicts = slices.DeleteFunc(slices.Clone(m.Conflicts), func(c Conflict) bool { return own(c) && d.mayJoin(m, c) })
+		m.Conflicts = slices.DeleteFunc(slices.Clone(m.Conflicts), func(c Conflict) bool { return own(c) && d.conflictResolved(m, c) })
 		return
 	}
 	for _, in := range m.Replicas() {
@@ -158,10 +158,10 @@ func (d *draft) reopen(m *Master) {
 	}
 }
 
-// mayJoin reports whether the reason is gone why an address that no other group has did not join.
-func (d *draft) mayJoin(m *Master, c Conflict) bool {
+// conflictResolved reports whether the reason is gone why an address that no other group has did not join.
+func (d *draft) conflictResolved(m *Master, c Conflict) bool {
 	if c.Of.IsZero() {
-		_, down := d.s.longestDown(m)
+		_, down := d.s.longestDownReplica(m)
 		return down || len(m.Instances) < maxInstances
 	}
 	return m.Record(c.Of) == nil || c.Of != m.Address && d.s.DownVotes(m, c.Of) >= m.Options.Quorum

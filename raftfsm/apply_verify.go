@@ -2,18 +2,18 @@ package raftfsm
 
 import raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 
-// verify commits where the master of an unverified group was found. What was known at another address is dropped: the master lists those that are its replicas.
-func (d *draft) verify(m *Master, c *raftlogv1.Settle) verdict {
+// verifyMaster commits where the master of an unverified group was found. What was known at another address is dropped: the master lists those that are its replicas.
+func (d *draft) verifyMaster(m *Master, c *raftlogv1.Settle) applyStatus {
 	to := m.Address
 	if c.GetFound() != nil {
-		a, err := validAddr(c.GetFound())
+		a, err := checkedAddrOf(c.GetFound())
 		if err != nil {
 			return refuse(InvalidArgument, "master %s: %v", m.Name, err)
 		}
 		to = a
 	}
 	if owner, taken := d.s.Owner(to); taken && owner.Name != m.Name {
-		return isTaken(to, owner, m.Name)
+		return refuseAddressTaken(to, owner, m.Name)
 	}
 	if m.Failover != nil && !m.Failover.Switched {
 		return refuse(InProgress, "a failover of %s is in progress (epoch %d)", m.Name, m.Failover.Epoch)
@@ -23,11 +23,11 @@ func (d *draft) verify(m *Master, c *raftlogv1.Settle) verdict {
 	if to != m.Address {
 		e.Instances = []Instance{{Addr: to, SecondOffset: -1, Since: d.index}}
 		e.Conflicts = nil
-		d.install(e, m.Address, to)
+		d.installMaster(e, m.Address, to)
 	}
-	if reason := clip(c.GetPausedReason()); reason != "" && e.Pause == nil {
-		e.Pause = &Pause{Actor: d.head.GetActor(), Reason: reason, SinceMs: d.head.GetProposedAtMs()}
+	if reason := truncateText(c.GetPausedReason()); reason != "" && e.Pause == nil {
+		e.Pause = &Pause{Actor: d.header.GetActor(), Reason: reason, SinceMs: d.header.GetProposedAtMs()}
 		d.emitOn(e, EventPause, e.Address, Event{Detail: reason})
 	}
-	return done()
+	return accept()
 }

@@ -19,11 +19,11 @@ type archive struct {
 	droppable *iradix.Tree[struct{}]
 }
 
-// archiveName is where the name begins in a key of the archive.
-const archiveName = 16
+// archiveKeyNameOffset is where the name begins in a key of the archive.
+const archiveKeyNameOffset = 16
 
 func archiveKey(name string, f *Failover) []byte {
-	key := binary.BigEndian.AppendUint64(make([]byte, 0, archiveName+len(name)), f.EndedIndex)
+	key := binary.BigEndian.AppendUint64(make([]byte, 0, archiveKeyNameOffset+len(name)), f.EndedIndex)
 	return append(binary.BigEndian.AppendUint64(key, f.Epoch), name...)
 }
 
@@ -74,7 +74,7 @@ func (d *draft) dropOldHistory() {
 		if !ok {
 			return
 		}
-		e := d.edit(string(key[archiveName:]))
+		e := d.edit(string(key[archiveKeyNameOffset:]))
 		before := e.History
 		e.History = slices.Clone(before[1:])
 		d.s.archive = d.s.archive.replaceDroppable(e.Name, before, e.History)
@@ -102,13 +102,13 @@ func (f *Failover) size(level uint32) int {
 		n += 64 + len(s.Detail)
 	}
 	if level >= 3 {
-		n += f.names()
+		n += f.nameBytes()
 	}
 	return n
 }
 
-// names returns how many bytes the names and codes of a record take.
-func (f *Failover) names() int {
+// nameBytes returns how many bytes the names and codes of a record take.
+func (f *Failover) nameBytes() int {
 	n := len(f.OperationID) + len(f.From.Host) + len(f.To.Host) + len(f.Leader) + len(f.OldReplID) + len(f.Actor)
 	for _, v := range f.Votes {
 		n += len(v.Instance.Host) + len(v.Node)

@@ -23,7 +23,7 @@ const backupMagic = "sentineld backup 1\n"
 // 10,000 masters of three instances take 9 MB, and 2 MB of the entry.
 const (
 	MaxBackupBytes  = 64 << 20
-	maxMasters      = 32 << 20
+	maxMastersBytes = 32 << 20
 	MaxRestoreBytes = 8 << 20
 )
 
@@ -122,7 +122,7 @@ func packMasters(records []*raftlogv1.MasterRecord) ([]byte, error) {
 	}
 	w := &recordWriter{w: bufio.NewWriter(z)}
 	for _, r := range records {
-		w.put(r)
+		w.writeMessage(r)
 	}
 	err = errors.Join(w.err, w.w.Flush(), z.Close())
 	return out.Bytes(), err
@@ -130,15 +130,15 @@ func packMasters(records []*raftlogv1.MasterRecord) ([]byte, error) {
 
 // unpackMasters is the inverse of packMasters.
 func unpackMasters(data []byte) ([]*raftlogv1.MasterRecord, error) {
-	limited := &io.LimitedReader{R: flate.NewReader(bytes.NewReader(data)), N: maxMasters}
+	limited := &io.LimitedReader{R: flate.NewReader(bytes.NewReader(data)), N: maxMastersBytes}
 	in := bufio.NewReader(limited)
 	var out []*raftlogv1.MasterRecord
 	for {
 		r := &raftlogv1.MasterRecord{}
-		err := protodelim.UnmarshalOptions{MaxSize: maxRecord}.UnmarshalFrom(in, r)
+		err := protodelim.UnmarshalOptions{MaxSize: maxRecordBytes}.UnmarshalFrom(in, r)
 		switch {
 		case limited.N == 0:
-			return nil, fmt.Errorf("its masters section is larger than %d bytes", maxMasters)
+			return nil, fmt.Errorf("its masters section is larger than %d bytes", maxMastersBytes)
 		case errors.Is(err, io.EOF):
 			return out, nil
 		case err != nil:

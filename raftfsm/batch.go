@@ -10,12 +10,12 @@ import (
 // Batch applies entries one after the other; each has the effect that [Apply] describes. No entry reads the events or the list of changes, so that
 // the batch collects them and adds them to the state when [Batch.State] is called. For many entries that costs a fraction of adding them one by one.
 type Batch struct {
-	s         *State // without what is collected
-	collected collected
+	s       *State // without what is collected
+	pending pendingOutput
 }
 
-// collected are the events and changes that are not in the state yet.
-type collected struct {
+// pendingOutput are the events and changes that are not in the state yet.
+type pendingOutput struct {
 	events  []Event
 	changes []change
 }
@@ -37,7 +37,7 @@ func (b *Batch) Apply(index uint64, c *raftlogv1.Command) Result {
 		b.s = &refused
 		return res
 	}
-	b.take(d)
+	b.commitDraft(d)
 	res.Changed = d.changed
 	return res
 }
@@ -51,36 +51,36 @@ func (b *Batch) ApplyServersAt(index uint64, atMs int64, servers []Server) {
 	d := newDraft(b.s, index, &raftlogv1.Header{ProposedAtMs: atMs})
 	d.s.servers = slices.Clone(servers)
 	slices.SortFunc(d.s.servers, func(a, b Server) int { return strings.Compare(a.ID, b.ID) })
-	d.dropNodes(servers)
+	d.dropNonMembers(servers)
 	for m := range b.s.MastersWithVotes() {
 		e := d.edit(m.Name)
 		e.Votes = slices.DeleteFunc(slices.Clone(e.Votes), func(v Vote) bool {
 			return !slices.ContainsFunc(servers, func(s Server) bool { return s.ID == v.Node })
 		})
-		d.recount(e)
+		d.updateODown(e)
 	}
-	b.take(d)
+	b.commitDraft(d)
 }
 
-// take makes a draft the state of the batch.
-func (b *Batch) take(d *draft) {
+// commitDraft makes a draft the state of the batch.
+func (b *Batch) commitDraft(d *draft) {
 	d.commit()
 	b.s = d.s
-	b.collected.events = append(b.collected.events, d.collected.events...)
-	b.collected.changes = append(b.collected.changes, d.collected.changes...)
-	if len(b.collected.events) > RingSize {
+	b.pending.events = append(b.pending.events, d.pending.events...)
+	b.pending.changes = append(b.pending.changes, d.pending.changes...)
+	if len(b.pending.events) > RingSize {
 		b.State() // the state keeps no more events than these
 	}
 }
 
 // State returns the state after the last entry.
 func (b *Batch) State() *State {
-	if len(b.collected.events)+len(b.collected.changes) == 0 {
+	if len(b.pending.events)+len(b.pending.changes) == 0 {
 		return b.s
 	}
 	whole := *b.s
-	whole.changes = whole.noted(b.collected.changes)
-	whole.events = whole.events.with(b.collected.events)
-	b.s, b.collected = &whole, collected{}
+	whole.changes = whole.changesWith(b.pending.changes)
+	whole.events = whole.events.with(b.pending.events)
+	b.s, b.pending = &whole, pendingOutput{}
 	return b.s
 }

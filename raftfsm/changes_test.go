@@ -31,8 +31,8 @@ func TestChangedSinceListsEachNameAtItsLastChange(t *testing.T) {
 			last[name] = revision
 			changes = append(changes, change{name, revision})
 		}
-		next.changes = next.noted(changes)
-		s.noted([]change{{"of another future", revision}})
+		next.changes = next.changesWith(changes)
+		s.changesWith([]change{{"of another future", revision}})
 		if got := slices.Collect(before.ChangedSince(0)); !slices.Equal(got, was) {
 			t.Fatalf("an older state lists %v, and before %v", got, was)
 		}

@@ -36,8 +36,8 @@ func (c chunks[T]) with(items ...T) chunks[T] {
 	return chunks[T]{append(list, last), c.size + len(items)}
 }
 
-// cut returns the list without its n oldest items.
-func (c chunks[T]) cut(n int) chunks[T] {
+// withoutOldest returns the list without its n oldest items.
+func (c chunks[T]) withoutOldest(n int) chunks[T] {
 	list, size := c.list, c.size-n
 	for n > 0 && n >= len(list[0]) {
 		list, n = list[1:], n-len(list[0])

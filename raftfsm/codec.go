@@ -15,7 +15,7 @@ var ErrTooNew = errors.New("written at a newer feature level")
 // Encode gives the log entry of a command. It refuses what Decode would not understand, and what a node of the command's
 // level would misunderstand.
 func Encode(c *raftlogv1.Command) ([]byte, error) {
-	if err := understood(c); err != nil {
+	if err := checkSupported(c); err != nil {
 		return nil, err
 	}
 	if need, feature := featureOf(c); c.GetHeader().GetLevel() < need {
@@ -34,13 +34,13 @@ func Decode(data []byte) (*raftlogv1.Command, error) {
 	if err := proto.Unmarshal(data, c); err != nil {
 		return nil, fmt.Errorf("entry of %d bytes is not a command: %w", len(data), err)
 	}
-	if err := understood(c); err != nil {
+	if err := checkSupported(c); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
-func understood(c *raftlogv1.Command) error {
+func checkSupported(c *raftlogv1.Command) error {
 	switch {
 	case c.GetHeader() == nil:
 		return errors.New("command without a header")

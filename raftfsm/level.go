@@ -37,7 +37,7 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 		return 4, "draining a node"
 	case *raftlogv1.Command_Monitor:
 		switch level, feature = levelOfOptions(op.Monitor.GetOptions()); {
-		case strings.ContainsRune(op.Monitor.GetName(), joiner):
+		case strings.ContainsRune(op.Monitor.GetName(), zeroWidthJoiner):
 			return 10, "a name that contains a multi-part emoji"
 		case op.Monitor.GetUnverified():
 			return 9, "monitoring a master that has not been verified yet"
@@ -77,7 +77,7 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 		if op.BeginFailover.GetLostRunId() != "" {
 			return 6, "the failover of a master that lost its data"
 		}
-		if op.BeginFailover.GetKind() == KindPlanned || op.BeginFailover.GetMaxWaitMs() != 0 || measured(op.BeginFailover) {
+		if op.BeginFailover.GetKind() == KindPlanned || op.BeginFailover.GetMaxWaitMs() != 0 || hasCandidateLag(op.BeginFailover) {
 			return 3, "switchovers and recording the replication lag of candidates"
 		}
 	case *raftlogv1.Command_Resume:
@@ -86,9 +86,9 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 		}
 	case *raftlogv1.Command_Configure:
 		switch {
-		case sets(op.Configure.GetSettings(), settingNames[removeDeadNodesAfter]):
+		case containsOption(op.Configure.GetSettings(), settingNames[removeDeadNodesAfter]):
 			return 4, "the setting " + settingNames[removeDeadNodesAfter]
-		case sets(op.Configure.GetSettings(), settingNames[failoverBrake]):
+		case containsOption(op.Configure.GetSettings(), settingNames[failoverBrake]):
 			return 3, "the setting " + settingNames[failoverBrake]
 		}
 		return 2, "cluster settings"
@@ -142,7 +142,7 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 func levelOfOptions(values []*raftlogv1.OptionValue) (level uint32, feature string) {
 	level, feature = 1, "the command"
 	for _, o := range optionTable {
-		if o.Level > level && sets(values, o.Name) {
+		if o.Level > level && containsOption(values, o.Name) {
 			level, feature = o.Level, "the option "+o.Name
 		}
 	}
@@ -154,13 +154,13 @@ func levelOfOptions(values []*raftlogv1.OptionValue) (level uint32, feature stri
 
 func isRaw(v *raftlogv1.OptionValue) bool { return len(v.GetRaw()) > 0 }
 
-// sets reports whether the values name an option or a setting.
-func sets(values []*raftlogv1.OptionValue, name string) bool {
+// containsOption reports whether the values name an option or a setting.
+func containsOption(values []*raftlogv1.OptionValue, name string) bool {
 	return slices.ContainsFunc(values, func(v *raftlogv1.OptionValue) bool { return strings.EqualFold(v.GetName(), name) })
 }
 
-// measured reports whether a failover says how far its candidates are behind.
-func measured(c *raftlogv1.BeginFailover) bool {
+// hasCandidateLag reports whether a failover says how far its candidates are behind.
+func hasCandidateLag(c *raftlogv1.BeginFailover) bool {
 	return slices.ContainsFunc(c.GetCandidates(), func(x *raftlogv1.Candidate) bool { return x.BehindBytes != nil || x.BehindMs != nil })
 }
 

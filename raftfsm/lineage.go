@@ -69,7 +69,7 @@ func (d Dropped) Proto() *int64 {
 	if !d.Known {
 		return nil
 	}
-	return known(d.Period.Milliseconds())
+	return measurementProto(d.Period.Milliseconds())
 }
 
 func droppedOf(ms *int64) Dropped {

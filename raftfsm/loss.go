@@ -14,8 +14,8 @@ func (f *Failover) HandedOver() bool {
 	return slices.ContainsFunc(f.Steps, func(s Step) bool { return s.Name == StepCheck })
 }
 
-// hasStep reports whether the failover has a step of the old master.
-func (f *Failover) hasStep(step string) bool {
+// hasStepOnOldMaster reports whether the failover has a step of the old master.
+func (f *Failover) hasStepOnOldMaster(step string) bool {
 	return slices.ContainsFunc(f.Steps, func(s Step) bool { return s.Name == step && s.Instance == f.From })
 }
 
@@ -23,7 +23,7 @@ func (f *Failover) hasStep(step string) bool {
 // nothing where the old one gave way first, unless that had to be demoted afterwards: it came back as a master, restarted, and
 // may have been written to before the switch was known.
 func (f *Failover) LossSeen(promoted Instance) Loss {
-	if f.HandedOver() && !f.hasStep(StepDemote) {
+	if f.HandedOver() && !f.hasStepOnOldMaster(StepDemote) {
 		return Loss{Kind: LossExact}
 	}
 	return f.LossBound(promoted)
@@ -44,16 +44,16 @@ func (f *Failover) LossBound(promoted Instance) Loss {
 // switched never nothing at all.
 func (d *draft) lossAtEnd(f *Failover, reported Loss) Loss {
 	switch {
-	case d.s.level < 3 || !f.Switched || reported.known():
+	case d.s.level < 3 || !f.Switched || reported.isValid():
 		return reported
-	case f.Loss.known():
+	case f.Loss.isValid():
 		return f.Loss
 	}
 	return Loss{Kind: LossUnknown}
 }
 
-// known reports whether it says anything.
-func (l Loss) known() bool {
+// isValid reports whether it says anything.
+func (l Loss) isValid() bool {
 	switch l.Kind {
 	case LossExact, LossLowerBound:
 		return l.Bytes >= 0
@@ -64,12 +64,12 @@ func (l Loss) known() bool {
 	return false
 }
 
-// corrects reports whether a loss that was reported after the end says more than the one that stands. What is known to the byte always
+// isLossImprovedBy reports whether a loss that was reported after the end says more than the one that stands. What is known to the byte always
 // does. A bound, or that it is unknown, takes back the nothing of an old master that gave way and then came back as a master; not
 // once it was seen to follow: what it took as a master later is no loss of that failover.
-func (f *Failover) corrects(reported Loss) bool {
-	if reported.Kind == LossExact || !f.Loss.known() {
+func (f *Failover) isLossImprovedBy(reported Loss) bool {
+	if reported.Kind == LossExact || !f.Loss.isValid() {
 		return true
 	}
-	return f.Loss == Loss{Kind: LossExact} && f.HandedOver() && !f.hasStep(StepRepoint)
+	return f.Loss == Loss{Kind: LossExact} && f.HandedOver() && !f.hasStepOnOldMaster(StepRepoint)
 }

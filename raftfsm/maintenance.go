@@ -2,9 +2,9 @@ package raftfsm
 
 import raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 
-// maintain begins, changes or ends the maintenance of an instance. Its verdicts are void while it lasts: nobody reports it,
+// setMaintenance begins, changes or ends the maintenance of an instance. Its verdicts are void while it lasts: nobody reports it,
 // and what was reported before says nothing about what is meant.
-func (d *draft) maintain(c *raftlogv1.Maintain) verdict {
+func (d *draft) setMaintenance(c *raftlogv1.Maintain) applyStatus {
 	a := AddrOf(c.GetInstance())
 	m, ok := d.s.Owner(a)
 	if !ok {
@@ -24,38 +24,38 @@ func (d *draft) maintain(c *raftlogv1.Maintain) verdict {
 	if f := m.Failover; f != nil && !f.Switched && f.To == a {
 		return refuse(InProgress, "%s is being promoted in a failover of %s (epoch %d)", a, m.Name, f.Epoch)
 	}
-	p := Pause{Actor: d.head.GetActor(), Reason: clip(c.GetReason()), SinceMs: d.head.GetProposedAtMs(), UntilMs: c.GetUntilMs()}
+	p := Pause{Actor: d.header.GetActor(), Reason: truncateText(c.GetReason()), SinceMs: d.header.GetProposedAtMs(), UntilMs: c.GetUntilMs()}
 	if was != nil {
 		p.SinceMs = was.SinceMs
 		if p == *was {
-			return done()
+			return accept()
 		}
 	}
 	e := d.edit(m.Name)
 	in.Maintenance = &p
-	d.put(e, in)
+	d.putInstance(e, in)
 	for _, v := range e.VotesAgainst(a) {
-		d.takeBack(e, v.Node, a)
+		d.withdrawVote(e, v.Node, a)
 	}
 	d.emitOn(e, EventMaintenance, a, Event{Detail: p.Reason})
-	return done()
+	return accept()
 }
 
-func (d *draft) endMaintenance(m *Master, in Instance, until int64) verdict {
+func (d *draft) endMaintenance(m *Master, in Instance, until int64) applyStatus {
 	switch was := in.Maintenance; {
 	case until != 0 && (was == nil || was.UntilMs != until):
 		return refuse(StaleRevision, "the maintenance of %s no longer ends at %d", in.Addr, until)
 	case was == nil:
-		return done()
+		return accept()
 	}
-	d.over(d.edit(m.Name), in)
-	return done()
+	d.clearMaintenance(d.edit(m.Name), in)
+	return accept()
 }
 
-// over ends the maintenance of an instance. It is over too once the instance is the master: nobody may be left alone there.
-func (d *draft) over(m *Master, in Instance) {
+// clearMaintenance ends the maintenance of an instance. It is over too once the instance is the master: nobody may be left alone there.
+func (d *draft) clearMaintenance(m *Master, in Instance) {
 	in.Maintenance, in.TakenAtMs = nil, [2]int64{}
-	d.put(m, in)
+	d.putInstance(m, in)
 	d.emitOn(m, EventMaintenanceEnd, in.Addr, Event{})
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
-// joiner makes one emoji of several. A name may have it from feature level 10 on.
-const joiner = '\u200d'
+// zeroWidthJoiner makes one emoji of several. A name may have it from feature level 10 on.
+const zeroWidthJoiner = '\u200d'
 
 // strayJoiner finds a joiner that no symbol follows: two names would look the same.
 var strayJoiner = regexp.MustCompile(`\x{200d}([^\pS]|[[:ascii:]]|$)`)

@@ -81,20 +81,20 @@ type Option struct {
 	// At returns a pointer to the option's value, whose type says what that may be.
 	At func(*Options) any
 
-	// least is the least number; off allows 0 besides, which turns the option off.
-	least int64
-	off   bool
-	// words are what a switch or a text may be, a switch's value for no first.
-	words []string
-	// want says what a text may be, for error messages.
-	want string
+	// minValue is the least number; off allows 0 besides, which turns the option off.
+	minValue     int64
+	zeroDisables bool
+	// allowed are what a switch or a text may be, a switch's value for no first.
+	allowed []string
+	// expected says what a text may be, for error messages.
+	expected string
 }
 
 const (
-	maxNumber = math.MaxInt32
-	wantUser  = "a user name, or empty for none"
-	wantPass  = "a password, or empty for none"
-	wantPath  = "the path of an executable, or empty for none"
+	maxNumber    = math.MaxInt32
+	expectedUser = "a user name, or empty for none"
+	expectedPass = "a password, or empty for none"
+	expectedPath = "the path of an executable, or empty for none"
 )
 
 var (
@@ -105,60 +105,60 @@ var (
 // optionTable is in the order of snapshots and lists.
 var optionTable = []Option{
 	{
-		Name: "quorum", Field: "quorum", least: 1, At: func(o *Options) any { return &o.Quorum },
+		Name: "quorum", Field: "quorum", minValue: 1, At: func(o *Options) any { return &o.Quorum },
 	},
 	{
-		Name: "down-after-milliseconds", Field: "down_after_ms", Default: "30000", least: 1, Detection: true, At: func(o *Options) any { return &o.DownAfter },
+		Name: "down-after-milliseconds", Field: "down_after_ms", Default: "30000", minValue: 1, Detection: true, At: func(o *Options) any { return &o.DownAfter },
 		Help: "How long an instance can go without a valid reply to PING before a node considers it down (SDOWN), in milliseconds.",
 	},
 	{
-		Name: "failover-timeout", Field: "failover_timeout_ms", Default: "180000", least: 1, At: func(o *Options) any { return &o.FailoverTimeout },
+		Name: "failover-timeout", Field: "failover_timeout_ms", Default: "180000", minValue: 1, At: func(o *Options) any { return &o.FailoverTimeout },
 		Help: "Time limit for one failover attempt, in milliseconds.",
 	},
 	{
-		Name: "parallel-syncs", Field: "parallel_syncs", Default: "1", least: 1, At: func(o *Options) any { return &o.ParallelSyncs },
+		Name: "parallel-syncs", Field: "parallel_syncs", Default: "1", minValue: 1, At: func(o *Options) any { return &o.ParallelSyncs },
 		Help: "How many replicas are reconfigured to replicate from a new master at the same time.",
 	},
 	{
-		Name: "auth-user", Field: "auth_user", want: wantUser, At: func(o *Options) any { return &o.AuthUser },
+		Name: "auth-user", Field: "auth_user", expected: expectedUser, At: func(o *Options) any { return &o.AuthUser },
 		Help: "The ACL user that sentineld uses to authenticate with the master and its replicas.", Example: "sentineld",
 	},
 	{
-		Name: "auth-pass", Field: "auth_pass", Secret: true, want: wantPass, At: func(o *Options) any { return &o.AuthPass },
+		Name: "auth-pass", Field: "auth_pass", Secret: true, expected: expectedPass, At: func(o *Options) any { return &o.AuthPass },
 		Help: "The password that sentineld uses to authenticate with the master and its replicas. If you put the password in a configuration file, make sure that other users cannot read the file.", Example: "a-password",
 	},
 	{
-		Name: "former-auth-user", Note: true, want: wantUser, At: func(o *Options) any { return &o.FormerAuthUser },
+		Name: "former-auth-user", Note: true, expected: expectedUser, At: func(o *Options) any { return &o.FormerAuthUser },
 	},
 	{
-		Name: "former-auth-pass", Note: true, Secret: true, want: wantPass, At: func(o *Options) any { return &o.FormerAuthPass },
+		Name: "former-auth-pass", Note: true, Secret: true, expected: expectedPass, At: func(o *Options) any { return &o.FormerAuthPass },
 	},
 	{
-		Name: "notification-script", Field: "notification_script", want: wantPath, At: func(o *Options) any { return &o.NotificationScript },
+		Name: "notification-script", Field: "notification_script", expected: expectedPath, At: func(o *Options) any { return &o.NotificationScript },
 		Help: "A script that every node runs for each warning-level event. These are the events that Redis Sentinel classifies as warnings.", Example: "/etc/sentineld/scripts/notify.sh",
 	},
 	{
-		Name: "client-reconfig-script", Field: "client_reconfig_script", want: wantPath, At: func(o *Options) any { return &o.ClientReconfigScript },
+		Name: "client-reconfig-script", Field: "client_reconfig_script", expected: expectedPath, At: func(o *Options) any { return &o.ClientReconfigScript },
 		Help: "A script that every node runs when the master changes.", Example: "/etc/sentineld/scripts/reconfig.sh",
 	},
 	{
-		Name: "master-reboot-down-after-period", Field: "master_reboot_down_after_ms", Default: "0", off: true, Detection: true,
+		Name: "master-reboot-down-after-period", Field: "master_reboot_down_after_ms", Default: "0", zeroDisables: true, Detection: true,
 		At:   func(o *Options) any { return &o.MasterRebootDownAfter },
 		Help: "How long a restarted master can spend loading its data before it is considered down, in milliseconds. If the master restarts again while loading, the timer is not reset. 0 disables this limit.",
 	},
 	{
-		Name: "rename-command", Field: "rename_command", Repeated: true, want: "COMMAND NEWNAME; COMMAND COMMAND removes the renaming",
+		Name: "rename-command", Field: "rename_command", Repeated: true, expected: "COMMAND NEWNAME; COMMAND COMMAND removes the renaming",
 		At:   func(o *Options) any { return &o.RenameCommand },
 		Help: "The name that sentineld uses for a command that is renamed on the Redis instances. Use one line per command.", Example: "CONFIG a-secret-name",
 	},
 	{
 		// Redis Sentinel waits twice failover-timeout.
-		Name: "failover-cooldown", Field: "failover_cooldown_ms", Default: "10000", Level: 3, off: true, At: func(o *Options) any { return &o.FailoverCooldown },
+		Name: "failover-cooldown", Field: "failover_cooldown_ms", Default: "10000", Level: 3, zeroDisables: true, At: func(o *Options) any { return &o.FailoverCooldown },
 		Help: "Minimum time between automatic failovers of this master, in milliseconds. " +
 			"The cooldown applies only if the last two automatic failovers were close together: less than twice this value apart (20 seconds by default). 0 disables the cooldown.",
 	},
 	{
-		Name: CrashAfterOption, Field: "crash_after_ms", Default: "0", Level: CrashAfterLevel, least: 100, off: true, Detection: true,
+		Name: CrashAfterOption, Field: "crash_after_ms", Default: "0", Level: CrashAfterLevel, minValue: 100, zeroDisables: true, Detection: true,
 		At: func(o *Options) any { return &o.CrashAfter },
 		Help: "How long the master's port can refuse connections before the master is considered down, in milliseconds (minimum 100). 0 disables crash detection. " +
 			"The replicas must confirm the crash by reporting that their link to the master is down. " +
@@ -166,31 +166,31 @@ var optionTable = []Option{
 			"The default is 0 instead of 2000 if you import the master from Redis Sentinel, or add it with down-after-milliseconds above 30000.",
 	},
 	{
-		Name: "max-failover-loss-milliseconds", Field: "max_failover_loss_ms", Default: "0", Level: 9, off: true, At: func(o *Options) any { return &o.MaxFailoverLoss },
+		Name: "max-failover-loss-milliseconds", Field: "max_failover_loss_ms", Default: "0", Level: 9, zeroDisables: true, At: func(o *Options) any { return &o.MaxFailoverLoss },
 		Help: "Maximum replication lag that a replica can have and still be promoted automatically, in milliseconds. " +
 			"The lag is the time between the first write that the replica missed and the master's last response. " +
 			"If even the best replica exceeds this limit, no replica is promoted. " +
 			"There is then no master until the failed master comes back or an operator forces a failover. 0 disables the limit.",
 	},
 	{
-		Name: "fence", Field: "fence", Default: "off", Level: 7, words: onOff, At: func(o *Options) any { return &o.Fence },
+		Name: "fence", Field: "fence", Default: "off", Level: 7, allowed: onOff, At: func(o *Options) any { return &o.Fence },
 		Help: "If on, a master that is partitioned from its replicas rejects writes. If off, the master accepts the writes, and a failover loses them.",
 	},
 	{
-		Name: "keep-lost-writes", Field: "keep_lost_writes", Default: "off", Level: 7, words: onOff, At: func(o *Options) any { return &o.KeepLostWrites },
+		Name: "keep-lost-writes", Field: "keep_lost_writes", Default: "off", Level: 7, allowed: onOff, At: func(o *Options) any { return &o.KeepLostWrites },
 		Help: "If on, sentineld saves the old master's unreplicated writes to a file after a failover. The writes are saved before a resync replaces the old master's data.",
 	},
 	{
-		Name: "restart-guard", Field: "restart_guard", Default: "yes", Level: 6, words: yesNo, At: func(o *Options) any { return &o.RestartGuard },
+		Name: "restart-guard", Field: "restart_guard", Default: "yes", Level: 6, allowed: yesNo, At: func(o *Options) any { return &o.RestartGuard },
 		Help: "If yes, and the master loses data in a restart, sentineld promotes a replica that still has the data.",
 	},
 	{
-		Name: "quarantine", Field: "quarantine", Default: "yes", Level: QuarantineLevel, words: yesNo, At: func(o *Options) any { return &o.Quarantine },
+		Name: "quarantine", Field: "quarantine", Default: "yes", Level: QuarantineLevel, allowed: yesNo, At: func(o *Options) any { return &o.Quarantine },
 		Help: "If yes, sentineld does not resync an instance if the resync would delete a significant amount of data that the master never had. The instance is quarantined (kept read-only) instead. " +
 			"If you set the option to no, all quarantined instances of this master are resynced, and data that exists only on them is lost.",
 	},
 	{
-		Name: "tls", Field: "tls", words: []string{"", "no", "yes"}, want: "yes, no, or empty for the node's tls-replication", At: func(o *Options) any { return &o.TLS },
+		Name: "tls", Field: "tls", allowed: []string{"", "no", "yes"}, expected: "yes, no, or empty for the node's tls-replication", At: func(o *Options) any { return &o.TLS },
 		Help: "Whether to connect to the instances over TLS: yes or no. If this option is not set, each node uses its own tls-replication setting.", Example: "no",
 	},
 }
@@ -217,10 +217,10 @@ func (opt Option) Want() string {
 	case *bool:
 		return opt.Switch(true) + " or " + opt.Switch(false)
 	default:
-		return opt.want
+		return opt.expected
 	}
-	what = fmt.Sprintf("%s, %d or greater, at most %d", what, opt.least, maxNumber)
-	if opt.off {
+	what = fmt.Sprintf("%s, %d or greater, at most %d", what, opt.minValue, maxNumber)
+	if opt.zeroDisables {
 		what += "; 0 = off"
 	}
 	return what
@@ -229,9 +229,9 @@ func (opt Option) Want() string {
 // Switch returns the value for yes or no of an option that is one of the two.
 func (opt Option) Switch(on bool) string {
 	if on {
-		return opt.words[1]
+		return opt.allowed[1]
 	}
-	return opt.words[0]
+	return opt.allowed[0]
 }
 
 // Values returns those that the option has in o: one, but for a repeated option.
@@ -256,16 +256,16 @@ func (opt Option) Values(o *Options) []string {
 }
 
 func (opt Option) set(o *Options, v string) error {
-	if opt.words != nil && !slices.Contains(opt.words, v) {
+	if opt.allowed != nil && !slices.Contains(opt.allowed, v) {
 		return errOption
 	}
 	switch to := opt.At(o).(type) {
 	case *int:
-		n, err := opt.number(v)
+		n, err := opt.parseNumber(v)
 		*to = int(n)
 		return err
 	case *time.Duration:
-		n, err := opt.number(v)
+		n, err := opt.parseNumber(v)
 		*to = time.Duration(n) * time.Millisecond
 		return err
 	case *bool:
@@ -280,19 +280,19 @@ func (opt Option) set(o *Options, v string) error {
 	return nil
 }
 
-func (opt Option) number(v string) (int64, error) {
-	if opt.off && v == "0" {
+func (opt Option) parseNumber(v string) (int64, error) {
+	if opt.zeroDisables && v == "0" {
 		return 0, nil
 	}
 	n, err := strconv.ParseInt(v, 10, 64)
-	if err != nil || n < opt.least || n > maxNumber {
+	if err != nil || n < opt.minValue || n > maxNumber {
 		return 0, errOption
 	}
 	return n, nil
 }
 
-// maxValue bounds the value of an option, in bytes.
-const maxValue = 4096
+// maxValueBytes bounds the value of an option, in bytes.
+const maxValueBytes = 4096
 
 var errOption = fmt.Errorf("bad value")
 
@@ -322,8 +322,8 @@ func (o Options) With(values []*raftlogv1.OptionValue) (Options, error) {
 			return Options{}, fmt.Errorf("unknown option %q; valid options are %s", v.GetName(), optionNames())
 		}
 		value := TextOf(v)
-		if len(value) > maxValue {
-			return Options{}, fmt.Errorf("option %s: the value has %d bytes; the limit is %d", opt.Name, len(value), maxValue)
+		if len(value) > maxValueBytes {
+			return Options{}, fmt.Errorf("option %s: the value has %d bytes; the limit is %d", opt.Name, len(value), maxValueBytes)
 		}
 		if i := strings.IndexFunc(value, isControl); i >= 0 {
 			return Options{}, fmt.Errorf("option %s: control characters are not allowed", opt.Name)
@@ -386,8 +386,8 @@ func (o Options) Equal(p Options) bool {
 	})
 }
 
-// withFormer remembers the login that a new one replaces; keep has it remember the one before that.
-func (o Options) withFormer(was Options, keep bool) Options {
+// withFormerCredentials remembers the login that a new one replaces; keep has it remember the one before that.
+func (o Options) withFormerCredentials(was Options, keep bool) Options {
 	if o.AuthUser == was.AuthUser && o.AuthPass == was.AuthPass {
 		return o
 	}

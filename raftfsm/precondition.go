@@ -11,7 +11,7 @@ import (
 // command needs no precondition, or if the cluster is below [PreconditionLevel].
 func (s *State) PreconditionFor(c *raftlogv1.Command, master string, revision uint64) *raftlogv1.Precondition {
 	p := &raftlogv1.Precondition{}
-	if value, ok := s.replacedBy(c); ok {
+	if value, ok := s.valueReplacedBy(c); ok {
 		p.Replaces = &value
 	}
 	if master != "" && revision != 0 {
@@ -23,14 +23,14 @@ func (s *State) PreconditionFor(c *raftlogv1.Command, master string, revision ui
 	return p
 }
 
-// replacedBy returns the current value of the record that a command replaces as a whole, or "" if
+// valueReplacedBy returns the current value of the record that a command replaces as a whole, or "" if
 // the record does not exist. ok is false for other commands. The value is stored in the log, so
 // its encoding must not change.
-func (s *State) replacedBy(c *raftlogv1.Command) (value string, ok bool) {
+func (s *State) valueReplacedBy(c *raftlogv1.Command) (value string, ok bool) {
 	var p *Pause
 	switch op := c.GetOp().(type) {
 	case *raftlogv1.Command_SetUser:
-		if i, known := userAt(s.users, op.SetUser.GetName()); known {
+		if i, known := findUser(s.users, op.SetUser.GetName()); known {
 			return s.users[i].Line, true
 		}
 	case *raftlogv1.Command_Pause:
@@ -53,18 +53,18 @@ func (s *State) replacedBy(c *raftlogv1.Command) (value string, ok bool) {
 }
 
 // checkPrecondition refuses a command if the state that it was derived from has changed.
-func (d *draft) checkPrecondition(c *raftlogv1.Command) verdict {
+func (d *draft) checkPrecondition(c *raftlogv1.Command) applyStatus {
 	p := c.GetPrecondition()
 	if p == nil {
-		return done()
+		return accept()
 	}
-	if value, _ := d.s.replacedBy(c); p.Replaces != nil && value != p.GetReplaces() {
+	if value, _ := d.s.valueReplacedBy(c); p.Replaces != nil && value != p.GetReplaces() {
 		return refuse(StaleRevision, "a conflicting change was made at the same time; nothing was changed. Try again")
 	}
 	if p.GetRevision() == 0 {
-		return done()
+		return accept()
 	}
-	m, v := d.master(p.GetMaster())
+	m, v := d.requireMaster(p.GetMaster())
 	if m != nil && m.Revision != p.GetRevision() {
 		return refuse(StaleRevision, "master %s is at revision %d, not %d: read it again", m.Name, m.Revision, p.GetRevision())
 	}

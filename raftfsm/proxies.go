@@ -49,7 +49,7 @@ func (p Proxy) Overlaps(other Proxy) bool {
 // Proxies returns those of every node, in the order of their ports. The slice is the state's own.
 func (s *State) Proxies() []Proxy { return s.proxies }
 
-func (d *draft) setProxy(c *raftlogv1.SetProxy) verdict {
+func (d *draft) setProxy(c *raftlogv1.SetProxy) applyStatus {
 	p := proxyOf(c)
 	if p.To == "" {
 		return d.closeProxy(p)
@@ -62,7 +62,7 @@ func (d *draft) setProxy(c *raftlogv1.SetProxy) verdict {
 	}
 	for _, other := range d.s.proxies {
 		if other == p {
-			return done()
+			return accept()
 		}
 		if other.Overlaps(p) {
 			return refuse(AddressTaken, "port %s already routes to %s (%s): remove that proxy first, or choose another port", other.At(), other.Name, other.To)
@@ -71,24 +71,24 @@ func (d *draft) setProxy(c *raftlogv1.SetProxy) verdict {
 	if len(d.s.proxies) >= maxProxies {
 		return refuse(TooMany, "the limit of %d proxies has been reached: remove one first", maxProxies)
 	}
-	i, _ := slices.BinarySearchFunc(d.s.proxies, p, byPort)
+	i, _ := slices.BinarySearchFunc(d.s.proxies, p, compareProxies)
 	d.s.proxies, d.changed = slices.Insert(slices.Clone(d.s.proxies), i, p), true
 	d.emit(Event{Kind: EventConfigure, Detail: "proxy " + p.String()})
-	return done()
+	return accept()
 }
 
 // closeProxy closes the port of a proxy, if it leads to that name: another one may have taken the port since its caller looked.
-func (d *draft) closeProxy(p Proxy) verdict {
-	i, known := slices.BinarySearchFunc(d.s.proxies, p, byPort)
+func (d *draft) closeProxy(p Proxy) applyStatus {
+	i, known := slices.BinarySearchFunc(d.s.proxies, p, compareProxies)
 	if !known || d.s.proxies[i].Name != p.Name {
-		return done()
+		return accept()
 	}
 	d.s.proxies, d.changed = slices.Delete(slices.Clone(d.s.proxies), i, i+1), true
 	d.emit(Event{Kind: EventConfigure, Detail: "proxy " + p.Name + " " + p.At() + " removed"})
-	return done()
+	return accept()
 }
 
-func byPort(a, b Proxy) int {
+func compareProxies(a, b Proxy) int {
 	return cmp.Or(cmp.Compare(a.Port, b.Port), strings.Compare(a.Host, b.Host))
 }
 

@@ -90,9 +90,9 @@ func (q *Quarantine) Reason() string {
 	return ""
 }
 
-// quarantine begins the quarantine of an instance.
-func (d *draft) quarantine(c *raftlogv1.Quarantine) verdict {
-	m, v := d.masterAt(c.GetMaster(), c.GetGeneration())
+// beginQuarantine begins the quarantine of an instance.
+func (d *draft) beginQuarantine(c *raftlogv1.Quarantine) applyStatus {
+	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
 		return v
 	}
@@ -108,16 +108,16 @@ func (d *draft) quarantine(c *raftlogv1.Quarantine) verdict {
 	case !m.Options.Quarantine:
 		return refuse(InvalidArgument, "master %s has the quarantine option set to no", m.Name)
 	case in.Quarantine != nil:
-		return done()
+		return accept()
 	}
 	e := d.edit(m.Name)
-	q.SinceMs = d.head.GetProposedAtMs()
+	q.SinceMs = d.header.GetProposedAtMs()
 	// The master no longer lists the instance, so its membership must not depend on that.
 	in.Quarantine, in.Waiver, in.Member, in.Unconfirmed = q, WaiverNone, true, false
-	d.put(e, in)
+	d.putInstance(e, in)
 	e.Guessed = false
 	d.emitOn(e, EventQuarantine, a, Event{Detail: q.Reason()})
-	return done()
+	return accept()
 }
 
 // quarantineEnds has the waiver and the event detail for each reason to end a quarantine.
@@ -132,8 +132,8 @@ var quarantineEnds = map[QuarantineEnd]struct {
 }
 
 // endQuarantine allows an instance to be resynced.
-func (d *draft) endQuarantine(c *raftlogv1.EndQuarantine) verdict {
-	m, v := d.masterAt(c.GetMaster(), c.GetGeneration())
+func (d *draft) endQuarantine(c *raftlogv1.EndQuarantine) applyStatus {
+	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
 		return v
 	}
@@ -148,26 +148,26 @@ func (d *draft) endQuarantine(c *raftlogv1.EndQuarantine) verdict {
 	case m.Failover != nil && !m.Failover.Switched && m.Failover.To == a:
 		return refuse(InProgress, "%s is being promoted in a failover of %s (epoch %d)", a, m.Name, m.Failover.Epoch)
 	case in.Quarantine != nil:
-		d.release(d.edit(m.Name), in, end.waiver, end.detail)
+		d.clearQuarantine(d.edit(m.Name), in, end.waiver, end.detail)
 	case c.GetReason() == EndWritesSaved:
 		in.Waiver = end.waiver
-		d.put(d.edit(m.Name), in)
+		d.putInstance(d.edit(m.Name), in)
 	}
-	return done()
+	return accept()
 }
 
 // endQuarantines ends all quarantines of a master whose option is turned off.
 func (d *draft) endQuarantines(m *Master) {
 	for _, in := range m.Instances {
 		if in.Quarantine != nil {
-			d.release(m, in, WaiverDiscarded, "the option quarantine is set to no")
+			d.clearQuarantine(m, in, WaiverDiscarded, "the option quarantine is set to no")
 		}
 	}
 }
 
-func (d *draft) release(m *Master, in Instance, waiver Waiver, detail string) {
+func (d *draft) clearQuarantine(m *Master, in Instance, waiver Waiver, detail string) {
 	in.Quarantine, in.Waiver = nil, waiver
-	d.put(m, in)
+	d.putInstance(m, in)
 	d.emitOn(m, EventQuarantineEnd, in.Addr, Event{Detail: detail})
 }
 
@@ -178,7 +178,7 @@ func (d *draft) waiveOthers(m, before *Master) {
 	for _, in := range m.Replicas() {
 		if in.Quarantine == nil && in.Waiver == WaiverNone && d.s.DownVotes(before, in.Addr) < m.Options.Quorum {
 			in.Waiver = WaiverMasterChosen
-			d.put(m, in)
+			d.putInstance(m, in)
 		}
 	}
 }
@@ -188,7 +188,7 @@ func (d *draft) voidWaivers(m *Master) {
 	for _, in := range m.Instances {
 		if in.Waiver != WaiverNone {
 			in.Waiver = WaiverNone
-			d.put(m, in)
+			d.putInstance(m, in)
 		}
 	}
 }
@@ -212,9 +212,9 @@ func (m *Master) expireWaivers(before *Master) {
 	}
 }
 
-// guess records that the next master is chosen by key count.
-func (d *draft) guess(c *raftlogv1.Guess) verdict {
-	m, v := d.masterAt(c.GetMaster(), c.GetGeneration())
+// recordGuess records that the next master is chosen by key count.
+func (d *draft) recordGuess(c *raftlogv1.Guess) applyStatus {
+	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
 		return v
 	}
@@ -228,7 +228,7 @@ func (d *draft) guess(c *raftlogv1.Guess) verdict {
 		detail := fmt.Sprintf("no replication offsets are left to compare, and it has the most keys (%d)", c.GetKeys())
 		d.emitOn(e, EventGuess, chosen, Event{Detail: detail})
 	}
-	return done()
+	return accept()
 }
 
 // Proto returns q as the log stores it, or nil for no quarantine.

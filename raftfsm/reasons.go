@@ -32,9 +32,9 @@ func (e Event) ReportsOwnRole() bool {
 	return e.Detail == frozen.RoleChange(RoleWord(e.Role))
 }
 
-// wording selects a text for Apply to write into the state. Nodes of older releases write the frozen text, so the current one can
+// textForLevel selects a text for Apply to write into the state. Nodes of older releases write the frozen text, so the current one can
 // be used only after the feature level has risen.
-func (d *draft) wording(frozenText, current string) string {
+func (d *draft) textForLevel(frozenText, current string) string {
 	if d.s.level < TypedReasonsLevel {
 		return frozenText
 	}
@@ -57,5 +57,5 @@ func (k KeptFiles) Proto() *raftlogv1.KeptFiles {
 }
 
 func keptFilesOf(k *raftlogv1.KeptFiles) KeptFiles {
-	return KeptFiles{Paths: each(k.GetPaths(), clip), DatabaseUnknown: k.GetDatabaseUnknown()}
+	return KeptFiles{Paths: mapSlice(k.GetPaths(), truncateText), DatabaseUnknown: k.GetDatabaseUnknown()}
 }

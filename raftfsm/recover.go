@@ -7,8 +7,8 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// maxFormer bounds how many lost clusters a cluster remembers.
-const maxFormer = 16
+// maxFormerClusters bounds how many lost clusters a cluster remembers.
+const maxFormerClusters = 16
 
 // Recover gives the state at index of a new cluster that goes on from what one member of a lost one knew. Only the given
 // servers are members; epochs go on above whatever the others may have given; verdicts and open failovers, which nobody can
@@ -18,14 +18,14 @@ func Recover(old *State, index uint64, clusterID string, servers []Server, atMs 
 	d := newDraft(old, index, &raftlogv1.Header{ProposedAtMs: atMs})
 	lost := d.s.cluster
 	d.s.cluster = Cluster{ID: clusterID, Name: lost.Name, PublicID: clusterID}
-	d.s.former = append(slices.Clone(d.s.former), lost.ID)
-	d.s.former = d.s.former[max(0, len(d.s.former)-maxFormer):]
+	d.s.formerClusterIDs = append(slices.Clone(d.s.formerClusterIDs), lost.ID)
+	d.s.formerClusterIDs = d.s.formerClusterIDs[max(0, len(d.s.formerClusterIDs)-maxFormerClusters):]
 	d.s.servers = slices.Clone(servers)
-	d.dropNodes(servers)
+	d.dropNonMembers(servers)
 	// Nobody is left who knows less, and what is new in this state no older build understands.
 	d.s.level = max(d.s.level, Level)
 	d.s.rebuildArchive()
-	d.s.epoch = leap(d.s.epoch)
+	d.s.epoch = leapEpoch(d.s.epoch)
 	d.emit(Event{Kind: EventRecovered, Epoch: d.s.epoch, Detail: fmt.Sprintf("cluster %s was lost and has been recovered as cluster %s from revision %d",
 		lost.ID, clusterID, old.Index())})
 	d.emit(Event{Kind: EventNewEpoch, Epoch: d.s.epoch})
@@ -36,7 +36,7 @@ func Recover(old *State, index uint64, clusterID string, servers []Server, atMs 
 			if e.Failover.Switched {
 				outcome = OutcomeTimedOut
 			}
-			d.close(e, outcome, "the cluster was lost during the failover", Loss{})
+			d.closeFailover(e, outcome, "the cluster was lost during the failover", Loss{})
 		}
 		d.newGeneration(e)
 		e.Epoch, e.Enforce, e.Restored = d.s.epoch, false, true
@@ -44,9 +44,9 @@ func Recover(old *State, index uint64, clusterID string, servers []Server, atMs 
 		for i := range e.Instances {
 			e.Instances[i].Unconfirmed = e.Instances[i].Addr != e.Address
 		}
-		d.recount(e)
+		d.updateODown(e)
 	}
 	b := NewBatch(old)
-	b.take(d)
+	b.commitDraft(d)
 	return b.State()
 }

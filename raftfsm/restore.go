@@ -16,11 +16,11 @@ const epochLeap = 1_000_000
 
 // restore takes the state back to a backup. The log goes on, so that every node comes to it alike; clients see another era.
 // Each group comes up paused, and is compared with its instances before anything is done about them.
-func (d *draft) restore(c *raftlogv1.Restore) verdict {
+func (d *draft) restore(c *raftlogv1.Restore) applyStatus {
 	if c.GetEra() != "" && c.GetEra() == d.s.cluster.PublicID {
-		return done()
+		return accept()
 	}
-	if v := d.mayRestore(c); v.code != OK {
+	if v := d.checkRestore(c); v.code != OK {
 		return v
 	}
 	settings, err := d.s.settings.with(c.GetSettings(), false)
@@ -32,7 +32,7 @@ func (d *draft) restore(c *raftlogv1.Restore) verdict {
 			return m.refuseFenced()
 		}
 	}
-	masters, v := d.mastersOf(c)
+	masters, v := d.mastersFromBackup(c)
 	if v.code != OK {
 		return v
 	}
@@ -40,16 +40,16 @@ func (d *draft) restore(c *raftlogv1.Restore) verdict {
 	before := slices.Collect(d.s.Masters())
 	d.s.settings = settings
 	d.s.cluster.PublicID = c.GetEra()
-	d.s.epoch = leap(d.s.epoch, c.GetEpoch())
+	d.s.epoch = leapEpoch(d.s.epoch, c.GetEpoch())
 	for _, m := range before {
-		d.s.disown(m)
+		d.s.unindexInstances(m)
 		d.s.archive = d.s.archive.withoutMaster(m, d.s.level)
-		d.s.dismiss(m)
+		d.s.deleteMaster(m)
 	}
 	d.addTombstones(c.GetTombstones())
 	for _, m := range masters {
 		d.s.tombstones, _, _ = d.s.tombstones.Delete([]byte(m.Name))
-		d.track(m)
+		d.markEdited(m)
 	}
 	for _, m := range masters {
 		d.s.archive = d.s.archive.withMaster(m, d.s.level)
@@ -65,18 +65,18 @@ func (d *draft) restore(c *raftlogv1.Restore) verdict {
 		count = fmt.Sprint(len(masters), " masters")
 	}
 	d.emit(Event{Kind: EventRestored, Epoch: d.s.epoch, Detail: fmt.Sprintf("%s from a backup of cluster %s taken at revision %d on %s",
-		count, c.GetClusterId(), c.GetRevision(), moment(c.GetTakenAtMs()))})
-	return done()
+		count, c.GetClusterId(), c.GetRevision(), formatTime(c.GetTakenAtMs()))})
+	return accept()
 }
 
-// moment is a time as people read it.
-func moment(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
+// formatTime is a time as people read it.
+func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
 
-// leap is an epoch above all earlier ones, known or not.
-func leap(known ...uint64) uint64 { return slices.Max(known) + epochLeap }
+// leapEpoch is an epoch above all earlier ones, known or not.
+func leapEpoch(known ...uint64) uint64 { return slices.Max(known) + epochLeap }
 
-// mayRestore refuses a backup that is not for this cluster, or not now.
-func (d *draft) mayRestore(c *raftlogv1.Restore) verdict {
+// checkRestore refuses a backup that is not for this cluster, or not now.
+func (d *draft) checkRestore(c *raftlogv1.Restore) applyStatus {
 	switch n := d.s.MasterCount(); {
 	case c.GetEra() == "" || len(c.GetEra()) > 64 || c.GetEra() == d.s.cluster.ID:
 		return refuse(InvalidArgument, "cluster id %q: must be 1 to 64 bytes and differ from the current cluster id", c.GetEra())
@@ -96,11 +96,11 @@ func (d *draft) mayRestore(c *raftlogv1.Restore) verdict {
 			return refuse(InProgress, "a switchover of master %s is in progress: wait for it to finish", m.Name)
 		}
 	}
-	return done()
+	return accept()
 }
 
-// mastersOf returns the masters of a backup, or refuses it.
-func (d *draft) mastersOf(c *raftlogv1.Restore) ([]*Master, verdict) {
+// mastersFromBackup returns the masters of a backup, or refuses it.
+func (d *draft) mastersFromBackup(c *raftlogv1.Restore) ([]*Master, applyStatus) {
 	records, err := unpackMasters(c.GetMasters())
 	if err != nil {
 		return nil, refuse(InvalidArgument, "the backup cannot be restored: %v", err)
@@ -108,23 +108,23 @@ func (d *draft) mastersOf(c *raftlogv1.Restore) ([]*Master, verdict) {
 	masters := make([]*Master, 0, len(records))
 	owners := map[Addr]string{}
 	for i, r := range records {
-		m, err := d.masterFrom(r, c)
+		m, err := d.masterFromBackup(r, c)
 		switch {
 		case err == nil && i > 0 && m.Name <= masters[i-1].Name:
 			err = fmt.Errorf("master %s is duplicated or out of order", m.Name)
 		case err == nil:
-			err = claim(owners, m)
+			err = claimAddresses(owners, m)
 		}
 		if err != nil {
 			return nil, refuse(InvalidArgument, "the backup cannot be restored: %v", err)
 		}
 		masters = append(masters, m)
 	}
-	return masters, done()
+	return masters, accept()
 }
 
-// claim notes that the addresses of m are its own. It fails where one is of another master.
-func claim(owners map[Addr]string, m *Master) error {
+// claimAddresses notes that the addresses of m are its own. It fails where one is of another master.
+func claimAddresses(owners map[Addr]string, m *Master) error {
 	for _, in := range m.Instances {
 		if other, taken := owners[in.Addr]; taken {
 			return fmt.Errorf("address %s belongs to both master %s and master %s", in.Addr, other, m.Name)
@@ -134,26 +134,26 @@ func claim(owners map[Addr]string, m *Master) error {
 	return nil
 }
 
-// masterFrom returns a master of a backup. It is paused, and has no verdicts, votes or open failover.
-func (d *draft) masterFrom(r *raftlogv1.MasterRecord, c *raftlogv1.Restore) (*Master, error) {
-	if err := validRecord(r); err != nil {
+// masterFromBackup returns a master of a backup. It is paused, and has no verdicts, votes or open failover.
+func (d *draft) masterFromBackup(r *raftlogv1.MasterRecord, c *raftlogv1.Restore) (*Master, error) {
+	if err := checkMasterRecord(r); err != nil {
 		return nil, err
 	}
 	m, err := masterOf(r)
 	if err != nil {
 		return nil, err
 	}
-	reason := "restored from a backup of " + moment(c.GetTakenAtMs())
+	reason := "restored from a backup of " + formatTime(c.GetTakenAtMs())
 	if m.Pause != nil {
 		reason += "; it was paused then: " + m.Pause.Reason
 	}
 	if m.Hold != nil {
 		reason += "; it was held then: " + m.Hold.Reason
 	}
-	m.Pause = &Pause{Actor: d.head.GetActor(), Reason: clip(reason), SinceMs: d.head.GetProposedAtMs()}
+	m.Pause = &Pause{Actor: d.header.GetActor(), Reason: truncateText(reason), SinceMs: d.header.GetProposedAtMs()}
 	m.Hold, m.Enforce, m.Restored, m.Fence, m.Await = nil, false, true, nil, nil
 	if m.Failover != nil {
-		m.History = append(m.History, d.unfinished(m.Failover))
+		m.History = append(m.History, d.closeUnfinished(m.Failover))
 		m.Failover = nil
 	}
 	for _, f := range m.History {
@@ -169,7 +169,7 @@ func (d *draft) masterFrom(r *raftlogv1.MasterRecord, c *raftlogv1.Restore) (*Ma
 	if d.s.level >= 9 {
 		d.inheritLimits(m)
 	}
-	m.Generation, m.Epoch = d.index, leap(d.s.epoch, c.GetEpoch())
+	m.Generation, m.Epoch = d.index, leapEpoch(d.s.epoch, c.GetEpoch())
 	m.Votes, m.Conflicts, m.ODown, m.ODownAtMs = nil, nil, 0, 0
 	for i := range m.Instances {
 		in := &m.Instances[i]
@@ -178,19 +178,19 @@ func (d *draft) masterFrom(r *raftlogv1.MasterRecord, c *raftlogv1.Restore) (*Ma
 	return m, nil
 }
 
-// unfinished returns the record of a failover that was open when the backup was taken. Nobody carries it on.
-func (d *draft) unfinished(open *Failover) *Failover {
+// closeUnfinished returns the record of a failover that was open when the backup was taken. Nobody carries it on.
+func (d *draft) closeUnfinished(open *Failover) *Failover {
 	f := *open
-	f.Outcome, f.EndReason = OutcomeAborted, d.wording(frozen.RestoredMidway, "a backup taken during the failover was restored")
+	f.Outcome, f.EndReason = OutcomeAborted, d.textForLevel(frozen.RestoredMidway, "a backup taken during the failover was restored")
 	if f.Switched {
 		f.Outcome = OutcomeTimedOut
 	}
-	f.EndedIndex, f.EndedAtMs = d.index, d.head.GetProposedAtMs()
+	f.EndedIndex, f.EndedAtMs = d.index, d.header.GetProposedAtMs()
 	return &f
 }
 
-// validRecord says why a record cannot be that of a master.
-func validRecord(r *raftlogv1.MasterRecord) error {
+// checkMasterRecord says why a record cannot be that of a master.
+func checkMasterRecord(r *raftlogv1.MasterRecord) error {
 	if err := CheckName(r.GetName()); err != nil {
 		return err
 	}
@@ -206,7 +206,7 @@ func validRecord(r *raftlogv1.MasterRecord) error {
 	member := false
 	var last Addr
 	for i, in := range r.GetInstances() {
-		a, err := validAddr(in.GetFacts().GetAddress())
+		a, err := checkedAddrOf(in.GetFacts().GetAddress())
 		switch {
 		case err != nil:
 			return fmt.Errorf("master %s: %w", r.GetName(), err)
@@ -244,8 +244,8 @@ func (d *draft) announceRestored(old *Master, was Settings) {
 		switch {
 		case m.Address != old.Address:
 			d.emitOn(m, EventSwitch, m.Address, Event{Epoch: m.Epoch, From: old.Address, To: m.Address})
-		case was.announced(from) != d.s.Settings().announced(to):
-			d.emitOn(m, EventSwitch, m.Address, Event{Epoch: m.Epoch, From: was.announced(from), To: d.s.Settings().announced(to)})
+		case was.announcedAddr(from) != d.s.Settings().announcedAddr(to):
+			d.emitOn(m, EventSwitch, m.Address, Event{Epoch: m.Epoch, From: was.announcedAddr(from), To: d.s.Settings().announcedAddr(to)})
 		}
 		return
 	}

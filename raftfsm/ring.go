@@ -22,7 +22,7 @@ func (r eventRing) with(events []Event) eventRing {
 	r.events = r.events.with(added...)
 	if over := r.events.size - RingSize; over > 0 {
 		r.dropped = r.events.at(over - 1).Cursor
-		r.events = r.events.cut(over)
+		r.events = r.events.withoutOldest(over)
 	}
 	return r
 }

@@ -33,9 +33,9 @@ const (
 	resolveHostnames
 )
 
-// settingNumbers are the settings that are whole numbers: their values before one is given, and what is allowed besides 0, which turns each off. A member
+// numericSettings are the settings that are whole numbers: their values before one is given, and what is allowed besides 0, which turns each off. A member
 // is removed after longer than a restart takes.
-var settingNumbers = map[string]struct {
+var numericSettings = map[string]struct {
 	before      string
 	least, most int
 	want        string
@@ -45,11 +45,11 @@ var settingNumbers = map[string]struct {
 }
 
 // SettingWant says what a setting may be.
-func SettingWant(name string) string { return cmp.Or(settingNumbers[name].want, "yes or no") }
+func SettingWant(name string) string { return cmp.Or(numericSettings[name].want, "yes or no") }
 
 // SettingValue is a setting's value as the state has it, and whether it is allowed.
 func SettingValue(name, value string) (normal string, allowed bool) {
-	number, is := settingNumbers[name]
+	number, is := numericSettings[name]
 	if !is {
 		value = strings.ToLower(value)
 		return value, value == "yes" || value == "no"
@@ -58,8 +58,8 @@ func SettingValue(name, value string) (normal string, allowed bool) {
 	return strconv.Itoa(n), err == nil && (n == 0 || n >= number.least && n <= number.most)
 }
 
-// settings are the values given, in the order of their names; "" for never.
-type settings [len(settingNames)]string
+// settingValues are the values given, in the order of their names; "" for never.
+type settingValues [len(settingNames)]string
 
 // Settings returns the present ones; what was never given a value is at its default.
 func (s *State) Settings() Settings {
@@ -79,7 +79,7 @@ func (s *State) Settings() Settings {
 // Setting returns the value of a setting, by its name in lower case, and whether it was ever given one.
 func (s *State) Setting(name string) (value string, given bool) {
 	i := slices.Index(settingNames[:], name)
-	switch number, is := settingNumbers[name]; {
+	switch number, is := numericSettings[name]; {
 	case i >= 0 && s.settings[i] != "":
 		return s.settings[i], true
 	case is:
@@ -89,7 +89,7 @@ func (s *State) Setting(name string) (value string, given bool) {
 }
 
 // with is t with values set in order; all are good or none is taken. A seed leaves alone what has a value.
-func (t settings) with(values []*raftlogv1.OptionValue, seed bool) (settings, error) {
+func (t settingValues) with(values []*raftlogv1.OptionValue, seed bool) (settingValues, error) {
 	next := t
 	for _, v := range values {
 		i, value, err := parseSetting(v)
@@ -116,7 +116,7 @@ func parseSetting(v *raftlogv1.OptionValue) (i int, value string, err error) {
 }
 
 // values returns the settings that were given a value, in name order.
-func (t settings) values() []*raftlogv1.OptionValue {
+func (t settingValues) values() []*raftlogv1.OptionValue {
 	var out []*raftlogv1.OptionValue
 	for i, v := range t {
 		if v != "" {
@@ -126,14 +126,14 @@ func (t settings) values() []*raftlogv1.OptionValue {
 	return out
 }
 
-func (d *draft) configure(c *raftlogv1.Configure) verdict {
+func (d *draft) configure(c *raftlogv1.Configure) applyStatus {
 	next, err := d.s.settings.with(c.GetSettings(), c.GetSeed())
 	if err != nil {
 		return refuse(InvalidArgument, "%v", err)
 	}
 	before, was := d.s.settings, d.s.Settings()
 	if next == before {
-		return done()
+		return accept()
 	}
 	d.s.settings = next
 	d.changed = true
@@ -144,8 +144,8 @@ func (d *draft) configure(c *raftlogv1.Configure) verdict {
 	}
 	if now := d.s.Settings(); now.AnnounceHostnames != was.AnnounceHostnames {
 		for m := range d.s.Masters() {
-			d.announceAgain(m, m, was)
+			d.announceAddressChanges(m, m, was)
 		}
 	}
-	return done()
+	return accept()
 }

@@ -20,8 +20,8 @@ import (
 const snapshotFormat = 1
 
 const (
-	// maxRecord bounds one record of a snapshot.
-	maxRecord = 64 << 20
+	// maxRecordBytes bounds one record of a snapshot.
+	maxRecordBytes = 64 << 20
 	// snapshotBuffer is how much of one is read at a time.
 	snapshotBuffer = 64 << 10
 )
@@ -38,9 +38,9 @@ func writeSnapshot(w io.Writer, s *State, backup *raftlogv1.Backup) error {
 	out := &recordWriter{w: bufio.NewWriterSize(w, 64<<10)}
 	head := &raftlogv1.SnapshotHeader{
 		Format: snapshotFormat, Index: s.index, Level: s.level, ClusterId: s.cluster.ID, ClusterName: s.cluster.Name, Epoch: s.epoch,
-		Term: s.term, AtMs: s.atMs, Settings: s.settings.values(), Users: each(s.users, User.record), Proxies: each(s.proxies, Proxy.Command), Delivered: deliveredRecord(s.delivered),
+		Term: s.term, AtMs: s.atMs, Settings: s.settings.values(), Users: mapSlice(s.users, User.record), Proxies: mapSlice(s.proxies, Proxy.Command), Delivered: deliveredRecord(s.delivered),
 		EventsDropped:    &raftlogv1.EventRecord{Index: s.events.dropped.Index, Ordinal: s.events.dropped.Ordinal},
-		FormerClusterIds: s.former, Backup: backup,
+		FormerClusterIds: s.formerClusterIDs, Backup: backup,
 	}
 	if s.cluster.PublicID != s.cluster.ID {
 		head.Era = s.cluster.PublicID
@@ -48,23 +48,23 @@ func writeSnapshot(w io.Writer, s *State, backup *raftlogv1.Backup) error {
 	for _, v := range s.servers {
 		head.Servers = append(head.Servers, &raftlogv1.RaftServer{Id: v.ID, Address: v.Address, Voter: v.Voter})
 	}
-	out.put(head)
+	out.writeMessage(head)
 	for n := range s.Nodes() {
-		out.record(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Node{Node: nodeRecord(n)}})
+		out.writeRecord(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Node{Node: nodeRecord(n)}})
 	}
 	for m := range s.Masters() {
-		out.record(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Master{Master: masterRecord(m)}})
+		out.writeRecord(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Master{Master: masterRecord(m)}})
 	}
 	it := s.tombstones.Root().Iterator()
 	for name, index, ok := it.Next(); ok; name, index, ok = it.Next() {
 		t := &raftlogv1.TombstoneRecord{Name: string(name), Index: index}
-		out.record(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Tombstone{Tombstone: t}})
+		out.writeRecord(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Tombstone{Tombstone: t}})
 	}
 	for e := range s.events.since(Cursor{}) {
-		out.record(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Event{Event: eventRecord(e)}})
+		out.writeRecord(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Event{Event: eventRecord(e)}})
 	}
 	trailer := &raftlogv1.SnapshotTrailer{Records: out.records, Crc32C: out.crc}
-	out.put(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Trailer{Trailer: trailer}})
+	out.writeMessage(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Trailer{Trailer: trailer}})
 	if out.err != nil {
 		return fmt.Errorf("write snapshot: %w", out.err)
 	}
@@ -79,12 +79,12 @@ type recordWriter struct {
 	err     error
 }
 
-func (o *recordWriter) record(m proto.Message) {
+func (o *recordWriter) writeRecord(m proto.Message) {
 	o.records++
-	o.put(m)
+	o.writeMessage(m)
 }
 
-func (o *recordWriter) put(m proto.Message) {
+func (o *recordWriter) writeMessage(m proto.Message) {
 	if o.err != nil {
 		return
 	}
@@ -126,7 +126,7 @@ func ReadSnapshot(r io.Reader) (*State, error) {
 
 func readSnapshot(r io.Reader) (*State, *raftlogv1.Backup, error) {
 	in := &crcReader{r: bufio.NewReaderSize(r, snapshotBuffer)}
-	opts := protodelim.UnmarshalOptions{MaxSize: maxRecord}
+	opts := protodelim.UnmarshalOptions{MaxSize: maxRecordBytes}
 	var head raftlogv1.SnapshotHeader
 	if err := opts.UnmarshalFrom(in, &head); err != nil {
 		return nil, nil, fmt.Errorf("%w: header: %v", ErrDamaged, err) //nolint:errorlint // the cause is text; the kind is ErrDamaged
@@ -140,7 +140,7 @@ func readSnapshot(r io.Reader) (*State, *raftlogv1.Backup, error) {
 	s.index, s.level, s.epoch = head.GetIndex(), head.GetLevel(), head.GetEpoch()
 	s.term, s.atMs = head.GetTerm(), head.GetAtMs()
 	s.cluster = Cluster{ID: head.GetClusterId(), Name: head.GetClusterName(), PublicID: cmp.Or(head.GetEra(), head.GetClusterId())}
-	s.former, s.users, s.proxies = head.GetFormerClusterIds(), each(head.GetUsers(), userOf), each(head.GetProxies(), proxyOf)
+	s.formerClusterIDs, s.users, s.proxies = head.GetFormerClusterIds(), mapSlice(head.GetUsers(), userOf), mapSlice(head.GetProxies(), proxyOf)
 	s.delivered = Cursor{Index: head.GetDelivered().GetIndex(), Ordinal: head.GetDelivered().GetOrdinal()}
 	if s.settings, err = s.settings.with(head.GetSettings(), false); err != nil {
 		return nil, nil, fmt.Errorf("%w: header: %v", ErrDamaged, err) //nolint:errorlint // as above
@@ -149,7 +149,7 @@ func readSnapshot(r io.Reader) (*State, *raftlogv1.Backup, error) {
 	for _, v := range head.GetServers() {
 		s.servers = append(s.servers, Server{ID: v.GetId(), Address: v.GetAddress(), Voter: v.GetVoter()})
 	}
-	l := s.loading()
+	l := s.newLoader()
 	for records := uint64(0); ; records++ {
 		sum := in.crc
 		var rec raftlogv1.SnapshotRecord
@@ -170,8 +170,8 @@ func readSnapshot(r io.Reader) (*State, *raftlogv1.Backup, error) {
 	}
 }
 
-// loading is a state in the making. Its large indexes are built in place: to copy a path for each record takes longer than all else.
-type loading struct {
+// snapshotLoader is a state in the making. Its large indexes are built in place: to copy a path for each record takes longer than all else.
+type snapshotLoader struct {
 	*State
 	masters           *iradix.Txn[*Master]
 	owners, processes *iradix.Txn[string]
@@ -179,19 +179,19 @@ type loading struct {
 	events            []Event
 }
 
-func (s *State) loading() *loading {
-	return &loading{
+func (s *State) newLoader() *snapshotLoader {
+	return &snapshotLoader{
 		State: s, masters: s.masters.Txn(), owners: s.owners.Txn(), processes: s.processes.Txn(),
 	}
 }
 
-func (l *loading) finish() {
+func (l *snapshotLoader) finish() {
 	s := l.State
 	s.masters, s.owners, s.processes = l.masters.Commit(), l.owners.Commit(), l.processes.Commit()
-	s.changes, s.events = sorted(l.changes), s.events.with(l.events)
+	s.changes, s.events = sortedChanges(l.changes), s.events.with(l.events)
 }
 
-func (l *loading) load(rec *raftlogv1.SnapshotRecord) error {
+func (l *snapshotLoader) load(rec *raftlogv1.SnapshotRecord) error {
 	s := l.State
 	switch rec := rec.GetRecord().(type) {
 	case *raftlogv1.SnapshotRecord_Node:
@@ -206,7 +206,7 @@ func (l *loading) load(rec *raftlogv1.SnapshotRecord) error {
 		if len(m.Votes) > 0 {
 			s.withVotes = insert(s.withVotes, m.Name, m)
 		}
-		own(l.owners, l.processes, m)
+		addToIndexes(l.owners, l.processes, m)
 		s.archive = s.archive.withMaster(m, s.level)
 		l.changes = append(l.changes, change{m.Name, m.Revision})
 	case *raftlogv1.SnapshotRecord_Tombstone:
@@ -221,8 +221,8 @@ func (l *loading) load(rec *raftlogv1.SnapshotRecord) error {
 	return nil
 }
 
-// each returns what f makes of each element, and nil where there is none.
-func each[T, R any](list []T, f func(T) R) []R {
+// mapSlice returns what f makes of each element, and nil where there is none.
+func mapSlice[T, R any](list []T, f func(T) R) []R {
 	if len(list) == 0 {
 		return nil
 	}
@@ -255,17 +255,17 @@ func nodeOf(r *raftlogv1.NodeRecord) *Node {
 func masterRecord(m *Master) *raftlogv1.MasterRecord {
 	r := &raftlogv1.MasterRecord{
 		Name: m.Name, Options: m.Options.Values(), Generation: m.Generation, Revision: m.Revision, Address: m.Address.Proto(),
-		Epoch: m.Epoch, Votes: each(m.Votes, Vote.record), OdownIndex: m.ODown, OdownAtMs: m.ODownAtMs,
+		Epoch: m.Epoch, Votes: mapSlice(m.Votes, Vote.record), OdownIndex: m.ODown, OdownAtMs: m.ODownAtMs,
 		Pause: pauseRecord(m.Pause), Hold: pauseRecord(m.Hold), Enforce: m.Enforce,
 		AutomaticAtMs: m.AutomaticAtMs, AutomaticBeforeMs: m.AutomaticBeforeMs, Restored: m.Restored, Fence: fenceRecord(m.Fence),
-		OwnLimits: each(m.OwnLimits, InstanceLimits.record), Await: awaitRecord(m.Await), Unverified: m.Unverified,
-		History: each(m.History, failoverRecord), Conflicts: each(m.Conflicts, Conflict.record),
-		Lineage: each(m.Lineage, Branch.Proto), Guessed: m.Guessed,
+		OwnLimits: mapSlice(m.OwnLimits, InstanceLimits.record), Await: awaitRecord(m.Await), Unverified: m.Unverified,
+		History: mapSlice(m.History, failoverRecord), Conflicts: mapSlice(m.Conflicts, Conflict.record),
+		Lineage: mapSlice(m.Lineage, Branch.Proto), Guessed: m.Guessed,
 	}
 	for _, in := range m.Instances {
 		r.Instances = append(r.Instances, &raftlogv1.InstanceRecord{
 			Facts: in.facts(), Unconfirmed: in.Unconfirmed, Since: in.Since, Ip: in.IP,
-			Maintenance: pauseRecord(in.Maintenance), Member: in.Member, TakenAtMs: in.taken(), RoleBefore: in.RoleBefore,
+			Maintenance: pauseRecord(in.Maintenance), Member: in.Member, TakenAtMs: in.takenAtProto(), RoleBefore: in.RoleBefore,
 			Replaced: in.Replaced, Quarantine: in.Quarantine.Proto(), Waiver: in.Waiver,
 		})
 	}
@@ -282,12 +282,12 @@ func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 	}
 	m := &Master{
 		Name: r.GetName(), Options: opts, Generation: r.GetGeneration(), Revision: r.GetRevision(), Address: AddrOf(r.GetAddress()),
-		Epoch: r.GetEpoch(), Votes: each(r.GetVotes(), voteOf), ODown: r.GetOdownIndex(), ODownAtMs: r.GetOdownAtMs(),
+		Epoch: r.GetEpoch(), Votes: mapSlice(r.GetVotes(), voteOf), ODown: r.GetOdownIndex(), ODownAtMs: r.GetOdownAtMs(),
 		Pause: pauseOf(r.GetPause()), Hold: pauseOf(r.GetHold()), Enforce: r.GetEnforce(),
 		AutomaticAtMs: r.GetAutomaticAtMs(), AutomaticBeforeMs: r.GetAutomaticBeforeMs(), Restored: r.GetRestored(), Fence: fenceOf(r.GetFence()),
-		OwnLimits: each(r.GetOwnLimits(), limitsOf), Await: awaitOf(r.GetAwait()), Unverified: r.GetUnverified(),
-		History: each(r.GetHistory(), failoverOf), Conflicts: each(r.GetConflicts(), conflictOf),
-		Lineage: each(r.GetLineage(), branchOf), Guessed: r.GetGuessed(),
+		OwnLimits: mapSlice(r.GetOwnLimits(), limitsOf), Await: awaitOf(r.GetAwait()), Unverified: r.GetUnverified(),
+		History: mapSlice(r.GetHistory(), failoverOf), Conflicts: mapSlice(r.GetConflicts(), conflictOf),
+		Lineage: mapSlice(r.GetLineage(), branchOf), Guessed: r.GetGuessed(),
 	}
 	m.Instances = make([]Instance, 0, len(r.GetInstances()))
 	for _, in := range r.GetInstances() {
@@ -298,7 +298,7 @@ func masterOf(r *raftlogv1.MasterRecord) (*Master, error) {
 		i.Unconfirmed, i.Since, i.IP = in.GetUnconfirmed(), in.GetSince(), in.GetIp()
 		i.Maintenance = pauseOf(in.GetMaintenance())
 		i.Quarantine, i.Waiver = quarantineOf(in.GetQuarantine()), in.GetWaiver()
-		i.share(m.Instances)
+		i.internReplIDs(m.Instances)
 		m.Instances = append(m.Instances, i)
 	}
 	if r.GetFailover() != nil {
@@ -329,8 +329,8 @@ func (in Instance) facts() *raftlogv1.InstanceFacts {
 	}
 }
 
-// taken is TakenAtMs as it is kept: nothing where that is all zero.
-func (in Instance) taken() []int64 {
+// takenAtProto is TakenAtMs as it is kept: nothing where that is all zero.
+func (in Instance) takenAtProto() []int64 {
 	if in.TakenAtMs == [2]int64{} {
 		return nil
 	}
@@ -369,22 +369,22 @@ func pauseOf(r *raftlogv1.PauseRecord) *Pause {
 func failoverRecord(f *Failover) *raftlogv1.FailoverRecord {
 	return &raftlogv1.FailoverRecord{
 		OperationId: f.OperationID, Epoch: f.Epoch, Kind: f.Kind, From: f.From.Proto(), To: f.To.Proto(), Switched: f.Switched,
-		Reason: f.Reason, Votes: each(f.Votes, Vote.record), Outcome: f.Outcome, EndReason: f.EndReason,
+		Reason: f.Reason, Votes: mapSlice(f.Votes, Vote.record), Outcome: f.Outcome, EndReason: f.EndReason,
 		Loss:       &raftlogv1.Loss{Kind: f.Loss.Kind, Bytes: f.Loss.Bytes},
 		BegunIndex: f.BegunIndex, BegunAtMs: f.BegunAtMs, SwitchedIndex: f.SwitchedIndex, SwitchedAtMs: f.SwitchedAtMs,
 		EndedIndex: f.EndedIndex, EndedAtMs: f.EndedAtMs, Replaces: f.Replaces, OldOffset: f.OldOffset,
 		OldOffsetAgeMs: f.OldOffsetAgeMs, OldReplId: f.OldReplID, OdownAtMs: f.ODownAtMs, Leader: f.Leader,
 		PromotedOffset: f.PromotedOffset, MaxWaitMs: f.MaxWaitMs, Actor: f.Actor, LostRunId: f.LostRunID, Kept: f.Kept, Drill: f.Drill,
 		DroppedMs: f.Dropped.Proto(), NoData: f.NoData, FirstReason: f.FirstReason, KeptFiles: f.KeptFiles.Proto(),
-		Candidates: each(f.Candidates, Candidate.Proto), Steps: each(f.Steps, Step.Proto),
+		Candidates: mapSlice(f.Candidates, Candidate.Proto), Steps: mapSlice(f.Steps, Step.Proto),
 	}
 }
 
 func failoverOf(r *raftlogv1.FailoverRecord) *Failover {
 	return &Failover{
 		OperationID: r.GetOperationId(), Epoch: r.GetEpoch(), Kind: r.GetKind(), From: AddrOf(r.GetFrom()), To: AddrOf(r.GetTo()),
-		Switched: r.GetSwitched(), Reason: r.GetReason(), Votes: each(r.GetVotes(), voteOf), Candidates: each(r.GetCandidates(), candidateOf),
-		Steps: each(r.GetSteps(), stepOf), Outcome: r.GetOutcome(), EndReason: r.GetEndReason(),
+		Switched: r.GetSwitched(), Reason: r.GetReason(), Votes: mapSlice(r.GetVotes(), voteOf), Candidates: mapSlice(r.GetCandidates(), candidateOf),
+		Steps: mapSlice(r.GetSteps(), stepOf), Outcome: r.GetOutcome(), EndReason: r.GetEndReason(),
 		Loss:   Loss{Kind: r.GetLoss().GetKind(), Bytes: r.GetLoss().GetBytes()},
 		Leader: r.GetLeader(), Replaces: r.GetReplaces(), OldOffset: r.GetOldOffset(), OldOffsetAgeMs: r.GetOldOffsetAgeMs(),
 		OldReplID: r.GetOldReplId(), PromotedOffset: r.GetPromotedOffset(), ODownAtMs: r.GetOdownAtMs(), BegunIndex: r.GetBegunIndex(),
@@ -400,7 +400,7 @@ func (c Candidate) Proto() *raftlogv1.Candidate {
 	return &raftlogv1.Candidate{
 		Address: c.Addr.Proto(), Chosen: c.Chosen, Rejection: c.Rejection, Detail: c.Detail, Offset: c.Offset,
 		Priority: int32(c.Priority), RunId: c.RunID, AgeMs: c.AgeMs,
-		BehindBytes: known(c.BehindBytes), BehindMs: known(c.BehindMs),
+		BehindBytes: measurementProto(c.BehindBytes), BehindMs: measurementProto(c.BehindMs),
 	}
 }
 

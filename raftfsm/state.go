@@ -11,16 +11,16 @@ import (
 
 // State is the whole replicated state at one index. It is immutable; the zero value is not usable, see [New].
 type State struct {
-	index   uint64
-	level   uint32
-	cluster Cluster
-	former  []string // ids of clusters that were lost and went on as this one
-	epoch   uint64
-	term    uint64 // of the latest Mark
-	atMs    int64  // of the latest command
-	servers []Server
+	index            uint64
+	level            uint32
+	cluster          Cluster
+	formerClusterIDs []string // ids of clusters that were lost and went on as this one
+	epoch            uint64
+	term             uint64 // of the latest Mark
+	atMs             int64  // of the latest command
+	servers          []Server
 	// settings of the cluster, and the cursor of the webhooks
-	settings  settings
+	settings  settingValues
 	users     []User
 	proxies   []Proxy
 	delivered Cursor
@@ -305,7 +305,9 @@ func (s *State) FeatureLevel() uint32 { return s.level }
 func (s *State) Cluster() Cluster { return s.cluster }
 
 // WasCluster reports whether the cluster with the id was lost, and went on as this one.
-func (s *State) WasCluster(id string) bool { return id != "" && slices.Contains(s.former, id) }
+func (s *State) WasCluster(id string) bool {
+	return id != "" && slices.Contains(s.formerClusterIDs, id)
+}
 
 // Epoch returns the highest failover epoch ever given.
 func (s *State) Epoch() uint64 { return s.epoch }
@@ -376,16 +378,16 @@ func (s *State) DrainedNodes() []string {
 }
 
 // Nodes returns the registered members in Raft id order.
-func (s *State) Nodes() iter.Seq[*Node] { return values(s.nodes) }
+func (s *State) Nodes() iter.Seq[*Node] { return treeValues(s.nodes) }
 
 // Master finds a master by name.
 func (s *State) Master(name string) (*Master, bool) { return s.masters.Get([]byte(name)) }
 
 // Masters are all of them in name order.
-func (s *State) Masters() iter.Seq[*Master] { return values(s.masters) }
+func (s *State) Masters() iter.Seq[*Master] { return treeValues(s.masters) }
 
 // MastersWithVotes returns the masters with a verdict against an instance of theirs, in name order.
-func (s *State) MastersWithVotes() iter.Seq[*Master] { return values(s.withVotes) }
+func (s *State) MastersWithVotes() iter.Seq[*Master] { return treeValues(s.withVotes) }
 
 // MasterCount counts them.
 func (s *State) MasterCount() int { return s.masters.Len() }
@@ -417,7 +419,7 @@ func (s *State) ProcessOwner(runID, other string) (*Master, bool) {
 // Tombstone reports whether a name was removed by hand, and at which index.
 func (s *State) Tombstone(name string) (uint64, bool) { return s.tombstones.Get([]byte(name)) }
 
-func values[T any](t *iradix.Tree[T]) iter.Seq[T] {
+func treeValues[T any](t *iradix.Tree[T]) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		it := t.Root().Iterator()
 		for _, v, ok := it.Next(); ok; _, v, ok = it.Next() {

@@ -19,18 +19,18 @@ const (
 // Users returns those of the whole cluster, in name order. The slice is the state's own.
 func (s *State) Users() []User { return s.users }
 
-func userAt(users []User, name string) (i int, known bool) {
+func findUser(users []User, name string) (i int, known bool) {
 	return slices.BinarySearchFunc(users, name, func(u User, name string) int { return strings.Compare(u.Name, name) })
 }
 
-func (d *draft) setUser(c *raftlogv1.SetUser) verdict {
+func (d *draft) setUser(c *raftlogv1.SetUser) applyStatus {
 	u := User{Name: c.GetName(), Line: c.GetLine()}
-	i, known := userAt(d.s.users, u.Name)
+	i, known := findUser(d.s.users, u.Name)
 	switch {
 	case u.Name == "" || len(u.Line) > maxUserLine:
 		return refuse(InvalidArgument, "a user needs a name, and its rules must not exceed %d bytes", maxUserLine)
 	case !known && u.Line == "", known && d.s.users[i] == u:
-		return done()
+		return accept()
 	case !known && len(d.s.users) >= maxUsers:
 		return refuse(InvalidArgument, "the limit of %d users has been reached: remove one first", maxUsers)
 	}
@@ -45,7 +45,7 @@ func (d *draft) setUser(c *raftlogv1.SetUser) verdict {
 	}
 	d.s.users, d.changed = users, true
 	d.emit(Event{Kind: EventConfigure, Detail: what})
-	return done()
+	return accept()
 }
 
 func (u User) record() *raftlogv1.SetUser { return &raftlogv1.SetUser{Name: u.Name, Line: u.Line} }

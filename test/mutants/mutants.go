@@ -23,7 +23,7 @@ var mutants = []mutant{
 	},
 	{
 		"a master stays objectively down when its votes expire", "raftfsm/apply_reports.go",
-		"d.recount(e)", "",
+		"d.updateODown(e)", "",
 	},
 	{
 		"a verdict that is taken back changes a published state", "raftfsm/apply_reports.go",
@@ -43,7 +43,7 @@ var mutants = []mutant{
 	},
 	{
 		"a restore forgets the epochs of the running cluster", "raftfsm/restore.go",
-		"c.GetEra()\n\td.s.epoch = leap(d.s.epoch, ", "c.GetEra()\n\td.s.epoch = leap(",
+		"c.GetEra()\n\td.s.epoch = leapEpoch(d.s.epoch, ", "c.GetEra()\n\td.s.epoch = leapEpoch(",
 	},
 	{
 		"a snapshot drops the leader's term", "raftfsm/snapshot.go",
