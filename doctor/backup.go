@@ -8,13 +8,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// backupPlan collects the steps that back up instances, each by a method that works in its state.
+// backupPlan collects the steps that back up instances, each by a method that works in the
+// instance's current state.
 type backupPlan struct {
 	commands                          []string
 	savedOnHost, loading, unreachable []string
 	refusesStale                      bool
 }
 
+// add adds the backup of one instance: a command if the instance can produce an RDB file, and
+// otherwise a note to copy its files from disk.
 func (b *backupPlan) add(say *reporter, w Watched, in raftfsm.Instance) {
 	switch o := w.Seen(in.Addr); {
 	case o.Down, o.Info == nil && !w.isMaster(in):

@@ -1,18 +1,21 @@
 package doctor
 
-// Entry is what every finding of a code has in common.
+// Entry holds what all findings with one code have in common.
 //
-// Advice and commands may name {master}, {node} and {instance}, which are quoted for a shell; {redis-cli}, which reaches that instance; and
-// {value}, which the check gives. What loses nothing comes first, and the advice says what may be lost.
+// Advice and commands may contain placeholders. {master}, {node} and {instance} are replaced by
+// shell-quoted names, {redis-cli} by the command that connects to the instance, and {value} by a
+// value that the check supplies. Steps that lose no data come first, and the advice must say what
+// may be lost.
 type Entry struct {
 	Severity Severity
-	// Condition describes when the finding is reported, in Markdown, for docs/reference/findings.md.
+	// Condition describes when the finding is reported, in Markdown, for
+	// docs/reference/findings.md.
 	Condition           string
 	Effect, Why, Advice string
 	Commands            []string
 }
 
-// What clients feel of a finding.
+// These texts describe the impact of a finding on clients.
 const (
 	effectNoWrites      = "clients cannot write"
 	effectNoConnections = "clients cannot open new connections"
@@ -27,14 +30,16 @@ const (
 // effects lists the constants above.
 var effects = []string{effectNoWrites, effectNoConnections, effectLostWrites, effectSomeClients, effectNoFailover, effectNoSuccessor, effectAfterFailover, effectNone}
 
-// configRewriteCommand persists a CONFIG SET. It is omitted for an instance without a configuration file.
+// configRewriteCommand persists a CONFIG SET. It is omitted for an instance without a configuration
+// file.
 const configRewriteCommand = "{redis-cli} CONFIG REWRITE"
 
-// persistAdvice ends the advice for a CONFIG SET, because CONFIG REWRITE is not enough in every setup.
+// persistAdvice ends the advice for a CONFIG SET, because CONFIG REWRITE is not enough in every
+// setup.
 const persistAdvice = ". If Redis gets its settings from Helm chart values, configuration management " +
 	"or command-line arguments, make the same change there"
 
-// The advice at maxclients does without redis-cli, which cannot connect either.
+// The advice for maxclients avoids redis-cli, which cannot connect either.
 const (
 	freeConnectionsAdvice = "restart or fix the application that has the most connections; it may be leaking them. " +
 		"If all the connections are needed, raise maxclients as soon as redis-cli can connect again. " +
@@ -42,9 +47,12 @@ const (
 	listConnectionsCommand = "ss -tn sport = :{value}"
 )
 
+// run returns its arguments as the Commands of an entry.
 func run(commands ...string) []string { return commands }
 
-// supersededBy lists, by code, the findings about the same subject or about the cluster that say the same better. One cause is reported once.
+// supersededBy maps a code to the codes that describe the same cause better. A finding is dropped
+// if one of those is reported for the same subject or for the cluster, so that each cause is
+// reported once.
 var supersededBy = map[string][]string{
 	"node_silent":          {"node_certificate_expired"},
 	"node_unheard":         {"node_silent", "node_certificate_expired", "disk_full"},
@@ -66,9 +74,10 @@ var supersededBy = map[string][]string{
 	"tls_refused":          {"certificate_expired"},
 }
 
-// Catalogue has every kind of finding, by its code. A code that was released keeps its meaning.
+// Catalogue describes every kind of finding, by code. The meaning of a released code must not
+// change.
 var Catalogue = map[string]Entry{
-	// The cluster.
+	// These findings are about the cluster.
 	"no_leader": {
 		Severity: Problem, Effect: effectNoFailover,
 		Condition: "The queried node is a member of a cluster, but does not know which node is the Raft leader.",
@@ -160,7 +169,7 @@ var Catalogue = map[string]Entry{
 		Commands: run("sentinelctl tls init --renew"),
 	},
 
-	// A node.
+	// These findings are about a node.
 	"node_silent": {
 		Severity: Problem, Effect: effectNone,
 		Condition: "A member does not respond on its gRPC port.",
@@ -439,7 +448,7 @@ var Catalogue = map[string]Entry{
 		Commands: run("sentinelctl lost-writes show {value}", "sentinelctl lost-writes replay {value}"),
 	},
 
-	// A master.
+	// These findings are about a master.
 	"quorum_unreachable": {
 		Severity: Problem, Effect: effectNoFailover,
 		Condition: "The quorum of a master is higher than the number of voters.",

@@ -14,7 +14,8 @@ import (
 const (
 	// blockedTooLong is how long a write may wait before the wait counts as a pause.
 	blockedTooLong = 2 * time.Second
-	// readOnlyGracePeriod is how long clients may keep writing to a former master without a warning.
+	// readOnlyGracePeriod is how long clients may keep writing to a former master without a
+	// warning.
 	readOnlyGracePeriod = time.Minute
 )
 
@@ -35,13 +36,13 @@ func checkClients(say *reporter, s Group) {
 	}
 }
 
-// Paused reports whether a visit found a sign of a write pause, however brief.
+// Paused reports whether the inspection found a sign of a write pause, however brief.
 func (in Instance) Paused() bool {
 	return in.AwaitsFailover || in.Clients.Paused || len(in.Blocked) > 0
 }
 
-// checkWritePause reports a master whose writes stay paused. sentineld itself pauses writes during a
-// switchover or a drill, and while the master is loading.
+// checkWritePause reports a master whose writes stay paused. sentineld itself pauses writes during
+// a switchover or a drill, and while the master is loading.
 func checkWritePause(say *reporter, m *raftfsm.Master, in Instance) {
 	if !in.Paused() || isSwitchPending(m) || in.Drill || in.Loading {
 		return
@@ -72,7 +73,7 @@ func checkWritePause(say *reporter, m *raftfsm.Master, in Instance) {
 // isSwitchPending reports whether a failover or a switchover is about to replace the master.
 func isSwitchPending(m *raftfsm.Master) bool { return m.Failover != nil && !m.Failover.Switched }
 
-// describeCallers lists the first few different clients, each with its command.
+// describeCallers lists the first few distinct clients, each with its command.
 func describeCallers(calls []Call) string {
 	var all []string
 	for _, c := range calls {
@@ -98,8 +99,9 @@ func checkReadOnlyErrors(say *reporter, m *raftfsm.Master, in Instance) {
 	say.addForInstance(in.Addr, "readonly_errors", "is a replica, and has rejected %s with READONLY%s", text.Count(errors.Count, "write"), from)
 }
 
-// checkMaxClients reports an instance that rejects new connections. If a slot was free at the time
-// of the visit, the instance must be close to its limit: protected mode also raises the counter.
+// checkMaxClients reports an instance that rejects new connections. If a slot was free during the
+// inspection, the instance must be close to its limit, because protected mode also raises the
+// counter of rejected connections.
 func checkMaxClients(say *reporter, s Group, in Instance) {
 	c := in.Clients
 	hovering := in.inspected() && in.Symptoms.Of(detector.RejectedConnections).Confirmed() &&
@@ -141,14 +143,14 @@ func checkLoading(say *reporter, w Watched) {
 	f.Settling = o.Info.Uptime < usualFailoverTime
 }
 
-// liveInstanceCodes are the codes that describe what a running instance does. They stop being true
-// when the instance exits or hangs.
+// liveInstanceCodes are the findings that describe what a running instance does. They stop being
+// true when the instance exits or hangs.
 var liveInstanceCodes = []string{
 	"saving_fails", "master_full", "min_replicas_unmet", "writes_blocked", "max_clients", "replica_max_clients",
 	"readonly_errors", "rights_unknown",
 }
 
-// Outdated reports whether the state or the probes contradict a finding of an earlier visit.
+// Outdated reports whether the state or the probes contradict a finding from an earlier inspection.
 func Outdated(f Finding, m *raftfsm.Master, seen func(raftfsm.Addr) detector.Observation) bool {
 	if !slices.Contains(liveInstanceCodes, f.Code) {
 		return false

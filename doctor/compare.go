@@ -10,38 +10,41 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Comparison says how the replicas of a group differ from its master. It holds no password and no hash of one.
+// Comparison describes how the replicas of a group differ from its master. It contains no passwords
+// or password hashes.
 type Comparison struct {
 	Differences []Difference
-	// Steps make them alike, in this order.
+	// Steps are the commands that remove the differences, in the order in which to run them.
 	Steps []Step
-	// Notes say what was not compared, and what no command does.
+	// Notes explain what was not compared, and which differences no command can fix.
 	Notes []string
 }
 
-// Difference is what an instance has, and what it should.
+// Difference is a property of an instance, with its actual and its expected value.
 type Difference struct {
 	Instance         raftfsm.Addr
 	Name, Has, Wants string
 }
 
-// Step is a line for a shell. Risk is what it may delete, cut off or leave unprotected; "" for nothing.
+// Step is a shell command. Risk describes what the command may delete, disconnect or leave
+// unprotected, and is empty if the command is safe.
 type Step struct {
 	Instance      raftfsm.Addr
 	Command, Risk string
 }
 
-// comparer collects a comparison. cli begins each command.
+// comparer builds a Comparison. Its cli field is the redis-cli invocation that begins each command.
 type comparer struct {
 	Comparison
 	group  Group
 	master Instance
 	cli    string
-	// changedUsersOn are the instances at which a step changes a user.
+	// changedUsersOn lists the instances on which a step changes an ACL user.
 	changedUsersOn []raftfsm.Addr
 }
 
-// Compare compares each replica with the master. cli is how the reader calls redis-cli, as words of a shell.
+// Compare compares each replica with the master. cli is the shell command with which the user runs
+// redis-cli.
 func Compare(g Group, cli string) Comparison {
 	c := &comparer{group: g, master: g.master(), cli: cli}
 	var met []Instance
@@ -66,7 +69,8 @@ func Compare(g Group, cli string) Comparison {
 		c.addNote("nothing is compared, because the master %s could not be read", g.Master.Address)
 		return c.Comparison
 	}
-	c.compareReplicationCredentials(met) // before any password
+	// These steps must come before any step that changes a password.
+	c.compareReplicationCredentials(met)
 	for _, in := range met {
 		if in.Addr != c.master.Addr {
 			c.compareVersionAndModules(in)
@@ -90,12 +94,14 @@ func (c *comparer) addNote(format string, args ...any) {
 	c.Notes = append(c.Notes, fmt.Sprintf(format, args...))
 }
 
-// commandName is what the instances call a command.
+// commandName returns the name of a command on the instances, which rename-command may have
+// changed.
 func (c *comparer) commandName(command string) string {
 	return cmp.Or(c.group.Master.Options.RenameCommand[strings.ToLower(command)], command)
 }
 
-// cliCommand is a call of redis-cli. It has no --askpass, which would take the next pasted line for the password.
+// cliCommand returns the shell command that runs redis-cli against an instance. It omits --askpass,
+// which would read the next pasted line as the password.
 func (c *comparer) cliCommand(in Instance, words ...string) string {
 	where := redisCLI(nil, in.Addr)[1:]
 	if !in.CertificateEnds.IsZero() {
@@ -104,19 +110,24 @@ func (c *comparer) cliCommand(in Instance, words ...string) string {
 	return c.cli + " " + shellJoin(append(where, words...)...)
 }
 
+// addStep adds a step that runs a Redis command on an instance.
 func (c *comparer) addStep(in Instance, risk, command string, args ...string) {
 	c.Steps = append(c.Steps, Step{in.Addr, c.cliCommand(in, append([]string{c.commandName(command)}, args...)...), risk})
 }
 
-// addPipedStep takes a secret from one instance to another in the reader's shell: sed makes a command of the answer's line that begins with from. Where the
-// question fails there is no such line, and nothing is set.
+// addPipedStep adds a step that copies a secret to an instance inside the user's shell, so that the
+// secret is never shown. The step runs the shell command question, uses sed to replace the prefix
+// from with to in its output, and sends the resulting Redis command to in. If the first command
+// fails, no line matches and nothing is set.
 func (c *comparer) addPipedStep(question string, in Instance, risk, from, to string) {
 	escape := strings.NewReplacer(`\`, `\\`, "/", `\/`, "&", `\&`).Replace
 	script := "s/^" + strings.ReplaceAll(from, ".", `\.`) + "/" + escape(to) + "/p"
 	c.Steps = append(c.Steps, Step{in.Addr, question + " | sed -n " + shellJoin(script) + " | " + c.cliCommand(in), risk})
 }
 
-// addPersistSteps has an instance write down what the steps change.
+// addPersistSteps adds the ACL SAVE and CONFIG REWRITE steps that make the changes to an instance
+// survive a restart. If the instance has no configuration file, it adds a note instead of CONFIG
+// REWRITE.
 func (c *comparer) addPersistSteps(in Instance) {
 	if slices.Contains(c.changedUsersOn, in.Addr) && in.Setup.Settings["aclfile"] != "" {
 		c.addStep(in, "", "ACL", "SAVE")
@@ -138,7 +149,7 @@ func productAndVersion(in Instance) string {
 }
 
 func (c *comparer) compareVersionAndModules(in Instance) {
-	if in.Version == "" || c.master.Version == "" { // INFO is refused
+	if in.Version == "" || c.master.Version == "" { // INFO was denied.
 		return
 	}
 	if has, wants := productAndVersion(in), productAndVersion(c.master); has != wants {
@@ -149,7 +160,9 @@ func (c *comparer) compareVersionAndModules(in Instance) {
 	}
 }
 
-// comparedSettings are the settings that are compared, in the order in which they are set. A risk holds where when does. One without when has no command.
+// comparedSettings lists the settings to compare, in the order in which they are set. The risk of
+// an entry applies if its when function returns true. An entry without a when function needs a
+// restart, so no command is suggested.
 var comparedSettings = []struct {
 	name string
 	when func(has, wants string) bool
@@ -183,7 +196,7 @@ var comparedSettings = []struct {
 
 const riskDisconnect = "the instance disconnects clients that exceed the new limit"
 
-// Compared are the settings that [Compare] wants in an instance's Setup.
+// Compared returns the names of the settings that [Compare] needs in an instance's Setup.
 func Compared() []string {
 	names := []string{"aclfile"}
 	for _, s := range comparedSettings {
@@ -195,18 +208,22 @@ func Compared() []string {
 func never(_, _ string) bool  { return false }
 func always(_, _ string) bool { return true }
 
+// becomes returns a predicate that is true if a setting changes to the given value.
 func becomes(value string) func(_, _ string) bool {
 	return func(_, wants string) bool { return wants == value }
 }
 
-// lowersLimit reports whether any of the limits in a value is lowered, or may be. 0 is no limit.
+// lowersLimit reports whether changing a setting from has to wants may lower any of the limits in
+// its value. 0 means no limit.
 func lowersLimit(has, wants string) bool {
 	return !slices.EqualFunc(strings.Fields(has), strings.Fields(wants), func(a, b string) bool {
 		return a == b || b == "0" || intOrZero(a) != 0 && intOrZero(b) > intOrZero(a)
 	})
 }
 
-// normalizedSettings has the settings of an instance as every version writes them, with those that INFO tells where CONFIG GET is refused.
+// normalizedSettings returns the settings of an instance in a form that is comparable across
+// versions. It includes the settings that INFO reports, which are known even if CONFIG GET is
+// denied.
 func normalizedSettings(in Instance) map[string]string {
 	all := map[string]string{}
 	maps.Copy(all, in.Settings)
@@ -217,6 +234,8 @@ func normalizedSettings(in Instance) map[string]string {
 	return all
 }
 
+// compareSettings records each setting in which a replica differs from the master, with the step or
+// the note that fixes it.
 func (c *comparer) compareSettings(in Instance) {
 	own, masters := normalizedSettings(in), normalizedSettings(c.master)
 	for _, s := range comparedSettings {
@@ -234,14 +253,16 @@ func (c *comparer) compareSettings(in Instance) {
 		default:
 			risk := memoryRisk(in, s.name, wants, intOrZero(own["maxmemory"]))
 			if risk == "" {
-				own[s.name] = wants // the next steps find it so
+				own[s.name] = wants // Later steps see the new value.
 			}
 			c.addStep(in, risk, "CONFIG", "SET", s.name, wants)
 		}
 	}
 }
 
-// memoryRisk is the risk of giving a setting to an instance that has a limit of memory. A tenth is left for what is written until the command runs.
+// memoryRisk describes the risk of changing maxmemory or maxmemory-policy to wants, on an instance
+// whose maxmemory is limit. It returns "" if the change is safe. A limit counts as reached at 90%,
+// to allow for writes until the command is run.
 func memoryRisk(in Instance, name, wants string, limit int64) string {
 	used, host := in.Figures["used_memory"], in.Figures["total_system_memory"]
 	reached := func(limit int64) bool { return limit != 0 && limit-limit/10 < used }

@@ -12,7 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// passwordRule is how ACL LIST writes a password.
+// passwordRule returns the rule that ACL LIST shows for a password.
 func passwordRule(pass raftfsm.Secret) string {
 	if pass.IsZero() {
 		return "nopass"
@@ -20,7 +20,8 @@ func passwordRule(pass raftfsm.Secret) string {
 	return fmt.Sprintf("#%x", sha256.Sum256([]byte(pass.Reveal())))
 }
 
-// describePasswords says how a password differs from the one that is wanted.
+// describePasswords returns the texts for the actual and the expected value of a password that
+// differs. The arguments say whether each password is set.
 func describePasswords(has, wants bool) (string, string) {
 	word := map[bool]string{true: "a password", false: "no password"}
 	if has && wants {
@@ -29,12 +30,15 @@ func describePasswords(has, wants bool) (string, string) {
 	return word[has], word[wants]
 }
 
+// copyPassword adds a step that copies the setting source of the instance from to the setting name
+// of the instance to, without showing the value.
 func (c *comparer) copyPassword(from Instance, source string, to Instance, name, risk string) {
 	config := c.commandName("CONFIG")
 	c.addPipedStep(c.cliCommand(from, "--csv", config, "GET", source), to, risk, `"`+source+`",`, config+" SET "+name+" ")
 }
 
-// masterMayAccept reports whether nothing shows that the master rejects the credentials of a replica.
+// masterMayAccept reports whether nothing shows that the master rejects the credentials of a
+// replica.
 func (c *comparer) masterMayAccept(in Instance) bool {
 	if c.master.Setup.Users != nil {
 		return c.masterAccepts(in.Masteruser, in.Masterauth)
@@ -43,9 +47,9 @@ func (c *comparer) masterMayAccept(in Instance) bool {
 	return !in.Masterauth.IsZero() && (in.Masteruser != "" || required.IsZero() || in.Masterauth == required)
 }
 
-// masterAccepts reports whether the master is known to accept credentials for replication. A link that
-// is up proves nothing, because it may be older than a password change. Neither does requirepass
-// alone, because ACL SETUSER does not update it.
+// masterAccepts reports whether the master is known to accept credentials for replication. A link
+// that is up proves nothing, because it may be older than a password change. Neither does
+// requirepass alone, because ACL SETUSER does not update it.
 func (c *comparer) masterAccepts(user string, pass raftfsm.Secret) bool {
 	user = cmp.Or(user, "default")
 	if pass.IsZero() {
@@ -66,8 +70,10 @@ func (c *comparer) masterAccepts(user string, pass raftfsm.Secret) bool {
 	return psync && slices.Contains(rules, "on") && slices.Contains(rules, passwordRule(pass))
 }
 
-// compareReplicationCredentials gives every instance the login of a replica that follows the master, or else the master's requirepass. The master's own masterauth is
-// no model: it is not in use, and often missing.
+// compareReplicationCredentials compares masterauth and masteruser of every instance with the
+// credentials of a connected replica, or with the master's requirepass if there is no such replica.
+// It suggests commands only if the master is known to accept those credentials. The master's own
+// masterauth is not used as the reference, because it is unused and often missing.
 func (c *comparer) compareReplicationCredentials(all []Instance) {
 	from, source, user, pass := c.master, "requirepass", "", c.master.Requirepass
 	if i := slices.IndexFunc(all, func(in Instance) bool { return in.Role == raftfsm.RoleReplica && !in.LinkDown && c.masterMayAccept(in) }); i >= 0 {
@@ -105,15 +111,18 @@ func (c *comparer) compareReplicationCredentials(all []Instance) {
 	}
 }
 
-// normalizeACLRules splits a user into its passwords and its other rules, both in an order of their own. Without all, those are left out that versions write
-// differently: channels, commands and databases. Each selector stays a list of rules by itself.
+// normalizeACLRules splits the ACL rules of a user into the passwords and the other rules, and
+// sorts both so that they can be compared. If all is false, it omits the rules that Redis versions
+// format differently: channels, commands and databases. Each selector remains a separate list of
+// rules.
 func normalizeACLRules(user raftfsm.Secret, all bool) (passwords, rules string) {
 	var p, selectors []string
 	for i, selector := range strings.Split(user.Reveal(), " (") {
 		if i > 0 {
 			selector = strings.TrimSuffix(selector, ")")
 		}
-		// Redis writes rules in any order but this: a command counts against the categories before it. So it is sorted with their number.
+		// The order of rules does not matter, except that a command rule overrides the categories
+		// before it. Command rules are therefore sorted by the number of categories so far.
 		var r []string
 		categories := 0
 		for word := range strings.FieldsSeq(selector) {
@@ -139,7 +148,8 @@ var plainName = regexp.MustCompile(`^[\w.:@-]+$`)
 
 const riskLockout = "clients of this user then need the same password, and get the same ACL permissions, as on the master"
 
-// compareUsers compares requirepass and the users.
+// compareUsers compares the requirepass and the ACL users of a replica with the master's, and adds
+// the steps that fix the differences.
 func (c *comparer) compareUsers(in Instance) {
 	own, masters := in.Setup.Users, c.master.Setup.Users
 	series := func(in Instance) string { p := productAndVersion(in); return p[:max(strings.LastIndex(p, "."), 0)] }
@@ -147,7 +157,8 @@ func (c *comparer) compareUsers(in Instance) {
 	passwords := func(user raftfsm.Secret) string { p, _ := normalizeACLRules(user, false); return p }
 	_, known := in.Settings["requirepass"]
 	_, too := c.master.Settings["requirepass"]
-	// Where users are known, requirepass counts only as far as it is the one password of the master's user default, and not of this one.
+	// If the ACL users are known, a different requirepass matters only if the master's requirepass
+	// is the sole password of the default user on the master, but not on this instance.
 	pass := c.master.Requirepass
 	required := known && too && in.Requirepass != pass && (!both || passwords(masters["default"]) == passwordRule(pass) && passwords(own["default"]) != passwordRule(pass))
 	if required {

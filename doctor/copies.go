@@ -11,21 +11,26 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
-// Copies counts the full copies that a master has begun since a replica was first found without a link. It is zero while all have one.
+// Copies counts the full resyncs that a master has started since a replica was first found
+// disconnected. It is zero while all replicas are connected.
 type Copies struct {
-	// Since is when the count began, Active when a visit last found a new copy or one under way.
+	// Since is when the count began. Active is when an inspection last found a new or running
+	// resync.
 	Since, Active time.Time
-	// First and Last are the master's sync_full then and at the last visit. Offset and Cut are its offset and its
-	// client_output_buffer_limit_disconnections then.
+	// First and Last are the master's sync_full counter when the count began and at the last
+	// inspection. Offset and Cut are its replication offset and its
+	// client_output_buffer_limit_disconnections when the count began.
 	First, Last, Offset, Cut int64
 }
 
 const bufferDisconnectsField = "client_output_buffer_limit_disconnections" // since Redis 7.4
 
-// maxResyncGap is how long a replica may be without a link and without a copy before the count ends. A visit may fall between two copies.
+// maxResyncGap is how long a replica may be disconnected without a resync before the count starts
+// over. It is needed because an inspection may happen between two resyncs.
 const maxResyncGap = 30 * time.Second
 
-// Next returns the count after a visit. A link that is up between two copies does not end it; one that is up without a new copy does.
+// Next returns the count after an inspection. A link that is briefly up between two resyncs does
+// not end the count, but a link that is up without a new resync does.
 func (c Copies) Next(s Group, now time.Time) Copies {
 	master := s.master()
 	full, known := master.Figures["sync_full"]
@@ -44,7 +49,7 @@ func (c Copies) Next(s Group, now time.Time) Copies {
 	return Copies{}
 }
 
-// disconnectedReplicas returns the replicas that have no link.
+// disconnectedReplicas returns the addresses of the replicas whose replication link is broken.
 func (s Group) disconnectedReplicas() (at []string) {
 	for _, in := range s.Instances {
 		if s.linkBroken(in) {
@@ -54,7 +59,8 @@ func (s Group) disconnectedReplicas() (at []string) {
 	return at
 }
 
-// checkResyncLoop reports full copies that begin again and again, and the limit that ends them. Each replica may need one.
+// checkResyncLoop reports full resyncs that keep restarting and, if it can tell, the limit that
+// aborts them. One resync per replica is normal, and is not reported.
 func checkResyncLoop(say *reporter, s Group, now time.Time) {
 	c, master := s.Copies, s.master()
 	n := c.Last - c.First
@@ -65,7 +71,8 @@ func checkResyncLoop(say *reporter, s Group, now time.Time) {
 	_, readable := master.Settings["client-output-buffer-limit"]
 	limit, ends := replicaBufferLimit(master), s.resyncPeersByTimeout()
 	cut, counted := master.Figures[bufferDisconnectsField]
-	written, took := (master.Offset-c.Offset)/n, now.Sub(c.Since)/time.Duration(n) // in each copy
+	// Both are averages per resync.
+	written, took := (master.Offset-c.Offset)/n, now.Sub(c.Since)/time.Duration(n)
 	switch {
 	case !readable:
 		say.addForInstance(master.Addr, "copies_repeat", "%s; sentineld is not allowed to read the master's limits", what).setAdvice(
@@ -105,7 +112,8 @@ func checkResyncLoop(say *reporter, s Group, now time.Time) {
 	}
 }
 
-// resyncPeersByTimeout returns the master and the replicas without a link whose repl-timeout is known, the shortest first. Either end gives a copy up.
+// resyncPeersByTimeout returns the master and the disconnected replicas whose repl-timeout is
+// known, the shortest timeout first. Either side can abort a resync.
 func (s Group) resyncPeersByTimeout() []Instance {
 	ends := slices.DeleteFunc(slices.Clone(s.Instances), func(in Instance) bool {
 		return replTimeout(in) == 0 || !s.linkBroken(in) && in.Addr != s.Master.Address
@@ -114,11 +122,13 @@ func (s Group) resyncPeersByTimeout() []Instance {
 	return ends
 }
 
+// replTimeout returns the instance's repl-timeout, or 0 if it is unknown.
 func replTimeout(in Instance) time.Duration {
 	return time.Duration(intOrZero(in.Settings["repl-timeout"])) * time.Second
 }
 
-// replicaBufferLimit returns the lower of the hard and the soft limit of a replica's output buffer; 0 for none. The setting reads "... slave HARD SOFT SECONDS ...".
+// replicaBufferLimit returns the lower of the instance's hard and soft output buffer limits for
+// replicas, or 0 if there is no limit. The setting has the form "... slave HARD SOFT SECONDS ...".
 func replicaBufferLimit(master Instance) int64 {
 	words := strings.Fields(master.Settings["client-output-buffer-limit"])
 	i := slices.IndexFunc(words, func(w string) bool { return w == "slave" || w == "replica" })

@@ -1,5 +1,6 @@
-// Package doctor judges a whole cluster: from facts that others gathered about nodes, masters and instances it finds what is
-// wrong, why that matters and what to do.
+// Package doctor diagnoses a cluster. From facts that other packages gather about nodes, masters
+// and instances, it determines what is wrong, why that matters, and how to fix it.
 //
-// It is pure: no clock, goroutine, network or map order. The codes of its findings are a promise; docs/reference/findings.md lists them.
+// The package is pure: it uses no clock, goroutine, network or map order. The codes of its findings
+// are a stable interface, and docs/reference/findings.md lists them.
 package doctor

@@ -11,7 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// checkMasterDown reports a master that gives no good answer, and returns whether any node holds it down.
+// checkMasterDown reports a master that is down, unresponsive, has never been reached, or rejects
+// this node. It returns true if any node considers the master down.
 func checkMasterDown(say *reporter, w Watched, blockers []failover.Blocker) bool {
 	m := w.Master
 	seen, votes := w.Seen(m.Address), w.State.DownVotes(m, m.Address)
@@ -21,7 +22,8 @@ func checkMasterDown(say *reporter, w Watched, blockers []failover.Blocker) bool
 	if !m.IsODown() && votes == 0 && (!seen.Down || !raftfsm.Counts(seen.Cause)) {
 		known, _ := m.Instance(m.Address)
 		switch {
-		case slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return v.Instance == m.Address && v.Cause == raftfsm.CauseAuth }): // each vote is reported
+		case slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return v.Instance == m.Address && v.Cause == raftfsm.CauseAuth }):
+			// The caller reports each of these votes.
 		case seen.AuthRejected:
 			reportAuthRejection(say, w, m.Address, w.Node)
 		case known.Role == raftfsm.RoleUnknown && (seen.Info == nil || seen.Info.Role == raftfsm.RoleUnknown):
@@ -47,10 +49,12 @@ func checkMasterDown(say *reporter, w Watched, blockers []failover.Blocker) bool
 	return true
 }
 
-// checkMasterUnresponsive reports a master that gives no answer and does not count as down yet.
+// checkMasterUnresponsive reports a master that has stopped sending valid replies, but is not
+// considered down yet.
 func checkMasterUnresponsive(say *reporter, w Watched, o detector.Observation) {
 	m, silence := w.Master, o.Silence(w.Now)
-	if o.LastAnyReply.After(o.LastReply) && !o.LastReply.IsZero() { // it answers, and that it is busy
+	// The master responds, but only with errors such as BUSY.
+	if o.LastAnyReply.After(o.LastReply) && !o.LastReply.IsZero() {
 		silence = w.Now.Sub(o.LastReply)
 	}
 	if !o.Down && !o.AuthRejected && silence > detector.SilentFor {
@@ -59,7 +63,8 @@ func checkMasterUnresponsive(say *reporter, w Watched, o detector.Observation) {
 	}
 }
 
-// faultSuffix returns what was wrong with an instance's last answer, to stand behind a sentence about it.
+// faultSuffix returns the fault of an instance's last reply in parentheses, to append to a sentence
+// about the instance. It returns "" if there was no fault.
 func faultSuffix(o detector.Observation) string {
 	if o.Fault == "" {
 		return ""
@@ -67,14 +72,14 @@ func faultSuffix(o detector.Observation) string {
 	return " (" + o.Fault + ")"
 }
 
-// adviseOnDown gives a master that is down the advice that fits what keeps it from being replaced.
+// adviseOnDown sets the advice of a master_down finding according to what blocks the failover.
 func adviseOnDown(f *Finding, say *reporter, w Watched, blockers []failover.Blocker) {
 	m := w.Master
 	has := func(codes ...string) bool {
 		return slices.ContainsFunc(blockers, func(b failover.Blocker) bool { return slices.Contains(codes, b.Code) })
 	}
 	resume := say.expand(m.Address, "sentinelctl resume {master}")
-	aboutRestart := false // the advice says whether to start the master again
+	aboutRestart := false // whether the advice is about restarting the master
 	switch {
 	case has(failover.BlockQuorumImpossible), has(failover.BlockVotersUnheard) && w.Ready.Quorum.MajorityOK:
 		f.setAdvice("lower the quorum to a majority of the voters, so that the remaining nodes can start a failover",
@@ -103,8 +108,8 @@ func adviseOnDown(f *Finding, say *reporter, w Watched, blockers []failover.Bloc
 
 const setPriorityCommand = "{redis-cli} CONFIG SET replica-priority 100"
 
-// restorePriorityAdvice ends the advice for an emergency override. The promotion runs CONFIG REWRITE, so
-// a restart does not undo the override.
+// restorePriorityAdvice ends the advice for an emergency override. The promotion runs CONFIG
+// REWRITE, so a restart does not undo the override.
 const restorePriorityAdvice = ". After the failover, set replica-priority back to 0 and run CONFIG REWRITE, " +
 	"because the promotion saves the temporary value to the configuration file"
 
@@ -114,7 +119,9 @@ func overridePriorityAdvice(a raftfsm.Addr) string {
 		" so that it can be promoted. This overrides a setting that is usually deliberate"
 }
 
-// adviseWithoutSuccessor says whether to start a dead master again that no replica can replace: its replicas will copy what it has on its disk.
+// adviseWithoutSuccessor advises whether to restart a failed master that no replica can replace.
+// That depends on the files on its disk, because the replicas will resync from the data that it
+// loads.
 func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 	at := w.Master.Address
 	instead, commands := "fix a replica so that it can be promoted", f.Commands
@@ -220,7 +227,9 @@ func (w Watched) rdbGap() string {
 	return ""
 }
 
-// bestZeroPriorityReplica returns the replica with the most data of those that answer, have the master's history and priority 0; zero for none.
+// bestZeroPriorityReplica returns the most up-to-date replica that has priority 0 but could
+// otherwise be promoted: it is up, has the master's replication ID, and is neither quarantined nor
+// in maintenance. It returns the zero Addr if there is none.
 func (w Watched) bestZeroPriorityReplica() (best raftfsm.Addr) {
 	master, _ := w.Master.Instance(w.Master.Address)
 	most := int64(-1)

@@ -7,108 +7,118 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Facts are what was gathered at one moment.
+// Facts holds the information that one examination gathered.
 type Facts struct {
 	Now time.Time
-	// Asked is the node that gathered them, by whose clock the others' are judged.
+	// Asked is the name of the node that gathered the facts. The other nodes' clocks are compared
+	// with its clock.
 	Asked string
-	// Leader is the leader that the asked node hears; "" for none.
+	// Leader is the leader according to the queried node, or "" if it knows of none.
 	Leader string
-	// Level is the cluster's feature level, Voters how many members vote.
+	// Level is the cluster's feature level, and Voters is the number of voters.
 	Level  uint32
 	Voters int
-	// Nodes are the members, the asked one among them.
+	// Nodes lists the members, including the queried node.
 	Nodes  []Node
 	Groups []Group
-	// Known are the findings that the nodes have made without an examination. A check that one of them belongs to does not pass.
+	// Known lists the findings that the nodes have reported without an examination. A check that
+	// covers one of them does not pass.
 	Known []Finding
 
 	unreachedByNode unreachedSets
-	// failoverUnconfirmed: nobody says that the nodes could agree on a failover.
+	// failoverUnconfirmed is set if a known finding leaves it open whether the nodes could agree on
+	// a failover.
 	failoverUnconfirmed bool
 }
 
-// Node is what is known of a member.
+// Node holds the facts about a member.
 type Node struct {
-	// ID is its name, or its Raft id where it has not introduced itself.
+	// ID is the node's name, or its Raft ID if it has not registered.
 	ID, RaftID string
-	// Unregistered: it has not introduced itself, so that nobody knows where to ask it.
+	// Unregistered is set if the node has not registered, so that its address is unknown.
 	Unregistered bool
-	// Drain, not nil: it is not to lead.
+	// Drain is set while the node is drained.
 	Drain *raftfsm.Pause
-	// Silent is why it did not answer, Unable why it answered and could not look at itself; "" where it did. All below is known
-	// only where both are "".
+	// Silent is the error if the node did not respond, and Unable is the error if it responded but
+	// could not run its checks. The fields below are valid only if both are empty.
 	Silent, Unable string
 
 	Version  string
 	MaxLevel uint32
-	// Role is Raft's, Leader whom it hears, "" for none.
+	// Role is the node's Raft role. Leader is the leader according to this node, or "" if it knows
+	// of none.
 	Role, Leader string
 	Clock        Clock
 	Config       Config
 	Disk         Disk
 	Ports        []Port
-	// Unresolved are host names that it cannot resolve.
+	// Unresolved lists the host names that the node cannot resolve.
 	Unresolved []Name
-	// Probes: it watches instances. Unreached are those that it does not reach or that reject it; MoreUnreached: not all of them.
+	// Probes is set if the node probes instances. Unreached lists the instances that it cannot
+	// reach or that reject it, and MoreUnreached is set if that list is incomplete.
 	Probes        bool
 	Unreached     []Unreached
 	MoreUnreached bool
 }
 
-// Clock is how far a node's clock is ahead of the asked one's, and by how much that may be wrong.
+// Clock holds how far a node's clock is ahead of the queried node's clock, and the margin of error.
 type Clock struct{ Ahead, Within time.Duration }
 
-// Config is a node's configuration. The zero value is one that nothing is known of.
+// Config describes a node's configuration. The zero value means that it is unknown.
 type Config struct {
-	// File is where it was read; "" for none.
+	// File is the path of the configuration file, or "" if there is none.
 	File string
-	// Faults and Warnings are of the configuration as it stands on disk now.
+	// Faults and Warnings are the errors and warnings for the configuration that is on disk now.
 	Faults, Warnings []string
-	// CertificateEnds is when the first of the node's own certificates does; zero without TLS.
+	// CertificateEnds is the earliest expiry time of the node's own certificates. It is zero
+	// without TLS.
 	CertificateEnds time.Time
-	// ReloadPending and RestartPending are directives that differ from what holds.
+	// ReloadPending and RestartPending list the directives that have changed on disk, but need a
+	// reload or a restart to take effect.
 	ReloadPending, RestartPending []string
-	// What holds.
+	// The remaining fields are the values that are in effect.
 	ClusterName, RaftTiming string
 	BootstrapExpect         int
 	Peers                   []string
 	Proxies                 []Proxy
 }
 
-// Proxy leads clients to a master or its replicas. Unknown: the node knows no master of that name. Closed is why its port is not open; "" where it is.
+// Proxy describes a node's proxy to a master or its replicas.
 type Proxy struct {
 	Master, Port string
-	Unknown      bool
-	Closed       string
-}
-
-// Disk is the file system of a node's dir.
-type Disk struct {
-	// Dir is "" where the state is in memory alone; Unknown is why the rest is not known.
-	Dir, Unknown string
-	// Memory: a reboot empties it.
-	Memory bool
-	// In bytes. Inodes is 0 where they are not counted.
-	Free, Size         int64
-	FreeInodes, Inodes int64
-	// FsyncP50 is 0 where nothing was written yet.
-	FsyncP50 time.Duration
-}
-
-// Port is a port of another member.
-type Port struct {
-	// Of is the node's name, Kind what the port is for.
-	Of, Kind string
-	Addr     raftfsm.Addr
-	// Closed is why no connection was made; "" where one was.
+	// Unknown is set if the node knows no master with that name.
+	Unknown bool
+	// Closed is the reason why the port is not open, or "" if it is open.
 	Closed string
 }
 
-// Name is a host name that does not resolve. Master is "" for one of cluster-peers.
+// Disk describes the file system of a node's data directory.
+type Disk struct {
+	// Dir is "" if the state is kept only in memory. If Unknown is set, it is the reason why the
+	// other fields are not available.
+	Dir, Unknown string
+	// Memory is set for an in-memory file system, which a reboot empties.
+	Memory bool
+	// Free and Size are in bytes. Inodes is 0 if the file system does not count inodes.
+	Free, Size         int64
+	FreeInodes, Inodes int64
+	// FsyncP50 is the median fsync time, or 0 if nothing has been written yet.
+	FsyncP50 time.Duration
+}
+
+// Port is the result of connecting to a port of another member.
+type Port struct {
+	// Of is the name of the node that owns the port, and Kind is the port's purpose.
+	Of, Kind string
+	Addr     raftfsm.Addr
+	// Closed is the connection error, or "" if the connection succeeded.
+	Closed string
+}
+
+// Name is a host name that does not resolve. Master is "" for a name from cluster-peers.
 type Name struct{ Host, Master, Error string }
 
-// Unreached is an instance that a node does not reach, or that rejects its login.
+// Unreached is an instance that a node cannot reach, or that rejects the node's credentials.
 type Unreached struct {
 	Master   string
 	Addr     raftfsm.Addr
@@ -116,22 +126,23 @@ type Unreached struct {
 	Rejected bool
 }
 
-// Group is a master with its replicas, and what was found at its instances.
+// Group is a master with its replicas, and the results of inspecting them.
 type Group struct {
 	Master *raftfsm.Master
 	// Instances are in the order of Master.Instances.
 	Instances []Instance
-	// Copies are known to the leader alone, who visits again and again.
+	// Copies is set only on the leader, which inspects the instances repeatedly.
 	Copies Copies
 }
 
-// Sentinel is a Redis Sentinel that watches an instance. Addr and Master, its name for the master, are zero where it has not published them.
+// Sentinel is a Redis Sentinel that monitors an instance. Addr is its address, and Master is its
+// name for the master. Both are zero if the Sentinel has not published them.
 type Sentinel struct {
 	Words, Master string
 	Addr          raftfsm.Addr
 }
 
-// Call is a command of a client, without any value. Key and Took are zero where they are not known.
+// Call is a client's command without its values. Key and Took are zero if they are unknown.
 type Call struct {
 	Command, Key, Client string
 	Took                 time.Duration
@@ -143,24 +154,27 @@ type Holder struct {
 	Connections int
 }
 
-// Instance is what a visit found.
+// Instance holds the results of inspecting one instance.
 type Instance struct {
 	Addr raftfsm.Addr
-	// Unvisited: there was no time.
+	// Unvisited is set if time ran out before the instance was inspected.
 	Unvisited bool
-	// Silent is why it could not be asked; "" where it could. Expired: that is its certificate's end.
+	// Silent is the error if the instance could not be queried. Expired is set if that error is an
+	// expired certificate.
 	Silent  string
 	Expired bool
-	// Rejected is its error reply to the login; "" where it took it. Sentinel: it holds no data. All below is known only
-	// where it took the login and is none.
+	// Rejected is the instance's error reply if it rejected the credentials. The details below are
+	// known only if it accepted them and is not a Sentinel.
 	Rejected string
-	// AtMaxClients is set if it rejected the visit's connection. Only Clients and Holders are known then.
+	// AtMaxClients is set if the instance rejected the connection at maxclients. Only Clients and
+	// Holders are known then.
 	AtMaxClients bool
-	// Symptoms are from the probes of the visiting node.
+	// Symptoms come from the probes of the inspecting node.
 	Symptoms *detector.Symptoms
 	// TLSFailed is set if Rejected describes a failed TLS handshake.
 	TLSFailed bool
-	Sentinel  bool
+	// Sentinel is set if the instance is a Redis Sentinel, which holds no data.
+	Sentinel bool
 
 	Role raftfsm.Role
 	// Version and Valkey are those of [detector.Info].
@@ -169,46 +183,51 @@ type Instance struct {
 	NoConfigFile, Loading, AwaitsFailover, LimitsWrites bool
 	GoodReplicas                                        int
 	Clients                                             detector.Clients
-	// Priority is what a replica says; -1 for unknown.
+	// Priority is the replica-priority that a replica reports, or -1 if it is unknown.
 	Priority int
-	// Denied are commands that a failover needs and that the user may not use, Missing those that it needs and that are not known
-	// under their names. Switchover are those of both kinds that only a switchover uses. RightsUnknown is why that is not known.
+	// Denied lists the commands that a failover needs but the ACL user may not run. Missing lists
+	// the needed commands that the instance does not recognize. Switchover lists the denied or
+	// missing commands that only a switchover uses.
 	Denied, Missing []string
 	Switchover      []string
-	// Options are commands that only options need, and that the user may not use.
-	Options       []string
+	// Options lists the denied commands that only certain options need.
+	Options []string
+	// RightsUnknown is the reason why the permissions could not be checked, or "".
 	RightsUnknown string
 	// OutOfMemory is true if it rejected a command of the permission check with OOM.
 	OutOfMemory bool
-	// Settings are options of redis.conf by name. Of a password, only whether there is one: "set" or "". One that is not
-	// there is not known, and SettingsUnknown is why some are not.
+	// Settings holds redis.conf settings by name. A password is reduced to "set" or "". A setting
+	// that is absent is unknown, and SettingsUnknown gives the reason.
 	Settings        map[string]string
 	SettingsUnknown string
-	// LinkDown: it is a replica and has no link to its master. Requirepass, Masterauth and Masteruser are what logs it in there; zero where
-	// that is not set or not known.
+	// LinkDown is set for a replica whose link to its master is down. Requirepass, Masterauth and
+	// Masteruser are the settings that authenticate replication. They are zero if they are unset or
+	// unknown.
 	LinkDown                bool
 	Requirepass, Masterauth raftfsm.Secret
 	Masteruser              string
-	// CertificateEnds is zero without TLS.
+	// CertificateEnds is the expiry time of the instance's certificate. It is zero without TLS.
 	CertificateEnds time.Time
-	// Setup is read for [Compare] alone.
+	// Setup is read only for [Compare].
 	Setup detector.Setup
 
-	// Copying: it gives, gets or loads a full copy.
+	// Copying is set while the instance sends, receives or loads a full resync.
 	Copying bool
-	// Offset is that of its replication. Keys are all that it has.
+	// Offset is the replication offset, and Keys is the total number of keys.
 	Offset, Keys int64
-	// Figures are the numbers that [Figures] names.
+	// Figures holds the values of the INFO fields that [Figures] lists.
 	Figures   map[string]int64
 	Sentinels []Sentinel
-	// Blocked are the writes that are waiting on a master. Drill is set if a drill is connected to it.
+	// Blocked are the writes that are waiting on a master. Drill is set if a drill is connected to
+	// it.
 	Blocked []Call
 	Drill   bool
 	// Holders are sorted by their number of connections, the largest first.
 	Holders []Holder
-	// Writers are the clients of a replica whose last command was a write. Slow are the entries of SLOWLOG, where [Repeated] has failovers.
+	// Writers lists the clients of a replica whose last command was a write. Slow holds the SLOWLOG
+	// entries, which are read only if [Repeated] returns failovers.
 	Writers, Slow []Call
 }
 
-// Figures are the numbers of INFO that checks read.
+// Figures lists the numeric INFO fields that the checks read.
 var Figures = []string{"used_memory", "mem_not_counted_for_evict", "used_memory_rss", "total_system_memory", "evicted_keys", "sync_full", bufferDisconnectsField}

@@ -10,23 +10,24 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Severity of a finding.
+// Severity is how serious a finding is.
 type Severity uint8
 
-// The severities.
+// These are the severities, from the least to the most serious.
 const (
-	// OK: the check passed.
+	// OK means that the check passed.
 	OK Severity = iota + 1
-	// Warning: it works now, and less well than it should, or not in every case that may come.
+	// Warning means that the system works now, but is degraded or would not handle every situation.
 	Warning
-	// Problem: something does not work, or will not when it is needed.
+	// Problem means that something does not work, or will not work when it is needed.
 	Problem
 )
 
-// Subject is what a finding is about: the cluster where both names are empty, else a node or a master.
+// Subject is the node or the master that a finding is about. If both names are empty, the subject
+// is the cluster.
 type Subject struct{ Node, Master string }
 
-// String names it.
+// String returns "node NAME", "master NAME" or "cluster".
 func (s Subject) String() string {
 	switch {
 	case s.Node != "":
@@ -37,45 +38,50 @@ func (s Subject) String() string {
 	return "cluster"
 }
 
-// Finding is the outcome of a check. Code is that of the catalogue, or the check's own name where it passed.
+// Finding is the result of a check. Code is a key of [Catalogue], or the name of the check if it
+// passed.
 type Finding struct {
 	Severity Severity
 	Code     string
 	Subject  Subject
-	// Instance is zero where it is about none.
+	// Instance is zero if the finding is not about a particular instance.
 	Instance raftfsm.Addr
-	// What is so. Text says it with whom it concerns, as a line that stands by itself.
+	// What states the fact. Text also names the subject, so that it can be shown on its own.
 	What, Text string
-	// Effect is what clients feel, Why why it matters, Advice what to do and Commands how. They are empty where the check passed.
+	// Effect is the impact on clients, Why explains why the finding matters, and Advice and
+	// Commands say how to fix it. They are empty if the check passed.
 	Effect, Why, Advice string
 	Commands            []string
-	// Settling: the cluster ends it by itself, and is not late.
+	// Settling is set if the cluster is resolving the finding automatically, and is not overdue.
 	Settling bool
-	// Remembered: the leader has it from its last examination.
+	// Remembered is set if the finding comes from the leader's last examination.
 	Remembered bool
-	// Unhealthy is its code among the problems that keep a cluster from being healthy, and so the next node from being stopped; "" where it does not.
-	// A finding that has this code alone is an effect of another one, and no part of a [List].
+	// Unhealthy is set if the finding makes the cluster unhealthy, which means that it is not safe
+	// to stop the next node. It is the finding's code in the list of health problems. A finding
+	// that has only this code is a consequence of another finding, and is not part of a [List].
 	Unhealthy string
 }
 
-// setAdvice puts advice that fits the cause in the place of the catalogue's.
+// setAdvice replaces the catalogue's advice and commands with ones that fit the specific cause.
 func (f *Finding) setAdvice(advice string, commands ...string) {
 	f.Advice, f.Commands = advice, commands
 }
 
-// report collects findings. known are those that the nodes have made without an examination.
+// report collects findings. known indexes the findings that the nodes have reported without an
+// examination.
 type report struct {
 	findings []Finding
 	known    map[findingKey]bool
 }
 
-// findingKey is a code and whom it concerns.
+// findingKey identifies the findings with one code about one subject.
 type findingKey struct {
 	code    string
 	subject Subject
 }
 
-// runCheck runs one: what it says nothing against has passed, unless it could not be made at all.
+// runCheck calls evaluate to run the named check. If evaluate adds no finding and does not mark the
+// check as skipped, runCheck adds an OK finding with the text passed.
 func (r *report) runCheck(s Subject, name, passed string, look func(say *reporter)) {
 	say := &reporter{report: r, subject: s}
 	before := len(r.findings)
@@ -85,40 +91,46 @@ func (r *report) runCheck(s Subject, name, passed string, look func(say *reporte
 	}
 }
 
-// reporter adds findings about one subject. A finding that it returns can be changed until the next one is added.
+// reporter adds findings about one subject to a report. A *Finding that it returns may be modified
+// only until the next finding is added.
 type reporter struct {
 	report  *report
 	subject Subject
-	// master, not nil, says how its instances are reached.
+	// master supplies the connection options for redis-cli commands. It may be nil.
 	master *raftfsm.Master
-	// noConfigFile reports whether an instance is known to have no configuration file. It may be nil.
+	// noConfigFile reports whether an instance is known to have no configuration file. It may be
+	// nil.
 	noConfigFile func(raftfsm.Addr) bool
-	// value stands for {value}.
+	// value holds the words that replace {value} in advice and commands.
 	value []string
-	// skipped: the check had nothing to look at, and has not passed.
+	// skipped keeps the check from being reported as passed, for example because it had no facts to
+	// evaluate.
 	skipped bool
 }
 
-// skipIfKnown keeps the check from passing where a finding of one of the codes is known.
+// skipIfKnown keeps the check from passing if a finding with any of the codes is already known for
+// the subject.
 func (s *reporter) skipIfKnown(codes ...string) {
 	for _, code := range codes {
 		s.skipped = s.skipped || s.report.known[findingKey{code, s.subject}]
 	}
 }
 
-// withValue returns a reporter whose {value} is these words.
+// withValue returns a copy of the reporter that replaces {value} with the given words.
 func (s *reporter) withValue(words ...string) *reporter {
 	next := *s
 	next.value = words
 	return &next
 }
 
-// add adds what was found.
+// add adds a finding about the subject as a whole. Its Text begins with the name of the node or
+// master.
 func (s *reporter) add(code, format string, args ...any) *Finding {
 	return s.addForInstance(raftfsm.Addr{}, code, format, args...)
 }
 
-// addForInstance adds what was found at an instance, whose address begins the text.
+// addForInstance is like add, but the finding is about the instance at a, and the address precedes
+// the message.
 func (s *reporter) addForInstance(a raftfsm.Addr, code, format string, args ...any) *Finding {
 	f := s.addVerbatim(a, code, "", format, args...)
 	if !a.IsZero() {
@@ -130,7 +142,9 @@ func (s *reporter) addForInstance(a raftfsm.Addr, code, format string, args ...a
 	return f
 }
 
-// addVerbatim adds a finding whose text names its subject.
+// addVerbatim adds a finding whose message is used without a prefix, so the message must name the
+// subject itself. a may be zero. unhealthy becomes [Finding.Unhealthy], and the severity, effect
+// and advice come from the catalogue.
 func (s *reporter) addVerbatim(a raftfsm.Addr, code, unhealthy, format string, args ...any) *Finding {
 	entry, what := Catalogue[code], fmt.Sprintf(format, args...)
 	f := Finding{
@@ -142,7 +156,8 @@ func (s *reporter) addVerbatim(a raftfsm.Addr, code, unhealthy, format string, a
 	return &s.report.findings[len(s.report.findings)-1]
 }
 
-// expandCommands fills in the commands for an instance. It omits CONFIG REWRITE if that would fail.
+// expandCommands expands command templates for an instance. It omits CONFIG REWRITE if that would
+// fail.
 func (s *reporter) expandCommands(a raftfsm.Addr, templates ...string) (out []string) {
 	for _, template := range templates {
 		if template != configRewriteCommand || s.noConfigFile == nil || !s.noConfigFile(a) {
@@ -164,7 +179,8 @@ func (s *reporter) configSetCommands(a raftfsm.Addr, settings ...string) (out []
 	return append(out, s.expandCommands(a, configRewriteCommand)...)
 }
 
-// expand replaces the names in braces that an [Entry] may have. What it has put in is not looked at again: a name may have braces.
+// expand replaces the placeholders that [Entry] describes, for the instance at a. Inserted text is
+// not expanded again, because a name may contain braces.
 func (s *reporter) expand(a raftfsm.Addr, template string) string {
 	before, rest, found := strings.Cut(template, "{")
 	if !found {
@@ -174,7 +190,8 @@ func (s *reporter) expand(a raftfsm.Addr, template string) string {
 	words := s.value
 	switch name {
 	case "master":
-		if strings.HasPrefix(template, "sentinelctl ") { // where it must not be read as a flag
+		// sentinelctl must not mistake the name for a flag.
+		if strings.HasPrefix(template, "sentinelctl ") {
 			return before + text.Args(s.subject.Master) + s.expand(a, rest)
 		}
 		words = []string{s.subject.Master}
@@ -188,7 +205,8 @@ func (s *reporter) expand(a raftfsm.Addr, template string) string {
 	return before + shellJoin(words...) + s.expand(a, rest)
 }
 
-// redisCLI returns the words by which redis-cli reaches an instance of a master, which may be nil. It asks for the password: none is ever shown.
+// redisCLI returns the redis-cli command line that connects to an instance of m, which may be nil.
+// It uses --askpass, because passwords are never shown.
 func redisCLI(m *raftfsm.Master, a raftfsm.Addr) []string {
 	words := []string{"redis-cli", "-h", a.Host, "-p", strconv.Itoa(int(a.Port))}
 	if m != nil && m.Options.TLS == "yes" {
@@ -200,7 +218,7 @@ func redisCLI(m *raftfsm.Master, a raftfsm.Addr) []string {
 	return words
 }
 
-// shellJoin joins words, each quoted for a shell.
+// shellJoin quotes each word for a shell, and joins the words with spaces.
 func shellJoin(words ...string) string {
 	quoted := make([]string, len(words))
 	for i, w := range words {

@@ -11,6 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
+// checkGroup runs all checks that use the inspection of one group's instances.
 func checkGroup(r *report, f Facts, s Group) {
 	m := s.Master
 	check := func(name, passed string, look func(say *reporter)) {
@@ -72,6 +73,8 @@ func checkGroup(r *report, f Facts, s Group) {
 	})
 }
 
+// checkMonitoring reports what interferes with the monitoring of a group: active Redis Sentinels,
+// foreign replicas and repeated failovers.
 func checkMonitoring(say *reporter, f Facts, s Group) {
 	say.skipIfKnown("held", "paused", "master_down", "master_unseen", "address_conflict")
 	checkSentinels(say, s)
@@ -83,7 +86,9 @@ func checkMonitoring(say *reporter, f Facts, s Group) {
 	checkRepeatedFailovers(say, s.Master, slow, f.Now)
 }
 
-// Sentinels returns the Redis Sentinels that watch any instance of a group that this cluster acts on, each once, and their names for people.
+// Sentinels returns the distinct Redis Sentinels that monitor any member of the group, and a
+// description of them for messages. It returns none if the group is paused, held or unverified,
+// because this cluster then does not act on it.
 func (s Group) Sentinels() (all []Sentinel, who string) {
 	var words []string
 	for _, in := range s.Instances {
@@ -96,6 +101,8 @@ func (s Group) Sentinels() (all []Sentinel, who string) {
 	return all, text.Few(words, ", ")
 }
 
+// checkSentinels reports Redis Sentinels that also monitor the group, with the commands that stop
+// them from doing so.
 func checkSentinels(say *reporter, s Group) {
 	all, who := s.Sentinels()
 	if len(all) == 0 {
@@ -118,9 +125,10 @@ func checkSentinels(say *reporter, s Group) {
 	}
 }
 
-// sentinelRemoveCommand returns the shell command that makes a Sentinel stop monitoring the master. The
-// nodes never connect to a Sentinel, so the command itself checks whether a password is required.
-// It cannot always pass --askpass: redis-cli 6.2 exits if a server without a password rejects AUTH.
+// sentinelRemoveCommand returns the shell command that makes a Sentinel stop monitoring the master.
+// The nodes never connect to a Sentinel, so the command itself checks whether a password is
+// required. It cannot always pass --askpass: redis-cli 6.2 exits if a server without a password
+// rejects AUTH.
 func sentinelRemoveCommand(s Sentinel, tls bool) string {
 	cli := shellJoin(redisCLI(nil, s.Addr)...)
 	if tls {
@@ -130,10 +138,11 @@ func sentinelRemoveCommand(s Sentinel, tls bool) string {
 		cli, cli, shellJoin(s.Master))
 }
 
-// master returns what was found at the committed master.
+// master returns the inspection results of the committed master.
 func (s Group) master() Instance { return s.instanceAt(s.Master.Address) }
 
-// instanceAt returns what was found at an address; one that is no member's was not visited.
+// instanceAt returns the inspection results of the instance at a. An address outside the group is
+// returned as unvisited.
 func (s Group) instanceAt(a raftfsm.Addr) Instance {
 	for _, in := range s.Instances {
 		if in.Addr == a {
@@ -145,8 +154,8 @@ func (s Group) instanceAt(a raftfsm.Addr) Instance {
 
 func (s Group) noConfigFile(a raftfsm.Addr) bool { return s.instanceAt(a).NoConfigFile }
 
-// instancesToConfigure returns the master and then the replicas whose settings a fix should change too,
-// because any of them may become the master. Quarantined and unreachable replicas are omitted.
+// instancesToConfigure returns the master and then the replicas whose settings a fix should change
+// too, because any of them may become the master. Quarantined and unreachable replicas are omitted.
 func (s Group) instancesToConfigure() []Instance {
 	all := []Instance{s.master()}
 	for _, in := range s.Instances {
@@ -160,7 +169,8 @@ func (s Group) instancesToConfigure() []Instance {
 // linkBroken reports whether a replica has no link to its master, although it should have one.
 func (s Group) linkBroken(in Instance) bool { return in.LinkDown && !s.Master.Quarantined(in.Addr) }
 
-// checkForeignReplica reports an address of the master or its replicas at which the Redis belongs to neither.
+// checkForeignReplica reports a listed replica that is not part of the group, or that the cluster
+// itself has put into maintenance because another system keeps reconfiguring it.
 func checkForeignReplica(say *reporter, m *raftfsm.Master, in Instance) {
 	known, _ := m.Instance(in.Addr)
 	left := known.Maintenance != nil && known.Maintenance.Actor == ""
@@ -174,17 +184,19 @@ func checkForeignReplica(say *reporter, m *raftfsm.Master, in Instance) {
 	}
 }
 
-// noReason stands where nobody gave one.
+// noReason is shown in place of an empty reason.
 const noReason = "no reason was given"
 
-// checkReachable reports what nobody reaches; what others reach is said of the node that does not.
+// checkReachable reports an instance that was not inspected, with the reason: it does not respond,
+// rejects the connection, or is a Sentinel. If other nodes can reach an unresponsive instance, the
+// finding names them.
 func checkReachable(say *reporter, f Facts, m *raftfsm.Master, in Instance) {
 	known, _ := m.Instance(in.Addr)
 	switch {
 	case in.Unvisited:
 		say.addForInstance(in.Addr, "instance_unvisited", "was not checked")
-	case in.Expired: // it has a finding of its own
-	case in.AtMaxClients: // likewise
+	case in.Expired: // checkCertificate reports this.
+	case in.AtMaxClients: // checkMaxClients reports this.
 		say.skipped = true
 	case in.Silent != "" && known.Maintenance != nil:
 		say.addForInstance(in.Addr, "instance_silent_maintained", "does not respond: %s", in.Silent)
@@ -207,12 +219,13 @@ func checkReachable(say *reporter, f Facts, m *raftfsm.Master, in Instance) {
 	}
 }
 
-// inspected reports whether a visit could read the instance.
+// inspected reports whether the inspection could connect to the instance and read its details.
 func (in Instance) inspected() bool {
 	return !in.Unvisited && in.Silent == "" && in.Rejected == "" && !in.Sentinel && !in.AtMaxClients
 }
 
-// withACLRules returns a reporter whose {value} is the user of the nodes and the rules that allow it the commands.
+// withACLRules returns a reporter whose {value} is sentineld's ACL user, followed by the rules that
+// allow the given commands.
 func (s *reporter) withACLRules(commands ...string) *reporter {
 	words := []string{cmp.Or(s.master.Options.AuthUser, "default")}
 	for _, c := range commands {
@@ -221,6 +234,8 @@ func (s *reporter) withACLRules(commands ...string) *reporter {
 	return s.withValue(words...)
 }
 
+// checkPermissions reports the commands that sentineld needs but that an instance denies or does
+// not recognize.
 func checkPermissions(say *reporter, s Group, in Instance) {
 	if !in.inspected() {
 		return
@@ -237,7 +252,8 @@ func checkPermissions(say *reporter, s Group, in Instance) {
 	if len(in.Options) > 0 && s.Master.Options.Fence {
 		say.withACLRules(in.Options...).addForInstance(in.Addr, "fence_denied", "does not allow sentineld to run %s", strings.ToUpper(strings.Join(in.Options, ", ")))
 	}
-	switch why, _, _ := strings.Cut(in.RightsUnknown, "\n"); { // Redis says the same to each command
+	// Redis returns the same error for every command, so the first line is enough.
+	switch why, _, _ := strings.Cut(in.RightsUnknown, "\n"); {
 	case strings.Contains(why, "MISCONF"):
 		reportSaveFailure(say, in.Addr)
 	case why != "":
@@ -245,14 +261,15 @@ func checkPermissions(say *reporter, s Group, in Instance) {
 	}
 }
 
-// reportSaveFailure reports an instance that answers MISCONF.
+// reportSaveFailure reports an instance that replies with MISCONF.
 func reportSaveFailure(say *reporter, a raftfsm.Addr) {
 	if f := say.addForInstance(a, "saving_fails", "cannot save its data and rejects writes (MISCONF)"); a != say.master.Address {
 		f.Effect = effectAfterFailover
 	}
 }
 
-// checkPromotableReplica has the check pass where a visit has found a replica with a priority.
+// checkPromotableReplica lets its check pass only if an inspected replica has a nonzero priority
+// and is not quarantined. It adds no finding of its own.
 func checkPromotableReplica(say *reporter, s Group) {
 	say.skipped = !slices.ContainsFunc(s.Instances, func(in Instance) bool {
 		return in.Addr != s.Master.Address && in.inspected() && in.Priority != 0 && !s.Master.Quarantined(in.Addr)
@@ -260,6 +277,7 @@ func checkPromotableReplica(say *reporter, s Group) {
 	say.skipIfKnown("no_promotable")
 }
 
+// checkCertificate reports an instance whose TLS certificate has expired or expires soon.
 func checkCertificate(say *reporter, f Facts, in Instance) {
 	left := in.CertificateEnds.Sub(f.Now)
 	switch {
@@ -275,8 +293,9 @@ func checkCertificate(say *reporter, f Facts, in Instance) {
 
 func formatDate(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
-// checkMasterauth reports replicas without a link whose password is not the master's. One that has a link may know another password of the same
-// user, and one with a user of its own is none of requirepass's business.
+// checkMasterauth reports disconnected replicas whose masterauth differs from the master's
+// requirepass. It skips connected replicas, which may use another password of the same user, and
+// replicas with a masteruser, to which requirepass does not apply.
 func checkMasterauth(say *reporter, s Group) {
 	wanted := s.master().Requirepass
 	for _, in := range s.Instances {

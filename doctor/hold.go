@@ -43,7 +43,8 @@ func (w Watched) isMaster(in raftfsm.Instance) bool {
 }
 
 // hasOwnData reports whether an instance may have data that a backup of the other instances would
-// miss. An empty instance must not be backed up: that could overwrite an older RDB file on its disk.
+// miss. An empty instance must not be backed up: that could overwrite an older RDB file on its
+// disk.
 func (w Watched) hasOwnData(in raftfsm.Instance) bool {
 	i := w.Seen(in.Addr).Info
 	switch {

@@ -7,20 +7,22 @@ type Relation uint8
 const (
 	// Unrelated findings are separate incidents.
 	Unrelated Relation = iota
-	// Related means that the finding is part of the incident, but has its own facts and its own fix.
+	// Related means that the finding is part of the incident, but has its own facts and its own
+	// fix.
 	Related
-	// Quoted is like Related, but the cause may quote the finding. If it does, its advice also covers the fix.
+	// Quoted is like Related, but the cause may quote the finding. If it does, its advice also
+	// covers the fix.
 	Quoted
 	// Restated means that the cause reports the same fact in other words.
 	Restated
-	// Deferred means that the finding's own fix must wait until the cause is resolved. For example, reconnecting a
-	// replica of a held group starts the resync that the hold prevents.
+	// Deferred means that the finding's own fix must wait until the cause is resolved. For example,
+	// reconnecting a replica of a held group starts the resync that the hold prevents.
 	Deferred
 )
 
-// incidents lists, by the code of a cause, the findings about the same subject that belong to its incident.
-// Unlike [causes], it removes nothing from a [List]: only text output uses it. A code must not be both a cause and a
-// consequence.
+// incidents lists, by the code of a cause, the findings about the same subject that belong to its
+// incident. Unlike [supersededBy], it removes nothing from a [List]: only text output uses it. A
+// code must not be both a cause and a consequence.
 var incidents = map[string]map[string]Relation{
 	"master_down": {
 		"no_promotable":      Quoted,
@@ -40,7 +42,8 @@ var incidents = map[string]map[string]Relation{
 	"node_silent":      {"leader_unanswered": Related},
 }
 
-// Relate returns the relation of f to a possible cause. It reads only their codes, subjects and instances.
+// Relate returns the relation of f to a possible cause. It reads only their codes, subjects and
+// instances.
 func Relate(cause, f Finding) Relation {
 	switch {
 	case f.Code == "quorum_unheard" && (cause.Code == "node_silent" || cause.Code == "node_unheard"):

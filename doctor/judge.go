@@ -10,9 +10,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
-// Limits between what is well and what is not.
+// These are the thresholds at which a measurement becomes a warning or a problem.
 const (
-	// clockWarn is what human readers of histories notice, clockBad what shifts pauses and cooldowns by as much as they last.
+	// A skew of clockWarn is noticeable in histories. A skew of clockProblem shifts pauses and
+	// cooldowns by as much as they last.
 	clockWarn    = time.Second
 	clockProblem = time.Minute
 	// The log and its snapshots take some tens of MiB.
@@ -21,12 +22,13 @@ const (
 	inodeProblem          = 50
 	// An election takes half a second at raft-timing default, and writes twice.
 	fsyncWarn, fsyncProblem = 20 * time.Millisecond, 250 * time.Millisecond
-	// certificateWarn before its end.
+	// certificateWarn is how long before its expiry a certificate is reported.
 	certificateWarn = 30 * 24 * time.Hour
 )
 
-// Diagnose returns the list after an examination of nodes and groups: the cluster first, then each node, then each master. Of what the leader remembers
-// it keeps what there was no time to examine, and what one visit cannot show.
+// Diagnose returns the findings of an examination of the nodes and groups: first for the cluster,
+// then for each node, and then for each master. It keeps a finding that the leader remembers only
+// if there was no time to inspect the group, or if a single inspection cannot detect that finding.
 func Diagnose(f Facts) *List {
 	groups := map[string]Group{}
 	for _, s := range f.Groups {
@@ -46,7 +48,8 @@ func Diagnose(f Facts) *List {
 	return l
 }
 
-// keepsRemembered reports whether a finding that the leader remembers says more than this visit can.
+// keepsRemembered reports whether a finding that the leader remembers should be kept, because this
+// one inspection of the group cannot replace it.
 func (s Group) keepsRemembered(f Finding) bool {
 	if slices.ContainsFunc(s.Instances, func(in Instance) bool { return in.Unvisited }) {
 		return true
@@ -64,7 +67,8 @@ func (s Group) keepsRemembered(f Finding) bool {
 	return false
 }
 
-// JudgeNodes finds what the examination of the nodes shows: of the cluster first, then of each node, in the order of the facts.
+// JudgeNodes returns the findings about the cluster, followed by those about each node in the order
+// of f.Nodes.
 func JudgeNodes(f Facts) []Finding {
 	r := f.newReport()
 	checkCluster(r, f)
@@ -74,7 +78,7 @@ func JudgeNodes(f Facts) []Finding {
 	return r.findings
 }
 
-// JudgeGroups finds what the visits of the instances show, in the order of the facts.
+// JudgeGroups returns the findings from the inspection of the instances, in the order of f.Groups.
 func JudgeGroups(f Facts) []Finding {
 	r := f.newReport()
 	for _, s := range f.Groups {
@@ -83,7 +87,8 @@ func JudgeGroups(f Facts) []Finding {
 	return r.findings
 }
 
-// newReport returns an empty report, and indexes the facts.
+// newReport computes the derived fields of f, and returns an empty report that knows the findings
+// in f.Known.
 func (f *Facts) newReport() *report {
 	f.unreachedByNode = indexUnreached(f.Nodes)
 	f.failoverUnconfirmed = slices.ContainsFunc(f.Known, func(x Finding) bool {
@@ -92,6 +97,7 @@ func (f *Facts) newReport() *report {
 	return &report{known: indexFindings(f.Known)}
 }
 
+// checkCluster runs the checks about the cluster as a whole.
 func checkCluster(r *report, f Facts) {
 	var of Subject
 	r.runCheck(of, "leader", "node "+f.Leader+" is the leader", func(say *reporter) { say.skipped = f.Leader == "" })
@@ -122,7 +128,7 @@ func checkCluster(r *report, f Facts) {
 			switch end := n.Config.CertificateEnds; {
 			case end.IsZero():
 			case !end.After(f.Now):
-				say.skipped = true // the node says so itself
+				say.skipped = true // The node reports an expired certificate itself.
 			case end.Sub(f.Now) < certificateWarn:
 				x := say.add("node_certificate_ends", "the certificate of node %s expires on %s", n.ID, formatDate(end))
 				if n.Config.File != "" {
@@ -133,7 +139,7 @@ func checkCluster(r *report, f Facts) {
 	})
 }
 
-// checkSharedSettings compares what all nodes must have in common.
+// checkSharedSettings reports directives that must be the same on all nodes, but differ.
 func checkSharedSettings(say *reporter, nodes []Node) {
 	for _, c := range []struct {
 		code, directive string
@@ -153,7 +159,7 @@ func checkSharedSettings(say *reporter, nodes []Node) {
 	} {
 		by := groupNodesBy(nodes, func(n Node) string {
 			if n.Config.ClusterName == "" {
-				return "" // nothing is known of it
+				return "" // The node's configuration is unknown.
 			}
 			return c.value(n.Config)
 		})
@@ -163,7 +169,8 @@ func checkSharedSettings(say *reporter, nodes []Node) {
 	}
 }
 
-// groupNodesBy is who has which value, in the order in which values come; "" is none.
+// groupNodesBy groups the names of the nodes by a value, in the order in which the values first
+// occur. It omits nodes whose value is empty.
 func groupNodesBy(nodes []Node, value func(Node) string) (by []valueGroup) {
 	for _, n := range nodes {
 		v := value(n)
@@ -179,11 +186,13 @@ func groupNodesBy(nodes []Node, value func(Node) string) (by []valueGroup) {
 	return by
 }
 
+// valueGroup is a value and the names of the nodes that have it.
 type valueGroup struct {
 	value string
 	nodes []string
 }
 
+// describeValueGroups returns a text such as "1.0 on n1, n2; 1.1 on n3".
 func describeValueGroups(by []valueGroup) string {
 	out := make([]string, len(by))
 	for i, h := range by {
@@ -192,7 +201,8 @@ func describeValueGroups(by []valueGroup) string {
 	return strings.Join(out, "; ")
 }
 
-// Lasting returns the findings of an examination that the leader remembers. What every status finds out anew is not among them.
+// Lasting returns the findings of an examination that the leader should remember. It omits passed
+// checks, and the findings that every status request determines again.
 func Lasting(found []Finding) (out []Finding) {
 	for _, f := range found {
 		if f.Severity != OK && !slices.Contains([]string{"node_silent", "node_unregistered", "node_other_leader", "disk_full", "disk_low", "instance_unvisited"}, f.Code) {
@@ -202,7 +212,8 @@ func Lasting(found []Finding) (out []Finding) {
 	return out
 }
 
-// Urgent reports whether an examination is to be made again soon: somebody may be mending a problem, or one may come at any moment.
+// Urgent reports whether the examination should be repeated soon, because an operator may be fixing
+// a problem, or a warning may become a problem at any moment.
 func Urgent(found []Finding) bool {
 	return slices.ContainsFunc(found, func(f Finding) bool {
 		return f.Severity == Problem || slices.Contains([]string{

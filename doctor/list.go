@@ -11,17 +11,20 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// List is the one list of what is wrong. Every surface shows it, and judges nothing by itself.
+// List is the single list of findings. Every user interface shows it, and none makes diagnoses of
+// its own.
 type List struct {
 	Findings []Finding
-	// Omitted is how many more there are of a code, and OmittedSettling how many of those are problems that end by themselves.
+	// Omitted counts, by code, the findings that were left out. OmittedSettling is how many of them
+	// are problems that the cluster is resolving automatically.
 	Omitted         map[string]int
 	OmittedSettling int
-	// Partial: it lacks what the leader finds by its examinations.
+	// Partial is set if the list lacks the findings of the leader's examinations.
 	Partial bool
 }
 
-// Add adds what one node or one examination has found. What is there already about the same instance or subject, by the same code, stays as it is.
+// Add adds the findings of one node or one examination. If the list already has a finding with the
+// same code, subject and instance, that finding is kept and the new one is ignored.
 func (l *List) Add(found []Finding) {
 	type key struct {
 		findingKey
@@ -33,15 +36,17 @@ func (l *List) Add(found []Finding) {
 	}
 	for _, f := range found {
 		k := key{findingKey{f.Code, f.Subject}, f.Instance}
-		if f.Severity == 0 || there[k] || l.Omitted[f.Code] > 0 && f.Subject.Master != "" { // it may be among the omitted
+		// A finding about a master may already be counted among the omitted ones.
+		if f.Severity == 0 || there[k] || l.Omitted[f.Code] > 0 && f.Subject.Master != "" {
 			continue
 		}
-		there[k] = f.Unhealthy != "" // of which there is one for each vote, and each blocker
+		// Other findings may repeat within one call, once for each vote or blocker.
+		there[k] = f.Unhealthy != ""
 		l.Findings = append(l.Findings, f)
 	}
 }
 
-// indexFindings returns which codes were found about whom.
+// indexFindings returns the set of codes and subjects that occur in the findings.
 func indexFindings(all []Finding) map[findingKey]bool {
 	out := make(map[findingKey]bool, len(all))
 	for _, f := range all {
@@ -50,7 +55,8 @@ func indexFindings(all []Finding) map[findingKey]bool {
 	return out
 }
 
-// Order drops the findings whose cause has one, and puts the worst first.
+// Order removes the findings that are superseded by a finding about their cause, and sorts the most
+// important first.
 func (l *List) Order() {
 	found := indexFindings(l.Findings)
 	l.Findings = slices.DeleteFunc(l.Findings, func(f Finding) bool {
@@ -59,7 +65,7 @@ func (l *List) Order() {
 	slices.SortStableFunc(l.Findings, func(a, b Finding) int { return cmp.Compare(a.rank(), b.rank()) })
 }
 
-// rank is lower for what is to be read first.
+// rank returns the sort key of a finding. Lower ranks are more important.
 func (f *Finding) rank() int {
 	effect := f.Effect
 	if !slices.Contains(effects, effect) { // a node of another version may word it differently
@@ -72,7 +78,7 @@ func (f *Finding) rank() int {
 		return 8
 	case f.Settling:
 		return 6
-	case f.Code == "paused": // somebody has ordered it
+	case f.Code == "paused": // An operator asked for the pause.
 		return 5
 	case f.Code == "no_majority", f.Code == "no_leader":
 		return 0
@@ -91,7 +97,8 @@ var noReplicaCodes = []string{"no_replica", "replica_syncing"}
 
 func (f *Finding) leavesNoReplica() bool { return slices.Contains(noReplicaCodes, f.Code) }
 
-// UseFrozenEffects words the effects as older nodes need them to sort the list.
+// UseFrozenEffects replaces the effect texts with the wording that older nodes need in order to
+// sort the list.
 func (l *List) UseFrozenEffects() {
 	former := map[string]string{effectNoWrites: frozen.EffectNoWrites, effectLostWrites: frozen.EffectLostWrites, effectNone: frozen.EffectNone}
 	for i, f := range l.Findings {
@@ -99,10 +106,12 @@ func (l *List) UseFrozenEffects() {
 	}
 }
 
-// MostOfCode bounds the findings of one code in a status, so that a thousand paused masters hide none that is down.
+// MostOfCode limits the findings with one code in a status, so that a thousand paused masters
+// cannot hide a master that is down.
 const MostOfCode = 50
 
-// Bound omits what is beyond [MostOfCode].
+// Bound removes the findings beyond the first [MostOfCode] of each code, and counts them in
+// Omitted.
 func (l *List) Bound() {
 	kept := map[string]int{}
 	if l.Omitted == nil {
@@ -120,10 +129,11 @@ func (l *List) Bound() {
 	})
 }
 
-// Count is how many findings a list has. NeedOperator are the problems that do not end by themselves.
+// Count holds the numbers of findings in a list. NeedOperator counts the problems that the cluster
+// does not resolve automatically.
 type Count struct{ Problems, NeedOperator, Warnings, Passed int }
 
-// Count counts the findings, the omitted ones too.
+// Count counts the findings, including the omitted ones.
 func (l *List) Count() Count {
 	by, settling := map[Severity]int{}, l.OmittedSettling
 	for code, n := range l.Omitted {
@@ -138,7 +148,7 @@ func (l *List) Count() Count {
 	return Count{Problems: by[Problem], NeedOperator: by[Problem] - settling, Warnings: by[Warning], Passed: by[OK]}
 }
 
-// Headline returns the first line that people read: the problems, then the warnings.
+// Headline returns a one-line summary of the problems and then the warnings.
 func (l *List) Headline(healthy bool) string {
 	c := l.Count()
 	line := l.summarizeProblems(c, healthy)

@@ -14,26 +14,30 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Watched is what a node knows of a master at any moment, by the state and by its probes.
+// Watched is a node's current view of a master, based on the replicated state and the node's own
+// probes.
 type Watched struct {
 	Now    time.Time
 	State  *raftfsm.State
 	Master *raftfsm.Master
-	// Node is the name of this node, Leads whether it leads.
+	// Node is the name of this node, and Leads is set if it is the leader.
 	Node  string
 	Leads bool
-	// Seen returns what it last saw of an instance.
+	// Seen returns this node's latest observation of an instance.
 	Seen func(raftfsm.Addr) detector.Observation
-	// Ready says whether a failover would succeed; nil where this node leaves that to the leader.
+	// Ready says whether a failover would succeed. It is nil if this node leaves that evaluation to
+	// the leader.
 	Ready *failover.Readiness
-	// Successor returns the replica that a failover would promote; zero for none.
+	// Successor returns the replica that a failover would promote, or the zero Addr if there is
+	// none.
 	Successor func() raftfsm.Addr
 }
 
-// usualFailoverTime is how long a failover usually takes at most, from the quorum's verdict to the new master.
+// usualFailoverTime is the longest that a failover normally takes, from ODOWN to the switch.
 const usualFailoverTime = 10 * time.Second
 
-// JudgeMaster finds what is wrong with a master without asking anybody. It is cheap where nothing is.
+// JudgeMaster returns the findings about a master that follow from the state and the probes,
+// without contacting any node or instance. It is cheap for a healthy master.
 func JudgeMaster(w Watched) []Finding {
 	m := w.Master
 	say := &reporter{report: &report{}, subject: Subject{Master: m.Name}, master: m, noConfigFile: w.noConfigFile}
@@ -91,7 +95,8 @@ func (w Watched) noConfigFile(a raftfsm.Addr) bool {
 	return i != nil && i.NoConfigFile
 }
 
-// blockers returns what stands in the way of a failover as far as this node can know. What lasts comes before what passes, whose end would change nothing.
+// blockers returns what blocks a failover, as far as this node can know. Lasting blockers come
+// first, because the end of a transient blocker would not help while they remain.
 func (w Watched) blockers() []failover.Blocker {
 	if w.Ready == nil {
 		return nil
@@ -109,14 +114,16 @@ func (w Watched) blockers() []failover.Blocker {
 	return append(lasting, passing...)
 }
 
-// isTransient reports whether a blocker ends without anybody's help.
+// isTransient reports whether a blocker goes away without an operator's help.
 func isTransient(b failover.Blocker) bool {
 	return slices.Contains([]string{
 		failover.BlockCooldown, failover.BlockBackoff, failover.BlockWaiting, failover.BlockVotesUnconfirmed, failover.BlockSaving, failover.BlockSyncing,
 	}, b.Code)
 }
 
-// reportBlocker reports what would keep a master that is up from being replaced.
+// reportBlocker reports a condition that would block a failover of the master. If another finding
+// already explains the blocker, it adds at most a finding without a code, which only makes the
+// cluster unhealthy.
 func reportBlocker(say *reporter, w Watched, b failover.Blocker) {
 	m, code, format := w.Master, "failover_blocked", "master %s is not ready for a failover: %s"
 	switch b.Code {
@@ -171,10 +178,10 @@ func adviseOnPriority(f *Finding, say *reporter, w Watched, excluded raftfsm.Add
 		say.expand(excluded, "sentinelctl doctor {master}"))
 }
 
-// majorityArg returns the bare majority of so many voters, as a word of a command.
+// majorityArg returns the smallest majority of the given number of voters, as a command argument.
 func majorityArg(voters int) string { return strconv.Itoa(voters/2 + 1) }
 
-// checkOpenFailover reports a failover that has not ended.
+// checkOpenFailover reports a failover that is still in progress, as stuck if it is overdue.
 func checkOpenFailover(say *reporter, w Watched, blockers []failover.Blocker) {
 	m, f := w.Master, w.Master.Failover
 	if f == nil {
@@ -195,7 +202,8 @@ func checkOpenFailover(say *reporter, w Watched, blockers []failover.Blocker) {
 	say.addVerbatim(raftfsm.Addr{}, code, "failover_open", "%s %d of master %s is still in progress", what, f.Epoch, m.Name).Settling = !w.failoverOverdue()
 }
 
-// failoverOverdue reports whether the open failover takes longer than it should: to its switch, or until the replicas follow.
+// failoverOverdue reports whether the open failover is taking too long, either to reach its switch
+// or to repoint the replicas after it.
 func (w Watched) failoverOverdue() bool {
 	f := w.Master.Failover
 	if !f.Switched {
@@ -204,10 +212,12 @@ func (w Watched) failoverOverdue() bool {
 	return elapsedSince(f.SwitchedAtMs, w.Now) > w.Master.Options.FailoverTimeout
 }
 
-// elapsedSince returns the time from a moment that the state has, by the clock of the node that proposed it.
+// elapsedSince returns the time from a timestamp in the state until now. The timestamp is in Unix
+// milliseconds on the clock of the node that proposed it.
 func elapsedSince(atMs int64, now time.Time) time.Duration { return now.Sub(time.UnixMilli(atMs)) }
 
-// checkProbedInstances reports what is broken at instances, whether or not it stands in the way of a failover.
+// checkProbedInstances reports the faults that the probes show on replicas, and the warnings of the
+// readiness check, whether or not they block a failover.
 func checkProbedInstances(say *reporter, w Watched) {
 	m := w.Master
 	for _, in := range m.Instances {
@@ -228,7 +238,8 @@ func checkProbedInstances(say *reporter, w Watched) {
 	}
 	for _, b := range w.Ready.Warnings {
 		switch b.Code {
-		case failover.BlockWritesRefused: // with a fence the leader gives a lost replica up
+		case failover.BlockWritesRefused:
+			// With a fence, the leader resolves this by removing the lost replica from the fence.
 			say.addVerbatim(m.Address, "min_replicas_unmet", b.Code, "master %s: %s", m.Name, b.Detail).Settling = m.Options.Fence && m.Pause == nil
 		case failover.BlockWritesLimited:
 			say.add("min_replicas_at_risk", "%s", b.Detail)
@@ -240,7 +251,8 @@ func checkProbedInstances(say *reporter, w Watched) {
 	}
 }
 
-// reportAuthRejection says why an instance rejects a node, as far as this node sees the same.
+// reportAuthRejection reports that the instance at a rejects the named node. It gives the cause if
+// this node's own probes are rejected too.
 func reportAuthRejection(say *reporter, w Watched, a raftfsm.Addr, node string) {
 	code, why := "login_rejected", "rejects the password of node "+node
 	switch seen := w.Seen(a); {

@@ -11,12 +11,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// StaleContact is how long the leader must be silent for a node to report it.
+// StaleContact is how long a node must be without contact to the leader before it reports a
+// finding.
 const StaleContact = 3 * time.Second
 
-// NodeStatus is a node's account of its part in Raft, at one moment.
+// NodeStatus is a node's own report of its current Raft status.
 type NodeStatus struct {
-	// Role: leader, follower, candidate, none, joining, observer, removed.
+	// Role is leader, follower, candidate, none, joining, observer or removed.
 	Role         string
 	RaftID       string
 	NodeID       string
@@ -24,32 +25,36 @@ type NodeStatus struct {
 	Term         uint64
 	CommitIndex  uint64
 	AppliedIndex uint64
-	// LastContact is the time since a leader was heard; 0 on the leader, negative for never.
+	// LastContact is the time since the last contact with a leader. It is 0 on the leader, and
+	// negative if there has been no contact.
 	LastContact time.Duration
 	ClusterID   string
 	Peers       int
 	Loading     bool
 	FsyncP50    time.Duration
-	// Heard are, on the leader, the Raft ids of the members that were heard lately, itself included; nil where that is not
-	// known.
+	// Heard lists, on the leader, the Raft IDs of the members with recent contact, including the
+	// leader. It is nil if that is unknown.
 	Heard []string
-	// Lagging are, on the leader, the Raft ids of those of them whose logs are not known to be complete but for a few entries.
+	// Lagging lists, on the leader, the members in Heard whose logs are not known to be within a
+	// few entries of the leader's.
 	Lagging []string
-	// Joining are, on the leader, the Raft ids of the members that do not vote yet and are no observers.
+	// Joining lists, on the leader, the Raft IDs of the members that are not voters yet, excluding
+	// observers.
 	Joining []string
-	// Awaited are, on a leader that has just founded the cluster, the ids of the nodes that promised to follow it and are no
-	// members yet.
+	// Awaited lists, on a leader that has just founded the cluster, the IDs of the nodes that
+	// agreed to join but are not members yet.
 	Awaited []string
-	// ForeignNodes are, on the leader, the nodes of another cluster that answer where cluster-peers looks for members, in words.
+	// ForeignNodes describes, on the leader, the nodes of another cluster that respond at addresses
+	// in cluster-peers.
 	ForeignNodes []string
-	// SkewedClocks are, on the leader, the members whose wall clocks are more than five minutes from its own, by Raft id: how far
-	// each is ahead of it.
+	// SkewedClocks holds, on the leader, the members whose wall clocks differ from the leader's by
+	// more than five minutes. It maps each Raft ID to how far that clock is ahead.
 	SkewedClocks map[string]time.Duration
-	// Waiting says why the node has no cluster yet; empty once it has one.
+	// Waiting is the reason why the node has no cluster yet. It is empty once the node has one.
 	Waiting string
 }
 
-// addForNode adds a finding about a node, whose text names it.
+// addForNode adds a finding about the named node. The message must name the node itself.
 func (r *report) addForNode(name, code, unhealthy, format string, args ...any) {
 	say := reporter{report: r, subject: Subject{Node: name}}
 	say.addVerbatim(raftfsm.Addr{}, code, unhealthy, format, args...)
@@ -61,7 +66,8 @@ func (r *report) addForCluster(code, format string, args ...any) *Finding {
 	return say.add(code, format, args...)
 }
 
-// JudgeMember finds what is wrong with a node's part in Raft, and on the leader with that of the others, without asking anybody.
+// JudgeMember returns the findings about a node's Raft status, and on the leader also those about
+// the other members. It contacts no other node.
 func JudgeMember(st *raftfsm.State, status NodeStatus) []Finding {
 	var r report
 	self := status.NodeID
@@ -83,6 +89,8 @@ func JudgeMember(st *raftfsm.State, status NodeStatus) []Finding {
 	return r.findings
 }
 
+// checkFollowers reports what only the leader knows: nodes that are missing, foreign, unreachable,
+// joining or lagging, or whose clocks are wrong.
 func checkFollowers(r *report, st *raftfsm.State, status NodeStatus) {
 	for _, name := range status.Awaited {
 		r.addForNode(name, "node_awaited", "node_awaited", "node %s agreed to join the new cluster, but has not joined yet", name)
@@ -106,7 +114,8 @@ func checkFollowers(r *report, st *raftfsm.State, status NodeStatus) {
 	}
 }
 
-// OfOlderNode returns the finding for a problem of a node, as a version without findings reports it.
+// OfOlderNode converts a health problem, as reported by a version that has no findings, to a
+// finding.
 func OfOlderNode(unhealthy, node, words string) []Finding {
 	var r report
 	other := map[string]string{"leader_unheard": "node_no_leader", "masters_unjudged": "node_not_probing", "clock_differs": "clock_wrong"}
@@ -114,7 +123,8 @@ func OfOlderNode(unhealthy, node, words string) []Finding {
 	return r.findings
 }
 
-// JudgeProbes reports a node that has no verdict on some of all masters, or withholds its verdicts.
+// JudgeProbes reports a node that has no verdict yet on some masters (unjudged out of all), or that
+// withholds its down votes for the reason given in withheld.
 func JudgeProbes(node string, unjudged, all int, withheld string) []Finding {
 	var r report
 	if unjudged > 0 {
@@ -126,18 +136,20 @@ func JudgeProbes(node string, unjudged, all int, withheld string) []Finding {
 	return r.findings
 }
 
-// Files is what a node finds on its own disk. It looks at them all the time, for they matter most where no node leads.
+// Files holds the facts about a node's own disk. Each node checks them continuously, because they
+// matter most when there is no leader.
 type Files struct {
 	Disk Disk
-	// CertificateEnds is when the first of its certificates does; zero without TLS.
+	// CertificateEnds is the earliest expiry time of the node's certificates. It is zero without
+	// TLS.
 	CertificateEnds time.Time
 	// Certificates are the paths of the certificate files in its configuration.
 	Certificates []string
-	// LostWrites are the paths of the files of lost writes that nobody has dealt with.
+	// LostWrites lists the paths of the lost-writes files that no operator has handled yet.
 	LostWrites []string
 }
 
-// JudgeFiles finds what is wrong with the files of a node.
+// JudgeFiles returns the findings about a node's disk, certificates and lost-writes files.
 func JudgeFiles(node string, f Files, now time.Time) []Finding {
 	say := &reporter{report: &report{}, subject: Subject{Node: node}}
 	checkDisk(say, f.Disk)
@@ -153,27 +165,30 @@ func JudgeFiles(node string, f Files, now time.Time) []Finding {
 	return say.report.findings
 }
 
-// NotExamined is the finding that the leader has yet to visit the instances of so many masters.
+// NotExamined returns the finding that the leader has not yet inspected the instances of the given
+// number of masters.
 func NotExamined(masters int) Finding {
 	f := new(report).addForCluster("not_examined", "the leader has not yet checked the Redis settings, ACL permissions and client errors of %s", text.Count(masters, "master"))
 	f.Settling = true
 	return *f
 }
 
-// Answers is what came of it when a node asked the others for their findings.
+// Answers holds the results of a node's request for the findings of the other nodes.
 type Answers struct {
 	State *raftfsm.State
 	Asker NodeStatus
-	// Leader: the leader has answered. Heard are the Raft ids of the members that it hears.
+	// Leader is set if the leader responded. Heard lists the Raft IDs of the members that the
+	// leader can reach.
 	Leader bool
 	Heard  []string
-	// Silent is why a member has not answered, by Raft id.
+	// Silent maps the Raft ID of each member that did not respond to the error.
 	Silent map[string]string
-	// Findings are those of all that have answered.
+	// Findings holds the findings of all nodes that responded.
 	Findings []Finding
 }
 
-// JudgeLeader reports that a node hears no leader. To bring back others does not help one that has no cluster.
+// JudgeLeader reports that a node knows of no leader. It skips a node that has no cluster, because
+// restarting other nodes would not help that node.
 func JudgeLeader(status NodeStatus) []Finding {
 	var r report
 	if status.LeaderID == "" && status.Role != "removed" && status.Waiting == "" {
@@ -182,7 +197,8 @@ func JudgeLeader(status NodeStatus) []Finding {
 	return r.findings
 }
 
-// JudgeAnswers reports the members that have not answered, and that too few are left to commit anything.
+// JudgeAnswers reports the members that did not respond, and full disks that leave too few voters
+// to commit anything.
 func JudgeAnswers(a Answers) []Finding {
 	var r report
 	st := a.State
@@ -209,7 +225,8 @@ func JudgeAnswers(a Answers) []Finding {
 	return r.findings
 }
 
-// parseCertificateExpiry reads the end of a certificate from crypto/x509's error, of which gRPC keeps the words alone.
+// parseCertificateExpiry extracts the expiry time from crypto/x509's error for an expired
+// certificate. It parses the message, because gRPC preserves only the text of the error.
 func parseCertificateExpiry(fault string) (time.Time, bool) {
 	_, rest, _ := strings.Cut(fault, "certificate has expired")
 	_, rest, _ = strings.Cut(rest, " is after ")
@@ -217,7 +234,8 @@ func parseCertificateExpiry(fault string) (time.Time, bool) {
 	return end, err == nil
 }
 
-// checkWritableMajority reports that a full disk is among the reasons why no majority can write. A node whose disk is nearly full still counts while its log keeps up.
+// checkWritableMajority reports that no majority can write to the Raft log, if a full disk is among
+// the reasons. A node whose disk is nearly full still counts as long as its log keeps up.
 func checkWritableMajority(r *report, a Answers) {
 	known := indexFindings(a.Findings)
 	var full, away []string

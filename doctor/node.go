@@ -9,6 +9,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
+// checkNode runs all checks about one node. It stops after the first check if the node could not be
+// examined.
 func checkNode(r *report, f Facts, n Node) {
 	of := Subject{Node: n.ID}
 	r.runCheck(of, "answers", "responds to the queried node", func(say *reporter) {
@@ -37,7 +39,7 @@ func checkNode(r *report, f Facts, n Node) {
 		say.skipped = true
 		for _, p := range n.Ports {
 			switch {
-			case f.isDead(f.node(p.Of)): // which is said of that node
+			case f.isDead(f.node(p.Of)): // The dead node has a finding of its own.
 			case p.Closed == "":
 				say.skipped = false
 			default:
@@ -61,10 +63,11 @@ func checkNode(r *report, f Facts, n Node) {
 	r.runCheck(of, "instances", "can reach every instance that other nodes can reach", func(say *reporter) { checkInstanceReachability(say, f, n) })
 }
 
-// maxListedUnreachable are reported one by one.
+// maxListedUnreachable is how many instances that a node cannot reach are reported individually.
+// More are summarized in one finding.
 const maxListedUnreachable = 5
 
-// checkInstanceReachability reports instances that a node does not reach and another does.
+// checkInstanceReachability reports the instances that n cannot reach although another node can.
 func checkInstanceReachability(say *reporter, f Facts, n Node) {
 	var missed []Unreached
 	for _, u := range n.Unreached {
@@ -84,6 +87,8 @@ func checkInstanceReachability(say *reporter, f Facts, n Node) {
 	}
 }
 
+// checkMembership reports a node that names a different leader, is drained, or does not support the
+// cluster's feature level.
 func checkMembership(say *reporter, f Facts, n Node) {
 	say.skipIfKnown("node_removed", "node_no_cluster", "node_no_leader", "node_loading", "node_unheard", "node_lagging", "verdicts_withheld")
 	if n.Leader != f.Leader && n.Leader != "" && f.Leader != "" {
@@ -97,6 +102,7 @@ func checkMembership(say *reporter, f Facts, n Node) {
 	}
 }
 
+// configPassedText returns the text to show if the configuration check passes.
 func configPassedText(c Config) string {
 	if c.File == "" {
 		return "its configuration is valid (no configuration file)"
@@ -104,6 +110,8 @@ func configPassedText(c Config) string {
 	return "its configuration is valid and in effect: " + c.File
 }
 
+// checkConfig reports errors and warnings in a node's configuration, proxies that do not work, and
+// changes that are not in effect yet.
 func checkConfig(say *reporter, c Config) {
 	say.skipped = c.ClusterName == ""
 	for _, f := range c.Faults {
@@ -128,7 +136,8 @@ func checkConfig(say *reporter, c Config) {
 	}
 }
 
-// checkClock believes the difference as far as the way of the question allows.
+// checkClock reports a clock that differs from the queried node's clock. Only the part of the
+// difference that exceeds the margin of error counts.
 func checkClock(say *reporter, c Clock, asked string) {
 	apart := max(c.Ahead, -c.Ahead) - c.Within
 	code := ""
@@ -148,6 +157,7 @@ func checkClock(say *reporter, c Clock, asked string) {
 		c.Within.Round(time.Millisecond))
 }
 
+// diskPassedText returns the text to show if the disk check passes.
 func diskPassedText(d Disk) string {
 	text := fmt.Sprintf("%s has %s free of %s", d.Dir, formatBytes(d.Free), formatBytes(d.Size))
 	if d.FsyncP50 == 0 {
@@ -156,6 +166,8 @@ func diskPassedText(d Disk) string {
 	return fmt.Sprintf("%s, fsync takes %v", text, d.FsyncP50.Round(10*time.Microsecond))
 }
 
+// checkDisk reports a data directory that is missing, cannot be checked, is short of space, or has
+// slow fsync.
 func checkDisk(say *reporter, d Disk) {
 	if d.Dir == "" {
 		say.add("dir_none", "has no data directory (dir)")
@@ -175,6 +187,7 @@ func checkDisk(say *reporter, d Disk) {
 	}
 }
 
+// checkDiskSpace reports a file system that is in memory, or that is short of space or inodes.
 func checkDiskSpace(say *reporter, d Disk) {
 	if d.Memory {
 		say.add("dir_memory", "%s is on an in-memory file system", d.Dir)
@@ -204,7 +217,7 @@ func formatBytes(n int64) string {
 	return fmt.Sprintf("%d bytes", n)
 }
 
-// node finds one by its name.
+// node returns the node with the given name, or the zero Node.
 func (f Facts) node(id string) Node {
 	for _, n := range f.Nodes {
 		if n.ID == id {
@@ -214,7 +227,8 @@ func (f Facts) node(id string) Node {
 	return Node{}
 }
 
-// isDead reports whether a node does not answer and no other one reaches any of its ports.
+// isDead reports whether a node does not respond, and other nodes have tried its ports without
+// reaching any.
 func (f Facts) isDead(n Node) bool {
 	if n.Silent == "" {
 		return false
@@ -231,7 +245,8 @@ func (f Facts) isDead(n Node) bool {
 	return tried
 }
 
-// unreachedSets are the instances that each node misses, by its place among the nodes.
+// unreachedSets holds the set of instances that each node cannot reach, in the order of
+// Facts.Nodes.
 type unreachedSets []map[raftfsm.Addr]bool
 
 func indexUnreached(nodes []Node) unreachedSets {
@@ -245,7 +260,7 @@ func indexUnreached(nodes []Node) unreachedSets {
 	return out
 }
 
-// nodesReaching are the nodes that watch an instance and reach it.
+// nodesReaching returns the names of the probing nodes that are known to reach the instance at a.
 func (f Facts) nodesReaching(a raftfsm.Addr) []string {
 	var out []string
 	for i, n := range f.Nodes {

@@ -20,7 +20,8 @@ func allReplicasQuarantined(m *raftfsm.Master) bool {
 	return len(m.Instances) > 1 && !slices.ContainsFunc(m.Instances, func(in raftfsm.Instance) bool { return in.Addr != m.Address && in.Quarantine == nil })
 }
 
-// reportQuarantine reports a quarantined instance. The finding leaves the cluster healthy, because the decision may take an operator days.
+// reportQuarantine reports a quarantined instance. The finding leaves the cluster healthy, because
+// the decision may take an operator days.
 func reportQuarantine(say *reporter, w Watched, in raftfsm.Instance) {
 	m := w.Master
 	f := say.addForInstance(in.Addr, "quarantined", "is quarantined: %s", in.Quarantine.Reason())

@@ -8,7 +8,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// checkRecentFailovers reports the automatic failovers of the last hour: when, why, and what was lost.
+// checkRecentFailovers reports the automatic failovers of the last hour: when, why, and what was
+// lost.
 func checkRecentFailovers(say *reporter, w Watched) {
 	all := recentFailovers(w.Master, w.Now)
 	if len(all) == 0 {

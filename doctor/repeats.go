@@ -12,13 +12,14 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Failovers repeat where there are so many automatic ones within RepeatWithin.
+// Failovers count as repeated if there are at least minRepeatedFailovers automatic ones within
+// [RepeatWithin].
 const (
 	minRepeatedFailovers = 3
 	RepeatWithin         = time.Hour
 )
 
-// switchedFailovers returns the failovers that have switched a master, the newest first.
+// switchedFailovers returns the failovers of m that reached their switch, the newest first.
 func switchedFailovers(m *raftfsm.Master) (all []*raftfsm.Failover) {
 	if f := m.Failover; f != nil && f.Switched {
 		all = append(all, f)
@@ -31,15 +32,18 @@ func switchedFailovers(m *raftfsm.Master) (all []*raftfsm.Failover) {
 	return all
 }
 
-// recentFailovers returns the automatic failovers of the last hour, the newest first, except drills.
+// recentFailovers returns the automatic failovers of the last hour, the newest first, except
+// drills.
 func recentFailovers(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
 	return slices.DeleteFunc(switchedFailovers(m), func(f *raftfsm.Failover) bool {
 		return f.Kind != raftfsm.KindAutomatic || f.Drill || elapsedSince(f.SwitchedAtMs, now) > RepeatWithin
 	})
 }
 
-// Repeated returns the automatic failovers of a master where they repeat, the newest first. An operator who has changed since how the master is
-// watched has dealt with them. Those of drills do not count.
+// Repeated returns the recent automatic failovers of a master, the newest first, or nil if there
+// are too few to count as repeated. Drills do not count. It also returns nil if the group has a
+// newer generation than the last switch, because an operator who changes the detection options has
+// dealt with the cause.
 func Repeated(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
 	all := recentFailovers(m, now)
 	if len(all) < minRepeatedFailovers || m.Generation > all[0].SwitchedIndex {
@@ -48,7 +52,8 @@ func Repeated(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
 	return all
 }
 
-// checkRepeatedFailovers reports failovers that repeat, with the commands that have blocked the masters.
+// checkRepeatedFailovers reports repeated failovers, along with the slow commands that may have
+// caused them by blocking the master.
 func checkRepeatedFailovers(say *reporter, m *raftfsm.Master, slow []Call, now time.Time) {
 	all := Repeated(m, now)
 	if all == nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// checkSettings compares each replica with the master, and looks at what would be so once it is the master.
+// checkSettings checks the settings of each inspected instance. It compares each replica with the
+// master, to find what would go wrong if the replica were promoted.
 func checkSettings(say *reporter, s Group) {
 	master := s.master()
 	passwords := slices.ContainsFunc(s.Instances, func(in Instance) bool { return in.Settings["requirepass"] != "" })
@@ -33,7 +34,8 @@ func checkSettings(say *reporter, s Group) {
 			continue
 		}
 		if s.Master.Quarantined(in.Addr) {
-			continue // it is no candidate, and its extra keys have a finding of their own
+			// The instance is not a candidate, and its extra keys have a finding of their own.
+			continue
 		}
 		checkWritableReplica(say, master, in)
 		if master.inspected() {
@@ -42,11 +44,13 @@ func checkSettings(say *reporter, s Group) {
 	}
 }
 
-// checkRestartSafety looks at what replicas copy of a master that is restarted without its data, and how soon.
+// checkRestartSafety reports a master that has no persistence and starts a full resync without
+// delay. If such a master restarts, its replicas immediately resync from its empty dataset.
 func checkRestartSafety(say *reporter, s Group, master Instance) {
 	save, known := master.Settings["save"]
 	diskless, delay := master.Settings["repl-diskless-sync"], master.Settings["repl-diskless-sync-delay"]
-	waiting := master.Settings["repl-diskless-sync-max-replicas"] // so many end the delay; 0 for none
+	// The delay ends early once this many replicas are waiting; 0 disables that.
+	waiting := master.Settings["repl-diskless-sync-max-replicas"]
 	most, err := strconv.Atoi(waiting)
 	cut := err == nil && most > 0 && most < len(s.Instances)
 	if !known || save != "" || master.Settings["appendonly"] != "no" || diskless == "" || delay == "" || diskless == "yes" && delay != "0" && !cut || len(s.Instances) < 2 {
@@ -58,9 +62,11 @@ func checkRestartSafety(say *reporter, s Group, master Instance) {
 	say.addForInstance(master.Addr, "restart_unsafe", "has no persistence, and uses repl-diskless-sync %s and repl-diskless-sync-delay %s", diskless, delay)
 }
 
-// checkWritableReplica looks whether clients write to a replica that lets them. Their keys are at risk also once it is read-only.
+// checkWritableReplica reports a replica that accepts writes or has been written to. Keys that were
+// written to it stay at risk even after it is made read-only.
 func checkWritableReplica(say *reporter, master, in Instance) {
-	// Both were not read at one moment. Each key that came or went in between has taken some bytes of the stream.
+	// The two instances were not read at the same moment. Each key that was added or removed in
+	// between took at least this many bytes of the replication stream.
 	const leastBytes = 7
 	more := in.Keys - master.Keys
 	surplus := master.inspected() && in.Role == raftfsm.RoleReplica && !in.LinkDown && more*leastBytes > max(in.Offset-master.Offset, master.Offset-in.Offset)
@@ -78,9 +84,10 @@ func checkWritableReplica(say *reporter, master, in Instance) {
 // writeBuffers is a generous estimate of the memory that Redis needs to receive an ordinary write.
 const writeBuffers = 1 << 20
 
-// atMaxMemory reports whether an instance refuses writes for want of memory. Redis up to 7.0 then refuses the commands by which its rights are tried, too.
-// Redis 8 and Valkey queue them: they are full where they are above their limit and evict nothing.
-// An instance may also hover just below its limit, which the buffers of each write then exceed.
+// atMaxMemory reports whether an instance rejects writes because it is out of memory. Redis up to
+// 7.0 then also rejects the commands of the permission check. Redis 8 and Valkey queue those
+// commands, so they count as full if they are above their limit and evict nothing. An instance may
+// also hover just below its limit, which the buffers of each write then exceed.
 func (in Instance) atMaxMemory() bool {
 	limit, policy := intOrZero(in.Settings["maxmemory"]), in.Settings["maxmemory-policy"]
 	used := in.Figures["used_memory"] - in.Figures["mem_not_counted_for_evict"]
@@ -91,6 +98,8 @@ func (in Instance) atMaxMemory() bool {
 	return limit > 0 && (used > limit && (keeps || oom.Confirmed()) || hovering) || in.OutOfMemory
 }
 
+// checkMaxMemory reports a master that has reached maxmemory, with commands that raise the limit by
+// a quarter on the master and on the replicas that need it.
 func checkMaxMemory(say *reporter, s Group, master Instance) {
 	if !master.atMaxMemory() {
 		return
@@ -107,17 +116,20 @@ func checkMaxMemory(say *reporter, s Group, master Instance) {
 	}
 }
 
-// maxMemoryBelow reports whether the instance has a maxmemory below limit. A limit of 0 is unlimited.
+// maxMemoryBelow reports whether the instance has a maxmemory below limit. A limit of 0 is
+// unlimited.
 func (in Instance) maxMemoryBelow(limit int64) bool {
 	own := intOrZero(in.Settings["maxmemory"])
 	return own != 0 && (limit == 0 || own < limit)
 }
 
-// checkSmallerMaster looks whether a master is at a limit that the one before it did not have.
+// checkSmallerMaster reports a master that has reached a memory limit, if the previous master had a
+// higher limit or did not evict keys.
 func checkSmallerMaster(say *reporter, s Group, master Instance) {
 	all := switchedFailovers(s.Master)
 	limit, evicted := intOrZero(master.Settings["maxmemory"]), master.Figures["evicted_keys"]
-	if len(all) == 0 || limit == 0 || !master.atMaxMemory() && (evicted == 0 || master.Figures["used_memory"] < limit/10*9) { // evicted counts since its start
+	// evicted_keys counts from the start of the process, so the current usage must be high too.
+	if len(all) == 0 || limit == 0 || !master.atMaxMemory() && (evicted == 0 || master.Figures["used_memory"] < limit/10*9) {
 		return
 	}
 	former := s.instanceAt(all[0].From)
@@ -148,7 +160,8 @@ func checkSmallerMaster(say *reporter, s Group, master Instance) {
 	}
 }
 
-// JudgeSuccessors returns the problems that the visited replicas would bring as the master.
+// JudgeSuccessors returns the problems that the inspected replicas would cause if they were
+// promoted.
 func JudgeSuccessors(s Group) []Finding {
 	say := &reporter{report: &report{}, subject: Subject{Master: s.Master.Name}, master: s.Master}
 	say.noConfigFile = s.noConfigFile
@@ -160,7 +173,8 @@ func JudgeSuccessors(s Group) []Finding {
 	return slices.DeleteFunc(say.report.findings, func(f Finding) bool { return f.Severity != Problem })
 }
 
-// checkReplicaAgainstMaster looks at what a replica lacks of its master.
+// checkReplicaAgainstMaster reports differences between a replica and its master in version, memory
+// limit, eviction policy and persistence.
 func checkReplicaAgainstMaster(say *reporter, master, in Instance) {
 	if a, b := parseVersion(master.Version), parseVersion(in.Version); a != nil && b != nil {
 		switch order := slices.Compare(b[:2], a[:2]); {
@@ -188,6 +202,8 @@ func checkReplicaAgainstMaster(say *reporter, master, in Instance) {
 	checkPersistence(say, master, in)
 }
 
+// checkPersistence reports a replica that differs from its master in whether it writes an AOF or
+// RDB files.
 func checkPersistence(say *reporter, master, in Instance) {
 	hadLog, hasLog, logKnown := settingOfBoth(master, in, "appendonly")
 	hadSave, hasSave, saveKnown := settingOfBoth(master, in, "save")
@@ -205,10 +221,12 @@ func checkPersistence(say *reporter, master, in Instance) {
 	say.withValue(setting...).addForInstance(in.Addr, code, "has appendonly %s and save %q, but the master has appendonly %s and save %q", hasLog, hasSave, hadLog, hadSave)
 }
 
-// checkMinReplicas: as the master it would have all others as replicas, and one less without the old master.
+// checkMinReplicas reports a min-replicas-to-write that is not met now, or that would not be met
+// after a failover. As the master, an instance has all other instances as replicas, or one fewer
+// while the old master is down.
 func checkMinReplicas(say *reporter, s Group, in Instance) {
 	if s.Master.Options.Fence {
-		return // the cluster itself keeps it in step with the replicas
+		return // The cluster adjusts the setting to the replicas itself.
 	}
 	least, err := strconv.Atoi(in.Settings["min-replicas-to-write"])
 	others := len(s.Instances) - 1
@@ -233,13 +251,15 @@ func checkMinReplicas(say *reporter, s Group, in Instance) {
 	}
 }
 
-// settingOfBoth are a setting of two instances, known only where both show it.
+// settingOfBoth returns the values of a setting on two instances. known is true only if both report
+// it.
 func settingOfBoth(master, in Instance, name string) (had, has string, known bool) {
 	had, ok := master.Settings[name]
 	has, too := in.Settings[name]
 	return had, has, ok && too
 }
 
+// intOrZero parses a decimal integer, and returns 0 if v is not one.
 func intOrZero(v string) int64 {
 	n, err := strconv.ParseInt(v, 10, 64)
 	if err != nil {
@@ -255,7 +275,7 @@ func formatMemoryLimit(n int64) string {
 	return formatBytes(n)
 }
 
-// parseVersion reads a version as its three numbers; nil where it is none.
+// parseVersion returns the three numbers of a version, or nil if v is not a version.
 func parseVersion(v string) []int {
 	words := strings.SplitN(v, ".", 3)
 	if len(words) != 3 {

@@ -12,14 +12,15 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// Addr names a Redis instance or a node: a host name or IP address as it was given, and a TCP port. It is comparable;
-// two spellings of one host are two Addr values.
+// Addr is the address of a Redis instance or a node: a host name or IP address, exactly as it was
+// given, and a TCP port. It is comparable. Two spellings of the same host are different Addr
+// values.
 type Addr struct {
 	Host string
 	Port uint16
 }
 
-// ParseAddr reads HOST:PORT or [V6]:PORT.
+// ParseAddr parses HOST:PORT or [V6]:PORT.
 func ParseAddr(s string) (Addr, error) {
 	host, port, err := net.SplitHostPort(s)
 	if err != nil {
@@ -32,7 +33,7 @@ func ParseAddr(s string) (Addr, error) {
 	return NewAddr(host, int(n))
 }
 
-// NewAddr checks a host and a port.
+// NewAddr validates a host and a port, and returns them as an Addr.
 func NewAddr(host string, port int) (Addr, error) {
 	if port < 1 || port > 65535 {
 		return Addr{}, fmt.Errorf("port %d: must be 1 to 65535", port)
@@ -43,7 +44,8 @@ func NewAddr(host string, port int) (Addr, error) {
 	return Addr{Host: host, Port: uint16(port)}, nil
 }
 
-// checkHost accepts what a resolver could understand and refuses what could break a line of a protocol.
+// checkHost accepts any host that a resolver might understand, and rejects characters that could
+// break a line-based protocol.
 func checkHost(host string) error {
 	if err := checkHostChars(host); err != nil {
 		return err
@@ -56,7 +58,9 @@ func checkHost(host string) error {
 	return nil
 }
 
-// checkHostChars is the part of the rule every node must do the same: it depends on nothing that a Go release could change.
+// checkHostChars checks the length and the characters of a host. Apply uses only this part of the
+// validation, because its result cannot change with the Go release and so is the same on every
+// node.
 func checkHostChars(host string) error {
 	if host == "" || len(host) > 253 {
 		return fmt.Errorf("host %q: must have 1 to 253 characters", host)
@@ -71,9 +75,12 @@ func checkHostChars(host string) error {
 	return nil
 }
 
-// CheckHost refuses a host that nobody can mean, before it is watched or told to others: the unspecified address, which every node
-// takes for itself, and what looks like an address and is none, which a resolver would be asked for. No top-level domain begins with
-// a digit (RFC 3696, section 2). It is for what people type; entries of the log are judged by [NewAddr]'s rule alone.
+// CheckHost rejects a host that must be a mistake, before it is monitored or announced. It rejects
+// the unspecified address, which each node would treat as its own machine, and a malformed IP
+// address, which would be sent to a resolver as a name. (No top-level domain begins with a digit;
+// see RFC 3696, section 2.)
+//
+// CheckHost is for user input. Log entries are not subject to these rules.
 func CheckHost(host string) error {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		if ip.Unmap().IsUnspecified() {
@@ -92,7 +99,8 @@ func CheckHost(host string) error {
 
 func isLetter(r rune) bool { return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' }
 
-// checkedAddrOf is an address of the log, if it may stand in the state.
+// checkedAddrOf converts an address from the log, and returns an error if the address must not be
+// stored in the state.
 func checkedAddrOf(p *raftlogv1.Address) (Addr, error) {
 	if port := p.GetPort(); port < 1 || port > 65535 {
 		return Addr{}, fmt.Errorf("port %d: must be 1 to 65535", port)
@@ -100,7 +108,7 @@ func checkedAddrOf(p *raftlogv1.Address) (Addr, error) {
 	return AddrOf(p), checkHostChars(p.GetHost())
 }
 
-// String is HOST:PORT, with brackets around an IPv6 address; "" for the zero Addr.
+// String returns HOST:PORT, with brackets around an IPv6 address. It returns "" for the zero Addr.
 func (a Addr) String() string {
 	if a.IsZero() {
 		return ""
@@ -108,7 +116,7 @@ func (a Addr) String() string {
 	return net.JoinHostPort(a.Host, strconv.Itoa(int(a.Port)))
 }
 
-// IsZero reports whether a names nothing.
+// IsZero reports whether a is the zero Addr, which means "no address".
 func (a Addr) IsZero() bool { return a == Addr{} }
 
 // IsLoopback reports whether only processes of the same machine can reach a.
@@ -125,7 +133,7 @@ func (a Addr) Compare(b Addr) int {
 	return cmp.Or(strings.Compare(a.Host, b.Host), cmp.Compare(a.Port, b.Port))
 }
 
-// Proto is a as the log holds it; nil for the zero Addr.
+// Proto returns a as the log stores it, or nil for the zero Addr.
 func (a Addr) Proto() *raftlogv1.Address {
 	if a.IsZero() {
 		return nil
@@ -133,7 +141,8 @@ func (a Addr) Proto() *raftlogv1.Address {
 	return &raftlogv1.Address{Host: a.Host, Port: uint32(a.Port)}
 }
 
-// AddrOf is the inverse of [Addr.Proto]. It does not validate; a port that no Addr can have gives the zero Addr.
+// AddrOf is the inverse of [Addr.Proto]. It does not validate the address, but returns the zero
+// Addr if the port is above 65535.
 func AddrOf(p *raftlogv1.Address) Addr {
 	if p.GetPort() > 65535 {
 		return Addr{}

@@ -6,8 +6,9 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// Announced returns what clients are given for an address. It is the address itself, unless that is a host name, names are not announced,
-// and the IP address of the instance's host was committed.
+// Announced returns the address that clients are given for the instance at a. If a has a host name,
+// announce-hostnames is off, and the name's IP address has been committed, the result has that IP
+// address. Otherwise the result is a.
 func (s *State) Announced(a Addr) Addr {
 	if s.Settings().AnnounceHostnames {
 		return a
@@ -15,7 +16,8 @@ func (s *State) Announced(a Addr) Addr {
 	return s.Located(a)
 }
 
-// Located is an address with the IP address that was committed for its host name, where there is one.
+// Located returns a with its host name replaced by the committed IP address. It returns a unchanged
+// if no IP address has been committed.
 func (s *State) Located(a Addr) Addr {
 	if !a.IsName() {
 		return a
@@ -28,7 +30,7 @@ func (s *State) Located(a Addr) Addr {
 	return in.resolvedAddr()
 }
 
-// announcedAddr returns what clients are given for an instance.
+// announcedAddr returns the address that clients are given for an instance under these settings.
 func (t Settings) announcedAddr(in Instance) Addr {
 	if t.AnnounceHostnames {
 		return in.Addr
@@ -36,6 +38,8 @@ func (t Settings) announcedAddr(in Instance) Addr {
 	return in.resolvedAddr()
 }
 
+// resolvedAddr returns the instance's address, with the committed IP address as the host if there
+// is one.
 func (in Instance) resolvedAddr() Addr {
 	if in.IP == "" {
 		return in.Addr
@@ -43,8 +47,8 @@ func (in Instance) resolvedAddr() Addr {
 	return Addr{Host: in.IP, Port: in.Addr.Port}
 }
 
-// Announced is an event with the addresses that clients were given when it happened. In the state an event has those by which
-// instances are known.
+// Announced returns the event with the addresses that clients were given when it happened. The
+// state stores events with the addresses that identify the instances, which may be host names.
 func (e Event) Announced() Event {
 	for _, t := range []struct {
 		a  *Addr
@@ -57,8 +61,9 @@ func (e Event) Announced() Event {
 	return e
 }
 
-// fillAnnouncedIPs notes on an event about m what clients are given for its addresses. There is nothing to note below level 2, which
-// knows no addresses of host names.
+// fillAnnouncedIPs records in e, an event about m, the IP addresses that clients are currently
+// given in place of host names. Below [resolvedHostsLevel] no IP addresses are committed, so the
+// fields stay empty.
 func (d *draft) fillAnnouncedIPs(m *Master, e *Event) {
 	t := d.s.Settings()
 	ip := func(a Addr) string {
@@ -68,13 +73,16 @@ func (d *draft) fillAnnouncedIPs(m *Master, e *Event) {
 		return ""
 	}
 	e.InstanceIP, e.MasterIP = ip(e.Instance), ip(e.MasterAddr)
-	if e.Kind != EventSwitch || e.To == e.Instance { // else From and To are what clients are given already
+	// A switch that only changes the announced address already has the announced addresses in From
+	// and To.
+	if e.Kind != EventSwitch || e.To == e.Instance {
 		e.FromIP, e.ToIP = ip(e.From), ip(e.To)
 	}
 }
 
-// announceAddressChanges has clients hear the addresses of a group whose addresses were others before, under the settings of then: a switch
-// where that is so of the master, and each replica anew after a switch.
+// announceAddressChanges emits events for the instances of m whose announced address has changed.
+// before and was are the group and the settings before the change. If the master's announced
+// address has changed, it emits a switch and then announces every replica again.
 func (d *draft) announceAddressChanges(before, m *Master, was Settings) {
 	now := d.s.Settings()
 	old, _ := before.Instance(m.Address)
@@ -97,7 +105,8 @@ func (d *draft) announceAddressChanges(before, m *Master, was Settings) {
 	}
 }
 
-// resolveHosts commits what host names have as their IP addresses. An instance that has left the group is passed over.
+// resolveHosts records the IP addresses that the leader resolved for host names. It ignores
+// instances that have left the group.
 func (d *draft) resolveHosts(c *raftlogv1.ResolveHosts) applyStatus {
 	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
@@ -122,11 +131,12 @@ func (d *draft) resolveHosts(c *raftlogv1.ResolveHosts) applyStatus {
 	return accept()
 }
 
-// IsName reports whether the host is a name that has to be resolved, and no IP address.
+// IsName reports whether the host is a name that has to be resolved, as opposed to an IP address.
 func (a Addr) IsName() bool { return a.Host != "" && !strings.Contains(a.Host, ":") && !isIPv4(a.Host) }
 
-// IsIP reports whether a text is an IPv4 or IPv6 address, without a zone. The rule is spelled out here, and not left to a
-// package that may learn new forms in a later Go release: every node must come to the same.
+// IsIP reports whether s is an IPv4 or IPv6 address without a zone. It does not use the standard
+// library, which may accept new forms in a later Go release: the result must be the same on every
+// node.
 func IsIP(s string) bool { return isIPv4(s) || isIPv6(s) }
 
 func isIPv4(s string) bool {
@@ -158,7 +168,9 @@ func isIPv6(s string) bool {
 	return ok && right && n+more < 8
 }
 
-// countIPv6Groups counts groups of 16 bits between colons; an IPv4 address at the end of the whole stands for two.
+// countIPv6Groups counts the colon-separated 16-bit groups in a part of an IPv6 address. If the
+// part ends the address (last is true), a trailing IPv4 address counts as two groups. ok is false
+// if s is malformed.
 func countIPv6Groups(s string, last bool) (n int, ok bool) {
 	for s != "" {
 		part, rest, more := strings.Cut(s, ":")

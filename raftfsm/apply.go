@@ -10,23 +10,25 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// Apply gives the state after the command at index. It never fails: a command refused on its merits changes nothing but
-// the index, and Result.Code says why. It panics on a command that this build cannot understand, which [Decode] has
-// refused before.
+// Apply returns the state that results from applying the command at the given log index. It never
+// fails: a refused command changes only the index, and Result.Code gives the reason. Apply panics
+// on a command that this build does not support, but [Decode] rejects such commands first.
 func Apply(old *State, index uint64, c *raftlogv1.Command) (*State, Result) {
 	b := NewBatch(old)
 	res := b.Apply(index, c)
 	return b.State(), res
 }
 
-// ApplyServers gives the state after Raft's configuration changed at index; see [Batch.ApplyServersAt].
+// ApplyServers returns the state after a change of the Raft configuration at the given log index.
+// See [Batch.ApplyServersAt].
 func ApplyServers(old *State, index uint64, servers []Server) *State {
 	b := NewBatch(old)
 	b.ApplyServersAt(index, 0, servers)
 	return b.State()
 }
 
-// dropNonMembers forgets the nodes that are no members.
+// dropNonMembers removes the registered nodes that are not among members, and emits an event for
+// each.
 func (d *draft) dropNonMembers(members []Server) {
 	for n := range d.s.Nodes() {
 		if !slices.ContainsFunc(members, func(v Server) bool { return v.ID == n.RaftID }) {
@@ -36,28 +38,33 @@ func (d *draft) dropNonMembers(members []Server) {
 	}
 }
 
-// applyStatus is how a command ended.
+// applyStatus is what a command handler returns: OK or the reason for a refusal. It becomes part of
+// the [Result].
 type applyStatus struct {
 	code   Code
 	detail string
 	epoch  uint64
 }
 
+// accept returns the status of a command that succeeded, whether or not it changed anything.
 func accept() applyStatus { return applyStatus{} }
 
+// refuse returns the status of a refused command. The caller of the handler discards the draft.
 func refuse(code Code, format string, args ...any) applyStatus {
 	return applyStatus{code: code, detail: fmt.Sprintf(format, args...)}
 }
 
-// draft is the next state while one command builds it.
+// draft is the next state while a single log entry is being applied.
 type draft struct {
 	s      *State
 	index  uint64
 	header *raftlogv1.Header
-	// edited masters, and their names in the order of their first edit: map order must not reach the state.
+	// edited holds the modifiable copies of masters, by name. editOrder lists the names in the
+	// order of their first edit, so that map iteration order cannot affect the state.
 	edited    map[string]*Master
 	editOrder []string
-	// reannounced masters have changed for clients, whether or not anything of their own has.
+	// reannounced holds the names of masters whose announced addresses have changed. They get a new
+	// revision even if their records are unchanged.
 	reannounced map[string]bool
 	pending     pendingOutput
 	changed     bool
@@ -69,6 +76,7 @@ func newDraft(old *State, index uint64, head *raftlogv1.Header) *draft {
 	return &draft{s: &next, index: index, header: head, edited: map[string]*Master{}, reannounced: map[string]bool{}}
 }
 
+// apply checks the command's term, feature level and precondition, and then calls its handler.
 func (d *draft) apply(c *raftlogv1.Command) applyStatus {
 	if term := d.header.GetTerm(); term != 0 && term < d.s.term {
 		return refuse(StaleTerm, "the command is from term %d, but term %d has started since", term, d.s.term)
@@ -157,7 +165,9 @@ func (d *draft) apply(c *raftlogv1.Command) applyStatus {
 	panic(fmt.Sprintf("raftfsm: entry %d contains a command that this build (level %d) does not support", d.index, Level))
 }
 
-// edit gives a copy of a master to change. The command must not be refused any more once it has changed one.
+// edit returns the draft's modifiable copy of the named master, or nil if there is no such master.
+// The copy is shallow, so clone a slice before changing it. A handler must not refuse its command
+// after it has changed the copy.
 func (d *draft) edit(name string) *Master {
 	if m, ok := d.edited[name]; ok {
 		return m
@@ -171,12 +181,13 @@ func (d *draft) edit(name string) *Master {
 	return &c
 }
 
+// markEdited registers m as the draft's modifiable copy, which commit will store.
 func (d *draft) markEdited(m *Master) {
 	d.edited[m.Name] = m
 	d.editOrder = append(d.editOrder, m.Name)
 }
 
-// requireMaster finds a master by its name, or refuses the command.
+// requireMaster returns the named master, or nil and a NotFound refusal.
 func (d *draft) requireMaster(name string) (*Master, applyStatus) {
 	if m, ok := d.s.Master(name); ok {
 		return m, accept()
@@ -184,7 +195,8 @@ func (d *draft) requireMaster(name string) (*Master, applyStatus) {
 	return nil, refuse(NotFound, "no master named %q", name)
 }
 
-// requireMasterAt refuses a command that was decided on another generation of the master, too.
+// requireMasterAt is like requireMaster, but also refuses the command if the master is no longer at
+// the generation that the proposer saw.
 func (d *draft) requireMasterAt(name string, generation uint64) (*Master, applyStatus) {
 	m, v := d.requireMaster(name)
 	if m != nil && m.Generation != generation {
@@ -193,7 +205,7 @@ func (d *draft) requireMasterAt(name string, generation uint64) (*Master, applyS
 	return m, v
 }
 
-// emit adds an event of this entry.
+// emit adds an event, and fills in its cursor, time and actor from the log entry.
 func (d *draft) emit(e Event) {
 	e.Cursor = Cursor{Index: d.index, Ordinal: uint32(len(d.pending.events))}
 	e.AtMs = d.header.GetProposedAtMs()
@@ -204,7 +216,8 @@ func (d *draft) emit(e Event) {
 	d.pending.events = append(d.pending.events, e)
 }
 
-// emitOn adds an event about an instance of m.
+// emitOn emits an event about an instance of m. It fills in the kind and the fields that identify
+// the instance and its group.
 func (d *draft) emitOn(m *Master, kind string, instance Addr, e Event) {
 	e.Kind, e.Master, e.Instance, e.MasterAddr = kind, m.Name, instance, m.Address
 	e.Role = RoleReplica
@@ -215,7 +228,8 @@ func (d *draft) emitOn(m *Master, kind string, instance Addr, e Event) {
 	d.emit(e)
 }
 
-// commit enters the edits.
+// commit stores the edited masters in the draft's state and updates the indexes. Each master that
+// really changed gets the entry's index as its revision.
 func (d *draft) commit() {
 	entered := make([]*Master, 0, len(d.editOrder))
 	for _, name := range d.editOrder {
@@ -240,13 +254,14 @@ func (d *draft) commit() {
 	d.s.storeMasters(entered)
 }
 
-// recordChange has a name stand at the newest end of the list of changes. What it is then bears the entry's index: the master's revision, or the
-// tombstone.
+// recordChange appends a master's name to the list of changes, at the index of this entry. The
+// caller must give the master's revision, or its tombstone, the same index.
 func (d *draft) recordChange(name string) {
 	d.pending.changes = append(d.pending.changes, change{name, d.index})
 }
 
-// sameMaster reports whether an edit came to nothing. What is dear to compare comes last: most edits change something.
+// sameMaster reports whether b, an edited copy of a, is unchanged. The expensive comparisons come
+// last, because most edits do change something.
 func sameMaster(a, b *Master) bool {
 	return a.Generation == b.Generation && a.Address == b.Address && a.Epoch == b.Epoch &&
 		a.ODown == b.ODown && a.Failover == b.Failover && a.Pause == b.Pause && a.Hold == b.Hold && a.Enforce == b.Enforce && a.Restored == b.Restored && a.Fence == b.Fence && a.Await == b.Await && a.Unverified == b.Unverified &&
@@ -255,7 +270,7 @@ func sameMaster(a, b *Master) bool {
 		slices.Equal(a.History, b.History) && a.Options.Equal(b.Options)
 }
 
-// storeMasters puts each in the place of what was known under its name; dismiss takes one away.
+// storeMasters adds or replaces masters, and keeps the index of masters with votes up to date.
 func (s *State) storeMasters(edits []*Master) {
 	if len(edits) == 0 {
 		return
@@ -272,12 +287,15 @@ func (s *State) storeMasters(edits []*Master) {
 	s.masters, s.withVotes = masters.Commit(), voted.Commit()
 }
 
+// deleteMaster removes a master from the state. It leaves the instance indexes and the archive to
+// the caller.
 func (s *State) deleteMaster(m *Master) {
 	s.masters, _, _ = s.masters.Delete([]byte(m.Name))
 	s.withVotes, _, _ = s.withVotes.Delete([]byte(m.Name))
 }
 
-// reindexInstances keeps the indexes of addresses and processes in step with the instances of m.
+// reindexInstances updates the address and process indexes after a group has changed from before to
+// m. before is nil for a new group.
 func (d *draft) reindexInstances(before, m *Master) {
 	if before != nil && slices.EqualFunc(before.Instances, m.Instances, func(a, b Instance) bool { return a.Addr == b.Addr && a.RunID == b.RunID }) {
 		return
@@ -288,10 +306,12 @@ func (d *draft) reindexInstances(before, m *Master) {
 	d.s.indexInstances(m)
 }
 
+// unindexInstances removes the instances of m from the address and process indexes.
 func (s *State) unindexInstances(m *Master) {
 	owners, processes := s.owners.Txn(), s.processes.Txn()
 	for _, in := range m.Instances {
-		if name, _ := owners.Get([]byte(in.Addr.String())); name == m.Name { // else the same entry has given it to another group
+		// The same log entry may already have given the address to another group.
+		if name, _ := owners.Get([]byte(in.Addr.String())); name == m.Name {
 			owners.Delete([]byte(in.Addr.String()))
 		}
 		processes.Delete([]byte(in.RunID + "\x00" + m.Name))
@@ -299,13 +319,14 @@ func (s *State) unindexInstances(m *Master) {
 	s.owners, s.processes = owners.Commit(), processes.Commit()
 }
 
+// indexInstances adds the instances of m to the address and process indexes.
 func (s *State) indexInstances(m *Master) {
 	owners, processes := s.owners.Txn(), s.processes.Txn()
 	addToIndexes(owners, processes, m)
 	s.owners, s.processes = owners.Commit(), processes.Commit()
 }
 
-// addToIndexes enters the instances of m in the indexes of addresses and processes.
+// addToIndexes adds the instances of m to open transactions on the address and process indexes.
 func addToIndexes(owners, processes *iradix.Txn[string], m *Master) {
 	for _, in := range m.Instances {
 		owners.Insert([]byte(in.Addr.String()), m.Name)
@@ -315,10 +336,10 @@ func addToIndexes(owners, processes *iradix.Txn[string], m *Master) {
 	}
 }
 
-// maxTextBytes bounds a text that the state keeps, in bytes.
+// maxTextBytes limits free text, such as a reason, that is stored in the state.
 const maxTextBytes = 512
 
-// truncateText cuts a text at the bound, between two characters.
+// truncateText shortens s to at most maxTextBytes without splitting a character.
 func truncateText(s string) string { return text.Cut(s, maxTextBytes) }
 
 func insert[T any](t *iradix.Tree[T], key string, v T) *iradix.Tree[T] {

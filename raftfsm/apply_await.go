@@ -8,18 +8,23 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// Await says until when a master that is down is waited for, because the replica that would take its place lacks writes that the master has on its disk.
-// It outlives leaders and the master's attempts to start.
+// Await records that a failover is delayed to give the failed master time to come back, because the
+// best replica is missing writes that the master has on disk. The record survives leader changes
+// and the master's attempts to restart.
 type Await struct {
+	// Replica is the replica that would be promoted.
 	Replica Addr
-	// SinceMs is when the master was first seen down since it took writes last, UntilMs when the replica is promoted without it; 0 = never. Both are Unix
-	// milliseconds by the clock of the leader that decided.
+	// SinceMs is when the master was first seen down after it last accepted writes. UntilMs is when
+	// the replica will be promoted anyway; 0 means never. Both are Unix milliseconds on the clock
+	// of the leader that made the decision.
 	SinceMs, UntilMs int64
-	// LacksMs is how long before its last answer the master took the first write that the replica lacks.
+	// LacksMs is the replica's lag: the time between the first write that it missed and the
+	// master's last response.
 	LacksMs int64
 }
 
-// setAwait commits that a master is waited for, or that it serves again.
+// setAwait begins or updates the wait for a failed master. A command without a replica ends the
+// wait.
 func (d *draft) setAwait(c *raftlogv1.Await) applyStatus {
 	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
@@ -42,6 +47,7 @@ func (d *draft) setAwait(c *raftlogv1.Await) applyStatus {
 	return accept()
 }
 
+// awaitDetail returns the detail text of the event that announces a wait.
 func (d *draft) awaitDetail(a *Await) string {
 	lacks := time.Duration(a.LacksMs) * time.Millisecond
 	if a.UntilMs == 0 {
@@ -52,7 +58,7 @@ func (d *draft) awaitDetail(a *Await) string {
 	return fmt.Sprintf(format, a.Replica, lacks, time.UnixMilli(a.UntilMs).UTC().Format(time.RFC3339))
 }
 
-// Proto returns the command that commits a for the group m; a nil one ends the wait.
+// Proto returns the command that commits a for the group m. If a is nil, the command ends the wait.
 func (a *Await) Proto(m *Master) *raftlogv1.Await {
 	c := awaitRecord(a)
 	if c == nil {

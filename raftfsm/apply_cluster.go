@@ -7,6 +7,8 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
+// foundCluster gives a new cluster its identity and the first feature level. Repeating the command
+// with the same ID has no effect.
 func (d *draft) foundCluster(c *raftlogv1.FoundCluster) applyStatus {
 	switch d.s.cluster.ID {
 	case "":
@@ -22,6 +24,8 @@ func (d *draft) foundCluster(c *raftlogv1.FoundCluster) applyStatus {
 	return accept()
 }
 
+// registerNode records or updates the name, addresses and version that a Raft member reports about
+// itself.
 func (d *draft) registerNode(c *raftlogv1.RegisterNode) applyStatus {
 	id := c.GetRaftId()
 	if !slices.ContainsFunc(d.s.servers, func(v Server) bool { return v.ID == id }) {
@@ -56,7 +60,8 @@ func (d *draft) registerNode(c *raftlogv1.RegisterNode) applyStatus {
 	return accept()
 }
 
-// drainNode keeps a member from leading, or lets it lead again. One voter that may lead is always left.
+// drainNode marks a member as drained, so that it does not lead, or removes the mark. It refuses to
+// drain the last voter that may lead.
 func (d *draft) drainNode(c *raftlogv1.DrainNode) applyStatus {
 	n, ok := d.s.Node(c.GetNode())
 	if !ok {
@@ -91,6 +96,8 @@ func (d *draft) drainNode(c *raftlogv1.DrainNode) applyStatus {
 	return accept()
 }
 
+// setFeatureLevel raises the cluster's feature level if every voter supports the new level. It
+// never lowers the level.
 func (d *draft) setFeatureLevel(c *raftlogv1.SetFeatureLevel) applyStatus {
 	level := c.GetLevel()
 	if level <= d.s.level {
@@ -109,7 +116,8 @@ func (d *draft) setFeatureLevel(c *raftlogv1.SetFeatureLevel) applyStatus {
 	return accept()
 }
 
-// advanceWebhookCursor moves the cursor of the webhooks. It never goes back: what was delivered is not delivered again.
+// advanceWebhookCursor records how far events have been delivered to webhooks. The cursor never
+// moves backwards, so delivered events are not sent again.
 func (d *draft) advanceWebhookCursor(c *raftlogv1.Delivered) applyStatus {
 	to := Cursor{Index: c.GetIndex(), Ordinal: c.GetOrdinal()}
 	if to.Index >= d.index {

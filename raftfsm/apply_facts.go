@@ -9,8 +9,10 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// applyFacts commits one reading. An instance that is named and unknown was listed by the committed master: it joins the
-// group, unless another one owns the address. A named unconfirmed one is confirmed.
+// applyFacts records one reading of what the instances of a group report about themselves. An
+// unknown instance in the command was listed by the committed master, so it joins the group unless
+// its address is in conflict. A known instance is updated and confirmed. An unconfirmed replica
+// that the master no longer lists is dropped, unless the group still needs it.
 func (d *draft) applyFacts(c *raftlogv1.StateFacts) applyStatus {
 	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
@@ -43,15 +45,19 @@ func (d *draft) applyFacts(c *raftlogv1.StateFacts) applyStatus {
 	return accept()
 }
 
-// Bounds on a group. A master that lists more replicas, or ever new ones, does not fill the state.
+// These limits keep a master that lists too many replicas, or always new ones, from filling the
+// state.
 const (
 	maxInstances = 256
-	// maxConflicts is as many replicas as a node reads of a master's list.
+	// maxConflicts equals the number of replicas that a node reads from a master's list.
 	maxConflicts = 1024
-	// legacyMaxConflicts is the bound of the levels below 9.
+	// legacyMaxConflicts replaces maxConflicts below [perAddressConflictsLevel].
 	legacyMaxConflicts = 64
 )
 
+// addReplica adds a newly listed replica to m, and takes it from another group if it has moved. The
+// replica is not added if its address belongs to another group, if m already has the same process
+// under another address, or if m is full. The reason is then recorded as a conflict.
 func (d *draft) addReplica(m *Master, in Instance, f *raftlogv1.InstanceFacts) {
 	a := in.Addr
 	other, taken := d.s.Owner(a)
@@ -76,7 +82,9 @@ func (d *draft) addReplica(m *Master, in Instance, f *raftlogv1.InstanceFacts) {
 	d.emitOn(m, EventSlave, a, Event{})
 }
 
-// evictReplicaFor drops the replica of a full group that has been down longest, and reports whether there was one. Where none is down, the new address waits for that.
+// evictReplicaFor makes room for the address a in a full group by dropping the replica that has
+// been down the longest. It reports whether it dropped one. If no replica is down, it records a as
+// a conflict, which lasts until there is room.
 func (d *draft) evictReplicaFor(m *Master, a Addr) bool {
 	if d.s.level < 9 {
 		return false
@@ -92,7 +100,8 @@ func (d *draft) evictReplicaFor(m *Master, a Addr) bool {
 	return true
 }
 
-// longestDownReplica returns the replica that as many voters as the quorum hold down, and the first of them longest. One that a failover is about stays, and so does a quarantined one.
+// longestDownReplica returns the replica with the oldest down vote, among those that a quorum
+// considers down. It skips quarantined replicas and both ends of an open failover.
 func (s *State) longestDownReplica(m *Master) (longest Addr, ok bool) {
 	var since int64
 	for _, in := range m.Replicas() {
@@ -108,9 +117,13 @@ func (s *State) longestDownReplica(m *Master) (longest Addr, ok bool) {
 	return longest, ok
 }
 
-// Moved reports whether a replica that owner knows is m's by now: another process has its address since, and has m's data. Where that process rejects owner's
-// login its data is unknown, and it counts that m's master was in dispute for it before. That m's master lists it now, and owner's does not, is for the caller
-// to know.
+// Moved reports whether the address a, a replica in the group owner, now belongs to the group m.
+// That is the case if a different process has taken over the address and has m's data. If the
+// process rejects owner's credentials, its data is unknown, and it is enough that m has already
+// recorded a conflict with owner over the address.
+//
+// The caller must check that m's master currently lists the address and that owner's master does
+// not.
 func (s *State) Moved(a Addr, owner, m *Master) bool {
 	in := owner.Record(a)
 	needed := a == owner.Address || owner.Failover != nil && !owner.Failover.Switched && owner.Failover.To == a
@@ -123,7 +136,8 @@ func (s *State) Moved(a Addr, owner, m *Master) bool {
 	return (in.Replaced || !owner.Belongs(a)) && in.Role == RoleReplica && m.OwnHistory(in.ReplID) && !owner.OwnHistory(in.ReplID)
 }
 
-// rejectsAuthOfQuorum reports whether an instance rejects the login of as many voters as the quorum.
+// rejectsAuthOfQuorum reports whether the instance at a rejects the credentials of at least a
+// quorum of voters.
 func (s *State) rejectsAuthOfQuorum(m *Master, a Addr) bool {
 	votes := 0
 	for _, v := range m.VotesAgainst(a) {
@@ -134,7 +148,9 @@ func (s *State) rejectsAuthOfQuorum(m *Master, a Addr) bool {
 	return votes >= m.Options.Quorum
 }
 
-// recordConflict notes, once, why an address cannot join the group. There is one note an address. The oldest makes room.
+// recordConflict records why an address cannot join the group, and emits an event unless the same
+// conflict is already recorded. Each address has at most one conflict. If the list is full, the
+// oldest conflict is dropped; below [evictionLevel], the new one is.
 func (d *draft) recordConflict(m *Master, note Conflict, why string) {
 	a, most := note.Addr, maxConflicts
 	if d.s.level < 9 {
@@ -155,7 +171,8 @@ func (d *draft) recordConflict(m *Master, note Conflict, why string) {
 	d.emitOn(m, EventConflict, a, Event{Detail: why})
 }
 
-// findSameProcess is another instance of the group with the run id: one process under two addresses is one instance.
+// findSameProcess returns the instance of m that has the given run ID at an address other than a,
+// or nil. A process with two addresses must count as one instance.
 func findSameProcess(m *Master, a Addr, runID string) *Instance {
 	for i := range m.Instances {
 		if in := &m.Instances[i]; runID != "" && in.Addr != a && in.RunID == runID {
@@ -165,6 +182,9 @@ func findSameProcess(m *Master, a Addr, runID string) *Instance {
 	return nil
 }
 
+// updateInstance stores new facts about a known instance, marks it as confirmed, and emits events
+// if it has restarted or changed its role. If the instance turns out to be the same process as
+// another instance of the group, one of the two is dropped.
 func (d *draft) updateInstance(m *Master, before Instance, f *raftlogv1.InstanceFacts) {
 	if other := findSameProcess(m, before.Addr, f.GetRunId()); other != nil && before.RunID != f.GetRunId() && d.dropDuplicateAddress(m, before, *other) {
 		return
@@ -187,8 +207,9 @@ func (d *draft) updateInstance(m *Master, before Instance, f *raftlogv1.Instance
 	}
 }
 
-// holdIfProcessShared holds a group that has a process of another group among its instances, under another spelling of its address. What
-// one of the two does to the process the other would undo.
+// holdIfProcessShared puts m on hold if the process of the instance also belongs to another group
+// under a different address. Otherwise each group would undo the other's reconfiguration of that
+// process.
 func (d *draft) holdIfProcessShared(m *Master, in Instance) {
 	other, ok := d.s.ProcessOwner(in.RunID, m.Name)
 	if !ok || m.Hold != nil {
@@ -201,9 +222,13 @@ func (d *draft) holdIfProcessShared(m *Master, in Instance) {
 	d.emitOn(m, EventHold, in.Addr, Event{Detail: reason})
 }
 
-// dropDuplicateAddress drops one of two addresses of one process, and reports whether that was the instance in hand. The address that was
-// known first stays as long as it answers, and the other is noted, since the master goes on listing it; where it is held
-// down, the process has moved and the other takes its place. The committed master's and a candidate's stay in any case.
+// dropDuplicateAddress drops one of two instances that are the same process, and reports whether it
+// dropped in.
+//
+// The address that was known first is kept, and the other is recorded as a conflict because the
+// master keeps listing it. If a voter considers the first address down, the process has moved, and
+// the newer address is kept instead. The committed master and the candidate of an open failover are
+// never dropped.
 func (d *draft) dropDuplicateAddress(m *Master, in, other Instance) (dropped bool) {
 	needed := func(a Addr) bool { return a == m.Address || m.Failover != nil && m.Failover.To == a }
 	if needed(in.Addr) && needed(other.Addr) {
@@ -227,8 +252,9 @@ func (d *draft) dropDuplicateAddress(m *Master, in, other Instance) (dropped boo
 	return goes == in.Addr
 }
 
-// mergeFacts is an instance with what it states of itself. That it was in sync counts only under a history of this group: one that
-// follows a foreign instance is in sync with the foreign instance.
+// mergeFacts returns in, updated with the facts that it reports about itself. Being in sync is
+// recorded only under a replication ID of this group, because a replica of a foreign master is in
+// sync with foreign data.
 func (d *draft) mergeFacts(m *Master, in Instance, f *raftlogv1.InstanceFacts) Instance {
 	out := withFacts(in, f)
 	if id := f.GetSyncedReplId(); m.OwnHistory(id) {
@@ -246,8 +272,10 @@ func (d *draft) mergeFacts(m *Master, in Instance, f *raftlogv1.InstanceFacts) I
 	return out
 }
 
-// processReplaced reports whether another process has the address of an instance since data of the group was read there, and shows none of it. The master's own
-// history is the group's whatever it is, so that of a master counts whether it is one still.
+// processReplaced computes [Instance.Replaced]: it reports whether a different process has taken
+// over the instance's address and has none of the group's data. The committed master's replication
+// history is the group's by definition, so a new process at that address counts as a replacement
+// only if it is a replica.
 func (m *Master) processReplaced(was, now Instance) bool {
 	if !was.Replaced && (was.RunID == "" || was.RunID == now.RunID) {
 		return false
@@ -258,7 +286,8 @@ func (m *Master) processReplaced(was, now Instance) bool {
 	return !m.sharesHistoryWith(&now)
 }
 
-// clearReplacedFlags takes the note from those that turn out to have the group's data: its master's history may be committed after theirs.
+// clearReplacedFlags clears Replaced on the replicas that turn out to have the group's data. This
+// can happen late, because the master's replication ID may be committed after theirs.
 func (m *Master) clearReplacedFlags() {
 	own := func(in Instance) bool { return in.Replaced && in.Addr != m.Address && m.sharesHistoryWith(&in) }
 	if !slices.ContainsFunc(m.Instances, own) {
@@ -270,12 +299,14 @@ func (m *Master) clearReplacedFlags() {
 	}
 }
 
-// sharesHistoryWith reports whether a history of an instance is the committed master's, present or former.
+// sharesHistoryWith reports whether the instance's current or previous replication ID is the
+// committed master's current or previous one.
 func (m *Master) sharesHistoryWith(in *Instance) bool {
 	return m.OwnHistory(in.ReplID) || in.ReplID2 != zeroReplID && m.OwnHistory(in.ReplID2)
 }
 
-// roleLostInRestart returns the role that an instance has lost in a restart.
+// roleLostInRestart computes [Instance.RoleBefore]: the role that the instance had before a
+// restart, or RoleUnknown if the instance has not restarted or has that role again.
 func (m *Master) roleLostInRestart(was, now Instance) Role {
 	before := was.RoleBefore
 	if was.RunID != "" && was.RunID != now.RunID && before == RoleUnknown {
@@ -290,29 +321,35 @@ func (m *Master) roleLostInRestart(was, now Instance) Role {
 	return before
 }
 
-// Belongs reports whether an instance is known to be of the group, and not merely listed by its master, which may list it under an address where
-// another Redis lives. A restart does not undo it: a process without persistence shows none of its former histories.
+// Belongs reports whether the instance at a is known to be part of the group. Being listed by the
+// master is not enough, because a different Redis server may run at the listed address. Membership
+// survives a restart, although a process without persistence comes back without its replication
+// IDs.
 func (m *Master) Belongs(a Addr) bool {
 	in := m.Record(a)
 	return in != nil && (in.Member || m.hasMembershipEvidence(in))
 }
 
-// hasMembershipEvidence reports whether an instance is of the group by what is known of it now: it is, or was, the committed master, or has data of the group.
+// hasMembershipEvidence reports whether the current state shows that an instance is part of the
+// group: it is or was the committed master, or it has the group's data.
 func (m *Master) hasMembershipEvidence(in *Instance) bool {
 	return in.Addr == m.Address || in.SyncedReplID != "" || m.sharesHistoryWith(in) || m.wasInSwitch(in.Addr)
 }
 
-// wasInSwitch reports whether a failover that is on the record took the mastership from an instance, or gave it to it.
+// wasInSwitch reports whether a was the old or the new master in any recorded failover that reached
+// its switch.
 func (m *Master) wasInSwitch(a Addr) bool {
 	return m.Failover.switchInvolved(a) || slices.ContainsFunc(m.History, func(f *Failover) bool { return f.switchInvolved(a) })
 }
 
-// switchInvolved reports whether a failover took the mastership from an instance, or gave it to it.
+// switchInvolved reports whether f has switched the master from or to a. f may be nil.
 func (f *Failover) switchInvolved(a Addr) bool {
 	return f != nil && f.Switched && (f.From == a || f.To == a)
 }
 
-// markMembers notes who belongs to a group, by what was known before an entry and by what is known after it: the next one may take the proof away.
+// markMembers sets Member on each instance that belongs to the group either before or after the
+// current log entry. The flag is needed because a later entry may remove the evidence. before is
+// nil for a new group.
 func (m *Master) markMembers(before *Master) {
 	shared := true
 	for i := range m.Instances {
@@ -327,20 +364,22 @@ func (m *Master) markMembers(before *Master) {
 	}
 }
 
-// OwnHistory reports whether a replication id is the committed master's, present or former.
+// OwnHistory reports whether id is the committed master's current or previous replication ID.
 func (m *Master) OwnHistory(id string) bool {
 	master, _ := m.Instance(m.Address)
 	return id != "" && (id == master.ReplID || id == master.ReplID2)
 }
 
-// withFacts is an instance with all that it states of itself but under which history it was in sync.
+// withFacts returns in with the run ID, role and replication history from f. It does not copy
+// SyncedReplID and KeptReplID, which mergeFacts validates first.
 func withFacts(in Instance, f *raftlogv1.InstanceFacts) Instance {
 	in.RunID, in.Role = f.GetRunId(), f.GetRole()
 	in.ReplID, in.ReplID2, in.SecondOffset = f.GetReplId(), f.GetReplId2(), f.GetSecondOffset()
 	return in
 }
 
-// putInstance adds or replaces an instance, keeping address order.
+// putInstance adds or replaces an instance in an edited master, and keeps the instances sorted by
+// address.
 func (d *draft) putInstance(m *Master, in Instance) {
 	list := slices.Clone(m.Instances)
 	in.internReplIDs(list)
@@ -353,7 +392,8 @@ func (d *draft) putInstance(m *Master, in Instance) {
 	m.Instances = list
 }
 
-// internReplIDs keeps one copy of the replication ids that the instances of a group have in common: they are most of what it takes in memory.
+// internReplIDs makes the instance's replication IDs share memory with equal IDs of the other
+// instances. These strings account for most of a group's memory.
 func (in *Instance) internReplIDs(others []Instance) {
 	for _, id := range []*string{&in.ReplID, &in.ReplID2, &in.SyncedReplID} {
 		for _, o := range others {
@@ -370,8 +410,10 @@ func (in *Instance) internReplIDs(others []Instance) {
 	}
 }
 
-// recordCorrection says what was put right on an instance of the group, in no failover. Where that was the old master of a past one, and
-// it could tell what was lost, the record of that failover is corrected; nothing else changes.
+// recordCorrection emits an event for an instance that was reconfigured outside a failover, or for
+// Redis Sentinels that are active on the group. If the command names a failover of which the
+// instance was the old master, the loss in that failover's record is amended. The group's topology
+// does not change.
 func (d *draft) recordCorrection(c *raftlogv1.Correct) applyStatus {
 	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
@@ -384,7 +426,9 @@ func (d *draft) recordCorrection(c *raftlogv1.Correct) applyStatus {
 		return refuse(InvalidArgument, "master %s: unknown kind of correction %d", m.Name, c.GetKind())
 	case c.GetEpoch() != 0 && !loss.isValid() && c.GetKept() == "":
 		return refuse(InvalidArgument, "master %s: a loss of kind %d with %d bytes is not a valid correction", m.Name, loss.Kind, loss.Bytes)
-	case (a == m.Address) != (c.GetKind() == CorrectionSentinels) || !member && c.GetEpoch() == 0: // an old master may be known by another address by now
+	case (a == m.Address) != (c.GetKind() == CorrectionSentinels) || !member && c.GetEpoch() == 0:
+		// The old master of a past failover need not be a member, because it may have another
+		// address by now.
 		return refuse(NotFound, "%s is not a replica of master %s", a, m.Name)
 	}
 	d.changed = true
@@ -395,21 +439,25 @@ func (d *draft) recordCorrection(c *raftlogv1.Correct) applyStatus {
 	if c.GetEpoch() != 0 {
 		d.amendFailoverLoss(d.edit(m.Name), c.GetEpoch(), a, loss, truncateText(c.GetKept()), keptFilesOf(c.GetKeptFiles()))
 	}
-	if f := m.Failover; f == nil || f.Epoch != c.GetEpoch() || c.GetKept() == "" { // else it is a step of that failover, which is told already
+	// Saving the lost writes of the open failover is a step, which already has its own event.
+	if f := m.Failover; f == nil || f.Epoch != c.GetEpoch() || c.GetKept() == "" {
 		d.emitOn(m, kind, a, Event{Detail: truncateText(c.GetDetail()), Epoch: c.GetEpoch()})
 	}
 	return accept()
 }
 
-// amendFailoverLoss replaces what a past failover is said to have lost by what its old master has said, where that says more, and adds where the lost writes are
-// kept. A record that is no longer kept cannot be corrected.
+// amendFailoverLoss updates the record of the failover with the given epoch and old master. It
+// replaces the loss if the new report is more informative, and stores where the lost writes were
+// saved. It does nothing if the record is no longer in the history.
 func (d *draft) amendFailoverLoss(m *Master, epoch uint64, from Addr, loss Loss, kept string, files KeptFiles) {
 	amended := func(f *Failover) *Failover {
 		if f == nil || f.Epoch != epoch || f.From != from || !f.Switched {
 			return f
 		}
 		if d.s.level < 7 && (f.EndedIndex == 0 || !f.isLossImprovedBy(loss)) {
-			return f // the copy that the levels since make counts as a change, and raises the master's revision
+			// A copy would count as a change and raise the master's revision, which only later
+			// levels do.
+			return f
 		}
 		g := *f
 		if f.EndedIndex != 0 && f.isLossImprovedBy(loss) {
@@ -427,14 +475,14 @@ func (d *draft) amendFailoverLoss(m *Master, epoch uint64, from Addr, loss Loss,
 	m.Failover = amended(m.Failover)
 }
 
-// correctionEvents are their events.
+// correctionEvents maps each kind of correction to its kind of event.
 var correctionEvents = map[raftlogv1.CorrectionKind]string{
 	CorrectionDemoted:   EventConvert,
 	CorrectionRepointed: EventFix,
 	CorrectionSentinels: EventSentinels,
 }
 
-// RoleWord is Redis's word for a role, as INFO and the Sentinel protocol have it.
+// RoleWord returns the name of a role as INFO and the Sentinel protocol spell it.
 func RoleWord(r Role) string {
 	switch r {
 	case RoleMaster:

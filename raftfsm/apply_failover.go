@@ -8,9 +8,12 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// MaxSteps bounds the record of one failover; a step beyond it is refused.
+// MaxSteps limits the steps recorded for one failover. A command to record another step is refused.
 const MaxSteps = 128
 
+// beginFailover opens a failover under a new epoch, and closes any open failover of the group as
+// overtaken. If the operation ID is already known, it only returns the epoch of that failover, so a
+// retry is safe.
 func (d *draft) beginFailover(c *raftlogv1.BeginFailover) applyStatus {
 	m, v := d.requireMaster(c.GetMaster())
 	if m == nil {
@@ -45,8 +48,10 @@ func (d *draft) beginFailover(c *raftlogv1.BeginFailover) applyStatus {
 	return applyStatus{epoch: d.s.epoch}
 }
 
-// checkBeginFailover is the rule for opening a failover: the proposer saw the present group, nothing else is under way, and, where nobody
-// ordered it, the quorum's verdicts or the master's own word call for it, or it came back without its data.
+// checkBeginFailover refuses a failover that must not begin. The proposer must have seen the
+// current generation, no other failover may be waiting for its switch unless this one replaces it,
+// and the candidate must be eligible. An automatic failover also needs a cause: the master is
+// objectively down, reports that it is a replica, or has restarted without its data.
 func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyStatus {
 	automatic := c.GetKind() == raftlogv1.FailoverKind_FAILOVER_KIND_AUTOMATIC
 	open := m.Failover
@@ -86,13 +91,16 @@ func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyS
 	return accept()
 }
 
-// cooldownLeftMs is for how many milliseconds after this entry no automatic failover of m may begin.
+// cooldownLeftMs returns the cooldown that m has left at the time of the current log entry.
 func (d *draft) cooldownLeftMs(m *Master) int64 { return m.Cooling(d.header.GetProposedAtMs()) }
 
-// Cooling is for how many milliseconds after nowMs no automatic failover may begin: two may follow each other, and from then on
-// each next one comes the option's time after the one before it, until twice that time lay between two. It goes by the clocks of
-// the leaders that proposed, so that every node and every next leader comes to the same: one that is behind the last switch lets
-// the failover begin.
+// Cooling returns how many milliseconds after nowMs the next automatic failover may begin, or 0 if
+// it may begin now. The cooldown applies only if the last two automatic failovers were less than
+// twice failover-cooldown apart, and it runs from the last switch.
+//
+// The times come from the clocks of the proposing leaders, so every node and every later leader
+// computes the same result. If nowMs is before the last switch, the clocks disagree, and the
+// failover may begin.
 func (m *Master) Cooling(nowMs int64) int64 {
 	pause := m.Options.FailoverCooldown.Milliseconds()
 	last, before := m.AutomaticAtMs, m.AutomaticBeforeMs
@@ -103,7 +111,7 @@ func (m *Master) Cooling(nowMs int64) int64 {
 	return 0
 }
 
-// failoverByOperationID finds the failover with an operation's id, open or past.
+// failoverByOperationID returns the open or past failover with the given operation ID, or nil.
 func (m *Master) failoverByOperationID(id string) *Failover {
 	if id == "" {
 		return nil
@@ -119,6 +127,8 @@ func (m *Master) failoverByOperationID(id string) *Failover {
 	return nil
 }
 
+// switchMaster makes the candidate of the open failover the committed master. The failover stays
+// open while the other instances are reconfigured.
 func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) applyStatus {
 	m, v := d.requireOpenFailover(c.GetMaster(), c.GetEpoch())
 	if m == nil {
@@ -140,7 +150,9 @@ func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) applyStatus {
 	if in, known := e.Instance(to); known && c.GetPromoted() != nil {
 		d.putInstance(e, d.mergeFacts(e, in, c.GetPromoted()))
 	}
-	if d.s.level >= 3 { // at once: whoever overtakes the failover knows no more, and its new master may be another's replica by then
+	// Record the loss now. A failover that overtakes this one has no better information, and the
+	// promoted instance may be a replica again by then.
+	if d.s.level >= 3 {
 		promoted, _ := e.Instance(to)
 		f.Loss = f.LossSeen(promoted)
 	}
@@ -154,7 +166,8 @@ func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) applyStatus {
 	return accept()
 }
 
-// lastStepAtMs returns the end of the last step, in milliseconds from the decision.
+// lastStepAtMs returns when the last step ended, in milliseconds since the failover began, or 0 if
+// there are no steps.
 func (f *Failover) lastStepAtMs() float64 {
 	if len(f.Steps) == 0 {
 		return 0
@@ -162,6 +175,8 @@ func (f *Failover) lastStepAtMs() float64 {
 	return f.Steps[len(f.Steps)-1].AtMs
 }
 
+// recordStep appends a step to the open failover and emits its event. It recomputes an exact loss,
+// because a demotion of the old master invalidates that figure.
 func (d *draft) recordStep(c *raftlogv1.RecordStep) applyStatus {
 	m, v := d.requireOpenFailover(c.GetMaster(), c.GetEpoch())
 	if m == nil {
@@ -187,7 +202,7 @@ func (d *draft) recordStep(c *raftlogv1.RecordStep) applyStatus {
 	return accept()
 }
 
-// markDrill marks an open or a past failover as a drill's.
+// markDrill marks an open or past failover as caused by a drill.
 func (d *draft) markDrill(c *raftlogv1.MarkDrill) applyStatus {
 	m, v := d.requireMaster(c.GetMaster())
 	if m == nil {
@@ -218,7 +233,7 @@ func eventKindOfStep(name string) string {
 	return EventStep
 }
 
-// Names of the steps that stand in a failover's history.
+// These are the names of the steps in a failover's history.
 const (
 	StepFence   = "fence"
 	StepPause   = "pause"
@@ -233,6 +248,8 @@ const (
 	StepDemote  = "demote"
 )
 
+// endFailover closes the open failover. The outcome must be "aborted" if and only if the master has
+// not been switched.
 func (d *draft) endFailover(c *raftlogv1.EndFailover) applyStatus {
 	m, v := d.requireOpenFailover(c.GetMaster(), c.GetEpoch())
 	if m == nil {
@@ -247,7 +264,8 @@ func (d *draft) endFailover(c *raftlogv1.EndFailover) applyStatus {
 	return accept()
 }
 
-// requireOpenFailover finds the open failover of a master by its epoch.
+// requireOpenFailover returns the named master if its open failover has the given epoch. Otherwise
+// it returns nil and a refusal.
 func (d *draft) requireOpenFailover(name string, epoch uint64) (*Master, applyStatus) {
 	m, v := d.requireMaster(name)
 	if m != nil && (m.Failover == nil || m.Failover.Epoch != epoch) {
@@ -256,7 +274,8 @@ func (d *draft) requireOpenFailover(name string, epoch uint64) (*Master, applySt
 	return m, v
 }
 
-// closeFailover moves the open failover into the history, with what it has lost, where that is reported anew.
+// closeFailover moves the open failover of m into the history and emits the event for its end. loss
+// is the newly reported loss; the zero value means that none was reported.
 func (d *draft) closeFailover(m *Master, outcome raftlogv1.FailoverOutcome, reason string, loss Loss) {
 	f := *m.Failover
 	f.Outcome, f.EndReason, f.Loss = outcome, reason, d.lossAtEnd(&f, loss)
@@ -273,6 +292,8 @@ func (d *draft) closeFailover(m *Master, outcome raftlogv1.FailoverOutcome, reas
 	d.addHistory(m, &f)
 }
 
+// appendSteps returns steps followed by as many of more as MaxSteps allows. It does not write to
+// the array of steps, which a published state may share.
 func appendSteps(steps, more []Step) []Step {
 	room := max(0, MaxSteps-len(steps))
 	return append(slices.Clip(steps), more[:min(len(more), room)]...)
@@ -292,7 +313,7 @@ func candidateOf(p *raftlogv1.Candidate) Candidate {
 	}
 }
 
-// measurementOf is a measurement, -1 where there is none.
+// measurementOf returns the value of an optional measurement, or -1 if it is absent.
 func measurementOf(v *int64) int64 {
 	if v == nil {
 		return -1
@@ -300,7 +321,7 @@ func measurementOf(v *int64) int64 {
 	return *v
 }
 
-// measurementProto is the inverse of orUnknown.
+// measurementProto is the inverse of measurementOf: it returns nil for a negative value.
 func measurementProto(v int64) *int64 {
 	if v < 0 {
 		return nil

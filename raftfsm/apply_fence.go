@@ -7,34 +7,38 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// Fence names the replicas on which the writes of a master with the option fence depend. The master's min-replicas-to-write is their number. A master that is
-// cut off therefore refuses writes as soon as one of them is promoted, for that one follows it no more.
+// Fence lists the replicas that a master with the fence option needs in order to accept writes. The
+// master's min-replicas-to-write is set to their number. As soon as one of them is promoted, it
+// stops replicating from the old master, so a partitioned old master rejects writes.
 type Fence struct {
 	// Replicas are in address order. No other replica is promoted automatically.
 	Replicas []Addr
 }
 
-// refuseFenced refuses to remove a master whose instances still have the settings of the fence.
+// refuseFenced returns the refusal to remove a master whose instances still have the fence's
+// settings.
 func (m *Master) refuseFenced() applyStatus {
 	return refuse(Fenced, "master %s is fenced: once it is no longer monitored, it would reject writes as soon as it lost a replica; set its fence option to off first", m.Name)
 }
 
-// Counts reports whether the master's writes depend on a replica.
+// Counts reports whether a is one of the fence's replicas. f may be nil.
 func (f *Fence) Counts(a Addr) bool { return f != nil && slices.Contains(f.Replicas, a) }
 
-// WriteLimits are min-replicas-to-write and min-replicas-max-lag, by which a master refuses writes while too few replicas are in sync.
+// WriteLimits holds min-replicas-to-write and min-replicas-max-lag, which make a master reject
+// writes while too few replicas are in sync.
 type WriteLimits struct {
 	ToWrite uint32
 	MaxLag  uint32 // seconds
 }
 
-// InstanceLimits are the settings of one instance.
+// InstanceLimits holds the write limits of one instance.
 type InstanceLimits struct {
 	Addr Addr
 	WriteLimits
 }
 
-// LimitsOf returns the settings that an instance had before this cluster changed them. known is false where the cluster never did.
+// LimitsOf returns the write limits that an instance had before the fence changed them. known is
+// false if no change is recorded.
 func (m *Master) LimitsOf(a Addr) (own WriteLimits, known bool) {
 	i, known := m.findLimits(a)
 	if known {
@@ -43,12 +47,14 @@ func (m *Master) LimitsOf(a Addr) (own WriteLimits, known bool) {
 	return own, known
 }
 
+// findLimits returns the position of a in OwnLimits, or the position at which to insert it.
 func (m *Master) findLimits(a Addr) (place int, known bool) {
 	return slices.BinarySearchFunc(m.OwnLimits, a, func(l InstanceLimits, a Addr) int { return l.Addr.Compare(a) })
 }
 
-// setFence commits on which replicas the master's writes depend, and which settings instances had or have back. A replica is taken out only while most nodes
-// reach the master. Otherwise it may be the replica that is to be promoted.
+// setFence commits the replicas of the fence, and updates the record of the instances' original
+// write limits. A replica can be removed from the fence only while a majority of the voters has no
+// down vote against the master, because otherwise that replica may be the one to promote.
 func (d *draft) setFence(c *raftlogv1.Fence) applyStatus {
 	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
@@ -74,7 +80,9 @@ func (d *draft) setFence(c *raftlogv1.Fence) applyStatus {
 	return accept()
 }
 
-// checkFenceReplicas returns the replicas that a command names, in address order. It refuses others, and any during a failover.
+// checkFenceReplicas returns the replicas that the command names, sorted and without duplicates. It
+// refuses the command if an address is not a replica of m, or if a failover is waiting for its
+// switch.
 func (m *Master) checkFenceReplicas(c *raftlogv1.Fence) ([]Addr, applyStatus) {
 	if m.Failover != nil && !m.Failover.Switched {
 		return nil, refuse(InProgress, "a failover of %s is in progress (epoch %d)", m.Name, m.Failover.Epoch)
@@ -89,7 +97,8 @@ func (m *Master) checkFenceReplicas(c *raftlogv1.Fence) ([]Addr, applyStatus) {
 	return slices.Compact(replicas), accept()
 }
 
-// updateOwnLimits records the settings that instances had before the cluster changed them, and drops the record of those that have them back.
+// updateOwnLimits records the write limits that instances had before the fence changed them, and
+// drops the records of instances whose limits have been restored.
 func (d *draft) updateOwnLimits(m *Master, c *raftlogv1.Fence) {
 	for _, f := range c.GetFound() {
 		own := limitsOf(f)
@@ -112,7 +121,8 @@ func (d *draft) updateOwnLimits(m *Master, c *raftlogv1.Fence) {
 	}
 }
 
-// inheritLimits copies these records to a master that is restored from a backup. They are newer than those of the backup.
+// inheritLimits copies the original write limits from the current master of the same name to m,
+// which is being restored from a backup. The current records win, because they are newer.
 func (d *draft) inheritLimits(m *Master) {
 	old, ok := d.s.Master(m.Name)
 	if !ok {
@@ -129,23 +139,25 @@ func (d *draft) inheritLimits(m *Master) {
 	}
 }
 
-// dropFirstLimits drops the record of the first instance for which gone holds.
+// dropFirstLimits removes the first record in OwnLimits for whose address gone returns true.
 func (m *Master) dropFirstLimits(gone func(Addr) bool) {
 	if i := slices.IndexFunc(m.OwnLimits, func(l InstanceLimits) bool { return gone(l.Addr) }); i >= 0 {
 		m.OwnLimits = slices.Delete(slices.Clone(m.OwnLimits), i, i+1)
 	}
 }
 
-// Loses reports whether the given replicas lack one on which writes depend.
+// Loses reports whether the fence has a replica that is not in the given list. f may be nil.
 func (f *Fence) Loses(replicas []Addr) bool {
 	return f != nil && slices.ContainsFunc(f.Replicas, func(a Addr) bool { return !slices.Contains(replicas, a) })
 }
 
-// Equal reports whether writes depend on the same replicas in both. No fence is not the same as a fence without replicas.
+// Equal reports whether both fences have the same replicas. A nil fence differs from a fence
+// without replicas.
 func (f *Fence) Equal(g *Fence) bool {
 	return (f == nil) == (g == nil) && (f == nil || slices.Equal(f.Replicas, g.Replicas))
 }
 
+// describe returns the detail text of a fence event.
 func (f *Fence) describe() string {
 	if f == nil {
 		return "off"
@@ -153,7 +165,7 @@ func (f *Fence) describe() string {
 	return fmt.Sprintf("writes need %d replicas: %v", len(f.Replicas), f.Replicas)
 }
 
-// without returns the fence without an instance that has left the group.
+// without returns the fence without the replica at a. It does not modify f, which may be nil.
 func (f *Fence) without(a Addr) *Fence {
 	if !f.Counts(a) {
 		return f

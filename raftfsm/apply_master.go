@@ -11,8 +11,9 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// CheckName says why a master cannot be called name. The rule is spelled out here, and not left to tables that change from
-// one Go release to the next: every node must come to the same.
+// CheckName returns an error if name is not a valid master name. It lists the forbidden characters
+// itself, because the Unicode tables change between Go releases and the result must be the same on
+// every node.
 func CheckName(name string) error {
 	if name == "" || len(name) > 128 || !utf8.ValidString(name) {
 		return fmt.Errorf("master name %q: must be 1 to 128 bytes of UTF-8 text", name)
@@ -25,6 +26,8 @@ func CheckName(name string) error {
 	return nil
 }
 
+// monitor adds a master. A seed, which is a command from a configuration file, cannot add a name
+// that an operator has removed.
 func (d *draft) monitor(c *raftlogv1.Monitor) applyStatus {
 	name := c.GetName()
 	if err := CheckName(name); err != nil {
@@ -69,7 +72,8 @@ func (d *draft) monitor(c *raftlogv1.Monitor) applyStatus {
 		d.s.epoch = m.Epoch
 		d.emitOn(m, EventNewEpoch, addr, Event{Epoch: m.Epoch})
 	}
-	// That others knew them as replicas is hearsay until the master lists them: one may have left the group long ago.
+	// Imported replicas stay unconfirmed until the master lists them, because they may have left
+	// the group long ago.
 	for _, p := range c.GetReplicas() {
 		a := AddrOf(p)
 		if _, known := m.Instance(a); !known {
@@ -80,7 +84,8 @@ func (d *draft) monitor(c *raftlogv1.Monitor) applyStatus {
 	return accept()
 }
 
-// refuseAddressTaken refuses an address to the master name, because another one has it.
+// refuseAddressTaken returns the refusal for the named master to use an address that belongs to
+// owner.
 func refuseAddressTaken(a Addr, owner *Master, name string) applyStatus {
 	remedy := ""
 	if a != owner.Address {
@@ -89,7 +94,8 @@ func refuseAddressTaken(a Addr, owner *Master, name string) applyStatus {
 	return refuse(AddressTaken, "address %s belongs to master %s; master %s cannot also use it%s", a, owner.Name, name, remedy)
 }
 
-// checkImportedState refuses what another control plane cannot have known of a master. Above its epoch there must be room to go on.
+// checkImportedState validates the epoch and the replicas that a Monitor command imports from
+// another control plane, such as Redis Sentinel. The epoch must leave room for later epochs.
 func checkImportedState(c *raftlogv1.Monitor) applyStatus {
 	if c.GetEpoch() > math.MaxInt64 {
 		return refuse(InvalidArgument, "master %s: epoch %d exceeds the maximum of %d", c.GetName(), c.GetEpoch(), math.MaxInt64)
@@ -105,7 +111,9 @@ func checkImportedState(c *raftlogv1.Monitor) applyStatus {
 	return accept()
 }
 
-// checkRepeatedMonitor answers Monitor for a name that exists: fine where it asks for what is there already.
+// checkRepeatedMonitor handles a Monitor command for a name that already exists, and never changes
+// the master. It accepts a seed, and a command whose address is in the group and whose options are
+// already in effect.
 func checkRepeatedMonitor(m *Master, addr Addr, c *raftlogv1.Monitor) applyStatus {
 	if c.GetSeed() {
 		return accept()
@@ -123,6 +131,8 @@ func checkRepeatedMonitor(m *Master, addr Addr, c *raftlogv1.Monitor) applyStatu
 	return accept()
 }
 
+// remove stops monitoring a master and leaves a tombstone. It is refused while the fence option is
+// on.
 func (d *draft) remove(c *raftlogv1.Remove) applyStatus {
 	m, v := d.requireMaster(c.GetName())
 	if m == nil {
@@ -147,11 +157,12 @@ func (d *draft) remove(c *raftlogv1.Remove) applyStatus {
 	return accept()
 }
 
-// maxTombstones is how many names are kept that were removed by hand: as many as there may be masters.
+// maxTombstones limits how many names of manually removed masters are remembered. It matches the
+// number of masters that a cluster is designed for.
 const maxTombstones = 10_000
 
-// addTombstone notes a name as removed by hand, so that a configuration file does not bring it back. Beyond the bound, the one that was removed
-// first is forgotten.
+// addTombstone records that a name was removed manually, so that a configuration file cannot add it
+// again. Beyond maxTombstones, the oldest tombstone is dropped.
 func (d *draft) addTombstone(name string) {
 	d.s.tombstones = insert(d.s.tombstones, name, d.index)
 	d.recordChange(name)
@@ -169,6 +180,8 @@ func (d *draft) addTombstone(name string) {
 	d.s.tombstones, _, _ = d.s.tombstones.Delete(first)
 }
 
+// setOptions changes the options of a master. A change of a detection option begins a new
+// generation, and turning off the quarantine option ends all quarantines of the group.
 func (d *draft) setOptions(c *raftlogv1.Set) applyStatus {
 	m, v := d.requireMaster(c.GetName())
 	if m == nil {
@@ -205,6 +218,7 @@ func (d *draft) setOptions(c *raftlogv1.Set) applyStatus {
 	return accept()
 }
 
+// optionEventDetail returns "name value" for a +set event, with a secret value masked.
 func optionEventDetail(v *raftlogv1.OptionValue) string {
 	if opt, ok := LookupOption(v.GetName()); ok && opt.Secret {
 		return opt.Name + " " + secretMask
@@ -212,7 +226,8 @@ func optionEventDetail(v *raftlogv1.OptionValue) string {
 	return strings.ToLower(v.GetName()) + " " + v.GetValue()
 }
 
-// warnIfQuorumImpossible says on the record that a quorum can never be reached. Seeds come while a cluster still grows.
+// warnIfQuorumImpossible emits an event if the quorum exceeds the number of voters. Seeds are
+// exempt, because they are applied while the cluster is still growing.
 func (d *draft) warnIfQuorumImpossible(m *Master, seed bool) {
 	if voters := d.s.Voters(); !seed && m.Options.Quorum > voters {
 		d.emitOn(m, EventQuorumImpossible, m.Address, Event{Detail: quorumText(voters, m.Options.Quorum)})
@@ -221,12 +236,16 @@ func (d *draft) warnIfQuorumImpossible(m *Master, seed bool) {
 
 func quorumText(votes, quorum int) string { return fmt.Sprintf("#quorum %d/%d", votes, quorum) }
 
-// newGeneration voids what was judged of the group so far.
+// newGeneration discards the group's votes, and invalidates the reports and commands that refer to
+// the previous generation.
 func (d *draft) newGeneration(m *Master) {
 	m.Generation = d.index
 	m.Votes = nil
 }
 
+// reset begins a new generation for each master that matches the pattern, clears its conflicts, and
+// marks its replicas as unconfirmed unless they are quarantined. The detail of the result is the
+// number of matches.
 func (d *draft) reset(c *raftlogv1.Reset) applyStatus {
 	n := 0
 	for m := range d.s.Masters() {
@@ -247,6 +266,7 @@ func (d *draft) reset(c *raftlogv1.Reset) applyStatus {
 	return applyStatus{detail: strconv.Itoa(n)}
 }
 
+// forget removes a replica from its group. Forgetting an unknown address has no effect.
 func (d *draft) forget(c *raftlogv1.Forget) applyStatus {
 	m, v := d.requireMaster(c.GetName())
 	if m == nil {
@@ -270,10 +290,12 @@ func (d *draft) forget(c *raftlogv1.Forget) applyStatus {
 	return accept()
 }
 
-// dropInstance takes an instance out of the group, with the verdicts against it. The settings that it had before the fence are kept of a former master alone: the
-// fence changes those of no other.
+// dropInstance removes an instance from the group, along with the votes against it and its place in
+// the fence. Its original write limits are kept only if it is or was a master, because the fence
+// changes the limits of no other instance.
 func (d *draft) dropInstance(m *Master, a Addr, why string) {
-	d.emitOn(m, EventForget, a, Event{Detail: why}) // while it is known what clients are given for it
+	// Emit the event first, while the instance's announced address is still known.
+	d.emitOn(m, EventForget, a, Event{Detail: why})
 	if d.s.level >= 9 && m.Record(a).Role != RoleMaster && !m.wasInSwitch(a) {
 		m.dropFirstLimits(func(b Addr) bool { return a == b })
 	}
@@ -282,6 +304,8 @@ func (d *draft) dropInstance(m *Master, a Addr, why string) {
 	m.Fence = m.Fence.without(a)
 }
 
+// pause suspends automatic actions for a master. If the master is already paused, the pause is
+// replaced but keeps its start time.
 func (d *draft) pause(c *raftlogv1.Pause) applyStatus {
 	m, v := d.requireMaster(c.GetName())
 	if m == nil {
@@ -300,6 +324,9 @@ func (d *draft) pause(c *raftlogv1.Pause) applyStatus {
 	return accept()
 }
 
+// resume ends a pause or a hold. To end a hold, the command must either enforce the committed
+// master or adopt an instance as the master. If the command has an end time, it is refused unless
+// the current pause ends at that time.
 func (d *draft) resume(c *raftlogv1.Resume) applyStatus {
 	m, v := d.requireMaster(c.GetName())
 	if m == nil {
@@ -339,8 +366,9 @@ func (d *draft) resume(c *raftlogv1.Resume) applyStatus {
 	return accept()
 }
 
-// confirmTopology records that the instances of a group were seen to be as committed, which ends a restore or an order to enforce the state. Of a group that
-// nobody had seen yet, it records what was found.
+// confirmTopology handles the Settle command, which reports that the instances were seen in their
+// committed roles. It clears Enforce and Restored. For an unverified group, it records where the
+// master was found instead.
 func (d *draft) confirmTopology(c *raftlogv1.Settle) applyStatus {
 	m, v := d.requireMasterAt(c.GetName(), c.GetGeneration())
 	if m == nil {
@@ -356,6 +384,8 @@ func (d *draft) confirmTopology(c *raftlogv1.Settle) applyStatus {
 	return accept()
 }
 
+// hold suspends automatic actions for a master until an operator resolves a conflict. An existing
+// hold is kept unchanged.
 func (d *draft) hold(c *raftlogv1.Hold) applyStatus {
 	m, v := d.requireMasterAt(c.GetName(), c.GetGeneration())
 	if m == nil {
@@ -371,6 +401,8 @@ func (d *draft) hold(c *raftlogv1.Hold) applyStatus {
 	return accept()
 }
 
+// adopt accepts another instance of the group as the master, without a failover. It is refused
+// while the group is paused or held.
 func (d *draft) adopt(c *raftlogv1.Adopt) applyStatus {
 	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
@@ -395,7 +427,8 @@ func (d *draft) adopt(c *raftlogv1.Adopt) applyStatus {
 	return accept()
 }
 
-// adoptMaster commits another member as master, outside a failover, under an epoch of its own.
+// adoptMaster makes another instance the committed master under a new epoch, without a failover. It
+// closes an open failover as overtaken.
 func (d *draft) adoptMaster(m *Master, to Addr, reason string) {
 	from := m.Address
 	if m.Failover != nil {
@@ -408,10 +441,12 @@ func (d *draft) adoptMaster(m *Master, to Addr, reason string) {
 	}
 	d.emitOn(m, EventAdopt, to, Event{Epoch: m.Epoch, Detail: reason})
 	d.installMaster(m, from, to)
-	m.Enforce = d.s.level >= 5 // the master until now may still say that it is one
+	m.Enforce = d.s.level >= 5 // The previous master may still report the master role.
 }
 
-// installMaster makes to the committed master and announces it the way clients expect: the switch, then each replica anew.
+// installMaster makes to the committed master, resets the state that applied to the previous
+// master, and begins a new generation. It emits events in the order that clients expect: the
+// switch, and then each replica.
 func (d *draft) installMaster(m *Master, from, to Addr) {
 	for _, a := range []Addr{from, to} {
 		if in, known := m.Instance(a); known && d.s.level >= 5 {

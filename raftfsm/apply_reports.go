@@ -8,8 +8,9 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// applyReport takes a node's difference. Entries of it that the group has outgrown are passed over: the node sees in the state
-// that they are missing and judges anew.
+// applyReport applies the changes in a node's down verdicts since its previous report. It ignores
+// verdicts for an earlier generation or an unknown instance. The node then sees that they are
+// missing from the state, and evaluates those instances again.
 func (d *draft) applyReport(c *raftlogv1.Report) applyStatus {
 	n, ok := d.s.Node(c.GetNode())
 	if !ok {
@@ -35,7 +36,7 @@ func (d *draft) applyReport(c *raftlogv1.Report) applyStatus {
 	return accept()
 }
 
-// advanceReportBase makes this entry the base of the node's next report.
+// advanceReportBase makes the current log entry the base that the node's next report must name.
 func (d *draft) advanceReportBase(n *Node) {
 	next := *n
 	next.ReportBase = d.index
@@ -43,7 +44,8 @@ func (d *draft) advanceReportBase(n *Node) {
 	d.changed = true
 }
 
-// editMasterOfVerdict finds the master that a verdict is about; nil where it was judged under another generation or of no instance here.
+// editMasterOfVerdict returns the modifiable master that a verdict is about. It returns nil if the
+// master or the instance is unknown, or if the verdict is for another generation.
 func (d *draft) editMasterOfVerdict(v *raftlogv1.Verdict) *Master {
 	m, ok := d.s.Master(v.GetMaster())
 	if !ok || m.Generation != v.GetGeneration() {
@@ -55,6 +57,8 @@ func (d *draft) editMasterOfVerdict(v *raftlogv1.Verdict) *Master {
 	return d.edit(m.Name)
 }
 
+// withdrawVote removes a node's vote against the instance at a, if there is one, and emits an
+// event.
 func (d *draft) withdrawVote(m *Master, node string, a Addr) {
 	i := slices.IndexFunc(m.Votes, func(v Vote) bool { return v.Node == node && v.Instance == a })
 	if i < 0 {
@@ -68,6 +72,8 @@ func (d *draft) withdrawVote(m *Master, node string, a Addr) {
 	d.emitOn(m, kind, a, Event{Node: node})
 }
 
+// recordVote stores a node's verdict that an instance is down or rejects its credentials. It emits
+// an event unless the node already had a vote of that kind.
 func (d *draft) recordVote(m *Master, node string, v *raftlogv1.Verdict) {
 	a := AddrOf(v.GetInstance())
 	vote := Vote{
@@ -80,7 +86,8 @@ func (d *draft) recordVote(m *Master, node string, v *raftlogv1.Verdict) {
 	case found && votes[i].Cause == vote.Cause:
 		return
 	case found && Counts(votes[i].Cause) == Counts(vote.Cause):
-		// Refused today, a time-out before: the same verdict with fresher evidence, and no event.
+		// Only the cause has changed, for example from a timeout to a refused connection. That
+		// needs no event.
 		votes[i].Cause = vote.Cause
 		m.Votes = votes
 		return
@@ -102,6 +109,8 @@ func compareVotes(a, b Vote) int {
 	return cmp.Or(a.Instance.Compare(b.Instance), strings.Compare(a.Node, b.Node))
 }
 
+// expireReports removes all votes of a node, unless the node has sent a newer report than the
+// proposer saw.
 func (d *draft) expireReports(c *raftlogv1.ExpireReports) applyStatus {
 	n, ok := d.s.Node(c.GetNode())
 	if !ok {
@@ -123,8 +132,9 @@ func (d *draft) expireReports(c *raftlogv1.ExpireReports) applyStatus {
 	return accept()
 }
 
-// updateODown decides objective down: as many voters as the quorum hold the committed master down. That the entry committed
-// implies a majority of the cluster.
+// updateODown recounts the votes against the committed master, and sets or clears ODOWN depending
+// on whether they reach the quorum. It needs no separate check for a majority, because a majority
+// has committed the entry. It also clears the conflicts that the votes resolve.
 func (d *draft) updateODown(m *Master) {
 	d.clearResolvedConflicts(m)
 	votes := d.s.DownVotes(m, m.Address)
@@ -139,8 +149,10 @@ func (d *draft) updateODown(m *Master) {
 	}
 }
 
-// clearResolvedConflicts forgets that addresses are other addresses of this group's instances once one of those is held down: its process may
-// have moved to one of them. From level 9 on only what is down, or has left, gives up its other addresses, and those wait no more for which there is room.
+// clearResolvedConflicts removes conflicts within the group whose reason is gone, so that their
+// addresses can join. For example, if a replica is down, its process may have moved to an address
+// that was rejected as its duplicate. Below [perAddressConflictsLevel], all conflicts within the
+// group are removed as soon as a quorum considers any replica down.
 func (d *draft) clearResolvedConflicts(m *Master) {
 	own := func(c Conflict) bool { return c.Other == m.Name }
 	if !slices.ContainsFunc(m.Conflicts, own) {
@@ -158,7 +170,9 @@ func (d *draft) clearResolvedConflicts(m *Master) {
 	}
 }
 
-// conflictResolved reports whether the reason is gone why an address that no other group has did not join.
+// conflictResolved reports whether the reason for a conflict within the group is gone. An address
+// that was waiting for room can join if there is room or a replica to evict. A duplicate address
+// can join if the original has left the group, or is a replica that a quorum considers down.
 func (d *draft) conflictResolved(m *Master, c Conflict) bool {
 	if c.Of.IsZero() {
 		_, down := d.s.longestDownReplica(m)

@@ -2,7 +2,9 @@ package raftfsm
 
 import raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 
-// verifyMaster commits where the master of an unverified group was found. What was known at another address is dropped: the master lists those that are its replicas.
+// verifyMaster records where the master of an unverified group was found, and pauses the group if
+// the command gives a reason. If the master is at another address, all known instances are dropped;
+// the real master will list its own replicas.
 func (d *draft) verifyMaster(m *Master, c *raftlogv1.Settle) applyStatus {
 	to := m.Address
 	if c.GetFound() != nil {

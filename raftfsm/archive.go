@@ -7,19 +7,21 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
-// ArchiveBytes bounds the records of past failovers of all masters together. The last record of each master is kept in any case.
+// ArchiveBytes limits the total size of the past failovers of all masters. The latest record of
+// each master is always kept.
 const ArchiveBytes = 8 << 20
 
-// archive knows how much memory the past failovers of all masters take, and which records may be dropped. The records themselves are in
-// Master.History.
+// archive tracks how much memory the past failovers of all masters use, and which records can be
+// dropped. The records themselves are in Master.History.
 type archive struct {
 	bytes int
-	// droppable has the keys of the records that may be dropped next: the oldest one of each master that has more than one. A key is the index of the entry
-	// that ended the failover, its epoch, and the master's name. For a record that came from a backup that is the entry that restored it.
+	// droppable holds the key of the oldest record of each master that has more than one record. A
+	// key consists of the index of the entry that ended the failover, the epoch, and the master's
+	// name. A record from a backup uses the index of the entry that restored it.
 	droppable *iradix.Tree[struct{}]
 }
 
-// archiveKeyNameOffset is where the name begins in a key of the archive.
+// archiveKeyNameOffset is the position of the master's name in an archive key.
 const archiveKeyNameOffset = 16
 
 func archiveKey(name string, f *Failover) []byte {
@@ -27,7 +29,8 @@ func archiveKey(name string, f *Failover) []byte {
 	return append(binary.BigEndian.AppendUint64(key, f.Epoch), name...)
 }
 
-// withMaster returns the archive with all records of a master that has none in it.
+// withMaster returns the archive with the records of m added. The archive must not contain any of
+// them yet.
 func (a archive) withMaster(m *Master, level uint32) archive {
 	for _, f := range m.History {
 		a.bytes += f.size(level)
@@ -43,7 +46,8 @@ func (a archive) withoutMaster(m *Master, level uint32) archive {
 	return a.replaceDroppable(m.Name, m.History, nil)
 }
 
-// replaceDroppable brings droppable up to date after the records of a master have changed from before to after.
+// replaceDroppable returns the archive with droppable updated for a master whose history has
+// changed from before to after.
 func (a archive) replaceDroppable(name string, before, after []*Failover) archive {
 	if len(before) > 1 {
 		a.droppable, _, _ = a.droppable.Delete(archiveKey(name, before[0]))
@@ -54,7 +58,8 @@ func (a archive) replaceDroppable(name string, before, after []*Failover) archiv
 	return a
 }
 
-// addHistory adds a failover that has just ended to the history of a master, and drops the oldest records of all masters beyond the bound.
+// addHistory appends a closed failover to the history of m. If the archive then exceeds
+// ArchiveBytes, it drops the oldest records of any master.
 func (d *draft) addHistory(m *Master, f *Failover) {
 	before := m.History
 	m.History = append(slices.Clip(before), f)
@@ -63,8 +68,9 @@ func (d *draft) addHistory(m *Master, f *Failover) {
 	d.dropOldHistory()
 }
 
-// dropOldHistory drops the oldest records beyond the bound. It goes through them once from the oldest to the newest: a record that becomes droppable behind
-// that place stays until the next call. Every node must do the same.
+// dropOldHistory drops the oldest records until the archive fits into ArchiveBytes. It makes a
+// single pass in key order, so a record that becomes droppable behind the current position stays
+// until the next call. This order affects the state, and so must be the same on every node.
 func (d *draft) dropOldHistory() {
 	var from []byte
 	for d.s.archive.bytes > ArchiveBytes {
@@ -83,7 +89,8 @@ func (d *draft) dropOldHistory() {
 	}
 }
 
-// rebuildArchive measures every record anew, for the size of a record depends on the feature level.
+// rebuildArchive measures every record again. It is needed when the feature level changes, because
+// the size of a record depends on the level.
 func (s *State) rebuildArchive() {
 	s.archive = archive{droppable: iradix.New[struct{}]()}
 	for m := range s.Masters() {
@@ -91,8 +98,8 @@ func (s *State) rebuildArchive() {
 	}
 }
 
-// size is about how many bytes a record takes in memory and in a snapshot. Every node must come to the same size, so that a change of it needs a feature
-// level. Up to level 2 the names are not counted.
+// size estimates the bytes that a record uses in memory and in a snapshot. Every node must compute
+// the same size, so changing the formula needs a new feature level.
 func (f *Failover) size(level uint32) int {
 	n := 256 + len(f.Reason) + len(f.EndReason) + 96*len(f.Votes)
 	for _, c := range f.Candidates {
@@ -107,7 +114,7 @@ func (f *Failover) size(level uint32) int {
 	return n
 }
 
-// nameBytes returns how many bytes the names and codes of a record take.
+// nameBytes returns the total length of the names, IDs and codes in a record.
 func (f *Failover) nameBytes() int {
 	n := len(f.OperationID) + len(f.From.Host) + len(f.To.Host) + len(f.Leader) + len(f.OldReplID) + len(f.Actor)
 	for _, v := range f.Votes {

@@ -14,35 +14,39 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// backupMagic begins a backup, so that people and programs see what a file is. Behind it stands a snapshot whose header says
-// how the backup was taken.
+// backupMagic is the first line of a backup, and identifies the file to people and programs. It is
+// followed by a snapshot whose header describes how the backup was taken.
 const backupMagic = "sentineld backup 1\n"
 
-// MaxBackupBytes bounds a backup that is restored, and maxMasters its part about the masters with their past failovers.
-// MaxRestoreBytes bounds the log entry, in which that is compressed: a follower must get it within the time of one exchange.
-// 10,000 masters of three instances take 9 MB, and 2 MB of the entry.
+// MaxBackupBytes limits the size of a backup that is restored, and maxMastersBytes limits the part
+// that holds the masters and their past failovers. MaxRestoreBytes limits the log entry, which
+// holds that part compressed, because a follower must receive the entry within the timeout of one
+// exchange. For scale, 10,000 masters with three instances each take 9 MB, or 2 MB compressed.
 const (
 	MaxBackupBytes  = 64 << 20
 	maxMastersBytes = 32 << 20
 	MaxRestoreBytes = 8 << 20
 )
 
-// ErrNoBackup: what was read is not a backup at all.
+// ErrNoBackup means that the input is not a backup.
 var ErrNoBackup = errors.New("not a sentineld backup")
 
-// Backup is a whole state with an account of how it was taken. It holds passwords in clear.
+// Backup is a complete state and a description of how it was taken. It contains passwords in plain
+// text.
 type Backup struct {
 	State *State
-	// TakenAtMs is Unix milliseconds on the clock of the node that took it, Node the name of that and Version its build.
+	// TakenAtMs is in Unix milliseconds on the clock of the node that took the backup. Node and
+	// Version are the name and the version of that node.
 	TakenAtMs int64
 	Node      string
 	Version   string
-	// Local: no leader answered, and the state is that node's own; AgeMs is how long ago it had heard from one, -1 for never.
+	// Local is set if no leader responded, so that the state is the node's own. AgeMs is then the
+	// time since the node's last contact with a leader, or -1 if it never had any.
 	Local bool
 	AgeMs int64
 }
 
-// WriteBackup writes a backup.
+// WriteBackup writes b in the format that [ReadBackup] reads.
 func WriteBackup(w io.Writer, b *Backup) error {
 	if _, err := io.WriteString(w, backupMagic); err != nil {
 		return fmt.Errorf("write backup: %w", err)
@@ -52,10 +56,11 @@ func WriteBackup(w io.Writer, b *Backup) error {
 	})
 }
 
-// ReadBackup reads what WriteBackup wrote, to the end of r. Errors are [ErrNoBackup], [ErrDamaged], for one that is cut short
-// too, and [ErrTooNew], or the reader's own.
+// ReadBackup reads a backup that [WriteBackup] wrote, up to the end of r. It returns [ErrNoBackup],
+// [ErrDamaged] (also for a truncated backup), [ErrTooNew], or an error from r.
 func ReadBackup(r io.Reader) (*Backup, error) {
-	in := bufio.NewReaderSize(r, snapshotBuffer) // which readSnapshot takes as it is
+	// With this size, readSnapshot reuses the reader instead of wrapping it and reading ahead.
+	in := bufio.NewReaderSize(r, snapshotBuffer)
 	magic, err := in.Peek(len(backupMagic))
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("read backup: %w", err)
@@ -81,7 +86,7 @@ func ReadBackup(r io.Reader) (*Backup, error) {
 	}, nil
 }
 
-// Tombstones returns the names that were removed by hand, in their order.
+// Tombstones returns the names of the manually removed masters, sorted.
 func (s *State) Tombstones() []string {
 	var out []string
 	it := s.tombstones.Root().Iterator()
@@ -91,11 +96,12 @@ func (s *State) Tombstones() []string {
 	return out
 }
 
-// GivenSettings returns the settings that were given a value, in name order.
+// GivenSettings returns the settings that were set explicitly, in name order.
 func (s *State) GivenSettings() []*raftlogv1.OptionValue { return s.settings.values() }
 
-// Restore returns the command that brings a backup back under the name of a new era. Verdicts, conflicts and events are of their
-// moment and stay behind, and so do the nodes: who is a member is Raft's alone.
+// Restore returns the command that restores the backup under a new public cluster ID. It omits
+// votes, conflicts and events, which are out of date, and the nodes, because only Raft determines
+// membership.
 func (b *Backup) Restore(publicID string, replace bool) (*raftlogv1.Restore, error) {
 	s := b.State
 	c := &raftlogv1.Restore{
@@ -113,7 +119,7 @@ func (b *Backup) Restore(publicID string, replace bool) (*raftlogv1.Restore, err
 	return c, err
 }
 
-// packMasters returns how records stand in a Restore.
+// packMasters encodes and compresses master records for a Restore command.
 func packMasters(records []*raftlogv1.MasterRecord) ([]byte, error) {
 	var out bytes.Buffer
 	z, err := flate.NewWriter(&out, flate.BestSpeed)
@@ -148,5 +154,6 @@ func unpackMasters(data []byte) ([]*raftlogv1.MasterRecord, error) {
 	}
 }
 
-// maxEpoch is the highest that may come from outside: there must be room to go on above it.
+// maxEpoch is the highest epoch that is accepted from outside the cluster. It leaves room for later
+// epochs.
 const maxEpoch = math.MaxInt64

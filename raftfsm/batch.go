@@ -7,14 +7,15 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// Batch applies entries one after the other; each has the effect that [Apply] describes. No entry reads the events or the list of changes, so that
-// the batch collects them and adds them to the state when [Batch.State] is called. For many entries that costs a fraction of adding them one by one.
+// Batch applies a sequence of log entries, each with the same effect as [Apply]. No entry reads the
+// events or the list of changes, so the batch collects them and adds them to the state only when
+// [Batch.State] is called. That is much cheaper than adding them after each entry.
 type Batch struct {
-	s       *State // without what is collected
+	s       *State // does not include pending
 	pending pendingOutput
 }
 
-// pendingOutput are the events and changes that are not in the state yet.
+// pendingOutput holds the events and changes that have not been added to the state yet.
 type pendingOutput struct {
 	events  []Event
 	changes []change
@@ -23,7 +24,7 @@ type pendingOutput struct {
 // NewBatch returns a batch that applies entries to s, and leaves s itself unchanged.
 func NewBatch(s *State) *Batch { return &Batch{s: s} }
 
-// Index returns the index of the last entry.
+// Index returns the index of the last applied entry.
 func (b *Batch) Index() uint64 { return b.s.index }
 
 // Apply applies one more entry, as [Apply] does. A panic leaves the batch as it was.
@@ -42,8 +43,9 @@ func (b *Batch) Apply(index uint64, c *raftlogv1.Command) Result {
 	return res
 }
 
-// ApplyServersAt applies a change of Raft's configuration. atMs is the time by the leader's clock in Unix milliseconds; 0 stands for the time of the last
-// command. The votes of a node that is a voter no more do not count, and those of a node that has left the cluster are dropped.
+// ApplyServersAt applies a change of the Raft configuration. atMs is the leader's time in Unix
+// milliseconds; 0 means the time of the last command. The votes of a node that is no longer a voter
+// stop counting, and those of a node that has left the cluster are dropped.
 func (b *Batch) ApplyServersAt(index uint64, atMs int64, servers []Server) {
 	if atMs == 0 {
 		atMs = b.s.atMs
@@ -62,18 +64,18 @@ func (b *Batch) ApplyServersAt(index uint64, atMs int64, servers []Server) {
 	b.commitDraft(d)
 }
 
-// commitDraft makes a draft the state of the batch.
+// commitDraft commits d, makes it the batch's state, and collects its events and changes.
 func (b *Batch) commitDraft(d *draft) {
 	d.commit()
 	b.s = d.s
 	b.pending.events = append(b.pending.events, d.pending.events...)
 	b.pending.changes = append(b.pending.changes, d.pending.changes...)
 	if len(b.pending.events) > RingSize {
-		b.State() // the state keeps no more events than these
+		b.State() // Flush, because the state keeps at most RingSize events anyway.
 	}
 }
 
-// State returns the state after the last entry.
+// State returns the state after the last entry, including all collected events and changes.
 func (b *Batch) State() *State {
 	if len(b.pending.events)+len(b.pending.changes) == 0 {
 		return b.s

@@ -2,10 +2,10 @@ package raftfsm
 
 import raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 
-// Cause is why a node holds an instance down.
+// Cause is the reason why a node considers an instance down.
 type Cause = raftlogv1.Cause
 
-// The causes.
+// These are the possible causes. raftlog.proto describes them.
 const (
 	CauseTimeout     = raftlogv1.Cause_CAUSE_TIMEOUT
 	CauseRefused     = raftlogv1.Cause_CAUSE_REFUSED
@@ -16,7 +16,7 @@ const (
 	CauseReboot      = raftlogv1.Cause_CAUSE_REBOOT
 )
 
-// CauseWord returns the lower-case word for c: "timeout", "refused", ...
+// CauseWord returns the lower-case name of c, such as "timeout" or "refused".
 func CauseWord(c Cause) string {
 	switch c {
 	case CauseTimeout:
@@ -38,15 +38,16 @@ func CauseWord(c Cause) string {
 	return "unspecified"
 }
 
-// Counts reports whether a verdict of this cause counts towards objective down. A rejected password proves life.
+// Counts reports whether a vote with this cause counts towards ODOWN. A rejected password does not
+// count, because it proves that the instance is running.
 func Counts(c Cause) bool {
 	return c != CauseAuth && c != raftlogv1.Cause_CAUSE_UNSPECIFIED
 }
 
-// Role is what an instance says it is.
+// Role is the replication role that an instance reports.
 type Role = raftlogv1.InstanceRole
 
-// The roles.
+// These are the possible roles.
 const (
 	RoleUnknown = raftlogv1.InstanceRole_INSTANCE_ROLE_UNSPECIFIED
 	RoleMaster  = raftlogv1.InstanceRole_INSTANCE_ROLE_MASTER

@@ -7,13 +7,14 @@ import (
 	"strings"
 )
 
-// change is that of a name at a revision.
+// change records that the named master was changed or removed at a revision.
 type change struct {
 	name     string
 	revision uint64
 }
 
-// sortedChanges are changes in their order, whatever order they are given in.
+// sortedChanges sorts changes in place, by revision and then name, and returns them as a chunked
+// list.
 func sortedChanges(changes []change) chunks[change] {
 	slices.SortFunc(changes, func(a, b change) int {
 		return cmp.Or(cmp.Compare(a.revision, b.revision), strings.Compare(a.name, b.name))
@@ -21,7 +22,8 @@ func sortedChanges(changes []change) chunks[change] {
 	return chunks[change]{}.with(changes...)
 }
 
-// changesWith returns the list with changes added, the newest; where more than half of it is overtaken, without what is.
+// changesWith returns the state's list of changes with newer changes appended. If more than about
+// half of the list is superseded by later changes, the superseded items are removed.
 func (s *State) changesWith(changes []change) chunks[change] {
 	list := s.changes.with(changes...)
 	if known := s.masters.Len() + s.tombstones.Len(); list.size <= 2*known+chunkSize {
@@ -36,7 +38,7 @@ func (s *State) changesWith(changes []change) chunks[change] {
 	return chunks[change]{}.with(standing...)
 }
 
-// isLatestChange reports whether a change is the last one of its name: that of the master, or its removal.
+// isLatestChange reports whether c is the latest change of its master, or the master's removal.
 func (s *State) isLatestChange(c change) bool {
 	if m, ok := s.Master(c.name); ok {
 		return m.Revision == c.revision
@@ -45,8 +47,8 @@ func (s *State) isLatestChange(c change) bool {
 	return ok && removed == c.revision
 }
 
-// ChangedSince lists the names of masters that changed after the given revision, in the order of their last change. A
-// name that [State.Master] does not find any more was removed.
+// ChangedSince returns the names of the masters that changed after the given revision, in the order
+// of their last change. If [State.Master] does not find a name, that master was removed.
 func (s *State) ChangedSince(revision uint64) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for c := range s.changes.from(func(c change) bool { return c.revision > revision }) {

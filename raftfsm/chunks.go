@@ -6,17 +6,18 @@ import (
 	"sort"
 )
 
-// chunkSize is how many items lie together: whoever adds some copies a chunk, and the list of the chunks.
+// chunkSize is the number of items in a full chunk. An append copies at most one chunk and the list
+// of chunks.
 const chunkSize = 64
 
-// chunks is a list that states share: neither the list nor a chunk of it is ever changed. The items are in an order, and those that are
-// added come after all others.
+// chunks is an immutable ordered list whose storage is shared between states. Items are appended at
+// the end and removed from the front.
 type chunks[T any] struct {
-	list [][]T // none is empty, and none but the last is added to
+	list [][]T // No chunk is empty, and items are appended only to the last one.
 	size int
 }
 
-// with returns the list with items added.
+// with returns the list with items appended.
 func (c chunks[T]) with(items ...T) chunks[T] {
 	if len(items) == 0 {
 		return c
@@ -36,7 +37,7 @@ func (c chunks[T]) with(items ...T) chunks[T] {
 	return chunks[T]{append(list, last), c.size + len(items)}
 }
 
-// withoutOldest returns the list without its n oldest items.
+// withoutOldest returns the list without its first n items.
 func (c chunks[T]) withoutOldest(n int) chunks[T] {
 	list, size := c.list, c.size-n
 	for n > 0 && n >= len(list[0]) {
@@ -48,7 +49,7 @@ func (c chunks[T]) withoutOldest(n int) chunks[T] {
 	return chunks[T]{list, size}
 }
 
-// at returns the item at a place, 0 for the oldest.
+// at returns the item at position i, where 0 is the oldest.
 func (c chunks[T]) at(i int) T {
 	for _, chunk := range c.list {
 		if i < len(chunk) {
@@ -59,7 +60,8 @@ func (c chunks[T]) at(i int) T {
 	panic("raftfsm: no such item")
 }
 
-// from returns the items from the first one on for which late holds, as it does for all behind it.
+// from iterates over the items, starting at the first one for which late returns true. It uses
+// binary search, so late must also be true for all later items.
 func (c chunks[T]) from(late func(T) bool) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		at := sort.Search(len(c.list), func(i int) bool { return late(c.list[i][len(c.list[i])-1]) })

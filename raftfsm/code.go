@@ -2,80 +2,87 @@ package raftfsm
 
 import "fmt"
 
-// Code is how a command ended. The enum is closed: RESP texts and gRPC reasons are one table each.
+// Code is the result code of a command. The set of codes is closed, so that the RESP texts and the
+// gRPC reasons can each be a single table.
 type Code uint32
 
-// The codes. Their numbers travel between nodes and are never reused.
+// The numbers of these codes are sent between nodes, and must never be reused.
 const (
-	// OK: the command holds, whether or not it changed anything.
+	// OK means that the command was accepted, whether or not it changed anything.
 	OK Code = 0
-	// NotFound: no master of that name, or no such instance in it.
+	// NotFound means that there is no such master, or no such instance in its group.
 	NotFound Code = 1
-	// DuplicateName: a master of that name exists with another address or quorum.
+	// DuplicateName means that a master of that name exists with another address or other options.
 	DuplicateName Code = 2
-	// AddressTaken: the address belongs to another group, or the port to another proxy.
+	// AddressTaken means that the address belongs to another group, or the port to another proxy.
 	AddressTaken Code = 3
-	// InvalidArgument: a value is not allowed.
+	// InvalidArgument means that a value is not allowed.
 	InvalidArgument Code = 4
-	// StaleBase: a report on another base than the node's last one.
+	// StaleBase means that the command is not based on the node's last report.
 	StaleBase Code = 5
-	// StaleGeneration: judged or decided under another generation of the group.
+	// StaleGeneration means that the command was derived from another generation of the group.
 	StaleGeneration Code = 6
-	// StaleRevision: the master has changed since the proposer saw it.
+	// StaleRevision means that the master or record has changed since the proposer read it.
 	StaleRevision Code = 7
-	// StaleEpoch: no open failover with that epoch, or not in that phase.
+	// StaleEpoch means that no failover with that epoch exists in the required phase.
 	StaleEpoch Code = 8
-	// NotDown: not enough confirmed votes for an automatic failover.
+	// NotDown means that there are too few down votes for an automatic failover.
 	NotDown Code = 9
-	// Paused: the master is paused or held.
+	// Paused means that the master is paused or held.
 	Paused Code = 10
-	// InProgress: another failover of this master is open.
+	// InProgress means that a failover of this master is open.
 	InProgress Code = 11
-	// BadCandidate: the named candidate cannot be promoted.
+	// BadCandidate means that the named instance cannot be promoted, or is not eligible for the
+	// command.
 	BadCandidate Code = 12
-	// Removed: the name was removed by hand; a seed does not bring it back.
+	// Removed means that the name was removed manually, so a configuration file cannot add it
+	// again.
 	Removed Code = 13
-	// UnknownNode: the proposer is not registered.
+	// UnknownNode means that the node is not registered or not a member.
 	UnknownNode Code = 14
-	// LevelTooHigh: a voter does not support the level.
+	// LevelTooHigh means that the cluster or a node does not support the required feature level.
 	LevelTooHigh Code = 15
-	// Unsettled: the group is held; say how to settle it.
+	// Unsettled means that the group is held, and the command does not say how to resolve the hold.
 	Unsettled Code = 16
-	// AlreadyFounded: the cluster has its identity.
+	// AlreadyFounded means that the cluster already has another identity.
 	AlreadyFounded Code = 17
-	// Duplicate: another member has that name or address.
+	// Duplicate means that another member has that name or address.
 	Duplicate Code = 18
-	// StaleTerm: decided in a leadership that is over.
+	// StaleTerm means that the command was decided by the leader of an earlier term.
 	StaleTerm Code = 19
-	// TooMany: a bound on what the state keeps, or on how many nodes are drained.
+	// TooMany means that a limit on the state's size, or on the number of drained nodes, is
+	// reached.
 	TooMany Code = 20
-	// MasterDown: the master is objectively down; a switchover needs it.
+	// MasterDown means that the command, such as a switchover, needs a master that is up.
 	MasterDown Code = 21
-	// Cooldown: the master was failed over again and again lately.
+	// Cooldown means that the master has failed over repeatedly, and the next automatic failover
+	// must wait.
 	Cooldown Code = 22
-	// Fenced: the master's settings are changed by its fence, and nobody would change them back.
+	// Fenced means that the fence has changed the master's settings, and the command would leave
+	// them changed for good.
 	Fenced Code = 23
-	// NotEmpty: the cluster has masters; a restore would have to replace them.
+	// NotEmpty means that a restore would have to replace existing masters.
 	NotEmpty Code = 30
-	// ForeignCluster: of a cluster of another name.
+	// ForeignCluster means that the backup is from a cluster with another name.
 	ForeignCluster Code = 31
 )
 
-// Result is what applying a command gave. Code and Detail are the same on every node.
+// Result is the result of applying a command. Code and Detail are the same on every node.
 type Result struct {
-	// Index of the entry.
+	// Index is the log index of the entry.
 	Index uint64
-	// Term in which it was committed; filled by the proposer's node, not by Apply.
+	// Term is the term in which the entry was committed. The proposer's node sets it; Apply does
+	// not.
 	Term   uint64
 	Code   Code
 	Detail string
-	// Changed reports whether the state differs but for its index.
+	// Changed reports whether the command changed anything besides the state's index.
 	Changed bool
-	// Epoch given to a BeginFailover.
+	// Epoch is the epoch that was assigned to a BeginFailover command.
 	Epoch uint64
 }
 
-// Err is nil for OK, else a [Refusal].
+// Err returns nil if the code is OK, and a [Refusal] otherwise.
 func (r Result) Err() error {
 	if r.Code == OK {
 		return nil
@@ -83,7 +90,8 @@ func (r Result) Err() error {
 	return Refusal{Code: r.Code, Detail: r.Detail}
 }
 
-// Refusal is a command refused on its merits: it is in the log and changed nothing.
+// Refusal is the error for a command that the state machine refused. A refused command changes
+// nothing, even if it is in the log.
 type Refusal struct {
 	Code   Code
 	Detail string

@@ -9,11 +9,12 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// ErrTooNew: an entry or a snapshot of a level that this build does not know. The node must stop: to skip it is to diverge.
+// ErrTooNew means that an entry or a snapshot has a feature level that this build does not support.
+// The node must stop, because skipping the entry would make its state diverge.
 var ErrTooNew = errors.New("written at a newer feature level")
 
-// Encode gives the log entry of a command. It refuses what Decode would not understand, and what a node of the command's
-// level would misunderstand.
+// Encode returns the log entry for a command. It rejects a command that [Decode] would reject, and
+// one that needs a higher level than its header states, which older nodes would misinterpret.
 func Encode(c *raftlogv1.Command) ([]byte, error) {
 	if err := checkSupported(c); err != nil {
 		return nil, err
@@ -28,7 +29,8 @@ func Encode(c *raftlogv1.Command) ([]byte, error) {
 	return data, nil
 }
 
-// Decode reads a log entry. An error means that this build must not go on: skipping an entry is divergence.
+// Decode parses a log entry. After an error the node must stop, because skipping an entry would
+// make its state diverge.
 func Decode(data []byte) (*raftlogv1.Command, error) {
 	c := &raftlogv1.Command{}
 	if err := proto.Unmarshal(data, c); err != nil {
@@ -40,6 +42,7 @@ func Decode(data []byte) (*raftlogv1.Command, error) {
 	return c, nil
 }
 
+// checkSupported returns an error if the command has no header, or if this build cannot apply it.
 func checkSupported(c *raftlogv1.Command) error {
 	switch {
 	case c.GetHeader() == nil:

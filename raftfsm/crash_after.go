@@ -2,20 +2,22 @@ package raftfsm
 
 import "time"
 
-// The option crash-after-milliseconds is 0 in an entry that does not name it, in every release. A new master's default is written into its entry by whoever
-// proposes it.
+// In every release, crash-after-milliseconds is 0 if the log entry does not set it. The proposer
+// therefore writes the default for a new master into the entry.
 const (
 	CrashAfterOption = "crash-after-milliseconds"
 	// CrashAfterLevel is the feature level that the option needs.
 	CrashAfterLevel = 6
-	// UsualCrashAfter is the default of a new master.
+	// UsualCrashAfter is the default for a new master.
 	UsualCrashAfter = 2 * time.Second
 )
 
-// Patient reports whether down-after is above its default: somebody wants no quick failover.
+// Patient reports whether down-after-milliseconds is above its default, which shows that the
+// operator does not want fast failovers.
 func (o Options) Patient() bool { return o.DownAfter > defaultOptions.DownAfter }
 
-// CrashAfterOfNew returns the crash-after-milliseconds of a master that is added with these options and names none.
+// CrashAfterOfNew returns the crash-after-milliseconds for a new master that has these options and
+// does not set that option itself.
 func (o Options) CrashAfterOfNew() time.Duration {
 	if o.Patient() {
 		return 0

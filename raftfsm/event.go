@@ -2,7 +2,7 @@ package raftfsm
 
 import "cmp"
 
-// Kinds of events: Redis Sentinel's names where it has one.
+// These are the kinds of events. They use Redis Sentinel's name if it has an equivalent event.
 const (
 	EventMonitor          = "+monitor"
 	EventUnmonitor        = "-monitor"
@@ -56,7 +56,8 @@ const (
 	EventGuess            = "+guess-master"
 )
 
-// Cursor is the place of an event: the index of its entry and its number within it. Cursors order events.
+// Cursor is the position of an event: the index of its log entry, and its number within that entry.
+// Events are ordered by cursor.
 type Cursor struct {
 	Index   uint64
 	Ordinal uint32
@@ -67,36 +68,40 @@ func (c Cursor) Compare(d Cursor) int {
 	return cmp.Or(cmp.Compare(c.Index, d.Index), cmp.Compare(c.Ordinal, d.Ordinal))
 }
 
-// Event is something that the state's change means to people and clients.
+// Event describes a change of the state to operators and clients.
 type Event struct {
 	Cursor
 	Kind string
-	// AtMs is the proposer's clock, Unix milliseconds.
+	// AtMs is the time on the proposer's clock, in Unix milliseconds.
 	AtMs   int64
 	Master string
-	// Instance is what it is about, Role what that is in the group; MasterAddr is the committed master then.
+	// Instance is the instance that the event is about, and Role is its committed role in the
+	// group. MasterAddr is the committed master at the time of the event.
 	Instance   Addr
 	Role       Role
 	MasterAddr Addr
-	// Node whose verdict or membership it is about: a Raft server id.
+	// Node is the Raft server ID of the node whose vote or membership the event is about.
 	Node string
-	// Actor proposed the entry: a Raft server id.
+	// Actor is the Raft server ID of the node that proposed the entry.
 	Actor string
-	// By is who gave the order, as user@address; "" for the cluster itself, and before feature level 5.
+	// By is the user who issued the command, as user@address. It is empty for the cluster's own
+	// actions, and below feature level 5.
 	By    string
 	Epoch uint64
-	// From and To of a switch are the master's addresses. Where only what clients are given for the master has changed, they
-	// are what clients were and are given.
+	// From and To are the old and the new master in a switch. If only the master's announced
+	// address has changed, they are the old and the new announced address.
 	From, To Addr
-	// Of those of the four that are host names: the IP address that clients were given instead when it happened. It stays
-	// with the event: the group may be gone, or have other addresses, when the event is read.
+	// These are the IP addresses that clients were given in place of the host names in Instance,
+	// MasterAddr, From and To. They are stored in the event, because the group may be gone or have
+	// other addresses by the time the event is read.
 	InstanceIP, MasterIP, FromIP, ToIP string
 
 	Cause Cause
-	// ReportedRole is the new role in a role change, from [TypedReasonsLevel] on. See [Event.ReportsOwnRole].
+	// ReportedRole is the new role in a role change, from [TypedReasonsLevel] on. See
+	// [Event.ReportsOwnRole].
 	ReportedRole Role
-	// Detail ends Sentinel's payload, such as "#quorum 2/2", or says why.
+	// Detail is the end of Sentinel's payload, such as "#quorum 2/2", or a reason.
 	Detail string
-	// OffsetMs is, in a failover, milliseconds since its decision.
+	// OffsetMs is the time since the failover began, in milliseconds, for an event of a failover.
 	OffsetMs float64
 }

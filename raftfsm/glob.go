@@ -1,9 +1,12 @@
 package raftfsm
 
-// Glob matches s against a pattern of Redis's KEYS: *, ?, [a-z], [^a], and \ to quote. Case counts. Its time is bounded by
-// the product of the lengths: only the last * is ever taken back.
+// Glob reports whether s matches a pattern in the syntax of Redis's KEYS: *, ?, [a-z], [^a], and \
+// to escape. Matching is case-sensitive. Glob backtracks only to the last *, so its running time is
+// at most proportional to the product of the two lengths.
 func Glob(pattern, s string) bool {
-	star, from := -1, 0 // where the pattern goes on behind the last *, and where in s that * ends so far
+	// star is the position in the pattern after the last *, and from is where the match of that *
+	// currently ends in s.
+	star, from := -1, 0
 	p, i := 0, 0
 	for i < len(s) {
 		if p < len(pattern) && pattern[p] == '*' {
@@ -27,7 +30,8 @@ func Glob(pattern, s string) bool {
 	return p == len(pattern)
 }
 
-// globOne matches one byte against the first element of the pattern, and gives the element's width.
+// globOne matches c against the first element of the pattern, and returns that element's length in
+// bytes.
 func globOne(pattern string, c byte) (width int, ok bool) {
 	if pattern == "" {
 		return 0, false
@@ -45,7 +49,8 @@ func globOne(pattern string, c byte) (width int, ok bool) {
 	return 1, pattern[0] == c
 }
 
-// globClass matches one byte against the class that the pattern begins with.
+// globClass matches c against the character class that the pattern begins with, and returns the
+// length of the class in bytes.
 func globClass(pattern string, c byte) (width int, ok bool) {
 	p := 1
 	not := p < len(pattern) && pattern[p] == '^'

@@ -14,14 +14,15 @@ const Level = 12
 // PreconditionLevel is the feature level from which a command can have a precondition.
 const PreconditionLevel = 12
 
-// LevelOf returns the lowest feature level at which a command may be proposed. Nodes of every release that knows the level apply
-// it alike, so that a command is never given a higher one.
+// LevelOf returns the lowest feature level at which a command may be proposed. All releases that
+// support that level apply the command identically, so a command is never given a higher level.
 func LevelOf(c *raftlogv1.Command) uint32 {
 	level, _ := featureOf(c)
 	return level
 }
 
-// featureOf returns the level that a command needs, and in words what for.
+// featureOf returns the level that a command needs, and a description of the feature that needs it,
+// for error messages.
 func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
 	level, feature = featureOfOp(c)
 	if c.GetPrecondition() != nil && level < PreconditionLevel {
@@ -30,7 +31,7 @@ func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
 	return level, feature
 }
 
-// featureOfOp is featureOf for a command without a precondition.
+// featureOfOp is like featureOf, but ignores the command's precondition.
 func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 	switch op := c.GetOp().(type) {
 	case *raftlogv1.Command_DrainNode:
@@ -138,7 +139,8 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 	return 1, "the command"
 }
 
-// levelOfOptions returns the level that the values of options need, and in words what for.
+// levelOfOptions returns the highest level that any of the option values needs, and a description
+// of that feature.
 func levelOfOptions(values []*raftlogv1.OptionValue) (level uint32, feature string) {
 	level, feature = 1, "the command"
 	for _, o := range optionTable {
@@ -152,20 +154,22 @@ func levelOfOptions(values []*raftlogv1.OptionValue) (level uint32, feature stri
 	return level, feature
 }
 
+// isRaw reports whether the value is stored as bytes because it is not UTF-8.
 func isRaw(v *raftlogv1.OptionValue) bool { return len(v.GetRaw()) > 0 }
 
-// containsOption reports whether the values name an option or a setting.
+// containsOption reports whether values includes the named option or setting, ignoring case.
 func containsOption(values []*raftlogv1.OptionValue, name string) bool {
 	return slices.ContainsFunc(values, func(v *raftlogv1.OptionValue) bool { return strings.EqualFold(v.GetName(), name) })
 }
 
-// hasCandidateLag reports whether a failover says how far its candidates are behind.
+// hasCandidateLag reports whether the command records the replication lag of any candidate.
 func hasCandidateLag(c *raftlogv1.BeginFailover) bool {
 	return slices.ContainsFunc(c.GetCandidates(), func(x *raftlogv1.Candidate) bool { return x.BehindBytes != nil || x.BehindMs != nil })
 }
 
-// CheckLevel refuses a command that not every member understands at the present feature level. It must not come into the
-// log: a node that is too old stops at it, or, where only a field of it is new, passes over what the others do.
+// CheckLevel returns a [Refusal] if the command needs a higher feature level than the cluster has.
+// Such a command must not be appended to the log. An older node would stop at an unknown command
+// or, worse, ignore an unknown field and diverge from the other nodes.
 func (s *State) CheckLevel(c *raftlogv1.Command) error {
 	need, feature := featureOf(c)
 	need = max(need, c.GetHeader().GetLevel())
@@ -176,7 +180,8 @@ func (s *State) CheckLevel(c *raftlogv1.Command) error {
 		"feature level %d is needed for %s, but the cluster is at level %d: %s", need, feature, s.level, s.ToReach(need))}
 }
 
-// ToReach says what brings the cluster to a feature level, naming the nodes that do not know it.
+// ToReach returns advice on how to bring the cluster to a feature level. It names the nodes that do
+// not support the level.
 func (s *State) ToReach(level uint32) string {
 	var old []string
 	for n := range s.Nodes() {
@@ -193,8 +198,9 @@ func (s *State) ToReach(level uint32) string {
 	return "upgrade every node first"
 }
 
-// SupportedLevel returns the highest level that the cluster can be raised to: every voter has registered with it or a higher one,
-// and so has every other member that has registered. It is 0 while a voter has not.
+// SupportedLevel returns the highest level that the cluster can be raised to, which is the lowest
+// level that this build or any registered member supports. It returns 0 while a voter has not
+// registered.
 func (s *State) SupportedLevel() uint32 {
 	level := uint32(Level)
 	for _, v := range s.servers {

@@ -32,7 +32,8 @@ type Branch struct {
 	Keys KeyCount
 	// Dropped is the period of the parent's writes that the history is missing.
 	Dropped Dropped
-	// Failover is set if a failover began the history, as opposed to a restart or a promotion by hand.
+	// Failover is set if a failover began the history, as opposed to a restart or a promotion by
+	// hand.
 	Failover bool
 }
 
@@ -50,8 +51,8 @@ const EndOfHistory = math.MaxInt64
 type KeyCount struct {
 	// Total counts all keys, and Expiring those with a TTL.
 	Total, Expiring int64
-	// ExpiredPercent is the share of the keys with a TTL that may have expired during a restart. The
-	// restarted master has dropped them, and its replicas still count them.
+	// ExpiredPercent is the share of the keys with a TTL that may have expired during a restart.
+	// The restarted master has dropped them, and its replicas still count them.
 	ExpiredPercent int64
 }
 

@@ -6,22 +6,24 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// zeroReplID is what Redis shows where there is no second history.
+// zeroReplID is the master_replid2 that Redis reports if it has no previous replication history.
 const zeroReplID = "0000000000000000000000000000000000000000"
 
-// HandedOver reports whether the old master gave way before the new one was promoted, which had all of its data then.
+// HandedOver reports whether the old master stepped down before the promotion, at which point the
+// candidate had all of its data.
 func (f *Failover) HandedOver() bool {
 	return slices.ContainsFunc(f.Steps, func(s Step) bool { return s.Name == StepCheck })
 }
 
-// hasStepOnOldMaster reports whether the failover has a step of the old master.
+// hasStepOnOldMaster reports whether the named step was performed on the failover's old master.
 func (f *Failover) hasStepOnOldMaster(step string) bool {
 	return slices.ContainsFunc(f.Steps, func(s Step) bool { return s.Name == step && s.Instance == f.From })
 }
 
-// LossSeen returns what a failover may have lost by what its record says; promoted is the new master, as it was promoted. It is
-// nothing where the old one gave way first, unless that had to be demoted afterwards: it came back as a master, restarted, and
-// may have been written to before the switch was known.
+// LossSeen computes the failover's loss from its record. promoted is the new master as it was at
+// its promotion. The loss is exactly zero if the old master handed over, unless it had to be
+// demoted afterwards. In that case it restarted as a master, and may have accepted writes before
+// clients learned of the switch.
 func (f *Failover) LossSeen(promoted Instance) Loss {
 	if f.HandedOver() && !f.hasStepOnOldMaster(StepDemote) {
 		return Loss{Kind: LossExact}
@@ -29,8 +31,10 @@ func (f *Failover) LossSeen(promoted Instance) Loss {
 	return f.LossBound(promoted)
 }
 
-// LossBound returns what was lost at least, of what the old master was last seen to have: it may have gone on unseen. It is unknown
-// where the promoted one did not leave that very history, or left it further on. Like all of the state machine it is spelled out here.
+// LossBound returns a lower bound for the loss, based on the old master's last observed offset; the
+// master may have accepted more writes after that. The loss is unknown if the promoted instance did
+// not branch off the old master's replication history, or branched off after that offset. The
+// comparison is implemented here because it is part of the state machine, and must not change.
 func (f *Failover) LossBound(promoted Instance) Loss {
 	left := promoted.SecondOffset - 1
 	id := f.OldReplID
@@ -40,8 +44,9 @@ func (f *Failover) LossBound(promoted Instance) Loss {
 	return Loss{Kind: LossLowerBound, Bytes: f.OldOffset - left}
 }
 
-// lossAtEnd returns the loss of a failover that ends, where whoever ends it reports none: what was kept of it, and of a master that was
-// switched never nothing at all.
+// lossAtEnd returns the loss to store when a failover ends. It prefers the reported loss, and falls
+// back to the loss recorded earlier. From [lossAtSwitchLevel] on, a failover that has switched gets
+// at least LossUnknown, never an unspecified loss.
 func (d *draft) lossAtEnd(f *Failover, reported Loss) Loss {
 	switch {
 	case d.s.level < 3 || !f.Switched || reported.isValid():
@@ -52,7 +57,8 @@ func (d *draft) lossAtEnd(f *Failover, reported Loss) Loss {
 	return Loss{Kind: LossUnknown}
 }
 
-// isValid reports whether it says anything.
+// isValid reports whether the loss has a specified kind and a byte count that fits that kind.
+// LossUnknown is a valid kind.
 func (l Loss) isValid() bool {
 	switch l.Kind {
 	case LossExact, LossLowerBound:
@@ -64,9 +70,12 @@ func (l Loss) isValid() bool {
 	return false
 }
 
-// isLossImprovedBy reports whether a loss that was reported after the end says more than the one that stands. What is known to the byte always
-// does. A bound, or that it is unknown, takes back the nothing of an old master that gave way and then came back as a master; not
-// once it was seen to follow: what it took as a master later is no loss of that failover.
+// isLossImprovedBy reports whether a loss that was reported after the failover ended should replace
+// the recorded one. An exact loss always does, and so does any report if no loss is recorded.
+//
+// A lower bound or an unknown loss otherwise replaces only the zero loss of a handover, for the
+// case that the old master came back as a master. It does not once the old master has been
+// repointed, because writes that it accepted as a master after that were not lost by this failover.
 func (f *Failover) isLossImprovedBy(reported Loss) bool {
 	if reported.Kind == LossExact || !f.Loss.isValid() {
 		return true

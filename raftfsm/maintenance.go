@@ -2,8 +2,8 @@ package raftfsm
 
 import raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 
-// setMaintenance begins, changes or ends the maintenance of an instance. Its verdicts are void while it lasts: nobody reports it,
-// and what was reported before says nothing about what is meant.
+// setMaintenance begins, changes or ends the maintenance of a replica. Nodes do not report an
+// instance in maintenance, so the existing votes against it are withdrawn as meaningless.
 func (d *draft) setMaintenance(c *raftlogv1.Maintain) applyStatus {
 	a := AddrOf(c.GetInstance())
 	m, ok := d.s.Owner(a)
@@ -41,6 +41,8 @@ func (d *draft) setMaintenance(c *raftlogv1.Maintain) applyStatus {
 	return accept()
 }
 
+// endMaintenance ends the maintenance of an instance. If until is not 0, the command is refused
+// unless the current maintenance ends at that time.
 func (d *draft) endMaintenance(m *Master, in Instance, until int64) applyStatus {
 	switch was := in.Maintenance; {
 	case until != 0 && (was == nil || was.UntilMs != until):
@@ -52,14 +54,15 @@ func (d *draft) endMaintenance(m *Master, in Instance, until int64) applyStatus 
 	return accept()
 }
 
-// clearMaintenance ends the maintenance of an instance. It is over too once the instance is the master: nobody may be left alone there.
+// clearMaintenance takes an instance out of maintenance, resets its TakenAtMs, and emits the event.
+// It is also called on promotion, because the master must never be in maintenance.
 func (d *draft) clearMaintenance(m *Master, in Instance) {
 	in.Maintenance, in.TakenAtMs = nil, [2]int64{}
 	d.putInstance(m, in)
 	d.emitOn(m, EventMaintenanceEnd, in.Addr, Event{})
 }
 
-// InMaintenance reports whether an instance is left alone.
+// InMaintenance reports whether the instance at a is in maintenance mode.
 func (m *Master) InMaintenance(a Addr) bool {
 	in, ok := m.Instance(a)
 	return ok && in.Maintenance != nil

@@ -8,13 +8,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
-// zeroWidthJoiner makes one emoji of several. A name may have it from feature level 10 on.
+// zeroWidthJoiner combines several emoji into one. Master names may contain it from
+// [emojiNamesLevel] on.
 const zeroWidthJoiner = '\u200d'
 
-// strayJoiner finds a joiner that no symbol follows: two names would look the same.
+// strayJoiner matches a zero-width joiner that is not followed by a symbol. It would let two
+// different names look the same.
 var strayJoiner = regexp.MustCompile(`\x{200d}([^\pS]|[[:ascii:]]|$)`)
 
-// CheckNewName says why a master cannot be put under watch as name. It is stricter than [CheckName], which holds for entries that are in the log already.
+// CheckNewName returns an error if a new master cannot have this name. It is stricter than
+// [CheckName], which must keep accepting the entries that are already in the log.
 func CheckNewName(name string) error {
 	if strings.ContainsFunc(name, text.SetsDirection) || strayJoiner.MatchString(name) {
 		return fmt.Errorf("master name %q: control characters are not allowed", name)

@@ -15,78 +15,92 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// Options are the settings of one master, named as in sentinel.conf. A value is immutable once it is in a state.
+// Options holds the settings of one master, named as in sentinel.conf. The value must not be
+// modified once it is part of a state.
 type Options struct {
-	// Quorum is how many voters must hold the master down; at least 1.
+	// Quorum is how many voters must consider the master down. It is at least 1.
 	Quorum int
-	// DownAfter is how long an instance may give no acceptable reply.
+	// DownAfter is how long an instance may go without a valid reply before it is considered down.
 	DownAfter time.Duration
-	// FailoverTimeout bounds one attempt of a failover.
+	// FailoverTimeout limits one failover attempt.
 	FailoverTimeout time.Duration
 	// ParallelSyncs is how many replicas are repointed at a time after a failover.
 	ParallelSyncs int
-	// AuthUser and AuthPass are presented to every instance of the group.
+	// AuthUser and AuthPass are the credentials for every instance of the group.
 	AuthUser string
 	AuthPass Secret
-	// FormerAuthUser and FormerAuthPass are tried where the new login is rejected. Without a user it is AuthUser, and "default" is Redis's own.
+	// FormerAuthUser and FormerAuthPass are tried if an instance rejects the current credentials.
+	// An empty FormerAuthUser means AuthUser, and "default" means Redis's default user.
 	FormerAuthUser string
 	FormerAuthPass Secret
 	// NotificationScript and ClientReconfigScript are paths on the nodes.
 	NotificationScript   string
 	ClientReconfigScript string
-	// MasterRebootDownAfter is how long a restarted master may take to answer; 0 = no limit of its own.
+	// MasterRebootDownAfter is how long a restarted master may take to respond. 0 means no separate
+	// limit.
 	MasterRebootDownAfter time.Duration
-	// RenameCommand maps a command's usual name, in lower case, to what the instances call it.
+	// RenameCommand maps a command's standard name, in lower case, to its name on the instances.
 	RenameCommand map[string]string
-	// FailoverCooldown is the least time between automatic failovers, once two have followed each other and until twice that
-	// time lay between two; 0 = none.
+	// FailoverCooldown is the minimum time between automatic failovers. It applies if the last two
+	// were less than twice this time apart. 0 disables it.
 	FailoverCooldown time.Duration
-	// CrashAfter is how long the master's port may refuse connections, as far as its replicas agree; 0 = DownAfter counts.
+	// CrashAfter is how long the master's port may refuse connections before the master is
+	// considered down, provided that its replicas confirm the crash. If it is 0, only DownAfter
+	// applies.
 	CrashAfter time.Duration
-	// Fence has a master that is cut off from its replicas stop to acknowledge writes.
+	// Fence makes a master that is partitioned from its replicas reject writes.
 	Fence bool
-	// MaxFailoverLoss is how much a replica may lack to be promoted without an order, by how long before the master's last answer the first write came that
-	// it lacks; 0 for no bound.
+	// MaxFailoverLoss is the maximum lag of a replica that is promoted automatically. The lag is
+	// the time between the first write that the replica missed and the master's last response. 0
+	// means no limit.
 	MaxFailoverLoss time.Duration
-	// KeepLostWrites has the writes kept that only the old master of a failover has.
+	// KeepLostWrites saves the old master's unreplicated writes after a failover.
 	KeepLostWrites bool
-	// RestartGuard has a master replaced that comes back from a restart without its data.
+	// RestartGuard replaces a master that restarts without its data.
 	RestartGuard bool
-	// Quarantine keeps an instance with significant data that the master never had from being resynced.
+	// Quarantine keeps an instance with significant data that the master never had from being
+	// resynced.
 	Quarantine bool
-	// TLS dials the instances by TLS: "yes", "no", or "" for the node's tls-replication.
+	// TLS selects whether to connect to the instances over TLS: "yes", "no", or "" to use the
+	// node's tls-replication setting.
 	TLS string
 }
 
-// Option is a row of the option table, which describes the per-master options. Files, flags, gRPC, the Sentinel protocol and the documents follow from it.
+// Option is a row of the option table, which describes the per-master options. Configuration files,
+// flags, gRPC, the Sentinel protocol and the documentation are all derived from the table.
 type Option struct {
 	Name string
-	// Field has the option in the API's MasterOptions.
+	// Field is the name of the option's field in the API's MasterOptions.
 	Field string
-	// Default is the value of a master that was given none; "" for none.
+	// Default is the value if the option is not set. It is empty if there is no default.
 	Default string
-	// Level is the feature level that the option needs; 0 for any.
+	// Level is the feature level that the option needs, or 0 if every level supports it.
 	Level uint32
-	// Detection options change how verdicts are formed; setting one begins a new generation.
+	// Detection is set if the option affects failure detection. Changing it begins a new
+	// generation.
 	Detection bool
-	// Secret options go in and never come out.
+	// Secret is set if the value can be written but is never shown.
 	Secret bool
-	// Repeated options may be given more than once, each time adding to the last.
+	// Repeated is set if the option can be given more than once, and the values accumulate.
 	Repeated bool
-	// Note: the cluster keeps it for itself, and nobody sets it.
+	// Note is set if the cluster maintains the option itself, and users do not set it.
 	Note bool
-	// Help says what the option does, and Example is a value of one without a default, for the manual.
+	// Help describes the option for the manual. Example is a sample value for an option without a
+	// default.
 	Help, Example string
 
-	// At returns a pointer to the option's value, whose type says what that may be.
+	// At returns a pointer to the option's field in an Options. The pointer's type determines how
+	// values are parsed.
 	At func(*Options) any
 
-	// minValue is the least number; off allows 0 besides, which turns the option off.
+	// minValue is the minimum of a numeric option. If zeroDisables is set, 0 is also allowed and
+	// turns the option off.
 	minValue     int64
 	zeroDisables bool
-	// allowed are what a switch or a text may be, a switch's value for no first.
+	// allowed lists the valid values of a boolean or enumerated option. For a boolean, the value
+	// for false comes first.
 	allowed []string
-	// expected says what a text may be, for error messages.
+	// expected describes the valid values of a text option, for error messages.
 	expected string
 }
 
@@ -102,7 +116,7 @@ var (
 	onOff = []string{"off", "on"}
 )
 
-// optionTable is in the order of snapshots and lists.
+// optionTable lists the options in the order in which snapshots and listings have them.
 var optionTable = []Option{
 	{
 		Name: "quorum", Field: "quorum", minValue: 1, At: func(o *Options) any { return &o.Quorum },
@@ -204,10 +218,11 @@ var defaultOptions = func() (o Options) {
 	return o
 }()
 
-// DefaultOptions are Redis Sentinel's but for the cooldown; the quorum has no default.
+// DefaultOptions returns the default options. They match Redis Sentinel's, except for the cooldown.
+// The quorum has no default.
 func DefaultOptions() Options { return defaultOptions }
 
-// Want says what a value may be.
+// Want describes the valid values of the option, for help and error messages.
 func (opt Option) Want() string {
 	what := "milliseconds"
 	switch opt.At(&Options{}).(type) {
@@ -226,7 +241,7 @@ func (opt Option) Want() string {
 	return what
 }
 
-// Switch returns the value for yes or no of an option that is one of the two.
+// Switch returns how a boolean option spells the given value, such as "yes" or "off".
 func (opt Option) Switch(on bool) string {
 	if on {
 		return opt.allowed[1]
@@ -234,7 +249,8 @@ func (opt Option) Switch(on bool) string {
 	return opt.allowed[0]
 }
 
-// Values returns those that the option has in o: one, but for a repeated option.
+// Values returns the option's values in o as text. There is exactly one, unless the option is
+// repeated.
 func (opt Option) Values(o *Options) []string {
 	switch v := opt.At(o).(type) {
 	case *int:
@@ -255,6 +271,7 @@ func (opt Option) Values(o *Options) []string {
 	return out
 }
 
+// set parses v and stores it in the option's field of o. After an error, o must be discarded.
 func (opt Option) set(o *Options, v string) error {
 	if opt.allowed != nil && !slices.Contains(opt.allowed, v) {
 		return errOption
@@ -291,7 +308,7 @@ func (opt Option) parseNumber(v string) (int64, error) {
 	return n, nil
 }
 
-// maxValueBytes bounds the value of an option, in bytes.
+// maxValueBytes limits the length of an option's value.
 const maxValueBytes = 4096
 
 var errOption = fmt.Errorf("bad value")
@@ -299,7 +316,8 @@ var errOption = fmt.Errorf("bad value")
 // OptionTable lists the per-master options in a fixed order.
 func OptionTable() []Option { return slices.Clone(optionTable) }
 
-// LookupOption finds an option by its name, in any case. Valkey's spelling of the reboot option is known too.
+// LookupOption finds an option by name, ignoring case. It also accepts Valkey's name for the reboot
+// option.
 func LookupOption(name string) (Option, bool) {
 	name = strings.ToLower(name)
 	if name == "primary-reboot-down-after-period" {
@@ -313,7 +331,8 @@ func LookupOption(name string) (Option, bool) {
 	return Option{}, false
 }
 
-// With is o with values set in order; o itself is not changed. All values are good or none is taken.
+// With returns a copy of o with the values applied in order. If any value is invalid, it returns
+// only an error.
 func (o Options) With(values []*raftlogv1.OptionValue) (Options, error) {
 	o.RenameCommand = maps.Clone(o.RenameCommand)
 	for _, v := range values {
@@ -328,7 +347,8 @@ func (o Options) With(values []*raftlogv1.OptionValue) (Options, error) {
 		if i := strings.IndexFunc(value, isControl); i >= 0 {
 			return Options{}, fmt.Errorf("option %s: control characters are not allowed", opt.Name)
 		}
-		if !opt.Secret && !utf8.ValidString(value) { // it stands in events
+		// Values that are not secret appear in events, which must be UTF-8.
+		if !opt.Secret && !utf8.ValidString(value) {
 			return Options{}, fmt.Errorf("option %s: %q is not UTF-8", opt.Name, value)
 		}
 		if err := opt.set(&o, value); err != nil {
@@ -345,12 +365,13 @@ func (o Options) With(values []*raftlogv1.OptionValue) (Options, error) {
 	return o, nil
 }
 
-// Set is o with one option set; see [Options.With].
+// Set returns a copy of o with one option set. See [Options.With].
 func (o Options) Set(name, value string) (Options, error) {
 	return o.With([]*raftlogv1.OptionValue{OptionValue(name, value)})
 }
 
-// OptionValue returns the value of an option for the log. A password may be any bytes, and text in the log is UTF-8.
+// OptionValue returns an option's value as the log stores it. Text in the log must be UTF-8, so any
+// other value, such as a binary password, is stored as raw bytes.
 func OptionValue(name, value string) *raftlogv1.OptionValue {
 	if !utf8.ValidString(value) {
 		return &raftlogv1.OptionValue{Name: name, Raw: []byte(value)}
@@ -366,12 +387,15 @@ func TextOf(v *raftlogv1.OptionValue) string {
 	return v.GetValue()
 }
 
-// Values returns the option values that recreate o, in table order, secrets included: for the log and for snapshots.
+// Values returns the option values that recreate o, in table order. They include secrets, and are
+// meant for the log and for snapshots.
 func (o Options) Values() []*raftlogv1.OptionValue {
 	var out []*raftlogv1.OptionValue
 	for _, opt := range optionTable {
 		for _, v := range opt.Values(&o) {
-			if v != "" && (opt.Level == 0 || v != opt.Default) { // an option that came later is in no snapshot at its default, as before
+			// An option from a later level is omitted at its default, so that snapshots stay the
+			// same as before the option existed.
+			if v != "" && (opt.Level == 0 || v != opt.Default) {
 				out = append(out, OptionValue(opt.Name, v))
 			}
 		}
@@ -386,7 +410,8 @@ func (o Options) Equal(p Options) bool {
 	})
 }
 
-// withFormerCredentials remembers the login that a new one replaces; keep has it remember the one before that.
+// withFormerCredentials returns o with the credentials of was as its former credentials, if the
+// credentials have changed. If keep is set, the existing former credentials are kept instead.
 func (o Options) withFormerCredentials(was Options, keep bool) Options {
 	if o.AuthUser == was.AuthUser && o.AuthPass == was.AuthPass {
 		return o
@@ -397,9 +422,10 @@ func (o Options) withFormerCredentials(was Options, keep bool) Options {
 	return o
 }
 
-// defaultUser is who logs in at Redis without a name.
+// defaultUser is the Redis user for authentication without a user name.
 const defaultUser = "default"
 
+// sameDetection reports whether o and p agree on all options that affect failure detection.
 func (o Options) sameDetection(p Options) bool {
 	for _, opt := range optionTable {
 		if opt.Detection && !slices.Equal(opt.Values(&o), opt.Values(&p)) {
@@ -417,6 +443,8 @@ func optionNames() string {
 	return strings.Join(names, ", ")
 }
 
+// setRename applies a rename-command value of the form "COMMAND NEWNAME". Renaming a command to
+// itself removes the entry.
 func setRename(o *Options, v string) error {
 	words := strings.Fields(v)
 	if len(words) != 2 {

@@ -23,8 +23,8 @@ func (s *State) PreconditionFor(c *raftlogv1.Command, master string, revision ui
 	return p
 }
 
-// valueReplacedBy returns the current value of the record that a command replaces as a whole, or "" if
-// the record does not exist. ok is false for other commands. The value is stored in the log, so
+// valueReplacedBy returns the current value of the record that a command replaces as a whole, or ""
+// if the record does not exist. ok is false for other commands. The value is stored in the log, so
 // its encoding must not change.
 func (s *State) valueReplacedBy(c *raftlogv1.Command) (value string, ok bool) {
 	var p *Pause

@@ -10,27 +10,27 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// Whom a proxy leads to, as files and commands spell it.
+// These are the targets of a proxy, as configuration files and commands spell them.
 const (
 	ProxyMaster           = "master"
 	ProxyReplicas         = "replicas"
 	ProxyReplicasOrMaster = "replicas master"
 )
 
-// Proxy is a port that leads to the master of a name, or to its replicas.
+// Proxy is a port that routes connections to the named master or to its replicas.
 type Proxy struct {
 	Name string
-	// Host is an address to listen on; "" for those that a node listens on.
+	// Host is the address to listen on. If it is empty, the node's own listen addresses are used.
 	Host string
 	Port int
 	// To is ProxyMaster, ProxyReplicas or ProxyReplicasOrMaster.
 	To string
 }
 
-// maxProxies bounds how many ports the cluster has every node open.
+// maxProxies limits how many proxy ports the cluster makes every node open.
 const maxProxies = 10_000
 
-// At is HOST:PORT, or the port alone.
+// At returns HOST:PORT, or only the port if Host is empty.
 func (p Proxy) At() string {
 	if p.Host == "" {
 		return strconv.Itoa(p.Port)
@@ -38,17 +38,18 @@ func (p Proxy) At() string {
 	return net.JoinHostPort(p.Host, strconv.Itoa(p.Port))
 }
 
-// String returns the proxy as a line of a file has it.
+// String returns the proxy in the syntax of the configuration file.
 func (p Proxy) String() string { return p.Name + " " + p.At() + " " + p.To }
 
-// Overlaps reports whether two proxies cannot both have their ports.
+// Overlaps reports whether two proxies need the same port on the same address.
 func (p Proxy) Overlaps(other Proxy) bool {
 	return p.Port == other.Port && (p.Host == other.Host || p.Host == "" || other.Host == "")
 }
 
-// Proxies returns those of every node, in the order of their ports. The slice is the state's own.
+// Proxies returns the cluster-wide proxies, sorted by port. The caller must not modify the slice.
 func (s *State) Proxies() []Proxy { return s.proxies }
 
+// setProxy adds a cluster-wide proxy, or removes it if the command has no target.
 func (d *draft) setProxy(c *raftlogv1.SetProxy) applyStatus {
 	p := proxyOf(c)
 	if p.To == "" {
@@ -77,7 +78,8 @@ func (d *draft) setProxy(c *raftlogv1.SetProxy) applyStatus {
 	return accept()
 }
 
-// closeProxy closes the port of a proxy, if it leads to that name: another one may have taken the port since its caller looked.
+// closeProxy removes the proxy at p's host and port, but only if it routes to the same master name.
+// Another proxy may have taken the port since the proposer read the state.
 func (d *draft) closeProxy(p Proxy) applyStatus {
 	i, known := slices.BinarySearchFunc(d.s.proxies, p, compareProxies)
 	if !known || d.s.proxies[i].Name != p.Name {

@@ -18,10 +18,11 @@ var Nowhere = Addr{Host: "127.0.0.1", Port: 1}
 // Quarantine is the evidence that an instance has significant data that the master never had.
 type Quarantine struct {
 	Cause QuarantineCause
-	// Keys are the keys of the instance. MasterKeys are those that they were compared with, which is
-	// usually the number that the master had when it was promoted or restarted.
+	// Keys are the keys of the instance. MasterKeys are those that they were compared with, which
+	// is usually the number that the master had when it was promoted or restarted.
 	Keys, MasterKeys int64
-	// Dropped is the period of writes that the failover dropped, if that is the cause and it is known.
+	// Dropped is the period of writes that the failover dropped, if that is the cause and it is
+	// known.
 	Dropped time.Duration
 	// SinceMs is when the quarantine began, in Unix milliseconds on the leader's clock.
 	SinceMs int64
@@ -165,6 +166,7 @@ func (d *draft) endQuarantines(m *Master) {
 	}
 }
 
+// clearQuarantine ends the quarantine of an instance, gives it the waiver, and emits the event.
 func (d *draft) clearQuarantine(m *Master, in Instance, waiver Waiver, detail string) {
 	in.Quarantine, in.Waiver = nil, waiver
 	d.putInstance(m, in)

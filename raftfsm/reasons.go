@@ -7,24 +7,29 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// TypedReasonsLevel is the feature level from which the state has typed fields for the facts that earlier levels recorded only in
-// sentences. The methods in this file read the field, and fall back to the frozen sentence for records of earlier levels.
+// TypedReasonsLevel is the feature level from which the state has typed fields for the facts that
+// earlier levels recorded only in sentences. The methods in this file read the field, and fall back
+// to the frozen sentence for records of earlier levels.
 const TypedReasonsLevel = 12
 
-// FoundNoData reports whether the failover selected an empty candidate because no instance was known to have data.
+// FoundNoData reports whether the failover selected an empty candidate because no instance was
+// known to have data.
 func (f *Failover) FoundNoData() bool { return f.NoData || frozen.IsNoDataReason(f.Reason) }
 
-// OriginalReason returns the reason of the first failover in the chain of replacements that ends with f.
+// OriginalReason returns the reason of the first failover in the chain of replacements that ends
+// with f.
 func (f *Failover) OriginalReason() string {
 	return cmp.Or(f.FirstReason, frozen.FirstReason(f.Reason))
 }
 
-// HeldForEmptyMaster reports whether the group is held because its master is empty and another instance has data.
+// HeldForEmptyMaster reports whether the group is held because its master is empty and another
+// instance has data.
 func (m *Master) HeldForEmptyMaster() bool {
 	return m.Hold != nil && (m.Hold.EmptyMaster || frozen.IsEmptyMasterReason(m.Hold.Reason))
 }
 
-// ReportsOwnRole reports whether the instance of a role change event now reports the role that it has in its group.
+// ReportsOwnRole reports whether the instance of a role change event now reports the role that it
+// has in its group.
 func (e Event) ReportsOwnRole() bool {
 	if e.ReportedRole != RoleUnknown {
 		return e.ReportedRole == e.Role
@@ -32,8 +37,8 @@ func (e Event) ReportsOwnRole() bool {
 	return e.Detail == frozen.RoleChange(RoleWord(e.Role))
 }
 
-// textForLevel selects a text for Apply to write into the state. Nodes of older releases write the frozen text, so the current one can
-// be used only after the feature level has risen.
+// textForLevel selects a text for Apply to write into the state. Nodes of older releases write the
+// frozen text, so the current one can be used only after the feature level has risen.
 func (d *draft) textForLevel(frozenText, current string) string {
 	if d.s.level < TypedReasonsLevel {
 		return frozenText

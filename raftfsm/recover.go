@@ -7,13 +7,16 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// maxFormerClusters bounds how many lost clusters a cluster remembers.
+// maxFormerClusters limits how many IDs of lost clusters the state remembers.
 const maxFormerClusters = 16
 
-// Recover gives the state at index of a new cluster that goes on from what one member of a lost one knew. Only the given
-// servers are members; epochs go on above whatever the others may have given; verdicts and open failovers, which nobody can
-// stand by any more, are over; and each group is compared with its instances before anything is done about them. What the
-// others knew and this member did not is lost.
+// Recover returns the state, at the given index, of a new cluster that continues from the state of
+// one member of a lost cluster. Anything that only the other members knew is lost.
+//
+// The given servers are the only members. The epoch jumps above any epoch that the other members
+// may have assigned. Votes are discarded and open failovers are closed, because their nodes are
+// gone. Each group is marked as Restored, so that it is compared with its instances before they are
+// reconfigured.
 func Recover(old *State, index uint64, clusterID string, servers []Server, atMs int64) *State {
 	d := newDraft(old, index, &raftlogv1.Header{ProposedAtMs: atMs})
 	lost := d.s.cluster
@@ -22,7 +25,7 @@ func Recover(old *State, index uint64, clusterID string, servers []Server, atMs 
 	d.s.formerClusterIDs = d.s.formerClusterIDs[max(0, len(d.s.formerClusterIDs)-maxFormerClusters):]
 	d.s.servers = slices.Clone(servers)
 	d.dropNonMembers(servers)
-	// Nobody is left who knows less, and what is new in this state no older build understands.
+	// No older node is left, and no older build would understand the recovered state.
 	d.s.level = max(d.s.level, Level)
 	d.s.rebuildArchive()
 	d.s.epoch = leapEpoch(d.s.epoch)

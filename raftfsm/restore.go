@@ -10,12 +10,14 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// epochLeap is by how much the epochs go on above the highest that is known, where later ones may have been given that are not
-// known any more: since a backup was taken, or by the majority that was lost.
+// epochLeap is how far the epoch jumps after a restore or a recovery. It skips the unknown epochs
+// that may have been assigned since the backup was taken, or by the lost majority.
 const epochLeap = 1_000_000
 
-// restore takes the state back to a backup. The log goes on, so that every node comes to it alike; clients see another era.
-// Each group comes up paused, and is compared with its instances before anything is done about them.
+// restore replaces the masters and settings with those of a backup. It is an ordinary log entry, so
+// every node reaches the same state, but clients see a new public cluster ID. Each group starts
+// paused, and is compared with its instances before they are reconfigured. Repeating the command
+// has no effect.
 func (d *draft) restore(c *raftlogv1.Restore) applyStatus {
 	if c.GetEra() != "" && c.GetEra() == d.s.cluster.PublicID {
 		return accept()
@@ -61,7 +63,7 @@ func (d *draft) restore(c *raftlogv1.Restore) applyStatus {
 		d.announceRestored(m, was)
 	}
 	count := text.Count(len(masters), "master")
-	if d.s.level < 11 { // events are part of the state
+	if d.s.level < 11 { // Events are part of the state, so earlier levels keep their wording.
 		count = fmt.Sprint(len(masters), " masters")
 	}
 	d.emit(Event{Kind: EventRestored, Epoch: d.s.epoch, Detail: fmt.Sprintf("%s from a backup of cluster %s taken at revision %d on %s",
@@ -69,13 +71,14 @@ func (d *draft) restore(c *raftlogv1.Restore) applyStatus {
 	return accept()
 }
 
-// formatTime is a time as people read it.
+// formatTime formats Unix milliseconds as an RFC 3339 time in UTC.
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
 
-// leapEpoch is an epoch above all earlier ones, known or not.
+// leapEpoch returns an epoch far enough above the known epochs to also exceed those that were lost.
 func leapEpoch(known ...uint64) uint64 { return slices.Max(known) + epochLeap }
 
-// checkRestore refuses a backup that is not for this cluster, or not now.
+// checkRestore refuses a backup that does not fit this cluster, or that cannot be restored in the
+// cluster's current state.
 func (d *draft) checkRestore(c *raftlogv1.Restore) applyStatus {
 	switch n := d.s.MasterCount(); {
 	case c.GetEra() == "" || len(c.GetEra()) > 64 || c.GetEra() == d.s.cluster.ID:
@@ -91,7 +94,8 @@ func (d *draft) checkRestore(c *raftlogv1.Restore) applyStatus {
 		return refuse(NotEmpty, "the cluster already has %s: restore into an empty cluster, or use restore --replace to replace the existing masters", text.Count(n, "master"))
 	}
 	for m := range d.s.Masters() {
-		// Between the demotion and the switch of a switchover the group has no master, and only its failover knows whom to make one.
+		// Between the demotion and the switch of a switchover, the group has no master, and only
+		// the failover record says which instance to promote.
 		if f := m.Failover; f != nil && f.Kind == KindPlanned && !f.Switched {
 			return refuse(InProgress, "a switchover of master %s is in progress: wait for it to finish", m.Name)
 		}
@@ -99,7 +103,8 @@ func (d *draft) checkRestore(c *raftlogv1.Restore) applyStatus {
 	return accept()
 }
 
-// mastersFromBackup returns the masters of a backup, or refuses it.
+// mastersFromBackup decodes and validates the masters of a backup, and refuses the command if any
+// is invalid.
 func (d *draft) mastersFromBackup(c *raftlogv1.Restore) ([]*Master, applyStatus) {
 	records, err := unpackMasters(c.GetMasters())
 	if err != nil {
@@ -123,7 +128,8 @@ func (d *draft) mastersFromBackup(c *raftlogv1.Restore) ([]*Master, applyStatus)
 	return masters, accept()
 }
 
-// claimAddresses notes that the addresses of m are its own. It fails where one is of another master.
+// claimAddresses records m as the owner of its instances' addresses. It returns an error if another
+// master already owns one of them.
 func claimAddresses(owners map[Addr]string, m *Master) error {
 	for _, in := range m.Instances {
 		if other, taken := owners[in.Addr]; taken {
@@ -134,7 +140,9 @@ func claimAddresses(owners map[Addr]string, m *Master) error {
 	return nil
 }
 
-// masterFromBackup returns a master of a backup. It is paused, and has no verdicts, votes or open failover.
+// masterFromBackup converts a record of a backup to a master that is paused and has no votes,
+// conflicts or open failover. Log indexes in the record are replaced by the index of the current
+// entry.
 func (d *draft) masterFromBackup(r *raftlogv1.MasterRecord, c *raftlogv1.Restore) (*Master, error) {
 	if err := checkMasterRecord(r); err != nil {
 		return nil, err
@@ -178,7 +186,8 @@ func (d *draft) masterFromBackup(r *raftlogv1.MasterRecord, c *raftlogv1.Restore
 	return m, nil
 }
 
-// closeUnfinished returns the record of a failover that was open when the backup was taken. Nobody carries it on.
+// closeUnfinished returns a closed copy of a failover that was open when the backup was taken. No
+// leader continues such a failover.
 func (d *draft) closeUnfinished(open *Failover) *Failover {
 	f := *open
 	f.Outcome, f.EndReason = OutcomeAborted, d.textForLevel(frozen.RestoredMidway, "a backup taken during the failover was restored")
@@ -189,7 +198,7 @@ func (d *draft) closeUnfinished(open *Failover) *Failover {
 	return &f
 }
 
-// checkMasterRecord says why a record cannot be that of a master.
+// checkMasterRecord returns an error if a record from a backup does not describe a valid master.
 func checkMasterRecord(r *raftlogv1.MasterRecord) error {
 	if err := CheckName(r.GetName()); err != nil {
 		return err
@@ -226,7 +235,7 @@ func checkMasterRecord(r *raftlogv1.MasterRecord) error {
 	return nil
 }
 
-// addTombstones notes names as removed by hand, where they are not yet.
+// addTombstones adds a tombstone for each valid name that does not have one yet.
 func (d *draft) addTombstones(names []string) {
 	for _, name := range names {
 		if _, known := d.s.Tombstone(name); !known && CheckName(name) == nil {
@@ -235,8 +244,9 @@ func (d *draft) addTombstones(names []string) {
 	}
 }
 
-// announceRestored tells clients what became of a master that a backup replaced: that it is not watched any more, or, by a switch, that it has
-// another address.
+// announceRestored handles a master that existed before a restore. If the backup has the master at
+// another address, it emits a switch. If the backup does not have the master, it adds a tombstone
+// and emits -monitor.
 func (d *draft) announceRestored(old *Master, was Settings) {
 	if m, still := d.edited[old.Name]; still {
 		from, _ := old.Instance(old.Address)

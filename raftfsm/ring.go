@@ -8,12 +8,13 @@ const RingSize = 4096
 // eventRing keeps the newest RingSize events, ordered by cursor.
 type eventRing struct {
 	events chunks[*Event]
-	// dropped is the cursor of the newest event that fell out; zero while none did.
+	// dropped is the cursor of the newest event that was dropped, or zero if none was.
 	dropped Cursor
 }
 
-// with returns the ring with events added, which are newer than all in it and in order. Each is kept by itself: the slice, which may have room for many more,
-// would stay for as long as its last event does.
+// with returns the ring with events appended. They must be in order, and newer than all events in
+// the ring. Each event is copied, because a pointer into the slice would keep its whole array,
+// which may be much larger, in memory.
 func (r eventRing) with(events []Event) eventRing {
 	added := make([]*Event, len(events))
 	for i, e := range events {
@@ -38,8 +39,9 @@ func (r eventRing) since(c Cursor) iter.Seq[Event] {
 	}
 }
 
-// EventsSince returns the events after the cursor, in order. ok is false where some of them have already fallen out of the
-// ring ("compacted"); the sequence then starts with the oldest one left.
+// EventsSince returns the events after the cursor, in order. ok is false if some of them have
+// already been dropped from the ring ("compacted"). The sequence then starts with the oldest
+// remaining event.
 func (s *State) EventsSince(c Cursor) (events iter.Seq[Event], ok bool) {
 	return s.events.since(c), c.Compare(s.events.dropped) >= 0
 }

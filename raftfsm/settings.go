@@ -10,22 +10,25 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// Settings are those of the whole cluster, named as in sentinel.conf.
+// Settings holds the cluster-wide settings, named as in sentinel.conf.
 type Settings struct {
-	// ResolveHostnames: masters may be named by host names where the Sentinel protocol is spoken.
+	// ResolveHostnames allows host names as master addresses in the Sentinel protocol.
 	ResolveHostnames bool
-	// AnnounceHostnames: clients are given host names as they were given, not the IP addresses that those have.
+	// AnnounceHostnames gives clients the configured host names instead of their IP addresses.
 	AnnounceHostnames bool
-	// BrakePercent is the share of all masters that may be down at once, and at least 10 of them, before a node doubts itself
-	// where it reaches no instance beside theirs; 0 = off.
+	// BrakePercent is the threshold of the failover brake. If more than this percentage of all
+	// masters, and at least 10, are unresponsive, and a node reaches no other instance, the node
+	// assumes that it is partitioned and withholds its down votes. 0 disables the brake.
 	BrakePercent int
-	// RemoveDeadAfter is for how many seconds a member must be unheard of to be removed, 60 or more; 0 = it stays.
+	// RemoveDeadAfter is how many seconds a member must be unreachable before it is removed. It is
+	// at least 60, or 0 to never remove a member.
 	RemoveDeadAfter int
 }
 
-// settingNames are the settings in name order. The value of each is yes or no, or a number.
+// settingNames lists the settings in name order. Each value is yes, no or a number.
 var settingNames = [...]string{"announce-hostnames", "failover-brake", "remove-dead-nodes-after", "resolve-hostnames"}
 
+// These are the indexes of the settings in settingNames and settingValues.
 const (
 	announceHostnames = iota
 	failoverBrake
@@ -33,8 +36,9 @@ const (
 	resolveHostnames
 )
 
-// numericSettings are the settings that are whole numbers: their values before one is given, and what is allowed besides 0, which turns each off. A member
-// is removed after longer than a restart takes.
+// numericSettings describes the settings that are whole numbers: the default, and the valid range
+// besides 0, which turns a setting off. The minimum of remove-dead-nodes-after is longer than a
+// restart takes.
 var numericSettings = map[string]struct {
 	before      string
 	least, most int
@@ -44,10 +48,11 @@ var numericSettings = map[string]struct {
 	settingNames[removeDeadNodesAfter]: {"0", 60, 365 * 24 * 60 * 60, "a whole number of seconds, 60 to 31536000; 0 = off"},
 }
 
-// SettingWant says what a setting may be.
+// SettingWant describes the valid values of a setting, for error messages.
 func SettingWant(name string) string { return cmp.Or(numericSettings[name].want, "yes or no") }
 
-// SettingValue is a setting's value as the state has it, and whether it is allowed.
+// SettingValue returns a setting's value in the normal form that the state stores, and whether the
+// value is allowed.
 func SettingValue(name, value string) (normal string, allowed bool) {
 	number, is := numericSettings[name]
 	if !is {
@@ -58,14 +63,15 @@ func SettingValue(name, value string) (normal string, allowed bool) {
 	return strconv.Itoa(n), err == nil && (n == 0 || n >= number.least && n <= number.most)
 }
 
-// settingValues are the values given, in the order of their names; "" for never.
+// settingValues holds the configured values in the order of settingNames. An empty value was never
+// set.
 type settingValues [len(settingNames)]string
 
-// Settings returns the present ones; what was never given a value is at its default.
+// Settings returns the current settings, with defaults for those that were never set.
 func (s *State) Settings() Settings {
 	number := func(i int) int {
 		value, _ := s.Setting(settingNames[i])
-		n, _ := strconv.Atoi(value) // it was checked when it was set
+		n, _ := strconv.Atoi(value) // The value was validated when it was set.
 		return n
 	}
 	return Settings{
@@ -76,7 +82,8 @@ func (s *State) Settings() Settings {
 	}
 }
 
-// Setting returns the value of a setting, by its name in lower case, and whether it was ever given one.
+// Setting returns the value of a setting, and whether it was set explicitly. name must be in lower
+// case.
 func (s *State) Setting(name string) (value string, given bool) {
 	i := slices.Index(settingNames[:], name)
 	switch number, is := numericSettings[name]; {
@@ -88,7 +95,8 @@ func (s *State) Setting(name string) (value string, given bool) {
 	return "no", false
 }
 
-// with is t with values set in order; all are good or none is taken. A seed leaves alone what has a value.
+// with returns t with the values applied in order. If any value is invalid, none is applied. A seed
+// does not override a setting that already has a value.
 func (t settingValues) with(values []*raftlogv1.OptionValue, seed bool) (settingValues, error) {
 	next := t
 	for _, v := range values {
@@ -103,6 +111,7 @@ func (t settingValues) with(values []*raftlogv1.OptionValue, seed bool) (setting
 	return next, nil
 }
 
+// parseSetting validates a setting, and returns its index in settingNames and its normalized value.
 func parseSetting(v *raftlogv1.OptionValue) (i int, value string, err error) {
 	name := strings.ToLower(v.GetName())
 	if i = slices.Index(settingNames[:], name); i < 0 {
@@ -115,7 +124,7 @@ func parseSetting(v *raftlogv1.OptionValue) (i int, value string, err error) {
 	return i, value, nil
 }
 
-// values returns the settings that were given a value, in name order.
+// values returns the settings that were set explicitly, in name order.
 func (t settingValues) values() []*raftlogv1.OptionValue {
 	var out []*raftlogv1.OptionValue
 	for i, v := range t {
@@ -126,6 +135,8 @@ func (t settingValues) values() []*raftlogv1.OptionValue {
 	return out
 }
 
+// configure changes cluster-wide settings. If announce-hostnames changes, it also announces the
+// addresses that change for clients.
 func (d *draft) configure(c *raftlogv1.Configure) applyStatus {
 	next, err := d.s.settings.with(c.GetSettings(), c.GetSeed())
 	if err != nil {

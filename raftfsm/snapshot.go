@@ -20,18 +20,19 @@ import (
 const snapshotFormat = 1
 
 const (
-	// maxRecordBytes bounds one record of a snapshot.
+	// maxRecordBytes limits one record of a snapshot.
 	maxRecordBytes = 64 << 20
-	// snapshotBuffer is how much of one is read at a time.
+	// snapshotBuffer is the size of the read buffer, in bytes.
 	snapshotBuffer = 64 << 10
 )
 
-// ErrDamaged: a snapshot that is cut short or does not match its checksum.
+// ErrDamaged means that a snapshot is truncated or does not match its checksum.
 var ErrDamaged = errors.New("snapshot is damaged")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// WriteSnapshot writes a whole state: a header, records in key order, and a trailer with their number and checksum.
+// WriteSnapshot writes a complete state: a header, the records in key order, and a trailer with the
+// record count and a checksum.
 func WriteSnapshot(w io.Writer, s *State) error { return writeSnapshot(w, s, nil) }
 
 func writeSnapshot(w io.Writer, s *State, backup *raftlogv1.Backup) error {
@@ -71,7 +72,8 @@ func writeSnapshot(w io.Writer, s *State, backup *raftlogv1.Backup) error {
 	return out.w.Flush()
 }
 
-// recordWriter writes length-delimited messages; its first error sticks.
+// recordWriter writes length-delimited messages and sums them. After the first error it writes
+// nothing more.
 type recordWriter struct {
 	w       *bufio.Writer
 	records uint64
@@ -79,11 +81,13 @@ type recordWriter struct {
 	err     error
 }
 
+// writeRecord writes a message that counts towards the record count in the trailer.
 func (o *recordWriter) writeRecord(m proto.Message) {
 	o.records++
 	o.writeMessage(m)
 }
 
+// writeMessage writes a message and adds it to the checksum, without counting it as a record.
 func (o *recordWriter) writeMessage(m proto.Message) {
 	if o.err != nil {
 		return
@@ -98,7 +102,7 @@ func (o *recordWriter) writeMessage(m proto.Message) {
 	_, o.err = o.w.Write(framed)
 }
 
-// crcReader sums what is read of it.
+// crcReader computes the checksum of the bytes that are read through it.
 type crcReader struct {
 	r   *bufio.Reader
 	crc uint32
@@ -118,7 +122,8 @@ func (c *crcReader) ReadByte() (byte, error) {
 	return b, err
 }
 
-// ReadSnapshot reads what WriteSnapshot wrote, and refuses a truncated or damaged one.
+// ReadSnapshot reads a snapshot that [WriteSnapshot] wrote. It returns an error if the snapshot is
+// truncated, damaged or too new.
 func ReadSnapshot(r io.Reader) (*State, error) {
 	s, _, err := readSnapshot(r)
 	return s, err
@@ -170,7 +175,9 @@ func readSnapshot(r io.Reader) (*State, *raftlogv1.Backup, error) {
 	}
 }
 
-// snapshotLoader is a state in the making. Its large indexes are built in place: to copy a path for each record takes longer than all else.
+// snapshotLoader builds a state from the records of a snapshot. It fills the large indexes in one
+// transaction each, because copying a tree path for every record would take longer than all other
+// work.
 type snapshotLoader struct {
 	*State
 	masters           *iradix.Txn[*Master]
@@ -185,12 +192,14 @@ func (s *State) newLoader() *snapshotLoader {
 	}
 }
 
+// finish stores the indexes, changes and events that load has collected in the state.
 func (l *snapshotLoader) finish() {
 	s := l.State
 	s.masters, s.owners, s.processes = l.masters.Commit(), l.owners.Commit(), l.processes.Commit()
 	s.changes, s.events = sortedChanges(l.changes), s.events.with(l.events)
 }
 
+// load adds one snapshot record to the state that is being built.
 func (l *snapshotLoader) load(rec *raftlogv1.SnapshotRecord) error {
 	s := l.State
 	switch rec := rec.GetRecord().(type) {
@@ -221,7 +230,7 @@ func (l *snapshotLoader) load(rec *raftlogv1.SnapshotRecord) error {
 	return nil
 }
 
-// mapSlice returns what f makes of each element, and nil where there is none.
+// mapSlice returns the results of calling f on each element, or nil for an empty list.
 func mapSlice[T, R any](list []T, f func(T) R) []R {
 	if len(list) == 0 {
 		return nil
@@ -329,7 +338,7 @@ func (in Instance) facts() *raftlogv1.InstanceFacts {
 	}
 }
 
-// takenAtProto is TakenAtMs as it is kept: nothing where that is all zero.
+// takenAtProto returns TakenAtMs as a snapshot stores it: nil if both times are zero.
 func (in Instance) takenAtProto() []int64 {
 	if in.TakenAtMs == [2]int64{} {
 		return nil
@@ -395,7 +404,7 @@ func failoverOf(r *raftlogv1.FailoverRecord) *Failover {
 	}
 }
 
-// Proto is c as the log holds it.
+// Proto returns c as the log stores it.
 func (c Candidate) Proto() *raftlogv1.Candidate {
 	return &raftlogv1.Candidate{
 		Address: c.Addr.Proto(), Chosen: c.Chosen, Rejection: c.Rejection, Detail: c.Detail, Offset: c.Offset,
@@ -404,7 +413,7 @@ func (c Candidate) Proto() *raftlogv1.Candidate {
 	}
 }
 
-// Proto is s as the log holds it.
+// Proto returns s as the log stores it.
 func (s Step) Proto() *raftlogv1.Step {
 	return &raftlogv1.Step{Name: s.Name, Instance: s.Instance.Proto(), AtMs: s.AtMs, TookMs: s.TookMs, Detail: s.Detail}
 }

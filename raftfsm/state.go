@@ -9,53 +9,59 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// State is the whole replicated state at one index. It is immutable; the zero value is not usable, see [New].
+// State is the complete replicated state at one log index. It is immutable. The zero value is not
+// usable; see [New].
 type State struct {
 	index            uint64
 	level            uint32
 	cluster          Cluster
-	formerClusterIDs []string // ids of clusters that were lost and went on as this one
+	formerClusterIDs []string // IDs of lost clusters that were recovered as this one
 	epoch            uint64
-	term             uint64 // of the latest Mark
-	atMs             int64  // of the latest command
+	term             uint64 // term of the latest Mark command
+	atMs             int64  // proposal time of the latest command
 	servers          []Server
-	// settings of the cluster, and the cursor of the webhooks
-	settings  settingValues
-	users     []User
-	proxies   []Proxy
+	settings         settingValues
+	users            []User
+	proxies          []Proxy
+	// delivered is the cursor of the last event that was delivered to the webhooks.
 	delivered Cursor
 
 	nodes      *iradix.Tree[*Node]
 	masters    *iradix.Tree[*Master]
-	withVotes  *iradix.Tree[*Master] // those of masters that have Votes
+	withVotes  *iradix.Tree[*Master] // the masters that have votes
 	owners     *iradix.Tree[string]  // instance address -> name of its group
-	processes  *iradix.Tree[string]  // (run id, name) -> name of a group with that process
+	processes  *iradix.Tree[string]  // (run ID, group name) -> group name
 	tombstones *iradix.Tree[uint64]  // removed name -> index of the removal
-	changes    chunks[change]        // what has changed, oldest first; some names have changed again since
+	changes    chunks[change]        // oldest first; a name can occur more than once
 	events     eventRing
 	archive    archive
 }
 
 // Cluster is the identity of a cluster.
 type Cluster struct {
-	// ID was given when it was founded, or recovered. It is what nodes belong to: one that lags behind a restore still does.
+	// ID is assigned when the cluster is founded or recovered, and identifies the cluster to its
+	// nodes. A restore does not change it, so a node that has not applied the restore yet still
+	// belongs to the cluster.
 	ID   string
 	Name string
-	// PublicID is the id that clients know the cluster by: revisions, cursors and epochs are given under it. It is ID until a backup
-	// is restored, which takes the state back to where it was and begins another.
+	// PublicID identifies the cluster to clients. Revisions, cursors and epochs are comparable only
+	// under the same PublicID. It equals ID until a backup is restored, and each restore assigns a
+	// new one.
 	PublicID string
 }
 
-// Server is a member of Raft's own configuration, which alone says who is a member and who votes.
+// Server is a member in the Raft configuration, which alone determines membership and voting
+// rights.
 type Server struct {
 	ID      string
 	Address string
 	Voter   bool
 }
 
-// Node is what a member says of itself.
+// Node is the information that a member has registered about itself.
 type Node struct {
-	// RaftID is the Raft server id: the name plus an incarnation made with the data directory.
+	// RaftID is the Raft server ID: the node's name and an incarnation that is created with its
+	// data directory.
 	RaftID string
 	// NodeID is the name operators see.
 	NodeID   string
@@ -65,68 +71,82 @@ type Node struct {
 	HTTP     Addr
 	Version  string
 	MaxLevel uint32
-	// ReportBase is the index of the node's last applied report or expiry: the base of its next report.
+	// ReportBase is the index of the node's last applied report or expiry. Its next report must
+	// name this index.
 	ReportBase uint64
 	Revision   uint64
-	// Drain, not nil: the node gives leadership up and is no candidate for it.
+	// Drain is set while the node is drained. The node then gives up leadership and does not seek
+	// it.
 	Drain *Pause
 }
 
-// Master is one watched group: a master and its replicas.
+// Master is one monitored group: a master and its replicas.
 type Master struct {
 	Name    string
 	Options Options
-	// Generation is the index of the last change that makes earlier verdicts void: Monitor, Reset, SwitchMaster, Adopt,
-	// and changes of detection options.
+	// Generation is the index of the last change that invalidated earlier verdicts, such as
+	// Monitor, Reset, SwitchMaster, Adopt, or a change of a detection option.
 	Generation uint64
-	// Revision is the index of the last change of anything here.
+	// Revision is the index of the last change to the group.
 	Revision uint64
-	// Address of the committed master.
+	// Address is the address of the committed master.
 	Address Addr
-	// Epoch of the failover that made Address the master; 0 before the first.
+	// Epoch is the epoch in which Address became the master. It is 0 before the first failover.
 	Epoch uint64
-	// Instances of the group in address order, the master included.
+	// Instances lists the instances of the group, including the master, in address order.
 	Instances []Instance
-	// Votes that nodes hold against instances of the group, in (instance, node) order.
+	// Votes lists the nodes' votes against instances of the group, sorted by instance and then
+	// node.
 	Votes []Vote
-	// ODown is the index at which the master became objectively down; 0 while it is not.
+	// ODown is the index at which the master became objectively down, or 0 if it is not down.
 	ODown     uint64
 	ODownAtMs int64
-	// Failover is the open failover; nil for none.
+	// Failover is the open failover, or nil.
 	Failover *Failover
 	// History holds closed failovers, oldest first.
 	History []*Failover
-	// AutomaticAtMs is when the last automatic failover switched and AutomaticBeforeMs when the one before it did, by the clocks
-	// of their leaders; 0 for none, and for those below feature level 3. The archive may drop their records, not these.
+	// AutomaticAtMs and AutomaticBeforeMs are the switch times of the last and the second-to-last
+	// automatic failover, on the clocks of their leaders. They are 0 if there was no such failover,
+	// or if it happened below feature level 3. They are stored separately because the archive may
+	// drop the failovers' records.
 	AutomaticAtMs     int64
 	AutomaticBeforeMs int64
 
+	// Pause and Hold are set while the group is paused or held. Both suspend automatic actions.
 	Pause *Pause
 	Hold  *Pause
-	// Enforce: after a hold, the instances are to follow the committed master whatever they say, until they were seen to.
+	// Enforce is set after a hold is resolved or a master is adopted. The instances are then made
+	// to replicate from the committed master, whatever role they report, until they have been seen
+	// to do so.
 	Enforce bool
-	// Restored: it came out of a backup, or of a cluster that was recovered, and was not seen yet to be as committed. No instance
-	// is dropped because the committed master does not list it: that one may be the wrong one.
+	// Restored is set if the group comes from a backup or a recovered cluster, until its instances
+	// have been seen in their committed roles. Meanwhile no instance is dropped for being absent
+	// from the committed master's list, because that master may be the wrong one.
 	Restored bool
-	// Unverified: nobody has looked at the instance at its address yet. No instance gets an order until the leader has found the master.
+	// Unverified is set until the instance at the configured address has been checked. No instance
+	// is reconfigured before the leader has found the master.
 	Unverified bool
-	// Fence says on which replicas the master's writes depend; nil where they depend on none, and every replica may be promoted.
+	// Fence lists the replicas that the master needs in order to accept writes. If it is nil, the
+	// master needs none, and any replica may be promoted.
 	Fence *Fence
-	// Await says until when the master, which is down, is waited for; nil where it is not.
+	// Await is set while a failover is delayed to wait for the failed master.
 	Await *Await
 	// Lineage records where the master's data came from.
 	Lineage Lineage
-	// Guessed is set if the master was chosen by key count alone, until one other copy is quarantined.
+	// Guessed is set if the master was chosen by key count alone, until one other copy is
+	// quarantined.
 	Guessed bool
-	// OwnLimits are the settings that instances had before the fence changed them, in address order. They are kept when an instance leaves the group: it may
-	// come back with those of the fence.
+	// OwnLimits holds the write limits that instances had before the fence changed them, in address
+	// order. A former master's record is kept when it leaves the group, because it may come back
+	// with the fence's limits.
 	OwnLimits []InstanceLimits
-	// Conflicts are addresses that the master lists as replicas and that do not join: another group owns them ([Master.Disputed]), or they are
-	// further addresses of instances of this one, or wait until there is room.
+	// Conflicts lists the addresses that the master lists as replicas but that cannot join the
+	// group. Such an address belongs to another group ([Master.Disputed]), is a second address of
+	// an instance in this group, or is waiting for room.
 	Conflicts []Conflict
 }
 
-// Instance is a Redis of a group, with the facts it states of itself.
+// Instance is a Redis server in a group, with the facts that it reports about itself.
 type Instance struct {
 	Addr  Addr
 	RunID string
@@ -135,107 +155,129 @@ type Instance struct {
 	ReplID       string
 	ReplID2      string
 	SecondOffset int64
-	// SyncedReplID is the replication id under which it was last seen in sync with its master; "" for never.
+	// SyncedReplID is the replication ID under which the instance was last seen in sync with its
+	// master. It is empty if that never happened.
 	SyncedReplID string
-	// KeptReplID is the replication id under which it was last in sync with its append-only file complete since; "" for never. An AOF keeps no
-	// replication id, so that after a restart this alone shows whose data it has.
+	// KeptReplID is the replication ID under which the instance was last in sync, provided that its
+	// AOF has been complete since then. It is empty otherwise. An AOF stores no replication ID, so
+	// after a restart only this field shows whose data the instance has.
 	KeptReplID string
-	// Member: this cluster has itself found data of the group there, or had it as the committed master ([Master.Belongs]).
+	// Member is set once this cluster has seen the group's data at this address, or has had it as
+	// the committed master. See [Master.Belongs].
 	Member bool
-	// RoleBefore is the role that it had here before a restart brought it back in another one, and until it has that role again or is given
-	// the other by a decision; RoleUnknown for none.
+	// RoleBefore is the role that the instance had before a restart brought it back in another
+	// role. It is reset to RoleUnknown when the instance has that role again, or takes part in a
+	// change of master.
 	RoleBefore Role
-	// Replaced: another process has the address since data of the group was read there, and has shown none of it.
+	// Replaced is set if a different process has taken over the address since the group's data was
+	// seen there, and that process has shown none of the data.
 	Replaced bool
-	// TakenAtMs is when it was found to follow a master outside the group, and was told to come back, the last two times, the newest first; 0 for
-	// none. It is counted anew once it was left alone.
+	// TakenAtMs holds the last two times, newest first, at which the instance was found replicating
+	// from a master outside the group and was repointed. 0 means none. The times are reset when its
+	// maintenance ends.
 	TakenAtMs [2]int64
-	// Unconfirmed: known from before a Reset or a restore, or to another control plane, and not listed by the master since.
+	// Unconfirmed is set if the instance is known from before a Reset or a restore, or from another
+	// control plane, and the master has not listed it since.
 	Unconfirmed bool
-	// Since is the index at which it became known.
+	// Since is the log index at which the instance was added.
 	Since uint64
-	// IP is what its host name was last resolved to; "" where the host is an address, or before that was committed.
+	// IP is the address that the host name last resolved to. It is empty if the host is an IP
+	// address, or if no result has been committed yet.
 	IP string
-	// Maintenance, not nil: it is no candidate, is not repointed and not reported.
+	// Maintenance is set while the instance is in maintenance mode. It is then not promoted,
+	// repointed or reported as down.
 	Maintenance *Pause
-	// Quarantine is set while the instance keeps data that the master never had. It is not resynced, gets no clients, and is promoted only by command.
+	// Quarantine is set while the instance keeps data that the master never had. It is not
+	// resynced, gets no clients, and is promoted only by command.
 	Quarantine *Quarantine
 	// Waiver allows its next resync without a quarantine.
 	Waiver Waiver
 }
 
-// Vote is the verdict that one node holds against one instance.
+// Vote is one node's committed verdict that an instance is down or rejects its credentials.
 type Vote struct {
 	Instance Addr
-	// Node is the Raft server id of its holder.
+	// Node is the Raft server ID of the node that cast the vote.
 	Node  string
 	Cause Cause
-	// SinceMs: Unix milliseconds on the holder's clock; ReportedAtMs likewise, when it proposed the report.
+	// SinceMs is when the condition began, and ReportedAtMs is when the report was proposed. Both
+	// are Unix milliseconds on that node's clock.
 	SinceMs      int64
 	ReportedAtMs int64
-	// Index of the report.
+	// Index is the log index of the report.
 	Index uint64
 }
 
-// Pause says who made the cluster observe and not act, and why.
+// Pause records who suspended automatic actions, and why. It describes pauses, holds, maintenance
+// and drains.
 type Pause struct {
-	// Actor is "" for the cluster itself.
+	// Actor is empty if the cluster itself acted.
 	Actor   string
 	Reason  string
 	SinceMs int64
-	// UntilMs is 0 for "until resumed".
+	// UntilMs is when the pause expires, in Unix milliseconds. 0 means that it lasts until it is
+	// ended explicitly.
 	UntilMs int64
 	// EmptyMaster is set only in a hold. Read it with [Master.HeldForEmptyMaster].
 	EmptyMaster bool
 }
 
-// Conflict is an address that this group's master lists and the group Other owns. Other may be this group.
+// Conflict is an address that this group's master lists but that cannot join the group. Other names
+// the group that owns the address. It names this group if the address is a duplicate or is waiting
+// for room.
 type Conflict struct {
 	Addr  Addr
 	Other string
-	// Of is the instance of this group that Addr is another address of; zero for none, and before feature level 9.
+	// Of is the instance of this group that Addr is a second address of. It is zero for other
+	// conflicts, and below feature level 9.
 	Of Addr
 }
 
-// Failover is one failover, from its decision to its end, and then its record.
+// Failover is the state of an open failover, and its record in the history once it has ended.
 type Failover struct {
 	OperationID string
 	Epoch       uint64
 	Kind        raftlogv1.FailoverKind
 	From, To    Addr
-	// Switched: SwitchMaster is committed; To is the master.
+	// Switched is set once SwitchMaster has been committed, which makes To the master.
 	Switched bool
 	Reason   string
-	// Votes held against From when the failover was opened.
+	// Votes are the votes against From at the time when the failover began.
 	Votes      []Vote
 	Candidates []Candidate
 	Steps      []Step
 	Outcome    raftlogv1.FailoverOutcome
 	EndReason  string
 	Loss       Loss
-	// Leader is the Raft server id of the node that opened the failover.
-	Leader   string
+	// Leader is the Raft server ID of the node that began the failover.
+	Leader string
+	// Replaces is the epoch of the open failover that this one replaced, or 0.
 	Replaces uint64
-	// OldOffset is the old master's offset as last seen before the failover, -1 for never; OldReplID its replication id.
+	// OldOffset is the old master's last observed offset before the failover, or -1 if it was never
+	// observed. OldReplID is the old master's replication ID.
 	OldOffset      int64
 	OldOffsetAgeMs int64
 	OldReplID      string
 	PromotedOffset int64
-	// MaxWaitMs is how long a switchover may take until its candidate is promoted; 0 for the other kinds.
+	// MaxWaitMs is how long a switchover may take until its candidate is promoted. It is 0 for
+	// other kinds.
 	MaxWaitMs int64
-	// LostRunID is the process of the old master where that was replaced because it came back without its data; "" otherwise.
+	// LostRunID is the old master's run ID if it was replaced because it restarted without its
+	// data. Otherwise it is empty.
 	LostRunID string
-	// Actor is who ordered it; "" for the cluster itself, and before feature level 3.
+	// Actor is the user who requested the failover. It is empty for the cluster's own failovers,
+	// and below feature level 3.
 	Actor string
-	// Kept says where the writes are that only the old master had; "" where none were kept.
+	// Kept describes where the old master's unreplicated writes were saved. It is empty if none
+	// were saved.
 	Kept string
 	// KeptFiles lists the files that Kept describes. It is empty before [TypedReasonsLevel].
 	KeptFiles KeptFiles
-	// NoData and FirstReason are set from [TypedReasonsLevel] on. Read them with [Failover.FoundNoData] and
-	// [Failover.OriginalReason].
+	// NoData and FirstReason are set from [TypedReasonsLevel] on. Read them with
+	// [Failover.FoundNoData] and [Failover.OriginalReason].
 	NoData      bool
 	FirstReason string
-	// Drill: a drill brought it about.
+	// Drill is set if a drill caused the failover.
 	Drill bool
 	// Dropped is the period of writes that the candidate was missing.
 	Dropped Dropped
@@ -249,34 +291,36 @@ type Failover struct {
 	EndedAtMs     int64
 }
 
-// Candidate is a replica as measured when a failover was decided.
+// Candidate describes a replica as it was measured when the failover was decided.
 type Candidate struct {
 	Addr   Addr
 	Chosen bool
-	// Rejection is a code, Detail the words; empty for the chosen one.
+	// Rejection is the code of the reason why the replica was not chosen, and Detail explains it.
+	// Both are empty for the chosen replica.
 	Rejection string
 	Detail    string
 	Offset    int64
 	Priority  int
 	RunID     string
 	AgeMs     int64
-	// BehindBytes is what it lacked of the master's stream by what was seen of both, BehindMs for how long it had received
-	// nothing; -1 for unknown.
+	// BehindBytes is the replica's lag according to the observed offsets. BehindMs is how long the
+	// replica had received nothing. -1 means unknown.
 	BehindBytes int64
 	BehindMs    int64
 }
 
-// Step is one thing that was done.
+// Step is one action that was performed during a failover.
 type Step struct {
 	Name     string
 	Instance Addr
-	// AtMs is when it ended, from the failover's BegunAtMs; TookMs how long it took. Milliseconds.
+	// AtMs is when the step ended, relative to the failover's BegunAtMs. TookMs is its duration.
+	// Both are in milliseconds.
 	AtMs   float64
 	TookMs float64
 	Detail string
 }
 
-// Loss is what may be lost of the old master's writes.
+// Loss is the amount of the old master's writes that a failover may have lost.
 type Loss struct {
 	Kind  raftlogv1.LossKind
 	Bytes int64
@@ -295,35 +339,37 @@ func New() *State {
 	}
 }
 
-// Index is that of the last entry applied.
+// Index returns the index of the last applied entry.
 func (s *State) Index() uint64 { return s.index }
 
-// FeatureLevel returns the level at which commands may be proposed; 0 before the cluster is founded.
+// FeatureLevel returns the highest level at which commands may be proposed. It is 0 before the
+// cluster is founded.
 func (s *State) FeatureLevel() uint32 { return s.level }
 
-// Cluster returns the cluster's identity; zero before it is founded.
+// Cluster returns the cluster's identity. It is zero before the cluster is founded.
 func (s *State) Cluster() Cluster { return s.cluster }
 
-// WasCluster reports whether the cluster with the id was lost, and went on as this one.
+// WasCluster reports whether the cluster with the given ID was lost and recovered as this cluster.
 func (s *State) WasCluster(id string) bool {
 	return id != "" && slices.Contains(s.formerClusterIDs, id)
 }
 
-// Epoch returns the highest failover epoch ever given.
+// Epoch returns the highest epoch that has been assigned.
 func (s *State) Epoch() uint64 { return s.epoch }
 
 // Delivered returns the cursor of the webhooks: every event up to it has been delivered.
 func (s *State) Delivered() Cursor { return s.delivered }
 
-// Servers returns the members by Raft's configuration, in id order. The caller must not change the slice.
+// Servers returns the members in the Raft configuration, sorted by ID. The caller must not modify
+// the slice.
 func (s *State) Servers() []Server { return s.servers }
 
-// IsVoter reports whether the Raft server id votes.
+// IsVoter reports whether the server with the given Raft ID is a voter.
 func (s *State) IsVoter(id string) bool {
 	return slices.ContainsFunc(s.servers, func(v Server) bool { return v.ID == id && v.Voter })
 }
 
-// Voters counts them.
+// Voters returns the number of voters.
 func (s *State) Voters() int {
 	n := 0
 	for _, v := range s.servers {
@@ -334,7 +380,8 @@ func (s *State) Voters() int {
 	return n
 }
 
-// Stranded returns the masters, in name order, whose quorum the voters can reach now and could not without the given member.
+// Stranded returns the names, sorted, of the masters whose quorum is reachable now but would be
+// unreachable without the member with the given Raft ID.
 func (s *State) Stranded(without string) []string {
 	if !s.IsVoter(without) {
 		return nil
@@ -349,10 +396,11 @@ func (s *State) Stranded(without string) []string {
 	return out
 }
 
-// Node finds a member by its Raft server id.
+// Node returns the registered member with the given Raft server ID.
 func (s *State) Node(raftID string) (*Node, bool) { return s.nodes.Get([]byte(raftID)) }
 
-// NodeName returns the operators' name of a Raft server id, or the id itself where it is not registered.
+// NodeName returns the name of the node with the given Raft server ID, or the ID itself if the node
+// is not registered.
 func (s *State) NodeName(raftID string) string {
 	if n, ok := s.Node(raftID); ok {
 		return n.NodeID
@@ -360,13 +408,13 @@ func (s *State) NodeName(raftID string) string {
 	return raftID
 }
 
-// Drained reports whether a member is to lead no more.
+// Drained reports whether a member is drained, and so must not lead.
 func (s *State) Drained(raftID string) bool {
 	n, ok := s.Node(raftID)
 	return ok && n.Drain != nil
 }
 
-// DrainedNodes returns the operators' names of the members that are drained, in Raft id order.
+// DrainedNodes returns the names of the drained members, in Raft ID order.
 func (s *State) DrainedNodes() []string {
 	var out []string
 	for n := range s.Nodes() {
@@ -377,19 +425,20 @@ func (s *State) DrainedNodes() []string {
 	return out
 }
 
-// Nodes returns the registered members in Raft id order.
+// Nodes returns the registered members in Raft ID order.
 func (s *State) Nodes() iter.Seq[*Node] { return treeValues(s.nodes) }
 
 // Master finds a master by name.
 func (s *State) Master(name string) (*Master, bool) { return s.masters.Get([]byte(name)) }
 
-// Masters are all of them in name order.
+// Masters returns all masters in name order.
 func (s *State) Masters() iter.Seq[*Master] { return treeValues(s.masters) }
 
-// MastersWithVotes returns the masters with a verdict against an instance of theirs, in name order.
+// MastersWithVotes returns the masters that have a vote against any of their instances, in name
+// order.
 func (s *State) MastersWithVotes() iter.Seq[*Master] { return treeValues(s.withVotes) }
 
-// MasterCount counts them.
+// MasterCount returns the number of masters.
 func (s *State) MasterCount() int { return s.masters.Len() }
 
 // Owner finds the group that an address belongs to, whatever its role in it.
@@ -401,7 +450,8 @@ func (s *State) Owner(a Addr) (*Master, bool) {
 	return s.Master(name)
 }
 
-// ProcessOwner finds a group, other than the one named, that has the process with the run id under whatever address.
+// ProcessOwner finds a group, other than the one named other, that has an instance with the given
+// run ID at any address.
 func (s *State) ProcessOwner(runID, other string) (*Master, bool) {
 	if runID == "" {
 		return nil, false
@@ -416,9 +466,11 @@ func (s *State) ProcessOwner(runID, other string) (*Master, bool) {
 	return nil, false
 }
 
-// Tombstone reports whether a name was removed by hand, and at which index.
+// Tombstone returns the log index at which the named master was removed manually, and whether it
+// was.
 func (s *State) Tombstone(name string) (uint64, bool) { return s.tombstones.Get([]byte(name)) }
 
+// treeValues iterates over the values of a tree in key order.
 func treeValues[T any](t *iradix.Tree[T]) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		it := t.Root().Iterator()
@@ -430,7 +482,7 @@ func treeValues[T any](t *iradix.Tree[T]) iter.Seq[T] {
 	}
 }
 
-// Instance finds an instance of the group.
+// Instance returns a copy of the group's instance at a, and whether there is one.
 func (m *Master) Instance(a Addr) (Instance, bool) {
 	if in := m.Record(a); in != nil {
 		return *in, true
@@ -438,7 +490,8 @@ func (m *Master) Instance(a Addr) (Instance, bool) {
 	return Instance{}, false
 }
 
-// Record returns the group's own record of an instance, nobody's to change; nil where it has none.
+// Record returns a pointer to the group's instance at a, or nil if there is none. The caller must
+// not modify the instance.
 func (m *Master) Record(a Addr) *Instance {
 	i, ok := slices.BinarySearchFunc(m.Instances, a, func(in Instance, a Addr) int { return in.Addr.Compare(a) })
 	if !ok {
@@ -452,12 +505,13 @@ func (m *Master) Replicas() []Instance {
 	return slices.DeleteFunc(slices.Clone(m.Instances), func(in Instance) bool { return in.Addr == m.Address })
 }
 
-// VotesAgainst returns the verdicts held against one instance, in node order.
+// VotesAgainst returns the votes against the instance at a, in node order.
 func (m *Master) VotesAgainst(a Addr) []Vote {
 	return slices.DeleteFunc(slices.Clone(m.Votes), func(v Vote) bool { return v.Instance != a })
 }
 
-// DownVotes counts the voters of s whose verdict against a counts towards objective down.
+// DownVotes returns how many current voters consider the instance at a down. Votes about rejected
+// credentials do not count.
 func (s *State) DownVotes(m *Master, a Addr) int {
 	n := 0
 	for _, v := range m.Votes {

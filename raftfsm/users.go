@@ -7,22 +7,26 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// User is a user of every node's ports, as a line of an ACL file. The state machine does not look into it.
+// User is a cluster-wide user of the nodes' ports. Line is a line of an ACL file, which the state
+// machine does not parse.
 type User struct{ Name, Line string }
 
 const (
-	// maxUsers and maxUserLine bound what users add to each snapshot.
+	// maxUsers and maxUserLine limit how much the users add to each snapshot.
 	maxUsers    = 1000
 	maxUserLine = 16 << 10
 )
 
-// Users returns those of the whole cluster, in name order. The slice is the state's own.
+// Users returns the cluster-wide users in name order. The caller must not modify the slice.
 func (s *State) Users() []User { return s.users }
 
+// findUser returns the position of the named user in a sorted list, or the position at which to
+// insert it.
 func findUser(users []User, name string) (i int, known bool) {
 	return slices.BinarySearchFunc(users, name, func(u User, name string) int { return strings.Compare(u.Name, name) })
 }
 
+// setUser adds or replaces a cluster-wide user, or removes the user if the command's line is empty.
 func (d *draft) setUser(c *raftlogv1.SetUser) applyStatus {
 	u := User{Name: c.GetName(), Line: c.GetLine()}
 	i, known := findUser(d.s.users, u.Name)
