@@ -210,7 +210,7 @@ func (d *draft) emit(e Event) {
 	e.Cursor = Cursor{Index: d.index, Ordinal: uint32(len(d.pending.events))}
 	e.AtMs = d.header.GetProposedAtMs()
 	e.Actor = d.header.GetProposer()
-	if d.s.level >= 5 {
+	if d.s.level >= eventUserLevel {
 		e.By = truncateText(d.header.GetActor())
 	}
 	d.pending.events = append(d.pending.events, e)
@@ -240,10 +240,10 @@ func (d *draft) commit() {
 		}
 		m.Revision = d.index
 		d.changed = true
-		if d.s.level >= 5 {
+		if d.s.level >= membershipLevel {
 			m.markMembers(before)
 		}
-		if d.s.level >= 9 {
+		if d.s.level >= addressReuseLevel {
 			m.clearReplacedFlags()
 		}
 		m.expireWaivers(before)

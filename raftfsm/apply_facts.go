@@ -36,7 +36,7 @@ func (d *draft) applyFacts(c *raftlogv1.StateFacts) applyStatus {
 		if known && in.Unconfirmed && a != e.Address && !candidate && !e.Restored && in.Quarantine == nil {
 			d.dropInstance(e, a, "")
 		}
-		if d.s.level >= 9 && slices.ContainsFunc(e.Conflicts, func(c Conflict) bool { return c.Addr == a }) {
+		if d.s.level >= perAddressConflictsLevel && slices.ContainsFunc(e.Conflicts, func(c Conflict) bool { return c.Addr == a }) {
 			e.Conflicts = slices.DeleteFunc(slices.Clone(e.Conflicts), func(c Conflict) bool { return c.Addr == a })
 		}
 	}
@@ -86,7 +86,7 @@ func (d *draft) addReplica(m *Master, in Instance, f *raftlogv1.InstanceFacts) {
 // been down the longest. It reports whether it dropped one. If no replica is down, it records a as
 // a conflict, which lasts until there is room.
 func (d *draft) evictReplicaFor(m *Master, a Addr) bool {
-	if d.s.level < 9 {
+	if d.s.level < evictionLevel {
 		return false
 	}
 	gone, ok := d.s.longestDownReplica(m)
@@ -128,7 +128,7 @@ func (s *State) Moved(a Addr, owner, m *Master) bool {
 	in := owner.Record(a)
 	needed := a == owner.Address || owner.Failover != nil && !owner.Failover.Switched && owner.Failover.To == a
 	switch {
-	case s.level < 9 || owner.Name == m.Name || in == nil || needed:
+	case s.level < addressReuseLevel || owner.Name == m.Name || in == nil || needed:
 		return false
 	case s.rejectsAuthOfQuorum(owner, a):
 		return slices.Contains(m.Conflicts, Conflict{Addr: a, Other: owner.Name})
@@ -153,12 +153,12 @@ func (s *State) rejectsAuthOfQuorum(m *Master, a Addr) bool {
 // oldest conflict is dropped; below [evictionLevel], the new one is.
 func (d *draft) recordConflict(m *Master, note Conflict, why string) {
 	a, most := note.Addr, maxConflicts
-	if d.s.level < 9 {
+	if d.s.level < perAddressConflictsLevel {
 		note.Of, most = Addr{}, legacyMaxConflicts
 	}
 	i := slices.IndexFunc(m.Conflicts, func(c Conflict) bool { return c.Addr == a })
 	switch full := i < 0 && len(m.Conflicts) >= most; {
-	case i >= 0 && m.Conflicts[i] == note, full && d.s.level < 9:
+	case i >= 0 && m.Conflicts[i] == note, full && d.s.level < evictionLevel:
 		return
 	case full:
 		m.Conflicts = append(slices.Clone(m.Conflicts[1:]), note)
@@ -263,10 +263,10 @@ func (d *draft) mergeFacts(m *Master, in Instance, f *raftlogv1.InstanceFacts) I
 	if id := f.GetKeptReplId(); id == "" || m.OwnHistory(id) || in.Addr == m.Address && id == out.ReplID {
 		out.KeptReplID = id
 	}
-	if d.s.level >= 5 {
+	if d.s.level >= roleBeforeRestartLevel {
 		out.RoleBefore = m.roleLostInRestart(in, out)
 	}
-	if d.s.level >= 9 {
+	if d.s.level >= addressReuseLevel {
 		out.Replaced = m.processReplaced(in, out)
 	}
 	return out
@@ -454,7 +454,7 @@ func (d *draft) amendFailoverLoss(m *Master, epoch uint64, from Addr, loss Loss,
 		if f == nil || f.Epoch != epoch || f.From != from || !f.Switched {
 			return f
 		}
-		if d.s.level < 7 && (f.EndedIndex == 0 || !f.isLossImprovedBy(loss)) {
+		if d.s.level < keepLostWritesLevel && (f.EndedIndex == 0 || !f.isLossImprovedBy(loss)) {
 			// A copy would count as a change and raise the master's revision, which only later
 			// levels do.
 			return f

@@ -39,7 +39,7 @@ func (d *draft) beginFailover(c *raftlogv1.BeginFailover) applyStatus {
 		MaxWaitMs: c.GetMaxWaitMs(), LostRunID: c.GetLostRunId(), Dropped: droppedOf(c.DroppedMs),
 		NoData: c.GetNoData(), FirstReason: truncateText(c.GetFirstReason()),
 	}
-	if d.s.level >= 3 {
+	if d.s.level >= failoverActorLevel {
 		e.Failover.Actor = truncateText(d.header.GetActor())
 	}
 	d.emitOn(e, EventNewEpoch, e.Address, Event{Epoch: d.s.epoch})
@@ -66,7 +66,7 @@ func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyS
 		return refuse(StaleEpoch, "no failover of %s with epoch %d can be replaced", m.Name, c.GetReplaces())
 	case c.GetReplaces() == 0 && open != nil && !open.Switched:
 		return refuse(InProgress, "a failover of %s is in progress (epoch %d)", m.Name, open.Epoch)
-	case m.Hold != nil && !(automatic && m.IsODown() && d.s.level >= 5):
+	case m.Hold != nil && !(automatic && m.IsODown() && d.s.level >= heldFailoverLevel):
 		return refuse(Paused, "master %s is held: %s", m.Name, m.Hold.Reason)
 	case automatic && m.Pause != nil:
 		return refuse(Paused, "master %s is paused: %s", m.Name, m.Pause.Reason)
@@ -83,7 +83,7 @@ func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyS
 		return refuse(BadCandidate, "master %s may accept writes without replica %s (option fence)", m.Name, to)
 	case c.GetKind() == KindPlanned && m.IsODown():
 		return refuse(MasterDown, "master %s is objectively down, so a switchover without data loss is not possible", m.Name)
-	case automatic && c.GetReplaces() == 0 && !lost && d.s.level >= 3 && d.cooldownLeftMs(m) > 0:
+	case automatic && c.GetReplaces() == 0 && !lost && d.s.level >= cooldownLevel && d.cooldownLeftMs(m) > 0:
 		return refuse(Cooldown, "master %s has failed over repeatedly; the next automatic failover can start in %d ms", m.Name, d.cooldownLeftMs(m))
 	case d.s.DownVotes(m, to) >= m.Options.Quorum:
 		return refuse(BadCandidate, "%s is considered down by %d nodes", to, d.s.DownVotes(m, to))
@@ -152,12 +152,12 @@ func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) applyStatus {
 	}
 	// Record the loss now. A failover that overtakes this one has no better information, and the
 	// promoted instance may be a replica again by then.
-	if d.s.level >= 3 {
+	if d.s.level >= lossAtSwitchLevel {
 		promoted, _ := e.Instance(to)
 		f.Loss = f.LossSeen(promoted)
 	}
 	e.Epoch = f.Epoch
-	if f.Kind == KindAutomatic && d.s.level >= 3 {
+	if f.Kind == KindAutomatic && d.s.level >= cooldownLevel {
 		e.AutomaticBeforeMs, e.AutomaticAtMs = e.AutomaticAtMs, f.SwitchedAtMs
 	}
 	d.emitOn(e, EventPromoted, to, Event{Epoch: f.Epoch, OffsetMs: f.lastStepAtMs()})

@@ -106,7 +106,7 @@ func (d *draft) updateOwnLimits(m *Master, c *raftlogv1.Fence) {
 		if _, known := e.findLimits(own.Addr); known || e.Record(own.Addr) == nil {
 			continue
 		}
-		if len(e.OwnLimits) >= maxInstances && d.s.level >= 9 {
+		if len(e.OwnLimits) >= maxInstances && d.s.level >= evictionLevel {
 			e.dropFirstLimits(func(a Addr) bool { return e.Record(a) == nil })
 		}
 		if i, _ := e.findLimits(own.Addr); len(e.OwnLimits) < maxInstances {

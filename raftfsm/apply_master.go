@@ -148,7 +148,7 @@ func (d *draft) remove(c *raftlogv1.Remove) applyStatus {
 	d.changed = true
 	if m.Failover != nil {
 		kind := EventFailoverAbort
-		if m.Failover.Switched && d.s.level >= 2 {
+		if m.Failover.Switched && d.s.level >= removeEndsFailoverLevel {
 			kind = EventFailoverEnd
 		}
 		d.emitOn(m, kind, m.Address, Event{Epoch: m.Failover.Epoch, Detail: "removed"})
@@ -166,7 +166,7 @@ const maxTombstones = 10_000
 func (d *draft) addTombstone(name string) {
 	d.s.tombstones = insert(d.s.tombstones, name, d.index)
 	d.recordChange(name)
-	if d.s.level < 9 || d.s.tombstones.Len() <= maxTombstones {
+	if d.s.level < evictionLevel || d.s.tombstones.Len() <= maxTombstones {
 		return
 	}
 	var first []byte
@@ -194,7 +194,7 @@ func (d *draft) setOptions(c *raftlogv1.Set) applyStatus {
 	if err != nil {
 		return refuse(InvalidArgument, "master %s: %v", m.Name, err)
 	}
-	if d.s.level >= 5 {
+	if d.s.level >= formerCredentialsLevel {
 		opts = opts.withFormerCredentials(m.Options, c.GetKeepFormerLogin())
 	} else if opts.AuthPass != m.Options.AuthPass && opts.FormerAuthPass == m.Options.FormerAuthPass {
 		opts.FormerAuthPass = m.Options.AuthPass
@@ -284,7 +284,7 @@ func (d *draft) forget(c *raftlogv1.Forget) applyStatus {
 	}
 	e := d.edit(m.Name)
 	d.dropInstance(e, a, "")
-	if d.s.level >= 9 {
+	if d.s.level >= perAddressConflictsLevel {
 		d.clearResolvedConflicts(e)
 	}
 	return accept()
@@ -296,7 +296,7 @@ func (d *draft) forget(c *raftlogv1.Forget) applyStatus {
 func (d *draft) dropInstance(m *Master, a Addr, why string) {
 	// Emit the event first, while the instance's announced address is still known.
 	d.emitOn(m, EventForget, a, Event{Detail: why})
-	if d.s.level >= 9 && m.Record(a).Role != RoleMaster && !m.wasInSwitch(a) {
+	if d.s.level >= dropReplicaLimitsLevel && m.Record(a).Role != RoleMaster && !m.wasInSwitch(a) {
 		m.dropFirstLimits(func(b Addr) bool { return a == b })
 	}
 	m.Instances = slices.DeleteFunc(slices.Clone(m.Instances), func(in Instance) bool { return in.Addr == a })
@@ -342,7 +342,7 @@ func (d *draft) resume(c *raftlogv1.Resume) applyStatus {
 		return refuse(Unsettled, "master %s is held: %s; resume it with --adopt HOST:PORT or --enforce", m.Name, m.Hold.Reason)
 	case !to.IsZero() && !member:
 		return refuse(NotFound, "%s is not an instance of master %s", to, m.Name)
-	case moves && d.s.level >= 5 && !m.Belongs(to):
+	case moves && d.s.level >= membershipLevel && !m.Belongs(to):
 		return refuse(BadCandidate, "%s is listed as a replica of %s but has never been seen with the master's data; only an instance with that data can become the master", to, m.Name)
 	case moves && m.Quarantined(to) && m.Record(to).Role != RoleMaster:
 		return refuse(BadCandidate, "%s is quarantined, so it is read-only and cannot be adopted; promote it with a forced failover of %s", to, m.Name)
@@ -352,7 +352,7 @@ func (d *draft) resume(c *raftlogv1.Resume) applyStatus {
 		return accept()
 	}
 	e := d.edit(m.Name)
-	e.Enforce = (c.GetEnforce() || !to.IsZero() && d.s.level >= 5) && m.Hold != nil
+	e.Enforce = (c.GetEnforce() || !to.IsZero() && d.s.level >= enforceAfterAdoptLevel) && m.Hold != nil
 	e.Pause, e.Hold = nil, nil
 	if m.Resting() {
 		d.emitOn(e, EventResume, e.Address, Event{Detail: truncateText(c.GetOverridden())})
@@ -420,7 +420,7 @@ func (d *draft) adopt(c *raftlogv1.Adopt) applyStatus {
 		return accept()
 	case m.Quarantined(to):
 		return refuse(BadCandidate, "%s is quarantined", to)
-	case d.s.level >= 2 && d.s.DownVotes(m, to) >= m.Options.Quorum:
+	case d.s.level >= adoptRefusesDownLevel && d.s.DownVotes(m, to) >= m.Options.Quorum:
 		return refuse(BadCandidate, "%s is considered down by %d nodes", to, d.s.DownVotes(m, to))
 	}
 	d.adoptMaster(d.edit(m.Name), to, truncateText(c.GetReason()))
@@ -436,12 +436,12 @@ func (d *draft) adoptMaster(m *Master, to Addr, reason string) {
 	}
 	d.s.epoch++
 	m.Epoch = d.s.epoch
-	if d.s.level >= 2 {
+	if d.s.level >= adoptEpochEventLevel {
 		d.emitOn(m, EventNewEpoch, m.Address, Event{Epoch: m.Epoch})
 	}
 	d.emitOn(m, EventAdopt, to, Event{Epoch: m.Epoch, Detail: reason})
 	d.installMaster(m, from, to)
-	m.Enforce = d.s.level >= 5 // The previous master may still report the master role.
+	m.Enforce = d.s.level >= enforceAfterAdoptLevel // The previous master may still report the master role.
 }
 
 // installMaster makes to the committed master, resets the state that applied to the previous
@@ -449,7 +449,7 @@ func (d *draft) adoptMaster(m *Master, to Addr, reason string) {
 // switch, and then each replica.
 func (d *draft) installMaster(m *Master, from, to Addr) {
 	for _, a := range []Addr{from, to} {
-		if in, known := m.Instance(a); known && d.s.level >= 5 {
+		if in, known := m.Instance(a); known && d.s.level >= roleBeforeRestartLevel {
 			in.RoleBefore = RoleUnknown
 			d.putInstance(m, in)
 		}

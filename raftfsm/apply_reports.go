@@ -158,7 +158,7 @@ func (d *draft) clearResolvedConflicts(m *Master) {
 	if !slices.ContainsFunc(m.Conflicts, own) {
 		return
 	}
-	if d.s.level >= 9 {
+	if d.s.level >= perAddressConflictsLevel {
 		m.Conflicts = slices.DeleteFunc(slices.Clone(m.Conflicts), func(c Conflict) bool { return own(c) && d.conflictResolved(m, c) })
 		return
 	}

@@ -108,7 +108,7 @@ func (f *Failover) size(level uint32) int {
 	for _, s := range f.Steps {
 		n += 64 + len(s.Detail)
 	}
-	if level >= 3 {
+	if level >= archiveCountsNamesLevel {
 		n += f.nameBytes()
 	}
 	return n

@@ -6,8 +6,6 @@ import "time"
 // therefore writes the default for a new master into the entry.
 const (
 	CrashAfterOption = "crash-after-milliseconds"
-	// CrashAfterLevel is the feature level that the option needs.
-	CrashAfterLevel = 6
 	// UsualCrashAfter is the default for a new master.
 	UsualCrashAfter = 2 * time.Second
 )

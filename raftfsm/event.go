@@ -85,7 +85,7 @@ type Event struct {
 	// Actor is the Raft server ID of the node that proposed the entry.
 	Actor string
 	// By is the user who issued the command, as user@address. It is empty for the cluster's own
-	// actions, and below feature level 5.
+	// actions, and below [eventUserLevel].
 	By    string
 	Epoch uint64
 	// From and To are the old and the new master in a switch. If only the master's announced

@@ -8,12 +8,6 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// Level is the feature level of this build: the highest command level it can apply.
-const Level = 12
-
-// PreconditionLevel is the feature level from which a command can have a precondition.
-const PreconditionLevel = 12
-
 // LevelOf returns the lowest feature level at which a command may be proposed. All releases that
 // support that level apply the command identically, so a command is never given a higher level.
 func LevelOf(c *raftlogv1.Command) uint32 {
@@ -35,35 +29,35 @@ func featureOf(c *raftlogv1.Command) (level uint32, feature string) {
 func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 	switch op := c.GetOp().(type) {
 	case *raftlogv1.Command_DrainNode:
-		return 4, "draining a node"
+		return drainLevel, "draining a node"
 	case *raftlogv1.Command_Monitor:
 		switch level, feature = levelOfOptions(op.Monitor.GetOptions()); {
 		case strings.ContainsRune(op.Monitor.GetName(), zeroWidthJoiner):
-			return 10, "a name that contains a multi-part emoji"
+			return emojiNamesLevel, "a name that contains a multi-part emoji"
 		case op.Monitor.GetUnverified():
-			return 9, "monitoring a master that has not been verified yet"
-		case level > 1:
+			return unverifiedLevel, "monitoring a master that has not been verified yet"
+		case level > baseLevel:
 			return level, feature
 		case op.Monitor.GetEpoch() != 0 || len(op.Monitor.GetReplicas()) > 0:
-			return 2, "monitoring with an epoch or with replicas"
+			return importedStateLevel, "monitoring with an epoch or with replicas"
 		case op.Monitor.GetPausedUntilMs() != 0:
-			return 2, "monitoring with a timed pause"
+			return monitorTimedPauseLevel, "monitoring with a timed pause"
 		}
 	case *raftlogv1.Command_Set:
 		switch level, feature = levelOfOptions(op.Set.GetOptions()); {
-		case level <= 5 && op.Set.GetKeepFormerLogin():
-			return 5, "setting credentials that Redis does not accept yet"
-		case level > 1:
+		case level <= formerCredentialsLevel && op.Set.GetKeepFormerLogin():
+			return formerCredentialsLevel, "setting credentials that Redis does not accept yet"
+		case level > baseLevel:
 			return level, feature
 		}
 	case *raftlogv1.Command_SetUser:
-		return 5, "cluster-wide users"
+		return usersLevel, "cluster-wide users"
 	case *raftlogv1.Command_SetProxy:
-		return 8, "cluster-wide proxies"
+		return proxiesLevel, "cluster-wide proxies"
 	case *raftlogv1.Command_Restore:
-		return 4, "restoring a backup"
+		return restoreLevel, "restoring a backup"
 	case *raftlogv1.Command_Maintain:
-		return 3, "maintenance mode"
+		return maintenanceLevel, "maintenance mode"
 	case *raftlogv1.Command_Hold:
 		if op.Hold.GetEmptyMaster() {
 			return TypedReasonsLevel, "the cause of a hold"
@@ -76,25 +70,25 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 			return QuarantineLevel, "recording the writes that a failover drops"
 		}
 		if op.BeginFailover.GetLostRunId() != "" {
-			return 6, "the failover of a master that lost its data"
+			return restartGuardLevel, "the failover of a master that lost its data"
 		}
 		if op.BeginFailover.GetKind() == KindPlanned || op.BeginFailover.GetMaxWaitMs() != 0 || hasCandidateLag(op.BeginFailover) {
-			return 3, "switchovers and recording the replication lag of candidates"
+			return switchoverLevel, "switchovers and recording the replication lag of candidates"
 		}
 	case *raftlogv1.Command_Resume:
 		if op.Resume.GetOverridden() != "" {
-			return 2, "recording the checks that a resume overrides"
+			return resumeOverridesLevel, "recording the checks that a resume overrides"
 		}
 	case *raftlogv1.Command_Configure:
 		switch {
 		case containsOption(op.Configure.GetSettings(), settingNames[removeDeadNodesAfter]):
-			return 4, "the setting " + settingNames[removeDeadNodesAfter]
+			return removeDeadNodesLevel, "the setting " + settingNames[removeDeadNodesAfter]
 		case containsOption(op.Configure.GetSettings(), settingNames[failoverBrake]):
-			return 3, "the setting " + settingNames[failoverBrake]
+			return failoverBrakeLevel, "the setting " + settingNames[failoverBrake]
 		}
-		return 2, "cluster settings"
+		return clusterSettingsLevel, "cluster settings"
 	case *raftlogv1.Command_ResolveHosts:
-		return 2, "resolved host names"
+		return resolvedHostsLevel, "resolved host names"
 	case *raftlogv1.Command_SwitchMaster:
 		if op.SwitchMaster.GetBranch() != nil {
 			return QuarantineLevel, "recording the replication history of a master"
@@ -106,50 +100,50 @@ func featureOfOp(c *raftlogv1.Command) (level uint32, feature string) {
 			return QuarantineLevel, "recording the replication history of a master"
 		}
 		if slices.ContainsFunc(op.StateFacts.GetInstances(), func(f *raftlogv1.InstanceFacts) bool { return f.GetKeptReplId() != "" }) {
-			return 5, "tracking data that is loaded from an AOF"
+			return aofTrackingLevel, "tracking data that is loaded from an AOF"
 		}
 	case *raftlogv1.Command_Correct:
 		switch {
 		case op.Correct.GetKeptFiles() != nil:
 			return TypedReasonsLevel, "the list of files with lost writes"
 		case op.Correct.GetKept() != "":
-			return 7, "recording saved lost writes"
+			return keepLostWritesLevel, "recording saved lost writes"
 		case op.Correct.GetTaken():
-			return 5, "tracking replicas that another cluster reconfigures"
+			return takenReplicaLevel, "tracking replicas that another cluster reconfigures"
 		case op.Correct.GetKind() == CorrectionSentinels:
-			return 5, "recording that Redis Sentinels are active again"
+			return sentinelsActiveLevel, "recording that Redis Sentinels are active again"
 		}
 		if op.Correct.GetEpoch() != 0 {
-			return 3, "corrections of a past failover's loss"
+			return lossCorrectionLevel, "corrections of a past failover's loss"
 		}
-		return 2, "recording corrections to instances"
+		return correctionsLevel, "recording corrections to instances"
 	case *raftlogv1.Command_Settle:
 		if op.Settle.GetFound() != nil || op.Settle.GetPausedReason() != "" {
-			return 9, "a master that was found at another address"
+			return unverifiedLevel, "a master that was found at another address"
 		}
 	case *raftlogv1.Command_Fence:
-		return 7, "fencing"
+		return fenceLevel, "fencing"
 	case *raftlogv1.Command_Await:
-		return 9, "delaying a failover to a lagging replica"
+		return awaitLevel, "delaying a failover to a lagging replica"
 	case *raftlogv1.Command_MarkDrill:
-		return 11, "marking a failover as a drill"
+		return drillLevel, "marking a failover as a drill"
 	case *raftlogv1.Command_Delivered:
-		return 2, "tracking webhook delivery"
+		return webhookCursorLevel, "tracking webhook delivery"
 	}
-	return 1, "the command"
+	return baseLevel, "the command"
 }
 
 // levelOfOptions returns the highest level that any of the option values needs, and a description
 // of that feature.
 func levelOfOptions(values []*raftlogv1.OptionValue) (level uint32, feature string) {
-	level, feature = 1, "the command"
+	level, feature = baseLevel, "the command"
 	for _, o := range optionTable {
 		if o.Level > level && containsOption(values, o.Name) {
 			level, feature = o.Level, "the option "+o.Name
 		}
 	}
-	if level < 5 && slices.ContainsFunc(values, isRaw) {
-		return 5, "a password that is not UTF-8"
+	if level < binaryPasswordLevel && slices.ContainsFunc(values, isRaw) {
+		return binaryPasswordLevel, "a password that is not UTF-8"
 	}
 	return level, feature
 }
@@ -173,7 +167,7 @@ func hasCandidateLag(c *raftlogv1.BeginFailover) bool {
 func (s *State) CheckLevel(c *raftlogv1.Command) error {
 	need, feature := featureOf(c)
 	need = max(need, c.GetHeader().GetLevel())
-	if need <= max(s.level, 1) {
+	if need <= max(s.level, baseLevel) {
 		return nil
 	}
 	return Refusal{Code: LevelTooHigh, Detail: fmt.Sprintf(

@@ -49,7 +49,7 @@ func (f *Failover) LossBound(promoted Instance) Loss {
 // at least LossUnknown, never an unspecified loss.
 func (d *draft) lossAtEnd(f *Failover, reported Loss) Loss {
 	switch {
-	case d.s.level < 3 || !f.Switched || reported.isValid():
+	case d.s.level < lossAtSwitchLevel || !f.Switched || reported.isValid():
 		return reported
 	case f.Loss.isValid():
 		return f.Loss

@@ -12,7 +12,7 @@ func (d *draft) setMaintenance(c *raftlogv1.Maintain) applyStatus {
 	}
 	in, _ := m.Instance(a)
 	was := in.Maintenance
-	if want := c.GetExpectedRevision(); want != 0 && want != m.Revision && (!c.GetEnd() || d.s.level >= 5) {
+	if want := c.GetExpectedRevision(); want != 0 && want != m.Revision && (!c.GetEnd() || d.s.level >= maintenanceEndRevisionLevel) {
 		return refuse(StaleRevision, "master %s is at revision %d, not %d: read it again", m.Name, m.Revision, want)
 	}
 	if c.GetEnd() {

@@ -167,7 +167,7 @@ var optionTable = []Option{
 	},
 	{
 		// Redis Sentinel waits twice failover-timeout.
-		Name: "failover-cooldown", Field: "failover_cooldown_ms", Default: "10000", Level: 3, zeroDisables: true, At: func(o *Options) any { return &o.FailoverCooldown },
+		Name: "failover-cooldown", Field: "failover_cooldown_ms", Default: "10000", Level: cooldownLevel, zeroDisables: true, At: func(o *Options) any { return &o.FailoverCooldown },
 		Help: "Minimum time between automatic failovers of this master, in milliseconds. " +
 			"The cooldown applies only if the last two automatic failovers were close together: less than twice this value apart (20 seconds by default). 0 disables the cooldown.",
 	},
@@ -180,22 +180,22 @@ var optionTable = []Option{
 			"The default is 0 instead of 2000 if you import the master from Redis Sentinel, or add it with down-after-milliseconds above 30000.",
 	},
 	{
-		Name: "max-failover-loss-milliseconds", Field: "max_failover_loss_ms", Default: "0", Level: 9, zeroDisables: true, At: func(o *Options) any { return &o.MaxFailoverLoss },
+		Name: "max-failover-loss-milliseconds", Field: "max_failover_loss_ms", Default: "0", Level: maxFailoverLossLevel, zeroDisables: true, At: func(o *Options) any { return &o.MaxFailoverLoss },
 		Help: "Maximum replication lag that a replica can have and still be promoted automatically, in milliseconds. " +
 			"The lag is the time between the first write that the replica missed and the master's last response. " +
 			"If even the best replica exceeds this limit, no replica is promoted. " +
 			"There is then no master until the failed master comes back or an operator forces a failover. 0 disables the limit.",
 	},
 	{
-		Name: "fence", Field: "fence", Default: "off", Level: 7, allowed: onOff, At: func(o *Options) any { return &o.Fence },
+		Name: "fence", Field: "fence", Default: "off", Level: fenceLevel, allowed: onOff, At: func(o *Options) any { return &o.Fence },
 		Help: "If on, a master that is partitioned from its replicas rejects writes. If off, the master accepts the writes, and a failover loses them.",
 	},
 	{
-		Name: "keep-lost-writes", Field: "keep_lost_writes", Default: "off", Level: 7, allowed: onOff, At: func(o *Options) any { return &o.KeepLostWrites },
+		Name: "keep-lost-writes", Field: "keep_lost_writes", Default: "off", Level: keepLostWritesLevel, allowed: onOff, At: func(o *Options) any { return &o.KeepLostWrites },
 		Help: "If on, sentineld saves the old master's unreplicated writes to a file after a failover. The writes are saved before a resync replaces the old master's data.",
 	},
 	{
-		Name: "restart-guard", Field: "restart_guard", Default: "yes", Level: 6, allowed: yesNo, At: func(o *Options) any { return &o.RestartGuard },
+		Name: "restart-guard", Field: "restart_guard", Default: "yes", Level: restartGuardLevel, allowed: yesNo, At: func(o *Options) any { return &o.RestartGuard },
 		Help: "If yes, and the master loses data in a restart, sentineld promotes a replica that still has the data.",
 	},
 	{

@@ -8,9 +8,6 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// QuarantineLevel is the feature level that adds quarantines and the lineage of a master.
-const QuarantineLevel = 12
-
 // Nowhere is the address that a quarantined instance replicates from. Nothing listens there, so the
 // instance is read-only and keeps its data.
 var Nowhere = Addr{Host: "127.0.0.1", Port: 1}

@@ -7,10 +7,8 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// TypedReasonsLevel is the feature level from which the state has typed fields for the facts that
-// earlier levels recorded only in sentences. The methods in this file read the field, and fall back
-// to the frozen sentence for records of earlier levels.
-const TypedReasonsLevel = 12
+// The methods in this file read the typed fields of [TypedReasonsLevel], and fall back to the
+// frozen sentence for records of earlier levels.
 
 // FoundNoData reports whether the failover selected an empty candidate because no instance was
 // known to have data.

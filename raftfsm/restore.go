@@ -63,7 +63,7 @@ func (d *draft) restore(c *raftlogv1.Restore) applyStatus {
 		d.announceRestored(m, was)
 	}
 	count := text.Count(len(masters), "master")
-	if d.s.level < 11 { // Events are part of the state, so earlier levels keep their wording.
+	if d.s.level < restoreSingularLevel { // Events are part of the state, so earlier levels keep their wording.
 		count = fmt.Sprint(len(masters), " masters")
 	}
 	d.emit(Event{Kind: EventRestored, Epoch: d.s.epoch, Detail: fmt.Sprintf("%s from a backup of cluster %s taken at revision %d on %s",
@@ -174,7 +174,7 @@ func (d *draft) masterFromBackup(r *raftlogv1.MasterRecord, c *raftlogv1.Restore
 			f.SwitchedIndex = d.index
 		}
 	}
-	if d.s.level >= 9 {
+	if d.s.level >= inheritLimitsLevel {
 		d.inheritLimits(m)
 	}
 	m.Generation, m.Epoch = d.index, leapEpoch(d.s.epoch, c.GetEpoch())

@@ -107,7 +107,7 @@ type Master struct {
 	History []*Failover
 	// AutomaticAtMs and AutomaticBeforeMs are the switch times of the last and the second-to-last
 	// automatic failover, on the clocks of their leaders. They are 0 if there was no such failover,
-	// or if it happened below feature level 3. They are stored separately because the archive may
+	// or if it happened below [cooldownLevel]. They are stored separately because the archive may
 	// drop the failovers' records.
 	AutomaticAtMs     int64
 	AutomaticBeforeMs int64
@@ -229,7 +229,7 @@ type Conflict struct {
 	Addr  Addr
 	Other string
 	// Of is the instance of this group that Addr is a second address of. It is zero for other
-	// conflicts, and below feature level 9.
+	// conflicts, and below [perAddressConflictsLevel].
 	Of Addr
 }
 
@@ -266,7 +266,7 @@ type Failover struct {
 	// data. Otherwise it is empty.
 	LostRunID string
 	// Actor is the user who requested the failover. It is empty for the cluster's own failovers,
-	// and below feature level 3.
+	// and below [failoverActorLevel].
 	Actor string
 	// Kept describes where the old master's unreplicated writes were saved. It is empty if none
 	// were saved.

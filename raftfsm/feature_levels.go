@@ -1,0 +1,160 @@
+package raftfsm
+
+// Level is the feature level of this build: the highest command level that it can apply.
+const Level = 12
+
+// Each constant below is the first feature level that has the behavior it is named after. Nodes of
+// different releases must apply an entry identically, so a released value must never change.
+// docs/guides/upgrade.md lists the release that introduced each level.
+
+// baseLevel is the level of a newly founded cluster. Every release supports it.
+const baseLevel = 1
+
+// Level 2 added imported state, cluster settings, resolved host names and webhook delivery.
+const (
+	// importedStateLevel lets Monitor carry the epoch and the replicas from another control plane.
+	importedStateLevel = 2
+	// monitorTimedPauseLevel lets Monitor begin with a pause that expires.
+	monitorTimedPauseLevel = 2
+	// resumeOverridesLevel lets Resume record the checks that an operator overrode.
+	resumeOverridesLevel = 2
+	// clusterSettingsLevel adds the Configure command.
+	clusterSettingsLevel = 2
+	// resolvedHostsLevel adds the ResolveHosts command.
+	resolvedHostsLevel = 2
+	// correctionsLevel adds the Correct command.
+	correctionsLevel = 2
+	// webhookCursorLevel adds the Delivered command.
+	webhookCursorLevel = 2
+	// removeEndsFailoverLevel makes Remove report a failover that has switched as ended, instead of
+	// as aborted.
+	removeEndsFailoverLevel = 2
+	// adoptRefusesDownLevel makes Adopt refuse an instance that a quorum considers down.
+	adoptRefusesDownLevel = 2
+	// adoptEpochEventLevel emits +new-epoch when a master is adopted.
+	adoptEpochEventLevel = 2
+)
+
+// Level 3 added switchovers, maintenance mode, the cooldown and the failover brake.
+const (
+	// switchoverLevel adds planned switchovers, and the lag of candidates in a failover's record.
+	switchoverLevel = 3
+	// maintenanceLevel adds the Maintain command.
+	maintenanceLevel = 3
+	// cooldownLevel adds and enforces the failover-cooldown option.
+	cooldownLevel = 3
+	// failoverBrakeLevel adds the failover-brake setting.
+	failoverBrakeLevel = 3
+	// failoverActorLevel records who requested a failover.
+	failoverActorLevel = 3
+	// lossAtSwitchLevel records a failover's loss at its switch, instead of only at its end.
+	lossAtSwitchLevel = 3
+	// lossCorrectionLevel lets Correct amend the loss of a past failover.
+	lossCorrectionLevel = 3
+	// archiveCountsNamesLevel counts names and IDs towards the size of a failover's record.
+	archiveCountsNamesLevel = 3
+)
+
+// Level 4 added draining, restores and the removal of dead nodes.
+const (
+	// drainLevel adds the DrainNode command.
+	drainLevel = 4
+	// restoreLevel adds the Restore command.
+	restoreLevel = 4
+	// removeDeadNodesLevel adds the remove-dead-nodes-after setting.
+	removeDeadNodesLevel = 4
+)
+
+// Level 5 added cluster-wide users, group membership, AOF tracking and failovers of held masters.
+const (
+	// usersLevel adds the SetUser command.
+	usersLevel = 5
+	// eventUserLevel records in each event the user who issued the command.
+	eventUserLevel = 5
+	// membershipLevel records which instances are known to belong to their group, and lets Resume
+	// adopt only those.
+	membershipLevel = 5
+	// roleBeforeRestartLevel records the role that an instance lost in a restart.
+	roleBeforeRestartLevel = 5
+	// aofTrackingLevel records whose data an instance has in its AOF.
+	aofTrackingLevel = 5
+	// heldFailoverLevel allows the automatic failover of a held master that is objectively down.
+	heldFailoverLevel = 5
+	// enforceAfterAdoptLevel sets [Master.Enforce] when an instance is adopted as the master.
+	enforceAfterAdoptLevel = 5
+	// formerCredentialsLevel remembers the former user as well as the former password, and lets Set
+	// keep the former credentials.
+	formerCredentialsLevel = 5
+	// binaryPasswordLevel allows passwords that are not UTF-8.
+	binaryPasswordLevel = 5
+	// takenReplicaLevel records that a replica was reconfigured by another cluster.
+	takenReplicaLevel = 5
+	// sentinelsActiveLevel records that Redis Sentinels are active on a group again.
+	sentinelsActiveLevel = 5
+	// maintenanceEndRevisionLevel also checks the expected revision when a maintenance ends.
+	maintenanceEndRevisionLevel = 5
+)
+
+// Level 6 added crash detection and the restart guard.
+const (
+	// CrashAfterLevel adds the crash-after-milliseconds option.
+	CrashAfterLevel = 6
+	// restartGuardLevel adds the restart-guard option, and the failover of a master that restarted
+	// without its data.
+	restartGuardLevel = 6
+)
+
+// Level 7 added the fence and saved lost writes.
+const (
+	// fenceLevel adds the fence option and the Fence command.
+	fenceLevel = 7
+	// keepLostWritesLevel adds the keep-lost-writes option, and records where the writes were saved.
+	keepLostWritesLevel = 7
+)
+
+// proxiesLevel adds cluster-wide proxies, with the SetProxy command.
+const proxiesLevel = 8
+
+// Level 9 added unverified masters, delayed failovers, reused addresses and eviction at the limits.
+const (
+	// unverifiedLevel allows a master to be added before its instance has been checked.
+	unverifiedLevel = 9
+	// awaitLevel adds the Await command.
+	awaitLevel = 9
+	// maxFailoverLossLevel adds the max-failover-loss-milliseconds option.
+	maxFailoverLossLevel = 9
+	// addressReuseLevel detects a new process at a known address, and lets the address move to
+	// another group.
+	addressReuseLevel = 9
+	// perAddressConflictsLevel records the instance that a conflicting address duplicates, clears
+	// each conflict when its own reason is gone, and raises the limit on conflicts.
+	perAddressConflictsLevel = 9
+	// evictionLevel drops an old replica, conflict, tombstone or record of write limits when their
+	// limit is reached.
+	evictionLevel = 9
+	// dropReplicaLimitsLevel forgets the original write limits of a replica that leaves its group.
+	dropReplicaLimitsLevel = 9
+	// inheritLimitsLevel keeps the instances' original write limits across a restore.
+	inheritLimitsLevel = 9
+)
+
+// emojiNamesLevel allows master names with emoji that consist of several code points.
+const emojiNamesLevel = 10
+
+// Level 11 added drills.
+const (
+	// drillLevel adds the MarkDrill command.
+	drillLevel = 11
+	// restoreSingularLevel makes the event of a restore say "1 master" instead of "1 masters".
+	restoreSingularLevel = 11
+)
+
+// Level 12 added quarantines, typed reasons and preconditions.
+const (
+	// QuarantineLevel adds quarantines and the lineage of a master.
+	QuarantineLevel = 12
+	// TypedReasonsLevel adds typed fields for facts that earlier levels recorded only in sentences.
+	TypedReasonsLevel = 12
+	// PreconditionLevel lets a command have a precondition.
+	PreconditionLevel = 12
+)
