@@ -23,15 +23,15 @@ const (
 const DrillClientName = "sentinelctl-drill"
 
 // checkClients reports instances that block clients or reject them.
-func checkClients(say *reporter, s Group) {
-	for _, in := range s.Instances {
-		checkMaxClients(say, s, in)
+func checkClients(rep *reporter, g Group) {
+	for _, in := range g.Instances {
+		checkMaxClients(rep, g, in)
 		switch {
 		case !in.inspected():
-		case in.Addr == s.Master.Address:
-			checkWritePause(say, s.Master, in)
+		case in.Addr == g.Master.Address:
+			checkWritePause(rep, g.Master, in)
 		case in.Role == raftfsm.RoleReplica:
-			checkReadOnlyErrors(say, s.Master, in)
+			checkReadOnlyErrors(rep, g.Master, in)
 		}
 	}
 }
@@ -43,14 +43,14 @@ func (in Instance) Paused() bool {
 
 // checkWritePause reports a master whose writes stay paused. sentineld itself pauses writes during
 // a switchover or a drill, and while the master is loading.
-func checkWritePause(say *reporter, m *raftfsm.Master, in Instance) {
+func checkWritePause(rep *reporter, m *raftfsm.Master, in Instance) {
 	if !in.Paused() || isSwitchPending(m) || in.Drill || in.Loading {
 		return
 	}
-	lasts := in.Symptoms.Of(detector.WritesPaused).Confirmed() ||
+	persistent := in.Symptoms.Of(detector.WritesPaused).Confirmed() ||
 		len(in.Blocked) > 0 && in.Symptoms.Of(detector.ClientsWaiting).Confirmed() ||
 		slices.ContainsFunc(in.Blocked, func(c Call) bool { return c.Took >= blockedTooLong })
-	if !lasts {
+	if !persistent {
 		return
 	}
 	waiting := ""
@@ -63,11 +63,11 @@ func checkWritePause(say *reporter, m *raftfsm.Master, in Instance) {
 			advice = "cancel the FAILOVER command. Its target has already been asked to take over, " +
 				"so stop that replica first. Otherwise, both instances may become masters (split-brain)"
 		}
-		say.addForInstance(in.Addr, "writes_blocked", "blocks all writes, because a FAILOVER command is waiting for a replica%s", waiting).
-			setAdvice(advice, say.expand(in.Addr, "{redis-cli} FAILOVER ABORT"))
+		rep.addForInstance(in.Addr, "writes_blocked", "blocks all writes, because a FAILOVER command is waiting for a replica%s", waiting).
+			setAdvice(advice, rep.expand(in.Addr, "{redis-cli} FAILOVER ABORT"))
 		return
 	}
-	say.addForInstance(in.Addr, "writes_blocked", "blocks all writes (CLIENT PAUSE)%s", waiting)
+	rep.addForInstance(in.Addr, "writes_blocked", "blocks all writes (CLIENT PAUSE)%s", waiting)
 }
 
 // isSwitchPending reports whether a failover or a switchover is about to replace the master.
@@ -84,7 +84,7 @@ func describeCallers(calls []Call) string {
 }
 
 // checkReadOnlyErrors reports an application that keeps sending writes to a replica.
-func checkReadOnlyErrors(say *reporter, m *raftfsm.Master, in Instance) {
+func checkReadOnlyErrors(rep *reporter, m *raftfsm.Master, in Instance) {
 	errors := in.Symptoms.Of(detector.ReadOnly)
 	if !errors.Confirmed() || m.Failover != nil {
 		return
@@ -96,13 +96,13 @@ func checkReadOnlyErrors(say *reporter, m *raftfsm.Master, in Instance) {
 	if len(in.Writers) > 0 {
 		from = "; writing clients: " + describeCallers(in.Writers)
 	}
-	say.addForInstance(in.Addr, "readonly_errors", "is a replica, and has rejected %s with READONLY%s", text.Count(errors.Count, "write"), from)
+	rep.addForInstance(in.Addr, "readonly_errors", "is a replica, and has rejected %s with READONLY%s", text.Count(errors.Count, "write"), from)
 }
 
 // checkMaxClients reports an instance that rejects new connections. If a slot was free during the
 // inspection, the instance must be close to its limit, because protected mode also raises the
 // counter of rejected connections.
-func checkMaxClients(say *reporter, s Group, in Instance) {
+func checkMaxClients(rep *reporter, g Group, in Instance) {
 	c := in.Clients
 	hovering := in.inspected() && in.Symptoms.Of(detector.RejectedConnections).Confirmed() &&
 		c.Max > 0 && c.Connected >= c.Max/10*9
@@ -110,7 +110,7 @@ func checkMaxClients(say *reporter, s Group, in Instance) {
 		return
 	}
 	code := "max_clients"
-	if in.Addr != s.Master.Address {
+	if in.Addr != g.Master.Address {
 		code = "replica_max_clients"
 	}
 	limit, holders := "", ""
@@ -124,12 +124,12 @@ func checkMaxClients(say *reporter, s Group, in Instance) {
 		}
 		holders = "; clients with the most connections: " + text.Few(all, ", ")
 	}
-	say.withValue(strconv.Itoa(int(in.Addr.Port))).addForInstance(in.Addr, code,
+	rep.withValue(strconv.Itoa(int(in.Addr.Port))).addForInstance(in.Addr, code,
 		"has reached maxclients%s, and rejects new connections (ERR max number of clients reached)%s", limit, holders)
 }
 
 // checkLoading reports a master that is loading its data. Only the probes are needed for that.
-func checkLoading(say *reporter, w Watched) {
+func checkLoading(rep *reporter, w Watched) {
 	m, o := w.Master, w.Seen(w.Master.Address)
 	if o.Info == nil || !o.Info.Loading || !o.Connected || o.Down {
 		return
@@ -138,7 +138,7 @@ func checkLoading(say *reporter, w Watched) {
 	if o.Info.LoadedPercent > 0 { // before that, the estimate means nothing
 		progress += fmt.Sprintf(", about %v left", max(time.Second, o.Info.LoadingLeft))
 	}
-	f := say.addVerbatim(m.Address, "master_loading", "", "master %s at %s is loading its data (%s), and rejects commands with LOADING",
+	f := rep.addVerbatim(m.Address, "master_loading", "", "master %s at %s is loading its data (%s), and rejects commands with LOADING",
 		m.Name, m.Address, progress)
 	f.Settling = o.Info.Uptime < usualFailoverTime
 }

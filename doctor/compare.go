@@ -47,7 +47,7 @@ type comparer struct {
 // redis-cli.
 func Compare(g Group, cli string) Comparison {
 	c := &comparer{group: g, master: g.master(), cli: cli}
-	var met []Instance
+	var inspected []Instance
 	for _, in := range g.Instances {
 		if g.Master.Quarantined(in.Addr) {
 			c.addNote("%s is quarantined and is not compared, because a change of its settings or a restart could delete its data", in.Addr)
@@ -57,7 +57,7 @@ func Compare(g Group, cli string) Comparison {
 			c.addDifference(in, "answer", "none: "+cmp.Or(in.Silent, in.Rejected, map[bool]string{true: "it is a Sentinel"}[in.Sentinel], "the time limit was reached"), "")
 			continue
 		}
-		met = append(met, in)
+		inspected = append(inspected, in)
 		if in.SettingsUnknown != "" {
 			c.addNote("most settings of %s are not compared, because sentineld's user needs +config|get: %s", in.Addr, in.SettingsUnknown)
 		}
@@ -70,8 +70,8 @@ func Compare(g Group, cli string) Comparison {
 		return c.Comparison
 	}
 	// These steps must come before any step that changes a password.
-	c.compareReplicationCredentials(met)
-	for _, in := range met {
+	c.compareReplicationCredentials(inspected)
+	for _, in := range inspected {
 		if in.Addr != c.master.Addr {
 			c.compareVersionAndModules(in)
 			c.compareSettings(in)
@@ -80,7 +80,7 @@ func Compare(g Group, cli string) Comparison {
 	}
 	risky := func(s Step) int { return min(len(s.Risk), 1) }
 	slices.SortStableFunc(c.Steps, func(a, b Step) int { return risky(a) - risky(b) })
-	for _, in := range met {
+	for _, in := range inspected {
 		c.addPersistSteps(in)
 	}
 	return c.Comparison
@@ -116,13 +116,13 @@ func (c *comparer) addStep(in Instance, risk, command string, args ...string) {
 }
 
 // addPipedStep adds a step that copies a secret to an instance inside the user's shell, so that the
-// secret is never shown. The step runs the shell command question, uses sed to replace the prefix
+// secret is never shown. The step runs the shell command source, uses sed to replace the prefix
 // from with to in its output, and sends the resulting Redis command to in. If the first command
 // fails, no line matches and nothing is set.
-func (c *comparer) addPipedStep(question string, in Instance, risk, from, to string) {
+func (c *comparer) addPipedStep(source string, in Instance, risk, from, to string) {
 	escape := strings.NewReplacer(`\`, `\\`, "/", `\/`, "&", `\&`).Replace
 	script := "s/^" + strings.ReplaceAll(from, ".", `\.`) + "/" + escape(to) + "/p"
-	c.Steps = append(c.Steps, Step{in.Addr, question + " | sed -n " + shellJoin(script) + " | " + c.cliCommand(in), risk})
+	c.Steps = append(c.Steps, Step{in.Addr, source + " | sed -n " + shellJoin(script) + " | " + c.cliCommand(in), risk})
 }
 
 // addPersistSteps adds the ACL SAVE and CONFIG REWRITE steps that make the changes to an instance
@@ -240,8 +240,8 @@ func (c *comparer) compareSettings(in Instance) {
 	own, masters := normalizedSettings(in), normalizedSettings(c.master)
 	for _, s := range comparedSettings {
 		has, known := own[s.name]
-		wants, too := masters[s.name]
-		if !known || !too || has == wants {
+		wants, knownToo := masters[s.name]
+		if !known || !knownToo || has == wants {
 			continue
 		}
 		c.addDifference(in, s.name, has, wants)

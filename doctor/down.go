@@ -13,11 +13,11 @@ import (
 
 // checkMasterDown reports a master that is down, unresponsive, has never been reached, or rejects
 // this node. It returns true if any node considers the master down.
-func checkMasterDown(say *reporter, w Watched, blockers []failover.Blocker) bool {
+func checkMasterDown(rep *reporter, w Watched, blockers []failover.Blocker) bool {
 	m := w.Master
 	seen, votes := w.Seen(m.Address), w.State.DownVotes(m, m.Address)
 	if w.Ready != nil {
-		checkMasterUnresponsive(say, w, seen)
+		checkMasterUnresponsive(rep, w, seen)
 	}
 	if !m.IsODown() && votes == 0 && (!seen.Down || !raftfsm.Counts(seen.Cause)) {
 		known, _ := m.Instance(m.Address)
@@ -25,9 +25,9 @@ func checkMasterDown(say *reporter, w Watched, blockers []failover.Blocker) bool
 		case slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return v.Instance == m.Address && v.Cause == raftfsm.CauseAuth }):
 			// The caller reports each of these votes.
 		case seen.AuthRejected:
-			reportAuthRejection(say, w, m.Address, w.Node)
+			reportAuthRejection(rep, w, m.Address, w.Node)
 		case known.Role == raftfsm.RoleUnknown && (seen.Info == nil || seen.Info.Role == raftfsm.RoleUnknown):
-			say.addVerbatim(m.Address, "master_unseen", "master_unseen", "master %s at %s has never been reached%s", m.Name, m.Address, faultSuffix(seen))
+			rep.addVerbatim(m.Address, "master_unseen", "master_unseen", "master %s at %s has never been reached%s", m.Name, m.Address, faultSuffix(seen))
 		}
 		return false
 	}
@@ -38,27 +38,27 @@ func checkMasterDown(say *reporter, w Watched, blockers []failover.Blocker) bool
 	} else if votes == 0 {
 		how = fmt.Sprintf("appears down to node %s, which has not voted yet", w.Node)
 	}
-	f := say.addVerbatim(m.Address, "master_down", unhealthy, "master %s at %s %s", m.Name, m.Address, how)
+	f := rep.addVerbatim(m.Address, "master_down", unhealthy, "master %s at %s %s", m.Name, m.Address, how)
 	f.What += faultSuffix(seen)
 	if len(blockers) > 0 {
 		why := "; failover is blocked: " + blockers[0].Detail
 		f.What, f.Text = f.What+why, f.Text+why
 	}
 	f.Settling = m.IsODown() && !m.Resting() && (len(blockers) == 0 || isTransient(blockers[0])) && elapsedSince(m.ODownAtMs, w.Now) < usualFailoverTime
-	adviseOnDown(f, say, w, blockers)
+	adviseOnDown(f, rep, w, blockers)
 	return true
 }
 
 // checkMasterUnresponsive reports a master that has stopped sending valid replies, but is not
 // considered down yet.
-func checkMasterUnresponsive(say *reporter, w Watched, o detector.Observation) {
+func checkMasterUnresponsive(rep *reporter, w Watched, o detector.Observation) {
 	m, silence := w.Master, o.Silence(w.Now)
 	// The master responds, but only with errors such as BUSY.
 	if o.LastAnyReply.After(o.LastReply) && !o.LastReply.IsZero() {
 		silence = w.Now.Sub(o.LastReply)
 	}
 	if !o.Down && !o.AuthRejected && silence > detector.SilentFor {
-		say.addVerbatim(m.Address, "master_silent", "master_silent", "master %s at %s has sent no valid reply for %v%s; it is considered down after %v",
+		rep.addVerbatim(m.Address, "master_silent", "master_silent", "master %s at %s has sent no valid reply for %v%s; it is considered down after %v",
 			m.Name, m.Address, silence.Truncate(time.Second), faultSuffix(o), m.Options.DownAfter).Settling = !m.Resting()
 	}
 }
@@ -73,27 +73,27 @@ func faultSuffix(o detector.Observation) string {
 }
 
 // adviseOnDown sets the advice of a master_down finding according to what blocks the failover.
-func adviseOnDown(f *Finding, say *reporter, w Watched, blockers []failover.Blocker) {
+func adviseOnDown(f *Finding, rep *reporter, w Watched, blockers []failover.Blocker) {
 	m := w.Master
 	has := func(codes ...string) bool {
 		return slices.ContainsFunc(blockers, func(b failover.Blocker) bool { return slices.Contains(codes, b.Code) })
 	}
-	resume := say.expand(m.Address, "sentinelctl resume {master}")
+	resume := rep.expand(m.Address, "sentinelctl resume {master}")
 	aboutRestart := false // whether the advice is about restarting the master
 	switch {
 	case has(failover.BlockQuorumImpossible), has(failover.BlockVotersUnheard) && w.Ready.Quorum.MajorityOK:
 		f.setAdvice("lower the quorum to a majority of the voters, so that the remaining nodes can start a failover",
-			say.withValue(majorityArg(w.State.Voters())).expand(m.Address, "sentinelctl set {master} quorum={value}"))
+			rep.withValue(majorityArg(w.State.Voters())).expand(m.Address, "sentinelctl set {master} quorum={value}"))
 	case has(failover.BlockNoLeader, failover.BlockVotersUnheard):
 		f.setAdvice("restart or reconnect nodes until a majority is reachable", Catalogue["no_leader"].Commands...)
 	case !m.IsODown():
 		f.Effect = "clients on the same side of the network as those nodes cannot write"
 	case has(failover.BlockNoReplica):
 		aboutRestart = true
-		f.setAdvice("start Redis on "+m.Address.String()+", because there is no replica to promote", say.expand(m.Address, "{redis-cli} PING"))
+		f.setAdvice("start Redis on "+m.Address.String()+", because there is no replica to promote", rep.expand(m.Address, "{redis-cli} PING"))
 	case has(failover.BlockNoGoodReplica, failover.BlockHistory, failover.BlockSyncing):
 		aboutRestart = true
-		adviseWithoutSuccessor(f, say, w)
+		adviseWithoutSuccessor(f, rep, w)
 	case has(failover.BlockPaused) && len(blockers) == 1:
 		f.setAdvice("resume automatic failover. The master then fails over to "+w.Successor().String()+" immediately", resume)
 		return
@@ -122,11 +122,11 @@ func overridePriorityAdvice(a raftfsm.Addr) string {
 // adviseWithoutSuccessor advises whether to restart a failed master that no replica can replace.
 // That depends on the files on its disk, because the replicas will resync from the data that it
 // loads.
-func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
+func adviseWithoutSuccessor(f *Finding, rep *reporter, w Watched) {
 	at := w.Master.Address
 	instead, commands := "fix a replica so that it can be promoted", f.Commands
 	if a := w.bestZeroPriorityReplica(); !a.IsZero() {
-		instead, commands = overridePriorityAdvice(a)+restorePriorityAdvice, say.expandCommands(a, setPriorityCommand)
+		instead, commands = overridePriorityAdvice(a)+restorePriorityAdvice, rep.expandCommands(a, setPriorityCommand)
 	} else if allReplicasQuarantined(w.Master) {
 		instead = "promote a quarantined instance with sentinelctl failover --force --to"
 	}
@@ -165,19 +165,19 @@ func adviseWithoutSuccessor(f *Finding, say *reporter, w Watched) {
 		f.setAdvice(fmt.Sprintf("do not start Redis on %s. It has no known AOF or RDB file with its data, so the replicas would resync from it and lose their data. Instead, %s", at, instead), commands...)
 		return
 	}
-	backUpFirst(f, say, w, uncompared)
+	backUpFirst(f, rep, w, uncompared)
 }
 
 // backUpFirst puts a backup of the replicas before the advice to start their master. The backups
 // replace the other commands, which could cause a resync before the files have been copied.
-func backUpFirst(f *Finding, say *reporter, w Watched, replicas []raftfsm.Instance) {
+func backUpFirst(f *Finding, rep *reporter, w Watched, replicas []raftfsm.Instance) {
 	if len(replicas) == 0 {
 		return
 	}
 	var b backupPlan
 	var names []string
 	for _, in := range replicas {
-		b.add(say, w, in)
+		b.add(rep, w, in)
 		names = append(names, in.Addr.String())
 	}
 	f.setAdvice(fmt.Sprintf("back up %s first. A replica whose replication offset cannot be compared with the master's "+

@@ -82,11 +82,11 @@ type findingKey struct {
 
 // runCheck calls evaluate to run the named check. If evaluate adds no finding and does not mark the
 // check as skipped, runCheck adds an OK finding with the text passed.
-func (r *report) runCheck(s Subject, name, passed string, look func(say *reporter)) {
-	say := &reporter{report: r, subject: s}
+func (r *report) runCheck(s Subject, name, passed string, evaluate func(rep *reporter)) {
+	rep := &reporter{report: r, subject: s}
 	before := len(r.findings)
-	look(say)
-	if len(r.findings) == before && !say.skipped {
+	evaluate(rep)
+	if len(r.findings) == before && !rep.skipped {
 		r.findings = append(r.findings, Finding{Severity: OK, Code: name, Subject: s, What: passed})
 	}
 }
@@ -110,34 +110,34 @@ type reporter struct {
 
 // skipIfKnown keeps the check from passing if a finding with any of the codes is already known for
 // the subject.
-func (s *reporter) skipIfKnown(codes ...string) {
+func (rep *reporter) skipIfKnown(codes ...string) {
 	for _, code := range codes {
-		s.skipped = s.skipped || s.report.known[findingKey{code, s.subject}]
+		rep.skipped = rep.skipped || rep.report.known[findingKey{code, rep.subject}]
 	}
 }
 
 // withValue returns a copy of the reporter that replaces {value} with the given words.
-func (s *reporter) withValue(words ...string) *reporter {
-	next := *s
+func (rep *reporter) withValue(words ...string) *reporter {
+	next := *rep
 	next.value = words
 	return &next
 }
 
 // add adds a finding about the subject as a whole. Its Text begins with the name of the node or
 // master.
-func (s *reporter) add(code, format string, args ...any) *Finding {
-	return s.addForInstance(raftfsm.Addr{}, code, format, args...)
+func (rep *reporter) add(code, format string, args ...any) *Finding {
+	return rep.addForInstance(raftfsm.Addr{}, code, format, args...)
 }
 
 // addForInstance is like add, but the finding is about the instance at a, and the address precedes
 // the message.
-func (s *reporter) addForInstance(a raftfsm.Addr, code, format string, args ...any) *Finding {
-	f := s.addVerbatim(a, code, "", format, args...)
+func (rep *reporter) addForInstance(a raftfsm.Addr, code, format string, args ...any) *Finding {
+	f := rep.addVerbatim(a, code, "", format, args...)
 	if !a.IsZero() {
 		f.What = a.String() + " " + f.What
 	}
-	if f.Text = f.What; s.subject != (Subject{}) {
-		f.Text = s.subject.String() + ": " + f.What
+	if f.Text = f.What; rep.subject != (Subject{}) {
+		f.Text = rep.subject.String() + ": " + f.What
 	}
 	return f
 }
@@ -145,23 +145,23 @@ func (s *reporter) addForInstance(a raftfsm.Addr, code, format string, args ...a
 // addVerbatim adds a finding whose message is used without a prefix, so the message must name the
 // subject itself. a may be zero. unhealthy becomes [Finding.Unhealthy], and the severity, effect
 // and advice come from the catalogue.
-func (s *reporter) addVerbatim(a raftfsm.Addr, code, unhealthy, format string, args ...any) *Finding {
+func (rep *reporter) addVerbatim(a raftfsm.Addr, code, unhealthy, format string, args ...any) *Finding {
 	entry, what := Catalogue[code], fmt.Sprintf(format, args...)
 	f := Finding{
-		Severity: entry.Severity, Code: code, Subject: s.subject, Instance: a, What: what, Text: what, Effect: entry.Effect, Why: entry.Why,
-		Advice: s.expand(a, entry.Advice), Unhealthy: unhealthy,
+		Severity: entry.Severity, Code: code, Subject: rep.subject, Instance: a, What: what, Text: what, Effect: entry.Effect, Why: entry.Why,
+		Advice: rep.expand(a, entry.Advice), Unhealthy: unhealthy,
 	}
-	f.Commands = s.expandCommands(a, entry.Commands...)
-	s.report.findings = append(s.report.findings, f)
-	return &s.report.findings[len(s.report.findings)-1]
+	f.Commands = rep.expandCommands(a, entry.Commands...)
+	rep.report.findings = append(rep.report.findings, f)
+	return &rep.report.findings[len(rep.report.findings)-1]
 }
 
 // expandCommands expands command templates for an instance. It omits CONFIG REWRITE if that would
 // fail.
-func (s *reporter) expandCommands(a raftfsm.Addr, templates ...string) (out []string) {
+func (rep *reporter) expandCommands(a raftfsm.Addr, templates ...string) (out []string) {
 	for _, template := range templates {
-		if template != configRewriteCommand || s.noConfigFile == nil || !s.noConfigFile(a) {
-			out = append(out, s.expand(a, template))
+		if template != configRewriteCommand || rep.noConfigFile == nil || !rep.noConfigFile(a) {
+			out = append(out, rep.expand(a, template))
 		}
 	}
 	return out
@@ -169,40 +169,40 @@ func (s *reporter) expandCommands(a raftfsm.Addr, templates ...string) (out []st
 
 // configSetCommands returns the commands that change settings of an instance and persist them. The
 // arguments are pairs of a name and a value; without any, there are no commands.
-func (s *reporter) configSetCommands(a raftfsm.Addr, settings ...string) (out []string) {
+func (rep *reporter) configSetCommands(a raftfsm.Addr, settings ...string) (out []string) {
 	if len(settings) == 0 {
 		return nil
 	}
 	for setting := range slices.Chunk(settings, 2) {
-		out = append(out, s.withValue(setting...).expand(a, "{redis-cli} CONFIG SET {value}"))
+		out = append(out, rep.withValue(setting...).expand(a, "{redis-cli} CONFIG SET {value}"))
 	}
-	return append(out, s.expandCommands(a, configRewriteCommand)...)
+	return append(out, rep.expandCommands(a, configRewriteCommand)...)
 }
 
 // expand replaces the placeholders that [Entry] describes, for the instance at a. Inserted text is
 // not expanded again, because a name may contain braces.
-func (s *reporter) expand(a raftfsm.Addr, template string) string {
+func (rep *reporter) expand(a raftfsm.Addr, template string) string {
 	before, rest, found := strings.Cut(template, "{")
 	if !found {
 		return template
 	}
 	name, rest, _ := strings.Cut(rest, "}")
-	words := s.value
+	words := rep.value
 	switch name {
 	case "master":
 		// sentinelctl must not mistake the name for a flag.
 		if strings.HasPrefix(template, "sentinelctl ") {
-			return before + text.Args(s.subject.Master) + s.expand(a, rest)
+			return before + text.Args(rep.subject.Master) + rep.expand(a, rest)
 		}
-		words = []string{s.subject.Master}
+		words = []string{rep.subject.Master}
 	case "node":
-		words = []string{s.subject.Node}
+		words = []string{rep.subject.Node}
 	case "instance":
 		words = []string{a.String()}
 	case "redis-cli":
-		words = redisCLI(s.master, a)
+		words = redisCLI(rep.master, a)
 	}
-	return before + shellJoin(words...) + s.expand(a, rest)
+	return before + shellJoin(words...) + rep.expand(a, rest)
 }
 
 // redisCLI returns the redis-cli command line that connects to an instance of m, which may be nil.

@@ -12,88 +12,88 @@ import (
 )
 
 // checkGroup runs all checks that use the inspection of one group's instances.
-func checkGroup(r *report, f Facts, s Group) {
-	m := s.Master
-	check := func(name, passed string, look func(say *reporter)) {
-		r.runCheck(Subject{Master: m.Name}, name, passed, func(say *reporter) {
-			say.master, say.noConfigFile = m, s.noConfigFile
-			look(say)
+func checkGroup(r *report, f Facts, g Group) {
+	m := g.Master
+	check := func(name, passed string, evaluate func(rep *reporter)) {
+		r.runCheck(Subject{Master: m.Name}, name, passed, func(rep *reporter) {
+			rep.master, rep.noConfigFile = m, g.noConfigFile
+			evaluate(rep)
 		})
 	}
-	check("quorum", fmt.Sprintf("quorum %d of %d voters", m.Options.Quorum, f.Voters), func(say *reporter) {
-		say.skipped = m.Options.Quorum > f.Voters
+	check("quorum", fmt.Sprintf("quorum %d of %d voters", m.Options.Quorum, f.Voters), func(rep *reporter) {
+		rep.skipped = m.Options.Quorum > f.Voters
 		if m.Options.Quorum == f.Voters && f.Voters > 1 {
-			say.withValue(majorityArg(max(3, f.Voters))).add("quorum_all", "the quorum is %d, which requires all voters", m.Options.Quorum)
+			rep.withValue(majorityArg(max(3, f.Voters))).add("quorum_all", "the quorum is %d, which requires all voters", m.Options.Quorum)
 		}
 	})
-	check("watched", "the master is up, and automatic failover is active", func(say *reporter) { checkMonitoring(say, f, s) })
-	check("reached", fmt.Sprintf("all %d instances respond and accept the credentials", len(s.Instances)), func(say *reporter) {
-		for _, in := range s.Instances {
-			checkReachable(say, f, m, in)
+	check("watched", "the master is up, and automatic failover is active", func(rep *reporter) { checkMonitoring(rep, f, g) })
+	check("reached", fmt.Sprintf("all %d instances respond and accept the credentials", len(g.Instances)), func(rep *reporter) {
+		for _, in := range g.Instances {
+			checkReachable(rep, f, m, in)
 		}
 	})
-	check("clients", "no instance is blocking writes or rejecting connections", func(say *reporter) {
-		say.skipped = !s.master().inspected()
-		say.skipIfKnown("writes_blocked", "max_clients", "readonly_errors", "master_loading")
-		checkClients(say, s)
+	check("clients", "no instance is blocking writes or rejecting connections", func(rep *reporter) {
+		rep.skipped = !g.master().inspected()
+		rep.skipIfKnown("writes_blocked", "max_clients", "readonly_errors", "master_loading")
+		checkClients(rep, g)
 	})
-	met, readable := 0, 0
-	for _, in := range s.Instances {
+	inspected, readable := 0, 0
+	for _, in := range g.Instances {
 		if in.inspected() {
-			met++
+			inspected++
 		}
 		if in.inspected() && in.Settings != nil {
 			readable++
 		}
 	}
-	check("commands", fmt.Sprintf("every command that sentineld needs is allowed on %d of %d instances", met, len(s.Instances)), func(say *reporter) {
-		say.skipped = met == 0
-		for _, in := range s.Instances {
-			checkPermissions(say, s, in)
+	check("commands", fmt.Sprintf("every command that sentineld needs is allowed on %d of %d instances", inspected, len(g.Instances)), func(rep *reporter) {
+		rep.skipped = inspected == 0
+		for _, in := range g.Instances {
+			checkPermissions(rep, g, in)
 		}
 	})
-	check("replicas", "at least one replica is eligible for promotion", func(say *reporter) { checkPromotableReplica(say, s) })
-	check("failover", "a failover would succeed now", func(say *reporter) {
-		say.skipped = f.Leader == "" || f.failoverUnconfirmed || allReplicasQuarantined(m)
-		say.skipIfKnown("held", "paused", "master_down", "quorum_unreachable", "quorum_unheard", "failover_blocked", "failover_stuck", "no_replica", "no_promotable",
+	check("replicas", "at least one replica is eligible for promotion", func(rep *reporter) { checkPromotableReplica(rep, g) })
+	check("failover", "a failover would succeed now", func(rep *reporter) {
+		rep.skipped = f.Leader == "" || f.failoverUnconfirmed || allReplicasQuarantined(m)
+		rep.skipIfKnown("held", "paused", "master_down", "quorum_unreachable", "quorum_unheard", "failover_blocked", "failover_stuck", "no_replica", "no_promotable",
 			"replica_syncing", "replication_down", "command_denied")
-		checkMasterauth(say, s)
-		checkResyncLoop(say, s, f.Now)
+		checkMasterauth(rep, g)
+		checkResyncLoop(rep, g, f.Now)
 	})
-	check("settings", fmt.Sprintf("the settings are suitable for a master (%d of %d instances checked)", readable, len(s.Instances)), func(say *reporter) {
-		say.skipped = readable == 0
-		checkSettings(say, s)
+	check("settings", fmt.Sprintf("the settings are suitable for a master (%d of %d instances checked)", readable, len(g.Instances)), func(rep *reporter) {
+		rep.skipped = readable == 0
+		checkSettings(rep, g)
 	})
-	check("tls", "no instance certificate expires soon", func(say *reporter) {
-		say.skipped = true
-		for _, in := range s.Instances {
-			say.skipped = say.skipped && in.CertificateEnds.IsZero()
-			checkCertificate(say, f, in)
+	check("tls", "no instance certificate expires soon", func(rep *reporter) {
+		rep.skipped = true
+		for _, in := range g.Instances {
+			rep.skipped = rep.skipped && in.CertificateEnds.IsZero()
+			checkCertificate(rep, f, in)
 		}
 	})
 }
 
 // checkMonitoring reports what interferes with the monitoring of a group: active Redis Sentinels,
 // foreign replicas and repeated failovers.
-func checkMonitoring(say *reporter, f Facts, s Group) {
-	say.skipIfKnown("held", "paused", "master_down", "master_unseen", "address_conflict")
-	checkSentinels(say, s)
+func checkMonitoring(rep *reporter, f Facts, g Group) {
+	rep.skipIfKnown("held", "paused", "master_down", "master_unseen", "address_conflict")
+	checkSentinels(rep, g)
 	var slow []Call
-	for _, in := range s.Instances {
-		checkForeignReplica(say, s.Master, in)
+	for _, in := range g.Instances {
+		checkForeignReplica(rep, g.Master, in)
 		slow = append(slow, in.Slow...)
 	}
-	checkRepeatedFailovers(say, s.Master, slow, f.Now)
+	checkRepeatedFailovers(rep, g.Master, slow, f.Now)
 }
 
 // Sentinels returns the distinct Redis Sentinels that monitor any member of the group, and a
 // description of them for messages. It returns none if the group is paused, held or unverified,
 // because this cluster then does not act on it.
-func (s Group) Sentinels() (all []Sentinel, who string) {
+func (g Group) Sentinels() (all []Sentinel, who string) {
 	var words []string
-	for _, in := range s.Instances {
+	for _, in := range g.Instances {
 		for _, one := range in.Sentinels {
-			if !s.Master.Resting() && !s.Master.Unverified && s.Master.Belongs(in.Addr) && !slices.Contains(all, one) {
+			if !g.Master.Resting() && !g.Master.Unverified && g.Master.Belongs(in.Addr) && !slices.Contains(all, one) {
 				all, words = append(all, one), append(words, one.Words)
 			}
 		}
@@ -103,20 +103,20 @@ func (s Group) Sentinels() (all []Sentinel, who string) {
 
 // checkSentinels reports Redis Sentinels that also monitor the group, with the commands that stop
 // them from doing so.
-func checkSentinels(say *reporter, s Group) {
-	all, who := s.Sentinels()
+func checkSentinels(rep *reporter, g Group) {
+	all, who := g.Sentinels()
 	if len(all) == 0 {
 		return
 	}
 	// A Sentinel that uses TLS for Redis announces its own TLS port.
-	tls := slices.ContainsFunc(s.Instances, func(in Instance) bool { return !in.CertificateEnds.IsZero() })
+	tls := slices.ContainsFunc(g.Instances, func(in Instance) bool { return !in.CertificateEnds.IsZero() })
 	var commands []string
 	for _, one := range all {
 		if one.Master != "" {
 			commands = append(commands, sentinelRemoveCommand(one, tls))
 		}
 	}
-	f := say.add("sentinels_active", "Redis Sentinel is also monitoring this group: %s", who)
+	f := rep.add("sentinels_active", "Redis Sentinel is also monitoring this group: %s", who)
 	if len(commands) > 0 {
 		f.setAdvice("remove this master from each Redis Sentinel. "+
 			"The Sentinels keep monitoring their other masters. "+
@@ -139,12 +139,12 @@ func sentinelRemoveCommand(s Sentinel, tls bool) string {
 }
 
 // master returns the inspection results of the committed master.
-func (s Group) master() Instance { return s.instanceAt(s.Master.Address) }
+func (g Group) master() Instance { return g.instanceAt(g.Master.Address) }
 
 // instanceAt returns the inspection results of the instance at a. An address outside the group is
 // returned as unvisited.
-func (s Group) instanceAt(a raftfsm.Addr) Instance {
-	for _, in := range s.Instances {
+func (g Group) instanceAt(a raftfsm.Addr) Instance {
+	for _, in := range g.Instances {
 		if in.Addr == a {
 			return in
 		}
@@ -152,14 +152,14 @@ func (s Group) instanceAt(a raftfsm.Addr) Instance {
 	return Instance{Addr: a, Unvisited: true}
 }
 
-func (s Group) noConfigFile(a raftfsm.Addr) bool { return s.instanceAt(a).NoConfigFile }
+func (g Group) noConfigFile(a raftfsm.Addr) bool { return g.instanceAt(a).NoConfigFile }
 
 // instancesToConfigure returns the master and then the replicas whose settings a fix should change
 // too, because any of them may become the master. Quarantined and unreachable replicas are omitted.
-func (s Group) instancesToConfigure() []Instance {
-	all := []Instance{s.master()}
-	for _, in := range s.Instances {
-		if in.Addr != s.Master.Address && in.inspected() && !s.Master.Quarantined(in.Addr) {
+func (g Group) instancesToConfigure() []Instance {
+	all := []Instance{g.master()}
+	for _, in := range g.Instances {
+		if in.Addr != g.Master.Address && in.inspected() && !g.Master.Quarantined(in.Addr) {
 			all = append(all, in)
 		}
 	}
@@ -167,20 +167,20 @@ func (s Group) instancesToConfigure() []Instance {
 }
 
 // linkBroken reports whether a replica has no link to its master, although it should have one.
-func (s Group) linkBroken(in Instance) bool { return in.LinkDown && !s.Master.Quarantined(in.Addr) }
+func (g Group) linkBroken(in Instance) bool { return in.LinkDown && !g.Master.Quarantined(in.Addr) }
 
 // checkForeignReplica reports a listed replica that is not part of the group, or that the cluster
 // itself has put into maintenance because another system keeps reconfiguring it.
-func checkForeignReplica(say *reporter, m *raftfsm.Master, in Instance) {
+func checkForeignReplica(rep *reporter, m *raftfsm.Master, in Instance) {
 	known, _ := m.Instance(in.Addr)
-	left := known.Maintenance != nil && known.Maintenance.Actor == ""
+	autoMaintenance := known.Maintenance != nil && known.Maintenance.Actor == ""
 	switch {
-	case !m.Belongs(in.Addr) && left:
-		say.addForInstance(in.Addr, "replica_foreign", "is ignored by the cluster: %s", known.Maintenance.Reason)
+	case !m.Belongs(in.Addr) && autoMaintenance:
+		rep.addForInstance(in.Addr, "replica_foreign", "is ignored by the cluster: %s", known.Maintenance.Reason)
 	case !m.Belongs(in.Addr) && in.Role == raftfsm.RoleMaster:
-		say.addForInstance(in.Addr, "replica_foreign", "is listed as a replica, but is a master and has never been seen with data of %s", m.Name)
-	case left:
-		say.addForInstance(in.Addr, "replica_taken", "is ignored by the cluster: %s", known.Maintenance.Reason)
+		rep.addForInstance(in.Addr, "replica_foreign", "is listed as a replica, but is a master and has never been seen with data of %s", m.Name)
+	case autoMaintenance:
+		rep.addForInstance(in.Addr, "replica_taken", "is ignored by the cluster: %s", known.Maintenance.Reason)
 	}
 }
 
@@ -190,16 +190,16 @@ const noReason = "no reason was given"
 // checkReachable reports an instance that was not inspected, with the reason: it does not respond,
 // rejects the connection, or is a Sentinel. If other nodes can reach an unresponsive instance, the
 // finding names them.
-func checkReachable(say *reporter, f Facts, m *raftfsm.Master, in Instance) {
+func checkReachable(rep *reporter, f Facts, m *raftfsm.Master, in Instance) {
 	known, _ := m.Instance(in.Addr)
 	switch {
 	case in.Unvisited:
-		say.addForInstance(in.Addr, "instance_unvisited", "was not checked")
+		rep.addForInstance(in.Addr, "instance_unvisited", "was not checked")
 	case in.Expired: // checkCertificate reports this.
 	case in.AtMaxClients: // checkMaxClients reports this.
-		say.skipped = true
+		rep.skipped = true
 	case in.Silent != "" && known.Maintenance != nil:
-		say.addForInstance(in.Addr, "instance_silent_maintained", "does not respond: %s", in.Silent)
+		rep.addForInstance(in.Addr, "instance_silent_maintained", "does not respond: %s", in.Silent)
 	case in.Silent != "":
 		why := in.Silent
 		if others := slices.DeleteFunc(f.nodesReaching(in.Addr), func(n string) bool { return n == f.Asked }); len(others) > 0 {
@@ -209,13 +209,13 @@ func checkReachable(say *reporter, f Facts, m *raftfsm.Master, in Instance) {
 		if in.Addr == m.Address {
 			code = "master_silent"
 		}
-		say.addForInstance(in.Addr, code, "does not respond to node %s: %s", f.Asked, why)
+		rep.addForInstance(in.Addr, code, "does not respond to node %s: %s", f.Asked, why)
 	case in.TLSFailed:
-		say.addForInstance(in.Addr, "tls_refused", "cannot be reached over TLS: %s", in.Rejected)
+		rep.addForInstance(in.Addr, "tls_refused", "cannot be reached over TLS: %s", in.Rejected)
 	case in.Rejected != "":
-		say.addForInstance(in.Addr, "login_rejected", "rejects the credentials: %s", in.Rejected)
+		rep.addForInstance(in.Addr, "login_rejected", "rejects the credentials: %s", in.Rejected)
 	case in.Sentinel:
-		say.addForInstance(in.Addr, "not_redis", "is a Sentinel, not a Redis server")
+		rep.addForInstance(in.Addr, "not_redis", "is a Sentinel, not a Redis server")
 	}
 }
 
@@ -226,68 +226,68 @@ func (in Instance) inspected() bool {
 
 // withACLRules returns a reporter whose {value} is sentineld's ACL user, followed by the rules that
 // allow the given commands.
-func (s *reporter) withACLRules(commands ...string) *reporter {
-	words := []string{cmp.Or(s.master.Options.AuthUser, "default")}
+func (rep *reporter) withACLRules(commands ...string) *reporter {
+	words := []string{cmp.Or(rep.master.Options.AuthUser, "default")}
 	for _, c := range commands {
 		words = append(words, "+"+strings.ReplaceAll(c, " ", "|"))
 	}
-	return s.withValue(words...)
+	return rep.withValue(words...)
 }
 
 // checkPermissions reports the commands that sentineld needs but that an instance denies or does
 // not recognize.
-func checkPermissions(say *reporter, s Group, in Instance) {
+func checkPermissions(rep *reporter, g Group, in Instance) {
 	if !in.inspected() {
 		return
 	}
 	for _, c := range in.Denied {
-		say.withACLRules(c).addForInstance(in.Addr, "command_denied", "does not allow sentineld to run %s", strings.ToUpper(c))
+		rep.withACLRules(c).addForInstance(in.Addr, "command_denied", "does not allow sentineld to run %s", strings.ToUpper(c))
 	}
 	for _, c := range in.Missing {
-		say.addForInstance(in.Addr, "command_missing", "does not recognize the command %s", strings.ToUpper(c))
+		rep.addForInstance(in.Addr, "command_missing", "does not recognize the command %s", strings.ToUpper(c))
 	}
 	if len(in.Switchover) > 0 {
-		say.withACLRules(in.Switchover...).addForInstance(in.Addr, "switchover_limited", "does not allow sentineld to run %s", strings.ToUpper(strings.Join(in.Switchover, ", ")))
+		rep.withACLRules(in.Switchover...).addForInstance(in.Addr, "switchover_limited", "does not allow sentineld to run %s", strings.ToUpper(strings.Join(in.Switchover, ", ")))
 	}
-	if len(in.Options) > 0 && s.Master.Options.Fence {
-		say.withACLRules(in.Options...).addForInstance(in.Addr, "fence_denied", "does not allow sentineld to run %s", strings.ToUpper(strings.Join(in.Options, ", ")))
+	if len(in.Options) > 0 && g.Master.Options.Fence {
+		rep.withACLRules(in.Options...).addForInstance(in.Addr, "fence_denied", "does not allow sentineld to run %s", strings.ToUpper(strings.Join(in.Options, ", ")))
 	}
 	// Redis returns the same error for every command, so the first line is enough.
 	switch why, _, _ := strings.Cut(in.RightsUnknown, "\n"); {
 	case strings.Contains(why, "MISCONF"):
-		reportSaveFailure(say, in.Addr)
+		reportSaveFailure(rep, in.Addr)
 	case why != "":
-		say.addForInstance(in.Addr, "rights_unknown", "could not be checked for ACL permissions: %s", why)
+		rep.addForInstance(in.Addr, "rights_unknown", "could not be checked for ACL permissions: %s", why)
 	}
 }
 
 // reportSaveFailure reports an instance that replies with MISCONF.
-func reportSaveFailure(say *reporter, a raftfsm.Addr) {
-	if f := say.addForInstance(a, "saving_fails", "cannot save its data and rejects writes (MISCONF)"); a != say.master.Address {
+func reportSaveFailure(rep *reporter, a raftfsm.Addr) {
+	if f := rep.addForInstance(a, "saving_fails", "cannot save its data and rejects writes (MISCONF)"); a != rep.master.Address {
 		f.Effect = effectAfterFailover
 	}
 }
 
 // checkPromotableReplica lets its check pass only if an inspected replica has a nonzero priority
 // and is not quarantined. It adds no finding of its own.
-func checkPromotableReplica(say *reporter, s Group) {
-	say.skipped = !slices.ContainsFunc(s.Instances, func(in Instance) bool {
-		return in.Addr != s.Master.Address && in.inspected() && in.Priority != 0 && !s.Master.Quarantined(in.Addr)
+func checkPromotableReplica(rep *reporter, g Group) {
+	rep.skipped = !slices.ContainsFunc(g.Instances, func(in Instance) bool {
+		return in.Addr != g.Master.Address && in.inspected() && in.Priority != 0 && !g.Master.Quarantined(in.Addr)
 	})
-	say.skipIfKnown("no_promotable")
+	rep.skipIfKnown("no_promotable")
 }
 
 // checkCertificate reports an instance whose TLS certificate has expired or expires soon.
-func checkCertificate(say *reporter, f Facts, in Instance) {
+func checkCertificate(rep *reporter, f Facts, in Instance) {
 	left := in.CertificateEnds.Sub(f.Now)
 	switch {
 	case in.Expired:
-		say.addForInstance(in.Addr, "certificate_expired", "has a certificate that is not valid now: %s", in.Silent)
+		rep.addForInstance(in.Addr, "certificate_expired", "has a certificate that is not valid now: %s", in.Silent)
 	case in.CertificateEnds.IsZero():
 	case left <= 0:
-		say.addForInstance(in.Addr, "certificate_expired", "has a certificate that expired on %s", formatDate(in.CertificateEnds))
+		rep.addForInstance(in.Addr, "certificate_expired", "has a certificate that expired on %s", formatDate(in.CertificateEnds))
 	case left < certificateWarn:
-		say.addForInstance(in.Addr, "certificate_expires", "has a certificate that expires on %s, in %d days", formatDate(in.CertificateEnds), int(left.Hours()/24))
+		rep.addForInstance(in.Addr, "certificate_expires", "has a certificate that expires on %s, in %d days", formatDate(in.CertificateEnds), int(left.Hours()/24))
 	}
 }
 
@@ -296,11 +296,11 @@ func formatDate(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UT
 // checkMasterauth reports disconnected replicas whose masterauth differs from the master's
 // requirepass. It skips connected replicas, which may use another password of the same user, and
 // replicas with a masteruser, to which requirepass does not apply.
-func checkMasterauth(say *reporter, s Group) {
-	wanted := s.master().Requirepass
-	for _, in := range s.Instances {
-		if s.linkBroken(in) && in.Masteruser == "" && !wanted.IsZero() && !in.Masterauth.IsZero() && in.Masterauth != wanted {
-			say.addForInstance(in.Addr, "masterauth_wrong", "has a masterauth that differs from the requirepass of master %s, and its replication link is down", s.Master.Address)
+func checkMasterauth(rep *reporter, g Group) {
+	wanted := g.master().Requirepass
+	for _, in := range g.Instances {
+		if g.linkBroken(in) && in.Masteruser == "" && !wanted.IsZero() && !in.Masterauth.IsZero() && in.Masterauth != wanted {
+			rep.addForInstance(in.Addr, "masterauth_wrong", "has a masterauth that differs from the requirepass of master %s, and its replication link is down", g.Master.Address)
 		}
 	}
 }

@@ -11,16 +11,16 @@ import (
 
 // reportHold reports a held master. Its commands only make backups. The commands that end a hold
 // exclude each other and lose data, so they appear in the advice.
-func reportHold(say *reporter, w Watched) {
+func reportHold(rep *reporter, w Watched) {
 	m := w.Master
-	f := say.addVerbatim(raftfsm.Addr{}, "held", "held", "master %s is held: %s", m.Name, m.Hold.Reason)
+	f := rep.addVerbatim(raftfsm.Addr{}, "held", "held", "master %s is held: %s", m.Name, m.Hold.Reason)
 	choices := []string{fmt.Sprintf(". To keep %s as the master, run: sentinelctl resume %s",
 		m.Address, text.Args(m.Name, "--enforce"))}
 	var b backupPlan
 	for _, in := range m.Instances {
 		o, atStake := w.Seen(in.Addr), w.hasOwnData(in)
 		if atStake {
-			b.add(say, w, in)
+			b.add(rep, w, in)
 		}
 		adopt := "sentinelctl resume " + text.Args(m.Name, "--adopt", in.Addr.String())
 		switch {

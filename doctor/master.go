@@ -40,54 +40,54 @@ const usualFailoverTime = 10 * time.Second
 // without contacting any node or instance. It is cheap for a healthy master.
 func JudgeMaster(w Watched) []Finding {
 	m := w.Master
-	say := &reporter{report: &report{}, subject: Subject{Master: m.Name}, master: m, noConfigFile: w.noConfigFile}
+	rep := &reporter{report: &report{}, subject: Subject{Master: m.Name}, master: m, noConfigFile: w.noConfigFile}
 	blockers := w.blockers()
-	down := checkMasterDown(say, w, blockers)
-	checkLoading(say, w)
-	checkRecentFailovers(say, w)
+	down := checkMasterDown(rep, w, blockers)
+	checkLoading(rep, w)
+	checkRecentFailovers(rep, w)
 	if m.Hold != nil {
-		reportHold(say, w)
+		reportHold(rep, w)
 	}
 	for _, in := range m.Instances {
 		if in.Quarantine != nil {
-			reportQuarantine(say, w, in)
+			reportQuarantine(rep, w, in)
 		}
 	}
-	checkOpenFailover(say, w, blockers)
+	checkOpenFailover(rep, w, blockers)
 	if voters := w.State.Voters(); m.Options.Quorum > voters {
-		say.withValue(majorityArg(voters)).addVerbatim(raftfsm.Addr{}, "quorum_unreachable", "quorum_impossible", "master %s has quorum %d, but the cluster has only %s", m.Name, m.Options.Quorum, text.Count(voters, "voter"))
+		rep.withValue(majorityArg(voters)).addVerbatim(raftfsm.Addr{}, "quorum_unreachable", "quorum_impossible", "master %s has quorum %d, but the cluster has only %s", m.Name, m.Options.Quorum, text.Count(voters, "voter"))
 	}
 	for _, vote := range m.Votes {
 		if vote.Cause == raftfsm.CauseAuth {
-			reportAuthRejection(say, w, vote.Instance, w.State.NodeName(vote.Node))
+			reportAuthRejection(rep, w, vote.Instance, w.State.NodeName(vote.Node))
 		}
 	}
 	for _, b := range blockers {
 		switch {
 		case b.Code == failover.BlockNoGoodReplica && allReplicasQuarantined(m): // the finding of the quarantine reports it
 		case !down:
-			reportBlocker(say, w, b)
+			reportBlocker(rep, w, b)
 		case b.Code == failover.BlockNoGoodReplica, b.Code == failover.BlockHistory:
-			say.add("no_promotable", "%s", b.Detail).Advice = "follow the advice of the master_down finding first, then check each replica"
+			rep.add("no_promotable", "%s", b.Detail).Advice = "follow the advice of the master_down finding first, then check each replica"
 		case b.Code == failover.BlockNoReplica:
-			reportBlocker(say, w, b)
+			reportBlocker(rep, w, b)
 		}
 	}
 	for _, c := range m.Disputed() {
-		say.addVerbatim(c.Addr, "address_conflict", "address_conflict", "%s is listed as a replica of %s, but belongs to master %s", c.Addr, m.Name, c.Other)
+		rep.addVerbatim(c.Addr, "address_conflict", "address_conflict", "%s is listed as a replica of %s, but belongs to master %s", c.Addr, m.Name, c.Other)
 	}
 	if w.Ready != nil {
 		if p := m.Pause; p != nil {
-			say.addVerbatim(raftfsm.Addr{}, "paused", "", "master %s is paused by %s: %s", m.Name, cmp.Or(p.Actor, "the cluster"), cmp.Or(p.Reason, noReason))
+			rep.addVerbatim(raftfsm.Addr{}, "paused", "", "master %s is paused by %s: %s", m.Name, cmp.Or(p.Actor, "the cluster"), cmp.Or(p.Reason, noReason))
 		}
-		checkProbedInstances(say, w)
+		checkProbedInstances(rep, w)
 	}
-	for i, f := range say.report.findings {
+	for i, f := range rep.report.findings {
 		if m.IsODown() && f.Effect == effectNoFailover {
-			say.report.findings[i].Effect = effectNoSuccessor
+			rep.report.findings[i].Effect = effectNoSuccessor
 		}
 	}
-	return say.report.findings
+	return rep.report.findings
 }
 
 func (w Watched) noConfigFile(a raftfsm.Addr) bool {
@@ -124,13 +124,13 @@ func isTransient(b failover.Blocker) bool {
 // reportBlocker reports a condition that would block a failover of the master. If another finding
 // already explains the blocker, it adds at most a finding without a code, which only makes the
 // cluster unhealthy.
-func reportBlocker(say *reporter, w Watched, b failover.Blocker) {
+func reportBlocker(rep *reporter, w Watched, b failover.Blocker) {
 	m, code, format := w.Master, "failover_blocked", "master %s is not ready for a failover: %s"
 	switch b.Code {
 	case failover.BlockHeld, failover.BlockInProgress, failover.BlockQuorumImpossible, failover.BlockNoLeader, failover.BlockBrake:
 		return // each has a finding of its own
 	case failover.BlockNoReplica:
-		say.addVerbatim(raftfsm.Addr{}, "no_replica", "", "master %s has no replica", m.Name)
+		rep.addVerbatim(raftfsm.Addr{}, "no_replica", "", "master %s has no replica", m.Name)
 		return
 	case failover.BlockPaused, failover.BlockRights, failover.BlockReplicaDown:
 		code = ""
@@ -149,47 +149,47 @@ func reportBlocker(say *reporter, w Watched, b failover.Blocker) {
 	case failover.BlockReplication:
 		code, format = "replication_down", "master %s has no up-to-date replica: %s"
 	}
-	f := say.withValue(majorityArg(w.State.Voters())).addVerbatim(raftfsm.Addr{}, code, "failover_blocked", format, m.Name, b.Detail)
+	f := rep.withValue(majorityArg(w.State.Voters())).addVerbatim(raftfsm.Addr{}, code, "failover_blocked", format, m.Name, b.Detail)
 	f.Settling = isTransient(b)
 	if a := w.bestZeroPriorityReplica(); code == "no_promotable" && !a.IsZero() {
-		adviseOnPriority(f, say, w, a)
+		adviseOnPriority(f, rep, w, a)
 	}
 }
 
 // adviseOnPriority advises on a running master that has no eligible replica, although the replica
 // at excluded only needs a priority. If another replica can be repaired, the override is not among
 // the commands, so that pasting them does not undo a deliberate setting.
-func adviseOnPriority(f *Finding, say *reporter, w Watched, excluded raftfsm.Addr) {
+func adviseOnPriority(f *Finding, rep *reporter, w Watched, excluded raftfsm.Addr) {
 	var broken []string
 	for _, in := range w.Master.Replicas() {
 		i := w.Seen(in.Addr).Info
-		barred := i != nil && i.Role == raftfsm.RoleReplica && i.Priority == 0
-		if !barred && in.Maintenance == nil && in.Quarantine == nil {
+		zeroPriority := i != nil && i.Role == raftfsm.RoleReplica && i.Priority == 0
+		if !zeroPriority && in.Maintenance == nil && in.Quarantine == nil {
 			broken = append(broken, in.Addr.String())
 		}
 	}
 	if len(broken) == 0 {
 		f.setAdvice("add a replica that may be promoted, or "+overridePriorityAdvice(excluded)+persistAdvice,
-			say.expandCommands(excluded, setPriorityCommand, configRewriteCommand)...)
+			rep.expandCommands(excluded, setPriorityCommand, configRewriteCommand)...)
 		return
 	}
 	f.setAdvice(fmt.Sprintf("fix %s first: the replica must be running, reach the master, and have the right masterauth. "+
 		"Only as a last resort, %s", text.Few(broken, ", "), overridePriorityAdvice(excluded)),
-		say.expand(excluded, "sentinelctl doctor {master}"))
+		rep.expand(excluded, "sentinelctl doctor {master}"))
 }
 
 // majorityArg returns the smallest majority of the given number of voters, as a command argument.
 func majorityArg(voters int) string { return strconv.Itoa(voters/2 + 1) }
 
 // checkOpenFailover reports a failover that is still in progress, as stuck if it is overdue.
-func checkOpenFailover(say *reporter, w Watched, blockers []failover.Blocker) {
+func checkOpenFailover(rep *reporter, w Watched, blockers []failover.Blocker) {
 	m, f := w.Master, w.Master.Failover
 	if f == nil {
 		return
 	}
 	for _, b := range blockers {
 		if b.Code == failover.BlockInProgress {
-			say.addVerbatim(raftfsm.Addr{}, "failover_stuck", "failover_stuck", "master %s has still not been replaced: %s", m.Name, b.Detail)
+			rep.addVerbatim(raftfsm.Addr{}, "failover_stuck", "failover_stuck", "master %s has still not been replaced: %s", m.Name, b.Detail)
 		}
 	}
 	what, code := "failover", "failover_open"
@@ -199,7 +199,7 @@ func checkOpenFailover(say *reporter, w Watched, blockers []failover.Blocker) {
 	if w.failoverOverdue() {
 		code = "failover_stuck"
 	}
-	say.addVerbatim(raftfsm.Addr{}, code, "failover_open", "%s %d of master %s is still in progress", what, f.Epoch, m.Name).Settling = !w.failoverOverdue()
+	rep.addVerbatim(raftfsm.Addr{}, code, "failover_open", "%s %d of master %s is still in progress", what, f.Epoch, m.Name).Settling = !w.failoverOverdue()
 }
 
 // failoverOverdue reports whether the open failover is taking too long, either to reach its switch
@@ -218,7 +218,7 @@ func elapsedSince(atMs int64, now time.Time) time.Duration { return now.Sub(time
 
 // checkProbedInstances reports the faults that the probes show on replicas, and the warnings of the
 // readiness check, whether or not they block a failover.
-func checkProbedInstances(say *reporter, w Watched) {
+func checkProbedInstances(rep *reporter, w Watched) {
 	m := w.Master
 	for _, in := range m.Instances {
 		if in.Addr == m.Address || in.Maintenance != nil {
@@ -226,34 +226,34 @@ func checkProbedInstances(say *reporter, w Watched) {
 		}
 		switch o := w.Seen(in.Addr); {
 		case o.Down && o.Refusal == detector.ReplyMisconf:
-			reportSaveFailure(say, in.Addr)
+			reportSaveFailure(rep, in.Addr)
 		case o.Down && raftfsm.Counts(o.Cause):
-			f := say.addVerbatim(in.Addr, "instance_silent", "", "master %s: replica %s is down: %s", m.Name, in.Addr, o.Why())
+			f := rep.addVerbatim(in.Addr, "instance_silent", "", "master %s: replica %s is down: %s", m.Name, in.Addr, o.Why())
 			if o.CurrentCause() == raftfsm.CauseError {
 				f.Advice = "the replica is running, but replies with an error. Fix the cause of that error"
 			}
 		case len(o.Denied) > 0:
-			say.withACLRules(o.Denied...).addForInstance(in.Addr, "command_denied", "does not allow sentineld to run %s", strings.ToUpper(text.Few(o.Denied, ", ")))
+			rep.withACLRules(o.Denied...).addForInstance(in.Addr, "command_denied", "does not allow sentineld to run %s", strings.ToUpper(text.Few(o.Denied, ", ")))
 		}
 	}
 	for _, b := range w.Ready.Warnings {
 		switch b.Code {
 		case failover.BlockWritesRefused:
 			// With a fence, the leader resolves this by removing the lost replica from the fence.
-			say.addVerbatim(m.Address, "min_replicas_unmet", b.Code, "master %s: %s", m.Name, b.Detail).Settling = m.Options.Fence && m.Pause == nil
+			rep.addVerbatim(m.Address, "min_replicas_unmet", b.Code, "master %s: %s", m.Name, b.Detail).Settling = m.Options.Fence && m.Pause == nil
 		case failover.BlockWritesLimited:
-			say.add("min_replicas_at_risk", "%s", b.Detail)
+			rep.add("min_replicas_at_risk", "%s", b.Detail)
 		case failover.BlockReplication:
-			say.add("replica_link_down", "%s", b.Detail)
+			rep.add("replica_link_down", "%s", b.Detail)
 		case failover.BlockFormerLogin, failover.BlockCopiedAddress, failover.BlockModuleMissing:
-			say.add(b.Code, "%s", b.Detail)
+			rep.add(b.Code, "%s", b.Detail)
 		}
 	}
 }
 
 // reportAuthRejection reports that the instance at a rejects the named node. It gives the cause if
 // this node's own probes are rejected too.
-func reportAuthRejection(say *reporter, w Watched, a raftfsm.Addr, node string) {
+func reportAuthRejection(rep *reporter, w Watched, a raftfsm.Addr, node string) {
 	code, why := "login_rejected", "rejects the password of node "+node
 	switch seen := w.Seen(a); {
 	case seen.Handshake != "":
@@ -263,5 +263,5 @@ func reportAuthRejection(say *reporter, w Watched, a raftfsm.Addr, node string) 
 	case w.Master.Options.AuthPass.IsZero():
 		why = fmt.Sprintf("requires a password from node %s, but none is configured", node)
 	}
-	say.addVerbatim(a, code, "login_rejected", "%s of master %s %s", a, w.Master.Name, why)
+	rep.addVerbatim(a, code, "login_rejected", "%s of master %s %s", a, w.Master.Name, why)
 }

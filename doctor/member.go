@@ -56,14 +56,14 @@ type NodeStatus struct {
 
 // addForNode adds a finding about the named node. The message must name the node itself.
 func (r *report) addForNode(name, code, unhealthy, format string, args ...any) {
-	say := reporter{report: r, subject: Subject{Node: name}}
-	say.addVerbatim(raftfsm.Addr{}, code, unhealthy, format, args...)
+	rep := reporter{report: r, subject: Subject{Node: name}}
+	rep.addVerbatim(raftfsm.Addr{}, code, unhealthy, format, args...)
 }
 
 // addForCluster adds a finding about the cluster.
 func (r *report) addForCluster(code, format string, args ...any) *Finding {
-	say := reporter{report: r}
-	return say.add(code, format, args...)
+	rep := reporter{report: r}
+	return rep.add(code, format, args...)
 }
 
 // JudgeMember returns the findings about a node's Raft status, and on the leader also those about
@@ -151,18 +151,18 @@ type Files struct {
 
 // JudgeFiles returns the findings about a node's disk, certificates and lost-writes files.
 func JudgeFiles(node string, f Files, now time.Time) []Finding {
-	say := &reporter{report: &report{}, subject: Subject{Node: node}}
-	checkDisk(say, f.Disk)
+	rep := &reporter{report: &report{}, subject: Subject{Node: node}}
+	checkDisk(rep, f.Disk)
 	if end := f.CertificateEnds; !end.IsZero() && !end.After(now) {
-		x := say.add("node_certificate_expired", "its certificate expired on %s", formatDate(end))
+		x := rep.add("node_certificate_expired", "its certificate expired on %s", formatDate(end))
 		if len(f.Certificates) > 0 {
 			x.Advice += ". Node " + node + " reads " + text.Few(f.Certificates, ", ")
 		}
 	}
 	for _, path := range f.LostWrites {
-		say.withValue(path).add("lost_writes", "writes lost in a failover are saved in %s", path)
+		rep.withValue(path).add("lost_writes", "writes lost in a failover are saved in %s", path)
 	}
-	return say.report.findings
+	return rep.report.findings
 }
 
 // NotExamined returns the finding that the leader has not yet inspected the instances of the given
@@ -240,14 +240,14 @@ func checkWritableMajority(r *report, a Answers) {
 	known := indexFindings(a.Findings)
 	var full, away []string
 	for _, v := range a.State.Servers() {
-		of := Subject{Node: a.State.NodeName(v.ID)}
+		subject := Subject{Node: a.State.NodeName(v.ID)}
 		_, silent := a.Silent[v.ID]
 		switch heard := slices.Contains(a.Heard, v.ID); {
 		case !v.Voter:
 		case silent && !heard:
-			away = append(away, of.Node)
-		case known[findingKey{"disk_full", of}] && (!heard || known[findingKey{"node_lagging", of}]):
-			full = append(full, of.Node)
+			away = append(away, subject.Node)
+		case known[findingKey{"disk_full", subject}] && (!heard || known[findingKey{"node_lagging", subject}]):
+			full = append(full, subject.Node)
 		}
 	}
 	if voters := a.State.Voters(); len(full) == 0 || voters-len(full)-len(away) > voters/2 {

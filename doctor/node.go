@@ -12,55 +12,55 @@ import (
 // checkNode runs all checks about one node. It stops after the first check if the node could not be
 // examined.
 func checkNode(r *report, f Facts, n Node) {
-	of := Subject{Node: n.ID}
-	r.runCheck(of, "answers", "responds to the queried node", func(say *reporter) {
+	subject := Subject{Node: n.ID}
+	r.runCheck(subject, "answers", "responds to the queried node", func(rep *reporter) {
 		switch {
 		case n.Unregistered:
-			say.add("node_unregistered", "is a member, but has not registered yet")
+			rep.add("node_unregistered", "is a member, but has not registered yet")
 		case n.Silent != "" && f.isDead(n):
-			say.add("node_silent", "does not respond to node %s: %s; no node can reach any of its ports", f.Asked, n.Silent)
+			rep.add("node_silent", "does not respond to node %s: %s; no node can reach any of its ports", f.Asked, n.Silent)
 		case n.Silent != "":
-			say.add("node_silent", "does not respond to node %s: %s", f.Asked, n.Silent)
+			rep.add("node_silent", "does not respond to node %s: %s", f.Asked, n.Silent)
 		case n.Unable != "":
-			say.add("node_not_examined", "could not run its health checks: %s", n.Unable)
+			rep.add("node_not_examined", "could not run its health checks: %s", n.Unable)
 		}
 	})
 	if n.Unregistered || n.Silent != "" || n.Unable != "" {
 		return
 	}
-	r.runCheck(of, "membership", "is a cluster member with the role "+n.Role, func(say *reporter) { checkMembership(say, f, n) })
-	r.runCheck(of, "config", configPassedText(n.Config), func(say *reporter) { checkConfig(say, n.Config) })
-	r.runCheck(of, "clock", "its clock agrees with the clock of the queried node", func(say *reporter) {
-		say.skipped = n.ID == f.Asked
-		checkClock(say, n.Clock, f.Asked)
+	r.runCheck(subject, "membership", "is a cluster member with the role "+n.Role, func(rep *reporter) { checkMembership(rep, f, n) })
+	r.runCheck(subject, "config", configPassedText(n.Config), func(rep *reporter) { checkConfig(rep, n.Config) })
+	r.runCheck(subject, "clock", "its clock agrees with the clock of the queried node", func(rep *reporter) {
+		rep.skipped = n.ID == f.Asked
+		checkClock(rep, n.Clock, f.Asked)
 	})
-	r.runCheck(of, "disk", diskPassedText(n.Disk), func(say *reporter) { checkDisk(say, n.Disk) })
-	r.runCheck(of, "ports", "can reach every port of the other nodes", func(say *reporter) {
-		say.skipped = true
+	r.runCheck(subject, "disk", diskPassedText(n.Disk), func(rep *reporter) { checkDisk(rep, n.Disk) })
+	r.runCheck(subject, "ports", "can reach every port of the other nodes", func(rep *reporter) {
+		rep.skipped = true
 		for _, p := range n.Ports {
 			switch {
 			case f.isDead(f.node(p.Of)): // The dead node has a finding of its own.
 			case p.Closed == "":
-				say.skipped = false
+				rep.skipped = false
 			default:
-				say.add("port_unreachable", "cannot reach the %s port of node %s at %s: %s", p.Kind, p.Of, p.Addr, p.Closed)
+				rep.add("port_unreachable", "cannot reach the %s port of node %s at %s: %s", p.Kind, p.Of, p.Addr, p.Closed)
 			}
 		}
 	})
-	r.runCheck(of, "names", "can resolve all required host names", func(say *reporter) {
+	r.runCheck(subject, "names", "can resolve all required host names", func(rep *reporter) {
 		for _, u := range n.Unresolved {
 			whose := "in cluster-peers"
 			if u.Master != "" {
 				whose = "of master " + u.Master
 			}
-			say.withValue(u.Host).add("name_unresolved", "cannot resolve the host name %s %s: %s", u.Host, whose, u.Error)
+			rep.withValue(u.Host).add("name_unresolved", "cannot resolve the host name %s %s: %s", u.Host, whose, u.Error)
 		}
 	})
 	if !n.Probes {
 		return
 	}
-	r.runCheck(of, "probes", "would detect the failure of any master", func(say *reporter) { say.skipIfKnown("node_not_probing") })
-	r.runCheck(of, "instances", "can reach every instance that other nodes can reach", func(say *reporter) { checkInstanceReachability(say, f, n) })
+	r.runCheck(subject, "probes", "would detect the failure of any master", func(rep *reporter) { rep.skipIfKnown("node_not_probing") })
+	r.runCheck(subject, "instances", "can reach every instance that other nodes can reach", func(rep *reporter) { checkInstanceReachability(rep, f, n) })
 }
 
 // maxListedUnreachable is how many instances that a node cannot reach are reported individually.
@@ -68,7 +68,7 @@ func checkNode(r *report, f Facts, n Node) {
 const maxListedUnreachable = 5
 
 // checkInstanceReachability reports the instances that n cannot reach although another node can.
-func checkInstanceReachability(say *reporter, f Facts, n Node) {
+func checkInstanceReachability(rep *reporter, f Facts, n Node) {
 	var missed []Unreached
 	for _, u := range n.Unreached {
 		if !u.Rejected && len(f.nodesReaching(u.Addr)) > 0 {
@@ -77,28 +77,28 @@ func checkInstanceReachability(say *reporter, f Facts, n Node) {
 	}
 	if len(missed) > maxListedUnreachable {
 		u := missed[0]
-		say.addForInstance(u.Addr, "misses_instance", "of master %s and %d other instances are reachable from other nodes, but not from this node: %s", u.Master,
+		rep.addForInstance(u.Addr, "misses_instance", "of master %s and %d other instances are reachable from other nodes, but not from this node: %s", u.Master,
 			len(missed)-1, u.Reason)
 		return
 	}
 	for _, u := range missed {
-		say.addForInstance(u.Addr, "misses_instance", "of master %s is reachable from %s, but not from this node: %s", u.Master,
+		rep.addForInstance(u.Addr, "misses_instance", "of master %s is reachable from %s, but not from this node: %s", u.Master,
 			strings.Join(f.nodesReaching(u.Addr), ", "), u.Reason)
 	}
 }
 
 // checkMembership reports a node that names a different leader, is drained, or does not support the
 // cluster's feature level.
-func checkMembership(say *reporter, f Facts, n Node) {
-	say.skipIfKnown("node_removed", "node_no_cluster", "node_no_leader", "node_loading", "node_unheard", "node_lagging", "verdicts_withheld")
+func checkMembership(rep *reporter, f Facts, n Node) {
+	rep.skipIfKnown("node_removed", "node_no_cluster", "node_no_leader", "node_loading", "node_unheard", "node_lagging", "verdicts_withheld")
 	if n.Leader != f.Leader && n.Leader != "" && f.Leader != "" {
-		say.add("node_other_leader", "reports %s as the leader, but node %s reports %s", n.Leader, f.Asked, f.Leader)
+		rep.add("node_other_leader", "reports %s as the leader, but node %s reports %s", n.Leader, f.Asked, f.Leader)
 	}
 	if n.Drain != nil {
-		say.add("node_drained", "is drained by %s: %s", cmp.Or(n.Drain.Actor, "the cluster"), cmp.Or(n.Drain.Reason, noReason))
+		rep.add("node_drained", "is drained by %s: %s", cmp.Or(n.Drain.Actor, "the cluster"), cmp.Or(n.Drain.Reason, noReason))
 	}
 	if n.MaxLevel < f.Level {
-		say.add("level_too_low", "supports feature levels up to %d, but the cluster is at level %d", n.MaxLevel, f.Level)
+		rep.add("level_too_low", "supports feature levels up to %d, but the cluster is at level %d", n.MaxLevel, f.Level)
 	}
 }
 
@@ -112,33 +112,33 @@ func configPassedText(c Config) string {
 
 // checkConfig reports errors and warnings in a node's configuration, proxies that do not work, and
 // changes that are not in effect yet.
-func checkConfig(say *reporter, c Config) {
-	say.skipped = c.ClusterName == ""
+func checkConfig(rep *reporter, c Config) {
+	rep.skipped = c.ClusterName == ""
 	for _, f := range c.Faults {
-		say.withValue(c.File).add("config_fault", "%s", f)
+		rep.withValue(c.File).add("config_fault", "%s", f)
 	}
 	for _, w := range c.Warnings {
-		say.add("config_warning", "%s", w)
+		rep.add("config_warning", "%s", w)
 	}
 	for _, p := range c.Proxies {
 		if p.Closed != "" {
-			say.add("proxy_closed", "cannot serve the proxy for %s on port %s: %s", p.Master, p.Port, p.Closed)
+			rep.add("proxy_closed", "cannot serve the proxy for %s on port %s: %s", p.Master, p.Port, p.Closed)
 		}
 		if p.Unknown {
-			say.add("proxy_unknown", "has a proxy on port %s for %s, but no master has that name", p.Port, p.Master)
+			rep.add("proxy_unknown", "has a proxy on port %s for %s, but no master has that name", p.Port, p.Master)
 		}
 	}
 	if len(c.ReloadPending) > 0 {
-		say.add("reload_pending", "configuration changes are waiting for a reload: %s", strings.Join(c.ReloadPending, ", "))
+		rep.add("reload_pending", "configuration changes are waiting for a reload: %s", strings.Join(c.ReloadPending, ", "))
 	}
 	if len(c.RestartPending) > 0 {
-		say.add("restart_pending", "configuration changes are waiting for a restart: %s", strings.Join(c.RestartPending, ", "))
+		rep.add("restart_pending", "configuration changes are waiting for a restart: %s", strings.Join(c.RestartPending, ", "))
 	}
 }
 
 // checkClock reports a clock that differs from the queried node's clock. Only the part of the
 // difference that exceeds the margin of error counts.
-func checkClock(say *reporter, c Clock, asked string) {
+func checkClock(rep *reporter, c Clock, asked string) {
 	apart := max(c.Ahead, -c.Ahead) - c.Within
 	code := ""
 	switch {
@@ -153,7 +153,7 @@ func checkClock(say *reporter, c Clock, asked string) {
 	if c.Ahead < 0 {
 		side = "behind"
 	}
-	say.add(code, "its clock is %v %s the clock of node %s (margin of error %v)", max(c.Ahead, -c.Ahead).Round(time.Millisecond), side, asked,
+	rep.add(code, "its clock is %v %s the clock of node %s (margin of error %v)", max(c.Ahead, -c.Ahead).Round(time.Millisecond), side, asked,
 		c.Within.Round(time.Millisecond))
 }
 
@@ -168,42 +168,42 @@ func diskPassedText(d Disk) string {
 
 // checkDisk reports a data directory that is missing, cannot be checked, is short of space, or has
 // slow fsync.
-func checkDisk(say *reporter, d Disk) {
+func checkDisk(rep *reporter, d Disk) {
 	if d.Dir == "" {
-		say.add("dir_none", "has no data directory (dir)")
+		rep.add("dir_none", "has no data directory (dir)")
 		return
 	}
-	say = say.withValue(d.Dir)
+	rep = rep.withValue(d.Dir)
 	if d.Unknown != "" {
-		say.add("dir_unknown", "the file system of %s could not be checked: %s", d.Dir, d.Unknown)
+		rep.add("dir_unknown", "the file system of %s could not be checked: %s", d.Dir, d.Unknown)
 	} else {
-		checkDiskSpace(say, d)
+		checkDiskSpace(rep, d)
 	}
 	switch {
 	case d.FsyncP50 >= fsyncProblem:
-		say.add("fsync_too_slow", "fsync in %s takes %v (median)", d.Dir, d.FsyncP50.Round(time.Millisecond))
+		rep.add("fsync_too_slow", "fsync in %s takes %v (median)", d.Dir, d.FsyncP50.Round(time.Millisecond))
 	case d.FsyncP50 >= fsyncWarn:
-		say.add("fsync_slow", "fsync in %s takes %v (median)", d.Dir, d.FsyncP50.Round(time.Millisecond))
+		rep.add("fsync_slow", "fsync in %s takes %v (median)", d.Dir, d.FsyncP50.Round(time.Millisecond))
 	}
 }
 
 // checkDiskSpace reports a file system that is in memory, or that is short of space or inodes.
-func checkDiskSpace(say *reporter, d Disk) {
+func checkDiskSpace(rep *reporter, d Disk) {
 	if d.Memory {
-		say.add("dir_memory", "%s is on an in-memory file system", d.Dir)
+		rep.add("dir_memory", "%s is on an in-memory file system", d.Dir)
 	}
 	switch {
 	case d.Free < diskProblem:
-		say.add("disk_full", "%s has %s free of %s", d.Dir, formatBytes(d.Free), formatBytes(d.Size))
+		rep.add("disk_full", "%s has %s free of %s", d.Dir, formatBytes(d.Free), formatBytes(d.Size))
 	case d.Free < diskWarn:
-		say.add("disk_low", "%s has %s free of %s", d.Dir, formatBytes(d.Free), formatBytes(d.Size))
+		rep.add("disk_low", "%s has %s free of %s", d.Dir, formatBytes(d.Free), formatBytes(d.Size))
 	}
 	switch {
 	case d.Inodes == 0:
 	case d.FreeInodes < inodeProblem:
-		say.add("inodes_out", "%s has %d inodes free of %d", d.Dir, d.FreeInodes, d.Inodes)
+		rep.add("inodes_out", "%s has %d inodes free of %d", d.Dir, d.FreeInodes, d.Inodes)
 	case d.FreeInodes < inodeWarn:
-		say.add("inodes_low", "%s has %d inodes free of %d", d.Dir, d.FreeInodes, d.Inodes)
+		rep.add("inodes_low", "%s has %d inodes free of %d", d.Dir, d.FreeInodes, d.Inodes)
 	}
 }
 

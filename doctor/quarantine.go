@@ -22,9 +22,9 @@ func allReplicasQuarantined(m *raftfsm.Master) bool {
 
 // reportQuarantine reports a quarantined instance. The finding leaves the cluster healthy, because
 // the decision may take an operator days.
-func reportQuarantine(say *reporter, w Watched, in raftfsm.Instance) {
+func reportQuarantine(rep *reporter, w Watched, in raftfsm.Instance) {
 	m := w.Master
-	f := say.addForInstance(in.Addr, "quarantined", "is quarantined: %s", in.Quarantine.Reason())
+	f := rep.addForInstance(in.Addr, "quarantined", "is quarantined: %s", in.Quarantine.Reason())
 	f.Commands[1] = "sentinelctl failover " + text.Args(m.Name, "--force", "--to", in.Addr.String())
 	facts := ""
 	if i := w.Seen(m.Address).Info; i != nil && i.Keys >= 0 && i.Keys != in.Quarantine.MasterKeys {
@@ -36,7 +36,7 @@ func reportQuarantine(say *reporter, w Watched, in raftfsm.Instance) {
 		} else {
 			facts += ". This copy exists only in memory"
 		}
-		f.Advice = say.expand(in.Addr, "first save the copy with {redis-cli} BGSAVE (redis-cli --rdb does not work on a quarantined instance). Then ") + f.Advice
+		f.Advice = rep.expand(in.Addr, "first save the copy with {redis-cli} BGSAVE (redis-cli --rdb does not work on a quarantined instance). Then ") + f.Advice
 	}
 	if w.Ready != nil && slices.ContainsFunc(w.Ready.Warnings, func(b failover.Blocker) bool { return b.Code == failover.BlockWritesRefused }) {
 		facts += ". The master rejects writes (NOREPLICAS), because min-replicas-to-write needs this replica"

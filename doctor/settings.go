@@ -13,58 +13,58 @@ import (
 
 // checkSettings checks the settings of each inspected instance. It compares each replica with the
 // master, to find what would go wrong if the replica were promoted.
-func checkSettings(say *reporter, s Group) {
-	master := s.master()
-	passwords := slices.ContainsFunc(s.Instances, func(in Instance) bool { return in.Settings["requirepass"] != "" })
-	for _, in := range s.Instances {
+func checkSettings(rep *reporter, g Group) {
+	master := g.master()
+	passwords := slices.ContainsFunc(g.Instances, func(in Instance) bool { return in.Settings["requirepass"] != "" })
+	for _, in := range g.Instances {
 		if !in.inspected() {
 			continue
 		}
 		if in.SettingsUnknown != "" {
-			say.withACLRules("config get").addForInstance(in.Addr, "settings_unknown", "does not let sentineld read some of its settings: %s", in.SettingsUnknown)
+			rep.withACLRules("config get").addForInstance(in.Addr, "settings_unknown", "does not let sentineld read some of its settings: %s", in.SettingsUnknown)
 		}
 		if v, known := in.Settings["masterauth"]; known && v == "" && passwords {
-			say.addForInstance(in.Addr, "masterauth_missing", "has no masterauth, but the group uses requirepass")
+			rep.addForInstance(in.Addr, "masterauth_missing", "has no masterauth, but the group uses requirepass")
 		}
-		checkMinReplicas(say, s, in)
-		if in.Addr == s.Master.Address {
-			checkRestartSafety(say, s, in)
-			checkSmallerMaster(say, s, in)
-			checkMaxMemory(say, s, in)
+		checkMinReplicas(rep, g, in)
+		if in.Addr == g.Master.Address {
+			checkRestartSafety(rep, g, in)
+			checkSmallerMaster(rep, g, in)
+			checkMaxMemory(rep, g, in)
 			continue
 		}
-		if s.Master.Quarantined(in.Addr) {
+		if g.Master.Quarantined(in.Addr) {
 			// The instance is not a candidate, and its extra keys have a finding of their own.
 			continue
 		}
-		checkWritableReplica(say, master, in)
+		checkWritableReplica(rep, master, in)
 		if master.inspected() {
-			checkReplicaAgainstMaster(say, master, in)
+			checkReplicaAgainstMaster(rep, master, in)
 		}
 	}
 }
 
 // checkRestartSafety reports a master that has no persistence and starts a full resync without
 // delay. If such a master restarts, its replicas immediately resync from its empty dataset.
-func checkRestartSafety(say *reporter, s Group, master Instance) {
+func checkRestartSafety(rep *reporter, g Group, master Instance) {
 	save, known := master.Settings["save"]
 	diskless, delay := master.Settings["repl-diskless-sync"], master.Settings["repl-diskless-sync-delay"]
 	// The delay ends early once this many replicas are waiting; 0 disables that.
 	waiting := master.Settings["repl-diskless-sync-max-replicas"]
-	most, err := strconv.Atoi(waiting)
-	cut := err == nil && most > 0 && most < len(s.Instances)
-	if !known || save != "" || master.Settings["appendonly"] != "no" || diskless == "" || delay == "" || diskless == "yes" && delay != "0" && !cut || len(s.Instances) < 2 {
+	maxReplicas, err := strconv.Atoi(waiting)
+	delayEndsEarly := err == nil && maxReplicas > 0 && maxReplicas < len(g.Instances)
+	if !known || save != "" || master.Settings["appendonly"] != "no" || diskless == "" || delay == "" || diskless == "yes" && delay != "0" && !delayEndsEarly || len(g.Instances) < 2 {
 		return
 	}
-	if cut {
+	if delayEndsEarly {
 		delay += ", but repl-diskless-sync-max-replicas " + waiting + " ends that delay early"
 	}
-	say.addForInstance(master.Addr, "restart_unsafe", "has no persistence, and uses repl-diskless-sync %s and repl-diskless-sync-delay %s", diskless, delay)
+	rep.addForInstance(master.Addr, "restart_unsafe", "has no persistence, and uses repl-diskless-sync %s and repl-diskless-sync-delay %s", diskless, delay)
 }
 
 // checkWritableReplica reports a replica that accepts writes or has been written to. Keys that were
 // written to it stay at risk even after it is made read-only.
-func checkWritableReplica(say *reporter, master, in Instance) {
+func checkWritableReplica(rep *reporter, master, in Instance) {
 	// The two instances were not read at the same moment. Each key that was added or removed in
 	// between took at least this many bytes of the replication stream.
 	const leastBytes = 7
@@ -72,12 +72,12 @@ func checkWritableReplica(say *reporter, master, in Instance) {
 	surplus := master.inspected() && in.Role == raftfsm.RoleReplica && !in.LinkDown && more*leastBytes > max(in.Offset-master.Offset, master.Offset-in.Offset)
 	switch writable := in.Settings["replica-read-only"] == "no"; {
 	case writable && len(in.Writers) > 0:
-		say.addForInstance(in.Addr, "replica_written", "is a replica with replica-read-only no, and clients are writing to it: %s", describeCallers(in.Writers))
+		rep.addForInstance(in.Addr, "replica_written", "is a replica with replica-read-only no, and clients are writing to it: %s", describeCallers(in.Writers))
 	case surplus && (writable || in.Offset >= master.Offset):
-		say.addForInstance(in.Addr, "replica_written", "is a replica, but has %s more than the master; no writing client is connected now",
+		rep.addForInstance(in.Addr, "replica_written", "is a replica, but has %s more than the master; no writing client is connected now",
 			text.Count(more, "key"))
 	case writable:
-		say.addForInstance(in.Addr, "replica_writable", "has replica-read-only no")
+		rep.addForInstance(in.Addr, "replica_writable", "has replica-read-only no")
 	}
 }
 
@@ -100,18 +100,18 @@ func (in Instance) atMaxMemory() bool {
 
 // checkMaxMemory reports a master that has reached maxmemory, with commands that raise the limit by
 // a quarter on the master and on the replicas that need it.
-func checkMaxMemory(say *reporter, s Group, master Instance) {
+func checkMaxMemory(rep *reporter, g Group, master Instance) {
 	if !master.atMaxMemory() {
 		return
 	}
 	limit := intOrZero(master.Settings["maxmemory"])
 	megabytes := (max(limit, master.Figures["used_memory"])/4*5)>>20 + 1
 	more := strconv.FormatInt(megabytes, 10) + "mb"
-	f := say.withValue(more).addForInstance(master.Addr, "master_full", "has reached maxmemory %s (policy %s), and rejects writes (OOM command not allowed)",
+	f := rep.withValue(more).addForInstance(master.Addr, "master_full", "has reached maxmemory %s (policy %s), and rejects writes (OOM command not allowed)",
 		formatMemoryLimit(limit), master.Settings["maxmemory-policy"])
-	for _, in := range s.instancesToConfigure()[1:] {
+	for _, in := range g.instancesToConfigure()[1:] {
 		if in.maxMemoryBelow(megabytes << 20) {
-			f.Commands = append(f.Commands, say.configSetCommands(in.Addr, "maxmemory", more)...)
+			f.Commands = append(f.Commands, rep.configSetCommands(in.Addr, "maxmemory", more)...)
 		}
 	}
 }
@@ -125,14 +125,14 @@ func (in Instance) maxMemoryBelow(limit int64) bool {
 
 // checkSmallerMaster reports a master that has reached a memory limit, if the previous master had a
 // higher limit or did not evict keys.
-func checkSmallerMaster(say *reporter, s Group, master Instance) {
-	all := switchedFailovers(s.Master)
+func checkSmallerMaster(rep *reporter, g Group, master Instance) {
+	all := switchedFailovers(g.Master)
 	limit, evicted := intOrZero(master.Settings["maxmemory"]), master.Figures["evicted_keys"]
 	// evicted_keys counts from the start of the process, so the current usage must be high too.
 	if len(all) == 0 || limit == 0 || !master.atMaxMemory() && (evicted == 0 || master.Figures["used_memory"] < limit/10*9) {
 		return
 	}
-	former := s.instanceAt(all[0].From)
+	former := g.instanceAt(all[0].From)
 	had, _, known := settingOfBoth(former, master, "maxmemory")
 	hadPolicy, policy, _ := settingOfBoth(former, master, "maxmemory-policy")
 	fix := func(in Instance) []string {
@@ -143,16 +143,16 @@ func checkSmallerMaster(say *reporter, s Group, master Instance) {
 		if own, read := in.Settings["maxmemory-policy"]; read && hadPolicy == "noeviction" && own != hadPolicy {
 			settings = append(settings, "maxmemory-policy", hadPolicy)
 		}
-		return say.configSetCommands(in.Addr, settings...)
+		return rep.configSetCommands(in.Addr, settings...)
 	}
 	if len(fix(master)) == 0 {
 		return
 	}
 	var commands []string
-	for _, in := range s.instancesToConfigure() {
+	for _, in := range g.instancesToConfigure() {
 		commands = append(commands, fix(in)...)
 	}
-	f := say.addForInstance(master.Addr, "master_smaller", "has reached maxmemory %s (policy %s) and evicted %s; the former master %s has maxmemory %s (policy %s)",
+	f := rep.addForInstance(master.Addr, "master_smaller", "has reached maxmemory %s (policy %s) and evicted %s; the former master %s has maxmemory %s (policy %s)",
 		formatMemoryLimit(limit), policy, text.Count(evicted, "key"), former.Addr, formatMemoryLimit(intOrZero(had)), hadPolicy)
 	f.Commands = commands
 	if master.atMaxMemory() {
@@ -162,26 +162,26 @@ func checkSmallerMaster(say *reporter, s Group, master Instance) {
 
 // JudgeSuccessors returns the problems that the inspected replicas would cause if they were
 // promoted.
-func JudgeSuccessors(s Group) []Finding {
-	say := &reporter{report: &report{}, subject: Subject{Master: s.Master.Name}, master: s.Master}
-	say.noConfigFile = s.noConfigFile
-	for _, in := range s.Instances {
-		if in.Priority != 0 && !s.Master.Quarantined(in.Addr) {
-			checkReplicaAgainstMaster(say, s.master(), in)
+func JudgeSuccessors(g Group) []Finding {
+	rep := &reporter{report: &report{}, subject: Subject{Master: g.Master.Name}, master: g.Master}
+	rep.noConfigFile = g.noConfigFile
+	for _, in := range g.Instances {
+		if in.Priority != 0 && !g.Master.Quarantined(in.Addr) {
+			checkReplicaAgainstMaster(rep, g.master(), in)
 		}
 	}
-	return slices.DeleteFunc(say.report.findings, func(f Finding) bool { return f.Severity != Problem })
+	return slices.DeleteFunc(rep.report.findings, func(f Finding) bool { return f.Severity != Problem })
 }
 
 // checkReplicaAgainstMaster reports differences between a replica and its master in version, memory
 // limit, eviction policy and persistence.
-func checkReplicaAgainstMaster(say *reporter, master, in Instance) {
+func checkReplicaAgainstMaster(rep *reporter, master, in Instance) {
 	if a, b := parseVersion(master.Version), parseVersion(in.Version); a != nil && b != nil {
 		switch order := slices.Compare(b[:2], a[:2]); {
 		case order < 0:
-			say.addForInstance(in.Addr, "version_older", "runs Redis %s, but the master runs %s", in.Version, master.Version)
+			rep.addForInstance(in.Addr, "version_older", "runs Redis %s, but the master runs %s", in.Version, master.Version)
 		case order > 0 || slices.Compare(b, a) != 0:
-			say.addForInstance(in.Addr, "version_mixed", "runs Redis %s, but the master runs %s", in.Version, master.Version)
+			rep.addForInstance(in.Addr, "version_mixed", "runs Redis %s, but the master runs %s", in.Version, master.Version)
 		}
 	}
 	had, has, known := settingOfBoth(master, in, "maxmemory")
@@ -190,21 +190,21 @@ func checkReplicaAgainstMaster(say *reporter, master, in Instance) {
 		if limit != 0 && (most == 0 || limit < most) {
 			code = "maxmemory_smaller"
 		}
-		say.withValue(had).addForInstance(in.Addr, code, "has maxmemory %s, but the master has %s", formatMemoryLimit(limit), formatMemoryLimit(most))
+		rep.withValue(had).addForInstance(in.Addr, code, "has maxmemory %s, but the master has %s", formatMemoryLimit(limit), formatMemoryLimit(most))
 	}
 	if had, has, known = settingOfBoth(master, in, "maxmemory-policy"); known && had != has {
 		code := "eviction_differs"
 		if had == "noeviction" {
 			code = "eviction_worse"
 		}
-		say.addForInstance(in.Addr, code, "has maxmemory-policy %s, but the master has %s", has, had)
+		rep.addForInstance(in.Addr, code, "has maxmemory-policy %s, but the master has %s", has, had)
 	}
-	checkPersistence(say, master, in)
+	checkPersistence(rep, master, in)
 }
 
 // checkPersistence reports a replica that differs from its master in whether it writes an AOF or
 // RDB files.
-func checkPersistence(say *reporter, master, in Instance) {
+func checkPersistence(rep *reporter, master, in Instance) {
 	hadLog, hasLog, logKnown := settingOfBoth(master, in, "appendonly")
 	hadSave, hasSave, saveKnown := settingOfBoth(master, in, "save")
 	if !logKnown || !saveKnown || hadLog == hasLog && (hadSave == "") == (hasSave == "") {
@@ -218,35 +218,35 @@ func checkPersistence(say *reporter, master, in Instance) {
 	if hadLog == "yes" {
 		setting = []string{"appendonly", "yes"}
 	}
-	say.withValue(setting...).addForInstance(in.Addr, code, "has appendonly %s and save %q, but the master has appendonly %s and save %q", hasLog, hasSave, hadLog, hadSave)
+	rep.withValue(setting...).addForInstance(in.Addr, code, "has appendonly %s and save %q, but the master has appendonly %s and save %q", hasLog, hasSave, hadLog, hadSave)
 }
 
 // checkMinReplicas reports a min-replicas-to-write that is not met now, or that would not be met
 // after a failover. As the master, an instance has all other instances as replicas, or one fewer
 // while the old master is down.
-func checkMinReplicas(say *reporter, s Group, in Instance) {
-	if s.Master.Options.Fence {
+func checkMinReplicas(rep *reporter, g Group, in Instance) {
+	if g.Master.Options.Fence {
 		return // The cluster adjusts the setting to the replicas itself.
 	}
 	least, err := strconv.Atoi(in.Settings["min-replicas-to-write"])
-	others := len(s.Instances) - 1
-	limited := in.Addr == s.Master.Address && in.LimitsWrites
+	others := len(g.Instances) - 1
+	limited := in.Addr == g.Master.Address && in.LimitsWrites
 	switch {
 	case limited && (least > in.GoodReplicas || err != nil && in.Symptoms.Of(detector.NoReplicas).Confirmed()):
 		required := "" // it is unknown without CONFIG GET
 		if err == nil {
 			required = fmt.Sprintf(" (%d)", least)
 		}
-		say.addForInstance(in.Addr, "min_replicas_unmet", "rejects all writes (NOREPLICAS): it has %s in sync, fewer than min-replicas-to-write requires%s",
+		rep.addForInstance(in.Addr, "min_replicas_unmet", "rejects all writes (NOREPLICAS): it has %s in sync, fewer than min-replicas-to-write requires%s",
 			text.Count(in.GoodReplicas, "replica"), required)
 	case err != nil || least == 0:
 	case least > others:
-		f := say.addForInstance(in.Addr, "min_replicas_unmet", "has min-replicas-to-write %d, but the group has only %s", least, text.Count(others, "other instance"))
-		if in.Addr != s.Master.Address {
+		f := rep.addForInstance(in.Addr, "min_replicas_unmet", "has min-replicas-to-write %d, but the group has only %s", least, text.Count(others, "other instance"))
+		if in.Addr != g.Master.Address {
 			f.Effect = effectAfterFailover
 		}
 	case least > others-1:
-		say.addForInstance(in.Addr, "min_replicas_after_failover", "has min-replicas-to-write %d, but after a failover the new master would have only %s",
+		rep.addForInstance(in.Addr, "min_replicas_after_failover", "has min-replicas-to-write %d, but after a failover the new master would have only %s",
 			least, text.Count(others-1, "replica"))
 	}
 }
@@ -255,8 +255,8 @@ func checkMinReplicas(say *reporter, s Group, in Instance) {
 // it.
 func settingOfBoth(master, in Instance, name string) (had, has string, known bool) {
 	had, ok := master.Settings[name]
-	has, too := in.Settings[name]
-	return had, has, ok && too
+	has, knownToo := in.Settings[name]
+	return had, has, ok && knownToo
 }
 
 // intOrZero parses a decimal integer, and returns 0 if v is not one.

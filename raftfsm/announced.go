@@ -108,9 +108,9 @@ func (d *draft) announceAddressChanges(before, m *Master, was Settings) {
 // resolveHosts records the IP addresses that the leader resolved for host names. It ignores
 // instances that have left the group.
 func (d *draft) resolveHosts(c *raftlogv1.ResolveHosts) applyStatus {
-	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
+	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
-		return v
+		return status
 	}
 	for _, h := range c.GetHosts() {
 		if a := AddrOf(h.GetAddress()); !a.IsName() {

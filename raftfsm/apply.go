@@ -84,8 +84,8 @@ func (d *draft) apply(c *raftlogv1.Command) applyStatus {
 	if err := d.s.CheckLevel(c); err != nil {
 		return refuse(LevelTooHigh, "%v", err)
 	}
-	if v := d.checkPrecondition(c); v.code != OK {
-		return v
+	if status := d.checkPrecondition(c); status.code != OK {
+		return status
 	}
 	switch op := c.GetOp().(type) {
 	case *raftlogv1.Command_Mark:
@@ -198,11 +198,11 @@ func (d *draft) requireMaster(name string) (*Master, applyStatus) {
 // requireMasterAt is like requireMaster, but also refuses the command if the master is no longer at
 // the generation that the proposer saw.
 func (d *draft) requireMasterAt(name string, generation uint64) (*Master, applyStatus) {
-	m, v := d.requireMaster(name)
+	m, status := d.requireMaster(name)
 	if m != nil && m.Generation != generation {
 		return nil, refuse(StaleGeneration, "master %s is at generation %d", m.Name, m.Generation)
 	}
-	return m, v
+	return m, status
 }
 
 // emit adds an event, and fills in its cursor, time and actor from the log entry.

@@ -26,9 +26,9 @@ type Await struct {
 // setAwait begins or updates the wait for a failed master. A command without a replica ends the
 // wait.
 func (d *draft) setAwait(c *raftlogv1.Await) applyStatus {
-	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
+	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
-		return v
+		return status
 	}
 	next := awaitOf(c)
 	switch {

@@ -14,9 +14,9 @@ import (
 // its address is in conflict. A known instance is updated and confirmed. An unconfirmed replica
 // that the master no longer lists is dropped, unless the group still needs it.
 func (d *draft) applyFacts(c *raftlogv1.StateFacts) applyStatus {
-	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
+	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
-		return v
+		return status
 	}
 	e := d.edit(m.Name)
 	for _, f := range c.GetInstances() {
@@ -415,9 +415,9 @@ func (in *Instance) internReplIDs(others []Instance) {
 // instance was the old master, the loss in that failover's record is amended. The group's topology
 // does not change.
 func (d *draft) recordCorrection(c *raftlogv1.Correct) applyStatus {
-	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
+	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
-		return v
+		return status
 	}
 	a, loss := AddrOf(c.GetInstance()), Loss{Kind: c.GetLoss().GetKind(), Bytes: c.GetLoss().GetBytes()}
 	kind, known := correctionEvents[c.GetKind()]

@@ -15,15 +15,15 @@ const MaxSteps = 128
 // overtaken. If the operation ID is already known, it only returns the epoch of that failover, so a
 // retry is safe.
 func (d *draft) beginFailover(c *raftlogv1.BeginFailover) applyStatus {
-	m, v := d.requireMaster(c.GetMaster())
+	m, status := d.requireMaster(c.GetMaster())
 	if m == nil {
-		return v
+		return status
 	}
 	if f := m.failoverByOperationID(c.GetOperationId()); f != nil {
 		return applyStatus{epoch: f.Epoch}
 	}
-	if v := d.checkBeginFailover(m, c); v.code != OK {
-		return v
+	if status := d.checkBeginFailover(m, c); status.code != OK {
+		return status
 	}
 	e := d.edit(m.Name)
 	if e.Failover != nil {
@@ -130,9 +130,9 @@ func (m *Master) failoverByOperationID(id string) *Failover {
 // switchMaster makes the candidate of the open failover the committed master. The failover stays
 // open while the other instances are reconfigured.
 func (d *draft) switchMaster(c *raftlogv1.SwitchMaster) applyStatus {
-	m, v := d.requireOpenFailover(c.GetMaster(), c.GetEpoch())
+	m, status := d.requireOpenFailover(c.GetMaster(), c.GetEpoch())
 	if m == nil {
-		return v
+		return status
 	}
 	from, to := AddrOf(c.GetFrom()), AddrOf(c.GetTo())
 	if _, member := m.Instance(to); !member {
@@ -178,9 +178,9 @@ func (f *Failover) lastStepAtMs() float64 {
 // recordStep appends a step to the open failover and emits its event. It recomputes an exact loss,
 // because a demotion of the old master invalidates that figure.
 func (d *draft) recordStep(c *raftlogv1.RecordStep) applyStatus {
-	m, v := d.requireOpenFailover(c.GetMaster(), c.GetEpoch())
+	m, status := d.requireOpenFailover(c.GetMaster(), c.GetEpoch())
 	if m == nil {
-		return v
+		return status
 	}
 	if len(m.Failover.Steps) >= MaxSteps {
 		return refuse(TooMany, "the failover of %s with epoch %d has %d steps; no more are recorded", m.Name, c.GetEpoch(), MaxSteps)
@@ -204,9 +204,9 @@ func (d *draft) recordStep(c *raftlogv1.RecordStep) applyStatus {
 
 // markDrill marks an open or past failover as caused by a drill.
 func (d *draft) markDrill(c *raftlogv1.MarkDrill) applyStatus {
-	m, v := d.requireMaster(c.GetMaster())
+	m, status := d.requireMaster(c.GetMaster())
 	if m == nil {
-		return v
+		return status
 	}
 	all := append(slices.Clone(m.History), m.Failover)
 	at := slices.IndexFunc(all, func(f *Failover) bool { return f != nil && f.Epoch == c.GetEpoch() })
@@ -251,9 +251,9 @@ const (
 // endFailover closes the open failover. The outcome must be "aborted" if and only if the master has
 // not been switched.
 func (d *draft) endFailover(c *raftlogv1.EndFailover) applyStatus {
-	m, v := d.requireOpenFailover(c.GetMaster(), c.GetEpoch())
+	m, status := d.requireOpenFailover(c.GetMaster(), c.GetEpoch())
 	if m == nil {
-		return v
+		return status
 	}
 	aborted := c.GetOutcome() == raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED
 	if aborted == m.Failover.Switched {
@@ -267,11 +267,11 @@ func (d *draft) endFailover(c *raftlogv1.EndFailover) applyStatus {
 // requireOpenFailover returns the named master if its open failover has the given epoch. Otherwise
 // it returns nil and a refusal.
 func (d *draft) requireOpenFailover(name string, epoch uint64) (*Master, applyStatus) {
-	m, v := d.requireMaster(name)
+	m, status := d.requireMaster(name)
 	if m != nil && (m.Failover == nil || m.Failover.Epoch != epoch) {
 		return nil, refuse(StaleEpoch, "no failover of %s with epoch %d is open", name, epoch)
 	}
-	return m, v
+	return m, status
 }
 
 // closeFailover moves the open failover of m into the history and emits the event for its end. loss

@@ -56,13 +56,13 @@ func (m *Master) findLimits(a Addr) (place int, known bool) {
 // write limits. A replica can be removed from the fence only while a majority of the voters has no
 // down vote against the master, because otherwise that replica may be the one to promote.
 func (d *draft) setFence(c *raftlogv1.Fence) applyStatus {
-	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
+	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
-		return v
+		return status
 	}
-	replicas, v := m.checkFenceReplicas(c)
-	if v.code != OK {
-		return v
+	replicas, status := m.checkFenceReplicas(c)
+	if status.code != OK {
+		return status
 	}
 	if down, voters := d.s.DownVotes(m, m.Address), d.s.Voters(); 2*(voters-down) <= voters && c.GetOn() && m.Fence.Loses(replicas) {
 		return refuse(MasterDown, "%d of %d nodes consider master %s down, so no replica can be removed from its fence", down, voters, m.Name)

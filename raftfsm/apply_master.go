@@ -53,8 +53,8 @@ func (d *draft) monitor(c *raftlogv1.Monitor) applyStatus {
 	if opts.Quorum < 1 {
 		return refuse(InvalidArgument, "master %s: the quorum must be 1 or greater", name)
 	}
-	if v := checkImportedState(c); v.code != OK {
-		return v
+	if status := checkImportedState(c); status.code != OK {
+		return status
 	}
 	m := &Master{
 		Name: name, Options: opts, Generation: d.index, Address: addr, Epoch: c.GetEpoch(), Unverified: c.GetUnverified(),
@@ -134,9 +134,9 @@ func checkRepeatedMonitor(m *Master, addr Addr, c *raftlogv1.Monitor) applyStatu
 // remove stops monitoring a master and leaves a tombstone. It is refused while the fence option is
 // on.
 func (d *draft) remove(c *raftlogv1.Remove) applyStatus {
-	m, v := d.requireMaster(c.GetName())
+	m, status := d.requireMaster(c.GetName())
 	if m == nil {
-		return v
+		return status
 	}
 	if m.Options.Fence {
 		return m.refuseFenced()
@@ -183,9 +183,9 @@ func (d *draft) addTombstone(name string) {
 // setOptions changes the options of a master. A change of a detection option begins a new
 // generation, and turning off the quarantine option ends all quarantines of the group.
 func (d *draft) setOptions(c *raftlogv1.Set) applyStatus {
-	m, v := d.requireMaster(c.GetName())
+	m, status := d.requireMaster(c.GetName())
 	if m == nil {
-		return v
+		return status
 	}
 	if want := c.GetExpectedRevision(); want != 0 && want != m.Revision {
 		return refuse(StaleRevision, "master %s is at revision %d, not %d: read it again", m.Name, m.Revision, want)
@@ -268,9 +268,9 @@ func (d *draft) reset(c *raftlogv1.Reset) applyStatus {
 
 // forget removes a replica from its group. Forgetting an unknown address has no effect.
 func (d *draft) forget(c *raftlogv1.Forget) applyStatus {
-	m, v := d.requireMaster(c.GetName())
+	m, status := d.requireMaster(c.GetName())
 	if m == nil {
-		return v
+		return status
 	}
 	a := AddrOf(c.GetAddress())
 	if a == m.Address {
@@ -307,9 +307,9 @@ func (d *draft) dropInstance(m *Master, a Addr, why string) {
 // pause suspends automatic actions for a master. If the master is already paused, the pause is
 // replaced but keeps its start time.
 func (d *draft) pause(c *raftlogv1.Pause) applyStatus {
-	m, v := d.requireMaster(c.GetName())
+	m, status := d.requireMaster(c.GetName())
 	if m == nil {
-		return v
+		return status
 	}
 	p := Pause{Actor: d.header.GetActor(), Reason: truncateText(c.GetReason()), SinceMs: d.header.GetProposedAtMs(), UntilMs: c.GetUntilMs()}
 	if was := m.Pause; was != nil {
@@ -328,9 +328,9 @@ func (d *draft) pause(c *raftlogv1.Pause) applyStatus {
 // master or adopt an instance as the master. If the command has an end time, it is refused unless
 // the current pause ends at that time.
 func (d *draft) resume(c *raftlogv1.Resume) applyStatus {
-	m, v := d.requireMaster(c.GetName())
+	m, status := d.requireMaster(c.GetName())
 	if m == nil {
-		return v
+		return status
 	}
 	to := AddrOf(c.GetAdopt())
 	_, member := m.Instance(to)
@@ -370,9 +370,9 @@ func (d *draft) resume(c *raftlogv1.Resume) applyStatus {
 // committed roles. It clears Enforce and Restored. For an unverified group, it records where the
 // master was found instead.
 func (d *draft) confirmTopology(c *raftlogv1.Settle) applyStatus {
-	m, v := d.requireMasterAt(c.GetName(), c.GetGeneration())
+	m, status := d.requireMasterAt(c.GetName(), c.GetGeneration())
 	if m == nil {
-		return v
+		return status
 	}
 	if m.Unverified {
 		return d.verifyMaster(m, c)
@@ -387,9 +387,9 @@ func (d *draft) confirmTopology(c *raftlogv1.Settle) applyStatus {
 // hold suspends automatic actions for a master until an operator resolves a conflict. An existing
 // hold is kept unchanged.
 func (d *draft) hold(c *raftlogv1.Hold) applyStatus {
-	m, v := d.requireMasterAt(c.GetName(), c.GetGeneration())
+	m, status := d.requireMasterAt(c.GetName(), c.GetGeneration())
 	if m == nil {
-		return v
+		return status
 	}
 	if m.Hold != nil {
 		return accept()
@@ -404,9 +404,9 @@ func (d *draft) hold(c *raftlogv1.Hold) applyStatus {
 // adopt accepts another instance of the group as the master, without a failover. It is refused
 // while the group is paused or held.
 func (d *draft) adopt(c *raftlogv1.Adopt) applyStatus {
-	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
+	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
-		return v
+		return status
 	}
 	to := AddrOf(c.GetAddress())
 	switch _, member := m.Instance(to); {

@@ -30,9 +30,9 @@ func (b *Batch) Index() uint64 { return b.s.index }
 // Apply applies one more entry, as [Apply] does. A panic leaves the batch as it was.
 func (b *Batch) Apply(index uint64, c *raftlogv1.Command) Result {
 	d := newDraft(b.s, index, c.GetHeader())
-	v := d.apply(c)
-	res := Result{Index: index, Code: v.code, Detail: v.detail, Epoch: v.epoch}
-	if v.code != OK {
+	status := d.apply(c)
+	res := Result{Index: index, Code: status.code, Detail: status.detail, Epoch: status.epoch}
+	if status.code != OK {
 		refused := *b.s
 		refused.index, refused.atMs = index, d.s.atMs
 		b.s = &refused

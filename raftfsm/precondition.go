@@ -64,9 +64,9 @@ func (d *draft) checkPrecondition(c *raftlogv1.Command) applyStatus {
 	if p.GetRevision() == 0 {
 		return accept()
 	}
-	m, v := d.requireMaster(p.GetMaster())
+	m, status := d.requireMaster(p.GetMaster())
 	if m != nil && m.Revision != p.GetRevision() {
 		return refuse(StaleRevision, "master %s is at revision %d, not %d: read it again", m.Name, m.Revision, p.GetRevision())
 	}
-	return v
+	return status
 }

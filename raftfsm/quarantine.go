@@ -90,9 +90,9 @@ func (q *Quarantine) Reason() string {
 
 // beginQuarantine begins the quarantine of an instance.
 func (d *draft) beginQuarantine(c *raftlogv1.Quarantine) applyStatus {
-	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
+	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
-		return v
+		return status
 	}
 	a, q := AddrOf(c.GetInstance()), quarantineOf(c.GetEvidence())
 	in, member := m.Instance(a)
@@ -131,9 +131,9 @@ var quarantineEnds = map[QuarantineEnd]struct {
 
 // endQuarantine allows an instance to be resynced.
 func (d *draft) endQuarantine(c *raftlogv1.EndQuarantine) applyStatus {
-	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
+	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
-		return v
+		return status
 	}
 	a := AddrOf(c.GetInstance())
 	in, member := m.Instance(a)
@@ -213,9 +213,9 @@ func (m *Master) expireWaivers(before *Master) {
 
 // recordGuess records that the next master is chosen by key count.
 func (d *draft) recordGuess(c *raftlogv1.Guess) applyStatus {
-	m, v := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
+	m, status := d.requireMasterAt(c.GetMaster(), c.GetGeneration())
 	if m == nil {
-		return v
+		return status
 	}
 	chosen := AddrOf(c.GetChosen())
 	if m.Record(chosen) == nil {

@@ -22,8 +22,8 @@ func (d *draft) restore(c *raftlogv1.Restore) applyStatus {
 	if c.GetEra() != "" && c.GetEra() == d.s.cluster.PublicID {
 		return accept()
 	}
-	if v := d.checkRestore(c); v.code != OK {
-		return v
+	if status := d.checkRestore(c); status.code != OK {
+		return status
 	}
 	settings, err := d.s.settings.with(c.GetSettings(), false)
 	if err != nil {
@@ -34,9 +34,9 @@ func (d *draft) restore(c *raftlogv1.Restore) applyStatus {
 			return m.refuseFenced()
 		}
 	}
-	masters, v := d.mastersFromBackup(c)
-	if v.code != OK {
-		return v
+	masters, status := d.mastersFromBackup(c)
+	if status.code != OK {
+		return status
 	}
 	was := d.s.Settings()
 	before := slices.Collect(d.s.Masters())

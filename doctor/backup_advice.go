@@ -18,7 +18,7 @@ type backupPlan struct {
 
 // add adds the backup of one instance: a command if the instance can produce an RDB file, and
 // otherwise a note to copy its files from disk.
-func (b *backupPlan) add(say *reporter, w Watched, in raftfsm.Instance) {
+func (b *backupPlan) add(rep *reporter, w Watched, in raftfsm.Instance) {
 	switch o := w.Seen(in.Addr); {
 	case o.Down, o.Info == nil && !w.isMaster(in):
 		b.unreachable = append(b.unreachable, in.Addr.String())
@@ -26,9 +26,9 @@ func (b *backupPlan) add(say *reporter, w Watched, in raftfsm.Instance) {
 		b.loading = append(b.loading, in.Addr.String()) // both --rdb and BGSAVE fail with LOADING
 	case w.isMaster(in) || o.Info.MasterLinkUp:
 		file := fmt.Sprintf("%s-%d.rdb", in.Addr.Host, in.Addr.Port)
-		b.commands = append(b.commands, say.withValue(file).expand(in.Addr, "{redis-cli} --rdb {value}"))
+		b.commands = append(b.commands, rep.withValue(file).expand(in.Addr, "{redis-cli} --rdb {value}"))
 	default: // a replica rejects --rdb while its link is down
-		b.commands = append(b.commands, say.expand(in.Addr, "{redis-cli} BGSAVE"))
+		b.commands = append(b.commands, rep.expand(in.Addr, "{redis-cli} BGSAVE"))
 		b.savedOnHost = append(b.savedOnHost, in.Addr.String())
 		b.refusesStale = b.refusesStale || o.LastReplyClass == detector.ReplyMasterDown
 	}

@@ -31,8 +31,8 @@ const (
 // if there was no time to inspect the group, or if a single inspection cannot detect that finding.
 func Diagnose(f Facts) *List {
 	groups := map[string]Group{}
-	for _, s := range f.Groups {
-		groups[s.Master.Name] = s
+	for _, g := range f.Groups {
+		groups[g.Master.Name] = g
 	}
 	f.Known = slices.DeleteFunc(slices.Clone(f.Known), func(x Finding) bool {
 		return x.Remembered && !groups[x.Subject.Master].keepsRemembered(x)
@@ -50,19 +50,19 @@ func Diagnose(f Facts) *List {
 
 // keepsRemembered reports whether a finding that the leader remembers should be kept, because this
 // one inspection of the group cannot replace it.
-func (s Group) keepsRemembered(f Finding) bool {
-	if slices.ContainsFunc(s.Instances, func(in Instance) bool { return in.Unvisited }) {
+func (g Group) keepsRemembered(f Finding) bool {
+	if slices.ContainsFunc(g.Instances, func(in Instance) bool { return in.Unvisited }) {
 		return true
 	}
 	switch f.Code {
 	case "copies_repeat", "readonly_errors":
 		return true
 	case "master_smaller":
-		return slices.ContainsFunc(s.Instances, func(in Instance) bool { return !in.inspected() })
+		return slices.ContainsFunc(g.Instances, func(in Instance) bool { return !in.inspected() })
 	case "max_clients", "replica_max_clients":
-		return s.instanceAt(f.Instance).AtMaxClients
+		return g.instanceAt(f.Instance).AtMaxClients
 	case "writes_blocked":
-		return s.instanceAt(f.Instance).Paused()
+		return g.instanceAt(f.Instance).Paused()
 	}
 	return false
 }
@@ -81,8 +81,8 @@ func JudgeNodes(f Facts) []Finding {
 // JudgeGroups returns the findings from the inspection of the instances, in the order of f.Groups.
 func JudgeGroups(f Facts) []Finding {
 	r := f.newReport()
-	for _, s := range f.Groups {
-		checkGroup(r, f, s)
+	for _, g := range f.Groups {
+		checkGroup(r, f, g)
 	}
 	return r.findings
 }
@@ -99,38 +99,38 @@ func (f *Facts) newReport() *report {
 
 // checkCluster runs the checks about the cluster as a whole.
 func checkCluster(r *report, f Facts) {
-	var of Subject
-	r.runCheck(of, "leader", "node "+f.Leader+" is the leader", func(say *reporter) { say.skipped = f.Leader == "" })
-	r.runCheck(of, "voters", fmt.Sprintf("the cluster has %s and tolerates %s", text.Count(f.Voters, "voter"), text.Count((f.Voters-1)/2, "node failure")), func(say *reporter) {
-		say.skipped = f.Voters == 0
+	var subject Subject
+	r.runCheck(subject, "leader", "node "+f.Leader+" is the leader", func(rep *reporter) { rep.skipped = f.Leader == "" })
+	r.runCheck(subject, "voters", fmt.Sprintf("the cluster has %s and tolerates %s", text.Count(f.Voters, "voter"), text.Count((f.Voters-1)/2, "node failure")), func(rep *reporter) {
+		rep.skipped = f.Voters == 0
 		switch {
 		case f.Voters == 1:
-			say.add("voters_one", "the cluster has only one voter")
+			rep.add("voters_one", "the cluster has only one voter")
 		case f.Voters > 0 && f.Voters%2 == 0:
-			say.add("voters_even", "the cluster has an even number of voters (%d)", f.Voters)
+			rep.add("voters_even", "the cluster has an even number of voters (%d)", f.Voters)
 		}
 	})
-	r.runCheck(of, "members", fmt.Sprintf("the cluster has %d members, at least as many as cluster-peers lists", len(f.Nodes)), func(say *reporter) {
+	r.runCheck(subject, "members", fmt.Sprintf("the cluster has %d members, at least as many as cluster-peers lists", len(f.Nodes)), func(rep *reporter) {
 		peers := f.node(f.Asked).Config.Peers
-		say.skipped = len(peers) == 0 || f.Leader == ""
-		if !say.skipped && len(peers) > len(f.Nodes) {
-			say.add("member_missing", "cluster-peers lists %d nodes, but the member count is %d", len(peers), len(f.Nodes))
+		rep.skipped = len(peers) == 0 || f.Leader == ""
+		if !rep.skipped && len(peers) > len(f.Nodes) {
+			rep.add("member_missing", "cluster-peers lists %d nodes, but the member count is %d", len(peers), len(f.Nodes))
 		}
 	})
-	r.runCheck(of, "versions", "all nodes run the same version", func(say *reporter) {
+	r.runCheck(subject, "versions", "all nodes run the same version", func(rep *reporter) {
 		if by := groupNodesBy(f.Nodes, func(n Node) string { return n.Version }); len(by) > 1 {
-			say.add("versions_differ", "nodes run different versions: %s", describeValueGroups(by))
+			rep.add("versions_differ", "nodes run different versions: %s", describeValueGroups(by))
 		}
 	})
-	r.runCheck(of, "configurations", "the settings that must match are the same on all nodes", func(say *reporter) { checkSharedSettings(say, f.Nodes) })
-	r.runCheck(of, "certificates", "no node certificate expires soon", func(say *reporter) {
+	r.runCheck(subject, "configurations", "the settings that must match are the same on all nodes", func(rep *reporter) { checkSharedSettings(rep, f.Nodes) })
+	r.runCheck(subject, "certificates", "no node certificate expires soon", func(rep *reporter) {
 		for _, n := range f.Nodes {
 			switch end := n.Config.CertificateEnds; {
 			case end.IsZero():
 			case !end.After(f.Now):
-				say.skipped = true // The node reports an expired certificate itself.
+				rep.skipped = true // The node reports an expired certificate itself.
 			case end.Sub(f.Now) < certificateWarn:
-				x := say.add("node_certificate_ends", "the certificate of node %s expires on %s", n.ID, formatDate(end))
+				x := rep.add("node_certificate_ends", "the certificate of node %s expires on %s", n.ID, formatDate(end))
 				if n.Config.File != "" {
 					x.Advice += ". The certificate paths of node " + n.ID + " are set in " + n.Config.File
 				}
@@ -140,7 +140,7 @@ func checkCluster(r *report, f Facts) {
 }
 
 // checkSharedSettings reports directives that must be the same on all nodes, but differ.
-func checkSharedSettings(say *reporter, nodes []Node) {
+func checkSharedSettings(rep *reporter, nodes []Node) {
 	for _, c := range []struct {
 		code, directive string
 		value           func(Config) string
@@ -164,7 +164,7 @@ func checkSharedSettings(say *reporter, nodes []Node) {
 			return c.value(n.Config)
 		})
 		if len(by) > 1 {
-			say.add(c.code, "%s differs between nodes: %s", c.directive, describeValueGroups(by))
+			rep.add(c.code, "%s differs between nodes: %s", c.directive, describeValueGroups(by))
 		}
 	}
 }

@@ -156,11 +156,11 @@ func (c *comparer) compareUsers(in Instance) {
 	same, both := series(in) == series(c.master), own != nil && masters != nil
 	passwords := func(user raftfsm.Secret) string { p, _ := normalizeACLRules(user, false); return p }
 	_, known := in.Settings["requirepass"]
-	_, too := c.master.Settings["requirepass"]
+	_, knownToo := c.master.Settings["requirepass"]
 	// If the ACL users are known, a different requirepass matters only if the master's requirepass
 	// is the sole password of the default user on the master, but not on this instance.
 	pass := c.master.Requirepass
-	required := known && too && in.Requirepass != pass && (!both || passwords(masters["default"]) == passwordRule(pass) && passwords(own["default"]) != passwordRule(pass))
+	required := known && knownToo && in.Requirepass != pass && (!both || passwords(masters["default"]) == passwordRule(pass) && passwords(own["default"]) != passwordRule(pass))
 	if required {
 		has, wants := describePasswords(!in.Requirepass.IsZero(), !pass.IsZero())
 		c.addDifference(in, "requirepass", has, wants)

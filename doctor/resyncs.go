@@ -31,14 +31,14 @@ const maxResyncGap = 30 * time.Second
 
 // Next returns the count after an inspection. A link that is briefly up between two resyncs does
 // not end the count, but a link that is up without a new resync does.
-func (c Copies) Next(s Group, now time.Time) Copies {
-	master := s.master()
+func (c Copies) Next(g Group, now time.Time) Copies {
+	master := g.master()
 	full, known := master.Figures["sync_full"]
-	unlinked := len(s.disconnectedReplicas()) > 0
+	unlinked := len(g.disconnectedReplicas()) > 0
 	switch {
 	case !known:
 		return c
-	case !c.Since.IsZero() && (full > c.Last || full == c.Last && slices.ContainsFunc(s.Instances, func(in Instance) bool { return in.Copying })):
+	case !c.Since.IsZero() && (full > c.Last || full == c.Last && slices.ContainsFunc(g.Instances, func(in Instance) bool { return in.Copying })):
 		c.Last, c.Active = full, now
 		return c
 	case unlinked && full == c.Last && now.Sub(c.Active) < maxResyncGap:
@@ -50,9 +50,9 @@ func (c Copies) Next(s Group, now time.Time) Copies {
 }
 
 // disconnectedReplicas returns the addresses of the replicas whose replication link is broken.
-func (s Group) disconnectedReplicas() (at []string) {
-	for _, in := range s.Instances {
-		if s.linkBroken(in) {
+func (g Group) disconnectedReplicas() (at []string) {
+	for _, in := range g.Instances {
+		if g.linkBroken(in) {
 			at = append(at, in.Addr.String())
 		}
 	}
@@ -61,25 +61,25 @@ func (s Group) disconnectedReplicas() (at []string) {
 
 // checkResyncLoop reports full resyncs that keep restarting and, if it can tell, the limit that
 // aborts them. One resync per replica is normal, and is not reported.
-func checkResyncLoop(say *reporter, s Group, now time.Time) {
-	c, master := s.Copies, s.master()
+func checkResyncLoop(rep *reporter, g Group, now time.Time) {
+	c, master := g.Copies, g.master()
 	n := c.Last - c.First
-	if n < int64(len(s.Instances)) || len(s.disconnectedReplicas()) == 0 {
+	if n < int64(len(g.Instances)) || len(g.disconnectedReplicas()) == 0 {
 		return
 	}
-	what := fmt.Sprintf("has started %d full resyncs since %s, but replication is still down on %s", n, c.Since.UTC().Format("2006-01-02 15:04:05 UTC"), text.Few(s.disconnectedReplicas(), ", "))
+	what := fmt.Sprintf("has started %d full resyncs since %s, but replication is still down on %s", n, c.Since.UTC().Format("2006-01-02 15:04:05 UTC"), text.Few(g.disconnectedReplicas(), ", "))
 	_, readable := master.Settings["client-output-buffer-limit"]
-	limit, ends := replicaBufferLimit(master), s.resyncPeersByTimeout()
-	cut, counted := master.Figures[bufferDisconnectsField]
+	limit, peers := replicaBufferLimit(master), g.resyncPeersByTimeout()
+	disconnects, counted := master.Figures[bufferDisconnectsField]
 	// Both are averages per resync.
 	written, took := (master.Offset-c.Offset)/n, now.Sub(c.Since)/time.Duration(n)
 	switch {
 	case !readable:
-		say.addForInstance(master.Addr, "copies_repeat", "%s; sentineld is not allowed to read the master's limits", what).setAdvice(
+		rep.addForInstance(master.Addr, "copies_repeat", "%s; sentineld is not allowed to read the master's limits", what).setAdvice(
 			"check the master's log to see why each full resync fails. If you grant CONFIG GET to sentineld's user, sentinelctl status shows which limit to raise, and how",
-			say.withACLRules("config get").expand(master.Addr, "{redis-cli} ACL SETUSER {value}"), say.expand(master.Addr, "sentinelctl doctor {master}"))
-	case limit > 0 && (cut > c.Cut || !counted && written >= limit/2):
-		f := say.addForInstance(master.Addr, "copies_repeat", "%s; the master disconnects replicas at its client-output-buffer-limit of %s", what, formatBytes(limit))
+			rep.withACLRules("config get").expand(master.Addr, "{redis-cli} ACL SETUSER {value}"), rep.expand(master.Addr, "sentinelctl doctor {master}"))
+	case limit > 0 && (disconnects > c.Cut || !counted && written >= limit/2):
+		f := rep.addForInstance(master.Addr, "copies_repeat", "%s; the master disconnects replicas at its client-output-buffer-limit of %s", what, formatBytes(limit))
 		free := master.Figures["total_system_memory"] - master.Figures["used_memory_rss"]
 		want := min(max(4*limit, 4*written, 256<<20), free/2) // the fork needs memory, too
 		if want <= limit {
@@ -87,36 +87,36 @@ func checkResyncLoop(say *reporter, s Group, now time.Time) {
 			return
 		}
 		var commands []string
-		for _, in := range s.instancesToConfigure() {
+		for _, in := range g.instancesToConfigure() {
 			if own := replicaBufferLimit(in); own > 0 && own < want {
 				value := fmt.Sprintf("replica %d 0 0", want)
-				commands = append(commands, say.configSetCommands(in.Addr, "client-output-buffer-limit", value)...)
+				commands = append(commands, rep.configSetCommands(in.Addr, "client-output-buffer-limit", value)...)
 			}
 		}
 		f.setAdvice(fmt.Sprintf("raise client-output-buffer-limit for replicas to %s. "+
 			"The master's host has %s of memory that Redis does not use. "+
 			"Less may be available because of other programs or a container limit", formatBytes(want), formatBytes(free))+persistAdvice, commands...)
-	case len(ends) > 0 && took >= replTimeout(ends[0])/2:
-		timeout := replTimeout(ends[0])
+	case len(peers) > 0 && took >= replTimeout(peers[0])/2:
+		timeout := replTimeout(peers[0])
 		want := max(10*timeout, time.Minute)
 		var commands []string
-		for _, in := range s.instancesToConfigure() {
+		for _, in := range g.instancesToConfigure() {
 			if own := replTimeout(in); own > 0 && own < want {
-				commands = append(commands, say.configSetCommands(in.Addr, "repl-timeout", strconv.Itoa(int(want.Seconds())))...)
+				commands = append(commands, rep.configSetCommands(in.Addr, "repl-timeout", strconv.Itoa(int(want.Seconds())))...)
 			}
 		}
-		say.addForInstance(master.Addr, "copies_repeat", "%s; each attempt takes %v, and the repl-timeout of %s is %v", what, took.Round(time.Second), ends[0].Addr, timeout).
+		rep.addForInstance(master.Addr, "copies_repeat", "%s; each attempt takes %v, and the repl-timeout of %s is %v", what, took.Round(time.Second), peers[0].Addr, timeout).
 			setAdvice("raise repl-timeout. Redis then takes longer to detect a dead replication link"+persistAdvice, commands...)
 	default:
-		say.addForInstance(master.Addr, "copies_repeat", "%s", what)
+		rep.addForInstance(master.Addr, "copies_repeat", "%s", what)
 	}
 }
 
 // resyncPeersByTimeout returns the master and the disconnected replicas whose repl-timeout is
 // known, the shortest timeout first. Either side can abort a resync.
-func (s Group) resyncPeersByTimeout() []Instance {
-	ends := slices.DeleteFunc(slices.Clone(s.Instances), func(in Instance) bool {
-		return replTimeout(in) == 0 || !s.linkBroken(in) && in.Addr != s.Master.Address
+func (g Group) resyncPeersByTimeout() []Instance {
+	ends := slices.DeleteFunc(slices.Clone(g.Instances), func(in Instance) bool {
+		return replTimeout(in) == 0 || !g.linkBroken(in) && in.Addr != g.Master.Address
 	})
 	slices.SortStableFunc(ends, func(a, b Instance) int { return cmp.Compare(replTimeout(a), replTimeout(b)) })
 	return ends

@@ -54,7 +54,7 @@ func Repeated(m *raftfsm.Master, now time.Time) []*raftfsm.Failover {
 
 // checkRepeatedFailovers reports repeated failovers, along with the slow commands that may have
 // caused them by blocking the master.
-func checkRepeatedFailovers(say *reporter, m *raftfsm.Master, slow []Call, now time.Time) {
+func checkRepeatedFailovers(rep *reporter, m *raftfsm.Master, slow []Call, now time.Time) {
 	all := Repeated(m, now)
 	if all == nil {
 		return
@@ -65,7 +65,7 @@ func checkRepeatedFailovers(say *reporter, m *raftfsm.Master, slow []Call, now t
 		if votes := all[0].Votes; len(votes) > 0 {
 			what += "; cause of the last one: " + raftfsm.CauseWord(votes[0].Cause)
 		}
-		say.add("failovers_repeat", "%s", what)
+		rep.add("failovers_repeat", "%s", what)
 		return
 	}
 	slices.SortStableFunc(slow, func(a, b Call) int { return cmp.Compare(b.Took, a.Took) })
@@ -73,8 +73,8 @@ func checkRepeatedFailovers(say *reporter, m *raftfsm.Master, slow []Call, now t
 	for _, c := range slow {
 		calls = append(calls, fmt.Sprintf("%s from client %s took %v", strings.TrimSpace(c.Command+" "+c.Key), c.Client, c.Took.Round(time.Millisecond)))
 	}
-	patience := (2*slow[0].Took + time.Second).Truncate(time.Second)
-	say.add("failovers_repeat", "%s. Redis accepted connections but did not respond. Slowest commands in SLOWLOG: %s", what, text.Few(calls, ", ")).setAdvice(
+	downAfter := (2*slow[0].Took + time.Second).Truncate(time.Second)
+	rep.add("failovers_repeat", "%s. Redis accepted connections but did not respond. Slowest commands in SLOWLOG: %s", what, text.Few(calls, ", ")).setAdvice(
 		"stop that client, or make its command faster. Until then, raise down-after-milliseconds, which also delays the failover after a real failure",
-		say.withValue(strconv.FormatInt(patience.Milliseconds(), 10)).expand(m.Address, "sentinelctl set {master} down-after-milliseconds={value}"))
+		rep.withValue(strconv.FormatInt(downAfter.Milliseconds(), 10)).expand(m.Address, "sentinelctl set {master} down-after-milliseconds={value}"))
 }
