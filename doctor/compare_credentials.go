@@ -160,7 +160,9 @@ func (c *comparer) compareUsers(in Instance) {
 	// If the ACL users are known, a different requirepass matters only if the master's requirepass
 	// is the sole password of the default user on the master, but not on this instance.
 	pass := c.master.Requirepass
-	required := known && knownToo && in.Requirepass != pass && (!both || passwords(masters["default"]) == passwordRule(pass) && passwords(own["default"]) != passwordRule(pass))
+	requirepassDiffers := known && knownToo && in.Requirepass != pass
+	required := requirepassDiffers &&
+		(!both || passwords(masters["default"]) == passwordRule(pass) && passwords(own["default"]) != passwordRule(pass))
 	if required {
 		has, wants := describePasswords(!in.Requirepass.IsZero(), !pass.IsZero())
 		c.addDifference(in, "requirepass", has, wants)

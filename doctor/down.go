@@ -44,7 +44,8 @@ func checkMasterDown(rep *reporter, w Watched, blockers []failover.Blocker) bool
 		why := "; failover is blocked: " + blockers[0].Detail
 		f.What, f.Text = f.What+why, f.Text+why
 	}
-	f.Settling = m.IsODown() && !m.Resting() && (len(blockers) == 0 || isTransient(blockers[0])) && elapsedSince(m.ODownAtMs, w.Now) < usualFailoverTime
+	noLastingBlocker := len(blockers) == 0 || isTransient(blockers[0])
+	f.Settling = m.IsODown() && !m.Resting() && noLastingBlocker && elapsedSince(m.ODownAtMs, w.Now) < usualFailoverTime
 	adviseOnDown(f, rep, w, blockers)
 	return true
 }
@@ -235,7 +236,10 @@ func (w Watched) bestZeroPriorityReplica() (best raftfsm.Addr) {
 	most := int64(-1)
 	for _, in := range w.Master.Replicas() {
 		o := w.Seen(in.Addr)
-		if i := o.Info; i != nil && !o.Down && in.Maintenance == nil && in.Quarantine == nil && i.Role == raftfsm.RoleReplica && i.Priority == 0 && i.ReplID == master.ReplID && i.Offset > most {
+		i := o.Info
+		available := i != nil && !o.Down && in.Maintenance == nil && in.Quarantine == nil
+		replicatesMaster := available && i.Role == raftfsm.RoleReplica && i.ReplID == master.ReplID
+		if replicatesMaster && i.Priority == 0 && i.Offset > most {
 			best, most = in.Addr, i.Offset
 		}
 	}

@@ -299,7 +299,8 @@ func formatDate(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UT
 func checkMasterauth(rep *reporter, g Group) {
 	wanted := g.master().Requirepass
 	for _, in := range g.Instances {
-		if g.linkBroken(in) && in.Masteruser == "" && !wanted.IsZero() && !in.Masterauth.IsZero() && in.Masterauth != wanted {
+		passwordsDiffer := !wanted.IsZero() && !in.Masterauth.IsZero() && in.Masterauth != wanted
+		if g.linkBroken(in) && in.Masteruser == "" && passwordsDiffer {
 			rep.addForInstance(in.Addr, "masterauth_wrong", "has a masterauth that differs from the requirepass of master %s, and its replication link is down", g.Master.Address)
 		}
 	}

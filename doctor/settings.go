@@ -53,7 +53,10 @@ func checkRestartSafety(rep *reporter, g Group, master Instance) {
 	waiting := master.Settings["repl-diskless-sync-max-replicas"]
 	maxReplicas, err := strconv.Atoi(waiting)
 	delayEndsEarly := err == nil && maxReplicas > 0 && maxReplicas < len(g.Instances)
-	if !known || save != "" || master.Settings["appendonly"] != "no" || diskless == "" || delay == "" || diskless == "yes" && delay != "0" && !delayEndsEarly || len(g.Instances) < 2 {
+	noPersistence := known && save == "" && master.Settings["appendonly"] == "no"
+	syncKnown := diskless != "" && delay != ""
+	syncDelayed := diskless == "yes" && delay != "0" && !delayEndsEarly
+	if !noPersistence || !syncKnown || syncDelayed || len(g.Instances) < 2 {
 		return
 	}
 	if delayEndsEarly {
@@ -92,10 +95,11 @@ func (in Instance) atMaxMemory() bool {
 	limit, policy := intOrZero(in.Settings["maxmemory"]), in.Settings["maxmemory-policy"]
 	used := in.Figures["used_memory"] - in.Figures["mem_not_counted_for_evict"]
 	oom := in.Symptoms.Of(detector.OutOfMemory) // a single error may come from one oversized write
-	hovering := oom.Confirmed() && used > limit/10*9 && !strings.HasPrefix(policy, "allkeys") ||
-		oom.Open() && used > limit-writeBuffers && policy == "noeviction"
-	keeps := policy == "noeviction" || strings.HasPrefix(policy, "volatile") && in.Figures["evicted_keys"] == 0
-	return limit > 0 && (used > limit && (keeps || oom.Confirmed()) || hovering) || in.OutOfMemory
+	failsNearLimit := oom.Confirmed() && used > limit/10*9 && !strings.HasPrefix(policy, "allkeys")
+	failsAtLimit := oom.Open() && used > limit-writeBuffers && policy == "noeviction"
+	evictsNothing := policy == "noeviction" || strings.HasPrefix(policy, "volatile") && in.Figures["evicted_keys"] == 0
+	overLimit := used > limit && (evictsNothing || oom.Confirmed())
+	return limit > 0 && (overLimit || failsNearLimit || failsAtLimit) || in.OutOfMemory
 }
 
 // checkMaxMemory reports a master that has reached maxmemory, with commands that raise the limit by
@@ -129,7 +133,8 @@ func checkSmallerMaster(rep *reporter, g Group, master Instance) {
 	all := switchedFailovers(g.Master)
 	limit, evicted := intOrZero(master.Settings["maxmemory"]), master.Figures["evicted_keys"]
 	// evicted_keys counts from the start of the process, so the current usage must be high too.
-	if len(all) == 0 || limit == 0 || !master.atMaxMemory() && (evicted == 0 || master.Figures["used_memory"] < limit/10*9) {
+	evicting := evicted != 0 && master.Figures["used_memory"] >= limit/10*9
+	if len(all) == 0 || limit == 0 || !master.atMaxMemory() && !evicting {
 		return
 	}
 	former := g.instanceAt(all[0].From)

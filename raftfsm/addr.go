@@ -90,8 +90,8 @@ func CheckHost(host string) error {
 	}
 	labels := strings.Split(strings.TrimSuffix(host, "."), ".")
 	last := labels[len(labels)-1]
-	if slices.Contains(labels, "") || strings.Contains(host, "%") || !strings.ContainsFunc(last, isLetter) ||
-		len(labels) > 1 && !isLetter(rune(last[0])) {
+	badLastLabel := !strings.ContainsFunc(last, isLetter) || len(labels) > 1 && !isLetter(rune(last[0]))
+	if slices.Contains(labels, "") || strings.Contains(host, "%") || badLastLabel {
 		return fmt.Errorf("%.128s is neither an IP address nor a host name", host)
 	}
 	return nil

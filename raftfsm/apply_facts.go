@@ -33,7 +33,8 @@ func (d *draft) applyFacts(c *raftlogv1.StateFacts) applyStatus {
 		a := AddrOf(p)
 		in, known := e.Instance(a)
 		candidate := e.Failover != nil && e.Failover.To == a
-		if known && in.Unconfirmed && a != e.Address && !candidate && !e.Restored && in.Quarantine == nil {
+		needed := a == e.Address || candidate || e.Restored || in.Quarantine != nil
+		if known && in.Unconfirmed && !needed {
 			d.dropInstance(e, a, "")
 		}
 		if d.s.level >= perAddressConflictsLevel && slices.ContainsFunc(e.Conflicts, func(c Conflict) bool { return c.Addr == a }) {
@@ -105,7 +106,8 @@ func (d *draft) evictReplicaFor(m *Master, a Addr) bool {
 func (s *State) longestDownReplica(m *Master) (longest Addr, ok bool) {
 	var since int64
 	for _, in := range m.Replicas() {
-		if f := m.Failover; f != nil && (f.From == in.Addr || f.To == in.Addr) || in.Quarantine != nil || s.DownVotes(m, in.Addr) < m.Options.Quorum {
+		inFailover := m.Failover != nil && (m.Failover.From == in.Addr || m.Failover.To == in.Addr)
+		if inFailover || in.Quarantine != nil || s.DownVotes(m, in.Addr) < m.Options.Quorum {
 			continue
 		}
 		votes := m.VotesAgainst(in.Addr)
@@ -133,7 +135,9 @@ func (s *State) Moved(a Addr, owner, m *Master) bool {
 	case s.rejectsAuthOfQuorum(owner, a):
 		return slices.Contains(m.Conflicts, Conflict{Addr: a, Other: owner.Name})
 	}
-	return (in.Replaced || !owner.Belongs(a)) && in.Role == RoleReplica && m.OwnHistory(in.ReplID) && !owner.OwnHistory(in.ReplID)
+	foreignToOwner := in.Replaced || !owner.Belongs(a)
+	hasNewGroupData := m.OwnHistory(in.ReplID) && !owner.OwnHistory(in.ReplID)
+	return foreignToOwner && in.Role == RoleReplica && hasNewGroupData
 }
 
 // rejectsAuthOfQuorum reports whether the instance at a rejects the credentials of at least a

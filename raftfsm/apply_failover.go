@@ -59,6 +59,7 @@ func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyS
 	master, _ := m.Instance(m.Address)
 	_, member := m.Instance(to)
 	lost := automatic && c.GetLostRunId() != ""
+	cooldownApplies := automatic && c.GetReplaces() == 0 && !lost && d.s.level >= cooldownLevel
 	switch {
 	case m.Generation != c.GetGeneration() || AddrOf(c.GetFrom()) != m.Address:
 		return refuse(StaleGeneration, "master %s is %s at generation %d", m.Name, m.Address, m.Generation)
@@ -83,7 +84,7 @@ func (d *draft) checkBeginFailover(m *Master, c *raftlogv1.BeginFailover) applyS
 		return refuse(BadCandidate, "master %s may accept writes without replica %s (option fence)", m.Name, to)
 	case c.GetKind() == KindPlanned && m.IsODown():
 		return refuse(MasterDown, "master %s is objectively down, so a switchover without data loss is not possible", m.Name)
-	case automatic && c.GetReplaces() == 0 && !lost && d.s.level >= cooldownLevel && d.cooldownLeftMs(m) > 0:
+	case cooldownApplies && d.cooldownLeftMs(m) > 0:
 		return refuse(Cooldown, "master %s has failed over repeatedly; the next automatic failover can start in %d ms", m.Name, d.cooldownLeftMs(m))
 	case d.s.DownVotes(m, to) >= m.Options.Quorum:
 		return refuse(BadCandidate, "%s is considered down by %d nodes", to, d.s.DownVotes(m, to))

@@ -19,7 +19,10 @@ func CheckName(name string) error {
 		return fmt.Errorf("master name %q: must be 1 to 128 bytes of UTF-8 text", name)
 	}
 	for _, r := range name {
-		if r <= ' ' || r >= 0x7f && r <= 0xa0 || r >= 0x2000 && r <= 0x200f && r != zeroWidthJoiner || r == 0x2028 || r == 0x2029 || r == 0x3000 || r == 0xfeff {
+		controlOrSpace := r <= ' ' || r >= 0x7f && r <= 0xa0
+		unicodeSpace := r >= 0x2000 && r <= 0x200f && r != zeroWidthJoiner || r == 0x3000 || r == 0xfeff
+		lineBreak := r == 0x2028 || r == 0x2029
+		if controlOrSpace || unicodeSpace || lineBreak {
 			return fmt.Errorf("master name %q: spaces and control characters are not allowed", name)
 		}
 	}

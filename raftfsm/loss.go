@@ -36,12 +36,13 @@ func (f *Failover) LossSeen(promoted Instance) Loss {
 // not branch off the old master's replication history, or branched off after that offset. The
 // comparison is implemented here because it is part of the state machine, and must not change.
 func (f *Failover) LossBound(promoted Instance) Loss {
-	left := promoted.SecondOffset - 1
+	branchOffset := promoted.SecondOffset - 1
 	id := f.OldReplID
-	if id == "" || id == zeroReplID || promoted.ReplID2 != id || promoted.ReplID == id || left < 0 || f.OldOffset < left {
+	branchedOff := id != "" && id != zeroReplID && promoted.ReplID2 == id && promoted.ReplID != id
+	if !branchedOff || branchOffset < 0 || f.OldOffset < branchOffset {
 		return Loss{Kind: LossUnknown}
 	}
-	return Loss{Kind: LossLowerBound, Bytes: f.OldOffset - left}
+	return Loss{Kind: LossLowerBound, Bytes: f.OldOffset - branchOffset}
 }
 
 // lossAtEnd returns the loss to store when a failover ends. It prefers the reported loss, and falls
