@@ -12,8 +12,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// maxMastersBytes is how many the control plane is made for.
-const maxMastersBytes = 10_000
+// maxMasters is how many the control plane is made for.
+const maxMasters = 10_000
 
 // BenchmarkState is what masters with two replicas each take in memory.
 func BenchmarkState(b *testing.B) {
@@ -26,18 +26,18 @@ func BenchmarkState(b *testing.B) {
 	}
 	for b.Loop() {
 		before := heap()
-		data := image(b, fleet(b, maxMastersBytes))
+		data := image(b, fleet(b, maxMasters))
 		s, err := raftfsm.ReadSnapshot(bytes.NewReader(data))
 		if err != nil {
 			b.Fatal(err)
 		}
-		b.ReportMetric(float64(heap()-before)/maxMastersBytes/1024, "KiB/master")
+		b.ReportMetric(float64(heap()-before)/maxMasters/1024, "KiB/master")
 		runtime.KeepAlive(s)
 	}
 }
 
 func BenchmarkWriteSnapshot(b *testing.B) {
-	s := fleet(b, maxMastersBytes)
+	s := fleet(b, maxMasters)
 	size := len(image(b, s))
 	for b.Loop() {
 		if err := raftfsm.WriteSnapshot(io.Discard, s); err != nil {
@@ -52,7 +52,7 @@ func BenchmarkReadSnapshot(b *testing.B) {
 	for _, c := range []struct {
 		name               string
 		masters, failovers int
-	}{{"masters", maxMastersBytes, 0}, {"failovers", 500, 10_000}} {
+	}{{"masters", maxMasters, 0}, {"failovers", 500, 10_000}} {
 		b.Run(c.name, func(b *testing.B) {
 			l := level4(b)
 			l.state = fleet(b, c.masters)
@@ -87,13 +87,13 @@ func (l *log) abortOne(i, masters int) {
 // BenchmarkEndFailover ends failovers where the last record of every master has taken the archive beyond its bound.
 func BenchmarkEndFailover(b *testing.B) {
 	l := level4(b)
-	l.state = fleet(b, maxMastersBytes)
+	l.state = fleet(b, maxMasters)
 	l.index = l.state.Index()
-	for i := range maxMastersBytes {
-		l.abortOne(i, maxMastersBytes)
+	for i := range maxMasters {
+		l.abortOne(i, maxMasters)
 	}
 	for i := 0; b.Loop(); i++ {
-		l.abortOne(i, maxMastersBytes)
+		l.abortOne(i, maxMasters)
 	}
 }
 
