@@ -10,7 +10,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// twins are a master, m, and its replica, r, that are alike.
+// twins returns a group whose master, m, and replica, r, have the same configuration.
 func twins() Group {
 	g := Group{Master: &raftfsm.Master{Name: "g", Address: raftfsm.Addr{Host: "m", Port: 1}}}
 	for host, role := range map[string]raftfsm.Role{"m": raftfsm.RoleMaster, "r": raftfsm.RoleReplica} {
@@ -31,7 +31,7 @@ func userWith(pass, rules string) raftfsm.Secret {
 }
 
 func TestCompare(t *testing.T) {
-	// values are names of settings, each with the master's value and the replica's.
+	// values takes triples of a setting's name, the master's value and the replica's value.
 	values := func(v ...string) func(m, r *Instance) {
 		return func(m, r *Instance) {
 			for s := range slices.Chunk(v, 3) {
@@ -48,7 +48,7 @@ func TestCompare(t *testing.T) {
 		name    string
 		change  func(m, r *Instance)
 		differs string
-		steps   []string // with ! before one that has a risk
+		steps   []string // a step with a risk begins with !
 		note    string
 	}{
 		{"alike", values(), "", nil, ""},

@@ -38,10 +38,11 @@ func instance(host string, role raftfsm.Role) Instance {
 	}
 }
 
-// well is a cluster without fault: three nodes, and a master with two replicas.
+// well returns the facts of a healthy cluster: three nodes, and a master with two replicas.
 func well() Facts {
 	m := &raftfsm.Master{Name: "m", Options: raftfsm.Options{Quorum: 2}, Address: at("r1")}
-	m.Conflicts = []raftfsm.Conflict{{Addr: at("r9"), Other: "m"}} // another address of one of its own
+	// a second address of one of its instances
+	m.Conflicts = []raftfsm.Conflict{{Addr: at("r9"), Other: "m"}}
 	s := Group{Master: m}
 	for _, h := range []string{"r1", "r2", "r3"} {
 		m.Instances = append(m.Instances, raftfsm.Instance{Addr: at(h)})
@@ -61,7 +62,8 @@ func TestWell(t *testing.T) {
 			t.Errorf("got %+v; want it ok, with what was looked at and nothing else", f)
 		}
 	}
-	// Every check has a finding, for each subject: of nodes, all but the asked one's clock; of the master, all but TLS, which it has not.
+	// Every check yields one finding per subject, except the clock check of the queried node, and
+	// the TLS check of the master, which does not use TLS.
 	if want := 6 + 3*9 - 1 + 8; len(found) != want {
 		t.Errorf("%d checks passed, want %d", len(found), want)
 	}
@@ -77,14 +79,14 @@ func TestJoinOnlyNodeIsNoDrift(t *testing.T) {
 	}
 }
 
-// TestFindings: each fault is found, and nothing else is.
+// TestFindings checks that each fault is found, and nothing else.
 func TestFindings(t *testing.T) {
 	hour := raftfsm.Pause{Actor: "eve", Reason: "disks"}
 	tried := map[string]bool{}
 	for _, c := range []struct {
 		code    string
 		subject string
-		what    string // words of it
+		what    string // part of the finding's text
 		spoil   func(f *Facts)
 	}{
 		{"voters_one", "cluster", "one voter", func(f *Facts) { f.Voters, f.Nodes, f.Groups = 1, nil, nil }},
@@ -99,7 +101,7 @@ func TestFindings(t *testing.T) {
 		{"raft_timing_differs", "cluster", "lan on b", func(f *Facts) { f.Nodes[1].Config.RaftTiming = "lan" }},
 		{"bootstrap_expect_differs", "cluster", "2 on b", func(f *Facts) { f.Nodes[1].Config.BootstrapExpect = 2 }},
 		{"cluster_peers_differ", "cluster", "none on c", func(f *Facts) {
-			f.Nodes[1].Config.Peers = []string{"c:1", "b:1", "a:1"} // the order is none
+			f.Nodes[1].Config.Peers = []string{"c:1", "b:1", "a:1"} // the order does not matter
 			f.Nodes[2].Config.Peers = nil
 		}},
 		{"level_too_low", "node b", "up to 3, but the cluster is at level 4", func(f *Facts) { f.Nodes[1].MaxLevel = 3 }},
@@ -157,7 +159,8 @@ func TestFindings(t *testing.T) {
 				in.Requirepass, in.Masterauth, in.LinkDown = raftfsm.NewSecret("a"), raftfsm.NewSecret("a"), i == 1
 			}
 			f.Groups[0].Instances[1].Masterauth = raftfsm.NewSecret("b")
-			f.Groups[0].Instances[2].Masterauth = raftfsm.NewSecret("c") // and has a link: the master's user has two passwords
+			// Its link is up, because the master's user has two passwords.
+			f.Groups[0].Instances[2].Masterauth = raftfsm.NewSecret("c")
 		}},
 		{"replica_foreign", "master m", "r2:6379 is listed as a replica, but is a master", func(f *Facts) { f.Groups[0].Instances[1].Role = raftfsm.RoleMaster }},
 		{"replica_foreign", "master m", "r3:6379 is ignored by the cluster: the master lists it", func(f *Facts) {
@@ -258,7 +261,7 @@ func TestFindings(t *testing.T) {
 		{"version_mixed", "master m", "r3:6379 runs Redis 8.0.0-rc1", func(f *Facts) { f.Groups[0].Instances[2].Version = "8.0.0-rc1" }},
 		{"version_mixed", "master m", "r3:6379 runs Redis 7.2.3", func(f *Facts) { f.Groups[0].Instances[2].Version = "7.2.3" }},
 		{"replica_writable", "master m", "r3:6379 has replica-read-only no", func(f *Facts) {
-			f.Groups[0].Instances[0].Settings["replica-read-only"] = "no" // of a master it says nothing
+			f.Groups[0].Instances[0].Settings["replica-read-only"] = "no" // irrelevant on a master
 			f.Groups[0].Instances[2].Settings["replica-read-only"] = "no"
 		}},
 		{"min_replicas_unmet", "master m", "r1:6379 has min-replicas-to-write 3, but the group has only 2 other instances", func(f *Facts) {
@@ -285,7 +288,8 @@ func TestFindings(t *testing.T) {
 		{"replica_written", "master m", "2 keys more than the master", func(f *Facts) {
 			f.Groups[0].Instances[1].Settings["replica-read-only"], f.Groups[0].Instances[1].Keys = "no", 2
 		}},
-		{"replica_writable", "master m", "replica-read-only no", func(f *Facts) { // the master has deleted them just now
+		// The master has just deleted the keys.
+		{"replica_writable", "master m", "replica-read-only no", func(f *Facts) {
 			f.Groups[0].Instances[1].Settings["replica-read-only"], f.Groups[0].Instances[1].Keys, f.Groups[0].Instances[0].Offset = "no", 2, 50
 		}},
 		{"master_smaller", "master m", "maxmemory 1000 bytes (policy noeviction) and evicted 0 keys; the former master r2:6379", func(f *Facts) {
@@ -293,7 +297,8 @@ func TestFindings(t *testing.T) {
 			g.Master.History = []*raftfsm.Failover{{Switched: true, From: at("r2")}}
 			g.Instances[0].Settings["maxmemory"], g.Instances[0].OutOfMemory = "1000", true
 		}},
-		{"maxmemory_differs", "master m", "but the master has 1000 bytes", func(f *Facts) { // it has evicted keys, and was given room since
+		// The master has evicted keys, but its limit has been raised since.
+		{"maxmemory_differs", "master m", "but the master has 1000 bytes", func(f *Facts) {
 			g := &f.Groups[0]
 			g.Master.History = []*raftfsm.Failover{{Switched: true, From: at("r2")}}
 			g.Instances[0].Settings["maxmemory"], g.Instances[0].Figures = "1000", map[string]int64{"used_memory": 10, "evicted_keys": 7}
@@ -375,7 +380,7 @@ func TestSentinelRemoveFlags(t *testing.T) {
 	}
 }
 
-// TestUnmade: a check that had nothing to look at does not count as passed.
+// A check that had no facts to evaluate does not count as passed.
 func TestUnmade(t *testing.T) {
 	f := well()
 	for i := range f.Groups[0].Instances {

@@ -13,7 +13,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// judged is what was found in a situation. want has each finding as code/unhealthy, with ~ where it ends by itself; says are words of the first.
+// judged holds the findings of one test case. want lists each finding as code/unhealthy, with ~ if
+// it resolves automatically. says is part of the first finding's text.
 type judged struct {
 	name       string
 	found      []Finding
@@ -36,7 +37,7 @@ func TestWithoutExamination(t *testing.T) {
 	}
 }
 
-// three is a state with the voters a, b and c, of which those have introduced themselves that are named.
+// three returns a state with the voters a, b and c, of which the named ones have registered.
 func three(registered ...string) *raftfsm.State {
 	st := raftfsm.New()
 	apply := func(c *raftlogv1.Command) {
@@ -55,7 +56,7 @@ func three(registered ...string) *raftfsm.State {
 
 func ago(d time.Duration) int64 { return now.Add(-d).UnixMilli() }
 
-// flapped are three automatic failovers of the last minute.
+// flapped returns three automatic failovers from the last minute.
 func flapped() (all []*raftfsm.Failover) {
 	for _, s := range []time.Duration{50, 30, 10} {
 		all = append(all, &raftfsm.Failover{Kind: raftfsm.KindAutomatic, Switched: true, SwitchedAtMs: ago(s * time.Second)})
@@ -217,7 +218,8 @@ func TestBrokenReplicaBeforePriority(t *testing.T) {
 	}
 }
 
-// TestOrder: what all other problems wait for is read first, and nothing says of a dead master that clients feel nothing until it dies.
+// The problem that blocks all others is listed first, and no finding about a dead master claims
+// that clients are unaffected until it fails.
 func TestOrder(t *testing.T) {
 	var l List
 	l.Add(watch(func(s *scene) {
@@ -254,7 +256,8 @@ func TestOrderIgnoresWording(t *testing.T) {
 
 func TestEachProblemHasACommand(t *testing.T) {
 	for code, entry := range Catalogue {
-		if entry.Severity == Problem && len(entry.Commands) == 0 && code != "master_smaller" { // whose check makes them
+		// Its check builds the commands.
+		if entry.Severity == Problem && len(entry.Commands) == 0 && code != "master_smaller" {
 			t.Errorf("%s has no command", code)
 		}
 	}
@@ -267,7 +270,8 @@ func TestEachProblemHasACommand(t *testing.T) {
 	}
 }
 
-// TestRoomForAFullMaster: the command is the same on every surface, although the memory in use differs a little from visit to visit.
+// The suggested command is the same in every interface, although the memory usage varies a little
+// between inspections.
 func TestRoomForAFullMaster(t *testing.T) {
 	for _, used := range []int64{12_490_608, 12_552_592} {
 		f := well()
@@ -281,7 +285,8 @@ func TestRoomForAFullMaster(t *testing.T) {
 	}
 }
 
-// TestFullByItsFigures: Redis 8 and Valkey queue commands while they are full, so that only their figures tell.
+// Redis 8 and Valkey queue commands while they are full, so only their INFO fields show that they
+// are.
 func TestFullByItsFigures(t *testing.T) {
 	for _, c := range []struct {
 		limit, policy      string
@@ -306,7 +311,8 @@ func TestFullByItsFigures(t *testing.T) {
 	}
 }
 
-// TestCopies: copies are counted while they follow each other, and not over the weeks that a replica without the password has no link.
+// Full resyncs are counted while they follow each other, but not over the weeks in which a replica
+// without the password is disconnected.
 func TestCopies(t *testing.T) {
 	var c Copies
 	for i, step := range []struct {
@@ -320,7 +326,7 @@ func TestCopies(t *testing.T) {
 		{5, false, false, 2},
 		{6, true, true, 3},
 		{6, true, true, 3},
-		{6, true, false, 3}, // in the second between two copies
+		{6, true, false, 3}, // in the second between two resyncs
 		{6, true, false, 3},
 		{6, true, false, 0},
 		{7, false, false, 1},

@@ -19,7 +19,7 @@ func level2(t testing.TB) *log {
 	return l
 }
 
-// announced are the events since an entry, in short.
+// announced returns a short form of each event since the given entry.
 func (l *log) announced(since uint64) []string {
 	var out []string
 	events, _ := l.state.EventsSince(raftfsm.Cursor{Index: since, Ordinal: math.MaxUint32 - 1})
@@ -127,7 +127,8 @@ func TestResolveHostsIsRefused(t *testing.T) {
 	}
 }
 
-// A group of which some hosts are names: what clients are given changes with what those resolve to, and nothing else does.
+// In a group with some host names, the announced addresses follow the resolved IP addresses, and
+// nothing else changes.
 func TestClientsAreGivenWhatNamesResolveTo(t *testing.T) {
 	l := level2(t)
 	l.ok(monitor("m", 901))
@@ -135,9 +136,10 @@ func TestClientsAreGivenWhatNamesResolveTo(t *testing.T) {
 	l.ok(l.down("a", "m", 901, raftfsm.CauseTimeout))
 	before := l.master("m")
 	for _, step := range []struct {
-		name          string
-		c             func() *raftlogv1.Command
-		master, other string // given for the master and for the replica whose host is a name
+		name string
+		c    func() *raftlogv1.Command
+		// announced addresses of the master and of the replica with a host name
+		master, other string
 		events        []string
 	}{
 		{
@@ -195,7 +197,7 @@ func TestClientsAreGivenWhatNamesResolveTo(t *testing.T) {
 	}
 }
 
-// A group without names hears nothing of announce-hostnames.
+// Changing announce-hostnames emits no events for a group without host names.
 func TestOnlyMastersWithNamesHearOfAnnouncing(t *testing.T) {
 	l := level2(t)
 	l.ok(monitor("m", 1))
@@ -217,7 +219,8 @@ func TestAResolvedAddressStaysThroughAFailover(t *testing.T) {
 	epoch := l.ok(l.begin("m", 902, func(b *raftlogv1.BeginFailover) { b.Kind = raftfsm.KindForced })).Epoch
 	since := l.index
 	l.ok(switchTo("m", epoch, 901, 902))
-	// In the state a switch has the addresses of the instances; they are given as clients know them.
+	// The state stores a switch with the instances' own addresses, but clients get the announced
+	// ones.
 	l.expect(since, "+promoted-slave redis-902.example:902", "+switch-master redis-901.example:901 > redis-902.example:902", "+slave redis-901.example:901")
 	var announced []string
 	for e := range must(l.state.EventsSince(raftfsm.Cursor{Index: since, Ordinal: math.MaxUint32 - 1})) {
@@ -233,7 +236,8 @@ func TestAResolvedAddressStaysThroughAFailover(t *testing.T) {
 	}
 }
 
-// The first address of a name: the switch leads from the name to it, however late it is reported.
+// When a name is first resolved, the switch goes from the name to the IP address, however late the
+// event is read.
 func TestASwitchOfTheAnnouncedAddressIsNotAnnouncedAgain(t *testing.T) {
 	l := level2(t)
 	l.ok(monitor("m", 901))
@@ -246,7 +250,7 @@ func TestASwitchOfTheAnnouncedAddressIsNotAnnouncedAgain(t *testing.T) {
 	}
 }
 
-// An event keeps what clients were given, whatever becomes of its group.
+// An event keeps the addresses that clients were given, whatever happens to its group later.
 func TestAnEventStaysAsItWas(t *testing.T) {
 	l := level2(t)
 	l.ok(monitor("m", 901))

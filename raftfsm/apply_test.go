@@ -293,7 +293,7 @@ func TestEveryVerbIsLaw(t *testing.T) {
 		c := &raftlogv1.Command{}
 		r := c.ProtoReflect()
 		r.Set(ops.Get(i), r.NewField(ops.Get(i)))
-		// An empty command of each verb must have a verdict, and none may panic.
+		// An empty command of each kind must return a result, and must not panic.
 		l.apply(c)
 	}
 	func() {
@@ -456,7 +456,8 @@ func TestProcessAtTwoAddresses(t *testing.T) {
 		}
 		return fmt.Sprint(l.master("m").Replicas())
 	}
-	// Reached at the address it was known by, and listed under another: that one is noted, once.
+	// The replica responds at its known address, but is listed under another. The second address is
+	// recorded once as a conflict.
 	list(5, "")
 	list(5, "run2")
 	if replica() != "10.0.0.1:2" || len(l.master("m").Conflicts) != 1 {
@@ -465,7 +466,7 @@ func TestProcessAtTwoAddresses(t *testing.T) {
 	if list(5, "").Changed {
 		t.Fatal("the same reading again changed the state")
 	}
-	// The known address goes silent: the process has moved.
+	// The known address stops responding, so the process has moved.
 	l.ok(l.down("a", "m", 2, raftfsm.CauseTimeout))
 	l.ok(l.down("b", "m", 2, raftfsm.CauseTimeout))
 	list(5, "")
@@ -473,7 +474,7 @@ func TestProcessAtTwoAddresses(t *testing.T) {
 	if replica() != "10.0.0.1:5" || len(l.master("m").Conflicts) != 0 {
 		t.Fatalf("%s, conflicts %v", replica(), l.master("m").Conflicts)
 	}
-	// The candidate of an open failover stays, whatever is learned of its other address.
+	// The candidate of an open failover stays, whatever is learned about its other address.
 	l.ok(l.begin("m", 5, func(b *raftlogv1.BeginFailover) { b.Kind = raftlogv1.FailoverKind_FAILOVER_KIND_FORCED }))
 	again := l.facts("m", 6)
 	again.GetStateFacts().Instances[0].RunId = ""
@@ -522,7 +523,7 @@ func TestEnforceEndsWhenTheGroupIsConfirmed(t *testing.T) {
 	}
 }
 
-// Two spellings of one address are two addresses until the process behind them has said who it is.
+// Two spellings of one address count as two instances until the process has reported its run ID.
 func TestProcessInTwoGroupsHoldsTheSecond(t *testing.T) {
 	l := newLog(t)
 	l.ok(monitor("m", 1))

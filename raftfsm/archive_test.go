@@ -10,8 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// longFailover lets a failover come to nothing that has measured many replicas of long names, and has little to say of them. It does not
-// hold the state machine to what log.apply does: the state is large.
+// longFailover adds an aborted failover whose record has many candidates with long names and short
+// details. It skips the checks of log.apply, because the state is large.
 func (l *log) longFailover() {
 	l.t.Helper()
 	apply := func(c *raftlogv1.Command) (res raftfsm.Result) {
@@ -34,8 +34,9 @@ func (l *log) longFailover() {
 	apply(end("m", e, raftfsm.OutcomeAborted))
 }
 
-// The records of failovers are bounded by about what they take, names included, and the last of a master stays beyond it. A
-// level that is raised weighs those that are there anew; a restored state goes on alike.
+// The failover records are limited by their approximate size, including names, but the latest
+// record of a master is always kept. Raising the level measures the existing records again, and a
+// state that is read from a snapshot behaves the same.
 func TestStoriesAreBoundedByWhatTheyTake(t *testing.T) {
 	const failovers = 350 // of about 28 kB each
 	for _, raised := range []int{0, failovers - 1} {

@@ -21,7 +21,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// backup is one of the present state, through its format.
+// backup returns a backup of the current state, after writing it and reading it back.
 func (l *log) backup() *raftfsm.Backup {
 	l.t.Helper()
 	var file bytes.Buffer
@@ -40,7 +40,7 @@ func restore(b *raftfsm.Backup, era string, replace bool) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_Restore{Restore: must2(b.Restore(era, replace))}}
 }
 
-// edited is a command to restore what a backup holds of masters, otherwise.
+// edited returns a command that restores the backup, with the changes that edit makes.
 func edited(b *raftfsm.Backup, edit func(*raftlogv1.Restore, []*raftlogv1.MasterRecord)) *raftlogv1.Command {
 	c := restore(b, "era-2", false)
 	packed := bytes.Clone(c.GetRestore().GetMasters())
@@ -48,7 +48,7 @@ func edited(b *raftfsm.Backup, edit func(*raftlogv1.Restore, []*raftlogv1.Master
 	for in := bufio.NewReader(flate.NewReader(bytes.NewReader(c.GetRestore().GetMasters()))); ; {
 		r := &raftlogv1.MasterRecord{}
 		if err := protodelim.UnmarshalFrom(in, r); err != nil {
-			break // its end
+			break // end of the records
 		}
 		records = append(records, r)
 	}
@@ -61,13 +61,14 @@ func edited(b *raftfsm.Backup, edit func(*raftlogv1.Restore, []*raftlogv1.Master
 	if err := z.Close(); err != nil {
 		panic(err)
 	}
-	if bytes.Equal(c.GetRestore().GetMasters(), packed) { // else it was edited itself
+	// Otherwise, edit has replaced the packed records itself.
+	if bytes.Equal(c.GetRestore().GetMasters(), packed) {
 		c.GetRestore().Masters = out.Bytes()
 	}
 	return c
 }
 
-// recover makes the log that of a cluster that lost every node but a.
+// recover replaces the state with that of a recovery in which only node a survived.
 func (l *log) recover(id string) {
 	l.index++
 	l.state = raftfsm.Recover(l.state, l.index, fmt.Sprint(id, l.index), []raftfsm.Server{{ID: "a", Address: "a:1", Voter: true}}, int64(l.index)*10)
@@ -117,7 +118,7 @@ func TestBackupIsTheState(t *testing.T) {
 	}
 }
 
-// busy is a cluster in which everything is on that a backup may find.
+// busy returns a cluster with every kind of state that a backup can contain.
 func busy(t *testing.T) (l *log, epoch uint64) {
 	l = level4(t)
 	l.ok(configure("announce-hostnames", "yes"))
@@ -145,7 +146,7 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 	l := &log{t: t, state: raftfsm.New()}
 	l.found()
 	l.ok(raise(4))
-	for range 3 { // its own epochs may be the higher ones, and its indexes are others
+	for range 3 { // The target's epochs may be higher than the backup's, and its indexes differ.
 		l.ok(monitor("x", 9))
 		l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "x"}}})
 	}
@@ -198,8 +199,10 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 		t.Errorf("got %+v; want a maintenance for new memory", in)
 	}
 
-	l.refused(raftfsm.InvalidArgument, restore(from.backup(), "c1", true)) // what it was called before
-	// It goes on: the next epoch is above all, and the same command again is nothing new.
+	// the cluster's previous ID
+	l.refused(raftfsm.InvalidArgument, restore(from.backup(), "c1", true))
+	// The cluster continues: the next epoch is above all earlier ones, and repeating the command
+	// changes nothing.
 	if again := l.ok(restore(from.backup(), "era-2", false)); again.Changed {
 		t.Error("a repeat restored it again")
 	}
@@ -212,7 +215,7 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 	}
 }
 
-// Masters that exist give way only where that is asked for, and clients hear what became of each.
+// Existing masters are replaced only on request, and clients get an event for each of them.
 func TestRestoreReplaces(t *testing.T) {
 	l := level4(t)
 	l.ok(configure("announce-hostnames", "no"))
@@ -306,7 +309,8 @@ func must2[T any](v T, err error) T {
 	return v
 }
 
-// A replica that the committed master does not list stays until the group was seen to be as committed: it may be the true master.
+// A replica that the committed master does not list stays until the group has been confirmed,
+// because it may be the real master.
 func TestRestoredGroupsAreComparedFirst(t *testing.T) {
 	for _, by := range []string{"restore", "recover"} {
 		t.Run(by, func(t *testing.T) {
@@ -386,8 +390,8 @@ func TestRecover(t *testing.T) {
 	}
 }
 
-// The records of a backup have indexes of another log. In this one they are from before everything that follows, and none is
-// counted twice.
+// The records in a backup have indexes from another log. After the restore they are older than all
+// later records, and none is counted twice.
 func TestRestoredStoriesAreTheOldest(t *testing.T) {
 	from := level4(t)
 	from.ok(monitor("m", 1))
@@ -418,7 +422,7 @@ func TestRestoredStoriesAreTheOldest(t *testing.T) {
 	}
 }
 
-// fleet is a state of many masters with two replicas each.
+// fleet returns a state with many masters that have two replicas each.
 func fleet(t testing.TB, masters int) *raftfsm.State {
 	t.Helper()
 	l := level4(t)
@@ -444,7 +448,7 @@ func fleet(t testing.TB, masters int) *raftfsm.State {
 	return l.state
 }
 
-// What a cluster may have at most is restored in one entry, and leaves room for past failovers.
+// The largest supported cluster is restored in one entry, with room left for past failovers.
 func TestTenThousandMastersAreRestored(t *testing.T) {
 	b := &raftfsm.Backup{State: fleet(t, 10_000)}
 	c := restore(b, "era-2", false)
@@ -474,8 +478,8 @@ func BenchmarkRestore(b *testing.B) {
 	}
 }
 
-// FuzzRestore has a cluster take backups of which only the checksum is right: whatever stands in one, it is refused, or the state machine
-// holds afterwards.
+// FuzzRestore restores backups with arbitrary contents and a valid checksum. Each must either be
+// refused or leave the invariants intact.
 func FuzzRestore(f *testing.F) {
 	l := newLog(f)
 	scenario(l)
@@ -504,7 +508,8 @@ func FuzzRestore(f *testing.F) {
 	})
 }
 
-// sealed is a backup of the frames in data, up to the first that is none or a trailer, with the header's account of how it was taken.
+// sealed builds a backup with a valid checksum and backup metadata from the frames in data. It
+// stops at the first invalid frame or trailer.
 func sealed(data []byte) []byte {
 	out := []byte("sentineld backup 1\n")
 	var head raftlogv1.SnapshotHeader

@@ -10,9 +10,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// That a batch comes to what its entries come to one by one, every test of the state machine shows (log.alike). Here is what none of them does.
+// Every test of the state machine checks that a batch gives the same result as single entries
+// (log.checkBatchAgrees). This file tests what those tests do not cover.
 
-// A state that was given out stays as it is while the batch goes on.
+// A state that a batch has returned does not change when the batch continues.
 func TestBatchLeavesItsStatesAlone(t *testing.T) {
 	l := newLog(t)
 	b := raftfsm.NewBatch(l.state)
@@ -35,7 +36,7 @@ func TestBatchLeavesItsStatesAlone(t *testing.T) {
 	}
 }
 
-// What a command that panics has begun leaves no trace.
+// A command that panics leaves no partial changes.
 func TestBatchAfterAPanic(t *testing.T) {
 	l := newLog(t)
 	b := raftfsm.NewBatch(l.state)
@@ -58,7 +59,8 @@ func TestBatchAfterAPanic(t *testing.T) {
 	}
 }
 
-// More events than the ring holds: the oldest fall out, whether they come at once or not.
+// With more events than the ring holds, the oldest are dropped, whether or not they arrive in one
+// batch.
 func TestBatchOfMoreEventsThanAreKept(t *testing.T) {
 	l := newLog(t)
 	l.quick(monitor("m", 1))

@@ -11,7 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// level9 is a log of which nothing is refused for want of a feature level.
+// level9 returns a log at feature level 9, which supports all commands of these tests.
 func level9(t *testing.T) *log {
 	t.Helper()
 	l := newLog(t)
@@ -19,7 +19,8 @@ func level9(t *testing.T) *log {
 	return l
 }
 
-// fullGroup is the master m at 1 with as many replicas as a group may have, from 2 on.
+// fullGroup returns a log with the master m at port 1, and the maximum number of replicas from port
+// 2 on.
 func fullGroup(t *testing.T) *log {
 	t.Helper()
 	l := level9(t)
@@ -33,7 +34,7 @@ func fullGroup(t *testing.T) *log {
 	return l
 }
 
-// since has two nodes hold a replica down since a moment.
+// since makes two nodes vote that a replica has been down since the given time.
 func (l *log) since(port int, ms int64) {
 	l.t.Helper()
 	for _, node := range []string{"a", "b"} {
@@ -43,14 +44,14 @@ func (l *log) since(port int, ms int64) {
 	}
 }
 
-// newcomer is a reading in which the master lists a replica that nobody knows.
+// newcomer returns a reading in which the master lists an unknown replica.
 func (l *log) newcomer(name string, port int) *raftlogv1.Command {
 	c := l.facts(name, port)
 	c.GetStateFacts().Instances = []*raftlogv1.InstanceFacts{{Address: addr(port), SecondOffset: -1}}
 	return c
 }
 
-// details are the events of a kind since an entry, as address and detail.
+// details returns the address and the detail of each event of a kind since the given entry.
 func (l *log) details(since uint64, kind string) []string {
 	var out []string
 	events, _ := l.state.EventsSince(raftfsm.Cursor{Index: since, Ordinal: math.MaxUint32})
@@ -62,7 +63,7 @@ func (l *log) details(since uint64, kind string) []string {
 	return out
 }
 
-// TestAFullGroupMakesRoom: the replica that has been down longest makes room for a new one, and the event says so.
+// The replica that has been down the longest makes room for a new one, and the event says so.
 func TestAFullGroupMakesRoom(t *testing.T) {
 	l := fullGroup(t)
 	l.since(7, 3000)
@@ -82,7 +83,7 @@ func TestAFullGroupMakesRoom(t *testing.T) {
 	}
 }
 
-// TestAFullGroupOfTheLiving: where nobody is down, a new replica is told once to wait, and joins when one is.
+// If no replica is down, a new replica gets one conflict event, and joins once a replica is down.
 func TestAFullGroupOfTheLiving(t *testing.T) {
 	l := fullGroup(t)
 	since := l.index
@@ -103,7 +104,8 @@ func TestAFullGroupOfTheLiving(t *testing.T) {
 	}
 }
 
-// TestOwnLimitsMakeRoom: replicas come and go for ever at new addresses, and the settings of each new one are kept.
+// If replicas keep coming and going at new addresses, the write limits of each new one are still
+// recorded.
 func TestOwnLimitsMakeRoom(t *testing.T) {
 	l := level9(t)
 	l.ok(monitor("m", 1, "fence", "on"))
@@ -126,7 +128,7 @@ func TestOwnLimitsMakeRoom(t *testing.T) {
 	}
 }
 
-// TestFormerMastersLimitsMakeRoom: the fence has changed the settings of former masters, which are kept as long as there is room.
+// The original write limits of former masters are kept as long as there is room.
 func TestFormerMastersLimitsMakeRoom(t *testing.T) {
 	l := level9(t)
 	l.ok(monitor("m", 1, "fence", "on"))
@@ -147,7 +149,8 @@ func TestFormerMastersLimitsMakeRoom(t *testing.T) {
 	}
 }
 
-// aliased is the master m at 1 whose replica at 2 is listed at an address of its own and at 5, too.
+// aliased returns a log with the master m at port 1, whose replica at port 2 is also listed at port
+// 5.
 func aliased(t *testing.T) *log {
 	t.Helper()
 	l := level9(t)
@@ -158,7 +161,8 @@ func aliased(t *testing.T) *log {
 	return l
 }
 
-// listed has the master list the replica at 2 under another address, and a node find the same process there. It reports whether either changed anything.
+// listed makes the master list the replica at port 2 under another address, and a node find the
+// same process there. It reports whether either changed the state.
 func (l *log) listed(port int) bool {
 	l.t.Helper()
 	changed := l.ok(l.newcomer("m", port)).Changed
@@ -170,7 +174,8 @@ func (l *log) listed(port int) bool {
 	return changed
 }
 
-// TestAnotherAddressIsFoundOutOnce: neither a replica that stays down nor the number of addresses that a replica has had over time makes it join and leave again.
+// A second address does not keep joining and leaving the group, even if a replica stays down or has
+// had many addresses.
 func TestAnotherAddressIsFoundOutOnce(t *testing.T) {
 	t.Run("another replica is down", func(t *testing.T) {
 		l := aliased(t)
@@ -214,7 +219,7 @@ func TestAnotherAddressIsFoundOutOnce(t *testing.T) {
 	}
 }
 
-// TestTombstonesMakeRoom: names that are used once and removed do not fill the state.
+// Names that are used once and then removed do not fill the state.
 func TestTombstonesMakeRoom(t *testing.T) {
 	l := level9(t)
 	name := func(i int) string { return fmt.Sprint("test-", i) }

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// However names change, are removed and come back, each is listed once, at its last change; the list stays short, and that of an older
-// state stays as it was.
+// However masters are changed, removed and added again, each name is listed once, at its last
+// change. The list stays short, and the list of an older state does not change.
 func TestChangedSinceListsEachNameAtItsLastChange(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	s, last, revision := New(), map[string]uint64{}, uint64(0)

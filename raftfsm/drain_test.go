@@ -34,7 +34,7 @@ func TestDrain(t *testing.T) {
 	if got := drainOf(l, "b"); got.SinceMs != 77 || got.Reason != "" {
 		t.Errorf("another reason: %+v; want no reason, and since 77", got)
 	}
-	// What the node says of itself does not undrain it, nor does a report; a snapshot keeps it.
+	// Neither a registration nor a report undrains the node, and a snapshot keeps the drain.
 	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
 		RaftId: "b", NodeId: "node-b", MaxLevel: raftfsm.Level, Version: "next",
 	}}})
@@ -53,7 +53,7 @@ func TestDrain(t *testing.T) {
 	}
 }
 
-// One voter that may lead is left, whatever is asked.
+// At least one voter always remains able to lead.
 func TestDrainLeavesAVoter(t *testing.T) {
 	l := level4(t)
 	l.refused(raftfsm.UnknownNode, drain("nobody", ""))
@@ -105,7 +105,8 @@ func TestRemoveDeadNodesAfter(t *testing.T) {
 	}
 }
 
-// An event names who gave the order, beside the node that proposed it; at a level that older nodes share it does not.
+// An event names the user who issued the command as well as the proposing node, except at the
+// levels that older nodes support.
 func TestEventsNameWhoGaveTheOrder(t *testing.T) {
 	for level, want := range map[uint32]string{4: "", 5: "ada@10.0.0.9"} {
 		l := newLog(t)

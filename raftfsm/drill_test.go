@@ -12,7 +12,7 @@ func markDrill(name string, epoch uint64) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_MarkDrill{MarkDrill: &raftlogv1.MarkDrill{Master: name, Epoch: epoch}}}
 }
 
-// The mark of a drill is given to an open failover or a past one, to that one alone, and outlives a snapshot.
+// A drill marks exactly one open or past failover, and the mark survives a snapshot.
 func TestMarkDrill(t *testing.T) {
 	l := level3(t)
 	l.ok(raise(11))

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// However events are added, the ring holds the newest in order, says which fell out, and leaves the rings that it came from as they were.
+// However events are added, the ring holds the newest in order, reports which were dropped, and
+// does not modify earlier rings.
 func TestRingIsTheNewestEvents(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	var all []Event

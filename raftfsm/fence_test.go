@@ -7,7 +7,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// fenced is a master at 901 whose writes depend on the replicas at 902 and 903.
+// fenced returns a log with a master at port 901 whose fence has the replicas at 902 and 903.
 func fenced(t *testing.T) *log {
 	t.Helper()
 	l := newLog(t)
@@ -18,7 +18,8 @@ func fenced(t *testing.T) *log {
 	return l
 }
 
-// TestFenceGivesNoReplicaUpInAPartition: the replica that a cut off master lost may be the one that most nodes reach, and is to take its place.
+// The replica that a partitioned master has lost may be the one that most nodes can reach, and so
+// the one to promote.
 func TestFenceGivesNoReplicaUpInAPartition(t *testing.T) {
 	l := fenced(t)
 	l.ok(l.down("a", "m", 901, raftfsm.CauseTimeout))
@@ -35,7 +36,8 @@ func TestFenceGivesNoReplicaUpInAPartition(t *testing.T) {
 	}
 }
 
-// TestNoFenceIsLeftBehind: nobody would change a master's settings back once it is removed or replaced by a backup.
+// A fenced master cannot be removed or replaced by a backup, because its settings would never be
+// restored.
 func TestNoFenceIsLeftBehind(t *testing.T) {
 	remove := &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}}
 	l := fenced(t)
@@ -45,7 +47,7 @@ func TestNoFenceIsLeftBehind(t *testing.T) {
 	l.ok(remove)
 }
 
-// TestOwnLimitsOutliveTheInstance: one that was forgotten while it was away comes back with the settings of the fence.
+// An instance that was forgotten while it was away comes back with the fence's settings.
 func TestOwnLimitsOutliveTheInstance(t *testing.T) {
 	l := fenced(t)
 	found := l.fence("m", 902, 903)
@@ -56,7 +58,7 @@ func TestOwnLimitsOutliveTheInstance(t *testing.T) {
 		t.Errorf("%v count; want 903 alone", f.Replicas)
 	}
 	l.ok(l.facts("m", 902))
-	found.GetFence().Found[0].ToWrite = 2 // which the fence had given it
+	found.GetFence().Found[0].ToWrite = 2 // the value that the fence had set
 	l.ok(found)
 	if own, known := l.master("m").LimitsOf(raftfsm.AddrOf(addr(902))); !known || own.ToWrite != 1 {
 		t.Errorf("got %+v, %t; want what it had at first", own, known)
@@ -69,7 +71,8 @@ func TestOwnLimitsOutliveTheInstance(t *testing.T) {
 	}
 }
 
-// TestARestoreKeepsOwnLimits: an instance that was away when the fence was turned off has its settings still to come.
+// An instance that was away when the fence was turned off still needs its original settings after a
+// restore.
 func TestARestoreKeepsOwnLimits(t *testing.T) {
 	for level, want := range map[uint32]bool{8: false, 9: true} {
 		l := newLog(t)

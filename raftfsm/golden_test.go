@@ -14,8 +14,8 @@ import (
 
 var golden = flag.String("golden", "", "write the log entries and the snapshot of this release to testdata/NAME")
 
-// TestKeptReleases replays what released versions wrote: entries and snapshots are understood for ever, and mean what they
-// meant.
+// TestKeptReleases replays the entries and snapshots that released versions wrote. They must stay
+// readable, and keep their meaning.
 func TestKeptReleases(t *testing.T) {
 	if *golden != "" {
 		writeGolden(t, filepath.Join("testdata", *golden))
@@ -48,7 +48,8 @@ func TestKeptReleases(t *testing.T) {
 	}
 }
 
-// replay applies kept entries, each behind its length, to the three servers that every test begins with.
+// replay applies length-prefixed entries to a state with the three servers that every test begins
+// with.
 func replay(t *testing.T, data []byte) *raftfsm.State {
 	t.Helper()
 	l := &log{t: t, state: raftfsm.New()}

@@ -100,7 +100,8 @@ func TestCommandsAboveTheLevelAreRefused(t *testing.T) {
 	}
 }
 
-// An option needs the same level in a new master and in one that is there, and every option that is not listed needs none.
+// An option needs the same level for a new and for an existing master. Options that are not listed
+// need no level.
 func TestLevelsOfOptions(t *testing.T) {
 	levels := map[string]uint32{
 		"failover-cooldown": 3, "crash-after-milliseconds": 6, "restart-guard": 6, "fence": 7, "max-failover-loss-milliseconds": 9, "keep-lost-writes": 7,
@@ -192,7 +193,7 @@ func TestSupportedLevel(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name string
-		// levels of the voters a, b, ... and of the others; 0 = not registered.
+		// the levels of the voters a, b, ... and of the other members; 0 means not registered
 		voters, others []uint32
 		want           uint32
 	}{
@@ -237,19 +238,20 @@ func TestANodeBelowTheLevelIsNotRegistered(t *testing.T) {
 	}}})
 }
 
-// pausedUntil is a new group whose pause ends by itself.
+// pausedUntil returns a command that adds a master with a pause that expires.
 func pausedUntil(name string, port int, until int64) *raftlogv1.Command {
 	c := monitor(name, port)
 	c.GetMonitor().PausedReason, c.GetMonitor().PausedUntilMs = "why", until
 	return c
 }
 
-// resumed is a resume that overrode something.
+// resumed returns a Resume command that overrides a check.
 func resumed(name, overridden string) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: name, Overridden: overridden}}}
 }
 
-// TestAPauseFromTheBeginning: it has its end, and the resume of it says what it overrode.
+// A master that starts paused keeps the pause's end time, and its resume event names the overridden
+// checks.
 func TestAPauseFromTheBeginning(t *testing.T) {
 	l := level2(t)
 	l.ok(pausedUntil("m", 1, 77))

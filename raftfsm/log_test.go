@@ -11,16 +11,16 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// log is a log under test: it applies through the codec, as nodes do.
+// log is a log under test. It applies commands through the codec, as nodes do.
 type log struct {
 	t     testing.TB
 	state *raftfsm.State
 	index uint64
-	// record, where set, is given every entry.
+	// record, if set, is called with every entry.
 	record func([]byte)
 	// kept is a backup that was taken earlier.
 	kept *raftfsm.Backup
-	// batch is what the entries come to together, up to batched.
+	// batch has applied the same entries, up to the state batched.
 	batch   *raftfsm.Batch
 	batched *raftfsm.State
 }
@@ -31,7 +31,7 @@ func newLog(t testing.TB) *log {
 	return l
 }
 
-// found brings the log to where three registered nodes form a cluster.
+// found founds a cluster of three registered nodes.
 func (l *log) found() {
 	l.servers("a", "b", "c")
 	for _, c := range founding() {
@@ -39,7 +39,7 @@ func (l *log) found() {
 	}
 }
 
-// founding are the commands by which three servers become a cluster.
+// founding returns the commands that turn three servers into a cluster.
 func founding() []*raftlogv1.Command {
 	out := []*raftlogv1.Command{{Op: &raftlogv1.Command_FoundCluster{FoundCluster: &raftlogv1.FoundCluster{ClusterId: "c1", ClusterName: "test"}}}}
 	for _, id := range []string{"a", "b", "c"} {
@@ -89,10 +89,10 @@ func (l *log) apply(c *raftlogv1.Command) raftfsm.Result {
 	return res
 }
 
-// alike applies every entry to a batch as well, which must come to the same.
+// alike also applies the entry to a batch, and checks that the result is the same.
 func (l *log) alike(c *raftlogv1.Command, res raftfsm.Result, next *raftfsm.State) {
 	l.t.Helper()
-	if l.batch == nil || l.state != l.batched { // the test has put another state in its place
+	if l.batch == nil || l.state != l.batched { // The test has replaced the state.
 		l.batch = raftfsm.NewBatch(l.state)
 	}
 	l.batched = next
@@ -136,7 +136,7 @@ func image(t testing.TB, s *raftfsm.State) []byte {
 	return b.Bytes()
 }
 
-// addr is an address by its port: from 901 on its host is a name.
+// addr returns the address for a port. From port 901 on, the host is a name.
 func addr(port int) *raftlogv1.Address {
 	if port > 900 {
 		return &raftlogv1.Address{Host: fmt.Sprintf("redis-%d.example", port), Port: uint32(port)}
@@ -203,7 +203,8 @@ func (l *log) reportOf(node string, r *raftlogv1.Report) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_Report{Report: r}}
 }
 
-// quick applies a command that must succeed, without what ok checks of every entry: for states of thousands of masters.
+// quick applies a command that must succeed, but skips the checks of ok, which are too slow for
+// thousands of masters.
 func (l *log) quick(c *raftlogv1.Command) raftfsm.Result {
 	l.t.Helper()
 	c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c)}
@@ -272,7 +273,7 @@ func seedOf(name string, port int) *raftlogv1.Command {
 	return c
 }
 
-// planned is a switchover.
+// planned returns the command that begins a switchover.
 func (l *log) planned(name string, to int) *raftlogv1.Command {
 	behind, age := int64(14), int64(3)
 	return l.begin(name, to, func(b *raftlogv1.BeginFailover) {
@@ -293,14 +294,14 @@ func undrain(node string) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_DrainNode{DrainNode: &raftlogv1.DrainNode{Node: node, End: true}}}
 }
 
-// amended is what the old master of a past failover says when it is back.
+// amended returns the loss that the old master of a past failover reports when it comes back.
 func (l *log) amended(name string, port int, epoch uint64, kind raftlogv1.LossKind, bytes int64) *raftlogv1.Command {
 	c := l.correct(name, port, raftfsm.CorrectionDemoted)
 	c.GetCorrect().Epoch, c.GetCorrect().Loss = epoch, &raftlogv1.Loss{Kind: kind, Bytes: bytes}
 	return c
 }
 
-// fence says that the writes of a master depend on the replicas at the ports.
+// fence returns the command that puts the replicas at the ports into a master's fence.
 func (l *log) fence(name string, ports ...int) *raftlogv1.Command {
 	c := &raftlogv1.Fence{Master: name, Generation: l.master(name).Generation, On: true}
 	for _, p := range ports {
@@ -309,14 +310,14 @@ func (l *log) fence(name string, ports ...int) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_Fence{Fence: c}}
 }
 
-// await says until when a master is waited for, instead of the replica at the port.
+// await returns the command that delays the promotion of the replica at the port until untilMs.
 func (l *log) await(name string, port int, untilMs int64) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_Await{Await: &raftlogv1.Await{
 		Master: name, Generation: l.master(name).Generation, Replica: addr(port), SinceMs: 1000, UntilMs: untilMs, LacksMs: 20_000,
 	}}}
 }
 
-// serve has every node open a port for a master's clients; to is "" to close it.
+// serve returns the command that opens a proxy port on every node, or closes it if to is "".
 func serve(name, host string, port int, to string) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_SetProxy{SetProxy: raftfsm.Proxy{Name: name, Host: host, Port: port, To: to}.Command()}}
 }
@@ -329,7 +330,7 @@ func configure(kv ...string) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_Configure{Configure: &raftlogv1.Configure{Settings: options(kv...)}}}
 }
 
-// foreign is a master as another control plane knows it.
+// foreign returns the command that imports a master from another control plane.
 func foreign(name string, epoch uint64, port int, replicas ...int) *raftlogv1.Command {
 	c := monitor(name, port)
 	c.GetMonitor().Epoch = epoch
@@ -339,7 +340,7 @@ func foreign(name string, epoch uint64, port int, replicas ...int) *raftlogv1.Co
 	return c
 }
 
-// resolve commits IP addresses of ports.
+// resolve returns the command that commits IP addresses for the instances at the ports.
 func (l *log) resolve(name string, portAndIP ...any) *raftlogv1.Command {
 	r := &raftlogv1.ResolveHosts{Master: name, Generation: l.master(name).Generation}
 	for i := 0; i < len(portAndIP); i += 2 {

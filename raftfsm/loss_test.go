@@ -7,7 +7,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// handed is the switch of a master that gave way first.
+// handed returns the switch of a failover whose old master stepped down first.
 func handed(name string, epoch uint64, from, to int) *raftlogv1.Command {
 	c := switchTo(name, epoch, from, to)
 	c.GetSwitchMaster().Steps = []*raftlogv1.Step{{Name: raftfsm.StepCheck, Instance: addr(to), AtMs: 4}}
@@ -26,8 +26,9 @@ func forced(offset int64) func(*raftlogv1.BeginFailover) {
 	}
 }
 
-// A failover that is overtaken after its switch keeps what it may have lost, though nobody closes it and its new master is
-// another's replica by then. The promoted one left the history r1 after 99 bytes.
+// A failover that is overtaken after its switch keeps its loss, although no command ends it and its
+// new master is a replica again by then. The promoted instance branched off the history r1 after 99
+// bytes.
 func TestAnOvertakenFailoverKeepsItsLoss(t *testing.T) {
 	overtakes := map[string]func(l *log) *raftlogv1.Command{
 		"by another failover": func(l *log) *raftlogv1.Command { return l.begin("m", 3, forced(0)) },
@@ -83,7 +84,8 @@ func TestAnOvertakenFailoverKeepsItsLoss(t *testing.T) {
 				for _, s := range c.steps {
 					l.ok(step("m", e, s, 1))
 				}
-				// The new master follows somebody else by now, and knows no more of the history that it left.
+				// The new master now replicates from another instance, and has forgotten the
+				// history that it branched off.
 				l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 					Master: "m", Generation: l.master("m").Generation,
 					Instances: []*raftlogv1.InstanceFacts{{Address: addr(2), RunId: "run2", Role: raftfsm.RoleReplica, ReplId: "r5", SecondOffset: -1}},
@@ -98,7 +100,8 @@ func TestAnOvertakenFailoverKeepsItsLoss(t *testing.T) {
 	}
 }
 
-// A failover that was switched before the cluster was at level 3 has kept nothing: nobody knows.
+// A failover that switched before the cluster was at level 3 recorded no loss, so its loss is
+// unknown.
 func TestAFailoverFromBeforeTheLevelHasLostWhatNobodyKnows(t *testing.T) {
 	l := newLog(t)
 	l.ok(raise(2))
@@ -113,7 +116,7 @@ func TestAFailoverFromBeforeTheLevelHasLostWhatNobodyKnows(t *testing.T) {
 	}
 }
 
-// Nothing was switched by it: it has lost nothing, and nothing is reported of that.
+// An aborted failover switched nothing, so it reports no loss.
 func TestAnAbortedFailoverReportsNoLoss(t *testing.T) {
 	l := level3(t)
 	e := l.ok(l.begin("m", 2, forced(120))).Epoch
@@ -123,8 +126,8 @@ func TestAnAbortedFailoverReportsNoLoss(t *testing.T) {
 	}
 }
 
-// What an old master says after the end replaces what stands only where that says more; the nothing of one that gave way is
-// taken back when it comes back as a master.
+// A loss that the old master reports after the end replaces the recorded one only if it is more
+// informative. The zero loss of a handover is withdrawn if the old master comes back as a master.
 func TestWhatACorrectionReplaces(t *testing.T) {
 	exact := func(n int64) raftfsm.Loss { return raftfsm.Loss{Kind: raftfsm.LossExact, Bytes: n} }
 	bound, unknown := raftfsm.Loss{Kind: raftfsm.LossLowerBound, Bytes: 3}, raftfsm.Loss{Kind: raftfsm.LossUnknown}

@@ -62,7 +62,8 @@ func TestMaintenance(t *testing.T) {
 	l.refused(raftfsm.InProgress, maintain(2, "it is the candidate"))
 }
 
-// Whoever judged that the group can spare an instance judged it as it was then.
+// The decision that the group can spare an instance is valid only for the revision that the
+// proposer saw.
 func TestMaintenanceInAGroupThatHasChanged(t *testing.T) {
 	l := level3(t)
 	seen := func(port int) *raftlogv1.Command {
@@ -76,7 +77,8 @@ func TestMaintenanceInAGroupThatHasChanged(t *testing.T) {
 	l.ok(seen(3))
 }
 
-// The clocks are those of the leaders that proposed: a leader whose clock is behind holds nothing up.
+// The cooldown uses the clocks of the proposing leaders. A leader whose clock is behind does not
+// delay a failover.
 func TestCooldown(t *testing.T) {
 	var l *log
 	at := func(c *raftlogv1.Command, ms int64) *raftlogv1.Command {
@@ -145,7 +147,7 @@ func TestCooldown(t *testing.T) {
 	})
 }
 
-// The cooldown goes by what no bound on the records drops, and a snapshot holds.
+// The cooldown uses times that survive both the dropping of failover records and a snapshot.
 func TestCooldownOutlivesTheStories(t *testing.T) {
 	l := level3(t)
 	ms := func(c *raftlogv1.Command, ms int64) *raftlogv1.Command {
@@ -199,7 +201,8 @@ func TestALossIsCorrectedByTheOldMaster(t *testing.T) {
 	l.ok(switchTo("m", e, 1, 2))
 	l.ok(end("m", e, raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED))
 	before := l.master("m").History[0]
-	l.ok(l.amended("m", 3, e, raftfsm.LossExact, 5)) // another instance has nothing to say of it
+	// A report from another instance does not change the loss.
+	l.ok(l.amended("m", 3, e, raftfsm.LossExact, 5))
 	if l.master("m").History[0].Loss != before.Loss {
 		t.Error("corrected by a replica")
 	}
@@ -209,7 +212,8 @@ func TestALossIsCorrectedByTheOldMaster(t *testing.T) {
 	}
 	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addr(1)}}})
 	l.refused(raftfsm.NotFound, l.correct("m", 1, raftfsm.CorrectionDemoted))
-	l.ok(l.amended("m", 1, e, raftfsm.LossExact, 16400)) // it is known by another address by now
+	// The old master has another address by now.
+	l.ok(l.amended("m", 1, e, raftfsm.LossExact, 16400))
 	if got := l.master("m").History[0].Loss.Bytes; got != 16400 {
 		t.Errorf("got %d bytes after it was forgotten; want 16400", got)
 	}
@@ -218,8 +222,9 @@ func TestALossIsCorrectedByTheOldMaster(t *testing.T) {
 	}
 }
 
-// A correction that changes nothing leaves the revision as it was below feature level 7: nodes of v0.7 and before do so, and a Set with an expected revision must hold
-// on all nodes of a rolling upgrade or on none.
+// Below feature level 7, a correction that changes nothing keeps the revision, as it does in v0.7
+// and earlier. During a rolling upgrade, a Set with an expected revision must succeed on all nodes
+// or on none.
 func TestACorrectionThatChangesNothing(t *testing.T) {
 	l := level3(t)
 	l.ok(l.down("a", "m", 1, raftfsm.CauseReset))
@@ -235,7 +240,8 @@ func TestACorrectionThatChangesNothing(t *testing.T) {
 	}
 }
 
-// Where lost writes are kept stands on the record of their failover, whether or not that has ended. Of an open one a step has told of the demotion.
+// The location of saved lost writes is stored in their failover's record, whether or not it has
+// ended. For an open failover, a step has already reported the demotion.
 func TestKeptWritesAreOnTheRecord(t *testing.T) {
 	l := level3(t)
 	l.ok(raise(7))
@@ -271,7 +277,8 @@ func TestSwitchoverNeedsTheMaster(t *testing.T) {
 	l.refused(raftfsm.MasterDown, l.planned("m", 2))
 }
 
-// Somebody else may have made a master of what is in maintenance. It is watched from then on like any master.
+// An instance in maintenance may be promoted from outside the cluster. It is then monitored like
+// any master.
 func TestMasterIsInNoMaintenance(t *testing.T) {
 	l := level3(t)
 	l.ok(maintain(2, "new memory"))

@@ -9,7 +9,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// stated has an instance state its role and histories, as one reading shows them.
+// stated commits one reading of an instance's role and replication IDs.
 func (l *log) stated(port int, role raftfsm.Role, id, id2, synced string) {
 	l.t.Helper()
 	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
@@ -22,14 +22,14 @@ func (l *log) stated(port int, role raftfsm.Role, id, id2, synced string) {
 
 const noID = "0000000000000000000000000000000000000000"
 
-// An address belongs to a group once data of the group was read there, or once it was the committed master. Nothing that is read there later undoes that, and
-// neither does a rise of the level.
+// An address belongs to a group once the group's data was seen there, or once it was the committed
+// master. Neither later readings nor a higher feature level undo that.
 func TestWhoBelongsToAGroup(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		do   func(l *log)
 		want bool
-		// lost: level 4 has forgotten it by the time of an upgrade.
+		// lost is set if level 4 has forgotten the membership by the time of an upgrade.
 		lost bool
 	}{
 		{"merely listed", func(l *log) { l.stated(2, raftfsm.RoleUnknown, "", "", "") }, false, false},
@@ -73,7 +73,8 @@ func TestWhoBelongsToAGroup(t *testing.T) {
 				if got := l.master("m").Belongs(a); got != want {
 					t.Errorf("from level %d: belongs %t, want %t: %+v", level, got, want, must(l.master("m").Instance(a)))
 				}
-				// Whatever the master and the instance say from now on, and from a snapshot too.
+				// The membership survives whatever the master and the instance report later, and a
+				// snapshot.
 				l.stated(1, raftfsm.RoleMaster, "y1", noID, "")
 				l.stated(2, raftfsm.RoleMaster, "y2", noID, "")
 				back, err := raftfsm.ReadSnapshot(bytes.NewReader(image(t, l.state)))
@@ -90,8 +91,9 @@ func TestWhoBelongsToAGroup(t *testing.T) {
 	}
 }
 
-// The last entry of level 4 and the first of level 5: the master begins another history, and its replica, which was never seen in sync, is known by the
-// former one alone.
+// Between the last entry of level 4 and the first of level 5, the master begins a new replication
+// history. Its replica was never seen in sync, so only the previous history shows that it is a
+// member.
 func TestMembersOutliveTheFirstEntryOfALevel(t *testing.T) {
 	l := newLog(t)
 	l.ok(raise(4))
@@ -105,7 +107,7 @@ func TestMembersOutliveTheFirstEntryOfALevel(t *testing.T) {
 	}
 }
 
-// What never had data of a group cannot be made its master.
+// An instance that never had the group's data cannot be made its master.
 func TestAForeignInstanceIsNotAdopted(t *testing.T) {
 	for level, want := range map[uint32]raftfsm.Code{4: raftfsm.OK, 5: raftfsm.BadCandidate} {
 		l := newLog(t)
@@ -117,7 +119,8 @@ func TestAForeignInstanceIsNotAdopted(t *testing.T) {
 	}
 }
 
-// From level 5 on the master until an adoption is made a replica, whoever leads by then.
+// From level 5 on, the previous master is made a replica after an adoption, even if the leader
+// changes.
 func TestAnAdoptionIsEnforced(t *testing.T) {
 	for _, level := range []uint32{4, 5} {
 		l := newLog(t)
@@ -132,7 +135,7 @@ func TestAnAdoptionIsEnforced(t *testing.T) {
 	}
 }
 
-// How often a replica was taken is counted until its maintenance ends; the last two times are kept.
+// The last two times at which another cluster took a replica are kept until its maintenance ends.
 func TestTakenIsCounted(t *testing.T) {
 	l := newLog(t)
 	l.ok(raise(5))
@@ -166,7 +169,7 @@ func TestTakenIsCounted(t *testing.T) {
 	}
 }
 
-// That Sentinels are active is noted on the master, and puts nothing right.
+// Active Sentinels are recorded as an event about the master, and change nothing else.
 func TestSentinelsOnTheRecord(t *testing.T) {
 	l := newLog(t)
 	l.ok(raise(5))

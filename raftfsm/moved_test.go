@@ -9,7 +9,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// states has the process at an address state its role and history.
+// states commits the run ID, role and replication IDs of the process at an address.
 func (l *log) states(name string, port int, runID string, role raftfsm.Role, id, synced string) {
 	l.t.Helper()
 	c := l.facts(name, port)
@@ -17,8 +17,8 @@ func (l *log) states(name string, port int, runID string, role raftfsm.Role, id,
 	l.ok(c)
 }
 
-// TestAnAddressIsGivenToAnotherGroup: a process that took the place of a replica of a, and has the data of b, is b's once the master of b lists it. The same
-// process is a's whatever it follows.
+// A new process at the address of a's replica moves to group b if it has b's data and b's master
+// lists it. The same process stays in a, whichever master it replicates from.
 func TestAnAddressIsGivenToAnotherGroup(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -67,7 +67,7 @@ func TestAnAddressIsGivenToAnotherGroup(t *testing.T) {
 	}
 }
 
-// TestAnAddressThatWasNeverReadIsGivenToAnotherGroup: the master of a has merely listed it, and no process of a was ever read there.
+// The master of a has only listed the address, and no process of a was ever seen there.
 func TestAnAddressThatWasNeverReadIsGivenToAnotherGroup(t *testing.T) {
 	l := twoGroups(t)
 	l.ok(l.newcomer("a", 5))
@@ -78,7 +78,7 @@ func TestAnAddressThatWasNeverReadIsGivenToAnotherGroup(t *testing.T) {
 	}
 }
 
-// TestAnAddressThatRejectsTheLoginIsGivenToAnotherGroup: each group has a password of its own, so that nobody can read whose data the new process has.
+// Each group has its own password, so the new process's data cannot be read.
 func TestAnAddressThatRejectsTheLoginIsGivenToAnotherGroup(t *testing.T) {
 	l := twoGroups(t)
 	l.states("a", 5, "old", raftfsm.RoleReplica, "a1", "a1")
@@ -93,7 +93,8 @@ func TestAnAddressThatRejectsTheLoginIsGivenToAnotherGroup(t *testing.T) {
 	if owner, _ := l.state.Owner(at(5)); owner.Name != "b" {
 		t.Errorf("it belongs to %s; want b, whose master lists it", owner.Name)
 	}
-	// Where both masters list it, that is noted, and nothing goes back and forth.
+	// If both masters list the address, the conflict is recorded, and the address does not move
+	// back and forth.
 	for range 3 {
 		l.ok(l.newcomer("a", 5))
 		if owner, _ := l.state.Owner(at(5)); owner.Name != "b" {
@@ -102,7 +103,8 @@ func TestAnAddressThatRejectsTheLoginIsGivenToAnotherGroup(t *testing.T) {
 	}
 }
 
-// TestWhoeverWantsATakenAddressLearnsWhatToDo: the replica may be gone, and another Redis live there.
+// The refusal advises what to do, because the replica may be gone and another Redis server may run
+// there.
 func TestWhoeverWantsATakenAddressLearnsWhatToDo(t *testing.T) {
 	l := twoGroups(t)
 	l.states("a", 5, "old", raftfsm.RoleReplica, "a1", "a1")
@@ -113,7 +115,7 @@ func TestWhoeverWantsATakenAddressLearnsWhatToDo(t *testing.T) {
 	}
 }
 
-// twoGroups are a with its master at 1, and b with its at 11.
+// twoGroups returns a log with the master a at port 1 and the master b at port 11.
 func twoGroups(t *testing.T) *log {
 	l := level9(t)
 	l.ok(monitor("a", 1))
@@ -123,7 +125,8 @@ func twoGroups(t *testing.T) *log {
 	return l
 }
 
-// TestAReplacedProcessIsAccepted: a group that was restarted as a whole has another history, which is committed of its replica first.
+// A group that was restarted as a whole has a new replication history, which is committed for its
+// replica first.
 func TestAReplacedProcessIsAccepted(t *testing.T) {
 	l := level9(t)
 	l.ok(monitor("m", 5))

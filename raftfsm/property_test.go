@@ -11,7 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// FuzzApply runs command sequences that the input spells, and holds the state machine to its invariants after each.
+// FuzzApply runs the command sequence that the input encodes, and checks the invariants after each
+// command.
 func FuzzApply(f *testing.F) {
 	f.Add([]byte{0, 0, 1, 1, 2, 4, 0, 5, 0, 6, 9, 7, 9, 10, 0})
 	f.Add([]byte{0, 0, 0, 9, 1, 0, 1, 1, 4, 0, 4, 1, 4, 2, 6, 1, 6, 2, 12, 0, 11, 0, 8, 1, 7, 0})
@@ -49,10 +50,10 @@ func FuzzApply(f *testing.F) {
 	})
 }
 
-// verbs are those of [log.verb], and the recovery of a lost cluster.
+// verbs counts the commands of [log.verb], plus the recovery of a lost cluster.
 const verbs = 30
 
-// verb makes one plausible command: kind picks the verb, x whom and how.
+// verb returns a plausible command. kind selects the command, and x its target and arguments.
 func (l *log) verb(kind, x byte) *raftlogv1.Command {
 	name := []string{"m", "n"}[x%2]
 	port := int(x/2)%5 + 1
@@ -274,7 +275,7 @@ func (l *log) check(before *raftfsm.State) {
 	}
 }
 
-// checkAnnounced holds what clients are given for a group against what they were given before.
+// checkAnnounced compares a group's announced addresses with those in the previous state.
 func (l *log) checkAnnounced(before *raftfsm.State, m *raftfsm.Master) {
 	l.t.Helper()
 	for _, in := range m.Instances {

@@ -8,7 +8,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// TestProxies: a port leads to one place, whoever asks for another one, and is closed only by who knows where it leads.
+// A port routes to only one target, and only a command that names that master closes it.
 func TestProxies(t *testing.T) {
 	l := newLog(t)
 	l.ok(monitor("m", 1))
@@ -34,11 +34,11 @@ func TestProxies(t *testing.T) {
 		{"m", "", 0, "master", raftfsm.InvalidArgument, false},
 		{"m", "", 65536, "master", raftfsm.InvalidArgument, false},
 		{"m", "", 1, "slaves", raftfsm.InvalidArgument, false},
-		{"n", "", 6379, "", raftfsm.OK, false},              // it leads to m
-		{"n", "", 6378, "", raftfsm.OK, false},              // at these addresses alone
-		{"n", "10.0.0.2", 6378, "", raftfsm.OK, true},       // and so it is closed
-		{"n", "10.0.0.2", 6378, "", raftfsm.OK, false},      // once
-		{"m", "10.0.0.2", 6378, "master", raftfsm.OK, true}, // for another to have it
+		{"n", "", 6379, "", raftfsm.OK, false},              // the port routes to m
+		{"n", "", 6378, "", raftfsm.OK, false},              // the host does not match
+		{"n", "10.0.0.2", 6378, "", raftfsm.OK, true},       // closes the port
+		{"n", "10.0.0.2", 6378, "", raftfsm.OK, false},      // already closed
+		{"m", "10.0.0.2", 6378, "master", raftfsm.OK, true}, // the port is free again
 	} {
 		if res := l.apply(serve(tt.name, tt.host, tt.port, tt.to)); res.Code != tt.want || res.Changed != tt.changed {
 			t.Errorf("%+v: got code %d (%s), changed %v", tt, res.Code, res.Detail, res.Changed)
@@ -48,7 +48,8 @@ func TestProxies(t *testing.T) {
 	if got := l.state.Proxies(); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "n"}}}) // its port stays, for the master that gets the name next
+	// The port stays open for the next master with that name.
+	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "n"}}})
 	if got := l.state.Proxies(); !slices.Equal(got, want) {
 		t.Errorf("after the removal of a master: got %v, want %v", got, want)
 	}

@@ -26,7 +26,7 @@ func TestMonitorOfWhatAnotherControlPlaneKnew(t *testing.T) {
 			t.Errorf("got %+v; want it as of index %d, all but the master unconfirmed, of unknown role and without a second offset", in, l.index)
 		}
 	}
-	// The master lists one of the two, and lacks the other.
+	// The master lists only one of the two replicas.
 	l.ok(l.facts("m", 2))
 	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 		Master: "m", Generation: m.Generation, Gone: []*raftlogv1.Address{addr(2), addr(902)},
@@ -118,14 +118,15 @@ func TestDeliveredOnlyMovesForward(t *testing.T) {
 			t.Errorf("%d/%d: changed %t, at %+v; want changed %t, at %+v", c.index, c.ordinal, res.Changed, l.state.Delivered(), c.changed, c.want)
 		}
 	}
-	l.refused(raftfsm.InvalidArgument, deliver(l.index+1, 0)) // the entry that would say so
+	l.refused(raftfsm.InvalidArgument, deliver(l.index+1, 0)) // the index of this command itself
 	l.expect(since)
 	for name := range l.state.ChangedSince(since) {
 		t.Errorf("%s changed", name)
 	}
 }
 
-// An instance that the quorum holds down is adopted by nobody but an operator. Level 1 did not look, and is frozen.
+// Only an operator can adopt an instance that a quorum considers down. Level 1 did not check this,
+// and is frozen.
 func TestNoneHeldDownIsAdopted(t *testing.T) {
 	for level, want := range map[uint32]raftfsm.Code{1: raftfsm.OK, 2: raftfsm.BadCandidate} {
 		l := newLog(t)
@@ -145,7 +146,7 @@ func TestNoneHeldDownIsAdopted(t *testing.T) {
 			t.Errorf("level %d: held down by the quorum: %v %s; want %v", level, res.Code, res.Detail, want)
 		}
 		if level == 2 {
-			l.ok(adopt(3)) // by one node alone
+			l.ok(adopt(3)) // only one node considers it down
 			for _, node := range []string{"a", "b"} {
 				l.ok(l.down(node, "m", 2, raftfsm.CauseTimeout))
 			}
@@ -154,7 +155,7 @@ func TestNoneHeldDownIsAdopted(t *testing.T) {
 	}
 }
 
-// What a released level says of an entry is frozen; the next one says more exactly.
+// The events of a released level are frozen. The next level emits more precise ones.
 func TestEventsByLevel(t *testing.T) {
 	for level, want := range map[uint32][2]string{
 		1: {"+adopt-master +switch-master +slave", "-failover-abort -monitor"},

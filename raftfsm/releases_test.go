@@ -23,11 +23,13 @@ var (
 	logs     = flag.Int("logs", 700, "how many random logs each of them applies")
 )
 
-// levels are the feature levels at which the releases apply a log as they should, from the first to the last. v0.8.0 and v0.9.0 count a correction that changes
-// nothing as a change below level 7, and their nodes differ there from all others.
+// levels holds the first and the last feature level at which each release applies a log correctly.
+// Below level 7, v0.8.0 and v0.9.0 count a correction without effect as a change, and so differ
+// from all other releases.
 var levels = map[string][2]uint32{"v0.5.0": {1, 4}, "v0.6.0": {1, 5}, "v0.7.0": {1, 6}, "v0.8.0": {7, 7}, "v0.9.0": {7, 8}, "v0.10.0": {1, 9}, "v0.11.0": {1, 10}, "v0.12.0": {1, 11}, "v0.13.0": {1, 11}}
 
-// TestReleasesApplyAlike: during a rolling upgrade nodes of two versions apply the same entries, and must come to the same state.
+// During a rolling upgrade, nodes of two versions apply the same entries, and must reach the same
+// state.
 func TestReleasesApplyAlike(t *testing.T) {
 	if *releases == "" {
 		tier.Elsewhere(t, "this needs programs of released versions: make test-upgrade builds them and tries it")
@@ -48,10 +50,12 @@ func TestReleasesApplyAlike(t *testing.T) {
 	}
 }
 
-// failing are the verbs of which failovers are made, and corrections of their records: what has a long history seldom comes by chance alone.
+// failing lists the commands that make up failovers and correct their records. Long histories would
+// rarely occur by chance alone.
 var failing = []byte{0, 1, 7, 8, 8, 10, 18, 18}
 
-// randomLog is a log that a cluster between two feature levels may have, with the state after each entry.
+// randomLog returns a plausible log for a cluster between two feature levels, and the state after
+// each entry.
 func randomLog(t *testing.T, seed uint64, from, to uint32) (entries [][]byte, states []*raftfsm.State) {
 	l := &log{t: t, state: raftfsm.New()}
 	l.servers("a", "b", "c")
@@ -111,7 +115,7 @@ func startRelease(t *testing.T, path string) *release {
 	return &release{in, bufio.NewReader(out)}
 }
 
-// agrees reports whether the released version comes to the same state by the entries.
+// agrees reports whether the released version reaches the wanted state by applying the entries.
 func (p *release) agrees(t *testing.T, entries [][]byte, want *raftfsm.State) bool {
 	t.Helper()
 	ask := binary.AppendUvarint(nil, uint64(len(entries)))

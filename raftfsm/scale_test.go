@@ -12,10 +12,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// maxMasters is how many the control plane is made for.
+// maxMasters is the number of masters that a cluster is designed for.
 const maxMasters = 10_000
 
-// BenchmarkState is what masters with two replicas each take in memory.
+// BenchmarkState measures the memory of masters with two replicas each.
 func BenchmarkState(b *testing.B) {
 	heap := func() uint64 {
 		runtime.GC()
@@ -47,7 +47,8 @@ func BenchmarkWriteSnapshot(b *testing.B) {
 	b.ReportMetric(float64(size)/(1<<20), "MiB")
 }
 
-// BenchmarkReadSnapshot reads as many masters as there may be, and few with as many records of past failovers as there may be.
+// BenchmarkReadSnapshot reads a snapshot with the maximum number of masters, and one with few
+// masters and a full archive.
 func BenchmarkReadSnapshot(b *testing.B) {
 	for _, c := range []struct {
 		name               string
@@ -71,7 +72,7 @@ func BenchmarkReadSnapshot(b *testing.B) {
 	}
 }
 
-// abortOne begins the failover of one of so many masters, and ends it.
+// abortOne begins and aborts a failover of one of the masters.
 func (l *log) abortOne(i, masters int) {
 	name := fmt.Sprintf("master-%05d", i%masters)
 	m, _ := l.state.Master(name)
@@ -84,7 +85,8 @@ func (l *log) abortOne(i, masters int) {
 	l.quick(end(name, epoch, raftfsm.OutcomeAborted))
 }
 
-// BenchmarkEndFailover ends failovers where the last record of every master has taken the archive beyond its bound.
+// BenchmarkEndFailover ends failovers when the masters' latest records alone exceed the archive's
+// limit.
 func BenchmarkEndFailover(b *testing.B) {
 	l := level4(b)
 	l.state = fleet(b, maxMasters)
@@ -97,8 +99,9 @@ func BenchmarkEndFailover(b *testing.B) {
 	}
 }
 
-// BenchmarkRack is what entries cost each node when a rack takes 500 of 1,500 masters: a node's report of all of them, and of each the
-// failover's failover, its switch, a step and its end.
+// BenchmarkRack measures what the entries cost each node when a rack failure takes down 500 of
+// 1,500 masters: a node's report about all of them, and the beginning, switch, one step and end of
+// each failover.
 func BenchmarkRack(b *testing.B) {
 	const masters, lost = 1500, 500
 	whole := fleet(b, masters)

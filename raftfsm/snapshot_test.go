@@ -21,7 +21,7 @@ func TestSnapshotIsTheState(t *testing.T) {
 	if !bytes.Equal(data, image(t, back)) {
 		t.Fatal("a restored state differs from the state")
 	}
-	// The two must go on alike, too: what is not in the bytes must not matter.
+	// Both states must also behave the same afterwards, so nothing outside the snapshot may matter.
 	other := &log{t: t, state: back, index: l.index}
 	for _, x := range []*log{l, other} {
 		x.ok(x.down("c", "m", 3, raftfsm.CauseTimeout))
@@ -51,8 +51,8 @@ func TestSnapshotIsTheState(t *testing.T) {
 	}
 }
 
-// places are where a test damages data: everywhere at its beginning and end, and at regular intervals between, because
-// reading it from the beginning each time is quadratic.
+// places returns the offsets at which a test damages data: every offset near the beginning and the
+// end, and regular intervals in between. Trying all offsets would take quadratic time.
 func places(data []byte) []int {
 	stride := tier.Pick(61, 7)
 	var out []int
@@ -64,7 +64,7 @@ func places(data []byte) []int {
 	return out
 }
 
-// scenario leaves something of everything in the state.
+// scenario puts an example of every kind of record into the state.
 func scenario(l *log) {
 	l.ok(monitor("m", 1, "auth-pass", "secret", "rename-command", "CONFIG hidden"))
 	l.ok(l.facts("m", 2, 3))

@@ -9,14 +9,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// unverified is a master of a configuration file.
+// unverified returns the command that adds a master from a configuration file.
 func unverified(name string, port int) *raftlogv1.Command {
 	c := seedOf(name, port)
 	c.GetMonitor().Unverified = true
 	return c
 }
 
-// foundAt says that the master of a group was found; port 0 for its address.
+// foundAt returns the command that records where a group's master was found. Port 0 means the
+// committed address.
 func (l *log) foundAt(name string, port int, pause string) *raftlogv1.Command {
 	c := &raftlogv1.Settle{Name: name, Generation: l.master(name).Generation, PausedReason: pause}
 	if port > 0 {
@@ -25,7 +26,8 @@ func (l *log) foundAt(name string, port int, pause string) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_Settle{Settle: c}}
 }
 
-// TestAMasterIsFoundElsewhere: clients hear of it, and nothing of what was known at the former address stays.
+// If the master is found at another address, clients get a switch, and the instances known before
+// are dropped.
 func TestAMasterIsFoundElsewhere(t *testing.T) {
 	l := newLog(t)
 	l.ok(raise(9))
@@ -52,7 +54,8 @@ func TestAMasterIsFoundElsewhere(t *testing.T) {
 	l.ok(monitor("o", 1)) // its address is free
 }
 
-// TestAMasterIsFoundUnderSentinels: it is paused by the same entry, so that nothing is done in between.
+// A master that Sentinels monitor is paused by the same entry, so that the cluster cannot act in
+// between.
 func TestAMasterIsFoundUnderSentinels(t *testing.T) {
 	l := newLog(t)
 	l.ok(raise(9))
