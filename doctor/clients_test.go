@@ -87,7 +87,7 @@ func clientCases() []clientCase {
 
 func TestClientFindings(t *testing.T) {
 	for _, c := range clientCases() {
-		facts := well()
+		facts := healthyFacts()
 		g := facts.Groups[0]
 		c.spoil(g.Master, &g.Instances[0], &g.Instances[1])
 		found := Lasting(JudgeGroups(facts))

@@ -10,8 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// twins returns a group whose master, m, and replica, r, have the same configuration.
-func twins() Group {
+// identicalGroup returns a group whose master, m, and replica, r, have the same configuration.
+func identicalGroup() Group {
 	g := Group{Master: &raftfsm.Master{Name: "g", Address: raftfsm.Addr{Host: "m", Port: 1}}}
 	for host, role := range map[string]raftfsm.Role{"m": raftfsm.RoleMaster, "r": raftfsm.RoleReplica} {
 		pass := raftfsm.NewSecret("sesame")
@@ -127,7 +127,7 @@ func TestCompare(t *testing.T) {
 		{"a name that sed would read", func(m, _ *Instance) { m.Setup.Users["a/*"] = userWith("secret", "+get") }, "user a/*", nil, "no command is suggested"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			g := twins()
+			g := identicalGroup()
 			c.change(&g.Instances[0], &g.Instances[1])
 			got := Compare(g, "cli")
 			var names, steps []string
@@ -165,7 +165,7 @@ func TestCompareCopiesOnlyWorkingCredentials(t *testing.T) {
 		"requirepass may be outdated":   {"", "", "new", false},
 		"requirepass that the node has": {"", "", "old", true},
 	} {
-		g := twins()
+		g := identicalGroup()
 		g.Master.Options.AuthPass = raftfsm.NewSecret(c.nodePass)
 		m, r := &g.Instances[0], &g.Instances[1]
 		r.Masteruser, r.Masterauth = c.user, raftfsm.NewSecret("old")
@@ -183,7 +183,7 @@ func TestCompareCopiesOnlyWorkingCredentials(t *testing.T) {
 }
 
 func TestCompareReachesInstancesAsTheNodesDo(t *testing.T) {
-	g := twins()
+	g := identicalGroup()
 	g.Master.Options.RenameCommand = map[string]string{"config": "a/b"}
 	r := &g.Instances[1]
 	r.Masterauth, r.CertificateEnds = raftfsm.Secret{}, r.CertificateEnds.AddDate(2030, 0, 0)

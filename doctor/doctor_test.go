@@ -38,8 +38,8 @@ func instance(host string, role raftfsm.Role) Instance {
 	}
 }
 
-// well returns the facts of a healthy cluster: three nodes, and a master with two replicas.
-func well() Facts {
+// healthyFacts returns the facts of a healthy cluster: three nodes, and a master with two replicas.
+func healthyFacts() Facts {
 	m := &raftfsm.Master{Name: "m", Options: raftfsm.Options{Quorum: 2}, Address: at("r1")}
 	// a second address of one of its instances
 	m.Conflicts = []raftfsm.Conflict{{Addr: at("r9"), Other: "m"}}
@@ -56,7 +56,7 @@ func well() Facts {
 }
 
 func TestWell(t *testing.T) {
-	found := Diagnose(well()).Findings
+	found := Diagnose(healthyFacts()).Findings
 	for _, f := range found {
 		if f.Severity != OK || f.What == "" || f.Why != "" || f.Advice != "" {
 			t.Errorf("got %+v; want it ok, with what was looked at and nothing else", f)
@@ -70,7 +70,7 @@ func TestWell(t *testing.T) {
 }
 
 func TestJoinOnlyNodeIsNoDrift(t *testing.T) {
-	f := well()
+	f := healthyFacts()
 	f.Nodes[2].Config.BootstrapExpect = 0
 	for _, x := range JudgeNodes(f) {
 		if x.Severity != OK {
@@ -306,7 +306,7 @@ func TestFindings(t *testing.T) {
 		{"master_full", "master m", "r1:6379 has reached maxmemory", func(f *Facts) { f.Groups[0].Instances[0].OutOfMemory = true }},
 		{"replica_written", "master m", "1 key more", func(f *Facts) { f.Groups[0].Instances[1].Keys = 1 }}, // it was made read-only too early
 		{"failovers_repeat", "master m", `3 automatic failovers within 40s. Redis accepted connections but did not respond. Slowest commands in SLOWLOG: EVAL "k" from client c took 9s, KEYS from client d took 3s`, func(f *Facts) {
-			f.Groups[0].Master.History = flapped()
+			f.Groups[0].Master.History = threeRecentFailovers()
 			f.Groups[0].Instances[1].Slow = []Call{{"KEYS", "", "d", 3 * time.Second}, {"EVAL", `"k"`, "c", 9 * time.Second}}
 		}},
 		{"copies_repeat", "master m", "4 full resyncs since 2026-11-28 11:56:00 UTC, but replication is still down on r2:6379; each attempt takes 1m0s, and the repl-timeout of r1:6379 is 1m0s", func(f *Facts) {
@@ -327,7 +327,7 @@ func TestFindings(t *testing.T) {
 		{"masterauth_missing", "master m", "r1:6379 has no masterauth", func(f *Facts) { f.Groups[0].Instances[0].Settings["masterauth"] = "" }},
 	} {
 		tried[c.code] = true
-		f := well()
+		f := healthyFacts()
 		c.spoil(&f)
 		var codes []string
 		hit := false
@@ -368,7 +368,7 @@ func TestFindings(t *testing.T) {
 }
 
 func TestSentinelRemoveFlags(t *testing.T) {
-	f := well()
+	f := healthyFacts()
 	in := &f.Groups[0].Instances[0]
 	in.Sentinels, in.CertificateEnds = []Sentinel{{Master: "old", Addr: at("s")}}, now.AddDate(1, 0, 0)
 	found := JudgeGroups(f)
@@ -382,7 +382,7 @@ func TestSentinelRemoveFlags(t *testing.T) {
 
 // A check that had no facts to evaluate does not count as passed.
 func TestUnmade(t *testing.T) {
-	f := well()
+	f := healthyFacts()
 	for i := range f.Groups[0].Instances {
 		f.Groups[0].Instances[i] = Instance{Addr: f.Groups[0].Instances[i].Addr, Silent: "refused"}
 	}

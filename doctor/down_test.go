@@ -23,7 +23,7 @@ func TestRestartAdvice(t *testing.T) {
 		"replica is down":   {func(s *scene) { s.replica.Down = true }, unknown},
 		"no INFO":           {func(s *scene) { s.replica.Info = nil }, unknown},
 	} {
-		got := watch(func(s *scene) {
+		got := masterFindings(func(s *scene) {
 			s.ODown, s.ready.Blockers = 1, []failover.Blocker{{Code: failover.BlockNoGoodReplica}}
 			s.master.Info.Dump, s.master.Info.ReplID, s.master.Info.Offset = true, "a", 100
 			s.replica.Info.ReplID, s.replica.Info.Offset = "a", 100
@@ -52,7 +52,7 @@ func TestBackupBeforeRestart(t *testing.T) {
 		"empty replica":        {func(s *scene) { s.replica.Info.Keys = 0 }, false},
 		"quarantined instance": {func(s *scene) { s.Instances[1].Quarantine = &raftfsm.Quarantine{} }, false},
 	} {
-		found := watch(func(s *scene) {
+		found := masterFindings(func(s *scene) {
 			s.ODown, s.ready.Blockers = 1, []failover.Blocker{{Code: failover.BlockNoGoodReplica}}
 			s.master.Info.Dump, s.master.Info.ReplID, s.master.Info.Offset = true, "a", 100
 			s.replica.Info.ReplID, s.replica.Info.Offset, s.replica.Info.Keys = "b", 50, 5
@@ -67,7 +67,7 @@ func TestBackupBeforeRestart(t *testing.T) {
 }
 
 func TestEmergencyPriorityIsTemporary(t *testing.T) {
-	f := watch(func(s *scene) {
+	f := masterFindings(func(s *scene) {
 		s.ODown, s.ready.Blockers = 1, []failover.Blocker{{Code: failover.BlockNoGoodReplica}}
 	})[0]
 	want := []string{"redis-cli -h r2 -p 6379 CONFIG SET replica-priority 100"}

@@ -35,7 +35,7 @@ func TestHoldBackups(t *testing.T) {
 			func(s *scene) { s.replica.Down, s.replica.Info = true, nil }, master, "unreachable instance: r2:6379",
 		},
 	} {
-		f := watch(func(s *scene) {
+		f := masterFindings(func(s *scene) {
 			s.Hold, s.master.Info.Keys, s.replica.Info.Keys, s.replica.Info.MasterLinkUp = &raftfsm.Pause{}, 5, 5, true
 		}, c.change)[0]
 		if strings.Join(f.Commands[1:], "; ") != c.commands || !strings.Contains(f.Advice, c.advice) {

@@ -13,9 +13,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// judged holds the findings of one test case. want lists each finding as code/unhealthy, with ~ if
+// findingCase holds the findings of one test case. want lists each finding as code/unhealthy, with ~ if
 // it resolves automatically. says is part of the first finding's text.
-type judged struct {
+type findingCase struct {
 	name       string
 	found      []Finding
 	want, says string
@@ -37,8 +37,8 @@ func TestWithoutExamination(t *testing.T) {
 	}
 }
 
-// three returns a state with the voters a, b and c, of which the named ones have registered.
-func three(registered ...string) *raftfsm.State {
+// stateWithVoters returns a state with the voters a, b and c, of which the named ones have registered.
+func stateWithVoters(registered ...string) *raftfsm.State {
 	st := raftfsm.New()
 	apply := func(c *raftlogv1.Command) {
 		c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c), Proposer: "a"}
@@ -56,8 +56,8 @@ func three(registered ...string) *raftfsm.State {
 
 func ago(d time.Duration) int64 { return now.Add(-d).UnixMilli() }
 
-// flapped returns three automatic failovers from the last minute.
-func flapped() (all []*raftfsm.Failover) {
+// threeRecentFailovers returns three automatic failovers from the last minute.
+func threeRecentFailovers() (all []*raftfsm.Failover) {
 	for _, s := range []time.Duration{50, 30, 10} {
 		all = append(all, &raftfsm.Failover{Kind: raftfsm.KindAutomatic, Switched: true, SwitchedAtMs: ago(s * time.Second)})
 	}
@@ -71,7 +71,7 @@ type scene struct {
 	master, replica detector.Observation
 }
 
-func watch(changes ...func(*scene)) []Finding {
+func masterFindings(changes ...func(*scene)) []Finding {
 	s := &scene{
 		Master: &raftfsm.Master{Name: "m", Address: at("r1"), Options: raftfsm.DefaultOptions(), Instances: []raftfsm.Instance{{Addr: at("r1")}, {Addr: at("r2")}}},
 		master: detector.Observation{Info: &detector.Info{Role: raftfsm.RoleMaster}}, replica: detector.Observation{Info: &detector.Info{Role: raftfsm.RoleReplica}},
@@ -82,12 +82,12 @@ func watch(changes ...func(*scene)) []Finding {
 	}
 	seen := map[raftfsm.Addr]detector.Observation{at("r1"): s.master, at("r2"): s.replica}
 	return JudgeMaster(Watched{
-		Now: now, State: three(), Master: s.Master, Node: "a", Leads: true, Ready: &s.ready,
+		Now: now, State: stateWithVoters(), Master: s.Master, Node: "a", Leads: true, Ready: &s.ready,
 		Seen: func(a raftfsm.Addr) detector.Observation { return seen[a] }, Successor: func() raftfsm.Addr { return at("r2") },
 	})
 }
 
-func masterCases() []judged {
+func masterCases() []findingCase {
 	down := func(d time.Duration) func(*scene) { return func(s *scene) { s.ODown, s.ODownAtMs = 1, ago(d) } }
 	by := func(code string) func(*scene) {
 		return func(s *scene) {
@@ -101,18 +101,18 @@ func masterCases() []judged {
 	}
 	open := func(f raftfsm.Failover) func(*scene) { return func(s *scene) { s.Failover = &f } }
 	kept := func(i *detector.Info) []Finding {
-		return watch(down(time.Second), by("no_good_replica"), func(s *scene) { s.master.Info = i })[:1]
+		return masterFindings(down(time.Second), by("no_good_replica"), func(s *scene) { s.master.Info = i })[:1]
 	}
 	paused := func(s *scene) { s.Name, s.Pause = "$(x){node}", &raftfsm.Pause{Actor: "eve", Reason: "disks"} }
 	const dead = "master_down/master_down"
-	return append(quarantineCases(), []judged{
-		{"well", watch(), "", ""},
-		{"loading", watch(func(s *scene) {
+	return append(quarantineCases(), []findingCase{
+		{"well", masterFindings(), "", ""},
+		{"loading", masterFindings(func(s *scene) {
 			s.master.Connected = true
 			s.master.Info = &detector.Info{Role: raftfsm.RoleMaster, Loading: true, LoadedPercent: 40, LoadingLeft: 30 * time.Second, Uptime: 20 * time.Second}
 		}), "master_loading/", "(40% done, about 30s left), and rejects commands with LOADING"},
-		{"died while loading", watch(down(time.Minute), func(s *scene) { s.master.Info.Loading = true }), dead, ""},
-		{"failed over", watch(func(s *scene) {
+		{"died while loading", masterFindings(down(time.Minute), func(s *scene) { s.master.Info.Loading = true }), dead, ""},
+		{"failed over", masterFindings(func(s *scene) {
 			s.History = []*raftfsm.Failover{
 				{Kind: raftfsm.KindAutomatic, Switched: true, SwitchedAtMs: ago(61 * time.Minute)},
 				{Kind: raftfsm.KindPlanned, Switched: true, SwitchedAtMs: ago(40 * time.Minute)},
@@ -123,56 +123,56 @@ func masterCases() []judged {
 				},
 			}
 		}), "recent_failover/", "master m failed over at 11:59:00 UTC from r2:6379 (it did not respond; 300 bytes of writes lost);"},
-		{"just down", watch(down(time.Second)), dead + "~", ""},
-		{"just down, and no replica", watch(down(time.Second), by("no_replica")), dead + " no_replica/", "start Redis on r1:6379"},
-		{"just down, and an instance is waited for", watch(down(time.Second), by("waiting")), dead + "~", ""},
-		{"long down", watch(down(time.Minute)), dead, "sentinelctl explain m"},
-		{"what lasts goes before a cooldown", watch(down(time.Second), by("cooldown"), by("lineage")), dead + " no_promotable/", "failover is blocked: lineage"},
+		{"just down", masterFindings(down(time.Second)), dead + "~", ""},
+		{"just down, and no replica", masterFindings(down(time.Second), by("no_replica")), dead + " no_replica/", "start Redis on r1:6379"},
+		{"just down, and an instance is waited for", masterFindings(down(time.Second), by("waiting")), dead + "~", ""},
+		{"long down", masterFindings(down(time.Minute)), dead, "sentinelctl explain m"},
+		{"what lasts goes before a cooldown", masterFindings(down(time.Second), by("cooldown"), by("lineage")), dead + " no_promotable/", "failover is blocked: lineage"},
 		{"dead with an append-only file", kept(&detector.Info{AOF: true, AOFComplete: true}), dead, "start Redis on r1:6379 first"},
 		{"dead in its first rewrite", kept(&detector.Info{AOF: true}), dead, "do not start Redis"},
-		{"hung", watch(down(time.Second), by("no_replica"), func(s *scene) { s.master.Cause = raftfsm.CauseTimeout })[:1], dead, "do not kill it"},
-		{"a replica that cannot save", watch(func(s *scene) { s.replica.Down, s.replica.Refusal = true, detector.ReplyMisconf }), "saving_fails/", ""},
+		{"hung", masterFindings(down(time.Second), by("no_replica"), func(s *scene) { s.master.Cause = raftfsm.CauseTimeout })[:1], dead, "do not kill it"},
+		{"a replica that cannot save", masterFindings(func(s *scene) { s.replica.Down, s.replica.Refusal = true, detector.ReplyMisconf }), "saving_fails/", ""},
 		{"dead with an old dump", kept(&detector.Info{Dump: true, Written: 7}), dead, "only if it saved its data on shutdown"},
 		{"and what that lacks", kept(&detector.Info{Dump: true, Written: 7}), dead, "the RDB file is missing at least 7 changes"},
 		{"dead with nothing", kept(&detector.Info{}), dead, "lose their data. Instead, set replica-priority above 0 on r2:6379 so that it can be promoted. This overrides a setting that is usually deliberate"},
 		{"dead before this node started", kept(nil), dead, "start Redis on r1:6379 only if it has an AOF"},
-		{"dead and paused", watch(down(time.Second), paused, by("paused")), dead + " paused/", "fails over to r2:6379 immediately; sentinelctl resume '$(x){node}'"},
-		{"a name that reads as a flag", watch(down(time.Minute), func(s *scene) { s.Name = "--all" }), dead, "sentinelctl explain -- --all"},
-		{"paused", watch(paused, by("paused")), "/failover_blocked paused/", ""},
-		{"held", watch(func(s *scene) {
+		{"dead and paused", masterFindings(down(time.Second), paused, by("paused")), dead + " paused/", "fails over to r2:6379 immediately; sentinelctl resume '$(x){node}'"},
+		{"a name that reads as a flag", masterFindings(down(time.Minute), func(s *scene) { s.Name = "--all" }), dead, "sentinelctl explain -- --all"},
+		{"paused", masterFindings(paused, by("paused")), "/failover_blocked paused/", ""},
+		{"held", masterFindings(func(s *scene) {
 			s.Hold, s.replica.Info = &raftfsm.Pause{}, &detector.Info{Role: raftfsm.RoleMaster, Keys: 1}
 		}, by("held")), "held/held", "resume m --adopt r2:6379; sentinelctl explain m; redis-cli -h r2 -p 6379 --rdb r2-6379.rdb"},
-		{"never reached", watch(func(s *scene) { s.master.Info = nil }), "master_unseen/master_unseen", ""},
-		{"nobody to promote", watch(by("no_good_replica")), "no_promotable/failover_blocked", "replica-priority 100"},
-		{"no replica", watch(by("no_replica")), "no_replica/", ""},
-		{"a replica is missing a module", watch(beside("module_missing")), "module_missing/", "loadmodule"},
-		{"first copy", watch(by("syncing")), "replica_syncing/failover_blocked~", ""},
-		{"not replicated", watch(by("replication")), "replication_down/failover_blocked", "has no up-to-date replica"},
-		{"failed over just now", watch(by("cooldown")), "failover_blocked/failover_blocked~", ""},
-		{"a cooldown is not the fault where failovers repeat", watch(by("cooldown"), func(s *scene) { s.History = flapped() }), "recent_failover/ /failover_blocked~", ""},
-		{"a node of the quorum is away", watch(by("voters_unheard")), "quorum_unheard/failover_blocked", "sentinelctl set m quorum=2"},
-		{"quorum above the voters", watch(func(s *scene) { s.Options.Quorum = 4 }), "quorum_unreachable/quorum_impossible", "quorum=2"},
-		{"young failover", watch(down(2*time.Second), open(raftfsm.Failover{BegunAtMs: ago(time.Second)})), dead + "~ failover_open/failover_open~", ""},
-		{"stuck failover", watch(down(time.Minute), open(raftfsm.Failover{BegunAtMs: ago(time.Minute)})), dead + " failover_stuck/failover_open", ""},
-		{"a switchover may take its time", watch(open(raftfsm.Failover{BegunAtMs: ago(time.Minute), MaxWaitMs: 60_000})), "failover_open/failover_open~", ""},
-		{"replicas are yet to follow", watch(open(raftfsm.Failover{Switched: true, SwitchedAtMs: ago(time.Minute)})), "failover_open/failover_open~", ""},
-		{"a replica does not follow", watch(open(raftfsm.Failover{Switched: true, SwitchedAtMs: ago(time.Hour)})), "failover_stuck/failover_open", ""},
-		{"a dead replica", watch(func(s *scene) { s.replica.Down, s.replica.Cause = true, raftfsm.CauseRefused }), "instance_silent/", "redis-cli -h r2 -p 6379 PING"},
-		{"another master's", watch(func(s *scene) { s.Conflicts = []raftfsm.Conflict{{Addr: at("r9"), Other: "n"}} }), "address_conflict/address_conflict", "r9:6379 is listed"},
+		{"never reached", masterFindings(func(s *scene) { s.master.Info = nil }), "master_unseen/master_unseen", ""},
+		{"nobody to promote", masterFindings(by("no_good_replica")), "no_promotable/failover_blocked", "replica-priority 100"},
+		{"no replica", masterFindings(by("no_replica")), "no_replica/", ""},
+		{"a replica is missing a module", masterFindings(beside("module_missing")), "module_missing/", "loadmodule"},
+		{"first copy", masterFindings(by("syncing")), "replica_syncing/failover_blocked~", ""},
+		{"not replicated", masterFindings(by("replication")), "replication_down/failover_blocked", "has no up-to-date replica"},
+		{"failed over just now", masterFindings(by("cooldown")), "failover_blocked/failover_blocked~", ""},
+		{"a cooldown is not the fault where failovers repeat", masterFindings(by("cooldown"), func(s *scene) { s.History = threeRecentFailovers() }), "recent_failover/ /failover_blocked~", ""},
+		{"a node of the quorum is away", masterFindings(by("voters_unheard")), "quorum_unheard/failover_blocked", "sentinelctl set m quorum=2"},
+		{"quorum above the voters", masterFindings(func(s *scene) { s.Options.Quorum = 4 }), "quorum_unreachable/quorum_impossible", "quorum=2"},
+		{"young failover", masterFindings(down(2*time.Second), open(raftfsm.Failover{BegunAtMs: ago(time.Second)})), dead + "~ failover_open/failover_open~", ""},
+		{"stuck failover", masterFindings(down(time.Minute), open(raftfsm.Failover{BegunAtMs: ago(time.Minute)})), dead + " failover_stuck/failover_open", ""},
+		{"a switchover may take its time", masterFindings(open(raftfsm.Failover{BegunAtMs: ago(time.Minute), MaxWaitMs: 60_000})), "failover_open/failover_open~", ""},
+		{"replicas are yet to follow", masterFindings(open(raftfsm.Failover{Switched: true, SwitchedAtMs: ago(time.Minute)})), "failover_open/failover_open~", ""},
+		{"a replica does not follow", masterFindings(open(raftfsm.Failover{Switched: true, SwitchedAtMs: ago(time.Hour)})), "failover_stuck/failover_open", ""},
+		{"a dead replica", masterFindings(func(s *scene) { s.replica.Down, s.replica.Cause = true, raftfsm.CauseRefused }), "instance_silent/", "redis-cli -h r2 -p 6379 PING"},
+		{"another master's", masterFindings(func(s *scene) { s.Conflicts = []raftfsm.Conflict{{Addr: at("r9"), Other: "n"}} }), "address_conflict/address_conflict", "r9:6379 is listed"},
 		{
-			"what does not stand in the way", watch(beside("replication"), beside("former_login"), beside("copied_address"), beside("writes_limited"), beside("writes_refused")),
+			"what does not stand in the way", masterFindings(beside("replication"), beside("former_login"), beside("copied_address"), beside("writes_limited"), beside("writes_refused")),
 			"replica_link_down/ former_login/ copied_address/ min_replicas_at_risk/ min_replicas_unmet/writes_refused", "",
 		},
 	}...)
 }
 
-func memberCases() []judged {
-	st := three("a", "b", "c")
+func memberCases() []findingCase {
+	st := stateWithVoters("a", "b", "c")
 	member := func(s NodeStatus) []Finding { return append(JudgeMember(st, s), JudgeLeader(s)...) }
 	full := JudgeFiles("b", Files{Disk: Disk{Dir: "/d"}}, now)
 	roomy := node("b").Disk
 	const expired = "tls: failed to verify certificate: x509: certificate has expired or is not yet valid: current time 2026-11-28T12:00:00Z is after 2026-11-27T10:00:00Z"
-	return []judged{
+	return []findingCase{
 		{"no leader", member(NodeStatus{}), "node_no_leader/node_no_leader no_leader/", ""},
 		{"others do not help one that is out", member(NodeStatus{Role: "removed"}), "node_removed/node_removed", ""},
 		{"nor one without a cluster", member(NodeStatus{Waiting: "1 of 3"}), "node_no_cluster/node_no_cluster", "1 of 3"},
@@ -208,7 +208,7 @@ func memberCases() []judged {
 // TestBrokenReplicaBeforePriority checks that priority 0 is not overridden while another replica
 // can be repaired.
 func TestBrokenReplicaBeforePriority(t *testing.T) {
-	f := watch(func(s *scene) {
+	f := masterFindings(func(s *scene) {
 		s.Instances = append(s.Instances, raftfsm.Instance{Addr: at("r3")})
 		s.ready.Blockers = []failover.Blocker{{Code: failover.BlockNoGoodReplica}}
 	})[0]
@@ -222,7 +222,7 @@ func TestBrokenReplicaBeforePriority(t *testing.T) {
 // that clients are unaffected until it fails.
 func TestOrder(t *testing.T) {
 	var l List
-	l.Add(watch(func(s *scene) {
+	l.Add(masterFindings(func(s *scene) {
 		s.ODown, s.Pause, s.ready.Blockers = 1, &raftfsm.Pause{}, []failover.Blocker{{Code: failover.BlockNoGoodReplica}}
 	}))
 	l.Add(JudgeLeader(NodeStatus{}))
@@ -274,7 +274,7 @@ func TestEachProblemHasACommand(t *testing.T) {
 // between inspections.
 func TestRoomForAFullMaster(t *testing.T) {
 	for _, used := range []int64{12_490_608, 12_552_592} {
-		f := well()
+		f := healthyFacts()
 		master := &f.Groups[0].Instances[0]
 		master.Settings["maxmemory"], master.OutOfMemory, master.Figures = "4194304", true, map[string]int64{"used_memory": used}
 		found := JudgeGroups(f)
@@ -332,7 +332,7 @@ func TestCopies(t *testing.T) {
 		{7, false, false, 1},
 		{7, false, false, 0},
 	} {
-		g := well().Groups[0]
+		g := healthyFacts().Groups[0]
 		g.Instances[0].Figures, g.Instances[1].LinkDown, g.Instances[1].Copying = map[string]int64{"sync_full": step.full}, step.unlinked, step.copying
 		if c = c.Next(g, now.Add(time.Duration(i)*10*time.Second)); c.Last-c.First != step.want {
 			t.Errorf("visit %d: got %+v, want %d copies", i, c, step.want)

@@ -9,7 +9,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-func quarantineCases() []judged {
+func quarantineCases() []findingCase {
 	quarantined := func(i detector.Info) func(*scene) {
 		return func(s *scene) {
 			s.Instances[1].Quarantine = &raftfsm.Quarantine{Cause: raftfsm.QuarantineMoreKeys, Keys: 1000, MasterKeys: 7}
@@ -20,20 +20,20 @@ func quarantineCases() []judged {
 	saved := quarantined(detector.Info{Dump: true})
 	noCandidate := func(s *scene) { s.ready.Blockers = []failover.Blocker{{Code: failover.BlockNoGoodReplica}} }
 	another := func(s *scene) { s.Instances = append(s.Instances, raftfsm.Instance{Addr: at("r3")}) }
-	return []judged{
-		{"quarantined and saved", watch(saved, another), "quarantined/", "(key count 1000, master 7); choose one"},
-		{"quarantined with an AOF", watch(quarantined(detector.Info{AOF: true, AOFComplete: true, Written: 5}), another), "quarantined/", "master 7); choose one"},
-		{"quarantined in memory", watch(quarantined(detector.Info{}), another), "quarantined/", "This copy exists only in memory; first save the copy with redis-cli -h r2 -p 6379 BGSAVE"},
-		{"quarantined with an old RDB file", watch(quarantined(detector.Info{Dump: true, Written: 5})), "quarantined/", "The latest writes of this copy exist only in memory"},
-		{"the master has grown since", watch(saved, func(s *scene) { s.master.Info.Keys = 50 }), "quarantined/", "The master now has 50 keys"},
-		{"the only replica is quarantined", watch(saved, noCandidate), "quarantined/", "no replica can take over automatically"},
-		{"another replica cannot be promoted either", watch(saved, another, noCandidate), "quarantined/ no_promotable/failover_blocked", ""},
+	return []findingCase{
+		{"quarantined and saved", masterFindings(saved, another), "quarantined/", "(key count 1000, master 7); choose one"},
+		{"quarantined with an AOF", masterFindings(quarantined(detector.Info{AOF: true, AOFComplete: true, Written: 5}), another), "quarantined/", "master 7); choose one"},
+		{"quarantined in memory", masterFindings(quarantined(detector.Info{}), another), "quarantined/", "This copy exists only in memory; first save the copy with redis-cli -h r2 -p 6379 BGSAVE"},
+		{"quarantined with an old RDB file", masterFindings(quarantined(detector.Info{Dump: true, Written: 5})), "quarantined/", "The latest writes of this copy exist only in memory"},
+		{"the master has grown since", masterFindings(saved, func(s *scene) { s.master.Info.Keys = 50 }), "quarantined/", "The master now has 50 keys"},
+		{"the only replica is quarantined", masterFindings(saved, noCandidate), "quarantined/", "no replica can take over automatically"},
+		{"another replica cannot be promoted either", masterFindings(saved, another, noCandidate), "quarantined/ no_promotable/failover_blocked", ""},
 		{
-			"the master needs the quarantined replica", watch(saved, func(s *scene) { s.ready.Warnings = []failover.Blocker{{Code: failover.BlockWritesRefused}} }),
+			"the master needs the quarantined replica", masterFindings(saved, func(s *scene) { s.ready.Warnings = []failover.Blocker{{Code: failover.BlockWritesRefused}} }),
 			"quarantined/ min_replicas_unmet/" + failover.BlockWritesRefused, "The master rejects writes",
 		},
 		{
-			"a quarantine under a name that looks like a flag", watch(saved, func(s *scene) { s.Name = "-m" }), "quarantined/",
+			"a quarantine under a name that looks like a flag", masterFindings(saved, func(s *scene) { s.Name = "-m" }), "quarantined/",
 			"sentinelctl lost-writes copy -- -m r2:6379; sentinelctl failover --force --to r2:6379 -- -m; sentinelctl quarantine discard -- -m r2:6379",
 		},
 	}

@@ -44,7 +44,7 @@ func TestFixesPersistOnEveryInstance(t *testing.T) {
 			g.Instances[0].Figures = map[string]int64{bufferDisconnectsField: 4, "total_system_memory": 1 << 30}
 		}},
 	} {
-		f := well()
+		f := healthyFacts()
 		f.Groups[0].Instances[2].NoConfigFile = true
 		c.change(&f.Groups[0])
 		found := JudgeGroups(f)

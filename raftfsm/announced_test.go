@@ -263,7 +263,7 @@ func TestAnEventStaysAsItWas(t *testing.T) {
 	l.ok(configure("announce-hostnames", "yes"))
 	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: "m"}}})
 	var announced []string
-	back, err := raftfsm.ReadSnapshot(bytes.NewReader(image(t, l.state)))
+	back, err := raftfsm.ReadSnapshot(bytes.NewReader(snapshotBytes(t, l.state)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -381,7 +381,7 @@ func TestADeposedLeadersDecisionIsRefused(t *testing.T) {
 	l.ok(in(3, monitor("m", 1)))
 	l.ok(mark(5))
 	l.refused(raftfsm.StaleTerm, in(3, set("m", "parallel-syncs", "2")))
-	back, err := raftfsm.ReadSnapshot(bytes.NewReader(image(t, l.state)))
+	back, err := raftfsm.ReadSnapshot(bytes.NewReader(snapshotBytes(t, l.state)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -538,7 +538,7 @@ func TestProcessInTwoGroupsHoldsTheSecond(t *testing.T) {
 	if o, ok := l.state.ProcessOwner("run1", "n"); !ok || o.Name != "m" {
 		t.Fatalf("owner %v", o)
 	}
-	back, err := raftfsm.ReadSnapshot(bytes.NewReader(image(t, l.state)))
+	back, err := raftfsm.ReadSnapshot(bytes.NewReader(snapshotBytes(t, l.state)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -56,21 +56,21 @@ func TestStoriesAreBoundedByWhatTheyTake(t *testing.T) {
 			}
 			l.longFailover()
 		}
-		size := len(image(t, l.state))
+		size := len(snapshotBytes(t, l.state))
 		if size > raftfsm.ArchiveBytes || size < raftfsm.ArchiveBytes*3/5 {
 			t.Errorf("raised after %d failovers: %d are kept and take %d bytes; want at most %d, and more than three fifths of that", raised, len(l.master("m").History), size, raftfsm.ArchiveBytes)
 		}
 		if n := len(l.master("other").History); n != 1 {
 			t.Errorf("%d past failovers of the other master; want 1", n)
 		}
-		back, err := raftfsm.ReadSnapshot(bytes.NewReader(image(t, l.state)))
+		back, err := raftfsm.ReadSnapshot(bytes.NewReader(snapshotBytes(t, l.state)))
 		if err != nil {
 			t.Fatal(err)
 		}
 		twin := &log{t: t, state: back, index: l.index}
 		l.longFailover()
 		twin.longFailover()
-		if !bytes.Equal(image(t, l.state), image(t, twin.state)) {
+		if !bytes.Equal(snapshotBytes(t, l.state), snapshotBytes(t, twin.state)) {
 			t.Errorf("restored, it keeps %d past failovers; want %d", len(twin.master("m").History), len(l.master("m").History))
 		}
 	}

@@ -59,7 +59,7 @@ func TestAwaitEventAtBothLevels(t *testing.T) {
 		l := groupAtLevel(t, level)
 		since := l.index
 		l.ok(l.await("m", 2, 60_000))
-		if got := l.details(since, raftfsm.EventAwait); len(got) != 1 || !strings.HasSuffix(got[0], want) {
+		if got := l.eventDetails(since, raftfsm.EventAwait); len(got) != 1 || !strings.HasSuffix(got[0], want) {
 			t.Errorf("level %d: got %q; want %q", level, got, want)
 		}
 	}

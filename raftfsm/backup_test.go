@@ -40,8 +40,8 @@ func restore(b *raftfsm.Backup, era string, replace bool) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_Restore{Restore: must2(b.Restore(era, replace))}}
 }
 
-// edited returns a command that restores the backup, with the changes that edit makes.
-func edited(b *raftfsm.Backup, edit func(*raftlogv1.Restore, []*raftlogv1.MasterRecord)) *raftlogv1.Command {
+// editedRestore returns a command that restores the backup, with the changes that edit makes.
+func editedRestore(b *raftfsm.Backup, edit func(*raftlogv1.Restore, []*raftlogv1.MasterRecord)) *raftlogv1.Command {
 	c := restore(b, "era-2", false)
 	packed := bytes.Clone(c.GetRestore().GetMasters())
 	var records []*raftlogv1.MasterRecord
@@ -93,7 +93,7 @@ func TestBackupIsTheState(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(image(t, got.State), image(t, l.state)) {
+	if !bytes.Equal(snapshotBytes(t, got.State), snapshotBytes(t, l.state)) {
 		t.Error("it holds another state")
 	}
 	if got.State = l.state; *got != want {
@@ -102,7 +102,7 @@ func TestBackupIsTheState(t *testing.T) {
 	if !bytes.HasPrefix(data, []byte("sentineld backup 1\n")) {
 		t.Errorf("it begins with %q", data[:20])
 	}
-	for _, cut := range places(data) {
+	for _, cut := range damageOffsets(data) {
 		if _, err := raftfsm.ReadBackup(bytes.NewReader(data[:cut])); !errors.Is(err, raftfsm.ErrDamaged) && !errors.Is(err, raftfsm.ErrNoBackup) {
 			t.Fatalf("cut at %d of %d: %v", cut, len(data), err)
 		}
@@ -110,7 +110,7 @@ func TestBackupIsTheState(t *testing.T) {
 	if _, err := raftfsm.ReadBackup(bytes.NewReader(append(bytes.Clone(data), 0))); !errors.Is(err, raftfsm.ErrDamaged) {
 		t.Errorf("something behind its end: %v; want %v", err, raftfsm.ErrDamaged)
 	}
-	if _, err := raftfsm.ReadBackup(bytes.NewReader(append([]byte("sentineld backup 1\n"), image(t, l.state)...))); !errors.Is(err, raftfsm.ErrDamaged) {
+	if _, err := raftfsm.ReadBackup(bytes.NewReader(append([]byte("sentineld backup 1\n"), snapshotBytes(t, l.state)...))); !errors.Is(err, raftfsm.ErrDamaged) {
 		t.Errorf("a node's snapshot: %v; want %v", err, raftfsm.ErrDamaged)
 	}
 	if _, err := raftfsm.ReadSnapshot(bytes.NewReader(data)); err == nil {
@@ -118,8 +118,8 @@ func TestBackupIsTheState(t *testing.T) {
 	}
 }
 
-// busy returns a cluster with every kind of state that a backup can contain.
-func busy(t *testing.T) (l *log, epoch uint64) {
+// clusterWithAllState returns a cluster with every kind of state that a backup can contain.
+func clusterWithAllState(t *testing.T) (l *log, epoch uint64) {
 	l = level4(t)
 	l.ok(configure("announce-hostnames", "yes"))
 	l.ok(monitor("m", 1, "auth-pass", "secret"))
@@ -142,9 +142,9 @@ func busy(t *testing.T) (l *log, epoch uint64) {
 }
 
 func TestRestoreIntoAnotherCluster(t *testing.T) {
-	from, epoch := busy(t)
+	from, epoch := clusterWithAllState(t)
 	l := &log{t: t, state: raftfsm.New()}
-	l.found()
+	l.foundCluster()
 	l.ok(raise(4))
 	for range 3 { // The target's epochs may be higher than the backup's, and its indexes differ.
 		l.ok(monitor("x", 9))
@@ -210,7 +210,7 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 	if got := l.ok(l.begin("m", 3, func(b *raftlogv1.BeginFailover) { b.Kind = raftfsm.KindForced })).Epoch; got != before+1 {
 		t.Errorf("epoch %d follows %d; want %v", got, before, before+1)
 	}
-	if back := l.backup(); !bytes.Equal(image(t, back.State), image(t, l.state)) {
+	if back := l.backup(); !bytes.Equal(snapshotBytes(t, back.State), snapshotBytes(t, l.state)) {
 		t.Error("a restored state has another snapshot than itself")
 	}
 }
@@ -247,7 +247,7 @@ func TestRestoreReplaces(t *testing.T) {
 }
 
 func TestRestoreIsRefused(t *testing.T) {
-	from, _ := busy(t)
+	from, _ := clusterWithAllState(t)
 	for _, c := range []struct {
 		name string
 		want raftfsm.Code
@@ -291,8 +291,8 @@ func TestRestoreIsRefused(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := level4(t)
-			before := image(t, l.state)
-			l.refused(c.want, edited(from.backup(), c.do))
+			before := snapshotBytes(t, l.state)
+			l.refused(c.want, editedRestore(from.backup(), c.do))
 			l.index--
 			if l.state = must2(raftfsm.ReadSnapshot(bytes.NewReader(before))); l.state.Cluster().PublicID != "c1" || l.state.MasterCount() != 0 {
 				t.Error("a refused restore changed the state")
@@ -342,7 +342,7 @@ func TestRestoredGroupsAreComparedFirst(t *testing.T) {
 }
 
 func TestRecover(t *testing.T) {
-	l, epoch := busy(t)
+	l, epoch := clusterWithAllState(t)
 	l.ok(deliver(3, 0))
 	before, since := l.state, l.index
 	l.recover("new")
@@ -374,7 +374,7 @@ func TestRecover(t *testing.T) {
 	if n := l.master("n"); n.Pause == nil || n.Pause.Reason != "moving" || n.Hold == nil {
 		t.Errorf("what an operator wanted is forgotten: %+v", n)
 	}
-	if back := l.backup(); !bytes.Equal(image(t, back.State), image(t, s)) || !back.State.WasCluster("c1") {
+	if back := l.backup(); !bytes.Equal(snapshotBytes(t, back.State), snapshotBytes(t, s)) || !back.State.WasCluster("c1") {
 		t.Error("its snapshot is another state")
 	}
 	for range 20 {
@@ -422,15 +422,15 @@ func TestRestoredStoriesAreTheOldest(t *testing.T) {
 	}
 }
 
-// fleet returns a state with many masters that have two replicas each.
-func fleet(t testing.TB, masters int) *raftfsm.State {
+// stateWithMasters returns a state with many masters that have two replicas each.
+func stateWithMasters(t testing.TB, masters int) *raftfsm.State {
 	t.Helper()
 	l := level4(t)
 	id := func(n int) string { return fmt.Sprintf("%x", sha1.Sum([]byte{byte(n), byte(n >> 8), byte(n >> 16)})) }
 	for i := range masters {
 		name, host := fmt.Sprintf("master-%05d", i), fmt.Sprintf("redis-%d.rack-%d.example.com", i%250, i/250)
 		at := func(k int) *raftlogv1.Address { return &raftlogv1.Address{Host: host, Port: uint32(6379 + k)} }
-		l.quick(&raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
+		l.applyUnchecked(&raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
 			Name: name, Address: at(0), Options: options("quorum", "2", "auth-pass", id(i), "down-after-milliseconds", "5000"),
 		}}})
 		facts := &raftlogv1.StateFacts{Master: name, Generation: l.index}
@@ -443,14 +443,14 @@ func fleet(t testing.TB, masters int) *raftfsm.State {
 				Address: at(k), RunId: id(3*i + k), Role: role, ReplId: id(i), ReplId2: id(i + 1), SecondOffset: 12345678, SyncedReplId: id(i),
 			})
 		}
-		l.quick(&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: facts}})
+		l.applyUnchecked(&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: facts}})
 	}
 	return l.state
 }
 
 // The largest supported cluster is restored in one entry, with room left for past failovers.
 func TestTenThousandMastersAreRestored(t *testing.T) {
-	b := &raftfsm.Backup{State: fleet(t, 10_000)}
+	b := &raftfsm.Backup{State: stateWithMasters(t, 10_000)}
 	c := restore(b, "era-2", false)
 	c.Header = &raftlogv1.Header{Level: 4}
 	size := proto.Size(c)
@@ -468,7 +468,7 @@ func TestTenThousandMastersAreRestored(t *testing.T) {
 }
 
 func BenchmarkRestore(b *testing.B) {
-	c := restore(&raftfsm.Backup{State: fleet(b, 10_000)}, "era-2", false)
+	c := restore(&raftfsm.Backup{State: stateWithMasters(b, 10_000)}, "era-2", false)
 	c.Header = &raftlogv1.Header{Level: 4}
 	l := level4(b)
 	for b.Loop() {
@@ -483,15 +483,15 @@ func BenchmarkRestore(b *testing.B) {
 func FuzzRestore(f *testing.F) {
 	l := newLog(f)
 	scenario(l)
-	whole := image(f, l.state)
+	whole := snapshotBytes(f, l.state)
 	f.Add(whole, true)
 	f.Add(whole[:len(whole)/2], false)
 	small := level4(f)
 	small.ok(monitor("m", 1, "auth-pass", "secret"))
 	small.ok(small.facts("m", 2))
-	f.Add(image(f, small.state), true)
+	f.Add(snapshotBytes(f, small.state), true)
 	f.Fuzz(func(t *testing.T, body []byte, replace bool) {
-		b, err := raftfsm.ReadBackup(bytes.NewReader(sealed(body)))
+		b, err := raftfsm.ReadBackup(bytes.NewReader(backupWithChecksum(body)))
 		if err != nil {
 			return
 		}
@@ -508,9 +508,9 @@ func FuzzRestore(f *testing.F) {
 	})
 }
 
-// sealed builds a backup with a valid checksum and backup metadata from the frames in data. It
+// backupWithChecksum builds a backup with a valid checksum and backup metadata from the frames in data. It
 // stops at the first invalid frame or trailer.
-func sealed(data []byte) []byte {
+func backupWithChecksum(data []byte) []byte {
 	out := []byte("sentineld backup 1\n")
 	var head raftlogv1.SnapshotHeader
 	in := bytes.NewReader(data)

@@ -23,14 +23,14 @@ func TestBatchLeavesItsStatesAlone(t *testing.T) {
 		b.Apply(l.index+1+uint64(i), withHeader(monitor(fmt.Sprintf("m%d", i), 1+i)))
 		if i%3 == 0 {
 			states = append(states, b.State())
-			images = append(images, image(t, b.State()))
+			images = append(images, snapshotBytes(t, b.State()))
 		}
 	}
 	if s := b.State(); s != b.State() {
 		t.Error("the same state is made twice")
 	}
 	for i, s := range states {
-		if !bytes.Equal(image(t, s), images[i]) || s.MasterCount() != 3*i+1 || len(slices.Collect(s.ChangedSince(0))) != 3*i+1 {
+		if !bytes.Equal(snapshotBytes(t, s), images[i]) || s.MasterCount() != 3*i+1 || len(slices.Collect(s.ChangedSince(0))) != 3*i+1 {
 			t.Errorf("state %d has changed", i)
 		}
 	}
@@ -41,7 +41,7 @@ func TestBatchAfterAPanic(t *testing.T) {
 	l := newLog(t)
 	b := raftfsm.NewBatch(l.state)
 	b.Apply(l.index+1, withHeader(monitor("m", 1)))
-	want := image(t, b.State())
+	want := snapshotBytes(t, b.State())
 	b.Apply(l.index+2, withHeader(monitor("n", 2)))
 	func() {
 		defer func() {
@@ -54,7 +54,7 @@ func TestBatchAfterAPanic(t *testing.T) {
 	if b.Index() != l.index+2 || b.State().MasterCount() != 2 {
 		t.Errorf("at index %d with %d masters; want index %v and 2 masters", b.Index(), b.State().MasterCount(), l.index+2)
 	}
-	if bytes.Equal(image(t, b.State()), want) {
+	if bytes.Equal(snapshotBytes(t, b.State()), want) {
 		t.Error("what came before the panic is gone")
 	}
 }
@@ -63,7 +63,7 @@ func TestBatchAfterAPanic(t *testing.T) {
 // batch.
 func TestBatchOfMoreEventsThanAreKept(t *testing.T) {
 	l := newLog(t)
-	l.quick(monitor("m", 1))
+	l.applyUnchecked(monitor("m", 1))
 	one, b := l.state, raftfsm.NewBatch(l.state)
 	for i := range uint64(raftfsm.RingSize + 100) {
 		c := withHeader(set("m", "quorum", fmt.Sprint(1+i%3)))
@@ -84,7 +84,7 @@ func TestBatchOfMoreEventsThanAreKept(t *testing.T) {
 	if got, at, ok := events(b.State()); got != n || at != first || ok != whole || n != raftfsm.RingSize || whole {
 		t.Errorf("%d events from %v (whole %v); one by one %d from %v (%v)", got, at, ok, n, first, whole)
 	}
-	if !bytes.Equal(image(t, one), image(t, b.State())) {
+	if !bytes.Equal(snapshotBytes(t, one), snapshotBytes(t, b.State())) {
 		t.Error("the states differ")
 	}
 }

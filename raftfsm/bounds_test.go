@@ -34,8 +34,8 @@ func fullGroup(t *testing.T) *log {
 	return l
 }
 
-// since makes two nodes vote that a replica has been down since the given time.
-func (l *log) since(port int, ms int64) {
+// voteDownSince makes two nodes vote that a replica has been down since the given time.
+func (l *log) voteDownSince(port int, ms int64) {
 	l.t.Helper()
 	for _, node := range []string{"a", "b"} {
 		c := l.down(node, "m", port, raftfsm.CauseTimeout)
@@ -44,15 +44,15 @@ func (l *log) since(port int, ms int64) {
 	}
 }
 
-// newcomer returns a reading in which the master lists an unknown replica.
-func (l *log) newcomer(name string, port int) *raftlogv1.Command {
+// listNewReplica returns a reading in which the master lists an unknown replica.
+func (l *log) listNewReplica(name string, port int) *raftlogv1.Command {
 	c := l.facts(name, port)
 	c.GetStateFacts().Instances = []*raftlogv1.InstanceFacts{{Address: addr(port), SecondOffset: -1}}
 	return c
 }
 
-// details returns the address and the detail of each event of a kind since the given entry.
-func (l *log) details(since uint64, kind string) []string {
+// eventDetails returns the address and the detail of each event of a kind since the given entry.
+func (l *log) eventDetails(since uint64, kind string) []string {
 	var out []string
 	events, _ := l.state.EventsSince(raftfsm.Cursor{Index: since, Ordinal: math.MaxUint32})
 	for e := range events {
@@ -66,18 +66,18 @@ func (l *log) details(since uint64, kind string) []string {
 // The replica that has been down the longest makes room for a new one, and the event says so.
 func TestAFullGroupMakesRoom(t *testing.T) {
 	l := fullGroup(t)
-	l.since(7, 3000)
-	l.since(9, 1000)
-	l.since(8, 2000)
+	l.voteDownSince(7, 3000)
+	l.voteDownSince(9, 1000)
+	l.voteDownSince(8, 2000)
 	l.ok(l.down("c", "m", 5, raftfsm.CauseTimeout)) // fewer than the quorum
 	for _, gone := range []int{9, 8, 7} {
 		since := l.index
-		l.ok(l.newcomer("m", 300+gone))
+		l.ok(l.listNewReplica("m", 300+gone))
 		m := l.master("m")
 		if m.Record(at(gone)) != nil || m.Record(at(300+gone)) == nil || len(m.Instances) != 256 {
 			t.Fatalf("%s is listed: got %d instances, %s among them: %t; want it to make room", at(300+gone), len(m.Instances), at(gone), m.Record(at(gone)) != nil)
 		}
-		if got, want := l.details(since, raftfsm.EventForget), fmt.Sprintf("%s makes room for %s: it has been down longest", at(gone), at(300+gone)); !slices.Equal(got, []string{want}) {
+		if got, want := l.eventDetails(since, raftfsm.EventForget), fmt.Sprintf("%s makes room for %s: it has been down longest", at(gone), at(300+gone)); !slices.Equal(got, []string{want}) {
 			t.Errorf("got %q; want %q", got, want)
 		}
 	}
@@ -87,18 +87,18 @@ func TestAFullGroupMakesRoom(t *testing.T) {
 func TestAFullGroupOfTheLiving(t *testing.T) {
 	l := fullGroup(t)
 	since := l.index
-	l.ok(l.newcomer("m", 400))
-	if res := l.ok(l.newcomer("m", 400)); res.Changed {
+	l.ok(l.listNewReplica("m", 400))
+	if res := l.ok(l.listNewReplica("m", 400)); res.Changed {
 		t.Error("the same reading again changed the state")
 	}
-	if got := l.details(since, raftfsm.EventConflict); len(got) != 1 || !strings.Contains(got[0], "is not taken in: the set has 256 instances, and no replica is down") {
+	if got := l.eventDetails(since, raftfsm.EventConflict); len(got) != 1 || !strings.Contains(got[0], "is not taken in: the set has 256 instances, and no replica is down") {
 		t.Errorf("got %q; want one event that says why it is not taken in", got)
 	}
-	l.since(5, 1000)
+	l.voteDownSince(5, 1000)
 	if c := l.master("m").Conflicts; len(c) != 0 {
 		t.Fatalf("there is room, and %v waits", c)
 	}
-	l.ok(l.newcomer("m", 400))
+	l.ok(l.listNewReplica("m", 400))
 	if m := l.master("m"); m.Record(at(400)) == nil || m.Record(at(5)) != nil {
 		t.Errorf("got %d instances without the new one; want it in the place of %s", len(m.Instances), at(5))
 	}
@@ -113,15 +113,15 @@ func TestOwnLimitsMakeRoom(t *testing.T) {
 		t.Helper()
 		c := l.fence("m")
 		c.GetFence().Found = []*raftlogv1.WriteLimits{{Instance: addr(port), ToWrite: 1}}
-		if res := l.quick(c); !res.Changed {
+		if res := l.applyUnchecked(c); !res.Changed {
 			t.Fatalf("the settings of %s are not kept", at(port))
 		}
 	}
 	found(1)
 	for p := 2; p < 270; p++ {
-		l.quick(l.facts("m", p))
+		l.applyUnchecked(l.facts("m", p))
 		found(p)
-		l.quick(&raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addr(p)}}})
+		l.applyUnchecked(&raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addr(p)}}})
 	}
 	if own := l.master("m").OwnLimits; len(own) != 1 {
 		t.Errorf("the settings of %d instances are kept; want those of the master alone", len(own))
@@ -135,37 +135,37 @@ func TestFormerMastersLimitsMakeRoom(t *testing.T) {
 	for p := 2; p < 270; p++ {
 		c := l.facts("m", p)
 		c.GetStateFacts().Instances[0].Role = raftfsm.RoleMaster
-		l.quick(c)
+		l.applyUnchecked(c)
 		f := l.fence("m")
 		f.GetFence().Found = []*raftlogv1.WriteLimits{{Instance: addr(p), ToWrite: 1}}
-		l.quick(f)
+		l.applyUnchecked(f)
 		if _, known := l.master("m").LimitsOf(at(p)); !known {
 			t.Fatalf("the settings of %s are not kept", at(p))
 		}
-		l.quick(&raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addr(p)}}})
+		l.applyUnchecked(&raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addr(p)}}})
 	}
 	if own := l.master("m").OwnLimits; len(own) != 256 {
 		t.Errorf("the settings of %d instances are kept; want 256", len(own))
 	}
 }
 
-// aliased returns a log with the master m at port 1, whose replica at port 2 is also listed at port
+// groupWithAlias returns a log with the master m at port 1, whose replica at port 2 is also listed at port
 // 5.
-func aliased(t *testing.T) *log {
+func groupWithAlias(t *testing.T) *log {
 	t.Helper()
 	l := level9(t)
 	l.ok(monitor("m", 1))
 	l.ok(l.facts("m", 1))
 	l.ok(l.facts("m", 2, 3))
-	l.listed(5)
+	l.listAlias(5)
 	return l
 }
 
-// listed makes the master list the replica at port 2 under another address, and a node find the
+// listAlias makes the master list the replica at port 2 under another address, and a node find the
 // same process there. It reports whether either changed the state.
-func (l *log) listed(port int) bool {
+func (l *log) listAlias(port int) bool {
 	l.t.Helper()
-	changed := l.ok(l.newcomer("m", port)).Changed
+	changed := l.ok(l.listNewReplica("m", port)).Changed
 	if l.master("m").Record(at(port)) != nil {
 		c := l.facts("m", port)
 		c.GetStateFacts().Instances[0].RunId = "run2"
@@ -178,23 +178,23 @@ func (l *log) listed(port int) bool {
 // had many addresses.
 func TestAnotherAddressIsFoundOutOnce(t *testing.T) {
 	t.Run("another replica is down", func(t *testing.T) {
-		l := aliased(t)
-		l.since(3, 1000)
-		if l.listed(5) {
+		l := groupWithAlias(t)
+		l.voteDownSince(3, 1000)
+		if l.listAlias(5) {
 			t.Errorf("%s joined again: %v", at(5), l.kinds(0))
 		}
 	})
 	t.Run("ever new addresses", func(t *testing.T) {
-		l := aliased(t)
+		l := groupWithAlias(t)
 		for p := 100; p < 200; p++ {
-			l.listed(p)
-			if l.listed(p) {
+			l.listAlias(p)
+			if l.listAlias(p) {
 				t.Fatalf("%s, the %d. address, joined again", at(p), p-98)
 			}
 		}
 	})
 	t.Run("no longer listed", func(t *testing.T) {
-		l := aliased(t)
+		l := groupWithAlias(t)
 		c := l.facts("m")
 		c.GetStateFacts().Gone = []*raftlogv1.Address{addr(5)}
 		l.ok(c)
@@ -203,15 +203,15 @@ func TestAnotherAddressIsFoundOutOnce(t *testing.T) {
 		}
 	})
 	for name, gone := range map[string]func(l *log){
-		"the known address is down": func(l *log) { l.since(2, 1000) },
+		"the known address is down": func(l *log) { l.voteDownSince(2, 1000) },
 		"the known address is forgotten": func(l *log) {
 			l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addr(2)}}})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := aliased(t)
+			l := groupWithAlias(t)
 			gone(l)
-			l.listed(5)
+			l.listAlias(5)
 			if m := l.master("m"); m.Record(at(5)) == nil || m.Record(at(2)) != nil {
 				t.Errorf("got %+v; want the replica at %s", m.Instances, at(5))
 			}
@@ -224,8 +224,8 @@ func TestTombstonesMakeRoom(t *testing.T) {
 	l := level9(t)
 	name := func(i int) string { return fmt.Sprint("test-", i) }
 	for i := range 10_002 {
-		l.quick(monitor(name(i), 1))
-		l.quick(&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: name(i)}}})
+		l.applyUnchecked(monitor(name(i), 1))
+		l.applyUnchecked(&raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: name(i)}}})
 	}
 	for i, want := range map[int]bool{0: false, 1: false, 2: true, 10_001: true} {
 		if _, got := l.state.Tombstone(name(i)); got != want {

@@ -41,7 +41,7 @@ func TestDrain(t *testing.T) {
 	l.ok(monitor("m", 1))
 	l.ok(l.down("b", "m", 1, raftfsm.CauseReset))
 	l.servers("a", "b", "c", "d")
-	back, err := raftfsm.ReadSnapshot(bytes.NewReader(image(t, l.state)))
+	back, err := raftfsm.ReadSnapshot(bytes.NewReader(snapshotBytes(t, l.state)))
 	if err != nil || !l.state.Drained("b") || !back.Drained("b") || l.state.Drained("a") || l.state.Drained("nobody") {
 		t.Fatalf("got %v, drained %t, from a snapshot %t; want b alone drained in both, and no error", err, l.state.Drained("b"), back.Drained("b"))
 	}
@@ -116,7 +116,7 @@ func TestEventsNameWhoGaveTheOrder(t *testing.T) {
 		c := set("m", "quorum", "1")
 		c.Header = &raftlogv1.Header{Level: 1, Proposer: "a", Actor: "ada@10.0.0.9"}
 		l.ok(c)
-		back, err := raftfsm.ReadSnapshot(bytes.NewReader(image(t, l.state)))
+		back, err := raftfsm.ReadSnapshot(bytes.NewReader(snapshotBytes(t, l.state)))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -19,7 +19,7 @@ func TestMarkDrill(t *testing.T) {
 	var epochs []uint64
 	for i := range 3 {
 		from, to := 1+i%2, 2-i%2
-		e := l.ok(l.planned("m", to)).Epoch
+		e := l.ok(l.beginSwitchover("m", to)).Epoch
 		l.ok(switchTo("m", e, from, to))
 		if i == 0 {
 			l.ok(markDrill("m", e))
@@ -40,7 +40,7 @@ func TestMarkDrill(t *testing.T) {
 	if res := l.apply(markDrill("n", epochs[0])); res.Code != raftfsm.NotFound {
 		t.Errorf("another master: got %v; want a refusal", res)
 	}
-	back, err := raftfsm.ReadSnapshot(bytes.NewReader(image(t, l.state)))
+	back, err := raftfsm.ReadSnapshot(bytes.NewReader(snapshotBytes(t, l.state)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -41,7 +41,7 @@ func TestKeptReleases(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := replay(t, data); !bytes.Equal(image(t, got), image(t, want)) {
+			if got := replay(t, data); !bytes.Equal(snapshotBytes(t, got), snapshotBytes(t, want)) {
 				t.Fatal("the kept entries no longer lead to the kept snapshot")
 			}
 		})
@@ -79,12 +79,12 @@ func writeGolden(t *testing.T, dir string) {
 		entries.Write(binary.AppendUvarint(nil, uint64(len(data))))
 		entries.Write(data)
 	}
-	l.found()
+	l.foundCluster()
 	scenario(l)
 	if err := os.WriteFile(filepath.Join(dir, "entries.bin"), entries.Bytes(), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(dir, "snapshot.bin"), image(t, l.state), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "snapshot.bin"), snapshotBytes(t, l.state), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -17,8 +17,8 @@ func TestCommandsAboveTheLevelAreRefused(t *testing.T) {
 		make  func(l *log) *raftlogv1.Command
 	}{
 		{"monitor", 1, func(*log) *raftlogv1.Command { return monitor("n", 9) }},
-		{"monitor with an epoch", 2, func(*log) *raftlogv1.Command { return foreign("n", 1, 9) }},
-		{"monitor with replicas", 2, func(*log) *raftlogv1.Command { return foreign("n", 0, 9, 10) }},
+		{"monitor with an epoch", 2, func(*log) *raftlogv1.Command { return monitorImported("n", 1, 9) }},
+		{"monitor with replicas", 2, func(*log) *raftlogv1.Command { return monitorImported("n", 0, 9, 10) }},
 		{"monitor with a pause that ends", 2, func(*log) *raftlogv1.Command { return pausedUntil("n", 9, 77) }},
 		{"resume on the record", 2, func(l *log) *raftlogv1.Command {
 			l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: "m", Reason: "why"}}})
@@ -31,8 +31,8 @@ func TestCommandsAboveTheLevelAreRefused(t *testing.T) {
 		{"set a cooldown", 3, func(*log) *raftlogv1.Command { return set("m", "failover-cooldown", "1") }},
 		{"configure the brake", 3, func(*log) *raftlogv1.Command { return configure("Failover-Brake", "60") }},
 		{"maintain", 3, func(*log) *raftlogv1.Command { return maintain(902, "why") }},
-		{"switchover", 3, func(l *log) *raftlogv1.Command { return l.planned("m", 902) }},
-		{"correct a loss", 3, func(l *log) *raftlogv1.Command { return l.amended("m", 902, 1, raftfsm.LossExact, 7) }},
+		{"switchover", 3, func(l *log) *raftlogv1.Command { return l.beginSwitchover("m", 902) }},
+		{"correct a loss", 3, func(l *log) *raftlogv1.Command { return l.correctLoss("m", 902, 1, raftfsm.LossExact, 7) }},
 		{"drain a node", 4, func(*log) *raftlogv1.Command { return drain("b", "why") }},
 		{"configure the removal of the dead", 4, func(*log) *raftlogv1.Command {
 			return configure("Remove-Dead-Nodes-After", "60", "failover-brake", "60")
@@ -55,7 +55,7 @@ func TestCommandsAboveTheLevelAreRefused(t *testing.T) {
 		{"set that lost writes are kept", 7, func(*log) *raftlogv1.Command { return set("m", "keep-lost-writes", "on") }},
 		{"fence", 7, func(l *log) *raftlogv1.Command { return l.fence("m", 902) }},
 		{"correct, with writes that were kept", 7, func(l *log) *raftlogv1.Command {
-			c := l.amended("m", 902, 1, raftfsm.LossExact, 7)
+			c := l.correctLoss("m", 902, 1, raftfsm.LossExact, 7)
 			c.GetCorrect().Kept = "12 commands in a file"
 			return c
 		}},

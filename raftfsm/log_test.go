@@ -27,12 +27,12 @@ type log struct {
 
 func newLog(t testing.TB) *log {
 	l := &log{t: t, state: raftfsm.New()}
-	l.found()
+	l.foundCluster()
 	return l
 }
 
-// found founds a cluster of three registered nodes.
-func (l *log) found() {
+// foundCluster founds a cluster of three registered nodes.
+func (l *log) foundCluster() {
 	l.servers("a", "b", "c")
 	for _, c := range founding() {
 		l.ok(c)
@@ -76,21 +76,21 @@ func (l *log) apply(c *raftlogv1.Command) raftfsm.Result {
 		l.t.Fatal(err)
 	}
 	l.index++
-	before := image(l.t, l.state)
+	before := snapshotBytes(l.t, l.state)
 	next, res := raftfsm.Apply(l.state, l.index, read)
-	if !bytes.Equal(before, image(l.t, l.state)) {
+	if !bytes.Equal(before, snapshotBytes(l.t, l.state)) {
 		l.t.Fatalf("Apply changed the old state: %v", c)
 	}
 	if res.Code != raftfsm.OK && res.Changed || next.Index() != l.index {
 		l.t.Fatalf("refused and changed, or the state is at %d: %v", next.Index(), res)
 	}
-	l.alike(read, res, next)
+	l.checkBatchAgrees(read, res, next)
 	l.state = next
 	return res
 }
 
-// alike also applies the entry to a batch, and checks that the result is the same.
-func (l *log) alike(c *raftlogv1.Command, res raftfsm.Result, next *raftfsm.State) {
+// checkBatchAgrees also applies the entry to a batch, and checks that the result is the same.
+func (l *log) checkBatchAgrees(c *raftlogv1.Command, res raftfsm.Result, next *raftfsm.State) {
 	l.t.Helper()
 	if l.batch == nil || l.state != l.batched { // The test has replaced the state.
 		l.batch = raftfsm.NewBatch(l.state)
@@ -103,7 +103,7 @@ func (l *log) alike(c *raftlogv1.Command, res raftfsm.Result, next *raftfsm.Stat
 		return
 	}
 	whole := l.batch.State()
-	if !bytes.Equal(image(l.t, whole), image(l.t, next)) {
+	if !bytes.Equal(snapshotBytes(l.t, whole), snapshotBytes(l.t, next)) {
 		l.t.Fatalf("a batch and single entries come to different states: %v", c)
 	}
 	if a, b := slices.Collect(whole.ChangedSince(0)), slices.Collect(next.ChangedSince(0)); !slices.Equal(a, b) {
@@ -127,7 +127,7 @@ func (l *log) refused(want raftfsm.Code, c *raftlogv1.Command) {
 	}
 }
 
-func image(t testing.TB, s *raftfsm.State) []byte {
+func snapshotBytes(t testing.TB, s *raftfsm.State) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	if err := raftfsm.WriteSnapshot(&b, s); err != nil {
@@ -203,9 +203,9 @@ func (l *log) reportOf(node string, r *raftlogv1.Report) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_Report{Report: r}}
 }
 
-// quick applies a command that must succeed, but skips the checks of ok, which are too slow for
+// applyUnchecked applies a command that must succeed, but skips the checks of ok, which are too slow for
 // thousands of masters.
-func (l *log) quick(c *raftlogv1.Command) raftfsm.Result {
+func (l *log) applyUnchecked(c *raftlogv1.Command) raftfsm.Result {
 	l.t.Helper()
 	c.Header = &raftlogv1.Header{Level: raftfsm.LevelOf(c)}
 	l.index++
@@ -273,8 +273,8 @@ func seedOf(name string, port int) *raftlogv1.Command {
 	return c
 }
 
-// planned returns the command that begins a switchover.
-func (l *log) planned(name string, to int) *raftlogv1.Command {
+// beginSwitchover returns the command that begins a switchover.
+func (l *log) beginSwitchover(name string, to int) *raftlogv1.Command {
 	behind, age := int64(14), int64(3)
 	return l.begin(name, to, func(b *raftlogv1.BeginFailover) {
 		b.Kind, b.MaxWaitMs = raftfsm.KindPlanned, 5000
@@ -294,8 +294,8 @@ func undrain(node string) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_DrainNode{DrainNode: &raftlogv1.DrainNode{Node: node, End: true}}}
 }
 
-// amended returns the loss that the old master of a past failover reports when it comes back.
-func (l *log) amended(name string, port int, epoch uint64, kind raftlogv1.LossKind, bytes int64) *raftlogv1.Command {
+// correctLoss returns the loss that the old master of a past failover reports when it comes back.
+func (l *log) correctLoss(name string, port int, epoch uint64, kind raftlogv1.LossKind, bytes int64) *raftlogv1.Command {
 	c := l.correct(name, port, raftfsm.CorrectionDemoted)
 	c.GetCorrect().Epoch, c.GetCorrect().Loss = epoch, &raftlogv1.Loss{Kind: kind, Bytes: bytes}
 	return c
@@ -317,8 +317,8 @@ func (l *log) await(name string, port int, untilMs int64) *raftlogv1.Command {
 	}}}
 }
 
-// serve returns the command that opens a proxy port on every node, or closes it if to is "".
-func serve(name, host string, port int, to string) *raftlogv1.Command {
+// setProxy returns the command that opens a proxy port on every node, or closes it if to is "".
+func setProxy(name, host string, port int, to string) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_SetProxy{SetProxy: raftfsm.Proxy{Name: name, Host: host, Port: port, To: to}.Command()}}
 }
 
@@ -330,8 +330,8 @@ func configure(kv ...string) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_Configure{Configure: &raftlogv1.Configure{Settings: options(kv...)}}}
 }
 
-// foreign returns the command that imports a master from another control plane.
-func foreign(name string, epoch uint64, port int, replicas ...int) *raftlogv1.Command {
+// monitorImported returns the command that imports a master from another control plane.
+func monitorImported(name string, epoch uint64, port int, replicas ...int) *raftlogv1.Command {
 	c := monitor(name, port)
 	c.GetMonitor().Epoch = epoch
 	for _, p := range replicas {

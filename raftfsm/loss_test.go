@@ -7,8 +7,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// handed returns the switch of a failover whose old master stepped down first.
-func handed(name string, epoch uint64, from, to int) *raftlogv1.Command {
+// switchAfterHandover returns the switch of a failover whose old master stepped down first.
+func switchAfterHandover(name string, epoch uint64, from, to int) *raftlogv1.Command {
 	c := switchTo(name, epoch, from, to)
 	c.GetSwitchMaster().Steps = []*raftlogv1.Step{{Name: raftfsm.StepCheck, Instance: addr(to), AtMs: 4}}
 	return c
@@ -77,7 +77,7 @@ func TestAnOvertakenFailoverKeepsItsLoss(t *testing.T) {
 					}
 				})).Epoch
 				if c.handed {
-					l.ok(handed("m", e, 1, 2))
+					l.ok(switchAfterHandover("m", e, 1, 2))
 				} else {
 					l.ok(switchTo("m", e, 1, 2))
 				}
@@ -152,7 +152,7 @@ func TestWhatACorrectionReplaces(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			l := level3(t)
 			e := l.ok(l.begin("m", 2, forced(99))).Epoch
-			l.ok(map[bool]func(string, uint64, int, int) *raftlogv1.Command{true: handed, false: switchTo}[c.handed]("m", e, 1, 2))
+			l.ok(map[bool]func(string, uint64, int, int) *raftlogv1.Command{true: switchAfterHandover, false: switchTo}[c.handed]("m", e, 1, 2))
 			if c.follows {
 				l.ok(step("m", e, raftfsm.StepRepoint, 1))
 			}
@@ -160,7 +160,7 @@ func TestWhatACorrectionReplaces(t *testing.T) {
 			closes.GetEndFailover().Loss = &raftlogv1.Loss{Kind: c.stands.Kind, Bytes: c.stands.Bytes}
 			l.ok(closes)
 			since := l.index
-			l.ok(l.amended("m", 1, e, c.reported.Kind, c.reported.Bytes))
+			l.ok(l.correctLoss("m", 1, e, c.reported.Kind, c.reported.Bytes))
 			if got := l.master("m").History[0].Loss; got != c.want {
 				t.Errorf("%+v was corrected by %+v to %+v, want %+v", c.stands, c.reported, got, c.want)
 			}
@@ -169,6 +169,6 @@ func TestWhatACorrectionReplaces(t *testing.T) {
 	}
 	l := level3(t)
 	for _, reported := range []raftfsm.Loss{{}, {Kind: raftfsm.LossUnknown, Bytes: 1}, {Kind: raftfsm.LossExact, Bytes: -1}, {Kind: 9}} {
-		l.refused(raftfsm.InvalidArgument, l.amended("m", 2, 1, reported.Kind, reported.Bytes))
+		l.refused(raftfsm.InvalidArgument, l.correctLoss("m", 2, 1, reported.Kind, reported.Bytes))
 	}
 }

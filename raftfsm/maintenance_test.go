@@ -44,7 +44,7 @@ func TestMaintenance(t *testing.T) {
 	if res := l.ok(same); res.Changed {
 		t.Error("the same once more changed something")
 	}
-	l.refused(raftfsm.BadCandidate, l.planned("m", 2))
+	l.refused(raftfsm.BadCandidate, l.beginSwitchover("m", 2))
 	l.refused(raftfsm.BadCandidate, maintain(1, "it is the master"))
 	l.refused(raftfsm.NotFound, maintain(9, "nobody's"))
 	ends := func(until int64) *raftlogv1.Command {
@@ -58,7 +58,7 @@ func TestMaintenance(t *testing.T) {
 	if res := l.ok(ends(0)); res.Changed {
 		t.Error("what had ended ended again")
 	}
-	l.ok(l.planned("m", 2))
+	l.ok(l.beginSwitchover("m", 2))
 	l.refused(raftfsm.InProgress, maintain(2, "it is the candidate"))
 }
 
@@ -179,7 +179,7 @@ func TestCooldownOutlivesTheStories(t *testing.T) {
 			t.Fatal("past failovers are kept without bound")
 		}
 	}
-	restored, err := raftfsm.ReadSnapshot(bytes.NewReader(image(t, l.state)))
+	restored, err := raftfsm.ReadSnapshot(bytes.NewReader(snapshotBytes(t, l.state)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -202,18 +202,18 @@ func TestALossIsCorrectedByTheOldMaster(t *testing.T) {
 	l.ok(end("m", e, raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED))
 	before := l.master("m").History[0]
 	// A report from another instance does not change the loss.
-	l.ok(l.amended("m", 3, e, raftfsm.LossExact, 5))
+	l.ok(l.correctLoss("m", 3, e, raftfsm.LossExact, 5))
 	if l.master("m").History[0].Loss != before.Loss {
 		t.Error("corrected by a replica")
 	}
-	l.ok(l.amended("m", 1, e, raftfsm.LossExact, 16500))
+	l.ok(l.correctLoss("m", 1, e, raftfsm.LossExact, 16500))
 	if got := l.master("m").History[0].Loss; got != (raftfsm.Loss{Kind: raftfsm.LossExact, Bytes: 16500}) {
 		t.Errorf("got %+v; want an exact loss of 16500 bytes", got)
 	}
 	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addr(1)}}})
 	l.refused(raftfsm.NotFound, l.correct("m", 1, raftfsm.CorrectionDemoted))
 	// The old master has another address by now.
-	l.ok(l.amended("m", 1, e, raftfsm.LossExact, 16400))
+	l.ok(l.correctLoss("m", 1, e, raftfsm.LossExact, 16400))
 	if got := l.master("m").History[0].Loss.Bytes; got != 16400 {
 		t.Errorf("got %d bytes after it was forgotten; want 16400", got)
 	}
@@ -232,9 +232,9 @@ func TestACorrectionThatChangesNothing(t *testing.T) {
 	e := l.ok(l.begin("m", 2)).Epoch
 	l.ok(switchTo("m", e, 1, 2))
 	l.ok(end("m", e, raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED))
-	l.ok(l.amended("m", 1, e, raftfsm.LossExact, 16500))
+	l.ok(l.correctLoss("m", 1, e, raftfsm.LossExact, 16500))
 	before := l.master("m").Revision
-	l.ok(l.amended("m", 1, e, raftfsm.LossUnknown, 0))
+	l.ok(l.correctLoss("m", 1, e, raftfsm.LossUnknown, 0))
 	if got := l.master("m").Revision; got != before {
 		t.Errorf("the revision went from %d to %d", before, got)
 	}
@@ -250,7 +250,7 @@ func TestKeptWritesAreOnTheRecord(t *testing.T) {
 	e := l.ok(l.begin("m", 2)).Epoch
 	l.ok(switchTo("m", e, 1, 2))
 	kept := func(text string) *raftlogv1.Command {
-		c := l.amended("m", 1, e, raftfsm.LossExact, 5)
+		c := l.correctLoss("m", 1, e, raftfsm.LossExact, 5)
 		c.GetCorrect().Kept = text
 		return c
 	}
@@ -274,7 +274,7 @@ func TestSwitchoverNeedsTheMaster(t *testing.T) {
 	l := level3(t)
 	l.ok(l.down("a", "m", 1, raftfsm.CauseReset))
 	l.ok(l.down("b", "m", 1, raftfsm.CauseReset))
-	l.refused(raftfsm.MasterDown, l.planned("m", 2))
+	l.refused(raftfsm.MasterDown, l.beginSwitchover("m", 2))
 }
 
 // An instance in maintenance may be promoted from outside the cluster. It is then monitored like

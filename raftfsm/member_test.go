@@ -9,8 +9,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// stated commits one reading of an instance's role and replication IDs.
-func (l *log) stated(port int, role raftfsm.Role, id, id2, synced string) {
+// commitFacts commits one reading of an instance's role and replication IDs.
+func (l *log) commitFacts(port int, role raftfsm.Role, id, id2, synced string) {
 	l.t.Helper()
 	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
 		Master: "m", Generation: l.master("m").Generation,
@@ -32,30 +32,30 @@ func TestWhoBelongsToAGroup(t *testing.T) {
 		// lost is set if level 4 has forgotten the membership by the time of an upgrade.
 		lost bool
 	}{
-		{"merely listed", func(l *log) { l.stated(2, raftfsm.RoleUnknown, "", "", "") }, false, false},
-		{"another master lives there", func(l *log) { l.stated(2, raftfsm.RoleMaster, "x", noID, "") }, false, false},
-		{"a replica of another master", func(l *log) { l.stated(2, raftfsm.RoleReplica, "x", noID, "x") }, false, false},
-		{"a replica in sync", func(l *log) { l.stated(2, raftfsm.RoleReplica, "r1", noID, "r1") }, true, false},
-		{"a replica that was never seen in sync", func(l *log) { l.stated(2, raftfsm.RoleReplica, "r1", noID, "") }, true, false},
-		{"it was promoted out of the group's history", func(l *log) { l.stated(2, raftfsm.RoleMaster, "x", "r1", "") }, true, false},
+		{"merely listed", func(l *log) { l.commitFacts(2, raftfsm.RoleUnknown, "", "", "") }, false, false},
+		{"another master lives there", func(l *log) { l.commitFacts(2, raftfsm.RoleMaster, "x", noID, "") }, false, false},
+		{"a replica of another master", func(l *log) { l.commitFacts(2, raftfsm.RoleReplica, "x", noID, "x") }, false, false},
+		{"a replica in sync", func(l *log) { l.commitFacts(2, raftfsm.RoleReplica, "r1", noID, "r1") }, true, false},
+		{"a replica that was never seen in sync", func(l *log) { l.commitFacts(2, raftfsm.RoleReplica, "r1", noID, "") }, true, false},
+		{"it was promoted out of the group's history", func(l *log) { l.commitFacts(2, raftfsm.RoleMaster, "x", "r1", "") }, true, false},
 		{"it was in sync and came back without data", func(l *log) {
-			l.stated(2, raftfsm.RoleReplica, "r1", noID, "r1")
-			l.stated(2, raftfsm.RoleMaster, "x", noID, "")
+			l.commitFacts(2, raftfsm.RoleReplica, "r1", noID, "r1")
+			l.commitFacts(2, raftfsm.RoleMaster, "x", noID, "")
 		}, true, false},
 		{"it had data, and the master has begun another history since", func(l *log) {
-			l.stated(2, raftfsm.RoleReplica, "r1", noID, "")
-			l.stated(1, raftfsm.RoleMaster, "r9", noID, "")
+			l.commitFacts(2, raftfsm.RoleReplica, "r1", noID, "")
+			l.commitFacts(1, raftfsm.RoleMaster, "r9", noID, "")
 		}, true, true},
 		{"the master until a failover, back without data", func(l *log) {
-			l.stated(2, raftfsm.RoleReplica, "r1", noID, "r1")
+			l.commitFacts(2, raftfsm.RoleReplica, "r1", noID, "r1")
 			e := l.ok(l.begin("m", 2, func(b *raftlogv1.BeginFailover) { b.Kind = raftfsm.KindForced })).Epoch
 			l.ok(switchTo("m", e, 1, 2))
-			l.stated(1, raftfsm.RoleMaster, "x", noID, "")
+			l.commitFacts(1, raftfsm.RoleMaster, "x", noID, "")
 		}, true, false},
 		{"forgotten, and listed again", func(l *log) {
-			l.stated(2, raftfsm.RoleReplica, "r1", noID, "r1")
+			l.commitFacts(2, raftfsm.RoleReplica, "r1", noID, "r1")
 			l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Forget{Forget: &raftlogv1.Forget{Name: "m", Address: addr(2)}}})
-			l.stated(2, raftfsm.RoleMaster, "x", noID, "")
+			l.commitFacts(2, raftfsm.RoleMaster, "x", noID, "")
 		}, false, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -63,7 +63,7 @@ func TestWhoBelongsToAGroup(t *testing.T) {
 				l, want := newLog(t), c.want && (level == 5 || !c.lost)
 				l.ok(raise(level))
 				l.ok(monitor("m", 1))
-				l.stated(1, raftfsm.RoleMaster, "r1", noID, "")
+				l.commitFacts(1, raftfsm.RoleMaster, "r1", noID, "")
 				c.do(l)
 				a := at(2)
 				if l.master("m").Address == a {
@@ -75,9 +75,9 @@ func TestWhoBelongsToAGroup(t *testing.T) {
 				}
 				// The membership survives whatever the master and the instance report later, and a
 				// snapshot.
-				l.stated(1, raftfsm.RoleMaster, "y1", noID, "")
-				l.stated(2, raftfsm.RoleMaster, "y2", noID, "")
-				back, err := raftfsm.ReadSnapshot(bytes.NewReader(image(t, l.state)))
+				l.commitFacts(1, raftfsm.RoleMaster, "y1", noID, "")
+				l.commitFacts(2, raftfsm.RoleMaster, "y2", noID, "")
+				back, err := raftfsm.ReadSnapshot(bytes.NewReader(snapshotBytes(t, l.state)))
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -98,10 +98,10 @@ func TestMembersOutliveTheFirstEntryOfALevel(t *testing.T) {
 	l := newLog(t)
 	l.ok(raise(4))
 	l.ok(monitor("m", 1))
-	l.stated(1, raftfsm.RoleMaster, "r1", noID, "")
-	l.stated(2, raftfsm.RoleReplica, "r1", noID, "")
+	l.commitFacts(1, raftfsm.RoleMaster, "r1", noID, "")
+	l.commitFacts(2, raftfsm.RoleReplica, "r1", noID, "")
 	l.ok(raise(5))
-	l.stated(1, raftfsm.RoleMaster, "r9", noID, "")
+	l.commitFacts(1, raftfsm.RoleMaster, "r9", noID, "")
 	if !l.master("m").Belongs(at(2)) {
 		t.Errorf("got %+v; want %s to belong to the group", l.master("m").Instances, at(2))
 	}
@@ -113,8 +113,8 @@ func TestAForeignInstanceIsNotAdopted(t *testing.T) {
 		l := newLog(t)
 		l.ok(raise(level))
 		l.ok(monitor("m", 1))
-		l.stated(1, raftfsm.RoleMaster, "r1", noID, "")
-		l.stated(2, raftfsm.RoleMaster, "x", noID, "")
+		l.commitFacts(1, raftfsm.RoleMaster, "r1", noID, "")
+		l.commitFacts(2, raftfsm.RoleMaster, "x", noID, "")
 		l.refused(want, &raftlogv1.Command{Op: &raftlogv1.Command_Resume{Resume: &raftlogv1.Resume{Name: "m", Adopt: addr(2)}}})
 	}
 }
@@ -126,7 +126,7 @@ func TestAnAdoptionIsEnforced(t *testing.T) {
 		l := newLog(t)
 		l.ok(raise(level))
 		l.ok(monitor("m", 1))
-		l.stated(1, raftfsm.RoleMaster, "r1", noID, "")
+		l.commitFacts(1, raftfsm.RoleMaster, "r1", noID, "")
 		l.ok(l.facts("m", 2))
 		l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: &raftlogv1.Adopt{Master: "m", Generation: l.master("m").Generation, Address: addr(2)}}})
 		if m := l.master("m"); m.Enforce != (level >= 5) || m.Address != at(2) {

@@ -9,8 +9,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// states commits the run ID, role and replication IDs of the process at an address.
-func (l *log) states(name string, port int, runID string, role raftfsm.Role, id, synced string) {
+// commitProcessFacts commits the run ID, role and replication IDs of the process at an address.
+func (l *log) commitProcessFacts(name string, port int, runID string, role raftfsm.Role, id, synced string) {
 	l.t.Helper()
 	c := l.facts(name, port)
 	c.GetStateFacts().Instances = []*raftlogv1.InstanceFacts{{Address: addr(port), RunId: runID, Role: role, ReplId: id, SecondOffset: -1, SyncedReplId: synced}}
@@ -40,25 +40,25 @@ func TestAnAddressIsGivenToAnotherGroup(t *testing.T) {
 			l.ok(raise(c.level))
 			l.ok(monitor("a", 1))
 			l.ok(monitor("b", 11))
-			l.states("a", 1, "run-a", raftfsm.RoleMaster, "a1", "")
-			l.states("b", 11, "run-b", raftfsm.RoleMaster, "b1", "")
-			l.states("a", 5, "old", raftfsm.RoleReplica, "a1", "a1")
-			l.ok(l.newcomer("b", 5)) // before the process was read
-			l.states("a", 5, c.runID, c.role, c.id, "")
+			l.commitProcessFacts("a", 1, "run-a", raftfsm.RoleMaster, "a1", "")
+			l.commitProcessFacts("b", 11, "run-b", raftfsm.RoleMaster, "b1", "")
+			l.commitProcessFacts("a", 5, "old", raftfsm.RoleReplica, "a1", "a1")
+			l.ok(l.listNewReplica("b", 5)) // before the process was read
+			l.commitProcessFacts("a", 5, c.runID, c.role, c.id, "")
 			since := l.index
-			l.ok(l.newcomer("b", 5))
+			l.ok(l.listNewReplica("b", 5))
 			owner, _ := l.state.Owner(at(5))
 			if (owner.Name == "b") != c.moves || l.master("a").Belongs(at(5)) == c.moves {
 				t.Errorf("it belongs to %s; want b: %t", owner.Name, c.moves)
 			}
 			if c.moves {
-				if got := l.details(since, raftfsm.EventForget); !slices.Equal(got, []string{at(5).String() + " is a replica of b now"}) {
+				if got := l.eventDetails(since, raftfsm.EventForget); !slices.Equal(got, []string{at(5).String() + " is a replica of b now"}) {
 					t.Errorf("got %q; want it said that it is a replica of b", got)
 				}
 				if d := l.master("b").Disputed(); len(d) != 0 {
 					t.Errorf("%v is in dispute still", d)
 				}
-				l.states("b", 5, c.runID, c.role, c.id, "b1")
+				l.commitProcessFacts("b", 5, c.runID, c.role, c.id, "b1")
 				if !l.master("b").Belongs(at(5)) {
 					t.Error("it has the data of b and does not belong to it")
 				}
@@ -70,9 +70,9 @@ func TestAnAddressIsGivenToAnotherGroup(t *testing.T) {
 // The master of a has only listed the address, and no process of a was ever seen there.
 func TestAnAddressThatWasNeverReadIsGivenToAnotherGroup(t *testing.T) {
 	l := twoGroups(t)
-	l.ok(l.newcomer("a", 5))
-	l.states("a", 5, "new", raftfsm.RoleReplica, "b1", "")
-	l.ok(l.newcomer("b", 5))
+	l.ok(l.listNewReplica("a", 5))
+	l.commitProcessFacts("a", 5, "new", raftfsm.RoleReplica, "b1", "")
+	l.ok(l.listNewReplica("b", 5))
 	if owner, _ := l.state.Owner(at(5)); owner.Name != "b" {
 		t.Errorf("it belongs to %s; want b, whose data it has", owner.Name)
 	}
@@ -81,22 +81,22 @@ func TestAnAddressThatWasNeverReadIsGivenToAnotherGroup(t *testing.T) {
 // Each group has its own password, so the new process's data cannot be read.
 func TestAnAddressThatRejectsTheLoginIsGivenToAnotherGroup(t *testing.T) {
 	l := twoGroups(t)
-	l.states("a", 5, "old", raftfsm.RoleReplica, "a1", "a1")
+	l.commitProcessFacts("a", 5, "old", raftfsm.RoleReplica, "a1", "a1")
 	l.ok(l.down("a", "a", 5, raftfsm.CauseAuth))
-	l.ok(l.newcomer("b", 5))
-	l.ok(l.newcomer("b", 5))
+	l.ok(l.listNewReplica("b", 5))
+	l.ok(l.listNewReplica("b", 5))
 	if owner, _ := l.state.Owner(at(5)); owner.Name != "a" {
 		t.Fatal("it was taken from a, of whose nodes one alone is rejected")
 	}
 	l.ok(l.down("b", "a", 5, raftfsm.CauseAuth))
-	l.ok(l.newcomer("b", 5))
+	l.ok(l.listNewReplica("b", 5))
 	if owner, _ := l.state.Owner(at(5)); owner.Name != "b" {
 		t.Errorf("it belongs to %s; want b, whose master lists it", owner.Name)
 	}
 	// If both masters list the address, the conflict is recorded, and the address does not move
 	// back and forth.
 	for range 3 {
-		l.ok(l.newcomer("a", 5))
+		l.ok(l.listNewReplica("a", 5))
 		if owner, _ := l.state.Owner(at(5)); owner.Name != "b" {
 			t.Fatalf("it belongs to %s again", owner.Name)
 		}
@@ -107,7 +107,7 @@ func TestAnAddressThatRejectsTheLoginIsGivenToAnotherGroup(t *testing.T) {
 // there.
 func TestWhoeverWantsATakenAddressLearnsWhatToDo(t *testing.T) {
 	l := twoGroups(t)
-	l.states("a", 5, "old", raftfsm.RoleReplica, "a1", "a1")
+	l.commitProcessFacts("a", 5, "old", raftfsm.RoleReplica, "a1", "a1")
 	for port, remedy := range map[int]bool{1: false, 5: true} {
 		if res := l.apply(monitor("c", port)); res.Code != raftfsm.AddressTaken || strings.Contains(res.Detail, "forget the replica "+at(port).String()+" first") != remedy {
 			t.Errorf("got %v; want it refused, with what to do: %t", res, remedy)
@@ -120,8 +120,8 @@ func twoGroups(t *testing.T) *log {
 	l := level9(t)
 	l.ok(monitor("a", 1))
 	l.ok(monitor("b", 11))
-	l.states("a", 1, "run-a", raftfsm.RoleMaster, "a1", "")
-	l.states("b", 11, "run-b", raftfsm.RoleMaster, "b1", "")
+	l.commitProcessFacts("a", 1, "run-a", raftfsm.RoleMaster, "a1", "")
+	l.commitProcessFacts("b", 11, "run-b", raftfsm.RoleMaster, "b1", "")
 	return l
 }
 
@@ -130,13 +130,13 @@ func twoGroups(t *testing.T) *log {
 func TestAReplacedProcessIsAccepted(t *testing.T) {
 	l := level9(t)
 	l.ok(monitor("m", 5))
-	l.states("m", 5, "run-5", raftfsm.RoleMaster, "r1", "")
-	l.states("m", 2, "run-2", raftfsm.RoleReplica, "r1", "r1")
-	l.states("m", 2, "new-2", raftfsm.RoleReplica, "r2", "")
+	l.commitProcessFacts("m", 5, "run-5", raftfsm.RoleMaster, "r1", "")
+	l.commitProcessFacts("m", 2, "run-2", raftfsm.RoleReplica, "r1", "r1")
+	l.commitProcessFacts("m", 2, "new-2", raftfsm.RoleReplica, "r2", "")
 	if !l.master("m").Record(at(2)).Replaced {
 		t.Error("a process that shows nothing of the group is taken for its own")
 	}
-	l.states("m", 5, "new-5", raftfsm.RoleMaster, "r2", "")
+	l.commitProcessFacts("m", 5, "new-5", raftfsm.RoleMaster, "r2", "")
 	for _, in := range l.master("m").Instances {
 		if in.Replaced {
 			t.Errorf("%s has the group's data and is taken for another's", in.Addr)

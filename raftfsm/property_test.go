@@ -37,14 +37,14 @@ func FuzzApply(f *testing.F) {
 			}
 			l.check(before)
 		}
-		if !bytes.Equal(image(t, l.state), image(t, twin.state)) {
+		if !bytes.Equal(snapshotBytes(t, l.state), snapshotBytes(t, twin.state)) {
 			t.Fatal("the same log gave two states")
 		}
-		back, err := raftfsm.ReadSnapshot(bytes.NewReader(image(t, l.state)))
+		back, err := raftfsm.ReadSnapshot(bytes.NewReader(snapshotBytes(t, l.state)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !bytes.Equal(image(t, l.state), image(t, back)) {
+		if !bytes.Equal(snapshotBytes(t, l.state), snapshotBytes(t, back)) {
 			t.Fatal("a snapshot restored is another state")
 		}
 	})
@@ -81,9 +81,9 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 		}
 		return drain(node, string('p'+rune(x%5)))
 	case 27:
-		return serve(name, []string{"", "10.0.0.1"}[x/2%2], int(x/4)%4, []string{"", "master", "replicas", "nobody"}[x/16%4])
+		return setProxy(name, []string{"", "10.0.0.1"}[x/2%2], int(x/4)%4, []string{"", "master", "replicas", "nobody"}[x/16%4])
 	case 20:
-		return foreign(name, uint64(x), port, int(x)%4+1, 904, 905)
+		return monitorImported(name, uint64(x), port, int(x)%4+1, 904, 905)
 	}
 	m, ok := l.state.Master(name)
 	if !ok {
@@ -167,7 +167,7 @@ func (l *log) verb(kind, x byte) *raftlogv1.Command {
 			return markDrill(name, m.Epoch-uint64(x/16%2))
 		}
 		if past := m.History; x > 128 && len(past) > 0 {
-			return l.amended(name, int(past[0].From.Port), past[0].Epoch, raftlogv1.LossKind(x%5), int64(x%7)-1)
+			return l.correctLoss(name, int(past[0].From.Port), past[0].Epoch, raftlogv1.LossKind(x%5), int64(x%7)-1)
 		}
 		c := l.correct(name, port, raftlogv1.CorrectionKind(x%4))
 		c.GetCorrect().Taken = x > 100

@@ -13,7 +13,7 @@ func TestProxies(t *testing.T) {
 	l := newLog(t)
 	l.ok(monitor("m", 1))
 	l.ok(monitor("n", 2))
-	l.refused(raftfsm.LevelTooHigh, serve("m", "", 6379, "master"))
+	l.refused(raftfsm.LevelTooHigh, setProxy("m", "", 6379, "master"))
 	l.ok(raise(raftfsm.Level))
 	for _, tt := range []struct {
 		name, host string
@@ -40,7 +40,7 @@ func TestProxies(t *testing.T) {
 		{"n", "10.0.0.2", 6378, "", raftfsm.OK, false},      // already closed
 		{"m", "10.0.0.2", 6378, "master", raftfsm.OK, true}, // the port is free again
 	} {
-		if res := l.apply(serve(tt.name, tt.host, tt.port, tt.to)); res.Code != tt.want || res.Changed != tt.changed {
+		if res := l.apply(setProxy(tt.name, tt.host, tt.port, tt.to)); res.Code != tt.want || res.Changed != tt.changed {
 			t.Errorf("%+v: got code %d (%s), changed %v", tt, res.Code, res.Detail, res.Changed)
 		}
 	}

@@ -69,7 +69,7 @@ func TestQuarantineRefusals(t *testing.T) {
 	l.refused(raftfsm.NotFound, l.quarantine("m", 9, raftfsm.QuarantineMoreKeys))
 	l.refused(raftfsm.InvalidArgument, l.quarantine("m", 3, 0))
 	l.refused(raftfsm.InvalidArgument, l.endQuarantine("m", 2, 0))
-	l.refused(raftfsm.BadCandidate, l.planned("m", 2))
+	l.refused(raftfsm.BadCandidate, l.beginSwitchover("m", 2))
 	l.refused(raftfsm.BadCandidate, &raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: &raftlogv1.Adopt{
 		Master: "m", Generation: l.master("m").Generation, Address: addr(2),
 	}}})
@@ -104,7 +104,7 @@ func TestQuarantineSurvives(t *testing.T) {
 	if got := l.instance(2).Quarantine; got == nil || *got != want {
 		t.Fatalf("after a reset and a failover: %+v, want %+v", got, want)
 	}
-	back, err := raftfsm.ReadSnapshot(bytes.NewReader(image(t, l.state)))
+	back, err := raftfsm.ReadSnapshot(bytes.NewReader(snapshotBytes(t, l.state)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -62,7 +62,7 @@ func (l *log) holdForEmptyMaster() *raftlogv1.Command {
 }
 
 func (l *log) keep(files raftfsm.KeptFiles) *raftlogv1.Command {
-	c := l.amended("m", 1, 1, raftlogv1.LossKind_LOSS_KIND_EXACT, 10)
+	c := l.correctLoss("m", 1, 1, raftlogv1.LossKind_LOSS_KIND_EXACT, 10)
 	c.GetCorrect().Kept, c.GetCorrect().KeptFiles = "any wording", files.Proto()
 	return c
 }
@@ -77,7 +77,7 @@ func TestTypedReasonsSurviveASnapshot(t *testing.T) {
 	l.ok(l.keep(files))
 	l.ok(l.holdForEmptyMaster())
 
-	m := must(readState(t, image(t, l.state)).Master("m"))
+	m := must(readState(t, snapshotBytes(t, l.state)).Master("m"))
 	if f := m.Failover; !f.FoundNoData() || f.OriginalReason() != "the first reason" || !reflect.DeepEqual(f.KeptFiles, files) {
 		t.Errorf("got %+v; want no data, the first reason and %+v", f, files)
 	}
@@ -104,7 +104,7 @@ func TestRoleChangeAtBothLevels(t *testing.T) {
 			l.ok(c)
 
 			var change raftfsm.Event
-			events, _ := readState(t, image(t, l.state)).EventsSince(raftfsm.Cursor{Index: before})
+			events, _ := readState(t, snapshotBytes(t, l.state)).EventsSince(raftfsm.Cursor{Index: before})
 			for e := range events {
 				if e.Kind == raftfsm.EventRoleChange {
 					change = e

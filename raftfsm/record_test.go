@@ -15,7 +15,7 @@ func TestMonitorOfWhatAnotherControlPlaneKnew(t *testing.T) {
 	l.ok(monitor("n", 50))
 	l.ok(l.facts("n", 51))
 	since := l.index
-	l.ok(foreign("m", 41, 1, 2, 1, 51, 902, 2))
+	l.ok(monitorImported("m", 41, 1, 2, 1, 51, 902, 2))
 	l.expect(since, "+monitor 10.0.0.1:1", "+new-epoch 10.0.0.1:1", "+slave 10.0.0.1:2", "+instance-conflict 10.0.0.1:51", "+slave redis-902.example:902")
 	m := l.master("m")
 	if m.Epoch != 41 || l.state.Epoch() != 41 || len(m.Instances) != 3 || len(m.Conflicts) != 1 || m.Conflicts[0].Other != "n" {
@@ -35,7 +35,7 @@ func TestMonitorOfWhatAnotherControlPlaneKnew(t *testing.T) {
 		t.Errorf("got %+v; want %s alone, confirmed", got, raftfsm.AddrOf(addr(2)))
 	}
 	since = l.index
-	l.ok(foreign("o", 7, 60))
+	l.ok(monitorImported("o", 7, 60))
 	l.expect(since, "+monitor 10.0.0.1:60")
 	if got := l.master("o").Epoch; got != 7 || l.state.Epoch() != 41 {
 		t.Errorf("epoch %d, of the cluster %d; want 7 and epoch 41", got, l.state.Epoch())
@@ -43,7 +43,7 @@ func TestMonitorOfWhatAnotherControlPlaneKnew(t *testing.T) {
 	if got := l.ok(l.begin("m", 2, func(b *raftlogv1.BeginFailover) { b.Kind = raftfsm.KindForced })).Epoch; got != 42 {
 		t.Errorf("the next epoch is %d; want 42", got)
 	}
-	if res := l.ok(foreign("o", 99, 60, 61)); res.Changed || l.state.Epoch() != 42 {
+	if res := l.ok(monitorImported("o", 99, 60, 61)); res.Changed || l.state.Epoch() != 42 {
 		t.Errorf("a repeat changed the state: epoch %d; want no change and epoch 42", l.state.Epoch())
 	}
 	many := make([]int, 256)
@@ -51,14 +51,14 @@ func TestMonitorOfWhatAnotherControlPlaneKnew(t *testing.T) {
 		many[i] = 100 + i
 	}
 	before := l.state.Epoch()
-	l.refused(raftfsm.TooMany, foreign("p", 1, 70, many...))
-	l.refused(raftfsm.InvalidArgument, foreign("p", math.MaxInt64+1, 70))
-	l.refused(raftfsm.InvalidArgument, foreign("p", 1, 70, 0))
-	l.refused(raftfsm.AddressTaken, foreign("p", 1000, 51))
+	l.refused(raftfsm.TooMany, monitorImported("p", 1, 70, many...))
+	l.refused(raftfsm.InvalidArgument, monitorImported("p", math.MaxInt64+1, 70))
+	l.refused(raftfsm.InvalidArgument, monitorImported("p", 1, 70, 0))
+	l.refused(raftfsm.AddressTaken, monitorImported("p", 1000, 51))
 	if l.state.Epoch() != before {
 		t.Errorf("a refused command raised the epoch to %d; want %v", l.state.Epoch(), before)
 	}
-	l.ok(foreign("p", math.MaxInt64, 70, many[:255]...))
+	l.ok(monitorImported("p", math.MaxInt64, 70, many[:255]...))
 	if got := len(l.master("p").Instances); got != 256 {
 		t.Errorf("got %d instances; want 256", got)
 	}

@@ -50,9 +50,9 @@ func TestReleasesApplyAlike(t *testing.T) {
 	}
 }
 
-// failing lists the commands that make up failovers and correct their records. Long histories would
+// failoverVerbs lists the commands that make up failovers and correct their records. Long histories would
 // rarely occur by chance alone.
-var failing = []byte{0, 1, 7, 8, 8, 10, 18, 18}
+var failoverVerbs = []byte{0, 1, 7, 8, 8, 10, 18, 18}
 
 // randomLog returns a plausible log for a cluster between two feature levels, and the state after
 // each entry.
@@ -80,7 +80,7 @@ func randomLog(t *testing.T, seed uint64, from, to uint32) (entries [][]byte, st
 	for r := rand.New(rand.NewPCG(seed, 0)); len(entries) < 150; {
 		kind := byte(r.UintN(verbs - 1))
 		if r.UintN(2) == 0 {
-			kind = failing[r.IntN(len(failing))]
+			kind = failoverVerbs[r.IntN(len(failoverVerbs))]
 		}
 		apply(l.verb(kind, byte(r.UintN(256))))
 	}
@@ -137,5 +137,5 @@ func (p *release) agrees(t *testing.T, entries [][]byte, want *raftfsm.State) bo
 	if err != nil {
 		t.Fatal(err)
 	}
-	return bytes.Equal(image(t, got), image(t, want))
+	return bytes.Equal(snapshotBytes(t, got), snapshotBytes(t, want))
 }

@@ -26,7 +26,7 @@ func BenchmarkState(b *testing.B) {
 	}
 	for b.Loop() {
 		before := heap()
-		data := image(b, fleet(b, maxMasters))
+		data := snapshotBytes(b, stateWithMasters(b, maxMasters))
 		s, err := raftfsm.ReadSnapshot(bytes.NewReader(data))
 		if err != nil {
 			b.Fatal(err)
@@ -37,8 +37,8 @@ func BenchmarkState(b *testing.B) {
 }
 
 func BenchmarkWriteSnapshot(b *testing.B) {
-	s := fleet(b, maxMasters)
-	size := len(image(b, s))
+	s := stateWithMasters(b, maxMasters)
+	size := len(snapshotBytes(b, s))
 	for b.Loop() {
 		if err := raftfsm.WriteSnapshot(io.Discard, s); err != nil {
 			b.Fatal(err)
@@ -56,12 +56,12 @@ func BenchmarkReadSnapshot(b *testing.B) {
 	}{{"masters", maxMasters, 0}, {"failovers", 500, 10_000}} {
 		b.Run(c.name, func(b *testing.B) {
 			l := level4(b)
-			l.state = fleet(b, c.masters)
+			l.state = stateWithMasters(b, c.masters)
 			l.index = l.state.Index()
 			for i := range c.failovers {
 				l.abortOne(i, c.masters)
 			}
-			data := image(b, l.state)
+			data := snapshotBytes(b, l.state)
 			for b.Loop() {
 				if _, err := raftfsm.ReadSnapshot(bytes.NewReader(data)); err != nil {
 					b.Fatal(err)
@@ -76,20 +76,20 @@ func BenchmarkReadSnapshot(b *testing.B) {
 func (l *log) abortOne(i, masters int) {
 	name := fmt.Sprintf("master-%05d", i%masters)
 	m, _ := l.state.Master(name)
-	epoch := l.quick(l.begin(name, 0, func(f *raftlogv1.BeginFailover) {
+	epoch := l.applyUnchecked(l.begin(name, 0, func(f *raftlogv1.BeginFailover) {
 		f.Kind, f.Candidate = raftfsm.KindForced, m.Replicas()[0].Addr.Proto()
 		for _, in := range m.Replicas() {
 			f.Candidates = append(f.Candidates, &raftlogv1.Candidate{Address: in.Addr.Proto(), RunId: in.RunID, Detail: fmt.Sprintf("%200d", i)})
 		}
 	})).Epoch
-	l.quick(end(name, epoch, raftfsm.OutcomeAborted))
+	l.applyUnchecked(end(name, epoch, raftfsm.OutcomeAborted))
 }
 
 // BenchmarkEndFailover ends failovers when the masters' latest records alone exceed the archive's
 // limit.
 func BenchmarkEndFailover(b *testing.B) {
 	l := level4(b)
-	l.state = fleet(b, maxMasters)
+	l.state = stateWithMasters(b, maxMasters)
 	l.index = l.state.Index()
 	for i := range maxMasters {
 		l.abortOne(i, maxMasters)
@@ -104,7 +104,7 @@ func BenchmarkEndFailover(b *testing.B) {
 // each failover.
 func BenchmarkRack(b *testing.B) {
 	const masters, lost = 1500, 500
-	whole := fleet(b, masters)
+	whole := stateWithMasters(b, masters)
 	node := func(l *log, id string) uint64 {
 		n, _ := l.state.Node(id)
 		return n.ReportBase
@@ -115,7 +115,7 @@ func BenchmarkRack(b *testing.B) {
 		l := level4(b)
 		l.state, l.index = whole, whole.Index()
 		for _, id := range []string{"a", "b", "c"} {
-			l.quick(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: id, MaxLevel: 4}}})
+			l.applyUnchecked(&raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{RaftId: id, NodeId: id, MaxLevel: 4}}})
 		}
 		l.state = raftfsm.ApplyServers(l.state, l.index+1, []raftfsm.Server{{ID: "a", Voter: true}, {ID: "b", Voter: true}, {ID: "c", Voter: true}})
 		l.index++
@@ -125,7 +125,7 @@ func BenchmarkRack(b *testing.B) {
 				m, _ := l.state.Master(fmt.Sprintf("master-%05d", 3*i))
 				c := do(m)
 				begun := time.Now()
-				l.quick(c)
+				l.applyUnchecked(c)
 				sum += time.Since(begun)
 			}
 			return sum
@@ -140,7 +140,7 @@ func BenchmarkRack(b *testing.B) {
 				})
 			}
 			begun := time.Now()
-			l.quick(&raftlogv1.Command{Op: &raftlogv1.Command_Report{Report: r}})
+			l.applyUnchecked(&raftlogv1.Command{Op: &raftlogv1.Command_Report{Report: r}})
 			took[0] += time.Since(begun)
 		}
 		took[1] += each(func(m *raftfsm.Master) *raftlogv1.Command {

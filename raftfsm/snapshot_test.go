@@ -13,12 +13,12 @@ import (
 func TestSnapshotIsTheState(t *testing.T) {
 	l := newLog(t)
 	scenario(l)
-	data := image(t, l.state)
+	data := snapshotBytes(t, l.state)
 	back, err := raftfsm.ReadSnapshot(bytes.NewReader(data))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(data, image(t, back)) {
+	if !bytes.Equal(data, snapshotBytes(t, back)) {
 		t.Fatal("a restored state differs from the state")
 	}
 	// Both states must also behave the same afterwards, so nothing outside the snapshot may matter.
@@ -31,18 +31,18 @@ func TestSnapshotIsTheState(t *testing.T) {
 		x.ok(deliver(x.index-5, 0))
 		x.ok(x.begin("f", 902, func(b *raftlogv1.BeginFailover) { b.Kind = raftfsm.KindForced }))
 	}
-	if !bytes.Equal(image(t, l.state), image(t, other.state)) {
+	if !bytes.Equal(snapshotBytes(t, l.state), snapshotBytes(t, other.state)) {
 		t.Fatal("a restored state went on differently")
 	}
 	if got, want := slices.Collect(back.ChangedSince(0)), slices.Collect(l.state.ChangedSince(0)); len(got) == 0 || len(got) != len(want)-0 {
 		t.Fatalf("changes: %v, %v; want as many as before, and not none", got, want)
 	}
-	for _, cut := range places(data) {
+	for _, cut := range damageOffsets(data) {
 		if _, err := raftfsm.ReadSnapshot(bytes.NewReader(data[:cut])); err == nil {
 			t.Fatalf("a snapshot cut at %d of %d is accepted", cut, len(data))
 		}
 	}
-	for _, i := range places(data) {
+	for _, i := range damageOffsets(data) {
 		bad := bytes.Clone(data)
 		bad[i] ^= 0x10
 		if s, err := raftfsm.ReadSnapshot(bytes.NewReader(bad)); err == nil {
@@ -51,9 +51,9 @@ func TestSnapshotIsTheState(t *testing.T) {
 	}
 }
 
-// places returns the offsets at which a test damages data: every offset near the beginning and the
+// damageOffsets returns the offsets at which a test damages data: every offset near the beginning and the
 // end, and regular intervals in between. Trying all offsets would take quadratic time.
-func places(data []byte) []int {
+func damageOffsets(data []byte) []int {
 	stride := tier.Pick(61, 7)
 	var out []int
 	for i := range data {
@@ -88,11 +88,11 @@ func scenario(l *log) {
 
 	l.ok(raise(2))
 	l.ok(configure("resolve-hostnames", "yes"))
-	l.ok(foreign("f", 7, 901, 902, 3))
+	l.ok(monitorImported("f", 7, 901, 902, 3))
 	l.ok(l.resolve("f", 901, "10.1.0.1", 902, "fd00::2"))
 	l.ok(l.correct("f", 902, raftfsm.CorrectionRepointed))
 	l.ok(deliver(l.index-1, 1))
-	l.ok(foreign("k", 9, 80, 81))
+	l.ok(monitorImported("k", 9, 80, 81))
 	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: &raftlogv1.Adopt{
 		Master: "k", Generation: l.master("k").Generation, Address: addr(81), Reason: "by lineage",
 	}}})
@@ -110,11 +110,11 @@ func scenario(l *log) {
 	l.ok(maintain(171, "new memory"))
 	l.ok(monitor("s", 60, "failover-cooldown", "5000"))
 	l.ok(l.facts("s", 61, 62))
-	e = l.ok(l.planned("s", 61)).Epoch
+	e = l.ok(l.beginSwitchover("s", 61)).Epoch
 	l.ok(switchTo("s", e, 60, 61))
 	l.ok(end("s", e, raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_COMPLETED))
-	l.ok(l.amended("s", 60, e, raftlogv1.LossKind_LOSS_KIND_EXACT, 33))
-	e = l.ok(l.planned("s", 62)).Epoch
+	l.ok(l.correctLoss("s", 60, e, raftlogv1.LossKind_LOSS_KIND_EXACT, 33))
+	e = l.ok(l.beginSwitchover("s", 62)).Epoch
 
 	l.ok(raise(4))
 	l.ok(configure("remove-dead-nodes-after", "3600"))
@@ -125,7 +125,7 @@ func scenario(l *log) {
 	l.ok(end("s", e, raftlogv1.FailoverOutcome_FAILOVER_OUTCOME_ABORTED))
 	l.ok(restore(backup, "era-2", true))
 	l.ok(l.down("c", "n", 50, raftfsm.CauseAuth))
-	l.ok(l.planned("s", 62))
+	l.ok(l.beginSwitchover("s", 62))
 
 	l.ok(raise(5))
 	l.ok(monitor("u", 190, "auth-pass", "p\xe9ss"))
@@ -144,9 +144,9 @@ func scenario(l *log) {
 
 	l.ok(raise(8))
 	l.ok(&raftlogv1.Command{Op: &raftlogv1.Command_SetUser{SetUser: &raftlogv1.SetUser{Name: "ada", Line: "user ada on nopass"}}})
-	l.ok(serve("m", "", 6379, "master"))
-	l.ok(serve("m", "10.0.0.1", 6380, "replicas master"))
-	kept := l.amended("s", 60, l.master("s").History[0].Epoch, raftfsm.LossExact, 33)
+	l.ok(setProxy("m", "", 6379, "master"))
+	l.ok(setProxy("m", "10.0.0.1", 6380, "replicas master"))
+	kept := l.correctLoss("s", 60, l.master("s").History[0].Epoch, raftfsm.LossExact, 33)
 	kept.GetCorrect().Kept = "12 commands in a file"
 	l.ok(kept)
 

@@ -34,7 +34,7 @@ func TestAMasterIsFoundElsewhere(t *testing.T) {
 	l.ok(monitor("n", 9))
 	l.ok(unverified("m", 1))
 	l.ok(l.down("a", "m", 1, raftfsm.CauseRefused))
-	back, err := raftfsm.ReadSnapshot(bytes.NewReader(image(t, l.state)))
+	back, err := raftfsm.ReadSnapshot(bytes.NewReader(snapshotBytes(t, l.state)))
 	if err != nil {
 		t.Fatal(err)
 	}
