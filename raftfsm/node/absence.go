@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 	"sync"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftsentinel/raftsentinel/raftfsm"
-	"github.com/raftsentinel/raftsentinel/raftfsm/node/link"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
@@ -53,17 +51,17 @@ func (a *absences) of(id raft.ServerID) time.Duration {
 }
 
 // watchAbsences counts the silence of members, and removes those that are silent for longer than remove-dead-nodes-after.
-func (n *Node) watchAbsences(ctx context.Context, r *raft.Raft, l *leadership) error {
-	log := sparselog.New(n.log)
+func (ms *membership) watchAbsences(ctx context.Context, r *raft.Raft, l *leadership) error {
+	log := sparselog.New(ms.log)
 	last, rest := time.Now(), time.Time{}
 	every(ctx, absenceEvery, func() {
 		now := time.Now()
 		l.absences.count(now.Sub(last), r.GetConfiguration().Configuration().Servers, func(id raft.ServerID) bool {
-			a := n.acks.of(id)
-			return id == n.self || a.term == l.term && a.at.After(last)
+			a := ms.server.acks.of(id)
+			return id == ms.server.self || a.term == l.term && a.at.After(last)
 		})
 		last = now
-		if now.After(rest) && !n.removeDead(ctx, l, log) {
+		if now.After(rest) && !ms.removeDead(ctx, l, log) {
 			rest = now.Add(removeAgain)
 		}
 	})
@@ -71,8 +69,8 @@ func (n *Node) watchAbsences(ctx context.Context, r *raft.Raft, l *leadership) e
 }
 
 // removeDead removes one member that was silent for too long. It returns false where that failed.
-func (n *Node) removeDead(ctx context.Context, l *leadership, log *sparselog.Logger) bool {
-	s := n.State()
+func (ms *membership) removeDead(ctx context.Context, l *leadership, log *sparselog.Logger) bool {
+	s := ms.server.state()
 	limit := time.Duration(s.Settings().RemoveDeadAfter) * time.Second
 	if limit == 0 {
 		return true
@@ -83,9 +81,9 @@ func (n *Node) removeDead(ctx context.Context, l *leadership, log *sparselog.Log
 		if silent < limit {
 			continue
 		}
-		err := n.removeSilent(ctx, s, dead)
+		err := ms.removeSilent(ctx, s, dead)
 		if err == nil {
-			n.log.Warn("removed a node that was unreachable for too long", "node", dead.NodeID, "raft_id", dead.RaftID, "silent_for", silent)
+			ms.log.Warn("removed a node that was unreachable for too long", "node", dead.NodeID, "raft_id", dead.RaftID, "silent_for", silent)
 			return true
 		}
 		log.Warn(dead.RaftID, "an unreachable node cannot be removed", "node", dead.NodeID, "silent_for", silent, "reason", err)
@@ -97,7 +95,7 @@ func (n *Node) removeDead(ctx context.Context, l *leadership, log *sparselog.Log
 var errAnswers = errors.New("it responds at its gRPC address; only its Raft port is unreachable")
 
 // removeSilent removes a member, unless it runs or a master could never reach its quorum without it.
-func (n *Node) removeSilent(ctx context.Context, s *raftfsm.State, dead *raftfsm.Node) error {
+func (ms *membership) removeSilent(ctx context.Context, s *raftfsm.State, dead *raftfsm.Node) error {
 	may := func(s *raftfsm.State) error {
 		if masters := s.Stranded(dead.RaftID); len(masters) > 0 {
 			return errors.New("without it, these masters could never reach their quorum: " + strings.Join(masters, ", "))
@@ -107,33 +105,11 @@ func (n *Node) removeSilent(ctx context.Context, s *raftfsm.State, dead *raftfsm
 	if err := may(s); err != nil {
 		return err
 	}
-	if n.answers(ctx, dead) {
+	if ms.client.answers(ctx, dead) {
 		return errAnswers
 	}
-	if err := n.refuses(ctx, dead); err != nil {
+	if err := ms.client.refuses(ctx, dead); err != nil {
 		return fmt.Errorf("a node is running at its gRPC address %s: %w", dead.GRPC, err)
 	}
-	return n.RemoveNode(ctx, dead.RaftID, may)
-}
-
-// refuses returns the reason for which the node at a member's gRPC address refuses this one, as while the cluster secret is changed; nil
-// where none runs there, or one that accepts this one. A node that refuses is not dead.
-func (n *Node) refuses(ctx context.Context, node *raftfsm.Node) error {
-	if n.creds == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, link.ConnectLimit)
-	defer cancel()
-	dial := n.o.DialContext
-	if dial == nil {
-		dial = new(net.Dialer).DialContext
-	}
-	conn, err := dial(ctx, "tcp", node.GRPC.String())
-	if err != nil {
-		return nil // nothing runs there
-	}
-	defer func() { _ = conn.Close() }()
-	deadline, _ := ctx.Deadline()
-	_ = conn.SetDeadline(deadline)
-	return n.creds.Check(conn)
+	return ms.removeNode(ctx, dead.RaftID, may)
 }

@@ -33,7 +33,7 @@ func TestNewNodeReplacesNoRunningMember(t *testing.T) {
 		m.o.NodeID = here.o.NodeID
 		refused := func(want string) {
 			t.Helper()
-			resp, err := l.join(t.Context(), &peerv1.JoinRequest{Node: m.registration(), ClusterName: "test"})
+			resp, err := l.admission.join(t.Context(), &peerv1.JoinRequest{Node: m.registrar.registration(), ClusterName: "test"})
 			if err != nil || resp.GetAdmitted() || !strings.Contains(resp.GetReason(), want) {
 				t.Fatalf("%v, admitted %v, %q, want %q", err, resp.GetAdmitted(), resp.GetReason(), want)
 			}
@@ -48,7 +48,7 @@ func TestNewNodeReplacesNoRunningMember(t *testing.T) {
 		time.Sleep(replaceAfter + time.Second)
 		refused("is already running at")
 		h.isolate(here, false)
-		if n := len(l.State().Servers()); n != 3 || !isMember(l.State(), here.self) {
+		if n := len(l.State().Servers()); n != 3 || !isMember(l.State(), here.server.self) {
 			t.Errorf("members are %v", l.State().Servers())
 		}
 	})
@@ -91,7 +91,7 @@ func TestRemoveDeadNodes(t *testing.T) {
 				gone[e.Node] = true
 			}
 		}
-		if !gone[string(dead[0].self)] || !gone[string(dead[1].self)] {
+		if !gone[string(dead[0].server.self)] || !gone[string(dead[1].server.self)] {
 			t.Errorf("events of removals: %v; want both dead nodes", gone)
 		}
 		// Of the remaining three one more may be removed, and not before its time. Two always stay.

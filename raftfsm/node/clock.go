@@ -3,7 +3,9 @@ package node
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -16,27 +18,43 @@ import (
 // clockEvery is how often the leader reads the members' clocks.
 const clockEvery = 30 * time.Second
 
+// clockMonitor compares the members' clocks with the leader's.
+type clockMonitor struct {
+	log    *slog.Logger
+	server *raftServer
+	client *peerClient
+	now    func() time.Time
+
+	// skewedClocks is the result of the last comparison. It is nil unless this node is the leader.
+	skewedClocks atomic.Pointer[map[string]time.Duration]
+}
+
 // SkewedClocks returns, on the leader, how far the clocks of members are ahead of its own, by Raft id, where that is more than five minutes. The
 // caller must not change the map. Such members work as before: only people read the times in the log.
 func (n *Node) SkewedClocks() map[string]time.Duration {
-	if skewed := n.skewedClocks.Load(); skewed != nil {
+	return n.clocks.skewed()
+}
+
+// skewed implements [Node.SkewedClocks].
+func (cm *clockMonitor) skewed() map[string]time.Duration {
+	if skewed := cm.skewedClocks.Load(); skewed != nil {
 		return *skewed
 	}
 	return nil
 }
 
 // watchClocks reads the members' clocks for as long as this node leads.
-func (n *Node) watchClocks(ctx context.Context) error {
-	defer n.skewedClocks.Store(nil)
-	n.readClocks(ctx)
-	every(ctx, clockEvery, func() { n.readClocks(ctx) })
+func (cm *clockMonitor) watchClocks(ctx context.Context) error {
+	defer cm.skewedClocks.Store(nil)
+	cm.readClocks(ctx)
+	every(ctx, clockEvery, func() { cm.readClocks(ctx) })
 	return nil
 }
 
 // readClocks asks all members at the same time. What is known of one that does not answer stays.
-func (n *Node) readClocks(ctx context.Context) {
-	s, skewed := n.State(), map[string]time.Duration{}
-	for id, ahead := range n.SkewedClocks() {
+func (cm *clockMonitor) readClocks(ctx context.Context) {
+	s, skewed := cm.server.state(), map[string]time.Duration{}
+	for id, ahead := range cm.skewed() {
 		if isMember(s, raft.ServerID(id)) {
 			skewed[id] = ahead
 		}
@@ -45,11 +63,11 @@ func (n *Node) readClocks(ctx context.Context) {
 	var wg sync.WaitGroup
 	for v := range s.Nodes() {
 		id := v.RaftID
-		if id == string(n.self) {
+		if id == string(cm.server.self) {
 			continue
 		}
 		wg.Go(func() {
-			there, here, err := n.readClock(ctx, v)
+			there, here, err := cm.readClock(ctx, v)
 			if err != nil {
 				return
 			}
@@ -59,10 +77,10 @@ func (n *Node) readClocks(ctx context.Context) {
 			before, was := skewed[id]
 			switch {
 			case tooLarge && !was:
-				n.log.Warn("a node's clock differs too much from the leader's", "node", v.NodeID, "raft_id", id,
+				cm.log.Warn("a node's clock differs too much from the leader's", "node", v.NodeID, "raft_id", id,
 					"its_time", there.UTC(), "leader_time", here.UTC(), "ahead", ahead.Round(time.Second))
 			case !tooLarge && was:
-				n.log.Info("a node's clock is back in sync with the leader's", "node", v.NodeID, "raft_id", id, "was_ahead", before.Round(time.Second))
+				cm.log.Info("a node's clock is back in sync with the leader's", "node", v.NodeID, "raft_id", id, "was_ahead", before.Round(time.Second))
 			}
 			delete(skewed, id)
 			if tooLarge {
@@ -71,18 +89,18 @@ func (n *Node) readClocks(ctx context.Context) {
 		})
 	}
 	wg.Wait()
-	n.skewedClocks.Store(&skewed)
+	cm.skewedClocks.Store(&skewed)
 }
 
 // readClock returns a member's clock, and this node's in the middle of the call.
-func (n *Node) readClock(ctx context.Context, v *raftfsm.Node) (there, here time.Time, err error) {
-	begun := n.hooks.now()
-	d, err := n.describe(ctx, v.GRPC.String())
+func (cm *clockMonitor) readClock(ctx context.Context, v *raftfsm.Node) (there, here time.Time, err error) {
+	begun := cm.now()
+	d, err := cm.client.describe(ctx, v.GRPC.String())
 	if err == nil && d.GetRaftId() != v.RaftID {
 		err = fmt.Errorf("a different node, %s, is running at %s", sparselog.Quote(d.GetRaftId()), v.GRPC)
 	}
 	if err != nil {
 		return time.Time{}, time.Time{}, err
 	}
-	return formation.ReportedClock(d.GetNowMs()), begun.Add(n.hooks.now().Sub(begun) / 2), nil
+	return formation.ReportedClock(d.GetNowMs()), begun.Add(cm.now().Sub(begun) / 2), nil
 }

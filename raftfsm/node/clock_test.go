@@ -27,8 +27,8 @@ func TestAdmissionNeedsRightClock(t *testing.T) {
 		if n := strings.Count(m.log.String(), reason); n != 1 {
 			t.Errorf("the reason was logged %d times, want once", n)
 		}
-		if st := m.Status(); !strings.Contains(st.Waiting, reason) || isMember(l.State(), m.self) {
-			t.Errorf("waiting for %q, member %v; want %q, and no member", st.Waiting, isMember(l.State(), m.self), reason)
+		if st := m.Status(); !strings.Contains(st.Waiting, reason) || isMember(l.State(), m.server.self) {
+			t.Errorf("waiting for %q, member %v; want %q, and no member", st.Waiting, isMember(l.State(), m.server.self), reason)
 		}
 		here, there := time.Now().UTC(), time.Now().UTC().Add(-3*time.Hour)
 		for _, at := range []time.Time{here, there} {
@@ -37,7 +37,7 @@ func TestAdmissionNeedsRightClock(t *testing.T) {
 			}
 		}
 		m.ahead.Store(0)
-		h.eventually("it votes", func() bool { return l.State().IsVoter(string(m.self)) })
+		h.eventually("it votes", func() bool { return l.State().IsVoter(string(m.server.self)) })
 	})
 }
 
@@ -46,7 +46,7 @@ func TestAdmissionWithoutReportedTime(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		m := h.add(4)
 		c := memClient{memPeers{h, m.number}, h.leader().o.GRPC.String()}
-		resp, err := c.Join(t.Context(), &peerv1.JoinRequest{Node: m.registration(), ClusterName: m.o.ClusterName})
+		resp, err := c.Join(t.Context(), &peerv1.JoinRequest{Node: m.registrar.registration(), ClusterName: m.o.ClusterName})
 		if err != nil || !resp.GetAdmitted() {
 			t.Errorf("got %v, %v; want it admitted", resp, err)
 		}
@@ -66,7 +66,7 @@ func TestSkewedClocks(t *testing.T) {
 		m.ahead.Store(int64(2 * time.Hour))
 		time.Sleep(clockEvery + time.Second)
 		synctest.Wait()
-		if got := l.SkewedClocks(); len(got) != 1 || got[string(m.self)].Round(time.Second) != 2*time.Hour {
+		if got := l.SkewedClocks(); len(got) != 1 || got[string(m.server.self)].Round(time.Second) != 2*time.Hour {
 			t.Errorf("skewed clocks: %v; want 2h of one node", got)
 		}
 		l.wantLine("WARN", `msg="a node's clock differs too much from the leader's"`, "node="+m.o.NodeID, "ahead=2h0m0s")
@@ -81,7 +81,7 @@ func TestSkewedClocks(t *testing.T) {
 		}
 		m.hangs.Store(false)
 		next := h.others(l)[1]
-		if err := l.TransferLeadership(t.Context(), string(next.self)); err != nil {
+		if err := l.TransferLeadership(t.Context(), string(next.server.self)); err != nil {
 			t.Fatal(err)
 		}
 		h.leader(next)

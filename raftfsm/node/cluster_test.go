@@ -122,7 +122,7 @@ func TestFollowersLearnOfCommitsAtOnce(t *testing.T) {
 func TestLeaderIsolated(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		old := h.leader()
-		term := old.leads.get().term
+		term := old.leader.leads.get().term
 		h.isolate(old, true)
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
@@ -316,7 +316,7 @@ func TestTransferLeadership(t *testing.T) {
 		if err := l.TransferLeadership(t.Context(), "nobody"); err == nil {
 			t.Error("leadership was transferred to a node that is no member")
 		}
-		if err := l.TransferLeadership(t.Context(), string(to.self)); err != nil {
+		if err := l.TransferLeadership(t.Context(), string(to.server.self)); err != nil {
 			t.Fatal(err)
 		}
 		if got := h.leader(); got != to {
@@ -328,7 +328,7 @@ func TestTransferLeadership(t *testing.T) {
 		// The target is isolated: this node leads on, in a new scope.
 		gone := h.others(to)[0]
 		h.isolate(gone, true)
-		if err := to.TransferLeadership(t.Context(), string(gone.self)); err == nil {
+		if err := to.TransferLeadership(t.Context(), string(gone.server.self)); err == nil {
 			t.Error("leadership was transferred to an isolated node")
 		}
 		h.mustPropose(h.leader(to, h.others(gone)[0]), monitor("m", 100))
@@ -397,7 +397,7 @@ func TestStoppingTransfersLeadership(t *testing.T) {
 }
 
 func report(m *member, base uint64, down ...string) *raftlogv1.Command {
-	r := &raftlogv1.Report{Node: string(m.self), Base: base}
+	r := &raftlogv1.Report{Node: string(m.server.self), Base: base}
 	for _, name := range down {
 		master, _ := m.State().Master(name)
 		r.Down = append(r.Down, &raftlogv1.Verdict{
@@ -418,7 +418,7 @@ func TestReportsExpireUnlessRenewed(t *testing.T) {
 		h.mustPropose(l, monitor("m", 100))
 		h.converge()
 		a, b := h.others(l)[0], h.others(l)[1]
-		base := func(m *member) uint64 { n, _ := m.State().Node(string(m.self)); return n.ReportBase }
+		base := func(m *member) uint64 { n, _ := m.State().Node(string(m.server.self)); return n.ReportBase }
 		h.mustPropose(a, report(a, base(a), "m"))
 		h.mustPropose(b, report(b, base(b), "m"))
 		h.converge()
@@ -426,7 +426,7 @@ func TestReportsExpireUnlessRenewed(t *testing.T) {
 		if n := votes(l, "m"); n != 2 {
 			t.Fatalf("%d votes after a minute of renewals, want 2", n)
 		}
-		if r := l.Renewals(); len(r) != 3 || time.Since(r[string(a.self)].At) > renewEvery || r[string(a.self)].Base != base(a) {
+		if r := l.Renewals(); len(r) != 3 || time.Since(r[string(a.server.self)].At) > renewEvery || r[string(a.server.self)].Base != base(a) {
 			t.Errorf("renewals %+v; want three, that of this node new", r)
 		}
 		if a.Renewals() != nil {
@@ -441,7 +441,7 @@ func TestReportsExpireUnlessRenewed(t *testing.T) {
 		if n := votes(l, "m"); n != 1 {
 			t.Errorf("%d votes, want that of the node which is heard", n)
 		}
-		if term := l.leads.get().term; expiredIn(t, l) != term {
+		if term := l.leader.leads.get().term; expiredIn(t, l) != term {
 			t.Errorf("reports were expired in term %d; want %d: a later leader knows better", expiredIn(t, l), term)
 		}
 		h.isolate(b, false)
@@ -501,7 +501,7 @@ func TestRenewalsRestartWithTheLeader(t *testing.T) {
 		h.isolate(l, true)
 		next := h.leader(h.others(l)...)
 		time.Sleep(50 * time.Millisecond)
-		if r, ok := next.Renewals()[string(a.self)]; !ok || time.Since(r.At) > 100*time.Millisecond {
+		if r, ok := next.Renewals()[string(a.server.self)]; !ok || time.Since(r.At) > 100*time.Millisecond {
 			t.Errorf("reports were not renewed at once with the new leader: %+v", r)
 		}
 		time.Sleep(expireAfter - 200*time.Millisecond)
@@ -554,7 +554,7 @@ func TestRestartPublishesTheState(t *testing.T) {
 		if err := m.halt(); err != nil {
 			t.Fatal(err)
 		}
-		m.create(m.id, m.hooks.voters)
+		m.create(m.server.id, m.hooks.voters)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		woken := make(chan error, 1)
@@ -614,7 +614,7 @@ func TestLocalReadsWithoutALeader(t *testing.T) {
 		}
 		h.converge()
 		m := h.members[0]
-		if err := m.raft.Load().Snapshot().Error(); err != nil { // half of the masters are in a snapshot, half in the log
+		if err := m.server.raft.Load().Snapshot().Error(); err != nil { // half of the masters are in a snapshot, half in the log
 			t.Fatal(err)
 		}
 		for i := range 20 {
@@ -689,7 +689,7 @@ func TestUnknownEntryStopsTheNode(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
 		last := l.State().Index()
-		l.raft.Load().Apply([]byte("no command"), time.Second)
+		l.server.raft.Load().Apply([]byte("no command"), time.Second)
 		time.Sleep(30 * time.Second)
 		stopped := 0
 		for _, m := range h.members {
@@ -703,7 +703,7 @@ func TestUnknownEntryStopsTheNode(t *testing.T) {
 				if !errors.Is(err, errStopped) || !strings.Contains(err.Error(), "log entry") {
 					t.Errorf("n%d ended with %v; want %v and log entry in it", m.number, err, errStopped)
 				}
-				if _, err := m.fsm.Snapshot(); err == nil {
+				if _, err := m.server.fsm.Snapshot(); err == nil {
 					t.Errorf("n%d makes snapshots over an entry that it has skipped; want an error", m.number)
 				}
 			default:
@@ -724,8 +724,8 @@ func TestStatus(t *testing.T) {
 			if m == l {
 				role = "leader"
 			}
-			if s.Role != role || s.LeaderID != string(l.self) || s.Leader != l.o.Raft || s.Peers != 3 || s.Loading || s.Term == 0 || s.AppliedIndex == 0 {
-				t.Errorf("n%d: got %+v; want a %s of three that follows %s at %s, with a term and an applied index", m.number, s, role, l.self, l.o.Raft)
+			if s.Role != role || s.LeaderID != string(l.server.self) || s.Leader != l.o.Raft || s.Peers != 3 || s.Loading || s.Term == 0 || s.AppliedIndex == 0 {
+				t.Errorf("n%d: got %+v; want a %s of three that follows %s at %s, with a term and an applied index", m.number, s, role, l.server.self, l.o.Raft)
 			}
 		}
 	})

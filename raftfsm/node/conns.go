@@ -4,12 +4,20 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
 
+	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/formation"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/link"
 )
 
@@ -22,12 +30,24 @@ type peers interface {
 	Close() error
 }
 
+// peerClient finds the other nodes, including the leader, and calls their peer service.
+type peerClient struct {
+	o       *Options
+	log     *slog.Logger
+	server  *raftServer
+	resolve formation.Resolver
+
+	conns peers
+	// creds is nil in tests that have their own transport.
+	creds *link.Credentials
+}
+
 // leaderAddr returns the gRPC address of the present leader.
-func (n *Node) leaderAddr() (raftfsm.Addr, error) {
-	if n.isRemoved() {
+func (pc *peerClient) leaderAddr() (raftfsm.Addr, error) {
+	if pc.server.isRemoved() {
 		return raftfsm.Addr{}, ErrRemoved
 	}
-	r := n.raft.Load()
+	r := pc.server.raft.Load()
 	if r == nil {
 		return raftfsm.Addr{}, fmt.Errorf("%w: this node has not joined a cluster yet", ErrNoLeader)
 	}
@@ -35,7 +55,7 @@ func (n *Node) leaderAddr() (raftfsm.Addr, error) {
 	if id == "" {
 		return raftfsm.Addr{}, ErrNoLeader
 	}
-	node, ok := n.State().Node(string(id))
+	node, ok := pc.server.state().Node(string(id))
 	if !ok {
 		return raftfsm.Addr{}, fmt.Errorf("%w: the address of %s is not known yet", ErrNoLeader, id)
 	}
@@ -43,15 +63,15 @@ func (n *Node) leaderAddr() (raftfsm.Addr, error) {
 }
 
 // leaderClient connects to a leader other than this node.
-func (n *Node) leaderClient(ctx context.Context) (peerv1.PeerServiceClient, error) {
-	a, err := n.leaderAddr()
+func (pc *peerClient) leaderClient(ctx context.Context) (peerv1.PeerServiceClient, error) {
+	a, err := pc.leaderAddr()
 	if err != nil {
 		return nil, err
 	}
-	if a == n.o.GRPC {
+	if a == pc.o.GRPC {
 		return nil, fmt.Errorf("%w: leadership is changing", ErrNoLeader)
 	}
-	c, err := n.conns.Client(ctx, a.String())
+	c, err := pc.conns.Client(ctx, a.String())
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoLeader, err)
 	}
@@ -61,11 +81,11 @@ func (n *Node) leaderClient(ctx context.Context) (peerv1.PeerServiceClient, erro
 // LeaderConn returns a gRPC connection to the present leader, for requests that only it can answer; ErrNoLeader without one. The Node owns the
 // connection. On the leader it connects to the node itself.
 func (n *Node) LeaderConn(context.Context) (*grpc.ClientConn, error) {
-	a, err := n.leaderAddr()
+	a, err := n.client.leaderAddr()
 	if err != nil {
 		return nil, err
 	}
-	return n.conns.Conn(a.String())
+	return n.client.conns.Conn(a.String())
 }
 
 // NodeConn returns a gRPC connection to another member, by its Raft id. The Node owns it. It tries again to connect where that failed before;
@@ -75,7 +95,7 @@ func (n *Node) NodeConn(ctx context.Context, raftID string) (*grpc.ClientConn, e
 	if !ok {
 		return nil, fmt.Errorf("the address of %s is not known", raftID)
 	}
-	cc, err := n.conns.Conn(node.GRPC.String())
+	cc, err := n.client.conns.Conn(node.GRPC.String())
 	if err != nil {
 		return nil, err
 	}
@@ -88,4 +108,120 @@ func (n *Node) NodeConn(ctx context.Context, raftID string) (*grpc.ClientConn, e
 		}
 	}
 	return cc, nil
+}
+
+// observes asks a node whether it is an observer. The answer is not kept in the log: it is the node's configuration.
+func (pc *peerClient) observes(ctx context.Context, id raft.ServerID) (bool, error) {
+	node, registered := pc.server.state().Node(string(id))
+	if !registered {
+		return false, fmt.Errorf("%s has not registered yet", id)
+	}
+	d, err := pc.describe(ctx, node.GRPC.String())
+	if err == nil && d.GetRaftId() != node.RaftID {
+		err = fmt.Errorf("a different node, %s, is running at %s", d.GetRaftId(), node.GRPC)
+	}
+	return d.GetObserver(), err
+}
+
+// answers reports whether a registered node runs at its gRPC address.
+func (pc *peerClient) answers(ctx context.Context, node *raftfsm.Node) bool {
+	d, err := pc.describe(ctx, node.GRPC.String())
+	return err == nil && d.GetRaftId() == node.RaftID && !d.GetRemoved()
+}
+
+// describe asks the node at an address about itself.
+func (pc *peerClient) describe(ctx context.Context, address string) (*peerv1.DescribeResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, link.ConnectLimit)
+	defer cancel()
+	c, err := pc.conns.Client(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return c.Describe(ctx, &peerv1.DescribeRequest{ClusterName: pc.o.ClusterName, NodeId: pc.o.NodeID, RaftId: string(pc.server.self)})
+}
+
+// peerAddresses returns the gRPC addresses at which other nodes may be found: those that they have registered, and the present addresses of
+// cluster-peers.
+func (pc *peerClient) peerAddresses(ctx context.Context) []string {
+	var out []string
+	for v := range pc.server.state().Nodes() {
+		if v.RaftID != string(pc.server.self) {
+			out = append(out, v.GRPC.String())
+		}
+	}
+	found := make([][]netip.AddrPort, len(pc.o.Peers))
+	var wg sync.WaitGroup
+	for i, p := range pc.o.Peers {
+		wg.Go(func() {
+			if a, err := raftfsm.ParseAddr(p); err == nil && a != pc.o.GRPC {
+				found[i], _ = pc.resolve.Addresses(ctx, a) // an unknown name is looked up again in a second
+			}
+		})
+	}
+	wg.Wait()
+	for _, a := range slices.Concat(found...) {
+		if p := a.String(); p != pc.o.GRPC.String() && !slices.Contains(out, p) {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+// refuses returns the reason for which the node at a member's gRPC address refuses this one, as while the cluster secret is changed; nil
+// where none runs there, or one that accepts this one. A node that refuses is not dead.
+func (pc *peerClient) refuses(ctx context.Context, node *raftfsm.Node) error {
+	if pc.creds == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, link.ConnectLimit)
+	defer cancel()
+	dial := pc.o.DialContext
+	if dial == nil {
+		dial = new(net.Dialer).DialContext
+	}
+	conn, err := dial(ctx, "tcp", node.GRPC.String())
+	if err != nil {
+		return nil // nothing runs there
+	}
+	defer func() { _ = conn.Close() }()
+	deadline, _ := ctx.Deadline()
+	_ = conn.SetDeadline(deadline)
+	return pc.creds.Check(conn)
+}
+
+// tellLimit is the time limit of what a node tells the leader, and tellRetry the pause after no leader could be reached.
+const tellLimit, tellRetry = time.Second, 100 * time.Millisecond
+
+// tellLeader calls tell when another node has become the leader, and again after each pause that tell returns.
+func (pc *peerClient) tellLeader(
+	ctx context.Context, r *raft.Raft, tell func(context.Context, *raftfsm.State, peerv1.PeerServiceClient) (pause time.Duration, err error),
+) {
+	var told raft.ServerID
+	for due := time.Now(); ; {
+		heard, wait := pc.server.leaderChanged.next(), (<-chan time.Time)(nil)
+		if _, id := r.LeaderWithID(); id != "" && id != pc.server.self {
+			if id != told || !time.Now().Before(due) {
+				call, cancel := context.WithTimeout(ctx, tellLimit)
+				call, stop := pc.server.whileLeads(call)
+				pause := tellRetry
+				leader, err := pc.leaderClient(call)
+				if err == nil {
+					pause, err = tell(call, pc.server.state(), leader)
+				}
+				if err != nil {
+					pc.log.Debug("cannot renew reports with the leader", "error", err)
+				}
+				stop()
+				cancel()
+				told, due = id, time.Now().Add(pause)
+			}
+			wait = time.After(time.Until(due))
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-wait:
+		case <-heard:
+		}
+	}
 }

@@ -59,19 +59,16 @@ func (c *contacts) noteAnswers(answers map[raft.ServerID]time.Time) {
 	}
 }
 
-// HeardWithin returns for how long a member counts as heard after its last acknowledgement.
-func (t Timing) HeardWithin() time.Duration { return max(time.Second, 2*t.Heartbeat) }
-
 // Contacts returns this node's contacts with the members, by Raft id: on the leader from their acknowledgements, and on a node that hears no
 // leader from their answers. It is nil on any other node, and before the first answers.
 func (n *Node) Contacts() map[string]Contact {
-	r := n.raft.Load()
+	r := n.server.raft.Load()
 	if r == nil {
 		return nil
 	}
 	leads := r.State() == raft.Leader
 	_, leader := r.LeaderWithID()
-	c := &n.contacts
+	c := &n.finder.contacts
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !leads && (leader != "" || c.asked == nil) {
@@ -80,11 +77,11 @@ func (n *Node) Contacts() map[string]Contact {
 	now, out := time.Now(), map[string]Contact{}
 	for _, v := range n.State().Servers() {
 		id := raft.ServerID(v.ID)
-		if id == n.self {
+		if id == n.server.self {
 			out[v.ID] = Contact{Heard: true, At: now}
 			continue
 		}
-		known := Contact{Heard: c.asked[id], At: n.acks.of(id).at}
+		known := Contact{Heard: c.asked[id], At: n.server.acks.of(id).at}
 		if leads {
 			known.Heard = now.Sub(known.At) <= n.o.Timing.HeardWithin()
 		}
@@ -98,13 +95,13 @@ func (n *Node) Contacts() map[string]Contact {
 
 // Lagging returns, on the leader, the Raft ids of the members that it hears and whose logs may lack more than a few entries; nil on any other node.
 func (n *Node) Lagging() []string {
-	r := n.raft.Load()
+	r := n.server.raft.Load()
 	if r == nil || r.State() != raft.Leader {
 		return nil
 	}
 	var out []string
 	for _, id := range n.Heard() {
-		if raft.ServerID(id) != n.self && (!n.keepsUp(raft.ServerID(id), r) || n.Refuses(id)) {
+		if raft.ServerID(id) != n.server.self && (!n.server.keepsUp(raft.ServerID(id), r) || n.Refuses(id)) {
 			out = append(out, id)
 		}
 	}
@@ -116,49 +113,27 @@ const refusalLimit = 3 * time.Second
 
 // Refuses reports, on the leader, whether a member answers and has taken no entry for a while, so that it counts for no commit.
 func (n *Node) Refuses(id string) bool {
-	a, r := n.acks.of(raft.ServerID(id)), n.raft.Load()
+	a, r := n.server.acks.of(raft.ServerID(id)), n.server.raft.Load()
 	return !a.refusing.IsZero() && time.Since(a.refusing) > refusalLimit && r != nil && a.term == r.CurrentTerm() && a.match < r.LastIndex()
 }
 
 // Behind returns, on the leader, the Raft ids of the members that it hears and that may not know yet that an entry is committed, so that their
 // clients get older answers; nil on any other node.
 func (n *Node) Behind(index uint64) []string {
-	r := n.raft.Load()
+	r := n.server.raft.Load()
 	if r == nil || r.State() != raft.Leader {
 		return nil
 	}
 	return slices.DeleteFunc(n.Heard(), func(id string) bool {
-		a := n.acks.of(raft.ServerID(id))
-		return id == string(n.self) || a.term == r.CurrentTerm() && a.committed >= index
+		a := n.server.acks.of(raft.ServerID(id))
+		return id == string(n.server.self) || a.term == r.CurrentTerm() && a.committed >= index
 	})
-}
-
-// keepsUp reports whether a member's log is known to lack a few entries at most.
-func (n *Node) keepsUp(id raft.ServerID, r *raft.Raft) bool {
-	a := n.acks.of(id)
-	return a.term == r.CurrentTerm() && a.match != 0 && a.match+promoteLag >= r.CommitIndex()
-}
-
-// Joining returns, on the leader, the Raft ids of the members that do not vote yet and are no observers; nil on any other node.
-func (n *Node) Joining() []string {
-	r := n.raft.Load()
-	if r == nil || r.State() != raft.Leader {
-		return nil
-	}
-	observers := n.observers.Load()
-	var out []string
-	for _, v := range n.State().Servers() {
-		if !v.Voter && (observers == nil || !slices.Contains(*observers, raft.ServerID(v.ID))) {
-			out = append(out, v.ID)
-		}
-	}
-	return out
 }
 
 // Awaited returns, on the leader that founded the cluster, the node ids of those that promised to follow it and have not joined yet, for an hour;
 // nil on any other node.
 func (n *Node) Awaited() []string {
-	if r := n.raft.Load(); r == nil || r.State() != raft.Leader {
+	if r := n.server.raft.Load(); r == nil || r.State() != raft.Leader {
 		return nil
 	}
 	return n.formation.Missing()
@@ -167,13 +142,13 @@ func (n *Node) Awaited() []string {
 // Heard returns, on the leader, the Raft ids of the members that acknowledged it within [Timing.HeardWithin], itself included; nil on any other
 // node.
 func (n *Node) Heard() []string {
-	r := n.raft.Load()
+	r := n.server.raft.Load()
 	if r == nil || r.State() != raft.Leader {
 		return nil
 	}
-	out := []string{string(n.self)}
+	out := []string{string(n.server.self)}
 	for _, v := range n.State().Servers() {
-		if id := raft.ServerID(v.ID); id != n.self && time.Since(n.acks.of(id).at) <= n.o.Timing.HeardWithin() {
+		if id := raft.ServerID(v.ID); id != n.server.self && time.Since(n.server.acks.of(id).at) <= n.o.Timing.HeardWithin() {
 			out = append(out, v.ID)
 		}
 	}

@@ -17,7 +17,7 @@ func TestContacts(t *testing.T) {
 		// expect checks whether a node hears another, and the age of the last contact.
 		expect := func(m, of *member, heard bool, least, most time.Duration) {
 			t.Helper()
-			c, known := m.Contacts()[string(of.self)]
+			c, known := m.Contacts()[string(of.server.self)]
 			if age := time.Since(c.At); !known || c.Heard != heard || age < least || age > most {
 				t.Errorf("node %d of %d: %+v known=%v, %v ago, want heard=%v between %v and %v", m.number, of.number, c, known, age, heard, least, most)
 			}
@@ -89,13 +89,13 @@ func TestLaggingAndJoining(t *testing.T) {
 			t.Errorf("lagging %v, joining %v; on a follower %v, %v; want none", lag, joining, one.Lagging(), one.Joining())
 		}
 		// It is heard, but its acknowledgement is old.
-		l.acks.mu.Lock()
-		a := l.acks.peers[one.self]
+		l.server.acks.mu.Lock()
+		a := l.server.acks.peers[one.server.self]
 		a.match = 1
-		l.acks.peers[one.self] = a
-		l.acks.mu.Unlock()
-		if got := l.Lagging(); len(got) != 1 || got[0] != string(one.self) {
-			t.Errorf("lagging %v, want %s", got, one.self)
+		l.server.acks.peers[one.server.self] = a
+		l.server.acks.mu.Unlock()
+		if got := l.Lagging(); len(got) != 1 || got[0] != string(one.server.self) {
+			t.Errorf("lagging %v, want %s", got, one.server.self)
 		}
 		h.mustPropose(l, monitor("more", 300))
 		h.eventually("it has caught up", func() bool { return len(l.Lagging()) == 0 })
@@ -105,14 +105,14 @@ func TestLaggingAndJoining(t *testing.T) {
 		if resp := h.apply(m); !resp.GetAdmitted() {
 			t.Fatalf("got %v; want it admitted", resp.GetReason())
 		}
-		h.eventually("it is a member", func() bool { return isMember(l.State(), m.self) })
-		if got := l.Joining(); len(got) != 1 || got[0] != string(m.self) {
-			t.Errorf("joining %v, want %s", got, m.self)
+		h.eventually("it is a member", func() bool { return isMember(l.State(), m.server.self) })
+		if got := l.Joining(); len(got) != 1 || got[0] != string(m.server.self) {
+			t.Errorf("joining %v, want %s", got, m.server.self)
 		}
-		if err := m.id.Join("c1"); err != nil {
+		if err := m.server.id.Join("c1"); err != nil {
 			t.Fatal(err)
 		}
 		m.start()
-		h.eventually("it votes", func() bool { return len(l.Joining()) == 0 && l.State().IsVoter(string(m.self)) })
+		h.eventually("it votes", func() bool { return len(l.Joining()) == 0 && l.State().IsVoter(string(m.server.self)) })
 	})
 }

@@ -1,14 +1,11 @@
 package node
 
 import (
-	"errors"
 	"fmt"
 	"runtime"
 	"strings"
 	"syscall"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 // diskFullRetry is the pause before a node whose disk is full tries again.
@@ -21,18 +18,18 @@ func isFull(err error) bool {
 
 // whileDiskFull calls write, without which the node cannot go on, again and again while the disk is full. A process that ended instead would be
 // given up by its service manager, and not run once there is space again. After done it returns the error of write.
-func (n *Node) whileDiskFull(done <-chan struct{}, write func() error) error {
-	defer n.diskFull.Store(nil)
+func (sto *storage) whileDiskFull(done <-chan struct{}, write func() error) error {
+	defer sto.diskFull.Store(nil)
 	for logged := false; ; logged = true {
 		err := write()
 		if !isFull(err) {
 			return err
 		}
 		if !logged {
-			n.log.Error("the disk is full; this node resumes when space is freed", "dir", n.o.Dir, "error", err)
+			sto.log.Error("the disk is full; this node resumes when space is freed", "dir", sto.o.Dir, "error", err)
 		}
-		why := fmt.Sprintf("the disk of data directory %s is full: free disk space, and this node resumes automatically", n.o.Dir)
-		n.diskFull.Store(&why)
+		why := fmt.Sprintf("the disk of data directory %s is full: free disk space, and this node resumes automatically", sto.o.Dir)
+		sto.diskFull.Store(&why)
 		select {
 		case <-time.After(diskFullRetry):
 		case <-done:
@@ -45,27 +42,11 @@ func (n *Node) whileDiskFull(done <-chan struct{}, write func() error) error {
 const termKey = "CurrentTerm"
 
 // keepTerm writes Raft's term, in Raft's main loop. It counts as a write to the log: a leader that waits here must stop sending.
-func (n *Node) keepTerm(write func() error) error {
-	defer n.disk.write()()
-	err := n.whileDiskFull(n.stopping, write)
+func (sto *storage) keepTerm(write func() error) error {
+	defer sto.disk.write()()
+	err := sto.whileDiskFull(sto.stopping, write)
 	if isFull(err) {
 		runtime.Goexit() // the node is stopping; this ends Raft's main loop
 	}
 	return err
-}
-
-// bootstrap writes the first entry of Raft's log, unless it exists. Raft writes the term before it. Where a full disk or a crash has stopped the
-// founder between the two, Raft would refuse to bootstrap because of the term.
-func (n *Node) bootstrap(st *stores, founded bool, begin func() error) error {
-	last, err := st.logs.LastIndex()
-	if err == nil && founded && last == 0 {
-		err = st.stable.SetUint64([]byte(termKey), 0)
-	}
-	if err == nil {
-		err = begin()
-	}
-	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
-		return fmt.Errorf("bootstrap cluster: %w", err)
-	}
-	return n.id.MarkState()
 }

@@ -25,7 +25,7 @@ func TestStartOnFullDisk(t *testing.T) {
 		if err := m.halt(); err != nil {
 			t.Fatal(err)
 		}
-		m.create(m.id, m.hooks.voters)
+		m.create(m.server.id, m.hooks.voters)
 		var full atomic.Bool
 		full.Store(true)
 		open := m.hooks.stores
@@ -52,7 +52,7 @@ func TestStartOnFullDisk(t *testing.T) {
 		if err := m.halt(); err != nil {
 			t.Fatal(err)
 		}
-		m.create(m.id, m.hooks.voters)
+		m.create(m.server.id, m.hooks.voters)
 		m.hooks.stores = func() (*stores, error) { return nil, syscall.EDQUOT }
 		m.start()
 		time.Sleep(time.Second)
@@ -66,7 +66,7 @@ func TestStartOnFullDisk(t *testing.T) {
 func TestFullDiskIsForFailovers(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
-		l.lowOnDisk.Store(true)
+		l.storage.lowOnDisk.Store(true)
 		if _, err := l.Propose(t.Context(), monitor("m", 100)); !errors.Is(err, ErrDiskFull) || l.State().MasterCount() != 0 {
 			t.Errorf("got %v and %d masters; want that the disk is full, and none", err, l.State().MasterCount())
 		}
@@ -104,7 +104,7 @@ func TestAdmittedNodeOnFullDisk(t *testing.T) {
 		m.restart()
 		time.Sleep(time.Minute)
 		stable.full.Store(false)
-		h.eventually("it votes", func() bool { return h.leader().State().IsVoter(string(m.self)) })
+		h.eventually("it votes", func() bool { return h.leader().State().IsVoter(string(m.server.self)) })
 		if got := m.Status().Waiting; got != "" {
 			t.Errorf("waiting with free space: %q; want none", got)
 		}
@@ -116,7 +116,7 @@ func TestStopAwaitsWriteOfTerm(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		m := h.others(h.leader())[0]
 		go func() {
-			_ = m.keepTerm(func() error {
+			_ = m.storage.keepTerm(func() error {
 				time.Sleep(endLimit / 2)
 				return syscall.ENOSPC
 			})
@@ -141,16 +141,16 @@ func TestLeaderOnFullDiskStopsSending(t *testing.T) {
 		l.restart()
 		h.converge()
 		h.eventually("it leads", func() bool {
-			if l.leads.get() == nil {
-				_ = h.leader().TransferLeadership(t.Context(), string(l.self)) // the result is checked below
+			if l.leader.leads.get() == nil {
+				_ = h.leader().TransferLeadership(t.Context(), string(l.server.self)) // the result is checked below
 			}
-			return l.leads.get() != nil
+			return l.leader.leads.get() != nil
 		})
 		stable.full.Store(true)
 		o := h.others(l)[0]
-		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(o.self), Addr: []byte(o.o.Raft.String())}
-		err := o.trans.RequestVote(l.self, raft.ServerAddress(l.o.Raft.String()), &raft.RequestVoteRequest{
-			RPCHeader: header, Term: l.raft.Load().CurrentTerm() + 1, LeadershipTransfer: true,
+		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(o.server.self), Addr: []byte(o.o.Raft.String())}
+		err := o.trans.RequestVote(l.server.self, raft.ServerAddress(l.o.Raft.String()), &raft.RequestVoteRequest{
+			RPCHeader: header, Term: l.server.raft.Load().CurrentTerm() + 1, LeadershipTransfer: true,
 		}, &raft.RequestVoteResponse{})
 		if err == nil {
 			t.Error("it answers in a term that it has not written")
@@ -169,10 +169,10 @@ func TestFounderOnFullDisk(t *testing.T) {
 				h := &harness{t: t, cut: map[[2]string]bool{}}
 				defer h.close()
 				m := h.add(1)
-				if _, err := m.id.Promise(m.self); err != nil {
+				if _, err := m.server.id.Promise(m.server.self); err != nil {
 					t.Fatal(err)
 				}
-				if err := m.id.Found("c1"); err != nil {
+				if err := m.server.id.Found("c1"); err != nil {
 					t.Fatal(err)
 				}
 				logs := &fullStore{LogStore: m.stores.logs}

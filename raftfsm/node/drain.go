@@ -43,27 +43,27 @@ func (t drainTransport) RequestPreVote(
 
 // abstains reports whether this node, whose Raft was started at a time, leaves leadership to others: it is drained, and has heard a leader not
 // long ago.
-func (n *Node) abstains(began time.Time) bool {
-	r := n.raft.Load()
-	if r == nil || !n.State().Drained(string(n.self)) {
+func (rs *raftServer) abstains(began time.Time) bool {
+	r := rs.raft.Load()
+	if r == nil || !rs.state().Drained(string(rs.self)) {
 		return false
 	}
 	heard := r.LastContact()
 	if began.After(heard) {
 		heard = began
 	}
-	return time.Since(heard) < abstainTimeouts*n.o.Timing.Election
+	return time.Since(heard) < abstainTimeouts*rs.o.Timing.Election
 }
 
 // leaveLeadership transfers leadership whenever this node leads and is drained, as soon as there is a successor. A transfer that fails
 // interrupts the leader's duties for half a second, so that the pauses between two of them grow.
-func (n *Node) leaveLeadership(ctx context.Context) {
-	log, pause := sparselog.New(n.log), drainRetry
+func (ho *handover) leaveLeadership(ctx context.Context) {
+	log, pause := sparselog.New(ho.log), drainRetry
 	for {
-		changed, heard := n.Changed(), n.leaderChanged.next()
+		changed, heard := ho.server.changed(), ho.server.leaderChanged.next()
 		wait := (<-chan time.Time)(nil)
-		if n.leads.get() != nil && n.State().Drained(string(n.self)) {
-			err := n.transferIfDrained(ctx)
+		if ho.leader.leads.get() != nil && ho.server.state().Drained(string(ho.server.self)) {
+			err := ho.transferIfDrained(ctx)
 			if err != nil && ctx.Err() == nil {
 				log.Log(slog.LevelInfo, "", "drained node is still the leader", "error", err)
 			}
@@ -86,14 +86,14 @@ func (n *Node) leaveLeadership(ctx context.Context) {
 }
 
 // transferIfDrained transfers leadership unless this node is undrained within drainDelay.
-func (n *Node) transferIfDrained(ctx context.Context) error {
+func (ho *handover) transferIfDrained(ctx context.Context) error {
 	select {
 	case <-time.After(drainDelay):
 	case <-ctx.Done():
 		return nil
 	}
-	if !n.State().Drained(string(n.self)) {
+	if !ho.server.state().Drained(string(ho.server.self)) {
 		return nil
 	}
-	return n.TransferLeadership(ctx, "")
+	return ho.transferLeadership(ctx, "")
 }

@@ -13,7 +13,7 @@ import (
 )
 
 func drain(m *member, end bool) *raftlogv1.Command {
-	return &raftlogv1.Command{Op: &raftlogv1.Command_DrainNode{DrainNode: &raftlogv1.DrainNode{Node: string(m.self), End: end}}}
+	return &raftlogv1.Command{Op: &raftlogv1.Command_DrainNode{DrainNode: &raftlogv1.DrainNode{Node: string(m.server.self), End: end}}}
 }
 
 // drained drains a member once the feature level allows it.
@@ -35,7 +35,7 @@ func TestDrainedNodeDoesNotLead(t *testing.T) {
 			t.Errorf("another node leads after %v: there was an election timeout; want at most %v", took, 500*time.Millisecond)
 		}
 		for range 3 {
-			if err := l.TransferLeadership(t.Context(), string(m.self)); !errors.Is(err, ErrNoSuccessor) {
+			if err := l.TransferLeadership(t.Context(), string(m.server.self)); !errors.Is(err, ErrNoSuccessor) {
 				t.Errorf("transfer to the drained node: %v; want %v", err, ErrNoSuccessor)
 			}
 			if h.leader(l) != l {
@@ -71,7 +71,7 @@ func TestDrainedNodeDoesNotLead(t *testing.T) {
 		l.restart()
 		h.converge()
 		h.mustPropose(m, drain(m, true))
-		if err := other.TransferLeadership(t.Context(), string(m.self)); err != nil {
+		if err := other.TransferLeadership(t.Context(), string(m.server.self)); err != nil {
 			t.Fatal(err)
 		}
 		h.leader(m)
@@ -86,7 +86,7 @@ func TestStoppingLeaderWaitsForItsSuccessor(t *testing.T) {
 		h.drained(drained)
 		h.converge()
 		h.isolate(next, true)
-		h.eventually("it is not heard", func() bool { _, err := l.successor(l.raft.Load()); return err != nil })
+		h.eventually("it is not heard", func() bool { _, err := l.handover.successor(l.server.raft.Load()); return err != nil })
 		time.AfterFunc(100*time.Millisecond, func() { h.isolate(next, false) })
 		if err := l.halt(); err != nil {
 			t.Fatal(err)
@@ -125,18 +125,18 @@ func TestOnlyDrainedNodesAreLeft(t *testing.T) {
 		}
 		time.Sleep(abstainTimeouts*TimingDefault.Election - time.Second)
 		for _, d := range []*member{m, other} {
-			if d.leads.get() != nil {
+			if d.leader.leads.get() != nil {
 				t.Fatalf("n%d leads before its time", d.number)
 			}
 		}
 		l := h.leader(m, other)
 		h.mustPropose(l, monitor("m", 100))
 		time.Sleep(time.Minute)
-		if l.leads.get() == nil {
+		if l.leader.leads.get() == nil {
 			t.Error("it gave leadership up without a successor")
 		}
 		third.restart()
-		h.eventually("the undrained one leads", func() bool { return third.leads.get() != nil })
+		h.eventually("the undrained one leads", func() bool { return third.leader.leads.get() != nil })
 		h.mustPropose(m, drain(m, true))
 	})
 }
@@ -160,7 +160,7 @@ func TestDrainedNodeLeadsUntilOthersCatchUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		behind.restart()
-		h.eventually("the one that was behind leads", func() bool { return behind.leads.get() != nil })
+		h.eventually("the one that was behind leads", func() bool { return behind.leader.leads.get() != nil })
 		if _, ok := behind.State().Master("m"); !ok {
 			t.Error("a committed entry is lost")
 		}
@@ -175,13 +175,13 @@ func TestDrainedNodeReturnsWithoutElection(t *testing.T) {
 		m := h.others(l)[0]
 		h.drained(m)
 		h.converge()
-		term := l.leads.get().term
+		term := l.leader.leads.get().term
 		h.isolate(m, true)
 		time.Sleep(time.Minute)
 		h.isolate(m, false)
 		time.Sleep(time.Minute)
 		h.converge()
-		if now := l.leads.get(); now == nil || now.term != term {
+		if now := l.leader.leads.get(); now == nil || now.term != term {
 			t.Error("the leader was disturbed")
 		}
 	})
@@ -210,7 +210,7 @@ func TestDrainedLeaderRetriesLessOften(t *testing.T) {
 			if err := m.halt(); err != nil {
 				t.Fatal(err)
 			}
-			m.create(m.id, m.hooks.voters)
+			m.create(m.server.id, m.hooks.voters)
 			m.hooks.transport = func() raftTransport { return silentTransport{m.transport(), &silent} }
 			m.start()
 			h.converge()

@@ -19,10 +19,10 @@ func TestForeignNodes(t *testing.T) {
 			m.peers = append(m.peers, other.o.GRPC.String())
 		}
 		m.create(nil, nil)
-		if err := m.id.Join("c2"); err != nil {
+		if err := m.server.id.Join("c2"); err != nil {
 			t.Fatal(err)
 		}
-		m.hooks.voters = []raft.Server{{ID: m.self, Address: raft.ServerAddress(m.o.Raft.String()), Suffrage: raft.Voter}}
+		m.hooks.voters = []raft.Server{{ID: m.server.self, Address: raft.ServerAddress(m.o.Raft.String()), Suffrage: raft.Voter}}
 		m.start()
 		h.eventually("it finds them", func() bool { return len(m.ForeignNodes()) == 3 })
 		who := "n1 (" + h.members[0].o.GRPC.String() + "), of cluster c1"
@@ -35,7 +35,7 @@ func TestForeignNodes(t *testing.T) {
 		if n := strings.Count(m.log.String(), "of another cluster"); n != 3 {
 			t.Errorf("3 foreign nodes in %d lines, want 3", n)
 		}
-		if isMember(l.State(), m.self) || len(m.State().Servers()) != 1 {
+		if isMember(l.State(), m.server.self) || len(m.State().Servers()) != 1 {
 			t.Error("a cluster has admitted a member of the other")
 		}
 		if got := l.ForeignNodes(); got != nil {

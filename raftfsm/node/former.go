@@ -16,12 +16,12 @@ const formerEvery = 10 * time.Second
 func (n *Node) forgetFormer(ctx context.Context, r *raft.Raft) {
 	every(ctx, formerEvery, func() {
 		present := &members{servers: r.GetConfiguration().Configuration().Servers}
-		commits := n.commitNotifier.Load()
-		forget(&n.acks.mu, &n.acks.peers, present)
-		forget(&n.contacts.mu, &n.contacts.at, present)
+		commits := n.server.commitNotifier.Load()
+		forget(&n.server.acks.mu, &n.server.acks.peers, present)
+		forget(&n.finder.contacts.mu, &n.finder.contacts.at, present)
 		forget(&commits.mu, &commits.peers, present)
-		n.moves.forget(present)
-		if l := n.leads.get(); l != nil {
+		n.membership.moves.forget(present)
+		if l := n.leader.leads.get(); l != nil {
 			forget(&l.mu, &l.renewed, present)
 			forget(&l.mu, &l.probes, present)
 		}

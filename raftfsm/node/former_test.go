@@ -13,28 +13,28 @@ import (
 // kept returns the Raft ids by which a node keeps anything, with what that is.
 func (m *member) kept() map[raft.ServerID]string {
 	out := map[raft.ServerID]string{}
-	m.acks.mu.Lock()
-	for id := range m.acks.peers {
+	m.server.acks.mu.Lock()
+	for id := range m.server.acks.peers {
 		out[id] += " acknowledgement"
 	}
-	m.acks.mu.Unlock()
-	m.contacts.mu.Lock()
-	for id := range m.contacts.at {
+	m.server.acks.mu.Unlock()
+	m.finder.contacts.mu.Lock()
+	for id := range m.finder.contacts.at {
 		out[id] += " contact"
 	}
-	m.contacts.mu.Unlock()
-	m.moves.mu.Lock()
-	for id := range m.moves.of {
+	m.finder.contacts.mu.Unlock()
+	m.membership.moves.mu.Lock()
+	for id := range m.membership.moves.of {
 		out[id] += " move"
 	}
-	m.moves.mu.Unlock()
-	c := m.commitNotifier.Load()
+	m.membership.moves.mu.Unlock()
+	c := m.server.commitNotifier.Load()
 	c.mu.Lock()
 	for id := range c.peers {
 		out[id] += " commit"
 	}
 	c.mu.Unlock()
-	if l := m.leads.get(); l != nil {
+	if l := m.leader.leads.get(); l != nil {
 		l.mu.Lock()
 		for id := range l.renewed {
 			out[raft.ServerID(id)] += " renewal"
@@ -52,10 +52,10 @@ func TestFormerMembersAreForgotten(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l, gone := h.leader(), h.add(4)
 		h.admit(gone)
-		h.eventually("it votes", func() bool { return l.State().IsVoter(string(gone.self)) })
+		h.eventually("it votes", func() bool { return l.State().IsVoter(string(gone.server.self)) })
 		h.converge()
 		c := memClient{memPeers{h, gone.number}, l.o.GRPC.String()}
-		if _, err := c.Renew(t.Context(), &peerv1.RenewRequest{RaftId: string(gone.self)}); err != nil {
+		if _, err := c.Renew(t.Context(), &peerv1.RenewRequest{RaftId: string(gone.server.self)}); err != nil {
 			t.Fatal(err)
 		}
 		if err := gone.halt(); err != nil {
@@ -64,31 +64,31 @@ func TestFormerMembersAreForgotten(t *testing.T) {
 		gone.moved = 100
 		gone.restart()
 		h.eventually("its new address is committed", func() bool {
-			s, ok := l.fsm.members.Load().find(gone.self)
+			s, ok := l.server.fsm.members.Load().find(gone.server.self)
 			return ok && string(s.Address) == gone.o.Raft.String()
 		})
 		time.Sleep(2 * formerEvery)
 		for _, m := range h.members {
-			if got := m.kept()[gone.self]; strings.Contains(got, "move") {
+			if got := m.kept()[gone.server.self]; strings.Contains(got, "move") {
 				t.Errorf("n%d keeps%s of a member; want no move that was committed", m.number, got)
 			}
 		}
-		if got := l.kept()[gone.self]; got != " acknowledgement commit renewal probes" {
+		if got := l.kept()[gone.server.self]; got != " acknowledgement commit renewal probes" {
 			t.Errorf("the leader keeps%s of a member; want its acknowledgement, commit, renewal and probes", got)
 		}
 		// A later leader has heard it too.
-		if err := l.TransferLeadership(t.Context(), string(gone.self)); err != nil {
+		if err := l.TransferLeadership(t.Context(), string(gone.server.self)); err != nil {
 			t.Fatal(err)
 		}
-		if err := h.leader(gone).TransferLeadership(t.Context(), string(l.self)); err != nil {
+		if err := h.leader(gone).TransferLeadership(t.Context(), string(l.server.self)); err != nil {
 			t.Fatal(err)
 		}
-		if err := h.leader(l).RemoveNode(t.Context(), string(gone.self), nil); err != nil {
+		if err := h.leader(l).RemoveNode(t.Context(), string(gone.server.self), nil); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * formerEvery)
 		for _, m := range h.members {
-			if got := m.kept()[gone.self]; m != gone && got != "" {
+			if got := m.kept()[gone.server.self]; m != gone && got != "" {
 				t.Errorf("n%d keeps%s of a former member", m.number, got)
 			}
 		}

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -15,64 +16,71 @@ const (
 	lookEvery = 5 * time.Millisecond
 )
 
+// handover transfers leadership to another voter: on request, when this node is drained, and at shutdown.
+type handover struct {
+	o      *Options
+	log    *slog.Logger
+	server *raftServer
+	leader *leaderRole
+}
+
 // TransferLeadership transfers leadership to a voter that is heard, has caught up and is not drained; "" chooses the one with the longest log.
 // The scope of this leadership ends first, and its duties return before another node leads, if they do so within half a second.
 // ErrNoSuccessor means that there is no such voter and that nothing was tried. After ErrNotTaken this node leads on, in a new scope.
 func (n *Node) TransferLeadership(ctx context.Context, raftID string) error {
-	l, err := n.ready(ctx)
+	return n.handover.transferLeadership(ctx, raftID)
+}
+
+// transferLeadership implements [Node.TransferLeadership].
+func (ho *handover) transferLeadership(ctx context.Context, raftID string) error {
+	l, err := ho.leader.ready(ctx)
 	if err != nil {
 		return err
 	}
-	r := n.raft.Load()
-	target, err := n.voter(r, raftID)
+	r := ho.server.raft.Load()
+	target, err := ho.voter(r, raftID)
 	if err != nil {
 		return err
 	}
-	if !n.leads.endIf(l, ErrLeadershipLost) {
+	if !ho.leader.leads.endIf(l, ErrLeadershipLost) {
 		return fmt.Errorf("leadership is changing: %w", ErrNotLeader)
 	}
-	return n.transfer(ctx, r, target)
+	return ho.transfer(ctx, r, target)
 }
 
 // voter returns the voter that is to lead next.
-func (n *Node) voter(r *raft.Raft, raftID string) (raft.Server, error) {
+func (ho *handover) voter(r *raft.Raft, raftID string) (raft.Server, error) {
 	if raftID == "" {
-		return n.successor(r)
+		return ho.successor(r)
 	}
-	s := n.State()
+	s := ho.server.state()
 	name := s.NodeName(raftID)
-	target, member := n.fsm.members.Load().find(raft.ServerID(raftID))
+	target, member := ho.server.fsm.members.Load().find(raft.ServerID(raftID))
 	switch {
 	case !member || target.Suffrage != raft.Voter:
 		return target, fmt.Errorf("%w: %s is not a voter of this cluster", ErrNoSuccessor, name)
-	case target.ID == n.self:
+	case target.ID == ho.server.self:
 		return target, fmt.Errorf("%w: %s is already the leader", ErrNoSuccessor, name)
 	case s.Drained(raftID):
 		return target, fmt.Errorf("%w: node %s is drained: undrain it first, or choose another node", ErrNoSuccessor, name)
-	case !n.isHeard(target.ID, r):
+	case !ho.server.isHeard(target.ID, r):
 		return target, fmt.Errorf("%w: node %s is unreachable: start it or fix its network connection first, or choose another node", ErrNoSuccessor, name)
-	case !n.keepsUp(target.ID, r):
+	case !ho.server.keepsUp(target.ID, r):
 		return target, fmt.Errorf("%w: node %s has not caught up with the leader's log: try again when it has, or choose another node", ErrNoSuccessor, name)
 	}
 	return target, nil
 }
 
-// isHeard reports whether a member has acknowledged this leader lately.
-func (n *Node) isHeard(id raft.ServerID, r *raft.Raft) bool {
-	a := n.acks.of(id)
-	return a.term == r.CurrentTerm() && time.Since(a.at) <= n.o.Timing.HeardWithin()
-}
-
 // successor returns, of the voters that are heard and not drained, the one with the longest log.
-func (n *Node) successor(r *raft.Raft) (raft.Server, error) {
-	s := n.State()
+func (ho *handover) successor(r *raft.Raft) (raft.Server, error) {
+	s := ho.server.state()
 	var best raft.Server
 	var match uint64
 	for _, v := range r.GetConfiguration().Configuration().Servers {
-		if v.ID == n.self || v.Suffrage != raft.Voter || s.Drained(string(v.ID)) || !n.isHeard(v.ID, r) {
+		if v.ID == ho.server.self || v.Suffrage != raft.Voter || s.Drained(string(v.ID)) || !ho.server.isHeard(v.ID, r) {
 			continue
 		}
-		if a := n.acks.of(v.ID); best.ID == "" || a.match > match {
+		if a := ho.server.acks.of(v.ID); best.ID == "" || a.match > match {
 			best, match = v, a.match
 		}
 	}
@@ -84,10 +92,10 @@ func (n *Node) successor(r *raft.Raft) (raft.Server, error) {
 
 // awaitSuccessor waits until there is a successor. A leader that was only just elected, or whose connections are stale because the other nodes
 // were restarted, has not heard them yet.
-func (n *Node) awaitSuccessor(ctx context.Context, r *raft.Raft) (raft.Server, error) {
+func (ho *handover) awaitSuccessor(ctx context.Context, r *raft.Raft) (raft.Server, error) {
 	for {
-		noted := n.acks.noted.next()
-		next, err := n.successor(r)
+		noted := ho.server.acks.noted.next()
+		next, err := ho.successor(r)
 		if err == nil || r.State() != raft.Leader {
 			return next, err
 		}
@@ -101,36 +109,36 @@ func (n *Node) awaitSuccessor(ctx context.Context, r *raft.Raft) (raft.Server, e
 
 // transfer makes a voter the leader, once the scope of this leadership has ended and with it whatever appends entries. A duty may call it. The
 // context of a duty ends with the scope, so that only its deadline counts for the election.
-func (n *Node) transfer(ctx context.Context, r *raft.Raft, target raft.Server) error {
-	until := time.Now().Add(n.o.Timing.Election + time.Second)
+func (ho *handover) transfer(ctx context.Context, r *raft.Raft, target raft.Server) error {
+	until := time.Now().Add(ho.o.Timing.Election + time.Second)
 	if d, ok := ctx.Deadline(); ok && d.Before(until) {
 		until = d
 	}
 	wait, done := context.WithTimeout(ctx, dutyLimit)
-	_ = n.leads.duties.wait(wait)
-	_ = n.futures.wait(wait) // an entry whose proposer has left may still be appended, and the successor would lack it
+	_ = ho.leader.leads.duties.wait(wait)
+	_ = ho.server.futures.wait(wait) // an entry whose proposer has left may still be appended, and the successor would lack it
 	done()
 	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), until)
 	defer cancel()
-	err := n.transferTo(ctx, r, target)
+	err := ho.transferTo(ctx, r, target)
 	if err == nil {
 		return nil
 	}
 	select {
-	case n.reestablish <- struct{}{}:
+	case ho.leader.reestablish <- struct{}{}:
 	default:
 	}
-	return fmt.Errorf("%w by node %s: %v", ErrNotTaken, n.State().NodeName(string(target.ID)), err) //nolint:errorlint // the cause is text: a deadline here leaves no outcome open
+	return fmt.Errorf("%w by node %s: %v", ErrNotTaken, ho.server.state().NodeName(string(target.ID)), err) //nolint:errorlint // the cause is text: a deadline here leaves no outcome open
 }
 
 // transferTo waits until a voter has every entry, tells it to stand for election at once, and returns when this node no longer leads
 // (Ongaro's thesis, section 3.10). hashicorp/raft's own LeadershipTransfer is not used: where its target dies, or this node
 // loses leadership meanwhile, it may refuse every change until the process ends (issue 696).
-func (n *Node) transferTo(ctx context.Context, r *raft.Raft, target raft.Server) error {
+func (ho *handover) transferTo(ctx context.Context, r *raft.Raft, target raft.Server) error {
 	term := r.CurrentTerm()
 	for {
-		noted := n.acks.noted.next()
-		if a := n.acks.of(target.ID); a.term == term && a.match >= r.LastIndex() {
+		noted := ho.server.acks.noted.next()
+		if a := ho.server.acks.of(target.ID); a.term == term && a.match >= r.LastIndex() {
 			break
 		}
 		select {
@@ -139,11 +147,11 @@ func (n *Node) transferTo(ctx context.Context, r *raft.Raft, target raft.Server)
 			return fmt.Errorf("it did not replicate the latest log entries in time")
 		}
 	}
-	trans := *n.trans.Load()
+	trans := *ho.server.trans.Load()
 	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
-		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.self), Addr: trans.EncodePeer(n.self, trans.LocalAddr()),
+		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(ho.server.self), Addr: trans.EncodePeer(ho.server.self, trans.LocalAddr()),
 	}}
-	err := n.await(ctx, func() error { return trans.TimeoutNow(target.ID, target.Address, req, &raft.TimeoutNowResponse{}) })
+	err := ho.server.await(ctx, func() error { return trans.TimeoutNow(target.ID, target.Address, req, &raft.TimeoutNowResponse{}) })
 	if err != nil {
 		return fmt.Errorf("it could not be reached: %w", err)
 	}

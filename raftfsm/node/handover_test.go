@@ -21,17 +21,17 @@ func TestTransferToADeadNodeBlocksNothing(t *testing.T) {
 		h.isolate(dead, true)
 		h.mustPropose(l, monitor("a", 100)) // the dead node lacks it
 		for i := range 2 {
-			if err := l.TransferLeadership(t.Context(), string(dead.self)); !errors.Is(err, ErrNotTaken) && !errors.Is(err, ErrNoSuccessor) {
+			if err := l.TransferLeadership(t.Context(), string(dead.server.self)); !errors.Is(err, ErrNotTaken) && !errors.Is(err, ErrNoSuccessor) {
 				t.Errorf("transfer to a dead node: %v", err)
 			}
 			h.mustPropose(h.leader(l), monitor(fmt.Sprint("m", i), 101+i))
 		}
 		time.Sleep(10 * time.Second)
-		err := l.TransferLeadership(t.Context(), string(dead.self))
+		err := l.TransferLeadership(t.Context(), string(dead.server.self))
 		if want := "node " + dead.o.NodeID + " is unreachable: start it"; !errors.Is(err, ErrNoSuccessor) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
-		if err := l.TransferLeadership(t.Context(), string(other.self)); err != nil {
+		if err := l.TransferLeadership(t.Context(), string(other.server.self)); err != nil {
 			t.Fatal(err)
 		}
 		h.mustPropose(h.leader(other), monitor("b", 300))
@@ -44,13 +44,13 @@ func TestDutyTransfersLeadership(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
 		next := h.others(l)[0]
-		term := l.raft.Load().CurrentTerm()
+		term := l.server.raft.Load().CurrentTerm()
 		ctx, stop := context.WithCancel(t.Context())
 		gone, ended := make(chan error, 1), make(chan struct{})
 		go func() {
 			defer close(ended)
 			_ = l.Lead(ctx, func(ctx context.Context, _ uint64) error {
-				gone <- l.TransferLeadership(ctx, string(next.self))
+				gone <- l.TransferLeadership(ctx, string(next.server.self))
 				<-ctx.Done()
 				return nil
 			})
@@ -58,8 +58,8 @@ func TestDutyTransfersLeadership(t *testing.T) {
 		if err := <-gone; err != nil {
 			t.Error(err)
 		}
-		if now := h.leader(); now != next || now.raft.Load().CurrentTerm() != term+1 {
-			t.Errorf("%s leads in term %d, want %s in term %d", now.self, now.raft.Load().CurrentTerm(), next.self, term+1)
+		if now := h.leader(); now != next || now.server.raft.Load().CurrentTerm() != term+1 {
+			t.Errorf("%s leads in term %d, want %s in term %d", now.server.self, now.server.raft.Load().CurrentTerm(), next.server.self, term+1)
 		}
 		stop()
 		<-ended
@@ -100,21 +100,21 @@ func TestInterruptedTransferBlocksNothing(t *testing.T) {
 					if err := l.halt(); err != nil {
 						t.Fatal(err)
 					}
-					l.create(l.id, l.hooks.voters)
+					l.create(l.server.id, l.hooks.voters)
 					l.hooks.transport = func() raftTransport { return dyingTransport{l.transport(), dies, late} }
 					l.start()
 					h.converge()
 					lead := func() {
 						h.eventually("it leads", func() bool {
-							if l.leads.get() == nil {
-								_ = h.leader().TransferLeadership(t.Context(), string(l.self)) // the result is checked below
+							if l.leader.leads.get() == nil {
+								_ = h.leader().TransferLeadership(t.Context(), string(l.server.self)) // the result is checked below
 							}
-							return l.leads.get() != nil
+							return l.leader.leads.get() != nil
 						})
 					}
 					lead()
 					armed.Store(true)
-					_ = l.TransferLeadership(t.Context(), string(target.self)) // it may succeed or not
+					_ = l.TransferLeadership(t.Context(), string(target.server.self)) // it may succeed or not
 					time.Sleep(5 * time.Second)
 					h.mustPropose(h.leader(h.others(map[string]*member{"target": target, "leader": l}[who])...), monitor("a", 100))
 					h.isolate(target, false)
@@ -122,7 +122,7 @@ func TestInterruptedTransferBlocksNothing(t *testing.T) {
 					h.converge()
 					lead()
 					h.mustPropose(l, monitor("b", 101))
-					if err := l.TransferLeadership(t.Context(), string(target.self)); err != nil {
+					if err := l.TransferLeadership(t.Context(), string(target.server.self)); err != nil {
 						t.Error(err)
 					}
 				})
@@ -147,7 +147,7 @@ func TestTransferToANodeThatIsBehind(t *testing.T) {
 		for i := range promoteLag + 1 {
 			h.mustPropose(l, monitor(fmt.Sprint("m", i), 100+i))
 		}
-		err := l.TransferLeadership(t.Context(), string(behind.self))
+		err := l.TransferLeadership(t.Context(), string(behind.server.self))
 		if want := "node " + behind.o.NodeID + " has not caught up"; !errors.Is(err, ErrNoSuccessor) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
@@ -166,7 +166,7 @@ func TestReturningNodeCatchesUpAtOnce(t *testing.T) {
 				h.mustPropose(l, monitor("a", 100))
 				time.Sleep(away)
 				h.isolate(back, false)
-				h.eventually("it is heard", func() bool { return l.isHeard(back.self, l.raft.Load()) })
+				h.eventually("it is heard", func() bool { return l.server.isHeard(back.server.self, l.server.raft.Load()) })
 				h.isolate(next, true)
 				begun := time.Now()
 				h.mustPropose(h.leader(l, back), monitor("b", 101))

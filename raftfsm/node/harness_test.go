@@ -95,10 +95,10 @@ func newHarness(t *testing.T, size int) *harness {
 	var voters []raft.Server
 	for i := 1; i <= size; i++ {
 		m := h.add(i)
-		if err := m.id.Join("c1"); err != nil {
+		if err := m.server.id.Join("c1"); err != nil {
 			t.Fatal(err)
 		}
-		voters = append(voters, raft.Server{ID: m.self, Address: raft.ServerAddress(m.o.Raft.String()), Suffrage: raft.Voter})
+		voters = append(voters, raft.Server{ID: m.server.self, Address: raft.ServerAddress(m.o.Raft.String()), Suffrage: raft.Voter})
 	}
 	for _, m := range h.members {
 		m.hooks.voters = voters
@@ -208,8 +208,8 @@ func (t boundTransport) find(id raft.ServerID, at raft.ServerAddress) error {
 	t.h.mu.Lock()
 	defer t.h.mu.Unlock()
 	for _, m := range t.h.members {
-		if m.running.Load() && m.self != id && m.o.Raft.String() == string(at) {
-			return fmt.Errorf("this is node %s, not %s", m.self, id)
+		if m.running.Load() && m.server.self != id && m.o.Raft.String() == string(at) {
+			return fmt.Errorf("this is node %s, not %s", m.server.self, id)
 		}
 	}
 	return nil
@@ -275,7 +275,7 @@ func (m *member) restart() {
 			m.h.t.Errorf("n%d: got %v; want it halted without an error", m.number, err)
 		}
 	}
-	m.create(m.id, m.hooks.voters)
+	m.create(m.server.id, m.hooks.voters)
 	m.start()
 }
 
@@ -340,7 +340,7 @@ func (h *harness) leader(among ...*member) *member {
 	var found *member
 	h.eventually("a leader", func() bool {
 		for _, m := range among {
-			if m.running.Load() && m.leads.get() != nil {
+			if m.running.Load() && m.leader.leads.get() != nil {
 				found = m
 				return true
 			}
@@ -427,7 +427,7 @@ func (p memPeers) self() (id raft.ServerID) {
 	defer p.h.mu.Unlock()
 	for _, m := range p.h.members {
 		if m.number == p.from {
-			id = m.self
+			id = m.server.self
 		}
 	}
 	return id

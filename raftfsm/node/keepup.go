@@ -27,22 +27,22 @@ var errOtherCluster = errors.New("the leader has the state of another cluster")
 
 // keepUp replaces this node's state by the leader's while its log stays behind: its disk is full or hangs, or entries do not reach it. Where the
 // leader's state cannot be read either, clients get ErrLoading.
-func (n *Node) keepUp(ctx context.Context) {
-	log := sparselog.New(n.log)
+func (rd *reader) keepUp(ctx context.Context) {
+	log := sparselog.New(rd.log)
 	for told, pause := uint64(0), compareEvery; ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(pause):
 		}
-		if n.State().Cluster().ID == "" {
+		if rd.server.state().Cluster().ID == "" {
 			continue // it is joining, and Raft brings the state
 		}
 		began := time.Now()
-		n.leaderHad.Store(told)
-		index, err := n.compareState(ctx, told)
-		if err != nil && n.State().Index() < told {
-			log.Warn("", "this node's log is behind, and the leader's state cannot be read", "index", n.State().Index(), "leader_index", told, "error", err)
+		rd.leaderHad.Store(told)
+		index, err := rd.compareState(ctx, told)
+		if err != nil && rd.server.state().Index() < told {
+			log.Warn("", "this node's log is behind, and the leader's state cannot be read", "index", rd.server.state().Index(), "leader_index", told, "error", err)
 		}
 		told, pause = max(told, index), compareEvery
 		if err == nil {
@@ -52,15 +52,15 @@ func (n *Node) keepUp(ctx context.Context) {
 }
 
 // compareState returns the index of the leader's state. Where this node's is older than at the index told, it adopts the leader's.
-func (n *Node) compareState(ctx context.Context, told uint64) (uint64, error) {
+func (rd *reader) compareState(ctx context.Context, told uint64) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, stateLimit)
 	defer cancel()
-	client, err := n.leaderClient(ctx)
+	client, err := rd.client.leaderClient(ctx)
 	if err != nil {
 		return 0, err
 	}
 	req := &peerv1.ReadStateRequest{}
-	if own := n.State().Index(); own < told {
+	if own := rd.server.state().Index(); own < told {
 		req.NewerThan = max(own, 1)
 	}
 	resp, err := client.ReadState(ctx, req, grpc.MaxCallRecvMsgSize(maxState))
@@ -71,30 +71,9 @@ func (n *Node) compareState(ctx context.Context, told uint64) (uint64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("the leader's state: %w", err)
 	}
-	if s.Cluster().ID != n.State().Cluster().ID {
+	if s.Cluster().ID != rd.server.state().Cluster().ID {
 		return 0, errOtherCluster
 	}
-	n.fsm.adopt(s)
+	rd.server.fsm.adopt(s)
 	return s.Index(), nil
-}
-
-// ReadState returns this node's state to one whose log is behind.
-func (p peerService) ReadState(ctx context.Context, req *peerv1.ReadStateRequest) (*peerv1.ReadStateResponse, error) {
-	if err := p.caller(ctx, ""); err != nil {
-		return nil, err
-	}
-	if p.n.isRemoved() {
-		return nil, toStatus(ErrRemoved)
-	}
-	s := p.n.State()
-	resp := &peerv1.ReadStateResponse{Index: s.Index()}
-	if req.GetNewerThan() == 0 || s.Index() <= req.GetNewerThan() {
-		return resp, nil
-	}
-	var b bytes.Buffer
-	if err := raftfsm.WriteSnapshot(&b, s); err != nil {
-		return nil, toStatus(err)
-	}
-	resp.Snapshot = b.Bytes()
-	return resp, nil
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/proto"
 
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 	"github.com/raftsentinel/raftsentinel/raftfsm"
@@ -39,16 +41,33 @@ const dutyPause = time.Second
 // establishPause separates two tries to commit a Mark.
 const establishPause = 10 * time.Millisecond
 
+// leaderRole turns Raft's leader state into a sequence of [leadership] periods, and runs the operations that are only valid within one: duties, proposals and quorum checks.
+type leaderRole struct {
+	o       *Options
+	log     *slog.Logger
+	server  *raftServer
+	storage *storage
+
+	leads scope
+	// reestablish requests a new leadership if this node is still Raft's leader after a failed transfer.
+	reestablish chan struct{}
+}
+
 // Lead runs duties whenever this node leads, after its Mark is applied here. Their context ends with leadership, with the cause. New duties start
 // only after the old ones have returned. Duties that return nil have nothing more to do in this leadership; an error is logged, and they run
 // again after a second.
 // Lead returns ctx's error when ctx ends.
 func (n *Node) Lead(ctx context.Context, duties func(ctx context.Context, term uint64) error) error {
+	return n.leader.lead(ctx, duties)
+}
+
+// lead implements [Node.Lead].
+func (lr *leaderRole) lead(ctx context.Context, duties func(ctx context.Context, term uint64) error) error {
 	var served *leadership
 	for {
-		next := n.leaderChanged.next()
-		if l := n.leads.get(); l != nil && l != served && n.leads.enter(l) {
-			again := n.serveTerm(ctx, l, duties)
+		next := lr.server.leaderChanged.next()
+		if l := lr.leads.get(); l != nil && l != served && lr.leads.enter(l) {
+			again := lr.serveTerm(ctx, l, duties)
 			if !again {
 				served = l
 			}
@@ -65,11 +84,11 @@ func (n *Node) Lead(ctx context.Context, duties func(ctx context.Context, term u
 }
 
 // serveTerm runs duties once. again means that they failed and may run again in the same leadership.
-func (n *Node) serveTerm(ctx context.Context, l *leadership, duties func(context.Context, uint64) error) (again bool) {
+func (lr *leaderRole) serveTerm(ctx context.Context, l *leadership, duties func(context.Context, uint64) error) (again bool) {
 	scope, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(l.ctx, func() { cancel(context.Cause(l.ctx)) })
 	err := func() error {
-		defer n.leads.duties.done()
+		defer lr.leads.duties.done()
 		defer cancel(nil)
 		defer stop()
 		return duties(scope, l.term)
@@ -77,7 +96,7 @@ func (n *Node) serveTerm(ctx context.Context, l *leadership, duties func(context
 	if err == nil || l.ctx.Err() != nil || ctx.Err() != nil {
 		return false
 	}
-	n.log.Warn("leader tasks failed; restarting them", "term", l.term, "error", err)
+	lr.log.Warn("leader tasks failed; restarting them", "term", l.term, "error", err)
 	select {
 	case <-time.After(dutyPause):
 	case <-l.ctx.Done():
@@ -89,33 +108,33 @@ func (n *Node) serveTerm(ctx context.Context, l *leadership, duties func(context
 // watchLeadership turns Raft's leadership into scopes. Raft's channel holds only the latest change, and a second true means that leadership was
 // lost and regained, so that the present state counts. A leadership whose log store hangs is over, whatever Raft reports. Where the store
 // answers again before another node leads, a new scope begins.
-func (n *Node) watchLeadership(ctx context.Context, r *raft.Raft, again <-chan struct{}) {
-	look := time.NewTicker(n.o.StallLimit / 4)
+func (lr *leaderRole) watchLeadership(ctx context.Context, r *raft.Raft, again <-chan struct{}) {
+	look := time.NewTicker(lr.o.StallLimit / 4)
 	defer look.Stop()
 	hung := false
 	for {
 		select {
 		case <-ctx.Done():
-			n.leads.end(context.Cause(ctx))
+			lr.leads.end(context.Cause(ctx))
 			return
 		case <-r.LeaderCh():
 		case <-again:
 		case <-look.C:
-			if n.disk.stalled() == hung {
+			if lr.storage.disk.stalled() == hung {
 				continue
 			}
 			hung = !hung
 		}
-		if n.leads.end(ErrLeadershipLost) {
-			n.log.Info("leadership ended")
+		if lr.leads.end(ErrLeadershipLost) {
+			lr.log.Info("leadership ended")
 		}
-		n.leaderChanged.wake()
-		for r.State() == raft.Leader && ctx.Err() == nil && !n.disk.stalled() {
-			err := n.establish(ctx, r)
+		lr.server.leaderChanged.wake()
+		for r.State() == raft.Leader && ctx.Err() == nil && !lr.storage.disk.stalled() {
+			err := lr.establish(ctx, r)
 			if err == nil || errors.Is(err, errStopping) {
 				break
 			}
-			n.log.Debug("leadership not established", "error", err)
+			lr.log.Debug("leadership not established", "error", err)
 			select {
 			case <-time.After(establishPause):
 			case <-ctx.Done():
@@ -125,20 +144,20 @@ func (n *Node) watchLeadership(ctx context.Context, r *raft.Raft, again <-chan s
 }
 
 // establish commits this leadership's Mark and begins its scope. In a cluster that has no identity yet it commits that too.
-func (n *Node) establish(ctx context.Context, r *raft.Raft) error {
-	ctx, cancel := context.WithTimeout(ctx, n.o.Timing.Election+time.Second)
+func (lr *leaderRole) establish(ctx context.Context, r *raft.Raft) error {
+	ctx, cancel := context.WithTimeout(ctx, lr.o.Timing.Election+time.Second)
 	defer cancel()
-	if n.State().Cluster().ID == "" {
-		found := &raftlogv1.FoundCluster{ClusterId: n.id.Get().ClusterID, ClusterName: n.o.ClusterName}
-		_, data, err := n.encode(&raftlogv1.Command{Op: &raftlogv1.Command_FoundCluster{FoundCluster: found}})
+	if lr.server.state().Cluster().ID == "" {
+		found := &raftlogv1.FoundCluster{ClusterId: lr.server.id.Get().ClusterID, ClusterName: lr.o.ClusterName}
+		_, data, err := lr.server.encode(&raftlogv1.Command{Op: &raftlogv1.Command_FoundCluster{FoundCluster: found}})
 		if err != nil {
 			return err
 		}
-		if _, err := n.commit(ctx, r, data); err != nil {
+		if _, err := lr.server.commit(ctx, r, data); err != nil {
 			return fmt.Errorf("bootstrap cluster: %w", err)
 		}
 	}
-	res, err := n.mark(ctx, r, r.CurrentTerm())
+	res, err := lr.mark(ctx, r, r.CurrentTerm())
 	if err != nil {
 		return err
 	}
@@ -148,42 +167,28 @@ func (n *Node) establish(ctx context.Context, r *raft.Raft) error {
 	// here appends a barrier.
 	l.quorum.ask = func() (uint64, error) {
 		committed := r.CommitIndex()
-		return committed, n.askQuorum(r, l)
+		return committed, lr.askQuorum(r, l)
 	}
-	if !n.leads.set(l) {
+	if !lr.leads.set(l) {
 		l.end(errStopping)
 		return errStopping
 	}
-	n.log.Info("leading", "term", l.term, "index", res.Index)
-	n.leaderChanged.wake()
+	lr.log.Info("leading", "term", l.term, "index", res.Index)
+	lr.server.leaderChanged.wake()
 	return nil
-}
-
-// committedIn returns the commit index where this node leads in a term, and 0 where it does not. The index is read first: terms only rise, so
-// that a node which leads in the term afterwards led in it then, and the index is not from a later leader.
-func (n *Node) committedIn(term uint64) uint64 {
-	r := n.raft.Load()
-	if r == nil {
-		return 0
-	}
-	committed := r.CommitIndex()
-	if r.State() != raft.Leader || r.CurrentTerm() != term {
-		return 0
-	}
-	return committed
 }
 
 // mark commits a Mark with the cluster's feature level in its header. A node that does not support that level stops there, even if it could
 // apply all entries before.
-func (n *Node) mark(ctx context.Context, r *raft.Raft, term uint64) (raftfsm.Result, error) {
-	_, data, err := n.encode(&raftlogv1.Command{
-		Header: &raftlogv1.Header{Level: n.State().FeatureLevel()},
-		Op:     &raftlogv1.Command_Mark{Mark: &raftlogv1.Mark{Node: string(n.self), Term: term}},
+func (lr *leaderRole) mark(ctx context.Context, r *raft.Raft, term uint64) (raftfsm.Result, error) {
+	_, data, err := lr.server.encode(&raftlogv1.Command{
+		Header: &raftlogv1.Header{Level: lr.server.state().FeatureLevel()},
+		Op:     &raftlogv1.Command_Mark{Mark: &raftlogv1.Mark{Node: string(lr.server.self), Term: term}},
 	})
 	if err != nil {
 		return raftfsm.Result{}, err
 	}
-	res, err := n.commit(ctx, r, data)
+	res, err := lr.server.commit(ctx, r, data)
 	if err != nil {
 		return res, fmt.Errorf("commit the first entry of the term: %w", err)
 	}
@@ -191,19 +196,19 @@ func (n *Node) mark(ctx context.Context, r *raft.Raft, term uint64) (raftfsm.Res
 }
 
 // ready waits until this node's leadership has begun. It returns ErrNotLeader where Raft does not lead.
-func (n *Node) ready(ctx context.Context) (*leadership, error) {
+func (lr *leaderRole) ready(ctx context.Context) (*leadership, error) {
 	for {
-		next := n.leaderChanged.next()
-		if l := n.leads.get(); l != nil {
+		next := lr.server.leaderChanged.next()
+		if l := lr.leads.get(); l != nil {
 			return l, nil
 		}
-		r := n.raft.Load()
-		if r == nil || r.State() != raft.Leader || n.disk.stalled() {
+		r := lr.server.raft.Load()
+		if r == nil || r.State() != raft.Leader || lr.storage.disk.stalled() {
 			return nil, ErrNotLeader
 		}
 		select {
 		case <-next:
-		case <-n.stopping:
+		case <-lr.server.stopping:
 			return nil, ErrNotLeader
 		case <-ctx.Done():
 			return nil, fmt.Errorf("this leader has not committed the first entry of its term yet: %w", ErrNotLeader)
@@ -212,14 +217,14 @@ func (n *Node) ready(ctx context.Context) (*leadership, error) {
 }
 
 // askQuorum confirms with a majority, by requests that are sent from now on, that no node leads a later term.
-func (n *Node) askQuorum(r *raft.Raft, l *leadership) error {
+func (lr *leaderRole) askQuorum(r *raft.Raft, l *leadership) error {
 	ctx, cancel := context.WithTimeoutCause(l.ctx, confirmLimit, errors.New("a majority of voters did not respond in time"))
 	defer cancel()
-	question := n.acks.ask()
+	question := lr.server.acks.ask()
 	// The call makes Raft send heartbeats at once. Its answer is not used.
 	r.VerifyLeader()
 	config := func() raft.Configuration { return r.GetConfiguration().Configuration() }
-	if err := n.acks.majority(ctx, n.self, l.term, question, config); err != nil {
+	if err := lr.server.acks.majority(ctx, lr.server.self, l.term, question, config); err != nil {
 		return fmt.Errorf("%w: %w", ErrNotLeader, err)
 	}
 	return nil
@@ -229,34 +234,84 @@ func (n *Node) askQuorum(r *raft.Raft, l *leadership) error {
 const confirmLimit = time.Second
 
 // confirm returns when a majority has confirmed l after the call began, with an index at or above what was committed then.
-func (n *Node) confirm(ctx context.Context, l *leadership) (uint64, error) {
-	committed, err := l.quorum.confirm(ctx, n.future)
+func (lr *leaderRole) confirm(ctx context.Context, l *leadership) (uint64, error) {
+	committed, err := l.quorum.confirm(ctx, lr.server.future)
 	if err != nil {
 		return 0, err
 	}
-	if n.leads.get() != l {
+	if lr.leads.get() != l {
 		return 0, fmt.Errorf("term %d has ended: %w", l.term, ErrNotLeader)
 	}
 	return committed, nil
 }
 
-// future runs f in a goroutine that the end of this node waits for.
-func (n *Node) future(f func()) {
-	n.futures.add()
-	go func() {
-		defer n.futures.done()
-		f()
-	}()
-}
-
 // Verify confirms with a quorum that this node still leads in the given term.
 func (n *Node) Verify(ctx context.Context, term uint64) error {
-	l := n.leads.get()
+	l := n.leader.leads.get()
 	if l == nil || l.term != term {
 		return fmt.Errorf("term %d has ended: %w", term, ErrNotLeader)
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmLimit)
 	defer cancel()
-	_, err := n.confirm(ctx, l)
+	_, err := n.leader.confirm(ctx, l)
 	return err
+}
+
+// ProposeIn commits what a leader decided in its term. It is not sent to another leader, and the state machine refuses it once a later leadership
+// has begun, so that decisions of an ended leadership have no effect. Its errors are those of Propose.
+func (n *Node) ProposeIn(ctx context.Context, term uint64, c *raftlogv1.Command) (raftfsm.Result, error) {
+	return n.leader.proposeIn(ctx, term, c)
+}
+
+// proposeIn implements [Node.ProposeIn].
+func (lr *leaderRole) proposeIn(ctx context.Context, term uint64, c *raftlogv1.Command) (raftfsm.Result, error) {
+	ctx, cancel := bounded(ctx)
+	defer cancel()
+	c = proto.CloneOf(c)
+	lr.server.header(c).Term = term
+	c, data, err := lr.server.encode(c)
+	if err != nil {
+		return refusedAt(lr.server.state(), err)
+	}
+	if l := lr.leads.get(); l == nil || l.term != term {
+		return raftfsm.Result{}, fmt.Errorf("term %d has ended: %w", term, ErrNotLeader)
+	}
+	return lr.proposeHere(ctx, c, data)
+}
+
+// proposeHere commits a command as leader.
+func (lr *leaderRole) proposeHere(ctx context.Context, c *raftlogv1.Command, data []byte) (raftfsm.Result, error) {
+	l, err := lr.ready(ctx)
+	if err != nil {
+		return raftfsm.Result{}, err
+	}
+	r := lr.server.raft.Load()
+	if r == nil || !lr.leads.enter(l) {
+		return raftfsm.Result{}, ErrNotLeader
+	}
+	defer lr.leads.duties.done()
+	res, err := lr.server.commit(ctx, r, data)
+	if err != nil {
+		return res, err
+	}
+	if rep := c.GetReport(); rep != nil && res.Code == raftfsm.OK && res.Term == l.term {
+		l.renew(rep.GetNode(), res.Index)
+	}
+	return res, nil
+}
+
+// readIndexHere returns the read index on the leader.
+func (lr *leaderRole) readIndexHere(ctx context.Context) (uint64, error) {
+	l, err := lr.ready(ctx)
+	if err != nil {
+		return 0, err
+	}
+	committed, err := lr.confirm(ctx, l)
+	if err != nil {
+		return 0, err
+	}
+	if err := lr.server.waitApplied(ctx, committed); err != nil {
+		return 0, fmt.Errorf("%w: index %d is not applied on the leader yet: %w", ErrNotLeader, committed, err)
+	}
+	return committed, nil
 }

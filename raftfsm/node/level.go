@@ -15,23 +15,23 @@ const raiseRetry = time.Second
 
 // raiseLevel ends an upgrade: the leader raises the cluster's feature level, without a command, once every member supports a higher one. The level
 // never falls.
-func (n *Node) raiseLevel(ctx context.Context, r *raft.Raft, l *leadership) error {
+func (lr *leaderRole) raiseLevel(ctx context.Context, r *raft.Raft, l *leadership) error {
 	for {
-		changed := n.Changed()
-		s := n.State()
+		changed := lr.server.changed()
+		s := lr.server.state()
 		if s.FeatureLevel() >= raftfsm.Level {
 			return nil // this build supports no higher one
 		}
 		retry := (<-chan time.Time)(nil)
 		if level := s.SupportedLevel(); level > s.FeatureLevel() {
-			err := n.raise(ctx, l, level)
+			err := lr.raise(ctx, l, level)
 			if err == nil {
-				n.log.Info("feature level raised", "from", s.FeatureLevel(), "to", level)
-				_, _ = n.mark(ctx, r, l.term) // if it fails, the next leadership begins with such a Mark
+				lr.log.Info("feature level raised", "from", s.FeatureLevel(), "to", level)
+				_, _ = lr.mark(ctx, r, l.term) // if it fails, the next leadership begins with such a Mark
 				continue
 			}
 			if ctx.Err() == nil {
-				n.log.Info("feature level not raised", "to", level, "error", err)
+				lr.log.Info("feature level not raised", "to", level, "error", err)
 			}
 			changed, retry = nil, time.After(raiseRetry) // a refusal is an entry, and closes changed too
 		}
@@ -44,8 +44,8 @@ func (n *Node) raiseLevel(ctx context.Context, r *raft.Raft, l *leadership) erro
 	}
 }
 
-func (n *Node) raise(ctx context.Context, l *leadership, level uint32) error {
-	res, err := n.ProposeIn(ctx, l.term, &raftlogv1.Command{
+func (lr *leaderRole) raise(ctx context.Context, l *leadership, level uint32) error {
+	res, err := lr.proposeIn(ctx, l.term, &raftlogv1.Command{
 		Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: level}},
 	})
 	if err != nil {

@@ -43,8 +43,8 @@ func TestLevelRisesWithTheLastVoter(t *testing.T) {
 		}
 		l := h.leader(h.members[:2]...)
 		h.eventually("two are registered", func() bool {
-			_, a := l.State().Node(string(h.members[0].self))
-			_, b := l.State().Node(string(h.members[1].self))
+			_, a := l.State().Node(string(h.members[0].server.self))
+			_, b := l.State().Node(string(h.members[1].server.self))
 			return a && b
 		})
 		hold := func(why string) {
@@ -62,7 +62,7 @@ func TestLevelRisesWithTheLastVoter(t *testing.T) {
 		}
 		hold("a voter has said nothing")
 		h.mustPropose(l, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: &raftlogv1.RegisterNode{
-			RaftId: string(late.self), NodeId: "n3", MaxLevel: 1,
+			RaftId: string(late.server.self), NodeId: "n3", MaxLevel: 1,
 		}}})
 		hold("a voter is older")
 		late.restart() // as this version
@@ -115,7 +115,9 @@ func TestOlderNodesStopAfterTheRaise(t *testing.T) {
 			t.Fatal(err)
 		}
 		next := h.leader(h.others(l)...)
-		mark := next.entry(func(c *raftlogv1.Command) bool { return c.GetMark().GetNode() == string(next.self) && atLevel(c) })
+		mark := next.entry(func(c *raftlogv1.Command) bool {
+			return c.GetMark().GetNode() == string(next.server.self) && atLevel(c)
+		})
 		if mark <= fence {
 			t.Errorf("the next leadership begins at entry %d, and its Mark does not stop older nodes", mark)
 		}

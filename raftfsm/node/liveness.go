@@ -69,23 +69,20 @@ func (t *livenessTransport) probe(ctx context.Context) {
 }
 
 // watchMainLoop probes the main loop until ctx ends.
-func (n *Node) watchMainLoop(ctx context.Context, t *livenessTransport) {
+func (rs *raftServer) watchMainLoop(ctx context.Context, t *livenessTransport) {
 	every(ctx, livenessEvery, func() {
-		n.mainLoop.Step()
+		rs.mainLoop.Step()
 		t.probe(ctx)
-		n.mainLoop.Rest()
+		rs.mainLoop.Rest()
 	})
 }
 
 // ApplyStuck returns for how long Raft has been applying the present log entry or part of a snapshot. Writing the applied index does not count:
 // see [disk].
-func (n *Node) ApplyStuck() time.Duration { return n.fsm.loop.Stuck() }
+func (n *Node) ApplyStuck() time.Duration { return n.server.fsm.loop.Stuck() }
 
 // RaftStuck returns for how long Raft's main loop has not answered; 0 while it waits for a disk. A log store that hangs makes a node stop sending,
 // and is no reason to end the process.
-func (n *Node) RaftStuck() time.Duration { return min(n.mainLoop.Stuck(), n.disk.idle()) }
-
-// Loaded returns a channel that is closed once the state from before a restart is loaded, as far as that needs no leader.
-func (n *Node) Loaded() <-chan struct{} { return n.loaded }
-
-func (n *Node) markLoaded() { n.loadOnce.Do(func() { close(n.loaded) }) }
+func (n *Node) RaftStuck() time.Duration {
+	return min(n.server.mainLoop.Stuck(), n.storage.disk.idle())
+}

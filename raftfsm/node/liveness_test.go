@@ -121,7 +121,7 @@ func TestRaftIsNotStuck(t *testing.T) {
 func TestRaftStuck(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		m := h.others(h.leader())[0]
-		r := m.raft.Load()
+		r := m.server.raft.Load()
 		reader, writer := io.Pipe()
 		defer writer.Close()
 		answer := make(chan raft.RPCResponse, 1)
@@ -130,7 +130,7 @@ func TestRaftStuck(t *testing.T) {
 			Term: r.CurrentTerm(), LastLogIndex: 1 << 40, LastLogTerm: r.CurrentTerm(), Size: 1 << 20,
 			Configuration: raft.EncodeConfiguration(r.GetConfiguration().Configuration()),
 		}
-		m.liveness.Load().requests <- raft.RPC{Command: request, Reader: reader, RespChan: answer}
+		m.server.liveness.Load().requests <- raft.RPC{Command: request, Reader: reader, RespChan: answer}
 		for range 30 {
 			if _, err := writer.Write([]byte("a piece of a snapshot")); err != nil {
 				t.Fatal(err)
@@ -164,7 +164,7 @@ func TestHangingStoreIsNotStuck(t *testing.T) {
 		if longest := max(stuck(l.RaftStuck, tier.Pick(5*time.Minute, time.Hour)), l.ApplyStuck()); longest > 2*time.Second {
 			t.Errorf("stuck for %v; want at most %v", longest, 2*time.Second)
 		}
-		if !l.disk.stalled() {
+		if !l.storage.disk.stalled() {
 			t.Error("the store does not hang: this test proves nothing")
 		}
 		close(hang.release)

@@ -30,7 +30,7 @@ func TestConcurrentRemovalsLeaveAQuorum(t *testing.T) {
 				var refused atomic.Int32
 				for _, m := range rest {
 					g.Go(func() {
-						err := l.RemoveNode(t.Context(), string(m.self), nil)
+						err := l.RemoveNode(t.Context(), string(m.server.self), nil)
 						if errors.Is(err, ErrQuorum) {
 							refused.Add(1)
 						} else if err != nil {
@@ -55,19 +55,19 @@ func TestRemovalDuringAdmission(t *testing.T) {
 		gone, joining := h.others(l)[0], h.add(4)
 		var g sync.WaitGroup
 		g.Go(func() {
-			if err := l.RemoveNode(t.Context(), string(gone.self), nil); err != nil {
+			if err := l.RemoveNode(t.Context(), string(gone.server.self), nil); err != nil {
 				t.Error(err)
 			}
 		})
 		h.eventually("it is admitted", func() bool { return h.apply(joining).GetAdmitted() })
-		if err := joining.id.Join("c1"); err != nil {
+		if err := joining.server.id.Join("c1"); err != nil {
 			t.Fatal(err)
 		}
 		joining.start()
 		g.Wait()
 		h.eventually("both changes are made", func() bool {
 			s := l.State()
-			return s.Voters() == 3 && s.IsVoter(string(joining.self)) && !isMember(s, gone.self)
+			return s.Voters() == 3 && s.IsVoter(string(joining.server.self)) && !isMember(s, gone.server.self)
 		})
 		h.mustPropose(joining, monitor("m", 100))
 	})
@@ -78,16 +78,16 @@ func TestOutdatedChangeIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
 		m := h.others(l)[0]
-		present := l.fsm.members.Load()
-		member, _ := present.find(m.self)
-		if err := l.RemoveNode(t.Context(), string(m.self), nil); err != nil {
+		present := l.server.fsm.members.Load()
+		member, _ := present.find(m.server.self)
+		if err := l.RemoveNode(t.Context(), string(m.server.self), nil); err != nil {
 			t.Fatal(err)
 		}
-		if l.promote(t.Context(), l.leads.get(), present, member) || isMember(l.State(), m.self) {
+		if l.membership.promote(t.Context(), l.leader.leads.get(), present, member) || isMember(l.State(), m.server.self) {
 			t.Error("a removed node is a voter again")
 		}
 		// Raft itself refuses it too, where the members change at the last moment.
-		if err := (memberChange{member: member}).make(l.raft.Load(), present.index); err == nil || isMember(l.State(), m.self) {
+		if err := (memberChange{member: member}).make(l.server.raft.Load(), present.index); err == nil || isMember(l.State(), m.server.self) {
 			t.Errorf("raft accepted a change of the outdated configuration at index %d: %v", present.index, err)
 		}
 	})
@@ -97,7 +97,7 @@ func TestOutdatedChangeIsRefused(t *testing.T) {
 func TestMembersAreKnownFromASnapshot(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		for _, m := range h.members {
-			r := m.raft.Load()
+			r := m.server.raft.Load()
 			c := r.ReloadableConfig()
 			c.TrailingLogs = 1
 			if err := errors.Join(r.ReloadConfig(c), r.Snapshot().Error()); err != nil {
@@ -115,25 +115,25 @@ func TestMembersAreKnownFromASnapshot(t *testing.T) {
 		}
 		l := h.leader()
 		if l != joining {
-			if err := l.TransferLeadership(t.Context(), string(joining.self)); err != nil {
+			if err := l.TransferLeadership(t.Context(), string(joining.server.self)); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for _, l := range []*member{joining, h.others(joining)[0]} {
 			h.eventually("it leads", func() bool {
-				if l.leads.get() == nil {
-					_ = h.leader().TransferLeadership(t.Context(), string(l.self)) // the result is checked below
+				if l.leader.leads.get() == nil {
+					_ = h.leader().TransferLeadership(t.Context(), string(l.server.self)) // the result is checked below
 				}
-				return l.leads.get() != nil
+				return l.leader.leads.get() != nil
 			})
-			known := l.fsm.members.Load()
-			latest := l.raft.Load().GetConfiguration().Configuration()
+			known := l.server.fsm.members.Load()
+			latest := l.server.raft.Load().GetConfiguration().Configuration()
 			if known.index == 0 || fmt.Sprint(known.servers) != fmt.Sprint(latest.Servers) {
 				t.Errorf("n%d: members at index %d are %v, want %v", l.number, known.index, known.servers, latest.Servers)
 			}
 			rest := h.others(l)
 			gone := rest[len(rest)-1]
-			if err := l.RemoveNode(t.Context(), string(gone.self), nil); err != nil {
+			if err := l.RemoveNode(t.Context(), string(gone.server.self), nil); err != nil {
 				t.Error(err)
 			}
 			if err := gone.halt(); err != nil {
@@ -158,13 +158,13 @@ func TestRemovalNeedsVotersThatTakeEntries(t *testing.T) {
 		h.converge()
 		store.full.Store(true)
 		time.Sleep(time.Second)
-		if err := l.RemoveNode(t.Context(), string(well.self), nil); !errors.Is(err, ErrQuorum) {
+		if err := l.RemoveNode(t.Context(), string(well.server.self), nil); !errors.Is(err, ErrQuorum) {
 			t.Errorf("removal of the only one that could follow: %v; want %v", err, ErrQuorum)
 		}
 		h.mustPropose(l, monitor("m", 100))
 		store.full.Store(false)
 		h.eventually("it has caught up", func() bool { return full.State().Index() == l.State().Index() })
-		if err := l.RemoveNode(t.Context(), string(well.self), nil); err != nil {
+		if err := l.RemoveNode(t.Context(), string(well.server.self), nil); err != nil {
 			t.Error(err)
 		}
 	})

@@ -27,7 +27,7 @@ func (h *harness) apply(m *member) *peerv1.JoinResponse {
 	h.t.Helper()
 	for _, o := range h.members {
 		c := memClient{memPeers{h, m.number}, o.o.GRPC.String()}
-		resp, err := c.Join(h.t.Context(), &peerv1.JoinRequest{Node: m.registration(), ClusterName: m.o.ClusterName})
+		resp, err := c.Join(h.t.Context(), &peerv1.JoinRequest{Node: m.registrar.registration(), ClusterName: m.o.ClusterName})
 		if err == nil && resp.GetLeaderGrpc() == nil {
 			return resp
 		}
@@ -42,7 +42,7 @@ func (h *harness) admit(m *member) {
 	if !resp.GetAdmitted() {
 		h.t.Fatalf("not admitted: %s", resp.GetReason())
 	}
-	if err := m.id.Join(resp.GetClusterId()); err != nil {
+	if err := m.server.id.Join(resp.GetClusterId()); err != nil {
 		h.t.Fatal(err)
 	}
 	m.start()
@@ -68,7 +68,7 @@ func TestJoin(t *testing.T) {
 					h.mustPropose(l, monitor(fmt.Sprintf("m%d", i), 100+i))
 				}
 				if compacted {
-					r := l.raft.Load()
+					r := l.server.raft.Load()
 					c := r.ReloadableConfig()
 					c.TrailingLogs = 1
 					if err := errors.Join(r.ReloadConfig(c), r.Snapshot().Error()); err != nil {
@@ -80,10 +80,10 @@ func TestJoin(t *testing.T) {
 					t.Errorf("a node without state answers: %v; want %v", err, ErrLoading)
 				}
 				h.admit(m)
-				h.eventually("the new node votes", func() bool { return l.State().IsVoter(string(m.self)) })
+				h.eventually("the new node votes", func() bool { return l.State().IsVoter(string(m.server.self)) })
 				h.converge()
-				if s, _, err := m.Local(); err != nil || s.MasterCount() != 50 || !m.id.Get().HasState {
-					t.Errorf("the new node: %v, %+v; want 50 masters, an identity with state, and no error", err, m.id.Get())
+				if s, _, err := m.Local(); err != nil || s.MasterCount() != 50 || !m.server.id.Get().HasState {
+					t.Errorf("the new node: %v, %+v; want 50 masters, an identity with state, and no error", err, m.server.id.Get())
 				}
 				h.mustPropose(m, monitor("m", 300))
 			})
@@ -106,7 +106,7 @@ func TestFormJoinAndReplace(t *testing.T) {
 		for _, number := range []int{3, 1, 2} {
 			m := fresh(number)
 			time.Sleep(3 * time.Second)
-			if n := len(h.members); n > 1 && h.members[0].raft.Load() != nil {
+			if n := len(h.members); n > 1 && h.members[0].server.raft.Load() != nil {
 				t.Errorf("a cluster exists before %d nodes run", n)
 			}
 			m.start()
@@ -145,7 +145,7 @@ func TestJoinRefused(t *testing.T) {
 		duplicate := h.add(7)
 		duplicate.o.NodeID = voter.o.NodeID // a second machine with the node id of one that runs
 		lost := h.add(8)
-		lost.self = voter.self // the identity of a voter beside an empty log
+		lost.server.self = voter.server.self // the identity of a voter beside an empty log
 		other := h.add(9)
 		other.o.ClusterName = "other"
 		for m, why := range map[*member]string{
@@ -177,12 +177,12 @@ func replaceADeadOne(t *testing.T, h *harness, elsewhere bool) {
 	m := h.add(old.number)
 	if elsewhere {
 		m.moved = 100
-		m.create(m.id, nil)
+		m.create(m.server.id, nil)
 	}
 	refused := func(when string) {
 		t.Helper()
 		resp := h.apply(m)
-		if want := fmt.Sprintf("the member %s (%s) was reachable recently", old.o.NodeID, old.self); resp.GetAdmitted() || !strings.HasPrefix(resp.GetReason(), want) {
+		if want := fmt.Sprintf("the member %s (%s) was reachable recently", old.o.NodeID, old.server.self); resp.GetAdmitted() || !strings.HasPrefix(resp.GetReason(), want) {
 			t.Fatalf("%s: admitted %v, %q; want it refused because %s", when, resp.GetAdmitted(), resp.GetReason(), want)
 		}
 	}
@@ -198,9 +198,9 @@ func replaceADeadOne(t *testing.T, h *harness, elsewhere bool) {
 	refused("in the next leadership")
 	time.Sleep(replaceAfter/2 + time.Second)
 	h.admit(m)
-	h.eventually("the new node votes", func() bool { return l.State().IsVoter(string(m.self)) })
+	h.eventually("the new node votes", func() bool { return l.State().IsVoter(string(m.server.self)) })
 	h.converge()
-	if s := l.State(); len(s.Servers()) != 3 || isMember(s, old.self) {
+	if s := l.State(); len(s.Servers()) != 3 || isMember(s, old.server.self) {
 		t.Errorf("members are %v", s.Servers())
 	}
 	// The old node returns and learns that it was removed.
@@ -233,10 +233,10 @@ func TestRemovedNodeRefusesRequests(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
 		m := h.others(l)[0]
-		if err := m.RemoveNode(t.Context(), string(l.self), nil); !errors.Is(err, ErrNotLeader) {
+		if err := m.RemoveNode(t.Context(), string(l.server.self), nil); !errors.Is(err, ErrNotLeader) {
 			t.Errorf("removal by a follower: %v; want %v", err, ErrNotLeader)
 		}
-		if err := l.RemoveNode(t.Context(), string(m.self), nil); err != nil {
+		if err := l.RemoveNode(t.Context(), string(m.server.self), nil); err != nil {
 			t.Fatal(err)
 		}
 		refuses := func() {
@@ -265,12 +265,12 @@ func TestRemovedWhileAway(t *testing.T) {
 		m := h.others(l)[0]
 		h.isolate(m, true)
 		time.Sleep(2 * time.Second)
-		if err := l.RemoveNode(t.Context(), string(m.self), nil); err != nil {
+		if err := l.RemoveNode(t.Context(), string(m.server.self), nil); err != nil {
 			t.Fatal(err)
 		}
 		h.isolate(m, false)
 		h.eventually("it knows that it was removed", func() bool { return m.Status().Role == "removed" })
-		if term := l.leads.get().term; h.leader(l).leads.get().term != term {
+		if term := l.leader.leads.get().term; h.leader(l).leader.leads.get().term != term {
 			t.Error("the removed node has disturbed the leader")
 		}
 	})
@@ -279,11 +279,11 @@ func TestRemovedWhileAway(t *testing.T) {
 func TestLeaderRemovesItself(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
-		_ = l.RemoveNode(t.Context(), string(l.self), nil)
+		_ = l.RemoveNode(t.Context(), string(l.server.self), nil)
 		h.eventually("it knows that it was removed", func() bool { return l.Status().Role == "removed" })
 		next := h.leader(h.others(l)...)
 		h.mustPropose(next, monitor("m", 100))
-		if isMember(next.State(), l.self) {
+		if isMember(next.State(), l.server.self) {
 			t.Error("still a member")
 		}
 	})
@@ -295,10 +295,10 @@ func TestRemovalKeepsTheQuorum(t *testing.T) {
 		away, here := h.others(l)[0], h.others(l)[1]
 		h.isolate(away, true)
 		time.Sleep(2 * time.Second)
-		if err := l.RemoveNode(t.Context(), string(here.self), nil); !errors.Is(err, ErrQuorum) {
+		if err := l.RemoveNode(t.Context(), string(here.server.self), nil); !errors.Is(err, ErrQuorum) {
 			t.Errorf("removal of the last voter that is heard: %v; want %v", err, ErrQuorum)
 		}
-		if err := l.RemoveNode(t.Context(), string(away.self), nil); err != nil {
+		if err := l.RemoveNode(t.Context(), string(away.server.self), nil); err != nil {
 			t.Errorf("removal of the voter that is not heard: %v", err)
 		}
 		if err := l.RemoveNode(t.Context(), "nobody", nil); err != nil {
@@ -334,7 +334,7 @@ func TestRemovalIsAnsweredWhenCommitted(t *testing.T) {
 			if err := m.halt(); err != nil {
 				t.Fatal(err)
 			}
-			m.create(m.id, m.hooks.voters)
+			m.create(m.server.id, m.hooks.voters)
 			m.hooks.transport = func() raftTransport { return haltingTransport{m.transport(), &on} }
 			m.start()
 			h.converge()
@@ -350,11 +350,11 @@ func TestRemovalIsAnsweredWhenCommitted(t *testing.T) {
 		h.converge()
 		on.Store(true)
 		removed := make(chan error, 1)
-		go func() { removed <- l.RemoveNode(t.Context(), string(m.self), nil) }()
+		go func() { removed <- l.RemoveNode(t.Context(), string(m.server.self), nil) }()
 		time.Sleep(100 * time.Millisecond)
 		ask := func() *peerv1.JoinResponse {
 			c := memClient{memPeers{h, m.number}, l.o.GRPC.String()}
-			resp, err := c.Join(t.Context(), &peerv1.JoinRequest{Node: m.registration(), ClusterName: "test", ClusterId: l.State().Cluster().ID})
+			resp, err := c.Join(t.Context(), &peerv1.JoinRequest{Node: m.registrar.registration(), ClusterName: "test", ClusterId: l.State().Cluster().ID})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -428,13 +428,13 @@ func TestObserver(t *testing.T) {
 		l := h.leader()
 		m := h.add(4)
 		m.watches, m.peers = true, []string{l.o.GRPC.String()}
-		m.create(m.id, nil)
+		m.create(m.server.id, nil)
 		h.admit(m)
 		h.converge()
 		for range 2 {
 			time.Sleep(time.Minute)
-			if got := m.Status().Role; l.State().IsVoter(string(m.self)) || got != "observer" {
-				t.Errorf("votes: %v, role %s; want no vote, role observer", l.State().IsVoter(string(m.self)), got)
+			if got := m.Status().Role; l.State().IsVoter(string(m.server.self)) || got != "observer" {
+				t.Errorf("votes: %v, role %s; want no vote, role observer", l.State().IsVoter(string(m.server.self)), got)
 			}
 			if got := l.Joining(); len(got) != 0 {
 				t.Errorf("joining: %v, want no observers", got)
@@ -451,7 +451,7 @@ func TestObserver(t *testing.T) {
 		m.watches = false
 		m.restart()
 		time.Sleep(observerEvery)
-		h.eventually("it votes", func() bool { return l.State().IsVoter(string(m.self)) })
+		h.eventually("it votes", func() bool { return l.State().IsVoter(string(m.server.self)) })
 	})
 }
 
@@ -489,7 +489,7 @@ func TestLostNonVoterIsRemoved(t *testing.T) {
 		l := h.leader()
 		lost, watching := h.add(4), h.add(5)
 		watching.watches, watching.peers = true, []string{l.o.GRPC.String()}
-		watching.create(watching.id, nil)
+		watching.create(watching.server.id, nil)
 		h.admit(watching)
 		h.converge()
 		if err := watching.halt(); err != nil {
@@ -498,7 +498,7 @@ func TestLostNonVoterIsRemoved(t *testing.T) {
 		if resp := h.apply(lost); !resp.GetAdmitted() {
 			t.Fatalf("got %v; want it admitted", resp.GetReason())
 		}
-		member := func(m *member) bool { return isMember(l.State(), m.self) }
+		member := func(m *member) bool { return isMember(l.State(), m.server.self) }
 		time.Sleep(9 * time.Minute)
 		if !member(lost) {
 			t.Error("removed too early")
@@ -520,17 +520,17 @@ func TestRemovalIsAnEvent(t *testing.T) {
 		gone := h.others(l)[0]
 		time.Sleep(tier.Pick(time.Minute, time.Hour))
 		at := time.Now()
-		if err := l.RemoveNode(t.Context(), string(gone.self), nil); err != nil {
+		if err := l.RemoveNode(t.Context(), string(gone.server.self), nil); err != nil {
 			t.Fatal(err)
 		}
 		h.eventually("all have applied it", func() bool {
-			return !isMember(h.others(gone)[0].State(), gone.self) && !isMember(h.others(gone)[1].State(), gone.self)
+			return !isMember(h.others(gone)[0].State(), gone.server.self) && !isMember(h.others(gone)[1].State(), gone.server.self)
 		})
 		for _, m := range h.others(gone) {
 			found := false
 			events, _ := m.State().EventsSince(raftfsm.Cursor{})
 			for e := range events {
-				if e.Kind == raftfsm.EventNodeGone && e.Node == string(gone.self) {
+				if e.Kind == raftfsm.EventNodeGone && e.Node == string(gone.server.self) {
 					found = true
 					if late := e.AtMs - at.UnixMilli(); late < 0 || late > 1000 {
 						t.Errorf("n%d: the event is %d ms after the removal", m.number, late)
@@ -558,7 +558,7 @@ func TestOnlyTheLeaderRefusesAMember(t *testing.T) {
 		h.cutRaft(other, one)
 		time.Sleep(time.Minute)
 		for range 90 {
-			one.askPeer(t.Context(), log, other.o.GRPC.String(), map[string]time.Time{})
+			one.finder.askPeer(t.Context(), log, other.o.GRPC.String(), map[string]time.Time{})
 			time.Sleep(time.Second)
 		}
 		if out.Len() > 0 {
@@ -581,11 +581,11 @@ func TestTwoClustersMeet(t *testing.T) {
 			m := h.add(number)
 			m.peers = peers
 			m.create(nil, nil)
-			if err := m.id.Join("c2"); err != nil {
+			if err := m.server.id.Join("c2"); err != nil {
 				t.Fatal(err)
 			}
 			foreign = append(foreign, m)
-			voters = append(voters, raft.Server{ID: m.self, Address: raft.ServerAddress(m.o.Raft.String()), Suffrage: raft.Voter})
+			voters = append(voters, raft.Server{ID: m.server.self, Address: raft.ServerAddress(m.o.Raft.String()), Suffrage: raft.Voter})
 		}
 		for _, m := range foreign {
 			m.hooks.voters = voters
@@ -626,7 +626,7 @@ func TestFindLeaderLooksNamesUpAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		l := h.leader()
-		if err := l.RemoveNode(t.Context(), string(m.self), nil); err != nil {
+		if err := l.RemoveNode(t.Context(), string(m.server.self), nil); err != nil {
 			t.Fatal(err)
 		}
 		// The members have moved: they answer only at addresses that this one does not know.
@@ -644,7 +644,7 @@ func TestFindLeaderLooksNamesUpAgain(t *testing.T) {
 		}
 		h.mu.Unlock()
 		point("10.9.9.9")
-		m.create(m.id, m.hooks.voters)
+		m.create(m.server.id, m.hooks.voters)
 		h.isolate(m, true)
 		m.start()
 		synctest.Wait()
@@ -653,11 +653,11 @@ func TestFindLeaderLooksNamesUpAgain(t *testing.T) {
 		h.mu.Unlock()
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if m.isRemoved() {
+		if m.server.isRemoved() {
 			t.Fatal("it learned of its removal without reaching a member")
 		}
 		point("10.9.9.9", fmt.Sprintf("10.0.1.%d", m.number), fmt.Sprintf("10.0.1.%d", l.number))
-		h.eventually("it learns of its removal", m.isRemoved)
+		h.eventually("it learns of its removal", m.server.isRemoved)
 	})
 }
 
@@ -670,7 +670,7 @@ func TestRefusedRegistrationIsNotRepeatedAtOnce(t *testing.T) {
 		if err := m.halt(); err != nil {
 			t.Fatal(err)
 		}
-		m.create(m.id, m.hooks.voters)
+		m.create(m.server.id, m.hooks.voters)
 		m.o.NodeID = namesake.o.NodeID
 		m.start()
 		h.eventually("it is refused", func() bool { return strings.Contains(m.log.String(), "is already a member") })

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"sync"
@@ -11,9 +10,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
-	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
-	"github.com/raftsentinel/raftsentinel/raftfsm"
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
@@ -89,61 +85,26 @@ func (m *moves) isHeld(id raft.ServerID, target raft.ServerAddress) bool {
 	return held && at == target
 }
 
-// noteMove notes the address of a node that asks for admission, if it is a member. It fails where the member still runs at its old address: each of
-// the two copies could vote in one term, and only their addresses distinguish them.
-func (n *Node) noteMove(ctx context.Context, req *peerv1.JoinRequest) error {
-	r, s, node := n.raft.Load(), n.State(), req.GetNode()
-	if r == nil || req.GetClusterId() != s.Cluster().ID {
-		return nil
-	}
-	id, to := raft.ServerID(node.GetRaftId()), raft.ServerAddress(raftfsm.AddrOf(node.GetRaft()).String())
-	members := r.GetConfiguration().Configuration().Servers
-	i := slices.IndexFunc(members, func(v raft.Server) bool { return v.ID == id })
-	if i < 0 {
-		return nil
-	}
-	if members[i].Address != to {
-		if at := n.otherCopy(ctx, s, node); !at.IsZero() {
-			return fmt.Errorf("%s is also running at %s: its data directory was copied; stop one of the two nodes and empty its data directory", id, at)
-		}
-	}
-	n.moves.note(id, members[i].Address, to)
-	return nil
-}
-
-// otherCopy returns the old address of a member that asks for admission, if another process still runs there as that member; zero otherwise.
-func (n *Node) otherCopy(ctx context.Context, s *raftfsm.State, node *raftlogv1.RegisterNode) raftfsm.Addr {
-	old, registered := s.Node(node.GetRaftId())
-	if !registered || old.GRPC == raftfsm.AddrOf(node.GetGrpc()) {
-		return raftfsm.Addr{}
-	}
-	d, err := n.describe(ctx, old.GRPC.String())
-	if err != nil || d.GetRaftId() != old.RaftID || d.GetRemoved() || raftfsm.AddrOf(d.GetGrpc()) == raftfsm.AddrOf(node.GetGrpc()) {
-		return raftfsm.Addr{}
-	}
-	return old.GRPC
-}
-
 // relocate commits the address at which a member runs. Another member that had it, and runs elsewhere by now, gives it up first: containers that are
 // restarted together may get each other's addresses, and Raft's configuration has none twice.
-func (n *Node) relocate(ctx context.Context, l *leadership, present *members, v raft.Server, to raft.ServerAddress) error {
+func (ms *membership) relocate(ctx context.Context, l *leadership, present *members, v raft.Server, to raft.ServerAddress) error {
 	at := slices.IndexFunc(present.servers, func(o raft.Server) bool { return o.Address == to && o.ID != v.ID })
 	if at >= 0 {
 		former := present.servers[at]
-		runsAt := n.moves.target(former.ID, to)
-		if former.ID == n.self {
-			runsAt = raft.ServerAddress(n.o.Raft.String())
+		runsAt := ms.moves.target(former.ID, to)
+		if former.ID == ms.server.self {
+			runsAt = raft.ServerAddress(ms.o.Raft.String())
 		}
 		if runsAt != to {
 			former.Address = nowhere(former.ID)
-			if err := n.changeMembers(ctx, l, present, memberChange{member: former}); err != nil {
+			if err := ms.changeMembers(ctx, l, present, memberChange{member: former}); err != nil {
 				return err
 			}
-			present = n.fsm.members.Load()
+			present = ms.server.fsm.members.Load()
 		}
 	}
 	v.Address = to
-	return n.changeMembers(ctx, l, present, memberChange{member: v})
+	return ms.changeMembers(ctx, l, present, memberChange{member: v})
 }
 
 // moveSelfRetry is the pause before a leader tries again to commit its own address.
@@ -151,18 +112,18 @@ const moveSelfRetry = time.Second
 
 // moveSelf commits this leader's own address where it has changed: no other node would. It tries as long as this node leads, because another member
 // may have the address for now. The leader's other duties do not wait for it.
-func (n *Node) moveSelf(ctx context.Context, l *leadership) error {
-	log := sparselog.New(n.log)
-	own := raft.ServerAddress(n.o.Raft.String())
+func (ms *membership) moveSelf(ctx context.Context, l *leadership) error {
+	log := sparselog.New(ms.log)
+	own := raft.ServerAddress(ms.o.Raft.String())
 	for {
-		present := n.fsm.members.Load()
-		self, member := present.find(n.self)
+		present := ms.server.fsm.members.Load()
+		self, member := present.find(ms.server.self)
 		if !member || self.Address == own {
 			return nil
 		}
-		err := n.relocate(ctx, l, present, self, own)
+		err := ms.relocate(ctx, l, present, self, own)
 		if err == nil {
-			n.log.Info("node has moved", "raft_id", n.self, "from", self.Address, "to", own)
+			ms.log.Info("node has moved", "raft_id", ms.server.self, "from", self.Address, "to", own)
 			return nil
 		}
 		if ctx.Err() != nil {

@@ -25,7 +25,7 @@ func TestMemberMoves(t *testing.T) {
 		m.restart()
 		h.eventually("the cluster knows the new address", func() bool {
 			for _, s := range l.State().Servers() {
-				if s.ID == string(m.self) {
+				if s.ID == string(m.server.self) {
 					return s.Address == m.o.Raft.String()
 				}
 			}
@@ -33,13 +33,13 @@ func TestMemberMoves(t *testing.T) {
 		})
 		h.converge()
 		h.eventually("it has registered the new address", func() bool {
-			n, _ := l.State().Node(string(m.self))
+			n, _ := l.State().Node(string(m.server.self))
 			return n.Raft == addr(m.number, 26679) && n.GRPC == addr(m.number, 26579)
 		})
 		h.converge()
 		h.mustPropose(m, monitor("m", 100))
 		// The others reach it there when it leads.
-		if err := l.TransferLeadership(t.Context(), string(m.self)); err != nil {
+		if err := l.TransferLeadership(t.Context(), string(m.server.self)); err != nil {
 			t.Fatal(err)
 		}
 		h.mustPropose(h.others(h.leader(m))[0], monitor("n", 101))
@@ -61,23 +61,23 @@ func TestLeaderMovesToAMembersAddress(t *testing.T) {
 		h.drop(dead)
 		m.host = dead.number
 		m.restart()
-		h.eventually("it is heard at its new address", func() bool { return l.leads.get() != nil && slices.Contains(l.Heard(), string(m.self)) })
+		h.eventually("it is heard at its new address", func() bool { return l.leader.leads.get() != nil && slices.Contains(l.Heard(), string(m.server.self)) })
 		h.eventually("it leads", func() bool {
-			if m.leads.get() == nil {
-				_ = l.TransferLeadership(t.Context(), string(m.self)) // the result is checked below
+			if m.leader.leads.get() == nil {
+				_ = l.TransferLeadership(t.Context(), string(m.server.self)) // the result is checked below
 			}
-			return m.leads.get() != nil
+			return m.leader.leads.get() != nil
 		})
 		time.Sleep(time.Minute)
-		lead := m.leads.get()
-		if lead == nil || lead.absences.of(dead.self) < 30*time.Second {
-			t.Fatalf("the dead member was silent for %v", lead.absences.of(dead.self))
+		lead := m.leader.leads.get()
+		if lead == nil || lead.absences.of(dead.server.self) < 30*time.Second {
+			t.Fatalf("the dead member was silent for %v", lead.absences.of(dead.server.self))
 		}
-		if err := m.RemoveNode(t.Context(), string(dead.self), nil); err != nil {
+		if err := m.RemoveNode(t.Context(), string(dead.server.self), nil); err != nil {
 			t.Fatal(err)
 		}
 		h.eventually("its address is committed", func() bool {
-			return slices.ContainsFunc(m.State().Servers(), func(v raftfsm.Server) bool { return v.ID == string(m.self) && v.Address == m.o.Raft.String() })
+			return slices.ContainsFunc(m.State().Servers(), func(v raftfsm.Server) bool { return v.ID == string(m.server.self) && v.Address == m.o.Raft.String() })
 		})
 	})
 }
@@ -89,17 +89,17 @@ func TestCopiedMemberIsRefused(t *testing.T) {
 		m := h.others(l)[0]
 		h.converge()
 		here := m.o.Raft.String()
-		node := m.registration()
+		node := m.registrar.registration()
 		node.Raft, node.Grpc = addr(77, 26579).Proto(), addr(77, 26479).Proto()
 		c := memClient{memPeers{h, m.number}, l.o.GRPC.String()}
 		resp, err := c.Join(t.Context(), &peerv1.JoinRequest{Node: node, ClusterName: "test", ClusterId: l.State().Cluster().ID})
 		if err != nil || resp.GetAdmitted() || !strings.Contains(resp.GetReason(), "its data directory was copied") {
 			t.Errorf("got %v, %+v; want it refused because its data directory was copied", err, resp)
 		}
-		if s := l.State().Servers(); !slices.ContainsFunc(s, func(v raftfsm.Server) bool { return v.ID == string(m.self) && v.Address == here }) {
-			t.Errorf("members %v; want %s at %s among them", s, m.self, here)
+		if s := l.State().Servers(); !slices.ContainsFunc(s, func(v raftfsm.Server) bool { return v.ID == string(m.server.self) && v.Address == here }) {
+			t.Errorf("members %v; want %s at %s among them", s, m.server.self, here)
 		}
-		if at := l.moves.target(m.self, raft.ServerAddress(here)); string(at) != here {
+		if at := l.membership.moves.target(m.server.self, raft.ServerAddress(here)); string(at) != here {
 			t.Errorf("the leader sends to %s; want %v", at, here)
 		}
 		// A member with only another Raft port is no copy.
@@ -131,11 +131,11 @@ func TestAllMembersMove(t *testing.T) {
 		h.eventually("all new addresses are committed", func() bool {
 			for _, m := range h.members {
 				for _, v := range l.State().Servers() {
-					if v.ID == string(m.self) && v.Address != m.o.Raft.String() {
+					if v.ID == string(m.server.self) && v.Address != m.o.Raft.String() {
 						return false
 					}
 				}
-				if n, ok := l.State().Node(string(m.self)); !ok || n.GRPC != m.o.GRPC {
+				if n, ok := l.State().Node(string(m.server.self)); !ok || n.GRPC != m.o.GRPC {
 					return false
 				}
 			}
@@ -165,10 +165,10 @@ func TestJoinAtAMembersAddress(t *testing.T) {
 		}
 		m := h.add(9)
 		h.drop(m)
-		req := &peerv1.JoinRequest{Node: m.registration(), ClusterName: "test"}
+		req := &peerv1.JoinRequest{Node: m.registrar.registration(), ClusterName: "test"}
 		req.Node.Raft = old.o.Raft.Proto()
-		resp, err := l.join(t.Context(), req)
-		want := fmt.Sprintf("belongs to the member %s (%s): if %[1]s is permanently gone, run: sentinelctl node remove %[1]s", old.o.NodeID, old.self)
+		resp, err := l.admission.join(t.Context(), req)
+		want := fmt.Sprintf("belongs to the member %s (%s): if %[1]s is permanently gone, run: sentinelctl node remove %[1]s", old.o.NodeID, old.server.self)
 		if err != nil || resp.GetAdmitted() || !strings.Contains(resp.GetReason(), want) {
 			t.Errorf("%v, %q, want %q", err, resp.GetReason(), want)
 		}
@@ -192,7 +192,7 @@ func TestMembersSwapAddresses(t *testing.T) {
 				for i, m := range h.members {
 					m.host, m.peers = hosts[i], peers
 					m.trans = nil // or a member that starts early may be connected to this one at its former address
-					m.create(m.id, m.hooks.voters)
+					m.create(m.server.id, m.hooks.voters)
 				}
 				for _, m := range h.members {
 					m.start()
@@ -200,7 +200,7 @@ func TestMembersSwapAddresses(t *testing.T) {
 				h.eventually("all new addresses are committed", func() bool {
 					for _, m := range h.members {
 						for _, v := range h.members[0].State().Servers() {
-							if v.ID == string(m.self) && v.Address != m.o.Raft.String() {
+							if v.ID == string(m.server.self) && v.Address != m.o.Raft.String() {
 								return false
 							}
 						}
@@ -221,7 +221,7 @@ func TestMemberClaimsAnAddressInUse(t *testing.T) {
 		m := h.others(l)[0]
 		join := func(at *member) *peerv1.JoinResponse {
 			t.Helper()
-			node := m.registration()
+			node := m.registrar.registration()
 			node.Raft = at.o.Raft.Proto()
 			c := memClient{memPeers{h, m.number}, l.o.GRPC.String()}
 			resp, err := c.Join(t.Context(), &peerv1.JoinRequest{Node: node, ClusterName: "test", ClusterId: l.State().Cluster().ID})

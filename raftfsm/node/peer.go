@@ -1,7 +1,10 @@
 package node
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"fmt"
 
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc/codes"
@@ -38,17 +41,17 @@ func (p peerService) Describe(ctx context.Context, _ *peerv1.DescribeRequest) (*
 	if err := p.caller(ctx, ""); err != nil {
 		return nil, err
 	}
-	n, rec := p.n, p.n.id.Get()
+	n, rec := p.n, p.n.server.id.Get()
 	d := &peerv1.DescribeResponse{
-		ClusterName: n.o.ClusterName, NodeId: n.o.NodeID, RaftId: string(n.self), ClusterId: rec.ClusterID,
+		ClusterName: n.o.ClusterName, NodeId: n.o.NodeID, RaftId: string(n.server.self), ClusterId: rec.ClusterID,
 		BootstrapExpect: uint32(n.o.BootstrapExpect), Raft: n.o.Raft.Proto(), Grpc: n.o.GRPC.Proto(),
-		PromisedTo: string(rec.PromisedTo), Version: n.o.Version, MaxLevel: raftfsm.Level, Removed: rec.Removed || n.isRemoved(), Observer: n.o.Observer,
+		PromisedTo: string(rec.PromisedTo), Version: n.o.Version, MaxLevel: raftfsm.Level, Removed: rec.Removed || n.server.isRemoved(), Observer: n.o.Observer,
 		NowMs: n.hooks.now().UnixMilli(),
 	}
-	if r := n.raft.Load(); r != nil {
+	if r := n.server.raft.Load(); r != nil {
 		_, id := r.LeaderWithID()
 		d.LeaderId = string(id)
-		if a, err := n.leaderAddr(); err == nil {
+		if a, err := n.client.leaderAddr(); err == nil {
 			d.LeaderGrpc = a.Proto()
 		}
 	}
@@ -68,21 +71,21 @@ func (p peerService) Join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 	if err := p.caller(ctx, req.GetNode().GetRaftId()); err != nil {
 		return nil, err
 	}
-	if p.n.isRemoved() {
+	if p.n.server.isRemoved() {
 		return nil, toStatus(ErrRemoved)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*changeLimit)
 	defer cancel()
 	var resp *peerv1.JoinResponse
-	err := p.n.noteMove(ctx, req)
+	err := p.n.admission.noteMove(ctx, req)
 	if err != nil {
 		resp, err = refuseJoin("%v", err), nil
 	} else {
-		resp, err = p.n.join(ctx, req)
+		resp, err = p.n.admission.join(ctx, req)
 	}
 	if reason := resp.GetReason(); reason != "" && !resp.GetAdmitted() && !resp.GetNotLeader() {
 		node := req.GetNode()
-		p.n.refusals.Warn(node.GetRaftId()+sparselog.Key(reason), "admission refused",
+		p.n.admission.refusals.Warn(node.GetRaftId()+sparselog.Key(reason), "admission refused",
 			"node", node.GetNodeId(), "raft_id", node.GetRaftId(), "reason", reason)
 	}
 	return resp, toStatus(err)
@@ -100,12 +103,12 @@ func (p peerService) Propose(ctx context.Context, req *peerv1.ProposeRequest) (*
 	if err := p.n.State().CheckLevel(req.GetCommand()); err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
-	if p.n.isRemoved() {
+	if p.n.server.isRemoved() {
 		return nil, toStatus(ErrRemoved)
 	}
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	res, err := p.n.proposeHere(ctx, req.GetCommand(), data)
+	res, err := p.n.leader.proposeHere(ctx, req.GetCommand(), data)
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -119,12 +122,12 @@ func (p peerService) ReadIndex(ctx context.Context, _ *peerv1.ReadIndexRequest) 
 	if err := p.caller(ctx, ""); err != nil {
 		return nil, err
 	}
-	if p.n.isRemoved() {
+	if p.n.server.isRemoved() {
 		return nil, toStatus(ErrRemoved)
 	}
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	index, err := p.n.readIndexHere(ctx)
+	index, err := p.n.leader.readIndexHere(ctx)
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -138,7 +141,7 @@ func (p peerService) Renew(ctx context.Context, req *peerv1.RenewRequest) (*peer
 	}
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	l, err := p.n.ready(ctx)
+	l, err := p.n.leader.ready(ctx)
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -155,7 +158,7 @@ func (p peerService) TellProbes(ctx context.Context, req *peerv1.TellProbesReque
 	}
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	l, err := p.n.ready(ctx)
+	l, err := p.n.leader.ready(ctx)
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -163,4 +166,51 @@ func (p peerService) TellProbes(ctx context.Context, req *peerv1.TellProbesReque
 		l.noteProbes(string(id), Probes{Unjudged: req.GetUnjudged(), All: req.GetAll()})
 	}
 	return &peerv1.TellProbesResponse{}, nil
+}
+
+// toStatus turns an error into the leader's answer to another node; fromStatus is its inverse. FailedPrecondition and PermissionDenied mean that
+// nothing was appended: gRPC itself never returns them.
+func toStatus(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, ErrRemoved):
+		return status.Error(codes.PermissionDenied, err.Error())
+	case errors.Is(err, ErrNotLeader), errors.Is(err, ErrNoLeader):
+		return status.Error(codes.FailedPrecondition, err.Error())
+	default:
+		return status.Error(codes.Aborted, err.Error())
+	}
+}
+
+func fromStatus(err error) error {
+	switch status.Code(err) {
+	case codes.FailedPrecondition:
+		return fmt.Errorf("%w: the contacted node replied: %s", ErrNotLeader, status.Convert(err).Message())
+	case codes.PermissionDenied, codes.Unauthenticated, codes.InvalidArgument, codes.Unimplemented:
+		return fmt.Errorf("the leader rejects this node: %w", err)
+	default:
+		return fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
+	}
+}
+
+// ReadState returns this node's state to one whose log is behind.
+func (p peerService) ReadState(ctx context.Context, req *peerv1.ReadStateRequest) (*peerv1.ReadStateResponse, error) {
+	if err := p.caller(ctx, ""); err != nil {
+		return nil, err
+	}
+	if p.n.server.isRemoved() {
+		return nil, toStatus(ErrRemoved)
+	}
+	s := p.n.State()
+	resp := &peerv1.ReadStateResponse{Index: s.Index()}
+	if req.GetNewerThan() == 0 || s.Index() <= req.GetNewerThan() {
+		return resp, nil
+	}
+	var b bytes.Buffer
+	if err := raftfsm.WriteSnapshot(&b, s); err != nil {
+		return nil, toStatus(err)
+	}
+	resp.Snapshot = b.Bytes()
+	return resp, nil
 }

@@ -48,7 +48,7 @@ func (l *leadership) noteProbes(node string, p Probes) {
 // NotProbing returns, on the leader, the Raft ids of the other voters that would not notice the death of a master, whether they are heard or not;
 // nil on any other node.
 func (n *Node) NotProbing(master string) []string {
-	l := n.leads.get()
+	l := n.leader.leads.get()
 	if l == nil {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (n *Node) NotProbing(master string) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, v := range s.Servers() {
-		if !v.Voter || v.ID == string(n.self) {
+		if !v.Voter || v.ID == string(n.server.self) {
 			continue
 		}
 		reported, ok := l.probes[v.ID]
@@ -79,16 +79,16 @@ func reportsProbes(s *raftfsm.State, id string) bool {
 }
 
 // reportProbes reports this node's probes to the leader, while there is one.
-func (n *Node) reportProbes(ctx context.Context, r *raft.Raft) {
-	if n.o.Probes == nil {
+func (rp *reporter) reportProbes(ctx context.Context, r *raft.Raft) {
+	if rp.o.Probes == nil {
 		return
 	}
-	n.tellLeader(ctx, r, func(ctx context.Context, s *raftfsm.State, leader peerv1.PeerServiceClient) (time.Duration, error) {
-		p := n.o.Probes(s)
+	rp.client.tellLeader(ctx, r, func(ctx context.Context, s *raftfsm.State, leader peerv1.PeerServiceClient) (time.Duration, error) {
+		p := rp.o.Probes(s)
 		if len(p.Unjudged) > mostUnjudged {
 			p = Probes{All: true}
 		}
-		_, err := leader.TellProbes(ctx, &peerv1.TellProbesRequest{RaftId: string(n.self), Unjudged: p.Unjudged, All: p.All})
+		_, err := leader.TellProbes(ctx, &peerv1.TellProbesRequest{RaftId: string(rp.server.self), Unjudged: p.Unjudged, All: p.All})
 		switch {
 		case status.Code(err) == codes.Unimplemented: // an older version leads
 			return probesEvery, nil

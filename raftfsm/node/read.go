@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -16,34 +18,49 @@ import (
 // minIndexUnknown is the minIndex of a node that has not read yet up to which index it has published its state.
 const minIndexUnknown = math.MaxUint64
 
+// reader decides whether the local state is recent enough for clients, and brings it up to date if it is not.
+type reader struct {
+	log    *slog.Logger
+	server *raftServer
+	client *peerClient
+	leader *leaderRole
+
+	// minIndex is the lowest state index that may be served to clients. It is minIndexUnknown until the state has been loaded.
+	minIndex atomic.Uint64
+	// leaderHad is the index that the leader's state had at least a second ago. While a leader is known, an older state is not served to clients.
+	leaderHad atomic.Uint64
+	// leaderIndex batches a follower's requests for the leader's read index.
+	leaderIndex confirmer
+}
+
 // Local returns a state that is no older than any answer before a restart, and where a leader is heard, not much older than that one's (otherwise
 // ErrLoading). It also returns the time since this node heard a leader: 0 on the leader, -1 for never since the start.
 func (n *Node) Local() (*raftfsm.State, time.Duration, error) {
-	if n.isRemoved() {
+	if n.server.isRemoved() {
 		return nil, 0, ErrRemoved
 	}
 	s := n.State()
-	if !n.mayAnswer(s) {
+	if !n.reader.mayAnswer(s) {
 		return nil, 0, ErrLoading
 	}
 	return s, n.LastContact(), nil
 }
 
 // mayAnswer reports whether clients may get s: this node must be a member, and s no older than earlier answers, and not behind a leader that is heard.
-func (n *Node) mayAnswer(s *raftfsm.State) bool {
-	if s.Index() < n.leaderHad.Load() && n.Leader() != "" {
+func (rd *reader) mayAnswer(s *raftfsm.State) bool {
+	if s.Index() < rd.leaderHad.Load() && rd.server.leaderID() != "" {
 		return false
 	}
-	return s.Index() >= n.minIndex.Load() && s.Cluster().ID != "" && isMember(s, n.self)
+	return s.Index() >= rd.minIndex.Load() && s.Cluster().ID != "" && isMember(s, rd.server.self)
 }
 
 // LastContact returns the time since this node heard a leader: 0 on the leader, -1 for never since the start.
 func (n *Node) LastContact() time.Duration {
-	r := n.raft.Load()
+	r := n.server.raft.Load()
 	if r == nil {
 		return -1
 	}
-	if r.State() == raft.Leader && !n.disk.stalled() {
+	if r.State() == raft.Leader && !n.storage.disk.stalled() {
 		return 0
 	}
 	last := r.LastContact()
@@ -59,12 +76,12 @@ func (n *Node) Read(ctx context.Context) (*raftfsm.State, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
 	var s *raftfsm.State
-	err := n.seek(ctx, func(ctx context.Context) error {
-		index, err := n.readIndex(ctx)
+	err := n.server.seek(ctx, func(ctx context.Context) error {
+		index, err := n.reader.readIndex(ctx)
 		if err != nil {
 			return err
 		}
-		if err := n.waitApplied(ctx, index); err != nil {
+		if err := n.server.waitApplied(ctx, index); err != nil {
 			return fmt.Errorf("%w: index %d is not applied on this node yet: %w", ErrNoLeader, index, err)
 		}
 		s = n.State()
@@ -74,18 +91,18 @@ func (n *Node) Read(ctx context.Context) (*raftfsm.State, error) {
 }
 
 // readIndex returns the index that must be applied before a read that begins now is answered.
-func (n *Node) readIndex(ctx context.Context) (uint64, error) {
-	if r := n.raft.Load(); r != nil && r.State() == raft.Leader {
-		return n.readIndexHere(ctx)
+func (rd *reader) readIndex(ctx context.Context) (uint64, error) {
+	if r := rd.server.raft.Load(); r != nil && r.State() == raft.Leader {
+		return rd.leader.readIndexHere(ctx)
 	}
-	return n.leaderIndex.confirm(ctx, n.future)
+	return rd.leaderIndex.confirm(ctx, rd.server.future)
 }
 
 // askLeader asks the leader for the read index, once for all concurrent reads of a follower.
-func (n *Node) askLeader() (uint64, error) {
-	ctx, stop := n.whileLeads(context.Background()) // not that of a caller: each may give up earlier
+func (rd *reader) askLeader() (uint64, error) {
+	ctx, stop := rd.server.whileLeads(context.Background()) // not that of a caller: each may give up earlier
 	defer stop()
-	client, err := n.leaderClient(ctx)
+	client, err := rd.client.leaderClient(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -101,20 +118,4 @@ func (n *Node) askLeader() (uint64, error) {
 		return 0, err
 	}
 	return resp.GetIndex(), nil
-}
-
-// readIndexHere returns the read index on the leader.
-func (n *Node) readIndexHere(ctx context.Context) (uint64, error) {
-	l, err := n.ready(ctx)
-	if err != nil {
-		return 0, err
-	}
-	committed, err := n.confirm(ctx, l)
-	if err != nil {
-		return 0, err
-	}
-	if err := n.waitApplied(ctx, committed); err != nil {
-		return 0, fmt.Errorf("%w: index %d is not applied on the leader yet: %w", ErrNotLeader, committed, err)
-	}
-	return committed, nil
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -34,6 +35,15 @@ type Renewal struct {
 	At   time.Time
 }
 
+// reporter keeps the leader informed about this node's down votes and probes. On the leader, it expires the votes that their nodes no longer renew.
+type reporter struct {
+	o      *Options
+	log    *slog.Logger
+	server *raftServer
+	client *peerClient
+	leader *leaderRole
+}
+
 func (l *leadership) renew(node string, base uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -49,20 +59,25 @@ func (l *leadership) renewals() map[string]Renewal {
 // Renewals returns, on the leader, when nodes last renewed or proposed their reports in this leadership, by Raft id. The leader itself counts as
 // renewed now, where it confirms its votes. It is nil on any other node.
 func (n *Node) Renewals() map[string]Renewal {
-	l := n.leads.get()
+	return n.reporter.renewals()
+}
+
+// renewals implements [Node.Renewals].
+func (rp *reporter) renewals() map[string]Renewal {
+	l := rp.leader.leads.get()
 	if l == nil {
 		return nil
 	}
 	out := l.renewals()
-	s := n.State()
-	if !l.confirmsVotes(n, s) {
+	s := rp.server.state()
+	if !l.confirmsVotes(rp.confirmsVotes, s) {
 		return out
 	}
 	self := Renewal{At: time.Now()}
-	if node, ok := s.Node(string(n.self)); ok {
+	if node, ok := s.Node(string(rp.server.self)); ok {
 		self.Base = node.ReportBase
 	}
-	out[string(n.self)] = self
+	out[string(rp.server.self)] = self
 	return out
 }
 
@@ -71,11 +86,11 @@ func (n *Node) Renewals() map[string]Renewal {
 const confirmedFor = 100 * time.Millisecond
 
 // confirmsVotes reports whether the leader confirms its votes in s, or did so a moment ago.
-func (l *leadership) confirmsVotes(n *Node, s *raftfsm.State) bool {
+func (l *leadership) confirmsVotes(check func(*raftfsm.State) bool, s *raftfsm.State) bool {
 	l.confirming.Lock() // concurrent callers share one check
 	defer l.confirming.Unlock()
 	if now := time.Now(); now.Sub(l.confirmed) >= confirmedFor {
-		if !n.confirmsVotes(s) {
+		if !check(s) {
 			return false
 		}
 		l.confirmed = now
@@ -85,13 +100,13 @@ func (l *leadership) confirmsVotes(n *Node, s *raftfsm.State) bool {
 
 // confirmsVotes reports whether this node's own observations confirm all of its votes in s. A node that has just started knows them only from the
 // log.
-func (n *Node) confirmsVotes(s *raftfsm.State) bool {
-	if n.o.ConfirmsVote == nil {
+func (rp *reporter) confirmsVotes(s *raftfsm.State) bool {
+	if rp.o.ConfirmsVote == nil {
 		return true
 	}
 	for m := range s.MastersWithVotes() {
 		for _, v := range m.Votes {
-			if v.Node == string(n.self) && !n.o.ConfirmsVote(v) {
+			if v.Node == string(rp.server.self) && !rp.o.ConfirmsVote(v) {
 				return false
 			}
 		}
@@ -111,16 +126,16 @@ func hasVotes(s *raftfsm.State, node string) bool {
 
 // renewReports confirms this node's reports to the leader every second, and at once when the leader changes. The entry of a report confirms it,
 // too.
-func (n *Node) renewReports(ctx context.Context, r *raft.Raft) {
-	n.tellLeader(ctx, r, func(ctx context.Context, s *raftfsm.State, leader peerv1.PeerServiceClient) (time.Duration, error) {
-		if !hasVotes(s, string(n.self)) {
+func (rp *reporter) renewReports(ctx context.Context, r *raft.Raft) {
+	rp.client.tellLeader(ctx, r, func(ctx context.Context, s *raftfsm.State, leader peerv1.PeerServiceClient) (time.Duration, error) {
+		if !hasVotes(s, string(rp.server.self)) {
 			return renewEvery, nil
 		}
-		if !n.confirmsVotes(s) {
+		if !rp.confirmsVotes(s) {
 			return renewRetry, errNotConfirmed
 		}
-		req := &peerv1.RenewRequest{RaftId: string(n.self)}
-		if node, ok := s.Node(string(n.self)); ok {
+		req := &peerv1.RenewRequest{RaftId: string(rp.server.self)}
+		if node, ok := s.Node(string(rp.server.self)); ok {
 			req.Base = node.ReportBase
 		}
 		if _, err := leader.Renew(ctx, req); err != nil {
@@ -130,46 +145,9 @@ func (n *Node) renewReports(ctx context.Context, r *raft.Raft) {
 	})
 }
 
-// tellLimit is the time limit of what a node tells the leader, and tellRetry the pause after no leader could be reached.
-const tellLimit, tellRetry = time.Second, 100 * time.Millisecond
-
-// tellLeader calls tell when another node has become the leader, and again after each pause that tell returns.
-func (n *Node) tellLeader(
-	ctx context.Context, r *raft.Raft, tell func(context.Context, *raftfsm.State, peerv1.PeerServiceClient) (pause time.Duration, err error),
-) {
-	var told raft.ServerID
-	for due := time.Now(); ; {
-		heard, wait := n.leaderChanged.next(), (<-chan time.Time)(nil)
-		if _, id := r.LeaderWithID(); id != "" && id != n.self {
-			if id != told || !time.Now().Before(due) {
-				call, cancel := context.WithTimeout(ctx, tellLimit)
-				call, stop := n.whileLeads(call)
-				pause := tellRetry
-				leader, err := n.leaderClient(call)
-				if err == nil {
-					pause, err = tell(call, n.State(), leader)
-				}
-				if err != nil {
-					n.log.Debug("cannot renew reports with the leader", "error", err)
-				}
-				stop()
-				cancel()
-				told, due = id, time.Now().Add(pause)
-			}
-			wait = time.After(time.Until(due))
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-wait:
-		case <-heard:
-		}
-	}
-}
-
 // expireReports removes the reports of nodes that do not renew them. Their time counts from the last renewal, or from the beginning of this
 // leadership.
-func (n *Node) expireReports(ctx context.Context, l *leadership) error {
+func (rp *reporter) expireReports(ctx context.Context, l *leadership) error {
 	tick := time.NewTicker(expireEvery)
 	defer tick.Stop()
 	for {
@@ -178,7 +156,7 @@ func (n *Node) expireReports(ctx context.Context, l *leadership) error {
 			return nil
 		case <-tick.C:
 		}
-		s, renewed := n.State(), n.Renewals()
+		s, renewed := rp.server.state(), rp.renewals()
 		if renewed == nil {
 			return nil // this leadership is over
 		}
@@ -191,12 +169,12 @@ func (n *Node) expireReports(ctx context.Context, l *leadership) error {
 				continue
 			}
 			expire := &raftlogv1.ExpireReports{Node: node.RaftID, Base: node.ReportBase}
-			res, err := n.ProposeIn(ctx, l.term, &raftlogv1.Command{Op: &raftlogv1.Command_ExpireReports{ExpireReports: expire}})
+			res, err := rp.leader.proposeIn(ctx, l.term, &raftlogv1.Command{Op: &raftlogv1.Command_ExpireReports{ExpireReports: expire}})
 			if err != nil {
 				return err
 			}
 			if res.Code == raftfsm.OK {
-				n.log.Info("reports expired", "node", node.NodeID, "silent_for", time.Since(since))
+				rp.log.Info("reports expired", "node", node.NodeID, "silent_for", time.Since(since))
 			}
 		}
 	}

@@ -2,7 +2,6 @@ package node
 
 import (
 	"io"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -64,13 +63,4 @@ func (t retryTransport) retry(
 			return err
 		}
 	}
-}
-
-// replicates reports whether this node leads in a term and sends entries to a member at an address.
-func (n *Node) replicates(id raft.ServerID, target raft.ServerAddress, term uint64) bool {
-	r := n.raft.Load()
-	return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term &&
-		slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool {
-			return s.ID == id && s.Address == target
-		})
 }

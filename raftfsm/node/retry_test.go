@@ -45,18 +45,20 @@ func TestRetriesEndWithLeadership(t *testing.T) {
 func TestReplicatesToMembersWhileLeading(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
-		term, gone, next := l.raft.Load().CurrentTerm(), h.others(l)[0], h.others(l)[1]
-		owes := func(m *member) bool { return l.replicates(m.self, raft.ServerAddress(m.o.Raft.String()), term) }
+		term, gone, next := l.server.raft.Load().CurrentTerm(), h.others(l)[0], h.others(l)[1]
+		owes := func(m *member) bool {
+			return l.server.replicates(m.server.self, raft.ServerAddress(m.o.Raft.String()), term)
+		}
 		if !owes(gone) || !owes(next) {
 			t.Error("a leader does not replicate to its followers")
 		}
-		if err := l.RemoveNode(t.Context(), string(gone.self), nil); err != nil {
+		if err := l.RemoveNode(t.Context(), string(gone.server.self), nil); err != nil {
 			t.Fatal(err)
 		}
 		if owes(gone) {
 			t.Error("a leader replicates to a member that was removed")
 		}
-		if err := l.TransferLeadership(t.Context(), string(next.self)); err != nil {
+		if err := l.TransferLeadership(t.Context(), string(next.server.self)); err != nil {
 			t.Fatal(err)
 		}
 		if owes(next) {

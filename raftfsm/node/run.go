@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/link"
-	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
 const (
@@ -31,19 +31,19 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	if !n.running.CompareAndSwap(false, true) {
 		return errors.New("node: Run was called before")
 	}
-	defer func() { err = errors.Join(err, n.conns.Close(), n.id.Close()) }()
-	defer n.stop()
+	defer func() { err = errors.Join(err, n.client.conns.Close(), n.server.id.Close()) }()
+	defer n.server.stop()
 	defer n.runLink(ctx)()
 
-	if n.id.Get().Removed {
-		n.becomeRemoved()
+	if n.server.id.Get().Removed {
+		n.server.becomeRemoved()
 		n.markLoaded()
 		<-ctx.Done()
 		return nil
 	}
 	var st *stores
-	err = n.whileDiskFull(ctx.Done(), func() (err error) {
-		if err = n.id.Flush(); err == nil {
+	err = n.storage.whileDiskFull(ctx.Done(), func() (err error) {
+		if err = n.server.id.Flush(); err == nil {
 			st, err = n.openStores()
 		}
 		return err
@@ -51,10 +51,10 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return unlessDone(ctx, err)
 	}
-	defer func() { err = errors.Join(err, n.closeStores(st)) }()
+	defer func() { err = errors.Join(err, n.storage.closeStores(st)) }()
 	founded, err := n.loadState(ctx, st)
 	if errors.Is(err, ErrRemoved) {
-		n.becomeRemoved()
+		n.server.becomeRemoved()
 		<-ctx.Done()
 		return nil
 	}
@@ -94,13 +94,11 @@ func (n *Node) runLink(ctx context.Context) (stop func()) {
 	}
 }
 
-func (n *Node) stop() { n.stopOnce.Do(func() { close(n.stopping) }) }
-
 // loadState loads the state from before a restart, or finds or founds a cluster for a node without state. founded means that Raft must be
 // bootstrapped with this node alone.
 func (n *Node) loadState(ctx context.Context, st *stores) (founded bool, err error) {
-	n.fsm.applied = diskApplied{st.applied, &n.disk}
-	state, minIndex, err := n.fsm.load(st.snaps, st.logs)
+	n.server.fsm.applied = diskApplied{st.applied, &n.storage.disk}
+	state, minIndex, err := n.server.fsm.load(st.snaps, st.logs)
 	if err != nil {
 		return false, err
 	}
@@ -108,10 +106,10 @@ func (n *Node) loadState(ctx context.Context, st *stores) (founded bool, err err
 	if err != nil {
 		return false, fmt.Errorf("check for raft state: %w", err)
 	}
-	n.minIndex.Store(minIndex) // before the state: goroutines that it wakes call mayAnswer
-	n.fsm.setState(state)
+	n.reader.minIndex.Store(minIndex) // before the state: goroutines that it wakes call mayAnswer
+	n.server.fsm.setState(state)
 	n.markLoaded()
-	rec := n.id.Get()
+	rec := n.server.id.Get()
 	switch {
 	case rec.Founding: // Raft's log may have begun, or not
 		return true, nil
@@ -139,7 +137,7 @@ const (
 
 func (n *Node) raftConfig() *raft.Config {
 	c := raft.DefaultConfig()
-	c.LocalID = n.self
+	c.LocalID = n.server.self
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = n.o.Timing.Heartbeat, n.o.Timing.Election, n.o.Timing.Lease
 	c.MaxAppendEntries = maxAppend
 	c.CommitTimeout = n.o.Timing.Lease // the commit notifier is faster, and heartbeats keep the followers
@@ -153,7 +151,7 @@ func (n *Node) raftConfig() *raft.Config {
 
 // startRaft starts Raft on the stores, and opens the link to the members.
 func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.Raft, error) {
-	cached, err := raft.NewLogCache(logCache, diskLogs{st.logs, &n.disk})
+	cached, err := raft.NewLogCache(logCache, diskLogs{st.logs, &n.storage.disk})
 	if err != nil {
 		return nil, err
 	}
@@ -163,19 +161,19 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 	} else {
 		trans = link.NewTransport(n.link, transportTimeout, newRaftLog(n.log))
 	}
-	trans = movedTransport{raftTransport: trans, moves: &n.moves}
-	trans = ackTransport{raftTransport: stallTransport{trans, n.disk.stalled}, book: n.acks}
-	notifier := newCommitNotifier(trans, n.committedIn)
-	liveness := newLivenessTransport(retryTransport{raftTransport: notifier, still: n.replicates})
+	trans = movedTransport{raftTransport: trans, moves: &n.membership.moves}
+	trans = ackTransport{raftTransport: stallTransport{trans, n.storage.disk.stalled}, book: n.server.acks}
+	notifier := newCommitNotifier(trans, n.server.committedIn)
+	liveness := newLivenessTransport(retryTransport{raftTransport: notifier, still: n.server.replicates})
 	began := time.Now()
-	trans = drainTransport{raftTransport: liveness, abstains: func() bool { return n.abstains(began) }}
+	trans = drainTransport{raftTransport: liveness, abstains: func() bool { return n.server.abstains(began) }}
 	conf := n.raftConfig()
 	begin := n.hooks.voters
 	if founded {
-		begin = []raft.Server{{ID: n.self, Address: trans.LocalAddr(), Suffrage: raft.Voter}}
+		begin = []raft.Server{{ID: n.server.self, Address: trans.LocalAddr(), Suffrage: raft.Voter}}
 	}
 	if begin != nil {
-		err := n.whileDiskFull(ctx.Done(), func() error {
+		err := n.storage.whileDiskFull(ctx.Done(), func() error {
 			return n.bootstrap(st, founded, func() error {
 				return raft.BootstrapCluster(conf, cached, st.stable, st.snaps, trans, raft.Configuration{Servers: begin})
 			})
@@ -184,16 +182,16 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 			return nil, errors.Join(err, trans.Close())
 		}
 	}
-	r, err := raft.NewRaft(conf, n.fsm, cached, diskStable{st.stable, &n.disk, n.keepTerm}, diskSnaps{st.snaps, &n.disk}, trans)
+	r, err := raft.NewRaft(conf, n.server.fsm, cached, diskStable{st.stable, &n.storage.disk, n.storage.keepTerm}, diskSnaps{st.snaps, &n.storage.disk}, trans)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("start raft: %w", err), trans.Close())
 	}
-	n.trans.Store(&trans)
-	n.commitNotifier.Store(notifier)
-	n.liveness.Store(liveness)
-	n.raft.Store(r)
+	n.server.trans.Store(&trans)
+	n.server.commitNotifier.Store(notifier)
+	n.server.liveness.Store(liveness)
+	n.server.raft.Store(r)
 	if n.link != nil {
-		n.link.Open(n.id.Get().ClusterID)
+		n.link.Open(n.server.id.Get().ClusterID)
 	}
 	return r, nil
 }
@@ -202,140 +200,115 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 	life, end := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
-	wg.Go(func() { n.watchLeadership(life, r, n.reestablish) })
-	wg.Go(func() { n.watchLeader(life, r) })
-	wg.Go(func() { n.renewReports(life, r) })
-	wg.Go(func() { n.reportProbes(life, r) })
-	wg.Go(func() { n.register(life) })
-	wg.Go(func() { n.findLeader(life, r) })
+	wg.Go(func() { n.leader.watchLeadership(life, r, n.leader.reestablish) })
+	wg.Go(func() { n.finder.watchLeader(life, r) })
+	wg.Go(func() { n.reporter.renewReports(life, r) })
+	wg.Go(func() { n.reporter.reportProbes(life, r) })
+	wg.Go(func() { n.registrar.register(life) })
+	wg.Go(func() { n.finder.findLeader(life, r) })
 	wg.Go(func() { n.forgetFormer(life, r) })
-	wg.Go(func() { n.keepState(life) })
-	wg.Go(func() { n.keepUp(life) })
-	wg.Go(func() { n.keepRoom(life) })
-	wg.Go(func() { n.watchMainLoop(life, n.liveness.Load()) })
-	wg.Go(func() { n.leaveLeadership(life) })
+	wg.Go(func() { n.server.keepState(life) })
+	wg.Go(func() { n.reader.keepUp(life) })
+	wg.Go(func() { n.storage.keepRoom(life) })
+	wg.Go(func() { n.server.watchMainLoop(life, n.server.liveness.Load()) })
+	wg.Go(func() { n.handover.leaveLeadership(life) })
 	wg.Go(func() {
 		_ = n.Lead(life, func(ctx context.Context, term uint64) error { return n.runDuties(ctx, r, term) })
 	})
 	var err error
 	select {
 	case <-ctx.Done():
-	case <-n.removed:
-		if err := n.id.Remove(); err != nil { // after a restart the other nodes answer it again
+	case <-n.server.removed:
+		if err := n.server.id.Remove(); err != nil { // after a restart the other nodes answer it again
 			n.log.Warn("removal from the cluster not written to disk", "error", err)
 		}
-	case <-n.fsm.Failed():
-		err = n.fsm.Err()
+	case <-n.server.fsm.Failed():
+		err = n.server.fsm.Err()
 		n.log.Error("this node cannot continue", "error", err)
 	}
-	n.leads.close(errStopping)
+	n.leader.leads.close(errStopping)
 	if ctx.Err() != nil && r.State() == raft.Leader && len(n.State().Servers()) > 1 {
 		limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), transferLimit)
-		next, err := n.awaitSuccessor(limit, r)
+		next, err := n.handover.awaitSuccessor(limit, r)
 		if err == nil {
-			err = n.transfer(limit, r, next)
+			err = n.handover.transfer(limit, r, next)
 		}
 		if err != nil {
 			n.log.Info("leadership not transferred", "error", err)
 		}
 		cancel()
 	}
-	if !n.isRemoved() {
-		n.stop()
+	if !n.server.isRemoved() {
+		n.server.stop()
 	}
 	end(errStopping)
 	wg.Wait()
-	n.shutdown(ctx, r)
-	if n.isRemoved() && err == nil {
+	n.server.shutdown(ctx, r)
+	if n.server.isRemoved() && err == nil {
 		<-ctx.Done()
 	}
 	return err
 }
 
-// shutdown ends Raft after the calls that are under way. It does not wait for a log store that hangs.
-func (n *Node) shutdown(ctx context.Context, r *raft.Raft) {
-	limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainLimit)
-	defer cancel()
-	_ = n.futures.wait(limit)
-	n.raft.Store(nil)
-	end := r.Shutdown()
-	// Raft waits for exchanges with other nodes, and one may not answer: closing the transport ends them.
-	if trans := n.trans.Load(); trans != nil {
-		_ = (*trans).Close()
+// runDuties runs what a leader does for its own cluster.
+func (n *Node) runDuties(ctx context.Context, r *raft.Raft, term uint64) error {
+	l := n.leader.leads.get()
+	if l == nil || l.term != term {
+		return nil
 	}
-	notified, cancelNotified := context.WithTimeout(context.WithoutCancel(ctx), drainLimit)
-	defer cancelNotified()
-	_ = n.commitNotifier.Load().inFlight.wait(notified) // notifications have ended with the transport
-	ended, cancelEnded := context.WithTimeout(context.WithoutCancel(ctx), endLimit)
-	defer cancelEnded()
-	if err := within(endLimit, end.Error); err != nil {
-		n.log.Warn("raft did not shut down", "error", err)
-	}
-	// A heartbeat of a new term writes that term in a goroutine of the transport, which Raft does not wait for.
-	_ = n.disk.calls.wait(ended)
+	return runAll(ctx,
+		func(ctx context.Context) error { return n.membership.moveSelf(ctx, l) },
+		func(ctx context.Context) error { return n.reporter.expireReports(ctx, l) },
+		func(ctx context.Context) error { return n.membership.watchNonVoters(ctx, r, l) },
+		func(ctx context.Context) error { return n.leader.raiseLevel(ctx, r, l) },
+		n.clocks.watchClocks,
+		n.foreign.watchForeignNodes,
+		func(ctx context.Context) error { return n.membership.watchAbsences(ctx, r, l) },
+	)
 }
 
-func (n *Node) closeStores(st *stores) error {
-	if n.disk.stalled() {
-		return errors.New("the log store is stalled and was not closed")
+// runAll runs duties until all have returned. The first error ends the others and is returned.
+func runAll(ctx context.Context, duties ...func(context.Context) error) error {
+	g, ctx := errgroup.WithContext(ctx)
+	for _, duty := range duties {
+		g.Go(func() error { return duty(ctx) })
 	}
-	return within(endLimit, st.Close)
+	return g.Wait()
 }
 
-// within returns the error of do, or one of its own after the limit.
-func within(limit time.Duration, do func() error) error {
-	done := make(chan error, 1)
-	go func() { done <- do() }()
-	select {
-	case err := <-done:
-		return err
-	case <-time.After(limit):
-		return errors.New("the disk does not respond")
+// bootstrap writes the first entry of Raft's log, unless it exists. Raft writes the term before it. Where a full disk or a crash has stopped the
+// founder between the two, Raft would refuse to bootstrap because of the term.
+func (n *Node) bootstrap(st *stores, founded bool, begin func() error) error {
+	last, err := st.logs.LastIndex()
+	if err == nil && founded && last == 0 {
+		err = st.stable.SetUint64([]byte(termKey), 0)
 	}
+	if err == nil {
+		err = begin()
+	}
+	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
+		return fmt.Errorf("bootstrap cluster: %w", err)
+	}
+	return n.server.id.MarkState()
 }
 
-// watchLeader signals each change of the leader, notes when the last one was heard, and connects to the new one in advance.
-func (n *Node) watchLeader(ctx context.Context, r *raft.Raft) {
-	seen := make(chan raft.Observation, 16)
-	o := raft.NewObserver(seen, false, func(o *raft.Observation) bool {
-		_, ok := o.Data.(raft.LeaderObservation)
-		return ok
-	})
-	r.RegisterObserver(o)
-	defer r.DeregisterObserver(o)
-	for {
-		_, id := r.LeaderWithID()
-		n.contacts.noteLeader(id, r.LastContact())
-		if a, err := n.leaderAddr(); err == nil && a != n.o.GRPC {
-			n.conns.Warm(a.String())
-		}
-		n.leaderChanged.wake()
-		select {
-		case <-ctx.Done():
-			return
-		case <-seen:
-		}
-	}
-}
+// Loaded returns a channel that is closed once the state from before a restart is loaded, as far as that needs no leader.
+func (n *Node) Loaded() <-chan struct{} { return n.loaded }
 
-// keepState records in the identity, once, that this node has entries, so that an empty log is known to be a loss.
-func (n *Node) keepState(ctx context.Context) {
-	log := sparselog.New(n.log)
-	for {
-		changed, wait := n.Changed(), (<-chan time.Time)(nil)
-		if n.State().Index() > 0 {
-			err := n.id.MarkState()
-			if err == nil {
-				return
-			}
-			log.Warn("", "identity not written", "error", err)
-			changed, wait = nil, time.After(diskFullRetry)
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-changed:
-		case <-wait:
-		}
+func (n *Node) markLoaded() { n.loadOnce.Do(func() { close(n.loaded) }) }
+
+// openStores opens the directory's stores; without a directory they are in memory.
+func (n *Node) openStores() (*stores, error) {
+	if n.hooks.stores != nil {
+		return n.hooks.stores()
 	}
+	if n.o.Dir == "" {
+		mem := raft.NewInmemStore()
+		return &stores{logs: mem, stable: mem, snaps: raft.NewInmemSnapshotStore(), applied: &appliedMemory{}}, nil
+	}
+	st, err := openStoresIn(n.o.Dir, n.log)
+	if err == nil && n.o.WrapStores != nil {
+		st.logs, st.stable = n.o.WrapStores(st.logs, st.stable)
+	}
+	return st, err
 }

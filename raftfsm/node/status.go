@@ -37,17 +37,17 @@ type Status struct {
 func (n *Node) Status() Status {
 	s := n.State()
 	st := Status{
-		Role: "none", RaftID: string(n.self), NodeID: n.o.NodeID, AppliedIndex: s.Index(), LastContact: n.LastContact(),
-		ClusterID: cmp.Or(s.Cluster().PublicID, n.id.Get().ClusterID), Peers: len(s.Servers()), Loading: !n.mayAnswer(s),
-		FsyncP50: n.disk.median(),
+		Role: "none", RaftID: string(n.server.self), NodeID: n.o.NodeID, AppliedIndex: s.Index(), LastContact: n.LastContact(),
+		ClusterID: cmp.Or(s.Cluster().PublicID, n.server.id.Get().ClusterID), Peers: len(s.Servers()), Loading: !n.reader.mayAnswer(s),
+		FsyncP50: n.storage.disk.median(),
 	}
 	st.Waiting = n.formation.Waiting()
-	if why := n.diskFull.Load(); why != nil {
+	if why := n.storage.diskFull.Load(); why != nil {
 		st.Waiting = *why
 	}
-	r := n.raft.Load()
+	r := n.server.raft.Load()
 	switch {
-	case n.isRemoved():
+	case n.server.isRemoved():
 		st.Role = "removed"
 	case r == nil && n.running.Load():
 		st.Role = "joining"
@@ -64,24 +64,19 @@ func (n *Node) Status() Status {
 
 // Leading reports whether this node leads.
 func (n *Node) Leading() bool {
-	r := n.raft.Load()
-	return r != nil && r.State() == raft.Leader && !n.disk.stalled() && !n.isRemoved()
+	r := n.server.raft.Load()
+	return r != nil && r.State() == raft.Leader && !n.storage.disk.stalled() && !n.server.isRemoved()
 }
 
 // Leader returns the Raft server id of the leader that this node hears; "" for none.
 func (n *Node) Leader() string {
-	r := n.raft.Load()
-	if r == nil {
-		return ""
-	}
-	_, id := r.LeaderWithID()
-	return string(id)
+	return n.server.leaderID()
 }
 
 func (n *Node) role(r *raft.Raft) string {
 	switch r.State() {
 	case raft.Leader:
-		if n.disk.stalled() {
+		if n.storage.disk.stalled() {
 			return "none"
 		}
 		return "leader"
@@ -92,7 +87,7 @@ func (n *Node) role(r *raft.Raft) string {
 	case raft.Follower:
 	}
 	for _, s := range r.GetConfiguration().Configuration().Servers {
-		if s.ID == n.self && s.Suffrage == raft.Voter {
+		if s.ID == n.server.self && s.Suffrage == raft.Voter {
 			return "follower"
 		}
 	}
@@ -104,7 +99,7 @@ func (n *Node) role(r *raft.Raft) string {
 
 // RaftStats returns Raft's own statistics by its own names; none without a cluster.
 func (n *Node) RaftStats() map[string]string {
-	if r := n.raft.Load(); r != nil {
+	if r := n.server.raft.Load(); r != nil {
 		return r.Stats()
 	}
 	return map[string]string{}

@@ -40,22 +40,6 @@ type stores struct {
 // WrapStores returns what a node uses in place of its stores of the log, and of the term and vote.
 type WrapStores func(raft.LogStore, raft.StableStore) (raft.LogStore, raft.StableStore)
 
-// openStores opens the directory's stores; without a directory they are in memory.
-func (n *Node) openStores() (*stores, error) {
-	if n.hooks.stores != nil {
-		return n.hooks.stores()
-	}
-	if n.o.Dir == "" {
-		mem := raft.NewInmemStore()
-		return &stores{logs: mem, stable: mem, snaps: raft.NewInmemSnapshotStore(), applied: &appliedMemory{}}, nil
-	}
-	st, err := openStoresIn(n.o.Dir, n.log)
-	if err == nil && n.o.WrapStores != nil {
-		st.logs, st.stable = n.o.WrapStores(st.logs, st.stable)
-	}
-	return st, err
-}
-
 // openStoresIn opens the stores of a directory.
 func openStoresIn(dir string, log *slog.Logger) (*stores, error) {
 	path := filepath.Join(dir, "raft.db")

@@ -1,0 +1,179 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/formation"
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
+)
+
+// admission handles the Join requests of new nodes, and of members that are looking for the leader.
+type admission struct {
+	o          *Options
+	log        *slog.Logger
+	server     *raftServer
+	client     *peerClient
+	leader     *leaderRole
+	membership *membership
+	formation  *formation.Formation
+	now        func() time.Time
+
+	// refusals logs refused Join requests at a limited rate.
+	refusals *sparselog.Logger
+}
+
+// join answers a node that asks for admission. Only the leader decides; another node names the leader.
+func (ad *admission) join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1.JoinResponse, error) {
+	if req.GetClusterName() != ad.o.ClusterName {
+		return refuseJoin("this cluster is named %s, not %s", ad.o.ClusterName, req.GetClusterName()), nil
+	}
+	l, err := ad.leader.ready(ctx)
+	if err != nil {
+		a, _ := ad.client.leaderAddr()
+		return &peerv1.JoinResponse{NotLeader: true, Reason: "this node is not the leader", LeaderGrpc: a.Proto()}, nil
+	}
+	s, r, present := ad.server.state(), ad.server.raft.Load(), ad.server.fsm.members.Load()
+	cluster := s.Cluster().ID
+	if id := req.GetClusterId(); id != "" && id != cluster && !s.WasCluster(id) {
+		return refuseJoin("this is cluster %s, not %s: to join it, empty the node's data directory", cluster, id), nil
+	}
+	id := raft.ServerID(req.GetNode().GetRaftId())
+	latest := r.GetConfiguration().Configuration().Servers // a removal that is not committed yet included
+	at := slices.IndexFunc(latest, func(v raft.Server) bool { return v.ID == id })
+	switch {
+	case at >= 0 && !s.WasCluster(req.GetClusterId()):
+		return ad.readmit(ctx, l, present, latest[at], req)
+	case req.GetClusterId() != "":
+		// It holds state of this cluster, or of the lost one that this cluster continues, and is no member: it was removed. Only a confirmed
+		// leader may say so.
+		if _, err := ad.leader.confirm(ctx, l); err != nil {
+			return nil, err
+		}
+		if cluster == req.GetClusterId() && isMember(ad.server.state(), id) {
+			return refuseJoin("%s is being removed, and the removal is not committed yet", id), nil
+		}
+		return &peerv1.JoinResponse{ClusterId: cluster, Removed: true, Reason: ErrRemoved.Error()}, nil
+	}
+	clock, now := formation.ReportedClock(req.GetNowMs()), ad.now()
+	if _, tooLarge := formation.ClockSkew(clock, now); tooLarge {
+		return refuseJoin("%s", formation.ClockSkewReason(ad.o.NodeID, now, req.GetNode().GetNodeId(), clock)), nil
+	}
+	return ad.admit(ctx, l, present, req.GetNode())
+}
+
+func refuseJoin(format string, args ...any) *peerv1.JoinResponse {
+	return &peerv1.JoinResponse{Reason: fmt.Sprintf(format, args...)}
+}
+
+// readmit answers a member, whose address may have changed.
+func (ad *admission) readmit(ctx context.Context, l *leadership, present *members, v raft.Server, req *peerv1.JoinRequest) (*peerv1.JoinResponse, error) {
+	cluster := ad.server.state().Cluster().ID
+	if req.GetClusterId() == "" && v.Suffrage == raft.Voter {
+		return refuseJoin("%s is a voter of this cluster but has lost its data: remove it from the cluster and empty its data directory", v.ID), nil
+	}
+	addr := raft.ServerAddress(raftfsm.AddrOf(req.GetNode().GetRaft()).String())
+	if addr == v.Address {
+		return &peerv1.JoinResponse{ClusterId: cluster, Admitted: true}, nil
+	}
+	if err := ad.membership.relocate(ctx, l, present, v, addr); err != nil {
+		return refuseJoin("its new address %s was not committed: %v", addr, err), nil
+	}
+	ad.log.Info("node has moved", "raft_id", v.ID, "from", v.Address, "to", addr)
+	return &peerv1.JoinResponse{ClusterId: cluster, Admitted: true}, nil
+}
+
+// admit adds a node without state as a non-voter, after an old member with its node id was removed.
+func (ad *admission) admit(ctx context.Context, l *leadership, present *members, node *raftlogv1.RegisterNode) (*peerv1.JoinResponse, error) {
+	s := ad.server.state()
+	if node.GetMaxLevel() < s.FeatureLevel() {
+		return refuseJoin("the cluster is at feature level %d but node %s only supports level %d: upgrade the node first",
+			s.FeatureLevel(), node.GetNodeId(), node.GetMaxLevel()), nil
+	}
+	for _, v := range present.servers {
+		name := identity.NodeID(v.ID)
+		old, registered := s.Node(string(v.ID))
+		if registered {
+			name = old.NodeID
+		}
+		if name != node.GetNodeId() {
+			continue
+		}
+		switch {
+		case registered && ad.client.answers(ctx, old):
+			return refuseJoin("a node named %s is already running at %s: give the new node a different node-id; to replace the old node instead, stop it, and "+
+				"the new node joins once the old one has been unreachable for %v", name, old.GRPC, replaceAfter), nil
+		case l.absences.of(v.ID) < replaceAfter:
+			return refuseJoin("the member %s (%s) was reachable recently: the new node replaces it once it has been unreachable for %v; "+
+				"to run both, give the new node a different node-id", name, v.ID, replaceAfter), nil
+		}
+		if registered {
+			if err := ad.client.refuses(ctx, old); err != nil {
+				return refuseJoin("a node is running at %s, the address of member %s (%s), and rejects the leader's connection (%v): stop it first", old.GRPC, name, v.ID, err), nil
+			}
+		}
+		if err := ad.membership.removeNode(ctx, string(v.ID), nil); err != nil {
+			return refuseJoin("the old member %s (%s) could not be removed: %v", name, v.ID, err), nil
+		}
+		ad.log.Info("removed the old member that a joining node replaces", "node", name, "raft_id", v.ID)
+		return ad.admit(ctx, l, ad.server.fsm.members.Load(), node)
+	}
+	id, addr := raft.ServerID(node.GetRaftId()), raft.ServerAddress(raftfsm.AddrOf(node.GetRaft()).String())
+	if at := slices.IndexFunc(present.servers, func(v raft.Server) bool { return v.Address == addr }); at >= 0 {
+		holder := string(present.servers[at].ID)
+		return refuseJoin("the address %s belongs to the member %s (%s): if %[2]s is permanently gone, run: sentinelctl node remove %[4]s",
+			addr, s.NodeName(holder), holder, text.Args(s.NodeName(holder))), nil
+	}
+	joining := memberChange{member: raft.Server{ID: id, Address: addr, Suffrage: raft.Nonvoter}}
+	if err := ad.membership.changeMembers(ctx, l, present, joining); err != nil {
+		return refuseJoin("not admitted: %v", err), nil
+	}
+	ad.formation.Arrived(id)
+	ad.log.Info("node admitted", "node", node.GetNodeId(), "raft_id", id, "address", addr)
+	return &peerv1.JoinResponse{ClusterId: s.Cluster().ID, Admitted: true}, nil
+}
+
+// noteMove notes the address of a node that asks for admission, if it is a member. It fails where the member still runs at its old address: each of
+// the two copies could vote in one term, and only their addresses distinguish them.
+func (ad *admission) noteMove(ctx context.Context, req *peerv1.JoinRequest) error {
+	r, s, node := ad.server.raft.Load(), ad.server.state(), req.GetNode()
+	if r == nil || req.GetClusterId() != s.Cluster().ID {
+		return nil
+	}
+	id, to := raft.ServerID(node.GetRaftId()), raft.ServerAddress(raftfsm.AddrOf(node.GetRaft()).String())
+	members := r.GetConfiguration().Configuration().Servers
+	i := slices.IndexFunc(members, func(v raft.Server) bool { return v.ID == id })
+	if i < 0 {
+		return nil
+	}
+	if members[i].Address != to {
+		if at := ad.otherCopy(ctx, s, node); !at.IsZero() {
+			return fmt.Errorf("%s is also running at %s: its data directory was copied; stop one of the two nodes and empty its data directory", id, at)
+		}
+	}
+	ad.membership.moves.note(id, members[i].Address, to)
+	return nil
+}
+
+// otherCopy returns the old address of a member that asks for admission, if another process still runs there as that member; zero otherwise.
+func (ad *admission) otherCopy(ctx context.Context, s *raftfsm.State, node *raftlogv1.RegisterNode) raftfsm.Addr {
+	old, registered := s.Node(node.GetRaftId())
+	if !registered || old.GRPC == raftfsm.AddrOf(node.GetGrpc()) {
+		return raftfsm.Addr{}
+	}
+	d, err := ad.client.describe(ctx, old.GRPC.String())
+	if err != nil || d.GetRaftId() != old.RaftID || d.GetRemoved() || raftfsm.AddrOf(d.GetGrpc()) == raftfsm.AddrOf(node.GetGrpc()) {
+		return raftfsm.Addr{}
+	}
+	return old.GRPC
+}

@@ -1,0 +1,79 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
+)
+
+// registerRetry is the pause before a node tries again to register.
+const registerRetry = time.Second
+
+// registrar keeps this node's name, addresses and version up to date in the replicated state.
+type registrar struct {
+	o        *Options
+	log      *slog.Logger
+	server   *raftServer
+	proposer *proposer
+
+	// resp is the address that this node announces for the Sentinel protocol.
+	resp atomic.Pointer[raftfsm.Addr]
+	// announced is signaled when resp changes.
+	announced broadcast
+}
+
+// registration returns what this node registers in the state.
+func (rg *registrar) registration() *raftlogv1.RegisterNode {
+	return &raftlogv1.RegisterNode{
+		RaftId: string(rg.server.self), NodeId: rg.o.NodeID, Raft: rg.o.Raft.Proto(), Grpc: rg.o.GRPC.Proto(), Resp: rg.resp.Load().Proto(),
+		Http: rg.o.HTTP.Proto(), Version: rg.o.Version, MaxLevel: raftfsm.Level,
+	}
+}
+
+// AnnounceRESP changes the address that this node announces for the Sentinel protocol; the zero Addr means that it does not serve it. The others
+// learn it from the log.
+func (n *Node) AnnounceRESP(a raftfsm.Addr) {
+	n.registrar.resp.Store(&a)
+	n.registrar.announced.wake()
+}
+
+// register keeps this node's registration in the state current.
+func (rg *registrar) register(ctx context.Context) {
+	refused := sparselog.New(rg.log)
+	for warned := false; ; {
+		changed, announced := rg.server.changed(), rg.announced.next()
+		if rg.o.Observer && !warned && rg.server.state().IsVoter(string(rg.server.self)) {
+			rg.log.Warn("node-role is observer, but this node is a voter: it stays a voter until it is removed and joins again")
+			warned = true
+		}
+		wait := (<-chan time.Time)(nil)
+		if s := rg.server.state(); isMember(s, rg.server.self) && s.Cluster().ID != "" && !rg.registered(s) {
+			res, err := rg.proposer.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: rg.registration()}})
+			if err == nil {
+				err = res.Err()
+			}
+			if err != nil && ctx.Err() == nil {
+				refused.Log(slog.LevelInfo, err.Error(), "not registered yet", "error", err)
+				changed, wait = nil, time.After(registerRetry) // a refusal is an entry, and closes changed too
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-wait:
+		case <-changed:
+		case <-announced:
+		}
+	}
+}
+
+func (rg *registrar) registered(s *raftfsm.State) bool {
+	v, ok := s.Node(string(rg.server.self))
+	return ok && v.NodeID == rg.o.NodeID && v.Raft == rg.o.Raft && v.GRPC == rg.o.GRPC && v.RESP == *rg.resp.Load() && v.HTTP == rg.o.HTTP &&
+		v.Version == rg.o.Version && v.MaxLevel == raftfsm.Level
+}

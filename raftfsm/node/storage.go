@@ -1,0 +1,41 @@
+package node
+
+import (
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+)
+
+// storage tracks the condition of the node's disk: whether writes are stalled, and whether space has run out.
+type storage struct {
+	o   *Options
+	log *slog.Logger
+	// stopping is closed when the node begins to stop. It ends the wait for disk space.
+	stopping <-chan struct{}
+
+	disk disk
+	// diskFull explains why the node is waiting for disk space. It is nil if the node is not waiting.
+	diskFull atomic.Pointer[string]
+	// lowOnDisk is set while less than logRoom bytes are free.
+	lowOnDisk atomic.Bool
+}
+
+func (sto *storage) closeStores(st *stores) error {
+	if sto.disk.stalled() {
+		return errors.New("the log store is stalled and was not closed")
+	}
+	return within(endLimit, st.Close)
+}
+
+// within returns the error of do, or one of its own after the limit.
+func within(limit time.Duration, do func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- do() }()
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(limit):
+		return errors.New("the disk does not respond")
+	}
+}
