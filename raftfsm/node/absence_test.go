@@ -132,13 +132,13 @@ func TestRemoveDeadNodesKeepsRunningMembers(t *testing.T) {
 	a := absences{}
 	servers := []raft.Server{{ID: "a"}, {ID: "b"}}
 	heard := func(id raft.ServerID) bool { return id == "a" }
-	a.count(time.Hour, servers, heard)
-	a.count(absenceEvery, servers, heard)
-	if a.of("a") != 0 || a.of("b") != 3*absenceEvery {
-		t.Errorf("silent for %v and %v; want 0 and %v", a.of("a"), a.of("b"), 3*absenceEvery)
+	a.update(time.Hour, servers, heard)
+	a.update(absenceCheckInterval, servers, heard)
+	if a.duration("a") != 0 || a.duration("b") != 3*absenceCheckInterval {
+		t.Errorf("silent for %v and %v; want 0 and %v", a.duration("a"), a.duration("b"), 3*absenceCheckInterval)
 	}
-	a.count(time.Second, servers, func(raft.ServerID) bool { return true })
-	if a.of("b") != 0 {
-		t.Errorf("heard, but silent for %v; want 0", a.of("b"))
+	a.update(time.Second, servers, func(raft.ServerID) bool { return true })
+	if a.duration("b") != 0 {
+		t.Errorf("heard, but silent for %v; want 0", a.duration("b"))
 	}
 }

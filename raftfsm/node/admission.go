@@ -38,7 +38,7 @@ func (ad *admission) join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 	if req.GetClusterName() != ad.o.ClusterName {
 		return refuseJoin("this cluster is named %s, not %s", ad.o.ClusterName, req.GetClusterName()), nil
 	}
-	l, err := ad.leader.ready(ctx)
+	l, err := ad.leader.awaitLeadership(ctx)
 	if err != nil {
 		a, _ := ad.client.leaderAddr()
 		return &peerv1.JoinResponse{NotLeader: true, Reason: "this node is not the leader", LeaderGrpc: a.Proto()}, nil
@@ -57,7 +57,7 @@ func (ad *admission) join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 	case req.GetClusterId() != "":
 		// It holds state of this cluster, or of the lost one that this cluster continues, and is no member: it was removed. Only a confirmed
 		// leader may say so.
-		if _, err := ad.leader.confirm(ctx, l); err != nil {
+		if _, err := ad.leader.confirmLeadership(ctx, l); err != nil {
 			return nil, err
 		}
 		if cluster == req.GetClusterId() && isMember(ad.server.state(), id) {
@@ -77,7 +77,7 @@ func refuseJoin(format string, args ...any) *peerv1.JoinResponse {
 }
 
 // readmit answers a member, whose address may have changed.
-func (ad *admission) readmit(ctx context.Context, l *leadership, present *members, v raft.Server, req *peerv1.JoinRequest) (*peerv1.JoinResponse, error) {
+func (ad *admission) readmit(ctx context.Context, l *leadership, present *memberConfig, v raft.Server, req *peerv1.JoinRequest) (*peerv1.JoinResponse, error) {
 	cluster := ad.server.state().Cluster().ID
 	if req.GetClusterId() == "" && v.Suffrage == raft.Voter {
 		return refuseJoin("%s is a voter of this cluster but has lost its data: remove it from the cluster and empty its data directory", v.ID), nil
@@ -94,7 +94,7 @@ func (ad *admission) readmit(ctx context.Context, l *leadership, present *member
 }
 
 // admit adds a node without state as a non-voter, after an old member with its node id was removed.
-func (ad *admission) admit(ctx context.Context, l *leadership, present *members, node *raftlogv1.RegisterNode) (*peerv1.JoinResponse, error) {
+func (ad *admission) admit(ctx context.Context, l *leadership, present *memberConfig, node *raftlogv1.RegisterNode) (*peerv1.JoinResponse, error) {
 	s := ad.server.state()
 	if node.GetMaxLevel() < s.FeatureLevel() {
 		return refuseJoin("the cluster is at feature level %d but node %s only supports level %d: upgrade the node first",
@@ -110,15 +110,15 @@ func (ad *admission) admit(ctx context.Context, l *leadership, present *members,
 			continue
 		}
 		switch {
-		case registered && ad.client.answers(ctx, old):
+		case registered && ad.client.isRunning(ctx, old):
 			return refuseJoin("a node named %s is already running at %s: give the new node a different node-id; to replace the old node instead, stop it, and "+
 				"the new node joins once the old one has been unreachable for %v", name, old.GRPC, replaceAfter), nil
-		case l.absences.of(v.ID) < replaceAfter:
+		case l.absences.duration(v.ID) < replaceAfter:
 			return refuseJoin("the member %s (%s) was reachable recently: the new node replaces it once it has been unreachable for %v; "+
 				"to run both, give the new node a different node-id", name, v.ID, replaceAfter), nil
 		}
 		if registered {
-			if err := ad.client.refuses(ctx, old); err != nil {
+			if err := ad.client.handshakeRefusal(ctx, old); err != nil {
 				return refuseJoin("a node is running at %s, the address of member %s (%s), and rejects the leader's connection (%v): stop it first", old.GRPC, name, v.ID, err), nil
 			}
 		}
@@ -143,9 +143,9 @@ func (ad *admission) admit(ctx context.Context, l *leadership, present *members,
 	return &peerv1.JoinResponse{ClusterId: s.Cluster().ID, Admitted: true}, nil
 }
 
-// noteMove notes the address of a node that asks for admission, if it is a member. It fails where the member still runs at its old address: each of
+// recordReportedAddress notes the address of a node that asks for admission, if it is a member. It fails where the member still runs at its old address: each of
 // the two copies could vote in one term, and only their addresses distinguish them.
-func (ad *admission) noteMove(ctx context.Context, req *peerv1.JoinRequest) error {
+func (ad *admission) recordReportedAddress(ctx context.Context, req *peerv1.JoinRequest) error {
 	r, s, node := ad.server.raft.Load(), ad.server.state(), req.GetNode()
 	if r == nil || req.GetClusterId() != s.Cluster().ID {
 		return nil
@@ -157,16 +157,16 @@ func (ad *admission) noteMove(ctx context.Context, req *peerv1.JoinRequest) erro
 		return nil
 	}
 	if members[i].Address != to {
-		if at := ad.otherCopy(ctx, s, node); !at.IsZero() {
+		if at := ad.findDuplicate(ctx, s, node); !at.IsZero() {
 			return fmt.Errorf("%s is also running at %s: its data directory was copied; stop one of the two nodes and empty its data directory", id, at)
 		}
 	}
-	ad.membership.moves.note(id, members[i].Address, to)
+	ad.membership.overrides.record(id, members[i].Address, to)
 	return nil
 }
 
-// otherCopy returns the old address of a member that asks for admission, if another process still runs there as that member; zero otherwise.
-func (ad *admission) otherCopy(ctx context.Context, s *raftfsm.State, node *raftlogv1.RegisterNode) raftfsm.Addr {
+// findDuplicate returns the old address of a member that asks for admission, if another process still runs there as that member; zero otherwise.
+func (ad *admission) findDuplicate(ctx context.Context, s *raftfsm.State, node *raftlogv1.RegisterNode) raftfsm.Addr {
 	old, registered := s.Node(node.GetRaftId())
 	if !registered || old.GRPC == raftfsm.AddrOf(node.GetGrpc()) {
 		return raftfsm.Addr{}

@@ -26,19 +26,19 @@ type appliedStore interface {
 	io.Closer
 }
 
-// syncEvery is how often the applied index is fsynced. A crash of the process loses nothing; a crash of the machine loses up to this much.
-const syncEvery = time.Second
+// appliedSyncInterval is how often the applied index is fsynced. A crash of the process loses nothing; a crash of the machine loses up to this much.
+const appliedSyncInterval = time.Second
 
-// appliedFile writes the index to the page cache at once, which survives the end of the process, and fsyncs it every [syncEvery].
+// appliedFile writes the index to the page cache at once, which survives the end of the process, and fsyncs it every [appliedSyncInterval].
 type appliedFile struct {
 	f     *os.File
 	index uint64
 	known bool
 
-	written atomic.Uint64
-	stop    chan struct{}
-	done    sync.WaitGroup
-	errs    atomic.Pointer[error]
+	written  atomic.Uint64
+	stop     chan struct{}
+	done     sync.WaitGroup
+	firstErr atomic.Pointer[error]
 }
 
 var crcTable = crc32.MakeTable(crc32.Castagnoli)
@@ -58,7 +58,7 @@ func openApplied(dir string) (*appliedFile, error) {
 	if err == nil && binary.BigEndian.Uint32(b[8:]) == crc32.Checksum(b[:8], crcTable) {
 		a.index, a.known = binary.BigEndian.Uint64(b[:8]), true
 	}
-	a.done.Go(a.sync)
+	a.done.Go(a.syncLoop)
 	return a, nil
 }
 
@@ -69,14 +69,14 @@ func (a *appliedFile) store(index uint64) {
 	binary.BigEndian.PutUint64(b[:8], index)
 	binary.BigEndian.PutUint32(b[8:], crc32.Checksum(b[:8], crcTable))
 	if _, err := a.f.WriteAt(b[:], 0); err != nil {
-		a.errs.CompareAndSwap(nil, &err)
+		a.firstErr.CompareAndSwap(nil, &err)
 		return
 	}
 	a.written.Store(index)
 }
 
-func (a *appliedFile) sync() {
-	tick := time.NewTicker(syncEvery)
+func (a *appliedFile) syncLoop() {
+	tick := time.NewTicker(appliedSyncInterval)
 	defer tick.Stop()
 	for last := uint64(0); ; {
 		select {
@@ -86,7 +86,7 @@ func (a *appliedFile) sync() {
 		}
 		if now := a.written.Load(); now != last {
 			if err := a.f.Sync(); err != nil {
-				a.errs.CompareAndSwap(nil, &err)
+				a.firstErr.CompareAndSwap(nil, &err)
 			}
 			last = now
 		}
@@ -98,7 +98,7 @@ func (a *appliedFile) Close() error {
 	close(a.stop)
 	a.done.Wait()
 	err := errors.Join(a.f.Sync(), a.f.Close())
-	if p := a.errs.Load(); p != nil {
+	if p := a.firstErr.Load(); p != nil {
 		err = errors.Join(*p, err)
 	}
 	if err != nil {

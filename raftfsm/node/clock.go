@@ -15,8 +15,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
-// clockEvery is how often the leader reads the members' clocks.
-const clockEvery = 30 * time.Second
+// clockCheckInterval is how often the leader reads the members' clocks.
+const clockCheckInterval = 30 * time.Second
 
 // clockMonitor compares the members' clocks with the leader's.
 type clockMonitor struct {
@@ -47,7 +47,7 @@ func (cm *clockMonitor) skewed() map[string]time.Duration {
 func (cm *clockMonitor) watchClocks(ctx context.Context) error {
 	defer cm.skewedClocks.Store(nil)
 	cm.readClocks(ctx)
-	every(ctx, clockEvery, func() { cm.readClocks(ctx) })
+	runEvery(ctx, clockCheckInterval, func() { cm.readClocks(ctx) })
 	return nil
 }
 

@@ -59,12 +59,12 @@ func TestSkewedClocks(t *testing.T) {
 		h.converge()
 		l := h.leader()
 		m := h.others(l)[0]
-		time.Sleep(2 * clockEvery)
+		time.Sleep(2 * clockCheckInterval)
 		if got := l.SkewedClocks(); len(got) != 0 {
 			t.Fatalf("skewed clocks: %v; want none", got)
 		}
 		m.ahead.Store(int64(2 * time.Hour))
-		time.Sleep(clockEvery + time.Second)
+		time.Sleep(clockCheckInterval + time.Second)
 		synctest.Wait()
 		if got := l.SkewedClocks(); len(got) != 1 || got[string(m.server.self)].Round(time.Second) != 2*time.Hour {
 			t.Errorf("skewed clocks: %v; want 2h of one node", got)
@@ -75,7 +75,7 @@ func TestSkewedClocks(t *testing.T) {
 		h.eventually("it is back", func() bool { return m.State().MasterCount() == 1 })
 		// What is known of a member that does not answer stays. The next leader reads the clocks itself.
 		m.hangs.Store(true)
-		time.Sleep(5 * clockEvery)
+		time.Sleep(5 * clockCheckInterval)
 		if len(l.SkewedClocks()) != 1 {
 			t.Error("the clock of a member that does not answer counts as right")
 		}
@@ -85,13 +85,13 @@ func TestSkewedClocks(t *testing.T) {
 			t.Fatal(err)
 		}
 		h.leader(next)
-		time.Sleep(clockEvery + time.Second)
+		time.Sleep(clockCheckInterval + time.Second)
 		synctest.Wait()
 		if len(next.SkewedClocks()) != 1 || len(l.SkewedClocks()) != 0 {
 			t.Errorf("skewed clocks: the new leader has %v, the old one %v", next.SkewedClocks(), l.SkewedClocks())
 		}
 		m.ahead.Store(0)
-		time.Sleep(clockEvery + time.Second)
+		time.Sleep(clockCheckInterval + time.Second)
 		synctest.Wait()
 		if got := next.SkewedClocks(); len(got) != 0 {
 			t.Errorf("skewed clocks: %v; want none", got)

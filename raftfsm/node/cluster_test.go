@@ -122,7 +122,7 @@ func TestFollowersLearnOfCommitsAtOnce(t *testing.T) {
 func TestLeaderIsolated(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		old := h.leader()
-		term := old.leader.leads.get().term
+		term := old.leader.slot.get().term
 		h.isolate(old, true)
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
@@ -200,28 +200,28 @@ func TestLinearizableReadsAreNeverStale(t *testing.T) {
 
 // A non-voter's acknowledgement must not confirm a leader: hashicorp/raft's own VerifyLeader counts it.
 func TestNonVotersConfirmNothing(t *testing.T) {
-	b := newAckBook()
+	b := newAckTracker()
 	config := raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}, {ID: "d", Suffrage: raft.Nonvoter}}}
 	get := func() raft.Configuration { return config }
 	asked := func(question uint64) bool {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		return b.majority(ctx, "a", 7, question, get) == nil
+		return b.awaitConfirmation(ctx, "a", 7, question, get) == nil
 	}
-	b.note("b", 7, b.questions.Load(), 0, 0)
-	q := b.ask()
+	b.record("b", 7, b.checkSeq.Load(), 0, 0)
+	q := b.beginCheck()
 	if asked(q) {
 		t.Error("an answer sent before the question counts")
 	}
-	b.note("d", 7, b.questions.Load(), 0, 0)
+	b.record("d", 7, b.checkSeq.Load(), 0, 0)
 	if asked(q) {
 		t.Error("a non-voter counts")
 	}
-	b.note("c", 6, b.questions.Load(), 0, 0)
+	b.record("c", 6, b.checkSeq.Load(), 0, 0)
 	if asked(q) {
 		t.Error("an answer of another term counts")
 	}
-	b.note("c", 7, b.questions.Load(), 0, 0)
+	b.record("c", 7, b.checkSeq.Load(), 0, 0)
 	if !asked(q) {
 		t.Error("a majority does not count")
 	}
@@ -356,7 +356,7 @@ func TestTransferWaitsForDuties(t *testing.T) {
 								t.Error("duties of two leaders run at the same time")
 							}
 							<-ctx.Done()
-							time.Sleep(dutyLimit / 2)
+							time.Sleep(dutyStopTimeout / 2)
 							inside.Add(-1)
 							return nil
 						})
@@ -426,22 +426,22 @@ func TestReportsExpireUnlessRenewed(t *testing.T) {
 		if n := votes(l, "m"); n != 2 {
 			t.Fatalf("%d votes after a minute of renewals, want 2", n)
 		}
-		if r := l.Renewals(); len(r) != 3 || time.Since(r[string(a.server.self)].At) > renewEvery || r[string(a.server.self)].Base != base(a) {
+		if r := l.Renewals(); len(r) != 3 || time.Since(r[string(a.server.self)].At) > renewInterval || r[string(a.server.self)].Base != base(a) {
 			t.Errorf("renewals %+v; want three, that of this node new", r)
 		}
 		if a.Renewals() != nil {
 			t.Error("a follower returns renewals, want nil")
 		}
 		h.isolate(b, true)
-		time.Sleep(expireAfter - renewEvery - 100*time.Millisecond)
+		time.Sleep(reportTTL - renewInterval - 100*time.Millisecond)
 		if n := votes(l, "m"); n != 2 {
 			t.Errorf("got %d votes before the time was over; want 2", n)
 		}
-		time.Sleep(renewEvery + expireEvery + 200*time.Millisecond)
+		time.Sleep(renewInterval + expiryCheckInterval + 200*time.Millisecond)
 		if n := votes(l, "m"); n != 1 {
 			t.Errorf("%d votes, want that of the node which is heard", n)
 		}
-		if term := l.leader.leads.get().term; expiredIn(t, l) != term {
+		if term := l.leader.slot.get().term; expiredIn(t, l) != term {
 			t.Errorf("reports were expired in term %d; want %d: a later leader knows better", expiredIn(t, l), term)
 		}
 		h.isolate(b, false)
@@ -481,7 +481,7 @@ func TestReportsWithoutEvidenceAreNotRenewed(t *testing.T) {
 		h.converge()
 		a.blind.Store(true)
 		l.blind.Store(true)
-		time.Sleep(expireAfter + renewEvery + expireEvery)
+		time.Sleep(reportTTL + renewInterval + expiryCheckInterval)
 		if n := votes(l, "m"); n != 0 {
 			t.Errorf("%d votes without evidence, want none", n)
 		}
@@ -504,7 +504,7 @@ func TestRenewalsRestartWithTheLeader(t *testing.T) {
 		if r, ok := next.Renewals()[string(a.server.self)]; !ok || time.Since(r.At) > 100*time.Millisecond {
 			t.Errorf("reports were not renewed at once with the new leader: %+v", r)
 		}
-		time.Sleep(expireAfter - 200*time.Millisecond)
+		time.Sleep(reportTTL - 200*time.Millisecond)
 		if n := votes(next, "m"); n != 2 {
 			t.Errorf("%d votes, want all until the silent node has had its time in this leadership", n)
 		}
@@ -588,15 +588,15 @@ func TestLogIsCompacted(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
 		h.mustPropose(l, monitor("m", 100))
-		for i := range trailing + compactAfter {
+		for i := range trailingLogs + snapshotThreshold {
 			h.mustPropose(l, option("m", "down-after-milliseconds", fmt.Sprint(1000+i)))
 		}
 		h.converge()
-		time.Sleep(2*compactEvery + time.Second)
+		time.Sleep(2*snapshotInterval + time.Second)
 		for _, m := range h.members {
 			metas, err := m.stores.snaps.List()
-			if err != nil || len(metas) != 1 || metas[0].Index < compactAfter {
-				t.Errorf("n%d: snapshots %v, %v; want one at index %d or above, and no error", m.number, metas, err, compactAfter)
+			if err != nil || len(metas) != 1 || metas[0].Index < snapshotThreshold {
+				t.Errorf("n%d: snapshots %v, %v; want one at index %d or above, and no error", m.number, metas, err, snapshotThreshold)
 			}
 			first, err := m.stores.logs.FirstIndex()
 			if err != nil || first <= 1 {
@@ -700,8 +700,8 @@ func TestUnknownEntryStopsTheNode(t *testing.T) {
 			case err := <-m.done:
 				m.disconnect()
 				stopped++
-				if !errors.Is(err, errStopped) || !strings.Contains(err.Error(), "log entry") {
-					t.Errorf("n%d ended with %v; want %v and log entry in it", m.number, err, errStopped)
+				if !errors.Is(err, errCannotApply) || !strings.Contains(err.Error(), "log entry") {
+					t.Errorf("n%d ended with %v; want %v and log entry in it", m.number, err, errCannotApply)
 				}
 				if _, err := m.server.fsm.Snapshot(); err == nil {
 					t.Errorf("n%d makes snapshots over an entry that it has skipped; want an error", m.number)

@@ -19,12 +19,12 @@ type commitNotifier struct {
 	committed func(term uint64) uint64
 
 	mu       sync.Mutex
-	peers    map[raft.ServerID]*knownCommit
-	inFlight tally
+	peers    map[raft.ServerID]*followerCommit
+	inFlight pendingCounter
 }
 
-// knownCommit is what one follower knows in a term.
-type knownCommit struct {
+// followerCommit is what one follower knows in a term.
+type followerCommit struct {
 	term   uint64
 	target raft.ServerAddress
 	// last is the last request that it has acknowledged, without entries: the last of them is its previous entry.
@@ -36,7 +36,7 @@ type knownCommit struct {
 }
 
 func newCommitNotifier(inner raftTransport, committed func(term uint64) uint64) *commitNotifier {
-	return &commitNotifier{raftTransport: inner, committed: committed, peers: map[raft.ServerID]*knownCommit{}}
+	return &commitNotifier{raftTransport: inner, committed: committed, peers: map[raft.ServerID]*followerCommit{}}
 }
 
 // AppendEntries implements raft.Transport.
@@ -54,7 +54,7 @@ func (c *commitNotifier) AppendEntries(
 	c.mu.Lock()
 	p := c.peers[id]
 	if p == nil || p.term < req.Term {
-		p = &knownCommit{term: req.Term}
+		p = &followerCommit{term: req.Term}
 		c.peers[id] = p
 	}
 	if p.term > req.Term { // an old request, which will be refused
@@ -90,7 +90,7 @@ func (c *commitNotifier) notifyAll() {
 
 // notify sends the commit index to one follower, unless it knows it or a request with it is under way. After a notification it checks again.
 // The caller holds mu.
-func (c *commitNotifier) notify(id raft.ServerID, p *knownCommit) {
+func (c *commitNotifier) notify(id raft.ServerID, p *followerCommit) {
 	commit := min(c.committed(p.term), p.last.PrevLogEntry)
 	if p.busy || commit <= max(p.commit, p.sending) {
 		return

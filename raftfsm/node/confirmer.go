@@ -5,34 +5,34 @@ import (
 	"sync"
 )
 
-// confirmer confirms leadership and the commit index once for many callers. A round serves the calls that were made before it began.
-type confirmer struct {
-	// ask returns an index at or above what was committed when it began, once it is certain that no node led a later term then.
-	ask func() (uint64, error)
+// readIndexBatcher confirms leadership and the commit index once for many callers. A round serves the calls that were made before it began.
+type readIndexBatcher struct {
+	// fetch returns an index at or above what was committed when it began, once it is certain that no node led a later term then.
+	fetch func() (uint64, error)
 
 	mu      sync.Mutex
-	next    *round
+	next    *readIndexRound
 	running bool
 }
 
-// round is one call of ask, with its result.
-type round struct {
+// readIndexRound is one call of ask, with its result.
+type readIndexRound struct {
 	done  chan struct{}
 	index uint64
 	err   error
 }
 
-// confirm waits for the next round. run starts the goroutine that carries out rounds.
-func (c *confirmer) confirm(ctx context.Context, run func(func())) (uint64, error) {
+// await waits for the next round. run starts the goroutine that carries out rounds.
+func (c *readIndexBatcher) await(ctx context.Context, run func(func())) (uint64, error) {
 	c.mu.Lock()
 	r := c.next
 	if r == nil {
-		r = &round{done: make(chan struct{})}
+		r = &readIndexRound{done: make(chan struct{})}
 		c.next = r
 	}
 	if !c.running {
 		c.running = true
-		run(c.rounds)
+		run(c.runRounds)
 	}
 	c.mu.Unlock()
 	select {
@@ -43,7 +43,7 @@ func (c *confirmer) confirm(ctx context.Context, run func(func())) (uint64, erro
 	}
 }
 
-func (c *confirmer) rounds() {
+func (c *readIndexBatcher) runRounds() {
 	for {
 		c.mu.Lock()
 		r := c.next
@@ -53,7 +53,7 @@ func (c *confirmer) rounds() {
 		if r == nil {
 			return
 		}
-		r.index, r.err = c.ask()
+		r.index, r.err = c.fetch()
 		close(r.done)
 	}
 }

@@ -21,8 +21,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/link"
 )
 
-// peers are the other nodes by their gRPC addresses. [link.Pool] implements it.
-type peers interface {
+// peerPool are the other nodes by their gRPC addresses. [link.Pool] implements it.
+type peerPool interface {
 	Client(ctx context.Context, address string) (peerv1.PeerServiceClient, error)
 	Warm(address string)
 	Conn(address string) (*grpc.ClientConn, error)
@@ -37,7 +37,7 @@ type peerClient struct {
 	server  *raftServer
 	resolve formation.Resolver
 
-	conns peers
+	conns peerPool
 	// creds is nil in tests that have their own transport.
 	creds *link.Credentials
 }
@@ -110,8 +110,8 @@ func (n *Node) NodeConn(ctx context.Context, raftID string) (*grpc.ClientConn, e
 	return cc, nil
 }
 
-// observes asks a node whether it is an observer. The answer is not kept in the log: it is the node's configuration.
-func (pc *peerClient) observes(ctx context.Context, id raft.ServerID) (bool, error) {
+// isObserver asks a node whether it is an observer. The answer is not kept in the log: it is the node's configuration.
+func (pc *peerClient) isObserver(ctx context.Context, id raft.ServerID) (bool, error) {
 	node, registered := pc.server.state().Node(string(id))
 	if !registered {
 		return false, fmt.Errorf("%s has not registered yet", id)
@@ -123,8 +123,8 @@ func (pc *peerClient) observes(ctx context.Context, id raft.ServerID) (bool, err
 	return d.GetObserver(), err
 }
 
-// answers reports whether a registered node runs at its gRPC address.
-func (pc *peerClient) answers(ctx context.Context, node *raftfsm.Node) bool {
+// isRunning reports whether a registered node runs at its gRPC address.
+func (pc *peerClient) isRunning(ctx context.Context, node *raftfsm.Node) bool {
 	d, err := pc.describe(ctx, node.GRPC.String())
 	return err == nil && d.GetRaftId() == node.RaftID && !d.GetRemoved()
 }
@@ -167,9 +167,9 @@ func (pc *peerClient) peerAddresses(ctx context.Context) []string {
 	return out
 }
 
-// refuses returns the reason for which the node at a member's gRPC address refuses this one, as while the cluster secret is changed; nil
+// handshakeRefusal returns the reason for which the node at a member's gRPC address refuses this one, as while the cluster secret is changed; nil
 // where none runs there, or one that accepts this one. A node that refuses is not dead.
-func (pc *peerClient) refuses(ctx context.Context, node *raftfsm.Node) error {
+func (pc *peerClient) handshakeRefusal(ctx context.Context, node *raftfsm.Node) error {
 	if pc.creds == nil {
 		return nil
 	}
@@ -189,11 +189,11 @@ func (pc *peerClient) refuses(ctx context.Context, node *raftfsm.Node) error {
 	return pc.creds.Check(conn)
 }
 
-// tellLimit is the time limit of what a node tells the leader, and tellRetry the pause after no leader could be reached.
-const tellLimit, tellRetry = time.Second, 100 * time.Millisecond
+// reportTimeout is the time limit of what a node tells the leader, and tellRetry the pause after no leader could be reached.
+const reportTimeout, reportRetryDelay = time.Second, 100 * time.Millisecond
 
-// tellLeader calls tell when another node has become the leader, and again after each pause that tell returns.
-func (pc *peerClient) tellLeader(
+// reportToLeader calls tell when another node has become the leader, and again after each pause that tell returns.
+func (pc *peerClient) reportToLeader(
 	ctx context.Context, r *raft.Raft, tell func(context.Context, *raftfsm.State, peerv1.PeerServiceClient) (pause time.Duration, err error),
 ) {
 	var told raft.ServerID
@@ -201,9 +201,9 @@ func (pc *peerClient) tellLeader(
 		heard, wait := pc.server.leaderChanged.next(), (<-chan time.Time)(nil)
 		if _, id := r.LeaderWithID(); id != "" && id != pc.server.self {
 			if id != told || !time.Now().Before(due) {
-				call, cancel := context.WithTimeout(ctx, tellLimit)
-				call, stop := pc.server.whileLeads(call)
-				pause := tellRetry
+				call, cancel := context.WithTimeout(ctx, reportTimeout)
+				call, stop := pc.server.cancelOnNewLeader(call)
+				pause := reportRetryDelay
 				leader, err := pc.leaderClient(call)
 				if err == nil {
 					pause, err = tell(call, pc.server.state(), leader)

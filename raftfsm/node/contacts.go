@@ -17,45 +17,45 @@ type Contact struct {
 
 // contacts record when members were heard, apart from what followers acknowledge.
 type contacts struct {
-	mu     sync.Mutex
-	leader raft.ServerID
-	at     map[raft.ServerID]time.Time
-	// asked says which members answered when this node last asked them for a leader; nil where it had no need to.
-	asked map[raft.ServerID]bool
+	mu          sync.Mutex
+	leader      raft.ServerID
+	lastContact map[raft.ServerID]time.Time
+	// responded says which members answered when this node last asked them for a leader; nil where it had no need to.
+	responded map[raft.ServerID]bool
 }
 
-// noteLeader notes who leads, and when the previous leader was heard last: the next one has not heard it itself. On a node that has voted since, that
+// recordLeader notes who leads, and when the previous leader was heard last: the next one has not heard it itself. On a node that has voted since, that
 // time is too late by the duration of the election, because Raft counts a vote as contact.
-func (c *contacts) noteLeader(leader raft.ServerID, last time.Time) {
+func (c *contacts) recordLeader(leader raft.ServerID, last time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.leader != "" && c.leader != leader {
-		c.note(c.leader, last)
+		c.recordLocked(c.leader, last)
 	}
 	c.leader = leader
 }
 
-// note keeps the latest contact. The caller holds mu.
-func (c *contacts) note(id raft.ServerID, at time.Time) {
-	if c.at == nil {
-		c.at = map[raft.ServerID]time.Time{}
+// recordLocked keeps the latest contact. The caller holds mu.
+func (c *contacts) recordLocked(id raft.ServerID, at time.Time) {
+	if c.lastContact == nil {
+		c.lastContact = map[raft.ServerID]time.Time{}
 	}
-	if at.After(c.at[id]) {
-		c.at[id] = at
+	if at.After(c.lastContact[id]) {
+		c.lastContact[id] = at
 	}
 }
 
-// noteAnswers notes when each member answered, zero for one that did not; nil where none was asked because a leader is heard.
-func (c *contacts) noteAnswers(answers map[raft.ServerID]time.Time) {
+// recordResponses notes when each member answered, zero for one that did not; nil where none was asked because a leader is heard.
+func (c *contacts) recordResponses(answers map[raft.ServerID]time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.asked = nil
+	c.responded = nil
 	if len(answers) > 0 {
-		c.asked = map[raft.ServerID]bool{}
+		c.responded = map[raft.ServerID]bool{}
 	}
 	for id, at := range answers {
-		c.asked[id] = !at.IsZero()
-		c.note(id, at)
+		c.responded[id] = !at.IsZero()
+		c.recordLocked(id, at)
 	}
 }
 
@@ -71,7 +71,7 @@ func (n *Node) Contacts() map[string]Contact {
 	c := &n.finder.contacts
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !leads && (leader != "" || c.asked == nil) {
+	if !leads && (leader != "" || c.responded == nil) {
 		return nil
 	}
 	now, out := time.Now(), map[string]Contact{}
@@ -81,12 +81,12 @@ func (n *Node) Contacts() map[string]Contact {
 			out[v.ID] = Contact{Heard: true, At: now}
 			continue
 		}
-		known := Contact{Heard: c.asked[id], At: n.server.acks.of(id).at}
+		known := Contact{Heard: c.responded[id], At: n.server.acks.latest(id).at}
 		if leads {
 			known.Heard = now.Sub(known.At) <= n.o.Timing.HeardWithin()
 		}
-		if c.at[id].After(known.At) {
-			known.At = c.at[id]
+		if c.lastContact[id].After(known.At) {
+			known.At = c.lastContact[id]
 		}
 		out[v.ID] = known
 	}
@@ -101,20 +101,20 @@ func (n *Node) Lagging() []string {
 	}
 	var out []string
 	for _, id := range n.Heard() {
-		if raft.ServerID(id) != n.server.self && (!n.server.keepsUp(raft.ServerID(id), r) || n.Refuses(id)) {
+		if raft.ServerID(id) != n.server.self && (!n.server.hasRecentLog(raft.ServerID(id), r) || n.Refuses(id)) {
 			out = append(out, id)
 		}
 	}
 	return out
 }
 
-// refusalLimit is for how long a member may refuse entries while the leader looks for the end of its log.
-const refusalLimit = 3 * time.Second
+// rejectionGracePeriod is for how long a member may refuse entries while the leader looks for the end of its log.
+const rejectionGracePeriod = 3 * time.Second
 
 // Refuses reports, on the leader, whether a member answers and has taken no entry for a while, so that it counts for no commit.
 func (n *Node) Refuses(id string) bool {
-	a, r := n.server.acks.of(raft.ServerID(id)), n.server.raft.Load()
-	return !a.refusing.IsZero() && time.Since(a.refusing) > refusalLimit && r != nil && a.term == r.CurrentTerm() && a.match < r.LastIndex()
+	a, r := n.server.acks.latest(raft.ServerID(id)), n.server.raft.Load()
+	return !a.rejectingSince.IsZero() && time.Since(a.rejectingSince) > rejectionGracePeriod && r != nil && a.term == r.CurrentTerm() && a.match < r.LastIndex()
 }
 
 // Behind returns, on the leader, the Raft ids of the members that it hears and that may not know yet that an entry is committed, so that their
@@ -125,7 +125,7 @@ func (n *Node) Behind(index uint64) []string {
 		return nil
 	}
 	return slices.DeleteFunc(n.Heard(), func(id string) bool {
-		a := n.server.acks.of(raft.ServerID(id))
+		a := n.server.acks.latest(raft.ServerID(id))
 		return id == string(n.server.self) || a.term == r.CurrentTerm() && a.committed >= index
 	})
 }
@@ -148,7 +148,7 @@ func (n *Node) Heard() []string {
 	}
 	out := []string{string(n.server.self)}
 	for _, v := range n.State().Servers() {
-		if id := raft.ServerID(v.ID); id != n.server.self && time.Since(n.server.acks.of(id).at) <= n.o.Timing.HeardWithin() {
+		if id := raft.ServerID(v.ID); id != n.server.self && time.Since(n.server.acks.latest(id).at) <= n.o.Timing.HeardWithin() {
 			out = append(out, v.ID)
 		}
 	}

@@ -81,7 +81,7 @@ func TestLaggingAndJoining(t *testing.T) {
 		h.converge()
 		l := h.leader()
 		one := h.others(l)[0]
-		for i := range promoteLag + 10 {
+		for i := range maxCaughtUpLag + 10 {
 			h.mustPropose(l, monitor(fmt.Sprintf("m%d", i), 100+i))
 		}
 		h.converge()

@@ -10,70 +10,70 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// timedWrites is the number of writes that the median covers.
-const timedWrites = 128
+// latencySamples is the number of writes that the median covers.
+const latencySamples = 128
 
-// disk records the calls to the stores. A goroutine of Raft that waits for a disk is not stuck: a new process would wait for the same disk.
-type disk struct {
-	// limit is how long a write of the log may take before the log store counts as hanging.
-	limit time.Duration
-	calls tally
+// diskMonitor records the calls to the stores. A goroutine of Raft that waits for a disk is not stuck: a new process would wait for the same disk.
+type diskMonitor struct {
+	// stallLimit is how long a write of the log may take before the log store counts as hanging.
+	stallLimit time.Duration
+	calls      pendingCounter
 
-	mu     sync.Mutex
-	moved  time.Time       // when the last call ended
-	writes []time.Time     // when each write of the log that is under way began; Raft has one at a time
-	took   []time.Duration // the latest writes of the log
-	next   int             // the place in took that the next write replaces
+	mu          sync.Mutex
+	lastCallEnd time.Time       // when the last call ended
+	writeStarts []time.Time     // when each write of the log that is under way began; Raft has one at a time
+	latencies   []time.Duration // the latest writes of the log
+	next        int             // the place in took that the next write replaces
 }
 
-// call counts a call until end is called.
-func (d *disk) call() (end func()) {
+// beginCall counts a call until end is called.
+func (d *diskMonitor) beginCall() (end func()) {
 	d.calls.add()
 	return func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.calls.done()
-		d.moved = time.Now()
+		d.lastCallEnd = time.Now()
 	}
 }
 
-// write counts and measures a write of the log until end is called.
-func (d *disk) write() (end func()) {
-	done, begun := d.call(), time.Now()
+// beginLogWrite counts and measures a write of the log until end is called.
+func (d *diskMonitor) beginLogWrite() (end func()) {
+	done, begun := d.beginCall(), time.Now()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.writes = append(d.writes, begun)
+	d.writeStarts = append(d.writeStarts, begun)
 	return func() {
 		defer done()
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		i := slices.Index(d.writes, begun)
-		d.writes = slices.Delete(d.writes, i, i+1)
-		if len(d.took) < timedWrites {
-			d.took = append(d.took, 0)
+		i := slices.Index(d.writeStarts, begun)
+		d.writeStarts = slices.Delete(d.writeStarts, i, i+1)
+		if len(d.latencies) < latencySamples {
+			d.latencies = append(d.latencies, 0)
 		}
-		d.took[d.next] = time.Since(begun)
-		d.next = (d.next + 1) % timedWrites
+		d.latencies[d.next] = time.Since(begun)
+		d.next = (d.next + 1) % latencySamples
 	}
 }
 
-// idle returns for how long no store was called; 0 while a call is under way.
-func (d *disk) idle() time.Duration {
+// idleTime returns for how long no store was called; 0 while a call is under way.
+func (d *diskMonitor) idleTime() time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {
 	case d.calls.busy():
 		return 0
-	case d.moved.IsZero():
+	case d.lastCallEnd.IsZero():
 		return math.MaxInt64
 	}
-	return time.Since(d.moved)
+	return time.Since(d.lastCallEnd)
 }
 
-// median returns how long the latest 128 writes of the log took; 0 before the first.
-func (d *disk) median() time.Duration {
+// medianLatency returns how long the latest 128 writes of the log took; 0 before the first.
+func (d *diskMonitor) medianLatency() time.Duration {
 	d.mu.Lock()
-	sorted := slices.Clone(d.took)
+	sorted := slices.Clone(d.latencies)
 	d.mu.Unlock()
 	if len(sorted) == 0 {
 		return 0
@@ -84,57 +84,57 @@ func (d *disk) median() time.Duration {
 
 // stalled reports whether a write of the log has been under way for longer than the limit. Raft does not notice: its main loop waits for the
 // store, and the state of Raft is still Leader long after the others have elected another node.
-func (d *disk) stalled() bool {
+func (d *diskMonitor) stalled() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return len(d.writes) > 0 && time.Since(d.writes[0]) > d.limit
+	return len(d.writeStarts) > 0 && time.Since(d.writeStarts[0]) > d.stallLimit
 }
 
-// diskLogs records the writes to Raft's log. Reads come from memory, or follow a write.
-type diskLogs struct {
+// monitoredLogStore records the writes to Raft's log. Reads come from memory, or follow a write.
+type monitoredLogStore struct {
 	raft.LogStore
-	disk *disk
+	disk *diskMonitor
 }
 
 // StoreLog implements raft.LogStore.
-func (l diskLogs) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
+func (l monitoredLogStore) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
 // StoreLogs implements raft.LogStore.
-func (l diskLogs) StoreLogs(logs []*raft.Log) error {
-	defer l.disk.write()()
-	stall()
+func (l monitoredLogStore) StoreLogs(logs []*raft.Log) error {
+	defer l.disk.beginLogWrite()()
+	stallFailpoint()
 	return l.LogStore.StoreLogs(logs)
 }
 
 // DeleteRange implements raft.LogStore.
-func (l diskLogs) DeleteRange(first, last uint64) error {
-	defer l.disk.call()()
+func (l monitoredLogStore) DeleteRange(first, last uint64) error {
+	defer l.disk.beginCall()()
 	return l.LogStore.DeleteRange(first, last)
 }
 
 // IsMonotonic implements raft.MonotonicLogStore.
-func (l diskLogs) IsMonotonic() bool {
+func (l monitoredLogStore) IsMonotonic() bool {
 	m, ok := l.LogStore.(raft.MonotonicLogStore)
 	return ok && m.IsMonotonic()
 }
 
-// diskStable records the writes to Raft's store of its term and vote.
-type diskStable struct {
+// monitoredStableStore records the writes to Raft's store of its term and vote.
+type monitoredStableStore struct {
 	raft.StableStore
-	disk *disk
-	// keepTerm writes the term.
-	keepTerm func(write func() error) error
+	disk *diskMonitor
+	// writeTerm writes the term.
+	writeTerm func(write func() error) error
 }
 
 // Set implements raft.StableStore.
-func (s diskStable) Set(key, value []byte) error {
-	defer s.disk.call()()
+func (s monitoredStableStore) Set(key, value []byte) error {
+	defer s.disk.beginCall()()
 	return s.StableStore.Set(key, value)
 }
 
 // SetUint64 implements raft.StableStore.
-func (s diskStable) SetUint64(key []byte, value uint64) error {
-	defer s.disk.call()()
+func (s monitoredStableStore) SetUint64(key []byte, value uint64) error {
+	defer s.disk.beginCall()()
 	write := func() error { return s.StableStore.SetUint64(key, value) }
 	if string(key) != termKey {
 		return write()
@@ -142,74 +142,74 @@ func (s diskStable) SetUint64(key []byte, value uint64) error {
 	if now, err := s.StableStore.GetUint64(key); value == 0 || err == nil && now == value {
 		return nil // Raft writes so at its start, outside its main loop
 	}
-	return s.keepTerm(write)
+	return s.writeTerm(write)
 }
 
-// diskSnaps records the calls to Raft's snapshots.
-type diskSnaps struct {
+// monitoredSnapshotStore records the calls to Raft's snapshots.
+type monitoredSnapshotStore struct {
 	raft.SnapshotStore
-	disk *disk
+	disk *diskMonitor
 }
 
 // Create implements raft.SnapshotStore.
-func (s diskSnaps) Create(
+func (s monitoredSnapshotStore) Create(
 	version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport,
 ) (raft.SnapshotSink, error) {
-	defer s.disk.call()()
+	defer s.disk.beginCall()()
 	sink, err := s.SnapshotStore.Create(version, index, term, configuration, configurationIndex, trans)
 	if err != nil {
 		return nil, err
 	}
-	return diskSink{sink, s.disk}, nil
+	return monitoredSink{sink, s.disk}, nil
 }
 
 // Open implements raft.SnapshotStore.
-func (s diskSnaps) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	defer s.disk.call()()
+func (s monitoredSnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	defer s.disk.beginCall()()
 	meta, rc, err := s.SnapshotStore.Open(id)
 	if err != nil {
 		return nil, nil, err
 	}
-	return meta, diskReader{rc, s.disk}, nil
+	return meta, monitoredReader{rc, s.disk}, nil
 }
 
-// diskSink is a snapshot while it is written.
-type diskSink struct {
+// monitoredSink is a snapshot while it is written.
+type monitoredSink struct {
 	raft.SnapshotSink
-	disk *disk
+	disk *diskMonitor
 }
 
 // Write implements io.Writer.
-func (s diskSink) Write(p []byte) (int, error) {
-	defer s.disk.call()()
+func (s monitoredSink) Write(p []byte) (int, error) {
+	defer s.disk.beginCall()()
 	return s.SnapshotSink.Write(p)
 }
 
 // Close implements io.Closer.
-func (s diskSink) Close() error {
-	defer s.disk.call()()
+func (s monitoredSink) Close() error {
+	defer s.disk.beginCall()()
 	return s.SnapshotSink.Close()
 }
 
-// diskReader is a snapshot while it is read.
-type diskReader struct {
+// monitoredReader is a snapshot while it is read.
+type monitoredReader struct {
 	io.ReadCloser
-	disk *disk
+	disk *diskMonitor
 }
 
 // Read implements io.Reader.
-func (r diskReader) Read(p []byte) (int, error) {
-	defer r.disk.call()()
+func (r monitoredReader) Read(p []byte) (int, error) {
+	defer r.disk.beginCall()()
 	return r.ReadCloser.Read(p)
 }
 
-// diskApplied records the writes of the applied index.
-type diskApplied struct {
+// monitoredAppliedStore records the writes of the applied index.
+type monitoredAppliedStore struct {
 	appliedStore
-	disk *disk
+	disk *diskMonitor
 }
 
-func (a diskApplied) store(index uint64) {
-	defer a.disk.call()()
+func (a monitoredAppliedStore) store(index uint64) {
+	defer a.disk.beginCall()()
 	a.appliedStore.store(index)
 }

@@ -116,12 +116,12 @@ func TestStopAwaitsWriteOfTerm(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		m := h.others(h.leader())[0]
 		go func() {
-			_ = m.storage.keepTerm(func() error {
-				time.Sleep(endLimit / 2)
+			_ = m.storage.writeTerm(func() error {
+				time.Sleep(shutdownTimeout / 2)
 				return syscall.ENOSPC
 			})
 		}()
-		time.Sleep(3*(diskFullRetry+endLimit/2) + time.Millisecond) // a write has just begun
+		time.Sleep(3*(diskFullRetryDelay+shutdownTimeout/2) + time.Millisecond) // a write has just begun
 		if err := m.halt(); err != nil {
 			t.Errorf("stop: %v; want no error", err)
 		}
@@ -141,10 +141,10 @@ func TestLeaderOnFullDiskStopsSending(t *testing.T) {
 		l.restart()
 		h.converge()
 		h.eventually("it leads", func() bool {
-			if l.leader.leads.get() == nil {
+			if l.leader.slot.get() == nil {
 				_ = h.leader().TransferLeadership(t.Context(), string(l.server.self)) // the result is checked below
 			}
-			return l.leader.leads.get() != nil
+			return l.leader.slot.get() != nil
 		})
 		stable.full.Store(true)
 		o := h.others(l)[0]

@@ -15,8 +15,8 @@ const (
 	// abstainTimeouts is after how many election timeouts without a leader a drained node stands for election all the same. The others are
 	// gone then, or their logs are behind, and a cluster without a leader cannot undrain a node either.
 	abstainTimeouts = 10
-	// drainRetry is how often a drained leader looks for a successor. The pause grows up to drainRetryMax where transfers fail.
-	drainRetry, drainRetryMax = time.Second, time.Minute
+	// drainRetryDelay is how often a drained leader looks for a successor. The pause grows up to drainRetryMax where transfers fail.
+	drainRetryDelay, drainRetryMaxDelay = time.Second, time.Minute
 	// drainDelay is how long it leads on once it is drained. A client that drained it by way of another node gets its answer first; a change of
 	// the leader would leave the outcome unknown.
 	drainDelay = 50 * time.Millisecond
@@ -41,9 +41,9 @@ func (t drainTransport) RequestPreVote(
 	return t.raftTransport.RequestPreVote(id, target, req, resp)
 }
 
-// abstains reports whether this node, whose Raft was started at a time, leaves leadership to others: it is drained, and has heard a leader not
+// abstainsFromElections reports whether this node, whose Raft was started at a time, leaves leadership to others: it is drained, and has heard a leader not
 // long ago.
-func (rs *raftServer) abstains(began time.Time) bool {
+func (rs *raftServer) abstainsFromElections(began time.Time) bool {
 	r := rs.raft.Load()
 	if r == nil || !rs.state().Drained(string(rs.self)) {
 		return false
@@ -55,14 +55,14 @@ func (rs *raftServer) abstains(began time.Time) bool {
 	return time.Since(heard) < abstainTimeouts*rs.o.Timing.Election
 }
 
-// leaveLeadership transfers leadership whenever this node leads and is drained, as soon as there is a successor. A transfer that fails
+// stepDownWhenDrained transfers leadership whenever this node leads and is drained, as soon as there is a successor. A transfer that fails
 // interrupts the leader's duties for half a second, so that the pauses between two of them grow.
-func (ho *handover) leaveLeadership(ctx context.Context) {
-	log, pause := sparselog.New(ho.log), drainRetry
+func (ho *handover) stepDownWhenDrained(ctx context.Context) {
+	log, pause := sparselog.New(ho.log), drainRetryDelay
 	for {
 		changed, heard := ho.server.changed(), ho.server.leaderChanged.next()
 		wait := (<-chan time.Time)(nil)
-		if ho.leader.leads.get() != nil && ho.server.state().Drained(string(ho.server.self)) {
+		if ho.leader.slot.get() != nil && ho.server.state().Drained(string(ho.server.self)) {
 			err := ho.transferIfDrained(ctx)
 			if err != nil && ctx.Err() == nil {
 				log.Log(slog.LevelInfo, "", "drained node is still the leader", "error", err)
@@ -70,9 +70,9 @@ func (ho *handover) leaveLeadership(ctx context.Context) {
 			// Every commit closes changed, too: only the pause decides when to try again.
 			changed, heard, wait = nil, nil, time.After(pause)
 			if err == nil || errors.Is(err, ErrNoSuccessor) {
-				pause = drainRetry
+				pause = drainRetryDelay
 			} else {
-				pause = min(2*pause, drainRetryMax)
+				pause = min(2*pause, drainRetryMaxDelay)
 			}
 		}
 		select {

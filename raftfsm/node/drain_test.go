@@ -86,7 +86,7 @@ func TestStoppingLeaderWaitsForItsSuccessor(t *testing.T) {
 		h.drained(drained)
 		h.converge()
 		h.isolate(next, true)
-		h.eventually("it is not heard", func() bool { _, err := l.handover.successor(l.server.raft.Load()); return err != nil })
+		h.eventually("it is not heard", func() bool { _, err := l.handover.bestSuccessor(l.server.raft.Load()); return err != nil })
 		time.AfterFunc(100*time.Millisecond, func() { h.isolate(next, false) })
 		if err := l.halt(); err != nil {
 			t.Fatal(err)
@@ -125,18 +125,18 @@ func TestOnlyDrainedNodesAreLeft(t *testing.T) {
 		}
 		time.Sleep(abstainTimeouts*TimingDefault.Election - time.Second)
 		for _, d := range []*member{m, other} {
-			if d.leader.leads.get() != nil {
+			if d.leader.slot.get() != nil {
 				t.Fatalf("n%d leads before its time", d.number)
 			}
 		}
 		l := h.leader(m, other)
 		h.mustPropose(l, monitor("m", 100))
 		time.Sleep(time.Minute)
-		if l.leader.leads.get() == nil {
+		if l.leader.slot.get() == nil {
 			t.Error("it gave leadership up without a successor")
 		}
 		third.restart()
-		h.eventually("the undrained one leads", func() bool { return third.leader.leads.get() != nil })
+		h.eventually("the undrained one leads", func() bool { return third.leader.slot.get() != nil })
 		h.mustPropose(m, drain(m, true))
 	})
 }
@@ -160,7 +160,7 @@ func TestDrainedNodeLeadsUntilOthersCatchUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		behind.restart()
-		h.eventually("the one that was behind leads", func() bool { return behind.leader.leads.get() != nil })
+		h.eventually("the one that was behind leads", func() bool { return behind.leader.slot.get() != nil })
 		if _, ok := behind.State().Master("m"); !ok {
 			t.Error("a committed entry is lost")
 		}
@@ -175,13 +175,13 @@ func TestDrainedNodeReturnsWithoutElection(t *testing.T) {
 		m := h.others(l)[0]
 		h.drained(m)
 		h.converge()
-		term := l.leader.leads.get().term
+		term := l.leader.slot.get().term
 		h.isolate(m, true)
 		time.Sleep(time.Minute)
 		h.isolate(m, false)
 		time.Sleep(time.Minute)
 		h.converge()
-		if now := l.leader.leads.get(); now == nil || now.term != term {
+		if now := l.leader.slot.get(); now == nil || now.term != term {
 			t.Error("the leader was disturbed")
 		}
 	})
@@ -224,7 +224,7 @@ func TestDrainedLeaderRetriesLessOften(t *testing.T) {
 			t.Errorf("leadership began %d times in ten minutes; want 5 to 20 times", begun)
 		}
 		silent.Store(false)
-		time.Sleep(2 * drainRetryMax)
+		time.Sleep(2 * drainRetryMaxDelay)
 		if h.leader() == l {
 			t.Error("it leads still")
 		}

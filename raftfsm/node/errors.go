@@ -32,8 +32,8 @@ var (
 	ErrNoSuccessor = errors.New("leadership cannot be transferred")
 	// ErrNotTaken means that the voter did not take leadership over, and that this node leads on.
 	ErrNotTaken = errors.New("leadership was not taken over")
-	// errStopped ends Run, because the state would diverge from that of the other nodes.
-	errStopped = errors.New("this node is stopping so that its state does not diverge from the other nodes; run the version that wrote the entry")
+	// errCannotApply ends Run, because the state would diverge from that of the other nodes.
+	errCannotApply = errors.New("this node is stopping so that its state does not diverge from the other nodes; run the version that wrote the entry")
 	// errStopping is the cause with which everything ends after the context of Run.
 	errStopping = errors.New("the node is stopping")
 )

@@ -34,11 +34,11 @@ func (lf *leaderFinder) watchLeader(ctx context.Context, r *raft.Raft) {
 	defer r.DeregisterObserver(o)
 	for {
 		_, id := r.LeaderWithID()
-		lf.contacts.noteLeader(id, r.LastContact())
+		lf.contacts.recordLeader(id, r.LastContact())
 		if a, err := lf.client.leaderAddr(); err == nil && a != lf.o.GRPC {
 			lf.client.conns.Warm(a.String())
 		}
-		lf.server.leaderChanged.wake()
+		lf.server.leaderChanged.signal()
 		select {
 		case <-ctx.Done():
 			return
@@ -47,19 +47,19 @@ func (lf *leaderFinder) watchLeader(ctx context.Context, r *raft.Raft) {
 	}
 }
 
-// findLeaderEvery is how often a member that hears no leader asks the others for one.
-const findLeaderEvery = time.Second
+// findLeaderInterval is how often a member that hears no leader asks the others for one.
+const findLeaderInterval = time.Second
 
 // findLeader asks the other nodes who leads and whether this node is still a member, while it hears no leader or the leader knows another address
 // of it. Raft does not tell a removed node that its removal is committed.
 func (lf *leaderFinder) findLeader(ctx context.Context, r *raft.Raft) {
 	log := sparselog.New(lf.log)
-	every(ctx, findLeaderEvery, func() {
+	runEvery(ctx, findLeaderInterval, func() {
 		var answers map[raft.ServerID]time.Time
 		if !lf.hasLeader(r) {
 			answers = lf.askPeers(ctx, log)
 		}
-		lf.contacts.noteAnswers(answers)
+		lf.contacts.recordResponses(answers)
 	})
 }
 
@@ -101,7 +101,7 @@ func (lf *leaderFinder) askPeer(ctx context.Context, log *sparselog.Logger, addr
 		return false
 	}
 	asked[address] = time.Time{}
-	call, cancel := context.WithTimeout(ctx, findLeaderEvery)
+	call, cancel := context.WithTimeout(ctx, findLeaderInterval)
 	defer cancel()
 	c, err := lf.client.conns.Client(call, address)
 	if err != nil {
@@ -114,7 +114,7 @@ func (lf *leaderFinder) askPeer(ctx context.Context, log *sparselog.Logger, addr
 	asked[address] = time.Now()
 	switch {
 	case resp.GetRemoved():
-		lf.server.becomeRemoved()
+		lf.server.markRemoved()
 		return true
 	case resp.GetAdmitted():
 		return true

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// foreignEvery is how often a leader looks for nodes of another cluster among its peers.
-const foreignEvery = 30 * time.Second
+// foreignCheckInterval is how often a leader looks for nodes of another cluster among its peers.
+const foreignCheckInterval = 30 * time.Second
 
 // foreignNodeMonitor checks on the leader whether cluster-peers lists nodes of another cluster.
 type foreignNodeMonitor struct {
@@ -48,7 +48,7 @@ func (fm *foreignNodeMonitor) watchForeignNodes(ctx context.Context) error {
 		fm.foreignNodes.Store(&found)
 	}
 	look()
-	every(ctx, foreignEvery, look)
+	runEvery(ctx, foreignCheckInterval, look)
 	return nil
 }
 

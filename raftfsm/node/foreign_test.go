@@ -30,7 +30,7 @@ func TestForeignNodes(t *testing.T) {
 			t.Errorf("%q, want %q", got, who)
 		}
 		m.wantLine("WARN", "cluster-peers lists a node of another cluster", who, "cluster_id=c2")
-		time.Sleep(3 * foreignEvery)
+		time.Sleep(3 * foreignCheckInterval)
 		synctest.Wait()
 		if n := strings.Count(m.log.String(), "of another cluster"); n != 3 {
 			t.Errorf("3 foreign nodes in %d lines, want 3", n)
@@ -44,7 +44,7 @@ func TestForeignNodes(t *testing.T) {
 		if err := h.members[0].halt(); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * foreignEvery)
+		time.Sleep(2 * foreignCheckInterval)
 		synctest.Wait()
 		if got := m.ForeignNodes(); len(got) != 2 {
 			t.Errorf("after one was stopped: %q; want 2", got)

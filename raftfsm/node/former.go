@@ -9,27 +9,27 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// formerEvery is how often a node drops what it keeps of former members. Their last answers may come after their removal.
-const formerEvery = 10 * time.Second
+// pruneInterval is how often a node drops what it keeps of former members. Their last answers may come after their removal.
+const pruneInterval = 10 * time.Second
 
-// forgetFormer drops what this node keeps, by Raft id, of nodes that are no members any more.
-func (n *Node) forgetFormer(ctx context.Context, r *raft.Raft) {
-	every(ctx, formerEvery, func() {
-		present := &members{servers: r.GetConfiguration().Configuration().Servers}
+// pruneFormerMembers drops what this node keeps, by Raft id, of nodes that are no members any more.
+func (n *Node) pruneFormerMembers(ctx context.Context, r *raft.Raft) {
+	runEvery(ctx, pruneInterval, func() {
+		present := &memberConfig{servers: r.GetConfiguration().Configuration().Servers}
 		commits := n.server.commitNotifier.Load()
-		forget(&n.server.acks.mu, &n.server.acks.peers, present)
-		forget(&n.finder.contacts.mu, &n.finder.contacts.at, present)
-		forget(&commits.mu, &commits.peers, present)
-		n.membership.moves.forget(present)
-		if l := n.leader.leads.get(); l != nil {
-			forget(&l.mu, &l.renewed, present)
-			forget(&l.mu, &l.probes, present)
+		pruneNonMembers(&n.server.acks.mu, &n.server.acks.peers, present)
+		pruneNonMembers(&n.finder.contacts.mu, &n.finder.contacts.lastContact, present)
+		pruneNonMembers(&commits.mu, &commits.peers, present)
+		n.membership.overrides.prune(present)
+		if l := n.leader.slot.get(); l != nil {
+			pruneNonMembers(&l.mu, &l.renewed, present)
+			pruneNonMembers(&l.mu, &l.probes, present)
 		}
 	})
 }
 
-// forget deletes the entries of a map that are not of a member. mu guards the map and the field that holds it, which others may set.
-func forget[ID ~string, V any](mu *sync.Mutex, m *map[ID]V, present *members) {
+// pruneNonMembers deletes the entries of a map that are not of a member. mu guards the map and the field that holds it, which others may set.
+func pruneNonMembers[ID ~string, V any](mu *sync.Mutex, m *map[ID]V, present *memberConfig) {
 	mu.Lock()
 	defer mu.Unlock()
 	maps.DeleteFunc(*m, func(id ID, _ V) bool {
@@ -38,11 +38,11 @@ func forget[ID ~string, V any](mu *sync.Mutex, m *map[ID]V, present *members) {
 	})
 }
 
-// forget drops the addresses of former members, and those that were committed since: the member may come back to its former one.
-func (m *moves) forget(present *members) {
+// prune drops the addresses of former members, and those that were committed since: the member may come back to its former one.
+func (m *addressOverrides) prune(present *memberConfig) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	maps.DeleteFunc(m.of, func(id raft.ServerID, v move) bool {
+	maps.DeleteFunc(m.byID, func(id raft.ServerID, v addressOverride) bool {
 		member, ok := present.find(id)
 		return !ok || !v.applies(id, member.Address)
 	})

@@ -19,22 +19,22 @@ func (m *member) kept() map[raft.ServerID]string {
 	}
 	m.server.acks.mu.Unlock()
 	m.finder.contacts.mu.Lock()
-	for id := range m.finder.contacts.at {
+	for id := range m.finder.contacts.lastContact {
 		out[id] += " contact"
 	}
 	m.finder.contacts.mu.Unlock()
-	m.membership.moves.mu.Lock()
-	for id := range m.membership.moves.of {
+	m.membership.overrides.mu.Lock()
+	for id := range m.membership.overrides.byID {
 		out[id] += " move"
 	}
-	m.membership.moves.mu.Unlock()
+	m.membership.overrides.mu.Unlock()
 	c := m.server.commitNotifier.Load()
 	c.mu.Lock()
 	for id := range c.peers {
 		out[id] += " commit"
 	}
 	c.mu.Unlock()
-	if l := m.leader.leads.get(); l != nil {
+	if l := m.leader.slot.get(); l != nil {
 		l.mu.Lock()
 		for id := range l.renewed {
 			out[raft.ServerID(id)] += " renewal"
@@ -67,7 +67,7 @@ func TestFormerMembersAreForgotten(t *testing.T) {
 			s, ok := l.server.fsm.members.Load().find(gone.server.self)
 			return ok && string(s.Address) == gone.o.Raft.String()
 		})
-		time.Sleep(2 * formerEvery)
+		time.Sleep(2 * pruneInterval)
 		for _, m := range h.members {
 			if got := m.kept()[gone.server.self]; strings.Contains(got, "move") {
 				t.Errorf("n%d keeps%s of a member; want no move that was committed", m.number, got)
@@ -86,7 +86,7 @@ func TestFormerMembersAreForgotten(t *testing.T) {
 		if err := h.leader(l).RemoveNode(t.Context(), string(gone.server.self), nil); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * formerEvery)
+		time.Sleep(2 * pruneInterval)
 		for _, m := range h.members {
 			if got := m.kept()[gone.server.self]; m != gone && got != "" {
 				t.Errorf("n%d keeps%s of a former member", m.number, got)

@@ -23,33 +23,33 @@ import (
 type fsm struct {
 	state atomic.Pointer[raftfsm.State]
 	// members is Raft's configuration as of the latest entry that has changed it, or the snapshot that covers that entry.
-	members atomic.Pointer[members]
+	members atomic.Pointer[memberConfig]
 	snaps   raft.SnapshotStore
 	// applied stores each index before the state at it is published: the published state is never newer than the stored index.
 	applied appliedStore
 	// loop observes Raft's goroutine that applies entries.
 	loop watchdog.Loop
-	// onApplied is called after each publication.
-	onApplied func(b batch)
+	// onPublished is called after each publication.
+	onPublished func(b stateChange)
 
-	publishing sync.Mutex
-	changed    broadcast
+	publishMu sync.Mutex
+	changed   broadcast
 
 	failure atomic.Pointer[error]
 	failed  chan struct{}
 }
 
-// batch holds the states before and after a publication.
-type batch struct {
+// stateChange holds the states before and after a publication.
+type stateChange struct {
 	before, after *raftfsm.State
 }
 
 var _ raft.BatchingFSM = (*fsm)(nil)
 
-func newFSM(applied appliedStore, onApplied func(batch)) *fsm {
-	f := &fsm{applied: applied, onApplied: onApplied, snaps: raft.NewDiscardSnapshotStore(), failed: make(chan struct{})}
+func newFSM(applied appliedStore, onApplied func(stateChange)) *fsm {
+	f := &fsm{applied: applied, onPublished: onApplied, snaps: raft.NewDiscardSnapshotStore(), failed: make(chan struct{})}
 	f.state.Store(raftfsm.New())
-	f.members.Store(&members{})
+	f.members.Store(&memberConfig{})
 	return f
 }
 
@@ -60,7 +60,7 @@ func (f *fsm) readMembers() error {
 		return fmt.Errorf("list snapshots: %w", err)
 	}
 	if len(metas) > 0 {
-		f.members.Store(&members{metas[0].ConfigurationIndex, metas[0].Configuration.Servers})
+		f.members.Store(&memberConfig{metas[0].ConfigurationIndex, metas[0].Configuration.Servers})
 	}
 	return nil
 }
@@ -108,11 +108,11 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		}
 		out[i] = res
 		if l.Type == raft.LogConfiguration {
-			f.members.Store(&members{l.Index, raft.DecodeConfiguration(l.Data).Servers})
+			f.members.Store(&memberConfig{l.Index, raft.DecodeConfiguration(l.Data).Servers})
 		}
 	}
 	if after := entries.State(); after != before {
-		f.publish(batch{before: before, after: after})
+		f.publish(stateChange{before: before, after: after})
 	}
 	return out
 }
@@ -121,18 +121,18 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 func applyEntry(b *raftfsm.Batch, l *raft.Log) (res raftfsm.Result, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("log entry %d (term %d) cannot be applied: %v: %w", l.Index, l.Term, p, errStopped)
+			err = fmt.Errorf("log entry %d (term %d) cannot be applied: %v: %w", l.Index, l.Term, p, errCannotApply)
 		}
 	}()
 	switch l.Type {
 	case raft.LogConfiguration:
 		c := raft.DecodeConfiguration(l.Data)
-		b.ApplyServersAt(l.Index, appendedAt(l), servers(c))
+		b.ApplyServersAt(l.Index, appendedAt(l), sortedServers(c))
 		return raftfsm.Result{Index: l.Index, Term: l.Term}, nil
 	case raft.LogCommand:
 		c, err := raftfsm.Decode(l.Data)
 		if err != nil {
-			return res, fmt.Errorf("log entry %d (term %d) cannot be applied: %w: %w", l.Index, l.Term, err, errStopped)
+			return res, fmt.Errorf("log entry %d (term %d) cannot be applied: %w: %w", l.Index, l.Term, err, errCannotApply)
 		}
 		res = b.Apply(l.Index, c)
 		res.Term = l.Term
@@ -151,7 +151,7 @@ func appendedAt(l *raft.Log) int64 {
 	return l.AppendedAt.UnixMilli()
 }
 
-func servers(c raft.Configuration) []raftfsm.Server {
+func sortedServers(c raft.Configuration) []raftfsm.Server {
 	out := make([]raftfsm.Server, 0, len(c.Servers))
 	for _, s := range c.Servers {
 		out = append(out, raftfsm.Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
@@ -160,24 +160,24 @@ func servers(c raft.Configuration) []raftfsm.Server {
 	return out
 }
 
-func (f *fsm) publish(b batch) {
+func (f *fsm) publish(b stateChange) {
 	f.loop.Rest()
 	f.advance(b.after)
 	f.loop.Step()
-	f.onApplied(b)
+	f.onPublished(b)
 }
 
 // adopt publishes a state of the same cluster that another node has.
 func (f *fsm) adopt(s *raftfsm.State) {
 	before := f.State()
 	f.advance(s)
-	f.onApplied(batch{before: before, after: s})
+	f.onPublished(stateChange{before: before, after: s})
 }
 
 // advance publishes a state, unless a newer one of the same cluster was published meanwhile.
 func (f *fsm) advance(s *raftfsm.State) {
-	f.publishing.Lock()
-	defer f.publishing.Unlock()
+	f.publishMu.Lock()
+	defer f.publishMu.Unlock()
 	if now := f.State(); s.Cluster().ID == now.Cluster().ID && s.Index() <= now.Index() {
 		return
 	}
@@ -188,7 +188,7 @@ func (f *fsm) advance(s *raftfsm.State) {
 // setState makes a state the latest one.
 func (f *fsm) setState(s *raftfsm.State) {
 	f.state.Store(s)
-	f.changed.wake()
+	f.changed.signal()
 }
 
 func (f *fsm) fail(err error) {
@@ -214,7 +214,7 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 	s, err := raftfsm.ReadSnapshot(loopReader{rc, &f.loop})
 	if err != nil {
 		if errors.Is(err, raftfsm.ErrTooNew) {
-			f.fail(fmt.Errorf("snapshot cannot be restored: %w: %w", err, errStopped))
+			f.fail(fmt.Errorf("snapshot cannot be restored: %w: %w", err, errCannotApply))
 		}
 		return err
 	}
@@ -225,7 +225,7 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 	if s.Cluster().ID == before.Cluster().ID && s.Index() <= before.Index() {
 		return nil
 	}
-	f.publish(batch{before: before, after: s})
+	f.publish(stateChange{before: before, after: s})
 	return nil
 }
 

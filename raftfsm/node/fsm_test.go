@@ -57,7 +57,7 @@ func bytesOf(t *testing.T, s *raftfsm.State) []byte {
 // Raft applies again what the node has read from its own log. Each publication must be newer than the last.
 func TestEntriesAreAppliedOnce(t *testing.T) {
 	logs := history(t)
-	plain := newFSM(&appliedMemory{}, func(batch) {})
+	plain := newFSM(&appliedMemory{}, func(stateChange) {})
 	plain.ApplyBatch(commands(logs))
 	for index := range uint64(len(logs) + 1) {
 		store := raft.NewInmemStore()
@@ -67,7 +67,7 @@ func TestEntriesAreAppliedOnce(t *testing.T) {
 		applied := &appliedMemory{}
 		applied.store(index)
 		var last uint64
-		f := newFSM(applied, func(b batch) {
+		f := newFSM(applied, func(b stateChange) {
 			if b.after.Index() <= last {
 				t.Errorf("applied index %d: published index %d after %d", index, b.after.Index(), last)
 			}
@@ -89,8 +89,8 @@ func TestEntriesAreAppliedOnce(t *testing.T) {
 }
 
 func TestOnePublicationForABatch(t *testing.T) {
-	var got []batch
-	f := newFSM(&appliedMemory{}, func(b batch) { got = append(got, b) })
+	var got []stateChange
+	f := newFSM(&appliedMemory{}, func(b stateChange) { got = append(got, b) })
 	changed := f.Changed()
 	f.ApplyBatch(commands(history(t)))
 	select {
@@ -104,7 +104,7 @@ func TestOnePublicationForABatch(t *testing.T) {
 }
 
 func TestSnapshotPersistAndRestore(t *testing.T) {
-	f := newFSM(&appliedMemory{}, func(batch) {})
+	f := newFSM(&appliedMemory{}, func(stateChange) {})
 	f.ApplyBatch(commands(history(t)))
 	snap, err := f.Snapshot()
 	if err != nil {
@@ -119,7 +119,7 @@ func TestSnapshotPersistAndRestore(t *testing.T) {
 			t.Errorf("a sink that fails: error %v, cancelled %v; want an error, and it cancelled", err, bad.cancelled)
 		}
 	}
-	g := newFSM(&appliedMemory{}, func(batch) {})
+	g := newFSM(&appliedMemory{}, func(stateChange) {})
 	if err := g.Restore(io.NopCloser(bytes.NewReader(good.Bytes()))); err != nil || !bytes.Equal(bytesOf(t, g.State()), bytesOf(t, f.State())) {
 		t.Errorf("restore: %v", err)
 	}

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// dutyLimit is how long the leader's duties may take to return. Leadership is transferred after it all the same.
-	dutyLimit = 500 * time.Millisecond
-	// lookEvery is how often a leader checks whether its successor was elected.
-	lookEvery = 5 * time.Millisecond
+	// dutyStopTimeout is how long the leader's duties may take to return. Leadership is transferred after it all the same.
+	dutyStopTimeout = 500 * time.Millisecond
+	// electionPollInterval is how often a leader checks whether its successor was elected.
+	electionPollInterval = 5 * time.Millisecond
 )
 
 // handover transfers leadership to another voter: on request, when this node is drained, and at shutdown.
@@ -33,25 +33,25 @@ func (n *Node) TransferLeadership(ctx context.Context, raftID string) error {
 
 // transferLeadership implements [Node.TransferLeadership].
 func (ho *handover) transferLeadership(ctx context.Context, raftID string) error {
-	l, err := ho.leader.ready(ctx)
+	l, err := ho.leader.awaitLeadership(ctx)
 	if err != nil {
 		return err
 	}
 	r := ho.server.raft.Load()
-	target, err := ho.voter(r, raftID)
+	target, err := ho.chooseTarget(r, raftID)
 	if err != nil {
 		return err
 	}
-	if !ho.leader.leads.endIf(l, ErrLeadershipLost) {
+	if !ho.leader.slot.endIfCurrent(l, ErrLeadershipLost) {
 		return fmt.Errorf("leadership is changing: %w", ErrNotLeader)
 	}
 	return ho.transfer(ctx, r, target)
 }
 
-// voter returns the voter that is to lead next.
-func (ho *handover) voter(r *raft.Raft, raftID string) (raft.Server, error) {
+// chooseTarget returns the voter that is to lead next.
+func (ho *handover) chooseTarget(r *raft.Raft, raftID string) (raft.Server, error) {
 	if raftID == "" {
-		return ho.successor(r)
+		return ho.bestSuccessor(r)
 	}
 	s := ho.server.state()
 	name := s.NodeName(raftID)
@@ -63,24 +63,24 @@ func (ho *handover) voter(r *raft.Raft, raftID string) (raft.Server, error) {
 		return target, fmt.Errorf("%w: %s is already the leader", ErrNoSuccessor, name)
 	case s.Drained(raftID):
 		return target, fmt.Errorf("%w: node %s is drained: undrain it first, or choose another node", ErrNoSuccessor, name)
-	case !ho.server.isHeard(target.ID, r):
+	case !ho.server.isReachable(target.ID, r):
 		return target, fmt.Errorf("%w: node %s is unreachable: start it or fix its network connection first, or choose another node", ErrNoSuccessor, name)
-	case !ho.server.keepsUp(target.ID, r):
+	case !ho.server.hasRecentLog(target.ID, r):
 		return target, fmt.Errorf("%w: node %s has not caught up with the leader's log: try again when it has, or choose another node", ErrNoSuccessor, name)
 	}
 	return target, nil
 }
 
-// successor returns, of the voters that are heard and not drained, the one with the longest log.
-func (ho *handover) successor(r *raft.Raft) (raft.Server, error) {
+// bestSuccessor returns, of the voters that are heard and not drained, the one with the longest log.
+func (ho *handover) bestSuccessor(r *raft.Raft) (raft.Server, error) {
 	s := ho.server.state()
 	var best raft.Server
 	var match uint64
 	for _, v := range r.GetConfiguration().Configuration().Servers {
-		if v.ID == ho.server.self || v.Suffrage != raft.Voter || s.Drained(string(v.ID)) || !ho.server.isHeard(v.ID, r) {
+		if v.ID == ho.server.self || v.Suffrage != raft.Voter || s.Drained(string(v.ID)) || !ho.server.isReachable(v.ID, r) {
 			continue
 		}
-		if a := ho.server.acks.of(v.ID); best.ID == "" || a.match > match {
+		if a := ho.server.acks.latest(v.ID); best.ID == "" || a.match > match {
 			best, match = v, a.match
 		}
 	}
@@ -94,8 +94,8 @@ func (ho *handover) successor(r *raft.Raft) (raft.Server, error) {
 // were restarted, has not heard them yet.
 func (ho *handover) awaitSuccessor(ctx context.Context, r *raft.Raft) (raft.Server, error) {
 	for {
-		noted := ho.server.acks.noted.next()
-		next, err := ho.successor(r)
+		noted := ho.server.acks.updated.next()
+		next, err := ho.bestSuccessor(r)
 		if err == nil || r.State() != raft.Leader {
 			return next, err
 		}
@@ -114,13 +114,13 @@ func (ho *handover) transfer(ctx context.Context, r *raft.Raft, target raft.Serv
 	if d, ok := ctx.Deadline(); ok && d.Before(until) {
 		until = d
 	}
-	wait, done := context.WithTimeout(ctx, dutyLimit)
-	_ = ho.leader.leads.duties.wait(wait)
-	_ = ho.server.futures.wait(wait) // an entry whose proposer has left may still be appended, and the successor would lack it
+	wait, done := context.WithTimeout(ctx, dutyStopTimeout)
+	_ = ho.leader.slot.tasks.wait(wait)
+	_ = ho.server.pendingCalls.wait(wait) // an entry whose proposer has left may still be appended, and the successor would lack it
 	done()
 	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), until)
 	defer cancel()
-	err := ho.transferTo(ctx, r, target)
+	err := ho.triggerElection(ctx, r, target)
 	if err == nil {
 		return nil
 	}
@@ -131,14 +131,14 @@ func (ho *handover) transfer(ctx context.Context, r *raft.Raft, target raft.Serv
 	return fmt.Errorf("%w by node %s: %v", ErrNotTaken, ho.server.state().NodeName(string(target.ID)), err) //nolint:errorlint // the cause is text: a deadline here leaves no outcome open
 }
 
-// transferTo waits until a voter has every entry, tells it to stand for election at once, and returns when this node no longer leads
+// triggerElection waits until a voter has every entry, tells it to stand for election at once, and returns when this node no longer leads
 // (Ongaro's thesis, section 3.10). hashicorp/raft's own LeadershipTransfer is not used: where its target dies, or this node
 // loses leadership meanwhile, it may refuse every change until the process ends (issue 696).
-func (ho *handover) transferTo(ctx context.Context, r *raft.Raft, target raft.Server) error {
+func (ho *handover) triggerElection(ctx context.Context, r *raft.Raft, target raft.Server) error {
 	term := r.CurrentTerm()
 	for {
-		noted := ho.server.acks.noted.next()
-		if a := ho.server.acks.of(target.ID); a.term == term && a.match >= r.LastIndex() {
+		noted := ho.server.acks.updated.next()
+		if a := ho.server.acks.latest(target.ID); a.term == term && a.match >= r.LastIndex() {
 			break
 		}
 		select {
@@ -151,13 +151,13 @@ func (ho *handover) transferTo(ctx context.Context, r *raft.Raft, target raft.Se
 	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
 		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(ho.server.self), Addr: trans.EncodePeer(ho.server.self, trans.LocalAddr()),
 	}}
-	err := ho.server.await(ctx, func() error { return trans.TimeoutNow(target.ID, target.Address, req, &raft.TimeoutNowResponse{}) })
+	err := ho.server.awaitCall(ctx, func() error { return trans.TimeoutNow(target.ID, target.Address, req, &raft.TimeoutNowResponse{}) })
 	if err != nil {
 		return fmt.Errorf("it could not be reached: %w", err)
 	}
 	for r.State() == raft.Leader && r.CurrentTerm() == term {
 		select {
-		case <-time.After(lookEvery):
+		case <-time.After(electionPollInterval):
 		case <-ctx.Done():
 			return fmt.Errorf("it was not elected in time")
 		}

@@ -106,10 +106,10 @@ func TestInterruptedTransferBlocksNothing(t *testing.T) {
 					h.converge()
 					lead := func() {
 						h.eventually("it leads", func() bool {
-							if l.leader.leads.get() == nil {
+							if l.leader.slot.get() == nil {
 								_ = h.leader().TransferLeadership(t.Context(), string(l.server.self)) // the result is checked below
 							}
-							return l.leader.leads.get() != nil
+							return l.leader.slot.get() != nil
 						})
 					}
 					lead()
@@ -144,7 +144,7 @@ func TestTransferToANodeThatIsBehind(t *testing.T) {
 		behind.restart()
 		h.converge()
 		store.full.Store(true)
-		for i := range promoteLag + 1 {
+		for i := range maxCaughtUpLag + 1 {
 			h.mustPropose(l, monitor(fmt.Sprint("m", i), 100+i))
 		}
 		err := l.TransferLeadership(t.Context(), string(behind.server.self))
@@ -166,7 +166,7 @@ func TestReturningNodeCatchesUpAtOnce(t *testing.T) {
 				h.mustPropose(l, monitor("a", 100))
 				time.Sleep(away)
 				h.isolate(back, false)
-				h.eventually("it is heard", func() bool { return l.server.isHeard(back.server.self, l.server.raft.Load()) })
+				h.eventually("it is heard", func() bool { return l.server.isReachable(back.server.self, l.server.raft.Load()) })
 				h.isolate(next, true)
 				begun := time.Now()
 				h.mustPropose(h.leader(l, back), monitor("b", 101))

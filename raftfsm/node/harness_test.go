@@ -340,7 +340,7 @@ func (h *harness) leader(among ...*member) *member {
 	var found *member
 	h.eventually("a leader", func() bool {
 		for _, m := range among {
-			if m.running.Load() && m.leader.leads.get() != nil {
+			if m.running.Load() && m.leader.slot.get() != nil {
 				found = m
 				return true
 			}

@@ -15,21 +15,21 @@ import (
 )
 
 const (
-	// compareEvery is how often a node compares its state with the leader's, and for how long its log may be behind.
-	compareEvery = time.Second
-	// stateLimit is the time limit for reading the leader's state.
-	stateLimit = 5 * time.Second
-	// maxState is the largest snapshot that is read, in bytes. One of 10,000 masters has 17 MiB.
-	maxState = 1 << 30
+	// stateCompareInterval is how often a node compares its state with the leader's, and for how long its log may be behind.
+	stateCompareInterval = time.Second
+	// readStateTimeout is the time limit for reading the leader's state.
+	readStateTimeout = 5 * time.Second
+	// maxStateSize is the largest snapshot that is read, in bytes. One of 10,000 masters has 17 MiB.
+	maxStateSize = 1 << 30
 )
 
 var errOtherCluster = errors.New("the leader has the state of another cluster")
 
-// keepUp replaces this node's state by the leader's while its log stays behind: its disk is full or hangs, or entries do not reach it. Where the
+// syncWithLeader replaces this node's state by the leader's while its log stays behind: its disk is full or hangs, or entries do not reach it. Where the
 // leader's state cannot be read either, clients get ErrLoading.
-func (rd *reader) keepUp(ctx context.Context) {
+func (rd *reader) syncWithLeader(ctx context.Context) {
 	log := sparselog.New(rd.log)
-	for told, pause := uint64(0), compareEvery; ; {
+	for told, pause := uint64(0), stateCompareInterval; ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -39,21 +39,21 @@ func (rd *reader) keepUp(ctx context.Context) {
 			continue // it is joining, and Raft brings the state
 		}
 		began := time.Now()
-		rd.leaderHad.Store(told)
-		index, err := rd.compareState(ctx, told)
+		rd.knownLeaderIndex.Store(told)
+		index, err := rd.adoptLeaderStateIfBehind(ctx, told)
 		if err != nil && rd.server.state().Index() < told {
 			log.Warn("", "this node's log is behind, and the leader's state cannot be read", "index", rd.server.state().Index(), "leader_index", told, "error", err)
 		}
-		told, pause = max(told, index), compareEvery
+		told, pause = max(told, index), stateCompareInterval
 		if err == nil {
 			pause = max(pause, 10*time.Since(began)) // a large state is work for both
 		}
 	}
 }
 
-// compareState returns the index of the leader's state. Where this node's is older than at the index told, it adopts the leader's.
-func (rd *reader) compareState(ctx context.Context, told uint64) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, stateLimit)
+// adoptLeaderStateIfBehind returns the index of the leader's state. Where this node's is older than at the index told, it adopts the leader's.
+func (rd *reader) adoptLeaderStateIfBehind(ctx context.Context, told uint64) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, readStateTimeout)
 	defer cancel()
 	client, err := rd.client.leaderClient(ctx)
 	if err != nil {
@@ -63,7 +63,7 @@ func (rd *reader) compareState(ctx context.Context, told uint64) (uint64, error)
 	if own := rd.server.state().Index(); own < told {
 		req.NewerThan = max(own, 1)
 	}
-	resp, err := client.ReadState(ctx, req, grpc.MaxCallRecvMsgSize(maxState))
+	resp, err := client.ReadState(ctx, req, grpc.MaxCallRecvMsgSize(maxStateSize))
 	if err != nil || len(resp.GetSnapshot()) == 0 {
 		return resp.GetIndex(), err
 	}

@@ -54,7 +54,7 @@ func TestMemberThatOnlyKnowsThatItIsBehind(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
 		m := h.others(l)[0]
-		m.reader.leaderHad.Store(l.State().Index() + 1)
+		m.reader.knownLeaderIndex.Store(l.State().Index() + 1)
 		if _, _, err := m.Local(); !errors.Is(err, ErrLoading) {
 			t.Errorf("got %v; want %v", err, ErrLoading)
 		}

@@ -21,25 +21,25 @@ type leadership struct {
 	term   uint64
 	since  time.Time
 	ctx    context.Context
-	end    context.CancelCauseFunc
-	quorum confirmer
+	cancel context.CancelCauseFunc
+	quorum readIndexBatcher
 
 	absences absences
 
 	// confirmed is when this node last confirmed all of its votes; confirming guards it.
-	confirming sync.Mutex
-	confirmed  time.Time
+	votesMu          sync.Mutex
+	votesConfirmedAt time.Time
 
 	mu      sync.Mutex
 	renewed map[string]Renewal
 	probes  map[string]reportedProbes
 }
 
-// dutyPause is the pause before failed duties run again in the same leadership.
-const dutyPause = time.Second
+// dutyRestartDelay is the pause before failed duties run again in the same leadership.
+const dutyRestartDelay = time.Second
 
-// establishPause separates two tries to commit a Mark.
-const establishPause = 10 * time.Millisecond
+// establishRetryDelay separates two tries to commit a Mark.
+const establishRetryDelay = 10 * time.Millisecond
 
 // leaderRole turns Raft's leader state into a sequence of [leadership] periods, and runs the operations that are only valid within one: duties, proposals and quorum checks.
 type leaderRole struct {
@@ -48,7 +48,7 @@ type leaderRole struct {
 	server  *raftServer
 	storage *storage
 
-	leads scope
+	slot leadershipSlot
 	// reestablish requests a new leadership if this node is still Raft's leader after a failed transfer.
 	reestablish chan struct{}
 }
@@ -66,8 +66,8 @@ func (lr *leaderRole) lead(ctx context.Context, duties func(ctx context.Context,
 	var served *leadership
 	for {
 		next := lr.server.leaderChanged.next()
-		if l := lr.leads.get(); l != nil && l != served && lr.leads.enter(l) {
-			again := lr.serveTerm(ctx, l, duties)
+		if l := lr.slot.get(); l != nil && l != served && lr.slot.enter(l) {
+			again := lr.runDutiesOnce(ctx, l, duties)
 			if !again {
 				served = l
 			}
@@ -83,12 +83,12 @@ func (lr *leaderRole) lead(ctx context.Context, duties func(ctx context.Context,
 	}
 }
 
-// serveTerm runs duties once. again means that they failed and may run again in the same leadership.
-func (lr *leaderRole) serveTerm(ctx context.Context, l *leadership, duties func(context.Context, uint64) error) (again bool) {
+// runDutiesOnce runs duties once. again means that they failed and may run again in the same leadership.
+func (lr *leaderRole) runDutiesOnce(ctx context.Context, l *leadership, duties func(context.Context, uint64) error) (again bool) {
 	scope, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(l.ctx, func() { cancel(context.Cause(l.ctx)) })
 	err := func() error {
-		defer lr.leads.duties.done()
+		defer lr.slot.tasks.done()
 		defer cancel(nil)
 		defer stop()
 		return duties(scope, l.term)
@@ -98,7 +98,7 @@ func (lr *leaderRole) serveTerm(ctx context.Context, l *leadership, duties func(
 	}
 	lr.log.Warn("leader tasks failed; restarting them", "term", l.term, "error", err)
 	select {
-	case <-time.After(dutyPause):
+	case <-time.After(dutyRestartDelay):
 	case <-l.ctx.Done():
 	case <-ctx.Done():
 	}
@@ -115,7 +115,7 @@ func (lr *leaderRole) watchLeadership(ctx context.Context, r *raft.Raft, again <
 	for {
 		select {
 		case <-ctx.Done():
-			lr.leads.end(context.Cause(ctx))
+			lr.slot.end(context.Cause(ctx))
 			return
 		case <-r.LeaderCh():
 		case <-again:
@@ -125,10 +125,10 @@ func (lr *leaderRole) watchLeadership(ctx context.Context, r *raft.Raft, again <
 			}
 			hung = !hung
 		}
-		if lr.leads.end(ErrLeadershipLost) {
+		if lr.slot.end(ErrLeadershipLost) {
 			lr.log.Info("leadership ended")
 		}
-		lr.server.leaderChanged.wake()
+		lr.server.leaderChanged.signal()
 		for r.State() == raft.Leader && ctx.Err() == nil && !lr.storage.disk.stalled() {
 			err := lr.establish(ctx, r)
 			if err == nil || errors.Is(err, errStopping) {
@@ -136,7 +136,7 @@ func (lr *leaderRole) watchLeadership(ctx context.Context, r *raft.Raft, again <
 			}
 			lr.log.Debug("leadership not established", "error", err)
 			select {
-			case <-time.After(establishPause):
+			case <-time.After(establishRetryDelay):
 			case <-ctx.Done():
 			}
 		}
@@ -157,30 +157,30 @@ func (lr *leaderRole) establish(ctx context.Context, r *raft.Raft) error {
 			return fmt.Errorf("bootstrap cluster: %w", err)
 		}
 	}
-	res, err := lr.mark(ctx, r, r.CurrentTerm())
+	res, err := lr.commitMark(ctx, r, r.CurrentTerm())
 	if err != nil {
 		return err
 	}
 	l := &leadership{term: res.Term, since: time.Now(), renewed: map[string]Renewal{}, probes: map[string]reportedProbes{}}
-	l.ctx, l.end = context.WithCancelCause(context.WithoutCancel(ctx))
+	l.ctx, l.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	// From here on the commit index is always that of an entry that the FSM sees: Raft's own no-op of the term is before the Mark, and nothing
 	// here appends a barrier.
-	l.quorum.ask = func() (uint64, error) {
+	l.quorum.fetch = func() (uint64, error) {
 		committed := r.CommitIndex()
-		return committed, lr.askQuorum(r, l)
+		return committed, lr.checkQuorum(r, l)
 	}
-	if !lr.leads.set(l) {
-		l.end(errStopping)
+	if !lr.slot.begin(l) {
+		l.cancel(errStopping)
 		return errStopping
 	}
 	lr.log.Info("leading", "term", l.term, "index", res.Index)
-	lr.server.leaderChanged.wake()
+	lr.server.leaderChanged.signal()
 	return nil
 }
 
-// mark commits a Mark with the cluster's feature level in its header. A node that does not support that level stops there, even if it could
+// commitMark commits a Mark with the cluster's feature level in its header. A node that does not support that level stops there, even if it could
 // apply all entries before.
-func (lr *leaderRole) mark(ctx context.Context, r *raft.Raft, term uint64) (raftfsm.Result, error) {
+func (lr *leaderRole) commitMark(ctx context.Context, r *raft.Raft, term uint64) (raftfsm.Result, error) {
 	_, data, err := lr.server.encode(&raftlogv1.Command{
 		Header: &raftlogv1.Header{Level: lr.server.state().FeatureLevel()},
 		Op:     &raftlogv1.Command_Mark{Mark: &raftlogv1.Mark{Node: string(lr.server.self), Term: term}},
@@ -195,11 +195,11 @@ func (lr *leaderRole) mark(ctx context.Context, r *raft.Raft, term uint64) (raft
 	return res, nil
 }
 
-// ready waits until this node's leadership has begun. It returns ErrNotLeader where Raft does not lead.
-func (lr *leaderRole) ready(ctx context.Context) (*leadership, error) {
+// awaitLeadership waits until this node's leadership has begun. It returns ErrNotLeader where Raft does not lead.
+func (lr *leaderRole) awaitLeadership(ctx context.Context) (*leadership, error) {
 	for {
 		next := lr.server.leaderChanged.next()
-		if l := lr.leads.get(); l != nil {
+		if l := lr.slot.get(); l != nil {
 			return l, nil
 		}
 		r := lr.server.raft.Load()
@@ -216,30 +216,30 @@ func (lr *leaderRole) ready(ctx context.Context) (*leadership, error) {
 	}
 }
 
-// askQuorum confirms with a majority, by requests that are sent from now on, that no node leads a later term.
-func (lr *leaderRole) askQuorum(r *raft.Raft, l *leadership) error {
-	ctx, cancel := context.WithTimeoutCause(l.ctx, confirmLimit, errors.New("a majority of voters did not respond in time"))
+// checkQuorum confirms with a majority, by requests that are sent from now on, that no node leads a later term.
+func (lr *leaderRole) checkQuorum(r *raft.Raft, l *leadership) error {
+	ctx, cancel := context.WithTimeoutCause(l.ctx, confirmTimeout, errors.New("a majority of voters did not respond in time"))
 	defer cancel()
-	question := lr.server.acks.ask()
+	question := lr.server.acks.beginCheck()
 	// The call makes Raft send heartbeats at once. Its answer is not used.
 	r.VerifyLeader()
 	config := func() raft.Configuration { return r.GetConfiguration().Configuration() }
-	if err := lr.server.acks.majority(ctx, lr.server.self, l.term, question, config); err != nil {
+	if err := lr.server.acks.awaitConfirmation(ctx, lr.server.self, l.term, question, config); err != nil {
 		return fmt.Errorf("%w: %w", ErrNotLeader, err)
 	}
 	return nil
 }
 
-// confirmLimit is the time limit of a confirmation by a majority.
-const confirmLimit = time.Second
+// confirmTimeout is the time limit of a confirmation by a majority.
+const confirmTimeout = time.Second
 
-// confirm returns when a majority has confirmed l after the call began, with an index at or above what was committed then.
-func (lr *leaderRole) confirm(ctx context.Context, l *leadership) (uint64, error) {
-	committed, err := l.quorum.confirm(ctx, lr.server.future)
+// confirmLeadership returns when a majority has confirmed l after the call began, with an index at or above what was committed then.
+func (lr *leaderRole) confirmLeadership(ctx context.Context, l *leadership) (uint64, error) {
+	committed, err := l.quorum.await(ctx, lr.server.goTracked)
 	if err != nil {
 		return 0, err
 	}
-	if lr.leads.get() != l {
+	if lr.slot.get() != l {
 		return 0, fmt.Errorf("term %d has ended: %w", l.term, ErrNotLeader)
 	}
 	return committed, nil
@@ -247,13 +247,13 @@ func (lr *leaderRole) confirm(ctx context.Context, l *leadership) (uint64, error
 
 // Verify confirms with a quorum that this node still leads in the given term.
 func (n *Node) Verify(ctx context.Context, term uint64) error {
-	l := n.leader.leads.get()
+	l := n.leader.slot.get()
 	if l == nil || l.term != term {
 		return fmt.Errorf("term %d has ended: %w", term, ErrNotLeader)
 	}
-	ctx, cancel := context.WithTimeout(ctx, confirmLimit)
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	_, err := n.leader.confirm(ctx, l)
+	_, err := n.leader.confirmLeadership(ctx, l)
 	return err
 }
 
@@ -265,48 +265,48 @@ func (n *Node) ProposeIn(ctx context.Context, term uint64, c *raftlogv1.Command)
 
 // proposeIn implements [Node.ProposeIn].
 func (lr *leaderRole) proposeIn(ctx context.Context, term uint64, c *raftlogv1.Command) (raftfsm.Result, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	c = proto.CloneOf(c)
-	lr.server.header(c).Term = term
+	lr.server.completeHeader(c).Term = term
 	c, data, err := lr.server.encode(c)
 	if err != nil {
-		return refusedAt(lr.server.state(), err)
+		return refusalResult(lr.server.state(), err)
 	}
-	if l := lr.leads.get(); l == nil || l.term != term {
+	if l := lr.slot.get(); l == nil || l.term != term {
 		return raftfsm.Result{}, fmt.Errorf("term %d has ended: %w", term, ErrNotLeader)
 	}
-	return lr.proposeHere(ctx, c, data)
+	return lr.proposeAsLeader(ctx, c, data)
 }
 
-// proposeHere commits a command as leader.
-func (lr *leaderRole) proposeHere(ctx context.Context, c *raftlogv1.Command, data []byte) (raftfsm.Result, error) {
-	l, err := lr.ready(ctx)
+// proposeAsLeader commits a command as leader.
+func (lr *leaderRole) proposeAsLeader(ctx context.Context, c *raftlogv1.Command, data []byte) (raftfsm.Result, error) {
+	l, err := lr.awaitLeadership(ctx)
 	if err != nil {
 		return raftfsm.Result{}, err
 	}
 	r := lr.server.raft.Load()
-	if r == nil || !lr.leads.enter(l) {
+	if r == nil || !lr.slot.enter(l) {
 		return raftfsm.Result{}, ErrNotLeader
 	}
-	defer lr.leads.duties.done()
+	defer lr.slot.tasks.done()
 	res, err := lr.server.commit(ctx, r, data)
 	if err != nil {
 		return res, err
 	}
 	if rep := c.GetReport(); rep != nil && res.Code == raftfsm.OK && res.Term == l.term {
-		l.renew(rep.GetNode(), res.Index)
+		l.recordRenewal(rep.GetNode(), res.Index)
 	}
 	return res, nil
 }
 
-// readIndexHere returns the read index on the leader.
-func (lr *leaderRole) readIndexHere(ctx context.Context) (uint64, error) {
-	l, err := lr.ready(ctx)
+// readIndexAsLeader returns the read index on the leader.
+func (lr *leaderRole) readIndexAsLeader(ctx context.Context) (uint64, error) {
+	l, err := lr.awaitLeadership(ctx)
 	if err != nil {
 		return 0, err
 	}
-	committed, err := lr.confirm(ctx, l)
+	committed, err := lr.confirmLeadership(ctx, l)
 	if err != nil {
 		return 0, err
 	}

@@ -10,12 +10,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// raiseRetry is the pause after the feature level could not be raised.
-const raiseRetry = time.Second
+// raiseLevelRetryDelay is the pause after the feature level could not be raised.
+const raiseLevelRetryDelay = time.Second
 
-// raiseLevel ends an upgrade: the leader raises the cluster's feature level, without a command, once every member supports a higher one. The level
+// raiseFeatureLevel ends an upgrade: the leader raises the cluster's feature level, without a command, once every member supports a higher one. The level
 // never falls.
-func (lr *leaderRole) raiseLevel(ctx context.Context, r *raft.Raft, l *leadership) error {
+func (lr *leaderRole) raiseFeatureLevel(ctx context.Context, r *raft.Raft, l *leadership) error {
 	for {
 		changed := lr.server.changed()
 		s := lr.server.state()
@@ -24,16 +24,16 @@ func (lr *leaderRole) raiseLevel(ctx context.Context, r *raft.Raft, l *leadershi
 		}
 		retry := (<-chan time.Time)(nil)
 		if level := s.SupportedLevel(); level > s.FeatureLevel() {
-			err := lr.raise(ctx, l, level)
+			err := lr.proposeFeatureLevel(ctx, l, level)
 			if err == nil {
 				lr.log.Info("feature level raised", "from", s.FeatureLevel(), "to", level)
-				_, _ = lr.mark(ctx, r, l.term) // if it fails, the next leadership begins with such a Mark
+				_, _ = lr.commitMark(ctx, r, l.term) // if it fails, the next leadership begins with such a Mark
 				continue
 			}
 			if ctx.Err() == nil {
 				lr.log.Info("feature level not raised", "to", level, "error", err)
 			}
-			changed, retry = nil, time.After(raiseRetry) // a refusal is an entry, and closes changed too
+			changed, retry = nil, time.After(raiseLevelRetryDelay) // a refusal is an entry, and closes changed too
 		}
 		select {
 		case <-ctx.Done():
@@ -44,7 +44,7 @@ func (lr *leaderRole) raiseLevel(ctx context.Context, r *raft.Raft, l *leadershi
 	}
 }
 
-func (lr *leaderRole) raise(ctx context.Context, l *leadership, level uint32) error {
+func (lr *leaderRole) proposeFeatureLevel(ctx context.Context, l *leadership, level uint32) error {
 	res, err := lr.proposeIn(ctx, l.term, &raftlogv1.Command{
 		Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: level}},
 	})

@@ -87,7 +87,7 @@ func TestTheLevelIsRaisedOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		next := h.leader(h.others(l)...)
-		time.Sleep(2 * raiseRetry)
+		time.Sleep(2 * raiseLevelRetryDelay)
 		raised := 0
 		events, _ := next.State().EventsSince(raftfsm.Cursor{})
 		for e := range events {

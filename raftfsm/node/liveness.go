@@ -8,15 +8,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// livenessEvery is how often Raft's main loop is probed.
-const livenessEvery = time.Second
+// livenessInterval is how often Raft's main loop is probed.
+const livenessInterval = time.Second
 
 // livenessTransport lets a node probe its own Raft through the queue of the requests from other nodes.
 type livenessTransport struct {
 	raftTransport
-	requests chan raft.RPC
-	closed   chan struct{}
-	close    sync.Once
+	requests  chan raft.RPC
+	closed    chan struct{}
+	closeOnce sync.Once
 }
 
 // newLivenessTransport forwards the requests of inner to Raft until it is closed.
@@ -47,7 +47,7 @@ func (t *livenessTransport) Consumer() <-chan raft.RPC { return t.requests }
 
 // Close implements raft.WithClose.
 func (t *livenessTransport) Close() error {
-	t.close.Do(func() { close(t.closed) })
+	t.closeOnce.Do(func() { close(t.closed) })
 	return t.raftTransport.Close()
 }
 
@@ -70,7 +70,7 @@ func (t *livenessTransport) probe(ctx context.Context) {
 
 // watchMainLoop probes the main loop until ctx ends.
 func (rs *raftServer) watchMainLoop(ctx context.Context, t *livenessTransport) {
-	every(ctx, livenessEvery, func() {
+	runEvery(ctx, livenessInterval, func() {
 		rs.mainLoop.Step()
 		t.probe(ctx)
 		rs.mainLoop.Rest()
@@ -84,5 +84,5 @@ func (n *Node) ApplyStuck() time.Duration { return n.server.fsm.loop.Stuck() }
 // RaftStuck returns for how long Raft's main loop has not answered; 0 while it waits for a disk. A log store that hangs makes a node stop sending,
 // and is no reason to end the process.
 func (n *Node) RaftStuck() time.Duration {
-	return min(n.server.mainLoop.Stuck(), n.storage.disk.idle())
+	return min(n.server.mainLoop.Stuck(), n.storage.disk.idleTime())
 }

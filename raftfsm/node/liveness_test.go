@@ -46,7 +46,7 @@ func (r slowReader) Read(p []byte) (int, error) {
 func TestApplyStuck(t *testing.T) {
 	const long = time.Minute
 	logs := commands(history(t))
-	whole := newFSM(&appliedMemory{}, func(batch) {})
+	whole := newFSM(&appliedMemory{}, func(stateChange) {})
 	whole.ApplyBatch(logs)
 	snapshot := bytesOf(t, whole.State())
 	for _, c := range []struct {
@@ -77,7 +77,7 @@ func TestApplyStuck(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFSM(c.applied, func(batch) { time.Sleep(c.publish) })
+				f := newFSM(c.applied, func(stateChange) { time.Sleep(c.publish) })
 				done := make(chan struct{})
 				go func() {
 					defer close(done)
@@ -149,7 +149,7 @@ func TestRaftStuck(t *testing.T) {
 		if a := <-answer; a.Error == nil {
 			t.Error("half a snapshot was installed")
 		}
-		time.Sleep(2 * livenessEvery)
+		time.Sleep(2 * livenessInterval)
 		if longest := stuck(m.RaftStuck, 10*time.Second); longest > 2*time.Second {
 			t.Errorf("it is still stuck, for %v; want at most %v", longest, 2*time.Second)
 		}

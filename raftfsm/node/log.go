@@ -29,8 +29,8 @@ func newRaftLog(log *slog.Logger) hclog.Logger {
 	return raftLog{hclog.NewNullLogger(), log, sparselog.New(log)}
 }
 
-// ordinary are lines of Raft that appear whenever a cluster forms, or a node joins, stops or is killed.
-var ordinary = map[string]bool{
+// routineMessages are lines of Raft that appear whenever a cluster forms, or a node joins, stops or is killed.
+var routineMessages = map[string]bool{
 	"appendEntries rejected, sending older logs": true,
 	"failed to get previous log":                 true,
 	"failed to decode incoming command":          true,
@@ -38,8 +38,8 @@ var ordinary = map[string]bool{
 	"failed to contact":                          true, // the heartbeat that failed has its own line
 }
 
-func isOrdinary(msg string, args []any) bool {
-	if ordinary[msg] {
+func isRoutine(msg string, args []any) bool {
+	if routineMessages[msg] {
 		return true
 	}
 	for _, a := range args {
@@ -65,7 +65,7 @@ func slogLevel(l hclog.Level) slog.Level {
 // Log implements hclog.Logger, as do the methods below.
 func (l raftLog) Log(level hclog.Level, msg string, args ...any) {
 	at := slogLevel(level)
-	if isOrdinary(msg, args) {
+	if isRoutine(msg, args) {
 		at = slog.LevelDebug
 	}
 	if !l.log.Enabled(context.Background(), at) {
@@ -80,7 +80,7 @@ func (l raftLog) Log(level hclog.Level, msg string, args ...any) {
 				out[i] = snakeCase.Replace(a)
 			}
 		case hclog.Format:
-			out[i] = formatted(a)
+			out[i] = formatArgs(a)
 		case raft.Server:
 			out[i] = string(a.ID) + " at " + string(a.Address)
 		}
@@ -100,8 +100,8 @@ var peerKeys = map[any]bool{"peer": true, "target": true, "server_id": true}
 
 var snakeCase = strings.NewReplacer("-", "_", " ", "_")
 
-// formatted returns the arguments of an hclog.Format: a structured log has no use for its verb.
-func formatted(f hclog.Format) any {
+// formatArgs returns the arguments of an hclog.Format: a structured log has no use for its verb.
+func formatArgs(f hclog.Format) any {
 	if len(f) == 2 {
 		return f[1]
 	}

@@ -83,11 +83,11 @@ func TestOutdatedChangeIsRefused(t *testing.T) {
 		if err := l.RemoveNode(t.Context(), string(m.server.self), nil); err != nil {
 			t.Fatal(err)
 		}
-		if l.membership.promote(t.Context(), l.leader.leads.get(), present, member) || isMember(l.State(), m.server.self) {
+		if l.membership.promote(t.Context(), l.leader.slot.get(), present, member) || isMember(l.State(), m.server.self) {
 			t.Error("a removed node is a voter again")
 		}
 		// Raft itself refuses it too, where the members change at the last moment.
-		if err := (memberChange{member: member}).make(l.server.raft.Load(), present.index); err == nil || isMember(l.State(), m.server.self) {
+		if err := (memberChange{member: member}).apply(l.server.raft.Load(), present.index); err == nil || isMember(l.State(), m.server.self) {
 			t.Errorf("raft accepted a change of the outdated configuration at index %d: %v", present.index, err)
 		}
 	})
@@ -121,10 +121,10 @@ func TestMembersAreKnownFromASnapshot(t *testing.T) {
 		}
 		for _, l := range []*member{joining, h.others(joining)[0]} {
 			h.eventually("it leads", func() bool {
-				if l.leader.leads.get() == nil {
+				if l.leader.slot.get() == nil {
 					_ = h.leader().TransferLeadership(t.Context(), string(l.server.self)) // the result is checked below
 				}
-				return l.leader.leads.get() != nil
+				return l.leader.slot.get() != nil
 			})
 			known := l.server.fsm.members.Load()
 			latest := l.server.raft.Load().GetConfiguration().Configuration()

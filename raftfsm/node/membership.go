@@ -14,20 +14,20 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// changeLimit is how long Raft may take to accept a change of its configuration.
-const changeLimit = 2 * time.Second
+// memberChangeTimeout is how long Raft may take to accept a change of its configuration.
+const memberChangeTimeout = 2 * time.Second
 
 // errMembersChanged means that another change came first, and that the decision has to be made again.
 var errMembersChanged = errors.New("the cluster membership changed in the meantime")
 
-// members are Raft's configuration, with the index of its entry: hashicorp/raft's own GetConfiguration returns index 0.
-type members struct {
+// memberConfig are Raft's configuration, with the index of its entry: hashicorp/raft's own GetConfiguration returns index 0.
+type memberConfig struct {
 	index   uint64
 	servers []raft.Server
 }
 
 // find returns a member by its Raft id.
-func (m *members) find(id raft.ServerID) (raft.Server, bool) {
+func (m *memberConfig) find(id raft.ServerID) (raft.Server, bool) {
 	i := slices.IndexFunc(m.servers, func(v raft.Server) bool { return v.ID == id })
 	if i < 0 {
 		return raft.Server{}, false
@@ -39,12 +39,12 @@ func (m *members) find(id raft.ServerID) (raft.Server, bool) {
 type memberChange struct {
 	member raft.Server
 	remove bool
-	// may refuses the change where the present state does not allow it. It may be nil.
-	may func(*raftfsm.State) error
+	// check refuses the change where the present state does not allow it. It may be nil.
+	check func(*raftfsm.State) error
 }
 
-// voters returns the voters after the change.
-func (c memberChange) voters(before []raft.Server) []raft.Server {
+// votersAfter returns the voters after the change.
+func (c memberChange) votersAfter(before []raft.Server) []raft.Server {
 	after := slices.DeleteFunc(slices.Clone(before), func(v raft.Server) bool {
 		return v.ID == c.member.ID || v.Suffrage != raft.Voter
 	})
@@ -62,17 +62,17 @@ type membership struct {
 	client *peerClient
 	leader *leaderRole
 
-	// changing is a lock with capacity one. The membership change in progress holds it.
-	changing chan struct{}
+	// changeLock is a lock with capacity one. The membership change in progress holds it.
+	changeLock chan struct{}
 	// observers lists the members that reported that they are observers. It is nil unless this node is the leader.
 	observers atomic.Pointer[[]raft.ServerID]
-	moves     moves
+	overrides addressOverrides
 }
 
 // changeMembers is the only way to change Raft's configuration. Changes are made one at a time, each only where the members are still those that
 // it was decided for, and only while a majority of the future voters takes entries: otherwise nothing could be committed afterwards, not even
 // the reverse change. After any error but ErrUnknownOutcome nothing was changed.
-func (ms *membership) changeMembers(ctx context.Context, l *leadership, upon *members, c memberChange) error {
+func (ms *membership) changeMembers(ctx context.Context, l *leadership, upon *memberConfig, c memberChange) error {
 	r := ms.server.raft.Load()
 	if r == nil {
 		return ErrNotLeader
@@ -82,60 +82,60 @@ func (ms *membership) changeMembers(ctx context.Context, l *leadership, upon *me
 		return fmt.Errorf("the address %s belongs to the member %s", c.member.Address, upon.servers[at].ID)
 	}
 	select {
-	case ms.changing <- struct{}{}:
+	case ms.changeLock <- struct{}{}:
 	case <-ctx.Done():
 		return ErrChanging
 	}
-	if !ms.leader.leads.enter(l) {
-		<-ms.changing
+	if !ms.leader.slot.enter(l) {
+		<-ms.changeLock
 		return ErrNotLeader
 	}
-	return ms.server.await(ctx, func() error {
-		defer func() { <-ms.changing }() // Raft's answer ends a change, not the caller's time limit
-		defer ms.leader.leads.duties.done()
+	return ms.server.awaitCall(ctx, func() error {
+		defer func() { <-ms.changeLock }() // Raft's answer ends a change, not the caller's time limit
+		defer ms.leader.slot.tasks.done()
 		if ms.server.fsm.members.Load().index != upon.index {
 			return errMembersChanged
 		}
-		if err := ms.takeEntries(ctx, r, l, c.voters(upon.servers)); err != nil {
+		if err := ms.verifyReplication(ctx, r, l, c.votersAfter(upon.servers)); err != nil {
 			return err
 		}
-		if c.may != nil {
-			if err := c.may(ms.server.state()); err != nil {
+		if c.check != nil {
+			if err := c.check(ms.server.state()); err != nil {
 				return err
 			}
 		}
-		change := func() error { return c.make(r, upon.index) }
+		change := func() error { return c.apply(r, upon.index) }
 		var err error
 		if was, known := upon.find(c.member.ID); known && !c.remove && was.Address != c.member.Address {
-			err = ms.moves.holdReplication(was.ID, was.Address, change)
+			err = ms.overrides.holdReplication(was.ID, was.Address, change)
 		} else {
 			err = change()
 		}
 		if err != nil {
-			return outcome(err)
+			return classifyRaftError(err)
 		}
 		return nil
 	})
 }
 
-// make has Raft change its configuration, if its index is still the given one.
-func (c memberChange) make(r *raft.Raft, index uint64) error {
+// apply has Raft change its configuration, if its index is still the given one.
+func (c memberChange) apply(r *raft.Raft, index uint64) error {
 	switch v := c.member; {
 	case c.remove:
-		return r.RemoveServer(v.ID, index, changeLimit).Error()
+		return r.RemoveServer(v.ID, index, memberChangeTimeout).Error()
 	case v.Suffrage == raft.Voter:
-		return r.AddVoter(v.ID, v.Address, index, changeLimit).Error()
+		return r.AddVoter(v.ID, v.Address, index, memberChangeTimeout).Error()
 	default:
-		return r.AddNonvoter(v.ID, v.Address, index, changeLimit).Error()
+		return r.AddNonvoter(v.ID, v.Address, index, memberChangeTimeout).Error()
 	}
 }
 
-// takeEntries appends an entry and waits until a majority of the voters has it. A node that was heard a moment ago may be dead by now, and one
+// verifyReplication appends an entry and waits until a majority of the voters has it. A node that was heard a moment ago may be dead by now, and one
 // that answers heartbeats may have a full disk.
-func (ms *membership) takeEntries(ctx context.Context, r *raft.Raft, l *leadership, voters []raft.Server) error {
+func (ms *membership) verifyReplication(ctx context.Context, r *raft.Raft, l *leadership, voters []raft.Server) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*ms.o.Timing.Heartbeat)
 	defer cancel()
-	mark, err := ms.leader.mark(ctx, r, l.term)
+	mark, err := ms.leader.commitMark(ctx, r, l.term)
 	if errors.Is(err, ErrNotLeader) {
 		return err
 	}
@@ -143,7 +143,7 @@ func (ms *membership) takeEntries(ctx context.Context, r *raft.Raft, l *leadersh
 		return fmt.Errorf("%w: log entries are not reaching a majority of voters: %v", ErrQuorum, err) //nolint:errorlint // the outcome of the change is known
 	}
 	config := func() raft.Configuration { return raft.Configuration{Servers: voters} }
-	took, all, err := ms.server.acks.most(ctx, ms.server.self, config, func(a ack) bool { return a.term == l.term && a.match >= mark.Index })
+	took, all, err := ms.server.acks.awaitMajority(ctx, ms.server.self, config, func(a ack) bool { return a.term == l.term && a.match >= mark.Index })
 	if err != nil {
 		return fmt.Errorf("%w: it would have %d voters, and only %d of them are replicating the log", ErrQuorum, all, took)
 	}
@@ -159,7 +159,7 @@ func (n *Node) RemoveNode(ctx context.Context, raftID string, may func(*raftfsm.
 // removeNode implements [Node.RemoveNode].
 func (ms *membership) removeNode(ctx context.Context, raftID string, may func(*raftfsm.State) error) error {
 	for {
-		l, err := ms.leader.ready(ctx)
+		l, err := ms.leader.awaitLeadership(ctx)
 		if err != nil {
 			return err
 		}
@@ -168,7 +168,7 @@ func (ms *membership) removeNode(ctx context.Context, raftID string, may func(*r
 		if !member {
 			return nil
 		}
-		err = ms.changeMembers(ctx, l, present, memberChange{member: gone, remove: true, may: may})
+		err = ms.changeMembers(ctx, l, present, memberChange{member: gone, remove: true, check: may})
 		switch {
 		case err == nil:
 			return nil

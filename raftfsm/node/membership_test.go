@@ -270,7 +270,7 @@ func TestRemovedWhileAway(t *testing.T) {
 		}
 		h.isolate(m, false)
 		h.eventually("it knows that it was removed", func() bool { return m.Status().Role == "removed" })
-		if term := l.leader.leads.get().term; h.leader(l).leader.leads.get().term != term {
+		if term := l.leader.slot.get().term; h.leader(l).leader.slot.get().term != term {
 			t.Error("the removed node has disturbed the leader")
 		}
 	})
@@ -450,7 +450,7 @@ func TestObserver(t *testing.T) {
 		}
 		m.watches = false
 		m.restart()
-		time.Sleep(observerEvery)
+		time.Sleep(observerRecheckInterval)
 		h.eventually("it votes", func() bool { return l.State().IsVoter(string(m.server.self)) })
 	})
 }

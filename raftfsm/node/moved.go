@@ -13,64 +13,66 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
-// moves are the Raft addresses that members report for themselves, where Raft's configuration has others. A leader commits them. Where so many
+// addressOverrides are the Raft addresses that members report for themselves, where Raft's configuration has others. A leader commits them. Where so many
 // members have moved that none can be elected, the members reach each other by them. A wrong address does no harm: a connection is bound to
 // a server id.
-type moves struct {
+type addressOverrides struct {
 	mu   sync.Mutex
-	of   map[raft.ServerID]move
+	byID map[raft.ServerID]addressOverride
 	held map[raft.ServerID]raft.ServerAddress // see holdReplication
 }
 
-// move applies while the configuration has the address from, or none at which the member could be.
-type move struct{ from, to raft.ServerAddress }
+// addressOverride applies while the configuration has the address from, or none at which the member could be.
+type addressOverride struct{ from, to raft.ServerAddress }
 
-func (v move) applies(id raft.ServerID, configured raft.ServerAddress) bool {
-	return configured == v.from || configured == nowhere(id)
+func (v addressOverride) applies(id raft.ServerID, configured raft.ServerAddress) bool {
+	return configured == v.from || configured == placeholderAddress(id)
 }
 
-// nowhere returns the address of a member that has given up its own and cannot have its new one yet. The domain is reserved (RFC 2606).
-func nowhere(id raft.ServerID) raft.ServerAddress { return raft.ServerAddress(id) + ".invalid:1" }
+// placeholderAddress returns the address of a member that has given up its own and cannot have its new one yet. The domain is reserved (RFC 2606).
+func placeholderAddress(id raft.ServerID) raft.ServerAddress {
+	return raft.ServerAddress(id) + ".invalid:1"
+}
 
-func (m *moves) note(id raft.ServerID, from, to raft.ServerAddress) {
+func (m *addressOverrides) record(id raft.ServerID, from, to raft.ServerAddress) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if from == to {
-		delete(m.of, id)
+		delete(m.byID, id)
 		return
 	}
-	if m.of == nil {
-		m.of = map[raft.ServerID]move{}
+	if m.byID == nil {
+		m.byID = map[raft.ServerID]addressOverride{}
 	}
-	m.of[id] = move{from, to}
+	m.byID[id] = addressOverride{from, to}
 }
 
-// target returns the address of a member that the configuration has at another.
-func (m *moves) target(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress {
+// resolve returns the address of a member that the configuration has at another.
+func (m *addressOverrides) resolve(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if v, moved := m.of[id]; moved && v.applies(id, configured) {
+	if v, moved := m.byID[id]; moved && v.applies(id, configured) {
 		return v.to
 	}
 	return configured
 }
 
-// holdFor is longer than the pause between two attempts of hashicorp/raft to send entries to a follower.
-const holdFor = 150 * time.Millisecond
+// replicationHoldTime is longer than the pause between two attempts of hashicorp/raft to send entries to a follower.
+const replicationHoldTime = 150 * time.Millisecond
 
 var errMoving = errors.New("the address of the member is being changed")
 
 // holdReplication changes the configured address of a member while no entries are sent to the old one: hashicorp/raft replaces the address while
 // the replication goroutine reads it without the lock after each success (replication.go, updateLastAppended). Heartbeats go on, and so
 // does everything at the new address.
-func (m *moves) holdReplication(id raft.ServerID, configured raft.ServerAddress, change func() error) error {
+func (m *addressOverrides) holdReplication(id raft.ServerID, configured raft.ServerAddress, change func() error) error {
 	m.mu.Lock()
 	if m.held == nil {
 		m.held = map[raft.ServerID]raft.ServerAddress{}
 	}
 	m.held[id] = configured
 	m.mu.Unlock()
-	time.Sleep(holdFor)
+	time.Sleep(replicationHoldTime)
 	err := change()
 	m.mu.Lock()
 	delete(m.held, id)
@@ -78,7 +80,7 @@ func (m *moves) holdReplication(id raft.ServerID, configured raft.ServerAddress,
 	return err
 }
 
-func (m *moves) isHeld(id raft.ServerID, target raft.ServerAddress) bool {
+func (m *addressOverrides) isHeld(id raft.ServerID, target raft.ServerAddress) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	at, held := m.held[id]
@@ -87,16 +89,16 @@ func (m *moves) isHeld(id raft.ServerID, target raft.ServerAddress) bool {
 
 // relocate commits the address at which a member runs. Another member that had it, and runs elsewhere by now, gives it up first: containers that are
 // restarted together may get each other's addresses, and Raft's configuration has none twice.
-func (ms *membership) relocate(ctx context.Context, l *leadership, present *members, v raft.Server, to raft.ServerAddress) error {
+func (ms *membership) relocate(ctx context.Context, l *leadership, present *memberConfig, v raft.Server, to raft.ServerAddress) error {
 	at := slices.IndexFunc(present.servers, func(o raft.Server) bool { return o.Address == to && o.ID != v.ID })
 	if at >= 0 {
 		former := present.servers[at]
-		runsAt := ms.moves.target(former.ID, to)
+		runsAt := ms.overrides.resolve(former.ID, to)
 		if former.ID == ms.server.self {
 			runsAt = raft.ServerAddress(ms.o.Raft.String())
 		}
 		if runsAt != to {
-			former.Address = nowhere(former.ID)
+			former.Address = placeholderAddress(former.ID)
 			if err := ms.changeMembers(ctx, l, present, memberChange{member: former}); err != nil {
 				return err
 			}
@@ -107,12 +109,12 @@ func (ms *membership) relocate(ctx context.Context, l *leadership, present *memb
 	return ms.changeMembers(ctx, l, present, memberChange{member: v})
 }
 
-// moveSelfRetry is the pause before a leader tries again to commit its own address.
-const moveSelfRetry = time.Second
+// ownAddressRetryDelay is the pause before a leader tries again to commit its own address.
+const ownAddressRetryDelay = time.Second
 
-// moveSelf commits this leader's own address where it has changed: no other node would. It tries as long as this node leads, because another member
+// commitOwnAddress commits this leader's own address where it has changed: no other node would. It tries as long as this node leads, because another member
 // may have the address for now. The leader's other duties do not wait for it.
-func (ms *membership) moveSelf(ctx context.Context, l *leadership) error {
+func (ms *membership) commitOwnAddress(ctx context.Context, l *leadership) error {
 	log := sparselog.New(ms.log)
 	own := raft.ServerAddress(ms.o.Raft.String())
 	for {
@@ -133,51 +135,51 @@ func (ms *membership) moveSelf(ctx context.Context, l *leadership) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(moveSelfRetry):
+		case <-time.After(ownAddressRetryDelay):
 		}
 	}
 }
 
-// movedTransport sends to the addresses that members have reported.
-type movedTransport struct {
+// overrideTransport sends to the addresses that members have reported.
+type overrideTransport struct {
 	raftTransport
-	moves *moves
+	overrides *addressOverrides
 }
 
 // AppendEntries implements raft.Transport.
-func (t movedTransport) AppendEntries(
+func (t overrideTransport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
-	if !isHeartbeat(req) && t.moves.isHeld(id, target) {
+	if !isHeartbeat(req) && t.overrides.isHeld(id, target) {
 		return errMoving
 	}
-	return t.raftTransport.AppendEntries(id, t.moves.target(id, target), req, resp)
+	return t.raftTransport.AppendEntries(id, t.overrides.resolve(id, target), req, resp)
 }
 
 // RequestVote implements raft.Transport.
-func (t movedTransport) RequestVote(
+func (t overrideTransport) RequestVote(
 	id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
 ) error {
-	return t.raftTransport.RequestVote(id, t.moves.target(id, target), req, resp)
+	return t.raftTransport.RequestVote(id, t.overrides.resolve(id, target), req, resp)
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (t movedTransport) RequestPreVote(
+func (t overrideTransport) RequestPreVote(
 	id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
-	return t.raftTransport.RequestPreVote(id, t.moves.target(id, target), req, resp)
+	return t.raftTransport.RequestPreVote(id, t.overrides.resolve(id, target), req, resp)
 }
 
 // InstallSnapshot implements raft.Transport.
-func (t movedTransport) InstallSnapshot(
+func (t overrideTransport) InstallSnapshot(
 	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
-	return t.raftTransport.InstallSnapshot(id, t.moves.target(id, target), req, resp, data)
+	return t.raftTransport.InstallSnapshot(id, t.overrides.resolve(id, target), req, resp, data)
 }
 
 // TimeoutNow implements raft.Transport.
-func (t movedTransport) TimeoutNow(
+func (t overrideTransport) TimeoutNow(
 	id raft.ServerID, target raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse,
 ) error {
-	return t.raftTransport.TimeoutNow(id, t.moves.target(id, target), req, resp)
+	return t.raftTransport.TimeoutNow(id, t.overrides.resolve(id, target), req, resp)
 }

@@ -61,17 +61,17 @@ func TestLeaderMovesToAMembersAddress(t *testing.T) {
 		h.drop(dead)
 		m.host = dead.number
 		m.restart()
-		h.eventually("it is heard at its new address", func() bool { return l.leader.leads.get() != nil && slices.Contains(l.Heard(), string(m.server.self)) })
+		h.eventually("it is heard at its new address", func() bool { return l.leader.slot.get() != nil && slices.Contains(l.Heard(), string(m.server.self)) })
 		h.eventually("it leads", func() bool {
-			if m.leader.leads.get() == nil {
+			if m.leader.slot.get() == nil {
 				_ = l.TransferLeadership(t.Context(), string(m.server.self)) // the result is checked below
 			}
-			return m.leader.leads.get() != nil
+			return m.leader.slot.get() != nil
 		})
 		time.Sleep(time.Minute)
-		lead := m.leader.leads.get()
-		if lead == nil || lead.absences.of(dead.server.self) < 30*time.Second {
-			t.Fatalf("the dead member was silent for %v", lead.absences.of(dead.server.self))
+		lead := m.leader.slot.get()
+		if lead == nil || lead.absences.duration(dead.server.self) < 30*time.Second {
+			t.Fatalf("the dead member was silent for %v", lead.absences.duration(dead.server.self))
 		}
 		if err := m.RemoveNode(t.Context(), string(dead.server.self), nil); err != nil {
 			t.Fatal(err)
@@ -99,7 +99,7 @@ func TestCopiedMemberIsRefused(t *testing.T) {
 		if s := l.State().Servers(); !slices.ContainsFunc(s, func(v raftfsm.Server) bool { return v.ID == string(m.server.self) && v.Address == here }) {
 			t.Errorf("members %v; want %s at %s among them", s, m.server.self, here)
 		}
-		if at := l.membership.moves.target(m.server.self, raft.ServerAddress(here)); string(at) != here {
+		if at := l.membership.overrides.resolve(m.server.self, raft.ServerAddress(here)); string(at) != here {
 			t.Errorf("the leader sends to %s; want %v", at, here)
 		}
 		// A member with only another Raft port is no copy.

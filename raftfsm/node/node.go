@@ -93,14 +93,14 @@ func newNode(o Options, h hooks) (*Node, error) {
 }
 
 // wire creates the parts of the node in dependency order. refusal returns the reason for which the node at an address last rejected the handshake.
-func (n *Node) wire(id *identity.Identity, conns peers, creds *link.Credentials, refusal func(string) string) {
+func (n *Node) wire(id *identity.Identity, conns peerPool, creds *link.Credentials, refusal func(string) string) {
 	o, log, stopping := &n.o, n.log, make(chan struct{})
-	n.storage = &storage{o: o, log: log, stopping: stopping, disk: disk{limit: o.StallLimit}}
+	n.storage = &storage{o: o, log: log, stopping: stopping, disk: diskMonitor{stallLimit: o.StallLimit}}
 	server := &raftServer{
-		o: o, log: log, storage: n.storage, id: id, self: id.Get().RaftID, acks: newAckBook(),
+		o: o, log: log, storage: n.storage, id: id, self: id.Get().RaftID, acks: newAckTracker(),
 		stopping: stopping, removed: make(chan struct{}),
 	}
-	server.fsm = newFSM(&appliedMemory{}, server.applied)
+	server.fsm = newFSM(&appliedMemory{}, server.onPublished)
 	client := &peerClient{o: o, log: log, server: server, resolve: n.hooks.resolve, conns: conns, creds: creds}
 	leader := &leaderRole{o: o, log: log, server: server, storage: n.storage, reestablish: make(chan struct{}, 1)}
 	n.server, n.client, n.leader = server, client, leader
@@ -108,11 +108,11 @@ func (n *Node) wire(id *identity.Identity, conns peers, creds *link.Credentials,
 	n.handover = &handover{o: o, log: log, server: server, leader: leader}
 	n.proposer = &proposer{server: server, client: client, leader: leader}
 	n.reader = &reader{log: log, server: server, client: client, leader: leader}
-	n.reader.leaderIndex.ask = n.reader.askLeader
+	n.reader.readIndexes.fetch = n.reader.fetchReadIndex
 	n.reader.minIndex.Store(minIndexUnknown)
 
 	n.membership = &membership{
-		o: o, log: log, server: server, client: client, leader: leader, changing: make(chan struct{}, 1),
+		o: o, log: log, server: server, client: client, leader: leader, changeLock: make(chan struct{}, 1),
 	}
 	n.registrar = &registrar{o: o, log: log, server: server, proposer: n.proposer}
 	n.registrar.resp.Store(&o.RESP)

@@ -10,20 +10,20 @@ import (
 )
 
 const (
-	// promoteLag is by how many entries a non-voter may be behind the commit index to become a voter.
-	promoteLag = 64
-	// promoteEvery is how often the leader checks whether one has caught up.
-	promoteEvery = 50 * time.Millisecond
-	// observerEvery is how often a non-voter that has caught up is asked again whether it is an observer.
-	observerEvery = 10 * time.Second
-	// admittedLimit is how long an admitted node may be silent before it has registered. It is removed after that.
-	admittedLimit = 10 * time.Minute
+	// maxCaughtUpLag is by how many entries a non-voter may be behind the commit index to become a voter.
+	maxCaughtUpLag = 64
+	// promoteInterval is how often the leader checks whether one has caught up.
+	promoteInterval = 50 * time.Millisecond
+	// observerRecheckInterval is how often a non-voter that has caught up is asked again whether it is an observer.
+	observerRecheckInterval = 10 * time.Second
+	// unregisteredTimeout is how long an admitted node may be silent before it has registered. It is removed after that.
+	unregisteredTimeout = 10 * time.Minute
 )
 
 // nonVoter is what a leader knows of a non-voter.
 type nonVoter struct {
-	since    time.Time // when the leader saw it first
-	observer time.Time // when it last answered that it is an observer
+	firstSeen  time.Time // when the leader saw it first
+	observerAt time.Time // when it last answered that it is an observer
 }
 
 // watchNonVoters promotes members that have caught up and are no observers, and removes those that fell silent before they had registered: no
@@ -45,24 +45,24 @@ func (ms *membership) watchNonVoters(ctx context.Context, r *raft.Raft, l *leade
 			}
 			v, seen := known[s.ID]
 			if !seen {
-				v.since = time.Now()
+				v.firstSeen = time.Now()
 			}
-			if time.Since(v.observer) >= observerEvery {
-				wait = time.After(promoteEvery)
+			if time.Since(v.observerAt) >= observerRecheckInterval {
+				wait = time.After(promoteInterval)
 			} else if wait == nil {
-				wait = time.After(observerEvery)
+				wait = time.After(observerRecheckInterval)
 			}
 			var done bool
 			switch {
-			case ms.isLost(s.ID, l, v.since):
-				done = ms.removeLost(ctx, s)
-			case ms.server.hasCaughtUp(s.ID, r) && time.Since(v.observer) >= observerEvery:
-				switch observes, err := ms.client.observes(ctx, s.ID); {
+			case ms.isAbandoned(s.ID, l, v.firstSeen):
+				done = ms.removeAbandoned(ctx, s)
+			case ms.server.isPromotable(s.ID, r) && time.Since(v.observerAt) >= observerRecheckInterval:
+				switch observes, err := ms.client.isObserver(ctx, s.ID); {
 				case err != nil:
 				case observes:
-					v.observer = time.Now()
+					v.observerAt = time.Now()
 				default:
-					v.observer = time.Time{}
+					v.observerAt = time.Time{}
 					done = ms.promote(ctx, l, present, s)
 				}
 			}
@@ -85,7 +85,7 @@ func (ms *membership) watchNonVoters(ctx context.Context, r *raft.Raft, l *leade
 func observersAmong(known map[raft.ServerID]nonVoter) *[]raft.ServerID {
 	var out []raft.ServerID
 	for id, v := range known {
-		if !v.observer.IsZero() {
+		if !v.observerAt.IsZero() {
 			out = append(out, id)
 		}
 	}
@@ -93,7 +93,7 @@ func observersAmong(known map[raft.ServerID]nonVoter) *[]raft.ServerID {
 }
 
 // promote makes a member a voter, and reports whether it did.
-func (ms *membership) promote(ctx context.Context, l *leadership, present *members, s raft.Server) bool {
+func (ms *membership) promote(ctx context.Context, l *leadership, present *memberConfig, s raft.Server) bool {
 	s.Suffrage = raft.Voter
 	if err := ms.changeMembers(ctx, l, present, memberChange{member: s}); err != nil {
 		ms.log.Debug("node not promoted", "raft_id", s.ID, "error", err)
@@ -103,18 +103,18 @@ func (ms *membership) promote(ctx context.Context, l *leadership, present *membe
 	return true
 }
 
-// isLost reports whether a non-voter that has not registered was silent for too long.
-func (ms *membership) isLost(id raft.ServerID, l *leadership, since time.Time) bool {
+// isAbandoned reports whether a non-voter that has not registered was silent for too long.
+func (ms *membership) isAbandoned(id raft.ServerID, l *leadership, since time.Time) bool {
 	if _, registered := ms.server.state().Node(string(id)); registered {
 		return false
 	}
-	if a := ms.server.acks.of(id); a.term == l.term && a.at.After(since) {
+	if a := ms.server.acks.latest(id); a.term == l.term && a.at.After(since) {
 		since = a.at
 	}
-	return time.Since(since) >= admittedLimit
+	return time.Since(since) >= unregisteredTimeout
 }
 
-func (ms *membership) removeLost(ctx context.Context, s raft.Server) bool {
+func (ms *membership) removeAbandoned(ctx context.Context, s raft.Server) bool {
 	if err := ms.removeNode(ctx, string(s.ID), nil); err != nil {
 		ms.log.Debug("lost node not removed", "raft_id", s.ID, "error", err)
 		return false

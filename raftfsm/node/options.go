@@ -70,7 +70,7 @@ type hooks struct {
 	identity  *identity.Identity
 	stores    func() (*stores, error)
 	transport func() raftTransport
-	peers     peers
+	peers     peerPool
 	// caller returns the node that a call came from.
 	caller  func(ctx context.Context) (raft.ServerID, bool)
 	resolve formation.Resolver

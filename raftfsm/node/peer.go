@@ -24,8 +24,8 @@ type peerService struct {
 // PeerServer answers the other nodes; the daemon registers it on its gRPC server.
 func (n *Node) PeerServer() peerv1.PeerServiceServer { return peerService{n: n} }
 
-// caller refuses calls that come from no node of the cluster, or from another one than claimed, unless that is empty.
-func (p peerService) caller(ctx context.Context, claimed string) error {
+// checkCaller refuses calls that come from no node of the cluster, or from another one than claimed, unless that is empty.
+func (p peerService) checkCaller(ctx context.Context, claimed string) error {
 	id, ok := p.n.hooks.caller(ctx)
 	switch {
 	case !ok:
@@ -38,7 +38,7 @@ func (p peerService) caller(ctx context.Context, claimed string) error {
 
 // Describe returns what other nodes need to know of this one.
 func (p peerService) Describe(ctx context.Context, _ *peerv1.DescribeRequest) (*peerv1.DescribeResponse, error) {
-	if err := p.caller(ctx, ""); err != nil {
+	if err := p.checkCaller(ctx, ""); err != nil {
 		return nil, err
 	}
 	n, rec := p.n, p.n.server.id.Get()
@@ -60,7 +60,7 @@ func (p peerService) Describe(ctx context.Context, _ *peerv1.DescribeRequest) (*
 
 // Promise binds this node, if it has no state, to a founder.
 func (p peerService) Promise(ctx context.Context, req *peerv1.PromiseRequest) (*peerv1.PromiseResponse, error) {
-	if err := p.caller(ctx, req.GetFounderRaftId()); err != nil {
+	if err := p.checkCaller(ctx, req.GetFounderRaftId()); err != nil {
 		return nil, err
 	}
 	return p.n.formation.Promise(req)
@@ -68,16 +68,16 @@ func (p peerService) Promise(ctx context.Context, req *peerv1.PromiseRequest) (*
 
 // Join admits the caller.
 func (p peerService) Join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1.JoinResponse, error) {
-	if err := p.caller(ctx, req.GetNode().GetRaftId()); err != nil {
+	if err := p.checkCaller(ctx, req.GetNode().GetRaftId()); err != nil {
 		return nil, err
 	}
 	if p.n.server.isRemoved() {
 		return nil, toStatus(ErrRemoved)
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*changeLimit)
+	ctx, cancel := context.WithTimeout(ctx, 2*memberChangeTimeout)
 	defer cancel()
 	var resp *peerv1.JoinResponse
-	err := p.n.admission.noteMove(ctx, req)
+	err := p.n.admission.recordReportedAddress(ctx, req)
 	if err != nil {
 		resp, err = refuseJoin("%v", err), nil
 	} else {
@@ -93,7 +93,7 @@ func (p peerService) Join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 
 // Propose commits a command of another node.
 func (p peerService) Propose(ctx context.Context, req *peerv1.ProposeRequest) (*peerv1.ProposeResponse, error) {
-	if err := p.caller(ctx, ""); err != nil {
+	if err := p.checkCaller(ctx, ""); err != nil {
 		return nil, err
 	}
 	data, err := raftfsm.Encode(req.GetCommand())
@@ -106,9 +106,9 @@ func (p peerService) Propose(ctx context.Context, req *peerv1.ProposeRequest) (*
 	if p.n.server.isRemoved() {
 		return nil, toStatus(ErrRemoved)
 	}
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	res, err := p.n.leader.proposeHere(ctx, req.GetCommand(), data)
+	res, err := p.n.leader.proposeAsLeader(ctx, req.GetCommand(), data)
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -119,15 +119,15 @@ func (p peerService) Propose(ctx context.Context, req *peerv1.ProposeRequest) (*
 
 // ReadIndex returns the index that a read of another node must wait for.
 func (p peerService) ReadIndex(ctx context.Context, _ *peerv1.ReadIndexRequest) (*peerv1.ReadIndexResponse, error) {
-	if err := p.caller(ctx, ""); err != nil {
+	if err := p.checkCaller(ctx, ""); err != nil {
 		return nil, err
 	}
 	if p.n.server.isRemoved() {
 		return nil, toStatus(ErrRemoved)
 	}
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	index, err := p.n.leader.readIndexHere(ctx)
+	index, err := p.n.leader.readIndexAsLeader(ctx)
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -136,34 +136,34 @@ func (p peerService) ReadIndex(ctx context.Context, _ *peerv1.ReadIndexRequest) 
 
 // Renew notes that the caller confirms its reports.
 func (p peerService) Renew(ctx context.Context, req *peerv1.RenewRequest) (*peerv1.RenewResponse, error) {
-	if err := p.caller(ctx, req.GetRaftId()); err != nil {
+	if err := p.checkCaller(ctx, req.GetRaftId()); err != nil {
 		return nil, err
 	}
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	l, err := p.n.leader.ready(ctx)
+	l, err := p.n.leader.awaitLeadership(ctx)
 	if err != nil {
 		return nil, toStatus(err)
 	}
 	if id := raft.ServerID(req.GetRaftId()); isMember(p.n.State(), id) {
-		l.renew(string(id), req.GetBase())
+		l.recordRenewal(string(id), req.GetBase())
 	}
 	return &peerv1.RenewResponse{Term: l.term}, nil
 }
 
 // TellProbes notes the probes that the caller reports.
 func (p peerService) TellProbes(ctx context.Context, req *peerv1.TellProbesRequest) (*peerv1.TellProbesResponse, error) {
-	if err := p.caller(ctx, req.GetRaftId()); err != nil {
+	if err := p.checkCaller(ctx, req.GetRaftId()); err != nil {
 		return nil, err
 	}
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	l, err := p.n.leader.ready(ctx)
+	l, err := p.n.leader.awaitLeadership(ctx)
 	if err != nil {
 		return nil, toStatus(err)
 	}
 	if id := raft.ServerID(req.GetRaftId()); isMember(p.n.State(), id) {
-		l.noteProbes(string(id), Probes{Unjudged: req.GetUnjudged(), All: req.GetAll()})
+		l.recordProbes(string(id), Probes{Unjudged: req.GetUnjudged(), All: req.GetAll()})
 	}
 	return &peerv1.TellProbesResponse{}, nil
 }
@@ -196,7 +196,7 @@ func fromStatus(err error) error {
 
 // ReadState returns this node's state to one whose log is behind.
 func (p peerService) ReadState(ctx context.Context, req *peerv1.ReadStateRequest) (*peerv1.ReadStateResponse, error) {
-	if err := p.caller(ctx, ""); err != nil {
+	if err := p.checkCaller(ctx, ""); err != nil {
 		return nil, err
 	}
 	if p.n.server.isRemoved() {

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// probesEvery is how often a node reports its probes to the leader, and probesRetry how often while they are incomplete or a report fails.
-	probesEvery = 5 * time.Second
-	probesRetry = 500 * time.Millisecond
-	// probesKept is for how long a report counts. A node that cannot send one cannot report a master down either.
-	probesKept = 3 * probesEvery
-	// probesLevel is the highest feature level of the versions that send no such report.
-	probesLevel = 4
-	// mostUnjudged is the largest number that is named. Where there are more, the node has just started.
-	mostUnjudged = 100
+	// probeReportInterval is how often a node reports its probes to the leader, and probesRetry how often while they are incomplete or a report fails.
+	probeReportInterval   = 5 * time.Second
+	probeReportRetryDelay = 500 * time.Millisecond
+	// probeReportTTL is for how long a report counts. A node that cannot send one cannot report a master down either.
+	probeReportTTL = 3 * probeReportInterval
+	// lastLevelWithoutProbeReports is the highest feature level of the versions that send no such report.
+	lastLevelWithoutProbeReports = 4
+	// maxUnjudged is the largest number that is named. Where there are more, the node has just started.
+	maxUnjudged = 100
 )
 
 // Probes say of which masters a node would not notice the death.
@@ -39,7 +39,7 @@ type reportedProbes struct {
 	at time.Time
 }
 
-func (l *leadership) noteProbes(node string, p Probes) {
+func (l *leadership) recordProbes(node string, p Probes) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.probes[node] = reportedProbes{p, time.Now()}
@@ -48,7 +48,7 @@ func (l *leadership) noteProbes(node string, p Probes) {
 // NotProbing returns, on the leader, the Raft ids of the other voters that would not notice the death of a master, whether they are heard or not;
 // nil on any other node.
 func (n *Node) NotProbing(master string) []string {
-	l := n.leader.leads.get()
+	l := n.leader.slot.get()
 	if l == nil {
 		return nil
 	}
@@ -65,7 +65,7 @@ func (n *Node) NotProbing(master string) []string {
 			reported.at = l.since
 		}
 		_, named := slices.BinarySearch(reported.Unjudged, master)
-		if named || reported.All || time.Since(reported.at) > probesKept && reportsProbes(s, v.ID) {
+		if named || reported.All || time.Since(reported.at) > probeReportTTL && reportsProbes(s, v.ID) {
 			out = append(out, v.ID)
 		}
 	}
@@ -75,7 +75,7 @@ func (n *Node) NotProbing(master string) []string {
 // reportsProbes reports whether the version of a member sends these reports.
 func reportsProbes(s *raftfsm.State, id string) bool {
 	member, ok := s.Node(id)
-	return ok && member.MaxLevel > probesLevel
+	return ok && member.MaxLevel > lastLevelWithoutProbeReports
 }
 
 // reportProbes reports this node's probes to the leader, while there is one.
@@ -83,18 +83,18 @@ func (rp *reporter) reportProbes(ctx context.Context, r *raft.Raft) {
 	if rp.o.Probes == nil {
 		return
 	}
-	rp.client.tellLeader(ctx, r, func(ctx context.Context, s *raftfsm.State, leader peerv1.PeerServiceClient) (time.Duration, error) {
+	rp.client.reportToLeader(ctx, r, func(ctx context.Context, s *raftfsm.State, leader peerv1.PeerServiceClient) (time.Duration, error) {
 		p := rp.o.Probes(s)
-		if len(p.Unjudged) > mostUnjudged {
+		if len(p.Unjudged) > maxUnjudged {
 			p = Probes{All: true}
 		}
 		_, err := leader.TellProbes(ctx, &peerv1.TellProbesRequest{RaftId: string(rp.server.self), Unjudged: p.Unjudged, All: p.All})
 		switch {
 		case status.Code(err) == codes.Unimplemented: // an older version leads
-			return probesEvery, nil
+			return probeReportInterval, nil
 		case err != nil, p.All, len(p.Unjudged) > 0:
-			return probesRetry, err
+			return probeReportRetryDelay, err
 		}
-		return probesEvery, nil
+		return probeReportInterval, nil
 	})
 }

@@ -25,22 +25,22 @@ func TestNotProbing(t *testing.T) {
 		time.Sleep(tier.Pick(2*time.Minute, time.Hour))
 		want("at rest", "m", 0)
 		a.probes.Store(&Probes{Unjudged: []string{"m", "n"}})
-		want("one has no answer of m", "m", probesEvery+time.Second, string(a.server.self))
+		want("one has no answer of m", "m", probeReportInterval+time.Second, string(a.server.self))
 		want("and it has of others", "o", 0)
 		a.probes.Store(nil)
-		want("it has one", "m", probesRetry+time.Millisecond)
+		want("it has one", "m", probeReportRetryDelay+time.Millisecond)
 
 		a.probes.Store(&Probes{All: true})
-		want("one withholds its verdicts", "o", probesEvery+time.Second, string(a.server.self))
+		want("one withholds its verdicts", "o", probeReportInterval+time.Second, string(a.server.self))
 		var many []string
-		for i := range mostUnjudged + 1 {
+		for i := range maxUnjudged + 1 {
 			many = append(many, fmt.Sprintf("m%03d", i))
 		}
 		a.probes.Store(&Probes{Unjudged: many})
 		want("one has just started", "o", time.Second, string(a.server.self))
 		a.restart()
 		h.eventually("it is back", func() bool { return len(h.leader().Heard()) == 3 })
-		want("it is reported at once", "o", probesRetry, string(a.server.self))
+		want("it is reported at once", "o", probeReportRetryDelay, string(a.server.self))
 		a.probes.Store(nil)
 		want("it has begun", "o", time.Second)
 
@@ -50,7 +50,7 @@ func TestNotProbing(t *testing.T) {
 		h.isolate(l, true)
 		others := h.others(l)
 		next := h.leader(others...)
-		time.Sleep(probesKept + time.Second)
+		time.Sleep(probeReportTTL + time.Second)
 		if got := next.NotProbing("m"); !slices.Equal(got, []string{string(l.server.self)}) {
 			t.Errorf("the next leader has no reports of %v; want %q", got, []string{string(l.server.self)})
 		}

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// seekLimit is how long a call looks for a leader, and repeats what was certainly not appended. An election takes about as long with the
+	// leaderSearchTimeout is how long a call looks for a leader, and repeats what was certainly not appended. An election takes about as long with the
 	// default timing.
-	seekLimit = 1200 * time.Millisecond
-	// seekPause is the longest pause between two attempts; a change of the leader ends it at once.
-	seekPause = 50 * time.Millisecond
-	// callLimit is the time limit of a call whose context has no deadline.
-	callLimit = 5 * time.Second
-	// enqueueLimit is how long Raft may take to accept a command; after it nothing was appended.
-	enqueueLimit = 500 * time.Millisecond
+	leaderSearchTimeout = 1200 * time.Millisecond
+	// leaderSearchInterval is the longest pause between two attempts; a change of the leader ends it at once.
+	leaderSearchInterval = 50 * time.Millisecond
+	// defaultCallTimeout is the time limit of a call whose context has no deadline.
+	defaultCallTimeout = 5 * time.Second
+	// enqueueTimeout is how long Raft may take to accept a command; after it nothing was appended.
+	enqueueTimeout = 500 * time.Millisecond
 )
 
 // proposer commits commands from any node. It appends them locally on the leader, and forwards them to the leader otherwise.
@@ -41,16 +41,16 @@ func (n *Node) Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Resul
 
 // propose implements [Node.Propose].
 func (pr *proposer) propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	c, data, err := pr.server.encode(c)
 	if err != nil {
-		return refusedAt(pr.server.state(), err)
+		return refusalResult(pr.server.state(), err)
 	}
 	var res raftfsm.Result
-	err = pr.server.seek(ctx, func(ctx context.Context) error {
+	err = pr.server.retryUntilLeader(ctx, func(ctx context.Context) error {
 		if r := pr.server.raft.Load(); r != nil && r.State() == raft.Leader {
-			res, err = pr.leader.proposeHere(ctx, c, data)
+			res, err = pr.leader.proposeAsLeader(ctx, c, data)
 		} else {
 			res, err = pr.forward(ctx, c)
 		}
@@ -59,25 +59,25 @@ func (pr *proposer) propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.
 	return res, err
 }
 
-// refusedAt turns a refusal before a command is appended into its result; other errors stay.
-func refusedAt(s *raftfsm.State, err error) (raftfsm.Result, error) {
+// refusalResult turns a refusal before a command is appended into its result; other errors stay.
+func refusalResult(s *raftfsm.State, err error) (raftfsm.Result, error) {
 	if r, ok := errors.AsType[raftfsm.Refusal](err); ok {
 		return raftfsm.Result{Index: s.Index(), Code: r.Code, Detail: r.Detail}, nil
 	}
 	return raftfsm.Result{}, err
 }
 
-// bounded gives ctx a deadline unless it has one.
-func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+// withDefaultTimeout gives ctx a deadline unless it has one.
+func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
 	}
-	return context.WithTimeout(ctx, callLimit)
+	return context.WithTimeout(ctx, defaultCallTimeout)
 }
 
 // forward has the leader commit a command, and waits until it is applied here too.
 func (pr *proposer) forward(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
-	call, cancel := pr.server.whileLeads(ctx)
+	call, cancel := pr.server.cancelOnNewLeader(ctx)
 	defer cancel()
 	client, err := pr.client.leaderClient(call)
 	if err != nil {

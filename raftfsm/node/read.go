@@ -27,10 +27,10 @@ type reader struct {
 
 	// minIndex is the lowest state index that may be served to clients. It is minIndexUnknown until the state has been loaded.
 	minIndex atomic.Uint64
-	// leaderHad is the index that the leader's state had at least a second ago. While a leader is known, an older state is not served to clients.
-	leaderHad atomic.Uint64
-	// leaderIndex batches a follower's requests for the leader's read index.
-	leaderIndex confirmer
+	// knownLeaderIndex is the index that the leader's state had at least a second ago. While a leader is known, an older state is not served to clients.
+	knownLeaderIndex atomic.Uint64
+	// readIndexes batches a follower's requests for the leader's read index.
+	readIndexes readIndexBatcher
 }
 
 // Local returns a state that is no older than any answer before a restart, and where a leader is heard, not much older than that one's (otherwise
@@ -40,15 +40,15 @@ func (n *Node) Local() (*raftfsm.State, time.Duration, error) {
 		return nil, 0, ErrRemoved
 	}
 	s := n.State()
-	if !n.reader.mayAnswer(s) {
+	if !n.reader.canServe(s) {
 		return nil, 0, ErrLoading
 	}
 	return s, n.LastContact(), nil
 }
 
-// mayAnswer reports whether clients may get s: this node must be a member, and s no older than earlier answers, and not behind a leader that is heard.
-func (rd *reader) mayAnswer(s *raftfsm.State) bool {
-	if s.Index() < rd.leaderHad.Load() && rd.server.leaderID() != "" {
+// canServe reports whether clients may get s: this node must be a member, and s no older than earlier answers, and not behind a leader that is heard.
+func (rd *reader) canServe(s *raftfsm.State) bool {
+	if s.Index() < rd.knownLeaderIndex.Load() && rd.server.leaderID() != "" {
 		return false
 	}
 	return s.Index() >= rd.minIndex.Load() && s.Cluster().ID != "" && isMember(s, rd.server.self)
@@ -73,10 +73,10 @@ func (n *Node) LastContact() time.Duration {
 // Read returns a state that includes every command committed before the call (Raft paper, section 6.4; Ongaro's thesis, section
 // 6.4). Errors: ErrNoLeader, ErrNotLeader, ErrRemoved, or ctx's. Without a deadline in ctx it takes 5 s at most.
 func (n *Node) Read(ctx context.Context) (*raftfsm.State, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	var s *raftfsm.State
-	err := n.server.seek(ctx, func(ctx context.Context) error {
+	err := n.server.retryUntilLeader(ctx, func(ctx context.Context) error {
 		index, err := n.reader.readIndex(ctx)
 		if err != nil {
 			return err
@@ -93,21 +93,21 @@ func (n *Node) Read(ctx context.Context) (*raftfsm.State, error) {
 // readIndex returns the index that must be applied before a read that begins now is answered.
 func (rd *reader) readIndex(ctx context.Context) (uint64, error) {
 	if r := rd.server.raft.Load(); r != nil && r.State() == raft.Leader {
-		return rd.leader.readIndexHere(ctx)
+		return rd.leader.readIndexAsLeader(ctx)
 	}
-	return rd.leaderIndex.confirm(ctx, rd.server.future)
+	return rd.readIndexes.await(ctx, rd.server.goTracked)
 }
 
-// askLeader asks the leader for the read index, once for all concurrent reads of a follower.
-func (rd *reader) askLeader() (uint64, error) {
-	ctx, stop := rd.server.whileLeads(context.Background()) // not that of a caller: each may give up earlier
+// fetchReadIndex asks the leader for the read index, once for all concurrent reads of a follower.
+func (rd *reader) fetchReadIndex() (uint64, error) {
+	ctx, stop := rd.server.cancelOnNewLeader(context.Background()) // not that of a caller: each may give up earlier
 	defer stop()
 	client, err := rd.client.leaderClient(ctx)
 	if err != nil {
 		return 0, err
 	}
 	// Where the leader has just died the call ends after a second: a read can be repeated.
-	ctx, cancel := context.WithTimeout(ctx, confirmLimit)
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	resp, err := client.ReadIndex(ctx, &peerv1.ReadIndexRequest{})
 	if err != nil {

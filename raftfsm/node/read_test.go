@@ -14,7 +14,7 @@ func TestConfirmerSharesRounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var round uint64
 		broken := errors.New("no majority")
-		c := confirmer{ask: func() (uint64, error) {
+		c := readIndexBatcher{fetch: func() (uint64, error) {
 			time.Sleep(time.Second)
 			round++
 			if round == 3 {
@@ -26,7 +26,7 @@ func TestConfirmerSharesRounds(t *testing.T) {
 		expect := func(who string, index uint64, want error, after time.Duration) func() {
 			begun := time.Now()
 			return func() {
-				got, err := c.confirm(t.Context(), run)
+				got, err := c.await(t.Context(), run)
 				if got != index || !errors.Is(err, want) || time.Since(begun) != after {
 					t.Errorf("%s: %d, %v after %v; want %d, %v after %v", who, got, err, time.Since(begun), index, want, after)
 				}
@@ -40,7 +40,7 @@ func TestConfirmerSharesRounds(t *testing.T) {
 		}
 		leaves, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		if _, err := c.confirm(leaves, run); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := c.await(leaves, run); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a call whose context has ended: %v; want %v", err, context.DeadlineExceeded)
 		}
 		time.Sleep(1500 * time.Millisecond)

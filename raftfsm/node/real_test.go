@@ -300,7 +300,7 @@ func TestRemoveDeadNodesKeepsNodeWithOtherSecret(t *testing.T) {
 		var found *process
 		realTime.True(t, "a leader", func() bool {
 			for _, p := range procs[:2] {
-				if p.leader.leads.get() != nil {
+				if p.leader.slot.get() != nil {
 					found = p
 				}
 			}
@@ -314,12 +314,12 @@ func TestRemoveDeadNodesKeepsNodeWithOtherSecret(t *testing.T) {
 	if !ok {
 		t.Fatal("not registered")
 	}
-	if err := l.membership.removeSilent(t.Context(), s, dead); err == nil || !strings.Contains(err.Error(), "secrets differ") || !isMember(l.State(), other.Node.server.self) {
+	if err := l.membership.removeUnreachable(t.Context(), s, dead); err == nil || !strings.Contains(err.Error(), "secrets differ") || !isMember(l.State(), other.Node.server.self) {
 		t.Errorf("got %v; members %v; want an error because the secrets differ, and %s still a member", err, l.State().Servers(), other.Node.server.self)
 	}
 	other.end()
 	realTime.True(t, "it is removed once it has stopped", func() bool {
 		l := leader()
-		return l.membership.removeSilent(t.Context(), l.State(), dead) == nil && !isMember(l.State(), other.Node.server.self)
+		return l.membership.removeUnreachable(t.Context(), l.State(), dead) == nil && !isMember(l.State(), other.Node.server.self)
 	})
 }

@@ -37,8 +37,8 @@ type Recovery struct {
 	// state includes every entry of the log, committed or not: which are committed only a majority could say, and that is lost.
 	state *raftfsm.State
 	// index and term are those of the last entry, or of the snapshot where no entry follows it. covered means the latter.
-	index, term uint64
-	covered     bool
+	index, term      uint64
+	endsWithSnapshot bool
 }
 
 // OpenRecovery locks a directory and reads its state. It changes nothing. [Recovery.Close] unlocks the directory.
@@ -70,7 +70,7 @@ func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 	if r.st, err = openStoresIn(o.Dir, o.Log); err != nil {
 		return nil, err
 	}
-	if err = r.read(); err != nil {
+	if err = r.readState(); err != nil {
 		return nil, err
 	}
 	if r.state.Cluster().ID == "" || len(r.state.Servers()) == 0 {
@@ -79,8 +79,8 @@ func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 	return r, nil
 }
 
-// read replays the newest snapshot and the whole log.
-func (r *Recovery) read() error {
+// readState replays the newest snapshot and the whole log.
+func (r *Recovery) readState() error {
 	metas, err := r.st.snaps.List()
 	if err != nil {
 		return fmt.Errorf("list snapshots: %w", err)
@@ -92,7 +92,7 @@ func (r *Recovery) read() error {
 	if err != nil {
 		return fmt.Errorf("read log: %w", err)
 	}
-	if r.covered = last <= r.index; !r.covered {
+	if r.endsWithSnapshot = last <= r.index; !r.endsWithSnapshot {
 		var l raft.Log
 		if err := r.st.logs.GetLog(last, &l); err != nil {
 			return fmt.Errorf("read log entry %d: %w", last, err)
@@ -133,10 +133,10 @@ func (r *Recovery) Lost() []string {
 // snapshot has all of it.
 func (r *Recovery) Run() (changed bool, err error) {
 	if r.Alone() {
-		if !r.covered {
+		if !r.endsWithSnapshot {
 			return false, nil
 		}
-		return false, r.prune() // an earlier run was interrupted
+		return false, r.clearLog() // an earlier run was interrupted
 	}
 	b := make([]byte, 16)
 	_, _ = rand.Read(b) // never fails: see crypto/rand
@@ -156,12 +156,12 @@ func (r *Recovery) Run() (changed bool, err error) {
 	if err := (snapshot{next}).Persist(sink); err != nil {
 		return false, err
 	}
-	r.state, r.index, r.covered = next, index, true
-	return true, r.prune()
+	r.state, r.index, r.endsWithSnapshot = next, index, true
+	return true, r.clearLog()
 }
 
-// prune empties the log: its entries are in the snapshot, and belong to the lost cluster.
-func (r *Recovery) prune() error {
+// clearLog empties the log: its entries are in the snapshot, and belong to the lost cluster.
+func (r *Recovery) clearLog() error {
 	first, err := r.st.logs.FirstIndex()
 	if err != nil {
 		return fmt.Errorf("read log: %w", err)

@@ -11,8 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
-// registerRetry is the pause before a node tries again to register.
-const registerRetry = time.Second
+// registerRetryDelay is the pause before a node tries again to register.
+const registerRetryDelay = time.Second
 
 // registrar keeps this node's name, addresses and version up to date in the replicated state.
 type registrar struct {
@@ -39,11 +39,11 @@ func (rg *registrar) registration() *raftlogv1.RegisterNode {
 // learn it from the log.
 func (n *Node) AnnounceRESP(a raftfsm.Addr) {
 	n.registrar.resp.Store(&a)
-	n.registrar.announced.wake()
+	n.registrar.announced.signal()
 }
 
-// register keeps this node's registration in the state current.
-func (rg *registrar) register(ctx context.Context) {
+// keepRegistered keeps this node's registration in the state current.
+func (rg *registrar) keepRegistered(ctx context.Context) {
 	refused := sparselog.New(rg.log)
 	for warned := false; ; {
 		changed, announced := rg.server.changed(), rg.announced.next()
@@ -52,14 +52,14 @@ func (rg *registrar) register(ctx context.Context) {
 			warned = true
 		}
 		wait := (<-chan time.Time)(nil)
-		if s := rg.server.state(); isMember(s, rg.server.self) && s.Cluster().ID != "" && !rg.registered(s) {
+		if s := rg.server.state(); isMember(s, rg.server.self) && s.Cluster().ID != "" && !rg.isRegistered(s) {
 			res, err := rg.proposer.propose(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterNode{RegisterNode: rg.registration()}})
 			if err == nil {
 				err = res.Err()
 			}
 			if err != nil && ctx.Err() == nil {
 				refused.Log(slog.LevelInfo, err.Error(), "not registered yet", "error", err)
-				changed, wait = nil, time.After(registerRetry) // a refusal is an entry, and closes changed too
+				changed, wait = nil, time.After(registerRetryDelay) // a refusal is an entry, and closes changed too
 			}
 		}
 		select {
@@ -72,7 +72,7 @@ func (rg *registrar) register(ctx context.Context) {
 	}
 }
 
-func (rg *registrar) registered(s *raftfsm.State) bool {
+func (rg *registrar) isRegistered(s *raftfsm.State) bool {
 	v, ok := s.Node(string(rg.server.self))
 	return ok && v.NodeID == rg.o.NodeID && v.Raft == rg.o.Raft && v.GRPC == rg.o.GRPC && v.RESP == *rg.resp.Load() && v.HTTP == rg.o.HTTP &&
 		v.Version == rg.o.Version && v.MaxLevel == raftfsm.Level

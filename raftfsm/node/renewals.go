@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	// renewEvery is how often a node renews its reports at the leader.
-	renewEvery = time.Second
-	// renewRetry is the pause after that has failed.
-	renewRetry = 100 * time.Millisecond
-	// expireAfter is after how long reports expire that are not renewed.
-	expireAfter = 3 * time.Second
-	// expireEvery is how often the leader checks for those.
-	expireEvery = 250 * time.Millisecond
+	// renewInterval is how often a node renews its reports at the leader.
+	renewInterval = time.Second
+	// renewRetryDelay is the pause after that has failed.
+	renewRetryDelay = 100 * time.Millisecond
+	// reportTTL is after how long reports expire that are not renewed.
+	reportTTL = 3 * time.Second
+	// expiryCheckInterval is how often the leader checks for those.
+	expiryCheckInterval = 250 * time.Millisecond
 )
 
 var errNotConfirmed = errors.New("this node's current observations do not confirm its reports")
@@ -44,7 +44,7 @@ type reporter struct {
 	leader *leaderRole
 }
 
-func (l *leadership) renew(node string, base uint64) {
+func (l *leadership) recordRenewal(node string, base uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.renewed[node] = Renewal{Base: base, At: time.Now()}
@@ -64,13 +64,13 @@ func (n *Node) Renewals() map[string]Renewal {
 
 // renewals implements [Node.Renewals].
 func (rp *reporter) renewals() map[string]Renewal {
-	l := rp.leader.leads.get()
+	l := rp.leader.slot.get()
 	if l == nil {
 		return nil
 	}
 	out := l.renewals()
 	s := rp.server.state()
-	if !l.confirmsVotes(rp.confirmsVotes, s) {
+	if !l.confirmsVotesCached(rp.confirmsVotes, s) {
 		return out
 	}
 	self := Renewal{At: time.Now()}
@@ -81,19 +81,19 @@ func (rp *reporter) renewals() map[string]Renewal {
 	return out
 }
 
-// confirmedFor is for how long the leader's confirmation of its votes counts. Checking hundreds of votes takes time, and each step of hundreds of
+// voteConfirmationTTL is for how long the leader's confirmation of its votes counts. Checking hundreds of votes takes time, and each step of hundreds of
 // failovers needs the answer. Before a vote counts for a master it is checked once more.
-const confirmedFor = 100 * time.Millisecond
+const voteConfirmationTTL = 100 * time.Millisecond
 
-// confirmsVotes reports whether the leader confirms its votes in s, or did so a moment ago.
-func (l *leadership) confirmsVotes(check func(*raftfsm.State) bool, s *raftfsm.State) bool {
-	l.confirming.Lock() // concurrent callers share one check
-	defer l.confirming.Unlock()
-	if now := time.Now(); now.Sub(l.confirmed) >= confirmedFor {
+// confirmsVotesCached reports whether the leader confirms its votes in s, or did so a moment ago.
+func (l *leadership) confirmsVotesCached(check func(*raftfsm.State) bool, s *raftfsm.State) bool {
+	l.votesMu.Lock() // concurrent callers share one check
+	defer l.votesMu.Unlock()
+	if now := time.Now(); now.Sub(l.votesConfirmedAt) >= voteConfirmationTTL {
 		if !check(s) {
 			return false
 		}
-		l.confirmed = now
+		l.votesConfirmedAt = now
 	}
 	return true
 }
@@ -127,28 +127,28 @@ func hasVotes(s *raftfsm.State, node string) bool {
 // renewReports confirms this node's reports to the leader every second, and at once when the leader changes. The entry of a report confirms it,
 // too.
 func (rp *reporter) renewReports(ctx context.Context, r *raft.Raft) {
-	rp.client.tellLeader(ctx, r, func(ctx context.Context, s *raftfsm.State, leader peerv1.PeerServiceClient) (time.Duration, error) {
+	rp.client.reportToLeader(ctx, r, func(ctx context.Context, s *raftfsm.State, leader peerv1.PeerServiceClient) (time.Duration, error) {
 		if !hasVotes(s, string(rp.server.self)) {
-			return renewEvery, nil
+			return renewInterval, nil
 		}
 		if !rp.confirmsVotes(s) {
-			return renewRetry, errNotConfirmed
+			return renewRetryDelay, errNotConfirmed
 		}
 		req := &peerv1.RenewRequest{RaftId: string(rp.server.self)}
 		if node, ok := s.Node(string(rp.server.self)); ok {
 			req.Base = node.ReportBase
 		}
 		if _, err := leader.Renew(ctx, req); err != nil {
-			return renewRetry, err
+			return renewRetryDelay, err
 		}
-		return renewEvery, nil
+		return renewInterval, nil
 	})
 }
 
 // expireReports removes the reports of nodes that do not renew them. Their time counts from the last renewal, or from the beginning of this
 // leadership.
 func (rp *reporter) expireReports(ctx context.Context, l *leadership) error {
-	tick := time.NewTicker(expireEvery)
+	tick := time.NewTicker(expiryCheckInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -165,7 +165,7 @@ func (rp *reporter) expireReports(ctx context.Context, l *leadership) error {
 			if r, ok := renewed[node.RaftID]; ok {
 				since = r.At
 			}
-			if time.Since(since) <= expireAfter || !hasVotes(s, node.RaftID) {
+			if time.Since(since) <= reportTTL || !hasVotes(s, node.RaftID) {
 				continue
 			}
 			expire := &raftlogv1.ExpireReports{Node: node.RaftID, Base: node.ReportBase}

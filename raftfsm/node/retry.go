@@ -7,19 +7,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// replicationRetry is the pause between two attempts to send entries to a follower.
-const replicationRetry = 100 * time.Millisecond
+// replicationRetryDelay is the pause between two attempts to send entries to a follower.
+const replicationRetryDelay = 100 * time.Millisecond
 
 // retryTransport repeats a request with entries that a follower does not take. hashicorp/raft waits longer after each failure, up to 10 s
 // (replication.go, maxFailureScale), while heartbeats go on: a node that was away for half a minute would hear its leader and receive
 // nothing for up to 10 s, and where its acknowledgement is needed for a majority, nothing would commit.
 //
-// Raft's goroutine for that follower waits here instead of in its own pause. It returns within [replicationRetry] after leadership or
+// Raft's goroutine for that follower waits here instead of in its own pause. It returns within [replicationRetryDelay] after leadership or
 // membership has ended. Nothing else waits for it: leadership is transferred without it, see transferTo.
 type retryTransport struct {
 	raftTransport
-	// still reports whether this node leads in the term and the follower is a member at that address.
-	still func(id raft.ServerID, target raft.ServerAddress, term uint64) bool
+	// shouldRetry reports whether this node leads in the term and the follower is a member at that address.
+	shouldRetry func(id raft.ServerID, target raft.ServerAddress, term uint64) bool
 }
 
 // isHeartbeat reports whether a request has neither entries nor a commit index.
@@ -55,11 +55,11 @@ func (t retryTransport) retry(
 	for {
 		*resp = raft.AppendEntriesResponse{}
 		err := t.raftTransport.AppendEntries(id, target, req, resp)
-		if err == nil || !t.still(id, target, req.Term) {
+		if err == nil || !t.shouldRetry(id, target, req.Term) {
 			return err
 		}
-		time.Sleep(replicationRetry)
-		if !t.still(id, target, req.Term) {
+		time.Sleep(replicationRetryDelay)
+		if !t.shouldRetry(id, target, req.Term) {
 			return err
 		}
 	}

@@ -32,8 +32,8 @@ func TestRetriesEndWithLeadership(t *testing.T) {
 				const lasts = time.Minute
 				begun := time.Now()
 				still := func(raft.ServerID, raft.ServerAddress, uint64) bool { return time.Since(begun) < lasts }
-				err := send(retryTransport{raftTransport: deadEnd{}, still: still})
-				if took := time.Since(begun); err == nil || took < lasts || took > lasts+replicationRetry {
+				err := send(retryTransport{raftTransport: deadEnd{}, shouldRetry: still})
+				if took := time.Since(begun); err == nil || took < lasts || took > lasts+replicationRetryDelay {
 					t.Errorf("held for %v, want %v: %v", took, lasts, err)
 				}
 			})
@@ -47,7 +47,7 @@ func TestReplicatesToMembersWhileLeading(t *testing.T) {
 		l := h.leader()
 		term, gone, next := l.server.raft.Load().CurrentTerm(), h.others(l)[0], h.others(l)[1]
 		owes := func(m *member) bool {
-			return l.server.replicates(m.server.self, raft.ServerAddress(m.o.Raft.String()), term)
+			return l.server.replicatesTo(m.server.self, raft.ServerAddress(m.o.Raft.String()), term)
 		}
 		if !owes(gone) || !owes(next) {
 			t.Error("a leader does not replicate to its followers")

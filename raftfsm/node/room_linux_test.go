@@ -22,21 +22,21 @@ func TestReserve(t *testing.T) {
 		}
 		return st.Blocks * 512
 	}
-	size, err := reserve(path, 0, logRoom)
-	if text, _ := os.ReadFile(path); err != nil || size != 7 || string(text) != "entries" || blocks() < logRoom {
-		t.Errorf("got size %d, %v, %d bytes on disk, the file holds %q; want 7, no error, %d bytes or more, and what it held", size, err, blocks(), text, logRoom)
+	size, err := preallocate(path, 0, logReserve)
+	if text, _ := os.ReadFile(path); err != nil || size != 7 || string(text) != "entries" || blocks() < logReserve {
+		t.Errorf("got size %d, %v, %d bytes on disk, the file holds %q; want 7, no error, %d bytes or more, and what it held", size, err, blocks(), text, logReserve)
 	}
-	if err := os.Truncate(path, 3*logRoom); err != nil { // as the log grows
+	if err := os.Truncate(path, 3*logReserve); err != nil { // as the log grows
 		t.Fatal(err)
 	}
-	if size, err = reserve(path, size, logRoom); err != nil || size != 3*logRoom || blocks() < 4*logRoom {
-		t.Errorf("after it has grown: got size %d, %v, %d bytes on disk; want %d, no error, %d bytes or more", size, err, blocks(), 3*logRoom, 4*logRoom)
+	if size, err = preallocate(path, size, logReserve); err != nil || size != 3*logReserve || blocks() < 4*logReserve {
+		t.Errorf("after it has grown: got size %d, %v, %d bytes on disk; want %d, no error, %d bytes or more", size, err, blocks(), 3*logReserve, 4*logReserve)
 	}
 }
 
 func TestLacksSpace(t *testing.T) {
 	dir := t.TempDir()
-	if little, much := lacksSpace(dir, logRoom), lacksSpace(dir, math.MaxUint64); little || !much {
+	if little, much := hasLessFreeSpace(dir, logReserve), hasLessFreeSpace(dir, math.MaxUint64); little || !much {
 		t.Errorf("it lacks 4 MiB: %t, 16 EiB: %t; want false and true", little, much)
 	}
 }

@@ -16,12 +16,12 @@ import (
 const (
 	// transportTimeout is the time limit of each exchange between the Rafts of two nodes.
 	transportTimeout = time.Second
-	// transferLimit is the time limit of the transfer of leadership at the end.
-	transferLimit = time.Second
-	// drainLimit is how long Run waits at its end for calls of Raft that are under way.
-	drainLimit = 300 * time.Millisecond
-	// endLimit is the time limit of the end of Raft, and of closing its stores, where a disk hangs.
-	endLimit = 700 * time.Millisecond
+	// shutdownTransferTimeout is the time limit of the transfer of leadership at the end.
+	shutdownTransferTimeout = time.Second
+	// pendingCallsTimeout is how long Run waits at its end for calls of Raft that are under way.
+	pendingCallsTimeout = 300 * time.Millisecond
+	// shutdownTimeout is the time limit of the end of Raft, and of closing its stores, where a disk hangs.
+	shutdownTimeout = 700 * time.Millisecond
 )
 
 // Run opens the stores, founds or joins a cluster, and serves until ctx ends. It transfers leadership then, and returns after its last goroutine has
@@ -32,44 +32,44 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		return errors.New("node: Run was called before")
 	}
 	defer func() { err = errors.Join(err, n.client.conns.Close(), n.server.id.Close()) }()
-	defer n.server.stop()
+	defer n.server.markStopping()
 	defer n.runLink(ctx)()
 
 	if n.server.id.Get().Removed {
-		n.server.becomeRemoved()
+		n.server.markRemoved()
 		n.markLoaded()
 		<-ctx.Done()
 		return nil
 	}
 	var st *stores
-	err = n.storage.whileDiskFull(ctx.Done(), func() (err error) {
+	err = n.storage.retryWhileDiskFull(ctx.Done(), func() (err error) {
 		if err = n.server.id.Flush(); err == nil {
 			st, err = n.openStores()
 		}
 		return err
 	})
 	if err != nil {
-		return unlessDone(ctx, err)
+		return ignoreIfCanceled(ctx, err)
 	}
 	defer func() { err = errors.Join(err, n.storage.closeStores(st)) }()
 	founded, err := n.loadState(ctx, st)
 	if errors.Is(err, ErrRemoved) {
-		n.server.becomeRemoved()
+		n.server.markRemoved()
 		<-ctx.Done()
 		return nil
 	}
 	if err != nil {
-		return unlessDone(ctx, err)
+		return ignoreIfCanceled(ctx, err)
 	}
 	r, err := n.startRaft(ctx, st, founded)
 	if err != nil {
-		return unlessDone(ctx, err)
+		return ignoreIfCanceled(ctx, err)
 	}
 	return n.serve(ctx, r)
 }
 
-// unlessDone returns err, or nil where ctx has ended: what fails then fails because of that.
-func unlessDone(ctx context.Context, err error) error {
+// ignoreIfCanceled returns err, or nil where ctx has ended: what fails then fails because of that.
+func ignoreIfCanceled(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
 	}
@@ -97,7 +97,7 @@ func (n *Node) runLink(ctx context.Context) (stop func()) {
 // loadState loads the state from before a restart, or finds or founds a cluster for a node without state. founded means that Raft must be
 // bootstrapped with this node alone.
 func (n *Node) loadState(ctx context.Context, st *stores) (founded bool, err error) {
-	n.server.fsm.applied = diskApplied{st.applied, &n.storage.disk}
+	n.server.fsm.applied = monitoredAppliedStore{st.applied, &n.storage.disk}
 	state, minIndex, err := n.server.fsm.load(st.snaps, st.logs)
 	if err != nil {
 		return false, err
@@ -125,23 +125,23 @@ func (n *Node) loadState(ctx context.Context, st *stores) (founded bool, err err
 }
 
 const (
-	// maxAppend is how many entries share a write to the disks. Each of hundreds of concurrent failovers has one waiting.
-	maxAppend = 512
-	// compactAfter is after how many entries a snapshot is made: the file of the log never shrinks, and a restart applies all entries after the
+	// maxAppendEntries is how many entries share a write to the disks. Each of hundreds of concurrent failovers has one waiting.
+	maxAppendEntries = 512
+	// snapshotThreshold is after how many entries a snapshot is made: the file of the log never shrinks, and a restart applies all entries after the
 	// snapshot. The last trailing entries stay, for followers that were away.
-	compactAfter = 1024
-	trailing     = 2048
-	// compactEvery is how often, or half as often, Raft checks their number.
-	compactEvery = 10 * time.Second
+	snapshotThreshold = 1024
+	trailingLogs      = 2048
+	// snapshotInterval is how often, or half as often, Raft checks their number.
+	snapshotInterval = 10 * time.Second
 )
 
 func (n *Node) raftConfig() *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = n.server.self
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = n.o.Timing.Heartbeat, n.o.Timing.Election, n.o.Timing.Lease
-	c.MaxAppendEntries = maxAppend
+	c.MaxAppendEntries = maxAppendEntries
 	c.CommitTimeout = n.o.Timing.Lease // the commit notifier is faster, and heartbeats keep the followers
-	c.TrailingLogs, c.SnapshotThreshold, c.SnapshotInterval = trailing, compactAfter, compactEvery
+	c.TrailingLogs, c.SnapshotThreshold, c.SnapshotInterval = trailingLogs, snapshotThreshold, snapshotInterval
 	c.ShutdownOnRemove = false
 	c.NoSnapshotRestoreOnStart = true // loadState has done it
 	c.NoLegacyTelemetry = true
@@ -151,7 +151,7 @@ func (n *Node) raftConfig() *raft.Config {
 
 // startRaft starts Raft on the stores, and opens the link to the members.
 func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.Raft, error) {
-	cached, err := raft.NewLogCache(logCache, diskLogs{st.logs, &n.storage.disk})
+	cached, err := raft.NewLogCache(logCacheSize, monitoredLogStore{st.logs, &n.storage.disk})
 	if err != nil {
 		return nil, err
 	}
@@ -161,19 +161,19 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 	} else {
 		trans = link.NewTransport(n.link, transportTimeout, newRaftLog(n.log))
 	}
-	trans = movedTransport{raftTransport: trans, moves: &n.membership.moves}
-	trans = ackTransport{raftTransport: stallTransport{trans, n.storage.disk.stalled}, book: n.server.acks}
-	notifier := newCommitNotifier(trans, n.server.committedIn)
-	liveness := newLivenessTransport(retryTransport{raftTransport: notifier, still: n.server.replicates})
+	trans = overrideTransport{raftTransport: trans, overrides: &n.membership.overrides}
+	trans = ackTransport{raftTransport: stallTransport{trans, n.storage.disk.stalled}, tracker: n.server.acks}
+	notifier := newCommitNotifier(trans, n.server.commitIndexInTerm)
+	liveness := newLivenessTransport(retryTransport{raftTransport: notifier, shouldRetry: n.server.replicatesTo})
 	began := time.Now()
-	trans = drainTransport{raftTransport: liveness, abstains: func() bool { return n.server.abstains(began) }}
+	trans = drainTransport{raftTransport: liveness, abstains: func() bool { return n.server.abstainsFromElections(began) }}
 	conf := n.raftConfig()
 	begin := n.hooks.voters
 	if founded {
 		begin = []raft.Server{{ID: n.server.self, Address: trans.LocalAddr(), Suffrage: raft.Voter}}
 	}
 	if begin != nil {
-		err := n.storage.whileDiskFull(ctx.Done(), func() error {
+		err := n.storage.retryWhileDiskFull(ctx.Done(), func() error {
 			return n.bootstrap(st, founded, func() error {
 				return raft.BootstrapCluster(conf, cached, st.stable, st.snaps, trans, raft.Configuration{Servers: begin})
 			})
@@ -182,7 +182,7 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 			return nil, errors.Join(err, trans.Close())
 		}
 	}
-	r, err := raft.NewRaft(conf, n.server.fsm, cached, diskStable{st.stable, &n.storage.disk, n.storage.keepTerm}, diskSnaps{st.snaps, &n.storage.disk}, trans)
+	r, err := raft.NewRaft(conf, n.server.fsm, cached, monitoredStableStore{st.stable, &n.storage.disk, n.storage.writeTerm}, monitoredSnapshotStore{st.snaps, &n.storage.disk}, trans)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("start raft: %w", err), trans.Close())
 	}
@@ -204,14 +204,14 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 	wg.Go(func() { n.finder.watchLeader(life, r) })
 	wg.Go(func() { n.reporter.renewReports(life, r) })
 	wg.Go(func() { n.reporter.reportProbes(life, r) })
-	wg.Go(func() { n.registrar.register(life) })
+	wg.Go(func() { n.registrar.keepRegistered(life) })
 	wg.Go(func() { n.finder.findLeader(life, r) })
-	wg.Go(func() { n.forgetFormer(life, r) })
-	wg.Go(func() { n.server.keepState(life) })
-	wg.Go(func() { n.reader.keepUp(life) })
-	wg.Go(func() { n.storage.keepRoom(life) })
+	wg.Go(func() { n.pruneFormerMembers(life, r) })
+	wg.Go(func() { n.server.recordHasState(life) })
+	wg.Go(func() { n.reader.syncWithLeader(life) })
+	wg.Go(func() { n.storage.reserveLogSpace(life) })
 	wg.Go(func() { n.server.watchMainLoop(life, n.server.liveness.Load()) })
-	wg.Go(func() { n.handover.leaveLeadership(life) })
+	wg.Go(func() { n.handover.stepDownWhenDrained(life) })
 	wg.Go(func() {
 		_ = n.Lead(life, func(ctx context.Context, term uint64) error { return n.runDuties(ctx, r, term) })
 	})
@@ -226,9 +226,9 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 		err = n.server.fsm.Err()
 		n.log.Error("this node cannot continue", "error", err)
 	}
-	n.leader.leads.close(errStopping)
+	n.leader.slot.close(errStopping)
 	if ctx.Err() != nil && r.State() == raft.Leader && len(n.State().Servers()) > 1 {
-		limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), transferLimit)
+		limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTransferTimeout)
 		next, err := n.handover.awaitSuccessor(limit, r)
 		if err == nil {
 			err = n.handover.transfer(limit, r, next)
@@ -239,7 +239,7 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 		cancel()
 	}
 	if !n.server.isRemoved() {
-		n.server.stop()
+		n.server.markStopping()
 	}
 	end(errStopping)
 	wg.Wait()
@@ -252,15 +252,15 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 
 // runDuties runs what a leader does for its own cluster.
 func (n *Node) runDuties(ctx context.Context, r *raft.Raft, term uint64) error {
-	l := n.leader.leads.get()
+	l := n.leader.slot.get()
 	if l == nil || l.term != term {
 		return nil
 	}
 	return runAll(ctx,
-		func(ctx context.Context) error { return n.membership.moveSelf(ctx, l) },
+		func(ctx context.Context) error { return n.membership.commitOwnAddress(ctx, l) },
 		func(ctx context.Context) error { return n.reporter.expireReports(ctx, l) },
 		func(ctx context.Context) error { return n.membership.watchNonVoters(ctx, r, l) },
-		func(ctx context.Context) error { return n.leader.raiseLevel(ctx, r, l) },
+		func(ctx context.Context) error { return n.leader.raiseFeatureLevel(ctx, r, l) },
 		n.clocks.watchClocks,
 		n.foreign.watchForeignNodes,
 		func(ctx context.Context) error { return n.membership.watchAbsences(ctx, r, l) },

@@ -4,49 +4,49 @@ import (
 	"sync"
 )
 
-// scope holds the present leadership and counts the duties and proposals that run in it.
-type scope struct {
-	mu     sync.Mutex
-	now    *leadership
-	closed bool
-	duties tally
+// leadershipSlot holds the present leadership and counts the duties and proposals that run in it.
+type leadershipSlot struct {
+	mu      sync.Mutex
+	current *leadership
+	closed  bool
+	tasks   pendingCounter
 }
 
-func (s *scope) get() *leadership {
+func (s *leadershipSlot) get() *leadership {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.now
+	return s.current
 }
 
-// set begins a leadership; it is refused once the scope is closed.
-func (s *scope) set(l *leadership) bool {
+// begin begins a leadership; it is refused once the scope is closed.
+func (s *leadershipSlot) begin(l *leadership) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return false
 	}
-	s.now = l
+	s.current = l
 	return true
 }
 
 // end ends the present leadership, and reports whether there was one.
-func (s *scope) end(cause error) bool { return s.endIf(s.get(), cause) }
+func (s *leadershipSlot) end(cause error) bool { return s.endIfCurrent(s.get(), cause) }
 
-// endIf ends a leadership, and reports whether it was the present one.
-func (s *scope) endIf(l *leadership, cause error) bool {
+// endIfCurrent ends a leadership, and reports whether it was the present one.
+func (s *leadershipSlot) endIfCurrent(l *leadership, cause error) bool {
 	s.mu.Lock()
-	if l == nil || s.now != l {
+	if l == nil || s.current != l {
 		s.mu.Unlock()
 		return false
 	}
-	s.now = nil
+	s.current = nil
 	s.mu.Unlock()
-	l.end(cause)
+	l.cancel(cause)
 	return true
 }
 
 // close ends the present leadership, and no other begins.
-func (s *scope) close(cause error) {
+func (s *leadershipSlot) close(cause error) {
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()
@@ -54,12 +54,12 @@ func (s *scope) close(cause error) {
 }
 
 // enter counts a duty in l, unless l is over.
-func (s *scope) enter(l *leadership) bool {
+func (s *leadershipSlot) enter(l *leadership) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.now != l {
+	if s.current != l {
 		return false
 	}
-	s.duties.add()
+	s.tasks.add()
 	return true
 }

@@ -29,7 +29,7 @@ type raftServer struct {
 	id   *identity.Identity
 	self raft.ServerID
 	fsm  *fsm
-	acks *ackBook
+	acks *ackTracker
 
 	// raft is nil until this node has joined a cluster, and again after Raft has been shut down. The three transport fields are set before raft is.
 	raft           atomic.Pointer[raft.Raft]
@@ -38,8 +38,8 @@ type raftServer struct {
 	liveness       atomic.Pointer[livenessTransport]
 	// mainLoop observes Raft's main loop, which counts as busy from the start of a liveness probe until it responds.
 	mainLoop watchdog.Loop
-	// futures counts the goroutines that are waiting for a response from Raft or from the leader.
-	futures tally
+	// pendingCalls counts the goroutines that are waiting for a response from Raft or from the leader.
+	pendingCalls pendingCounter
 	// leaderChanged is signaled when the known leader changes, and when a leadership of this node begins or ends.
 	leaderChanged broadcast
 
@@ -57,13 +57,13 @@ func (rs *raftServer) state() *raftfsm.State { return rs.fsm.State() }
 // changed returns a channel that is closed when the next state is published.
 func (rs *raftServer) changed() <-chan struct{} { return rs.fsm.Changed() }
 
-// applied is called after each publication, by its goroutine.
-func (rs *raftServer) applied(b batch) {
+// onPublished is called after each publication, by its goroutine.
+func (rs *raftServer) onPublished(b stateChange) {
 	if c := rs.commitNotifier.Load(); c != nil {
 		c.notifyAll()
 	}
 	if isMember(b.before, rs.self) && !isMember(b.after, rs.self) {
-		rs.becomeRemoved()
+		rs.markRemoved()
 	}
 }
 
@@ -71,8 +71,8 @@ func isMember(s *raftfsm.State, id raft.ServerID) bool {
 	return slices.ContainsFunc(s.Servers(), func(v raftfsm.Server) bool { return v.ID == string(id) })
 }
 
-// becomeRemoved ends this node's membership, for good.
-func (rs *raftServer) becomeRemoved() {
+// markRemoved ends this node's membership, for good.
+func (rs *raftServer) markRemoved() {
 	rs.removeOnce.Do(func() {
 		rs.log.Warn("removed from the cluster; to join again, empty this node's data directory", "raft_id", rs.self)
 		close(rs.removed)
@@ -88,33 +88,33 @@ func (rs *raftServer) isRemoved() bool {
 	}
 }
 
-func (rs *raftServer) stop() { rs.stopOnce.Do(func() { close(rs.stopping) }) }
+func (rs *raftServer) markStopping() { rs.stopOnce.Do(func() { close(rs.stopping) }) }
 
 // shutdown ends Raft after the calls that are under way. It does not wait for a log store that hangs.
 func (rs *raftServer) shutdown(ctx context.Context, r *raft.Raft) {
-	limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainLimit)
+	limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), pendingCallsTimeout)
 	defer cancel()
-	_ = rs.futures.wait(limit)
+	_ = rs.pendingCalls.wait(limit)
 	rs.raft.Store(nil)
 	end := r.Shutdown()
 	// Raft waits for exchanges with other nodes, and one may not answer: closing the transport ends them.
 	if trans := rs.trans.Load(); trans != nil {
 		_ = (*trans).Close()
 	}
-	notified, cancelNotified := context.WithTimeout(context.WithoutCancel(ctx), drainLimit)
+	notified, cancelNotified := context.WithTimeout(context.WithoutCancel(ctx), pendingCallsTimeout)
 	defer cancelNotified()
 	_ = rs.commitNotifier.Load().inFlight.wait(notified) // notifications have ended with the transport
-	ended, cancelEnded := context.WithTimeout(context.WithoutCancel(ctx), endLimit)
+	ended, cancelEnded := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancelEnded()
-	if err := within(endLimit, end.Error); err != nil {
+	if err := runWithTimeout(shutdownTimeout, end.Error); err != nil {
 		rs.log.Warn("raft did not shut down", "error", err)
 	}
 	// A heartbeat of a new term writes that term in a goroutine of the transport, which Raft does not wait for.
 	_ = rs.storage.disk.calls.wait(ended)
 }
 
-// keepState records in the identity, once, that this node has entries, so that an empty log is known to be a loss.
-func (rs *raftServer) keepState(ctx context.Context) {
+// recordHasState records in the identity, once, that this node has entries, so that an empty log is known to be a loss.
+func (rs *raftServer) recordHasState(ctx context.Context) {
 	log := sparselog.New(rs.log)
 	for {
 		changed, wait := rs.changed(), (<-chan time.Time)(nil)
@@ -124,7 +124,7 @@ func (rs *raftServer) keepState(ctx context.Context) {
 				return
 			}
 			log.Warn("", "identity not written", "error", err)
-			changed, wait = nil, time.After(diskFullRetry)
+			changed, wait = nil, time.After(diskFullRetryDelay)
 		}
 		select {
 		case <-ctx.Done():
@@ -135,9 +135,9 @@ func (rs *raftServer) keepState(ctx context.Context) {
 	}
 }
 
-// committedIn returns the commit index where this node leads in a term, and 0 where it does not. The index is read first: terms only rise, so
+// commitIndexInTerm returns the commit index where this node leads in a term, and 0 where it does not. The index is read first: terms only rise, so
 // that a node which leads in the term afterwards led in it then, and the index is not from a later leader.
-func (rs *raftServer) committedIn(term uint64) uint64 {
+func (rs *raftServer) commitIndexInTerm(term uint64) uint64 {
 	r := rs.raft.Load()
 	if r == nil {
 		return 0
@@ -149,11 +149,11 @@ func (rs *raftServer) committedIn(term uint64) uint64 {
 	return committed
 }
 
-// future runs f in a goroutine that the end of this node waits for.
-func (rs *raftServer) future(f func()) {
-	rs.futures.add()
+// goTracked runs f in a goroutine that the end of this node waits for.
+func (rs *raftServer) goTracked(f func()) {
+	rs.pendingCalls.add()
 	go func() {
-		defer rs.futures.done()
+		defer rs.pendingCalls.done()
 		f()
 	}()
 }
@@ -161,7 +161,7 @@ func (rs *raftServer) future(f func()) {
 // encode completes a command and returns it with its log entry.
 func (rs *raftServer) encode(c *raftlogv1.Command) (*raftlogv1.Command, []byte, error) {
 	c = proto.CloneOf(c)
-	rs.header(c)
+	rs.completeHeader(c)
 	data, err := raftfsm.Encode(c)
 	if err != nil {
 		return nil, nil, fmt.Errorf("propose: %w", err)
@@ -169,11 +169,11 @@ func (rs *raftServer) encode(c *raftlogv1.Command) (*raftlogv1.Command, []byte, 
 	if err := rs.state().CheckLevel(c); err != nil {
 		return nil, nil, err
 	}
-	return c, data, rs.storage.checkRoom(c)
+	return c, data, rs.storage.checkDiskSpace(c)
 }
 
-// header completes and returns the header of a command.
-func (rs *raftServer) header(c *raftlogv1.Command) *raftlogv1.Header {
+// completeHeader completes and returns the header of a command.
+func (rs *raftServer) completeHeader(c *raftlogv1.Command) *raftlogv1.Header {
 	if c.Header == nil {
 		c.Header = &raftlogv1.Header{}
 	}
@@ -188,9 +188,9 @@ func (rs *raftServer) header(c *raftlogv1.Command) *raftlogv1.Header {
 	return h
 }
 
-// seek repeats a call that found no leader, until one is found, ctx ends, or [seekLimit] is over.
-func (rs *raftServer) seek(ctx context.Context, try func(context.Context) error) error {
-	until := time.Now().Add(seekLimit)
+// retryUntilLeader repeats a call that found no leader, until one is found, ctx ends, or [leaderSearchTimeout] is over.
+func (rs *raftServer) retryUntilLeader(ctx context.Context, try func(context.Context) error) error {
+	until := time.Now().Add(leaderSearchTimeout)
 	for {
 		next := rs.leaderChanged.next()
 		if rs.isRemoved() {
@@ -202,7 +202,7 @@ func (rs *raftServer) seek(ctx context.Context, try func(context.Context) error)
 		}
 		select {
 		case <-next:
-		case <-time.After(seekPause):
+		case <-time.After(leaderSearchInterval):
 		case <-rs.removed:
 		case <-rs.stopping:
 			return fmt.Errorf("%w: %w", errStopping, err)
@@ -220,8 +220,8 @@ func (rs *raftServer) commit(ctx context.Context, r *raft.Raft, data []byte) (ra
 		err      error
 	}
 	got := make(chan answer, 1)
-	rs.future(func() {
-		f := r.Apply(data, enqueueLimit)
+	rs.goTracked(func() {
+		f := r.Apply(data, enqueueTimeout)
 		err := f.Error()
 		if err != nil {
 			got <- answer{nil, err}
@@ -232,7 +232,7 @@ func (rs *raftServer) commit(ctx context.Context, r *raft.Raft, data []byte) (ra
 	select {
 	case a := <-got:
 		if a.err != nil {
-			return raftfsm.Result{}, outcome(a.err)
+			return raftfsm.Result{}, classifyRaftError(a.err)
 		}
 		switch v := a.response.(type) {
 		case raftfsm.Result:
@@ -246,8 +246,8 @@ func (rs *raftServer) commit(ctx context.Context, r *raft.Raft, data []byte) (ra
 	}
 }
 
-// outcome turns an error of Raft into ErrNotLeader where nothing was appended, and into ErrUnknownOutcome where the entry may still be committed.
-func outcome(err error) error {
+// classifyRaftError turns an error of Raft into ErrNotLeader where nothing was appended, and into ErrUnknownOutcome where the entry may still be committed.
+func classifyRaftError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout):
 		return fmt.Errorf("%w: %w", ErrNotLeader, err)
@@ -256,16 +256,16 @@ func outcome(err error) error {
 	}
 }
 
-// whileLeads returns a context that ends when another leader is known: one that hangs does not answer, and its successor can be asked. It must be
+// cancelOnNewLeader returns a context that ends when another leader is known: one that hangs does not answer, and its successor can be asked. It must be
 // cancelled.
-func (rs *raftServer) whileLeads(ctx context.Context) (context.Context, context.CancelFunc) {
+func (rs *raftServer) cancelOnNewLeader(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	r := rs.raft.Load()
 	if r == nil {
 		return ctx, cancel
 	}
 	_, asked := r.LeaderWithID()
-	rs.future(func() {
+	rs.goTracked(func() {
 		for {
 			next := rs.leaderChanged.next()
 			if _, id := r.LeaderWithID(); id != asked && id != "" {
@@ -303,12 +303,12 @@ func (rs *raftServer) waitApplied(ctx context.Context, index uint64) error {
 	return nil
 }
 
-// await waits for an answer from Raft, which takes no context. Where ctx ends first the outcome is unknown.
-func (rs *raftServer) await(ctx context.Context, call func() error) error {
+// awaitCall waits for an answer from Raft, which takes no context. Where ctx ends first the outcome is unknown.
+func (rs *raftServer) awaitCall(ctx context.Context, call func() error) error {
 	got := make(chan error, 1)
-	rs.futures.add()
+	rs.pendingCalls.add()
 	go func() {
-		defer rs.futures.done()
+		defer rs.pendingCalls.done()
 		got <- call()
 	}()
 	select {
@@ -319,24 +319,24 @@ func (rs *raftServer) await(ctx context.Context, call func() error) error {
 	}
 }
 
-func (rs *raftServer) hasCaughtUp(id raft.ServerID, r *raft.Raft) bool {
-	return rs.keepsUp(id, r) && time.Since(rs.acks.of(id).at) <= rs.o.Timing.Heartbeat
+func (rs *raftServer) isPromotable(id raft.ServerID, r *raft.Raft) bool {
+	return rs.hasRecentLog(id, r) && time.Since(rs.acks.latest(id).at) <= rs.o.Timing.Heartbeat
 }
 
-// keepsUp reports whether a member's log is known to lack a few entries at most.
-func (rs *raftServer) keepsUp(id raft.ServerID, r *raft.Raft) bool {
-	a := rs.acks.of(id)
-	return a.term == r.CurrentTerm() && a.match != 0 && a.match+promoteLag >= r.CommitIndex()
+// hasRecentLog reports whether a member's log is known to lack a few entries at most.
+func (rs *raftServer) hasRecentLog(id raft.ServerID, r *raft.Raft) bool {
+	a := rs.acks.latest(id)
+	return a.term == r.CurrentTerm() && a.match != 0 && a.match+maxCaughtUpLag >= r.CommitIndex()
 }
 
-// isHeard reports whether a member has acknowledged this leader lately.
-func (rs *raftServer) isHeard(id raft.ServerID, r *raft.Raft) bool {
-	a := rs.acks.of(id)
+// isReachable reports whether a member has acknowledged this leader lately.
+func (rs *raftServer) isReachable(id raft.ServerID, r *raft.Raft) bool {
+	a := rs.acks.latest(id)
 	return a.term == r.CurrentTerm() && time.Since(a.at) <= rs.o.Timing.HeardWithin()
 }
 
-// replicates reports whether this node leads in a term and sends entries to a member at an address.
-func (rs *raftServer) replicates(id raft.ServerID, target raft.ServerAddress, term uint64) bool {
+// replicatesTo reports whether this node leads in a term and sends entries to a member at an address.
+func (rs *raftServer) replicatesTo(id raft.ServerID, target raft.ServerAddress, term uint64) bool {
 	r := rs.raft.Load()
 	return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term &&
 		slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool {

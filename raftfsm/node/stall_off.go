@@ -2,4 +2,4 @@
 
 package node
 
-func stall() {}
+func stallFailpoint() {}

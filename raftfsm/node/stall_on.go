@@ -8,7 +8,7 @@ import (
 )
 
 // stall makes a write of the log hang while the file that SENTINELD_STALL_FILE names exists, as a disk that does not answer does.
-func stall() {
+func stallFailpoint() {
 	name := os.Getenv("SENTINELD_STALL_FILE")
 	if name == "" {
 		return

@@ -53,7 +53,7 @@ func (nullFSM) Restore(snapshot io.ReadCloser) error { return snapshot.Close() }
 type stallNode struct {
 	raft  *raft.Raft
 	store *gatedStore
-	disk  *disk
+	disk  *diskMonitor
 }
 
 // stallCluster starts three Rafts in memory. A leader stops sending where a write takes longer than limit.
@@ -75,8 +75,8 @@ func stallCluster(t *testing.T, limit time.Duration) []*stallNode {
 			}
 		}
 		store := newGatedStore()
-		disk := &disk{limit: limit}
-		timed := diskLogs{store, disk}
+		disk := &diskMonitor{stallLimit: limit}
+		timed := monitoredLogStore{store, disk}
 		conf := raft.DefaultConfig()
 		conf.LocalID = servers[i].ID
 		conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = 500*time.Millisecond, 500*time.Millisecond, 250*time.Millisecond
@@ -213,12 +213,12 @@ func TestLeaderWithFullDiskIsReplaced(t *testing.T) {
 func TestMedianOfWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inner := newGatedStore()
-		d := &disk{}
-		s := diskLogs{inner, d}
-		if got := d.median(); got != 0 {
+		d := &diskMonitor{}
+		s := monitoredLogStore{inner, d}
+		if got := d.medianLatency(); got != 0 {
 			t.Errorf("the median before the first write is %v; want 0", got)
 		}
-		for i := range 3 * timedWrites {
+		for i := range 3 * latencySamples {
 			inner.shut()
 			done := make(chan error)
 			go func() { done <- s.StoreLogs([]*raft.Log{{Index: uint64(i + 1)}}) }()
@@ -230,7 +230,7 @@ func TestMedianOfWrites(t *testing.T) {
 			}
 		}
 		// The latest 128 writes took 256 to 383 ms.
-		if got, want := d.median(), 320*time.Millisecond; got != want {
+		if got, want := d.medianLatency(), 320*time.Millisecond; got != want {
 			t.Errorf("the median is %v, want %v", got, want)
 		}
 	})

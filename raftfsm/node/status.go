@@ -38,11 +38,11 @@ func (n *Node) Status() Status {
 	s := n.State()
 	st := Status{
 		Role: "none", RaftID: string(n.server.self), NodeID: n.o.NodeID, AppliedIndex: s.Index(), LastContact: n.LastContact(),
-		ClusterID: cmp.Or(s.Cluster().PublicID, n.server.id.Get().ClusterID), Peers: len(s.Servers()), Loading: !n.reader.mayAnswer(s),
-		FsyncP50: n.storage.disk.median(),
+		ClusterID: cmp.Or(s.Cluster().PublicID, n.server.id.Get().ClusterID), Peers: len(s.Servers()), Loading: !n.reader.canServe(s),
+		FsyncP50: n.storage.disk.medianLatency(),
 	}
 	st.Waiting = n.formation.Waiting()
-	if why := n.storage.diskFull.Load(); why != nil {
+	if why := n.storage.diskFullReason.Load(); why != nil {
 		st.Waiting = *why
 	}
 	r := n.server.raft.Load()

@@ -14,9 +14,9 @@ type storage struct {
 	// stopping is closed when the node begins to stop. It ends the wait for disk space.
 	stopping <-chan struct{}
 
-	disk disk
-	// diskFull explains why the node is waiting for disk space. It is nil if the node is not waiting.
-	diskFull atomic.Pointer[string]
+	disk diskMonitor
+	// diskFullReason explains why the node is waiting for disk space. It is nil if the node is not waiting.
+	diskFullReason atomic.Pointer[string]
 	// lowOnDisk is set while less than logRoom bytes are free.
 	lowOnDisk atomic.Bool
 }
@@ -25,11 +25,11 @@ func (sto *storage) closeStores(st *stores) error {
 	if sto.disk.stalled() {
 		return errors.New("the log store is stalled and was not closed")
 	}
-	return within(endLimit, st.Close)
+	return runWithTimeout(shutdownTimeout, st.Close)
 }
 
-// within returns the error of do, or one of its own after the limit.
-func within(limit time.Duration, do func() error) error {
+// runWithTimeout returns the error of do, or one of its own after the limit.
+func runWithTimeout(limit time.Duration, do func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- do() }()
 	select {

@@ -20,12 +20,12 @@ import (
 const (
 	// retainSnapshots is one: the entries after an older one are gone from the log.
 	retainSnapshots = 1
-	// lockLimit is how long to wait for another process that has the log open.
-	lockLimit = time.Second
-	// leastLog is the size of an empty bbolt file, in bytes.
-	leastLog = 4 * 4096
-	// logCache is the number of newest entries in memory, from which followers get theirs.
-	logCache = 512
+	// logLockTimeout is how long to wait for another process that has the log open.
+	logLockTimeout = time.Second
+	// minLogFileSize is the size of an empty bbolt file, in bytes.
+	minLogFileSize = 4 * 4096
+	// logCacheSize is the number of newest entries in memory, from which followers get theirs.
+	logCacheSize = 512
 )
 
 // stores hold Raft's log, its term and vote, and its snapshots.
@@ -43,12 +43,12 @@ type WrapStores func(raft.LogStore, raft.StableStore) (raft.LogStore, raft.Stabl
 // openStoresIn opens the stores of a directory.
 func openStoresIn(dir string, log *slog.Logger) (*stores, error) {
 	path := filepath.Join(dir, "raft.db")
-	if info, err := os.Stat(path); err == nil && info.Size() < leastLog {
+	if info, err := os.Stat(path); err == nil && info.Size() < minLogFileSize {
 		_ = os.Remove(path) // the disk was full when it was created, or the machine crashed; where this fails, so does opening it
 	}
 	bolt, err := raftboltdb.New(raftboltdb.Options{
 		Path:        path,
-		BoltOptions: &bbolt.Options{Timeout: lockLimit, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType},
+		BoltOptions: &bbolt.Options{Timeout: logLockTimeout, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType},
 	})
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout):
@@ -57,7 +57,7 @@ func openStoresIn(dir string, log *slog.Logger) (*stores, error) {
 		return nil, fmt.Errorf("open log %s: %w", path, err)
 	}
 	st := &stores{logs: bolt, stable: bolt, closers: []io.Closer{bolt}}
-	if st.snaps, err = openSnaps(dir, log); err != nil {
+	if st.snaps, err = openSnapshotStore(dir, log); err != nil {
 		return nil, errors.Join(fmt.Errorf("snapshots in %s: %w", dir, err), st.Close())
 	}
 	if st.applied, err = openApplied(dir); err != nil {
@@ -76,26 +76,26 @@ func (st *stores) Close() error {
 	return errors.Join(errs...)
 }
 
-// fileSnaps removes what is left of snapshots that were not finished. Each may be as large as the state, and hashicorp/raft keeps those that a crash has
+// fileSnapshotStore removes what is left of snapshots that were not finished. Each may be as large as the state, and hashicorp/raft keeps those that a crash has
 // ended, and those that could not be begun or finished because the disk was full.
-type fileSnaps struct {
+type fileSnapshotStore struct {
 	*raft.FileSnapshotStore
 	dir string // of the snapshots
 	log *slog.Logger
 }
 
-func openSnaps(dir string, log *slog.Logger) (raft.SnapshotStore, error) {
+func openSnapshotStore(dir string, log *slog.Logger) (raft.SnapshotStore, error) {
 	inner, err := raft.NewFileSnapshotStoreWithLogger(dir, retainSnapshots, newRaftLog(log))
 	if err != nil {
 		return nil, err
 	}
-	s := fileSnaps{inner, filepath.Join(dir, "snapshots"), log}
+	s := fileSnapshotStore{inner, filepath.Join(dir, "snapshots"), log}
 	s.removeUnfinished("")
 	return s, nil
 }
 
 // removeUnfinished removes the unfinished snapshots whose names begin so. Another one may be being written.
-func (s fileSnaps) removeUnfinished(name string) {
+func (s fileSnapshotStore) removeUnfinished(name string) {
 	all, err := os.ReadDir(s.dir)
 	for _, e := range all {
 		if strings.HasPrefix(e.Name(), name) && strings.HasSuffix(e.Name(), ".tmp") {
@@ -108,7 +108,7 @@ func (s fileSnaps) removeUnfinished(name string) {
 }
 
 // Create implements raft.SnapshotStore.
-func (s fileSnaps) Create(
+func (s fileSnapshotStore) Create(
 	version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport,
 ) (raft.SnapshotSink, error) {
 	sink, err := s.FileSnapshotStore.Create(version, index, term, configuration, configurationIndex, trans)
@@ -122,16 +122,16 @@ func (s fileSnaps) Create(
 // fileSink is a snapshot while it is written.
 type fileSink struct {
 	raft.SnapshotSink
-	store fileSnaps
+	store fileSnapshotStore
 }
 
 // Close implements io.Closer.
-func (s fileSink) Close() error { return s.end(s.SnapshotSink.Close()) }
+func (s fileSink) Close() error { return s.cleanUpOnError(s.SnapshotSink.Close()) }
 
 // Cancel implements raft.SnapshotSink.
-func (s fileSink) Cancel() error { return s.end(s.SnapshotSink.Cancel()) }
+func (s fileSink) Cancel() error { return s.cleanUpOnError(s.SnapshotSink.Cancel()) }
 
-func (s fileSink) end(err error) error {
+func (s fileSink) cleanUpOnError(err error) error {
 	if err != nil {
 		s.store.removeUnfinished(s.ID())
 	}

@@ -22,7 +22,7 @@ func (b *broadcast) next() <-chan struct{} {
 	return b.ch
 }
 
-func (b *broadcast) wake() {
+func (b *broadcast) signal() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.ch != nil {
@@ -31,8 +31,8 @@ func (b *broadcast) wake() {
 	}
 }
 
-// every calls do after each pause until ctx ends.
-func every(ctx context.Context, pause time.Duration, do func()) {
+// runEvery calls do after each pause until ctx ends.
+func runEvery(ctx context.Context, pause time.Duration, do func()) {
 	tick := time.NewTicker(pause)
 	defer tick.Stop()
 	for {
@@ -45,47 +45,47 @@ func every(ctx context.Context, pause time.Duration, do func()) {
 	}
 }
 
-// tally counts operations that are under way and waits until there are none. Unlike with sync.WaitGroup, add may be called during wait, and wait
+// pendingCounter counts operations that are under way and waits until there are none. Unlike with sync.WaitGroup, add may be called during wait, and wait
 // ends with a context.
-type tally struct {
+type pendingCounter struct {
 	mu   sync.Mutex
 	n    int
-	none chan struct{} // closed when n falls to 0; nil while nothing waits
+	idle chan struct{} // closed when n falls to 0; nil while nothing waits
 }
 
-func (t *tally) add() {
+func (t *pendingCounter) add() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.n++
 }
 
-func (t *tally) done() {
+func (t *pendingCounter) done() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.n--
-	if t.n == 0 && t.none != nil {
-		close(t.none)
-		t.none = nil
+	if t.n == 0 && t.idle != nil {
+		close(t.idle)
+		t.idle = nil
 	}
 }
 
-func (t *tally) busy() bool {
+func (t *pendingCounter) busy() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.n > 0
 }
 
 // wait returns when nothing is under way, or with ctx's error.
-func (t *tally) wait(ctx context.Context) error {
+func (t *pendingCounter) wait(ctx context.Context) error {
 	t.mu.Lock()
 	if t.n == 0 {
 		t.mu.Unlock()
 		return nil
 	}
-	if t.none == nil {
-		t.none = make(chan struct{})
+	if t.idle == nil {
+		t.idle = make(chan struct{})
 	}
-	none := t.none
+	none := t.idle
 	t.mu.Unlock()
 	select {
 	case <-none:

@@ -26,12 +26,12 @@ type nodeInfo struct {
 	removed     bool
 	leader      raftfsm.Addr // gRPC, zero for unknown
 	// clock is the time that it reported, zero for none, and here the time of this node at that moment.
-	clock, here time.Time
+	clock, localClock time.Time
 }
 
 // clockSkewed reports whether its clock is too far from this node's.
 func (n nodeInfo) clockSkewed() bool {
-	_, tooLarge := ClockSkew(n.clock, n.here)
+	_, tooLarge := ClockSkew(n.clock, n.localClock)
 	return tooLarge
 }
 
@@ -54,14 +54,14 @@ const (
 // decision is the next action of a node without state, with its details.
 type decision struct {
 	action action
-	// via are the members to ask for admission, in this order.
-	via []nodeInfo
-	// ask are the nodes to ask for a promise, this one included, in this order, until bootstrap-expect of them have given it. The first
+	// joinVia are the members to ask for admission, in this order.
+	joinVia []nodeInfo
+	// askForPromise are the nodes to ask for a promise, this one included, in this order, until bootstrap-expect of them have given it. The first
 	// refusal ends the attempt: founders that ask in the same order cannot each hold a promise that the other needs.
-	ask []nodeInfo
+	askForPromise []nodeInfo
 	// reason is why the node waits, and fault whether only an operator can change that.
-	reason string
-	fault  bool
+	reason        string
+	needsOperator bool
 	// key identifies a reason that contains times, which differ each time.
 	key string
 }
@@ -73,7 +73,7 @@ func waiting(format string, args ...any) decision {
 
 // blocked is for a reason that an operator has to remove.
 func blocked(format string, args ...any) decision {
-	return decision{reason: fmt.Sprintf(format, args...), fault: true}
+	return decision{reason: fmt.Sprintf(format, args...), needsOperator: true}
 }
 
 // decide is the state machine of formation for a node without state. peers are the nodes that answered, this one possibly
@@ -84,7 +84,7 @@ func blocked(format string, args ...any) decision {
 // state and expect as many; a promise is given once, on disk, and not taken back; and bootstrap-expect is more than half
 // of all nodes that there may be, those that do not answer included. Two founders would need the same promise.
 func decide(self nodeInfo, peers []nodeInfo, unknown int) decision {
-	peers = distinct(self, peers)
+	peers = distinctPeers(self, peers)
 	var members, free []nodeInfo // free: without state
 	for _, p := range peers {
 		switch {
@@ -102,14 +102,14 @@ func decide(self nodeInfo, peers []nodeInfo, unknown int) decision {
 	if self.expect == 0 {
 		return waiting("this node can only join an existing cluster (bootstrap-expect is 0, or it is an observer), and none of the %d reachable nodes belongs to one", len(peers))
 	}
-	if d := checkFounders(self, free, unknown); d.fault {
+	if d := checkFounders(self, free, unknown); d.needsOperator {
 		return d
 	}
 	return decideFounding(self, free)
 }
 
-// distinct returns peers without this node, each once, by node id.
-func distinct(self nodeInfo, peers []nodeInfo) []nodeInfo {
+// distinctPeers returns peers without this node, each once, by node id.
+func distinctPeers(self nodeInfo, peers []nodeInfo) []nodeInfo {
 	peers = slices.Clone(peers)
 	slices.SortFunc(peers, func(a, b nodeInfo) int {
 		return cmp.Or(cmp.Compare(a.nodeID, b.nodeID), cmp.Compare(a.raftID, b.raftID), cmp.Compare(a.address, b.address))
@@ -142,7 +142,7 @@ func decideJoin(members []nodeInfo) decision {
 		}
 		return 1
 	})
-	return decision{action: actionJoin, via: via}
+	return decision{action: actionJoin, joinVia: via}
 }
 
 // checkFounders finds what makes it unsafe for any node to found a cluster.
@@ -175,7 +175,7 @@ func decideFounding(self nodeInfo, free []nodeInfo) decision {
 			continue
 		}
 		if p.clockSkewed() {
-			clockSkewed = blocked("%s", ClockSkewReason(self.String(), p.here, p.String(), p.clock))
+			clockSkewed = blocked("%s", ClockSkewReason(self.String(), p.localClock, p.String(), p.clock))
 			clockSkewed.key = sparselog.Key(clockSkewed.reason)
 			continue
 		}
@@ -189,19 +189,19 @@ func decideFounding(self nodeInfo, free []nodeInfo) decision {
 	}
 	slices.SortStableFunc(available, func(a, b nodeInfo) int { return cmp.Compare(a.nodeID, b.nodeID) })
 	switch {
-	case len(candidates) < self.expect && clockSkewed.fault:
+	case len(candidates) < self.expect && clockSkewed.needsOperator:
 		return clockSkewed
 	case len(candidates) < self.expect:
-		return waiting("only %d of the %d nodes that bootstrap-expect requires are reachable: %s", len(candidates), self.expect, names(candidates))
+		return waiting("only %d of the %d nodes that bootstrap-expect requires are reachable: %s", len(candidates), self.expect, formatNodes(candidates))
 	case len(available) < self.expect:
-		return waiting("%d nodes are needed, but all except %s have agreed to join a cluster that another node is bootstrapping. Only if that node is permanently gone and never created the cluster, stop all nodes that have no cluster, empty their data directories, and start them again", self.expect, names(available))
+		return waiting("%d nodes are needed, but all except %s have agreed to join a cluster that another node is bootstrapping. Only if that node is permanently gone and never created the cluster, stop all nodes that have no cluster, empty their data directories, and start them again", self.expect, formatNodes(available))
 	case self.promisedTo == "" && available[0].raftID != self.raftID:
 		return waiting("%s has the lowest node-id and will bootstrap the cluster", available[0])
 	}
-	return decision{action: actionFound, ask: available}
+	return decision{action: actionFound, askForPromise: available}
 }
 
-func names(nodes []nodeInfo) string {
+func formatNodes(nodes []nodeInfo) string {
 	out := make([]string, len(nodes))
 	for i, n := range nodes {
 		out[i] = n.String()

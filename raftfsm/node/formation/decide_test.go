@@ -34,7 +34,7 @@ func incarnation(s string) func(*nodeInfo) {
 
 func clockAhead(d time.Duration) func(*nodeInfo) {
 	here := time.Date(2026, 11, 28, 9, 0, 0, 0, time.UTC)
-	return func(n *nodeInfo) { n.here, n.clock = here, here.Add(d) }
+	return func(n *nodeInfo) { n.localClock, n.clock = here, here.Add(d) }
 }
 func at(address string) func(*nodeInfo) { return func(d *nodeInfo) { d.address = address } }
 
@@ -96,15 +96,15 @@ func TestDecide(t *testing.T) {
 			got := d.reason
 			switch d.action {
 			case actionJoin:
-				got = "join" + ids(d.via)
+				got = "join" + ids(d.joinVia)
 			case actionFound:
-				got = "found" + ids(d.ask)
+				got = "found" + ids(d.askForPromise)
 			case actionWait:
 			}
-			if d.fault {
+			if d.needsOperator {
 				got = "!" + got
 			}
-			if act := d.action != actionWait; act && got != tc.want || !act && (!strings.Contains(got, tc.want) || d.fault != strings.HasPrefix(tc.want, "!")) {
+			if act := d.action != actionWait; act && got != tc.want || !act && (!strings.Contains(got, tc.want) || d.needsOperator != strings.HasPrefix(tc.want, "!")) {
 				t.Errorf("got %q, want %q", got, tc.want)
 			}
 		})
@@ -123,10 +123,10 @@ func ids(nodes []nodeInfo) string {
 func TestDecideIgnoresOrder(t *testing.T) {
 	self := nodeOf("n2", promisedTo("n2"))
 	peers := []nodeInfo{nodeOf("n4"), nodeOf("n1"), nodeOf("n3", promisedTo("n2")), nodeOf("n1", at("again:1"))}
-	want := ids(decide(self, peers, 0).ask)
+	want := ids(decide(self, peers, 0).askForPromise)
 	for range len(peers) {
 		peers = append(peers[1:], peers[0])
-		if got := ids(decide(self, peers, 0).ask); got != want {
+		if got := ids(decide(self, peers, 0).askForPromise); got != want {
 			t.Errorf("got%s, want%s", got, want)
 		}
 	}
@@ -142,11 +142,11 @@ func TestSilence(t *testing.T) {
 		`rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial tcp 10.0.0.9:1: connect: no route to host"`: "10.0.0.9:1: no route to host: is the host up, and does every firewall",
 		`rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial tcp: lookup n9: no such host"`:              "10.0.0.9:1: Error while dialing: dial tcp: lookup n9: no such host",
 	} {
-		if got := silence("10.0.0.9:1", errors.New(text)); !strings.Contains(got, want) || strings.Contains(got, "rpc error") {
+		if got := explainNoResponse("10.0.0.9:1", errors.New(text)); !strings.Contains(got, want) || strings.Contains(got, "rpc error") {
 			t.Errorf("%s: got %q, want %q", text, got, want)
 		}
 	}
-	if got := silence("10.0.0.9:1", context.DeadlineExceeded); !strings.Contains(got, "firewall") {
+	if got := explainNoResponse("10.0.0.9:1", context.DeadlineExceeded); !strings.Contains(got, "firewall") {
 		t.Errorf("no answer in time: got %q", got)
 	}
 }

@@ -30,14 +30,14 @@ import (
 )
 
 const (
-	// firstWait and lastWait bound the wait between two attempts; it grows from the one to the other.
-	firstWait, lastWait = 100 * time.Millisecond, time.Second
-	// callLimit is the time limit of each call to a peer.
-	callLimit = time.Second
-	// joinLimit is the time limit of a request for admission, which commits an entry.
-	joinLimit = 5 * time.Second
-	// arrivalLimit is how long after the founding the nodes that promised to follow are expected. One may never come.
-	arrivalLimit = time.Hour
+	// minRetryDelay and lastWait bound the wait between two attempts; it grows from the one to the other.
+	minRetryDelay, maxRetryDelay = 100 * time.Millisecond, time.Second
+	// callTimeout is the time limit of each call to a peer.
+	callTimeout = time.Second
+	// joinTimeout is the time limit of a request for admission, which commits an entry.
+	joinTimeout = 5 * time.Second
+	// arrivalTimeout is how long after the founding the nodes that promised to follow are expected. One may never come.
+	arrivalTimeout = time.Hour
 	// reportAfter is how long a reason to wait must last before it is logged.
 	reportAfter = 2 * time.Second
 	// forgetAfter is after how long a reason that does not come up any more is forgotten. It may name addresses, which change.
@@ -70,26 +70,26 @@ type Formation struct {
 	// waiting is why there is no cluster yet.
 	waiting atomic.Pointer[string]
 	// awaited are the nodes with whose promises this node founded its cluster, and that have not joined yet: see arrivalLimit.
-	awaited  atomic.Pointer[[]nodeInfo]
-	awaitTil time.Time         // of awaited; set before it
-	refusals *sparselog.Logger // of promises
+	awaited       atomic.Pointer[[]nodeInfo]
+	awaitDeadline time.Time         // of awaited; set before it
+	refusals      *sparselog.Logger // of promises
 
 	// Only Run uses these.
-	reasons map[string]lasting // to wait, or to say that a peer does not answer
-	refused []string           // reasons for which nodes refused connections in this attempt
-	silent  []string           // addresses that gave no answer in this attempt, and why
-	reason  decision           // why this attempt has not led to a cluster
+	reasons      map[string]reasonRecord // to wait, or to say that a peer does not answer
+	refused      []string                // reasons for which nodes refused connections in this attempt
+	unresponsive []string                // addresses that gave no answer in this attempt, and why
+	reason       decision                // why this attempt has not led to a cluster
 }
 
-// lasting is when a reason came up first and last, and whether it was logged.
-type lasting struct {
+// reasonRecord is when a reason came up first and last, and whether it was logged.
+type reasonRecord struct {
 	first, last time.Time
 	logged      bool
 }
 
 // New starts nothing.
 func New(id *identity.Identity, o Options) *Formation {
-	return &Formation{id: id, o: o, refusals: sparselog.New(o.Log), reasons: map[string]lasting{}}
+	return &Formation{id: id, o: o, refusals: sparselog.New(o.Log), reasons: map[string]reasonRecord{}}
 }
 
 // Run returns when this node has a cluster, which the identity records already. founded means that Raft is to be bootstrapped with this node
@@ -97,35 +97,35 @@ func New(id *identity.Identity, o Options) *Formation {
 // disk.
 func (f *Formation) Run(ctx context.Context) (clusterID string, founded bool, err error) {
 	defer f.waiting.Store(nil)
-	for wait := firstWait; ; wait = min(wait*3/2, lastWait) {
+	for wait := minRetryDelay; ; wait = min(wait*3/2, maxRetryDelay) {
 		if f.id.Get().Removed {
 			return "", false, identity.ErrRemoved
 		}
-		f.refused, f.silent, f.reason, err = nil, nil, decision{}, nil
-		peers, unknown := f.survey(ctx)
+		f.refused, f.unresponsive, f.reason, err = nil, nil, decision{}, nil
+		peers, unknown := f.surveyPeers(ctx)
 		if ctx.Err() != nil {
 			return "", false, ctx.Err()
 		}
 		d := decide(f.describeSelf(), peers, unknown)
 		switch d.action {
 		case actionWait:
-			if len(f.refused) > 0 && !d.fault {
+			if len(f.refused) > 0 && !d.needsOperator {
 				d = blocked("%s", strings.Join(f.refused, "; "))
 			}
-			f.report(d)
+			f.reportWait(d)
 		case actionJoin:
-			clusterID, err = f.join(ctx, d.via)
+			clusterID, err = f.join(ctx, d.joinVia)
 		case actionFound:
-			clusterID, err = f.found(ctx, d.ask)
+			clusterID, err = f.foundCluster(ctx, d.askForPromise)
 			founded = clusterID != ""
 		}
 		if clusterID != "" || errors.Is(err, identity.ErrRemoved) {
 			return clusterID, founded, err
 		}
 		if err != nil {
-			f.report(blocked("this node cannot write to its data directory: %v", err))
+			f.reportWait(blocked("this node cannot write to its data directory: %v", err))
 		}
-		why := strings.Join(append([]string{f.reason.reason}, f.silent...), "; ")
+		why := strings.Join(append([]string{f.reason.reason}, f.unresponsive...), "; ")
 		f.waiting.Store(&why)
 		// Jitter keeps nodes that started together from asking together for ever.
 		select {
@@ -150,9 +150,9 @@ type peerEntry struct {
 	self      bool // it is this node's announced address
 }
 
-// survey asks every peer who it is. unknown is how many more nodes there may be: an entry counts for as many nodes as it has
+// surveyPeers asks every peer who it is. unknown is how many more nodes there may be: an entry counts for as many nodes as it has
 // addresses of one family, so that a node with an IPv4 and an IPv6 address is not counted twice where it answers at one only.
-func (f *Formation) survey(ctx context.Context) (peers []nodeInfo, unknown int) {
+func (f *Formation) surveyPeers(ctx context.Context) (peers []nodeInfo, unknown int) {
 	entries := f.resolvePeers(ctx)
 	answers := f.describeAll(ctx, entries)
 	counted := map[netip.AddrPort]bool{}
@@ -210,7 +210,7 @@ func (f *Formation) resolvePeers(ctx context.Context) []peerEntry {
 	}
 	wg.Wait()
 	for i, err := range errs {
-		f.reportPeer("name", f.o.Peers[i], err)
+		f.reportPeerError("name", f.o.Peers[i], err)
 	}
 	return entries
 }
@@ -244,16 +244,16 @@ func (f *Formation) describeAll(ctx context.Context, entries []peerEntry) map[ne
 			f.refused = append(f.refused, fmt.Sprintf("the node at %s: %s", a, why))
 			continue
 		} else {
-			f.silent = append(f.silent, silence(a.String(), asked[a].err))
+			f.unresponsive = append(f.unresponsive, explainNoResponse(a.String(), asked[a].err))
 		}
-		f.reportPeer("peer", a.String(), asked[a].err)
+		f.reportPeerError("peer", a.String(), asked[a].err)
 	}
 	return out
 }
 
 func (f *Formation) describe(ctx context.Context, address string) (nodeInfo, error) {
 	var d nodeInfo
-	err := f.call(ctx, address, callLimit, func(ctx context.Context, c peerv1.PeerServiceClient) error {
+	err := f.call(ctx, address, callTimeout, func(ctx context.Context, c peerv1.PeerServiceClient) error {
 		begun := f.o.Now()
 		r, err := c.Describe(ctx, &peerv1.DescribeRequest{
 			ClusterName: f.o.ClusterName, NodeId: f.o.NodeID, RaftId: string(f.id.Get().RaftID),
@@ -265,7 +265,7 @@ func (f *Formation) describe(ctx context.Context, address string) (nodeInfo, err
 			address: address, raftID: raft.ServerID(r.GetRaftId()), nodeID: r.GetNodeId(), clusterName: r.GetClusterName(),
 			clusterID: r.GetClusterId(), expect: int(r.GetBootstrapExpect()), promisedTo: raft.ServerID(r.GetPromisedTo()),
 			removed: r.GetRemoved(), leader: raftfsm.AddrOf(r.GetLeaderGrpc()),
-			clock: ReportedClock(r.GetNowMs()), here: begun.Add(f.o.Now().Sub(begun) / 2), // the middle of the call
+			clock: ReportedClock(r.GetNowMs()), localClock: begun.Add(f.o.Now().Sub(begun) / 2), // the middle of the call
 		}
 		return err
 	})
@@ -285,8 +285,8 @@ func (f *Formation) call(
 	return errors.Join(do(ctx, c), closer.Close())
 }
 
-// found collects the promises and founds the cluster. It returns "" without an error where that is not possible yet.
-func (f *Formation) found(ctx context.Context, ask []nodeInfo) (clusterID string, err error) {
+// foundCluster collects the promises and founds the cluster. It returns "" without an error where that is not possible yet.
+func (f *Formation) foundCluster(ctx context.Context, ask []nodeInfo) (clusterID string, err error) {
 	self := f.id.Get().RaftID
 	var promised []nodeInfo
 	for _, d := range ask {
@@ -315,9 +315,9 @@ func (f *Formation) found(ctx context.Context, ask []nodeInfo) (clusterID string
 	if err := f.id.Found(clusterID); err != nil {
 		return "", err
 	}
-	f.awaitTil = f.o.Now().Add(arrivalLimit)
+	f.awaitDeadline = f.o.Now().Add(arrivalTimeout)
 	f.awaited.Store(&promised)
-	f.o.Log.Info("cluster bootstrapped", "cluster_id", clusterID, "promised", names(promised))
+	f.o.Log.Info("cluster bootstrapped", "cluster_id", clusterID, "promised", formatNodes(promised))
 	return clusterID, nil
 }
 
@@ -334,7 +334,7 @@ func (f *Formation) Arrived(id raft.ServerID) {
 // Missing returns the node ids of the nodes that promised to follow this one and have not joined yet, for an hour after the founding.
 func (f *Formation) Missing() []string {
 	awaited := f.awaited.Load()
-	if awaited == nil || f.o.Now().After(f.awaitTil) {
+	if awaited == nil || f.o.Now().After(f.awaitDeadline) {
 		return nil
 	}
 	var out []string
@@ -348,7 +348,7 @@ func (f *Formation) Missing() []string {
 
 func (f *Formation) requestPromise(ctx context.Context, d nodeInfo) bool {
 	var r *peerv1.PromiseResponse
-	err := f.call(ctx, d.address, callLimit, func(ctx context.Context, c peerv1.PeerServiceClient) (err error) {
+	err := f.call(ctx, d.address, callTimeout, func(ctx context.Context, c peerv1.PeerServiceClient) (err error) {
 		r, err = c.Promise(ctx, &peerv1.PromiseRequest{
 			ClusterName: f.o.ClusterName, FounderNodeId: f.o.NodeID, FounderRaftId: string(f.id.Get().RaftID),
 			BootstrapExpect: uint32(f.o.Expect), NowMs: f.o.Now().UnixMilli(),
@@ -357,13 +357,13 @@ func (f *Formation) requestPromise(ctx context.Context, d nodeInfo) bool {
 	})
 	switch {
 	case err != nil:
-		f.reportPeer("promise", d.address, fmt.Errorf("bootstrap request: %w", err))
+		f.reportPeerError("promise", d.address, fmt.Errorf("bootstrap request: %w", err))
 	case raft.ServerID(r.GetRaftId()) != d.raftID:
-		f.report(waiting("%s has been replaced by a different node: %s", d, sparselog.Quote(r.GetRaftId())))
+		f.reportWait(waiting("%s has been replaced by a different node: %s", d, sparselog.Quote(r.GetRaftId())))
 	case !r.GetGiven():
 		why := waiting("%s refused this node's bootstrap request: %s", d, sparselog.Quote(r.GetReason()))
 		why.key = d.String() + sparselog.Key(r.GetReason())
-		f.report(why)
+		f.reportWait(why)
 	default:
 		return true
 	}
@@ -442,7 +442,7 @@ func (f *Formation) join(ctx context.Context, via []nodeInfo) (clusterID string,
 		asked[address] = true
 		resp, err := f.requestAdmission(ctx, address)
 		if err != nil {
-			f.reportPeer("join", address, fmt.Errorf("join: %w", err))
+			f.reportPeerError("join", address, fmt.Errorf("join: %w", err))
 			continue
 		}
 		switch {
@@ -457,57 +457,57 @@ func (f *Formation) join(ctx context.Context, via []nodeInfo) (clusterID string,
 		case resp.GetLeaderGrpc() != nil:
 			todo = slices.Insert(todo, i+1, raftfsm.AddrOf(resp.GetLeaderGrpc()).String())
 		case resp.GetNotLeader():
-			f.report(waiting("%s does not know a leader that could admit this node", address))
+			f.reportWait(waiting("%s does not know a leader that could admit this node", address))
 		default:
 			d := blocked("the cluster refuses to admit this node: %s", resp.GetReason())
 			d.key = "admission: " + sparselog.Key(resp.GetReason())
-			f.report(d)
+			f.reportWait(d)
 		}
 	}
 	return "", nil
 }
 
 func (f *Formation) requestAdmission(ctx context.Context, address string) (resp *peerv1.JoinResponse, err error) {
-	err = f.call(ctx, address, joinLimit, func(ctx context.Context, c peerv1.PeerServiceClient) (err error) {
+	err = f.call(ctx, address, joinTimeout, func(ctx context.Context, c peerv1.PeerServiceClient) (err error) {
 		resp, err = c.Join(ctx, &peerv1.JoinRequest{Node: f.o.Self, ClusterName: f.o.ClusterName, NowMs: f.o.Now().UnixMilli()})
 		return err
 	})
 	return resp, err
 }
 
-// report notes why this node waits, and logs it once it has lasted. Of the reasons of one attempt Waiting returns the first, but prefers one
+// reportWait notes why this node waits, and logs it once it has lasted. Of the reasons of one attempt Waiting returns the first, but prefers one
 // that an operator has to remove.
-func (f *Formation) report(d decision) {
-	if f.reason.reason == "" || d.fault && !f.reason.fault {
+func (f *Formation) reportWait(d decision) {
+	if f.reason.reason == "" || d.needsOperator && !f.reason.needsOperator {
 		f.reason = d
 	}
 	level := slog.LevelInfo
-	if d.fault {
+	if d.needsOperator {
 		level = slog.LevelWarn
 	}
-	if f.isDue(cmp.Or(d.key, d.reason)) {
+	if f.shouldLog(cmp.Or(d.key, d.reason)) {
 		f.o.Log.Log(context.Background(), level, "no cluster yet", "reason", d.reason)
 	}
 }
 
-// reportPeer logs that a call to a peer fails, once that has lasted. A nil error means that it succeeds again.
-func (f *Formation) reportPeer(question, address string, err error) {
+// reportPeerError logs that a call to a peer fails, once that has lasted. A nil error means that it succeeds again.
+func (f *Formation) reportPeerError(question, address string, err error) {
 	prefix := question + " " + address + " "
 	if err == nil {
-		maps.DeleteFunc(f.reasons, func(what string, r lasting) bool { return strings.HasPrefix(what, prefix) && !r.logged })
+		maps.DeleteFunc(f.reasons, func(what string, r reasonRecord) bool { return strings.HasPrefix(what, prefix) && !r.logged })
 		return
 	}
 	// The last clause is the cause; the rest may name ports that differ each time.
 	text := err.Error()
-	if f.isDue(prefix + text[strings.LastIndex(text, ": ")+1:]) {
+	if f.shouldLog(prefix + text[strings.LastIndex(text, ": ")+1:]) {
 		f.o.Log.Info("peer is unreachable", "peer", address, "error", err)
 	}
 }
 
-// isDue reports, once, that a reason has lasted for a while.
-func (f *Formation) isDue(what string) bool {
+// shouldLog reports, once, that a reason has lasted for a while.
+func (f *Formation) shouldLog(what string) bool {
 	now := time.Now()
-	maps.DeleteFunc(f.reasons, func(_ string, r lasting) bool { return now.Sub(r.last) >= forgetAfter })
+	maps.DeleteFunc(f.reasons, func(_ string, r reasonRecord) bool { return now.Sub(r.last) >= forgetAfter })
 	r, known := f.reasons[what]
 	if !known {
 		r.first = now

@@ -644,12 +644,12 @@ func TestFormationFounderCrashesAfterFounding(t *testing.T) {
 		if got := all[1].formation.Missing(); got != nil {
 			t.Errorf("missing on a node that founded nothing: %v; want none", got)
 		}
-		time.Sleep(arrivalLimit)
+		time.Sleep(arrivalTimeout)
 		synctest.Wait()
 		if got := founder.Missing(); got != nil {
 			t.Errorf("missing after that: got %v, want none", got)
 		}
-		founder.awaitTil = founder.o.Now().Add(time.Minute)
+		founder.awaitDeadline = founder.o.Now().Add(time.Minute)
 		founder.Arrived(all[1].id.Get().RaftID)
 		if got := founder.Missing(); got != nil {
 			t.Errorf("missing after its admission: got %v, want none", got)
@@ -764,7 +764,7 @@ func TestSurveyCountsNodesNotAddresses(t *testing.T) {
 				all[0].peers = tc.peers
 				all[0].start()
 				f := New(all[0].id, all[0].formation.o)
-				peers, unknown := f.survey(t.Context())
+				peers, unknown := f.surveyPeers(t.Context())
 				var seen []string
 				for _, p := range peers {
 					seen = append(seen, p.nodeID)
@@ -845,8 +845,8 @@ func TestReasonsAreForgotten(t *testing.T) {
 		f := New(id, Options{Log: slog.New(slog.NewTextHandler(&log, nil))})
 		for i := range 100 {
 			for range 180 { // half an hour
-				f.report(waiting("no leader"))
-				f.reportPeer("peer", fmt.Sprintf("10.0.0.%d:1", i), errors.New("connection refused"))
+				f.reportWait(waiting("no leader"))
+				f.reportPeerError("peer", fmt.Sprintf("10.0.0.%d:1", i), errors.New("connection refused"))
 				time.Sleep(10 * time.Second)
 			}
 		}

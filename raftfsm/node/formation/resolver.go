@@ -10,8 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// resolveLimit is the time limit of each look-up.
-const resolveLimit = time.Second
+// resolveTimeout is the time limit of each look-up.
+const resolveTimeout = time.Second
 
 // Resolver looks up the addresses of a host. It keeps no earlier answer.
 type Resolver func(ctx context.Context, host string) ([]netip.Addr, error)
@@ -27,7 +27,7 @@ func (r Resolver) Addresses(ctx context.Context, a raftfsm.Addr) ([]netip.AddrPo
 	if ip, err := netip.ParseAddr(a.Host); err == nil {
 		ips = append(ips, ip)
 	} else {
-		ctx, cancel := context.WithTimeout(ctx, resolveLimit)
+		ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 		defer cancel()
 		if ips, err = r(ctx, a.Host); err != nil {
 			return nil, err

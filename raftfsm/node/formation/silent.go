@@ -11,8 +11,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/link"
 )
 
-// silence says of an address of cluster-peers why nothing came from it, and what to look at.
-func silence(address string, err error) string {
+// explainNoResponse says of an address of cluster-peers why nothing came from it, and what to look at.
+func explainNoResponse(address string, err error) string {
 	text := err.Error()
 	why := text
 	if _, cause, wrapped := strings.Cut(text, "transport: "); wrapped {

@@ -25,9 +25,9 @@ import (
 
 const (
 	// File is the name of the identity in the data directory.
-	File     = "identity"
-	lockFile = "lock"
-	version  = 1
+	File          = "identity"
+	lockFile      = "lock"
+	formatVersion = 1
 )
 
 var (
@@ -139,7 +139,7 @@ func (i *Identity) load(nodeID, clusterName string) error {
 	data, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		rec := newRecord(nodeID, clusterName)
-		if err = i.store(rec); isFull(err) {
+		if err = i.store(rec); isDiskFull(err) {
 			i.rec, i.unwritten, err = rec, true, nil
 		}
 		return err
@@ -177,8 +177,8 @@ func parseRecord(text []byte) (Record, error) {
 	if err := unmarshalStrict(text, &env); err != nil {
 		return Record{}, err
 	}
-	if env.Version != version {
-		return Record{}, fmt.Errorf("format version %d, but this sentineld supports version %d", env.Version, version)
+	if env.Version != formatVersion {
+		return Record{}, fmt.Errorf("format version %d, but this sentineld supports version %d", env.Version, formatVersion)
 	}
 	if sum := crc32.ChecksumIEEE(env.Record); sum != env.CRC32 {
 		return Record{}, fmt.Errorf("checksum is %08x, expected %08x", sum, env.CRC32)
@@ -210,7 +210,7 @@ func writeRecord(out io.Writer, rec Record) error {
 	if err != nil {
 		return err
 	}
-	return json.NewEncoder(out).Encode(envelope{Version: version, CRC32: crc32.ChecksumIEEE(body), Record: body})
+	return json.NewEncoder(out).Encode(envelope{Version: formatVersion, CRC32: crc32.ChecksumIEEE(body), Record: body})
 }
 
 // store writes rec to disk, then to memory. The caller holds mu or is the only one.
@@ -229,13 +229,15 @@ func (i *Identity) store(rec Record) error {
 }
 
 // Flush writes the record unless it is on disk.
-func (i *Identity) Flush() error { return i.change(func(*Record) error { return nil }) }
+func (i *Identity) Flush() error { return i.update(func(*Record) error { return nil }) }
 
-// isFull reports whether a write failed because the disk is full.
-func isFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
+// isDiskFull reports whether a write failed because the disk is full.
+func isDiskFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
 
-// change applies f to the record and writes it. An error of f changes nothing.
-func (i *Identity) change(f func(*Record) error) error {
+// update applies f to the record and writes it. An error of f changes nothing.
+func (i *Identity) update(f func(*Record) error) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	rec := i.rec
@@ -256,7 +258,7 @@ func (i *Identity) Get() Record {
 // makes no new promise.
 func (i *Identity) Promise(founder raft.ServerID) (raft.ServerID, error) {
 	var bound raft.ServerID
-	err := i.change(func(r *Record) error {
+	err := i.update(func(r *Record) error {
 		if r.PromisedTo == "" && r.ClusterID == "" && !r.Removed {
 			r.PromisedTo = founder
 		}
@@ -271,7 +273,7 @@ func (i *Identity) Promise(founder raft.ServerID) (raft.ServerID, error) {
 
 // Found records that this node founds a cluster, before Raft is bootstrapped. It must be bound to itself.
 func (i *Identity) Found(clusterID string) error {
-	return i.change(func(r *Record) error {
+	return i.update(func(r *Record) error {
 		if r.ClusterID != "" || r.Removed || r.PromisedTo != r.RaftID {
 			return fmt.Errorf("bootstrap a cluster: this node belongs to cluster %q and has accepted the bootstrap request of %q", r.ClusterID, r.PromisedTo)
 		}
@@ -282,7 +284,7 @@ func (i *Identity) Found(clusterID string) error {
 
 // Join records the cluster that has admitted this node.
 func (i *Identity) Join(clusterID string) error {
-	return i.change(func(r *Record) error {
+	return i.update(func(r *Record) error {
 		if r.Removed {
 			return ErrRemoved
 		}
@@ -297,7 +299,7 @@ func (i *Identity) Join(clusterID string) error {
 // MarkState records that Raft holds entries. It is called once BootstrapCluster has returned and when the first entry is applied, and
 // writes only once.
 func (i *Identity) MarkState() error {
-	return i.change(func(r *Record) error {
+	return i.update(func(r *Record) error {
 		r.HasState, r.Founding = true, false
 		return nil
 	})
@@ -305,7 +307,7 @@ func (i *Identity) MarkState() error {
 
 // Recover records a new cluster, which this node continues alone.
 func (i *Identity) Recover(clusterID string) error {
-	return i.change(func(r *Record) error {
+	return i.update(func(r *Record) error {
 		r.ClusterID, r.PromisedTo, r.Founding, r.HasState = clusterID, "", false, true
 		return nil
 	})
@@ -313,7 +315,7 @@ func (i *Identity) Recover(clusterID string) error {
 
 // Remove records that the cluster has removed this node.
 func (i *Identity) Remove() error {
-	return i.change(func(r *Record) error {
+	return i.update(func(r *Record) error {
 		r.Removed = true
 		return nil
 	})

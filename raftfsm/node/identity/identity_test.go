@@ -231,7 +231,7 @@ func TestNewIdentityOnFullDisk(t *testing.T) {
 	}
 	i := mustOpen(t, dir)
 	self := i.Get().RaftID
-	if err := i.Flush(); !isFull(err) {
+	if err := i.Flush(); !isDiskFull(err) {
 		t.Errorf("Flush on a full disk: got %v, want %v", err, syscall.ENOSPC)
 	}
 	if to, err := i.Promise("n9-x"); err == nil {

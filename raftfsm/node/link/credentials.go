@@ -31,8 +31,8 @@ type Credentials struct {
 	refused map[string]refusedDial
 }
 
-// refusedFor is for how long it is known why a node refused a connection. Formation asks at once.
-const refusedFor = time.Minute
+// refusalTTL is for how long it is known why a node refused a connection. Formation asks at once.
+const refusalTTL = time.Minute
 
 // refusedDial is when and why a node refused a connection.
 type refusedDial struct {
@@ -58,11 +58,11 @@ func (c *Credentials) Refusal(address string) string {
 	return c.refused[address].reason
 }
 
-func (c *Credentials) noteDial(address string, err error) {
+func (c *Credentials) recordDial(address string, err error) {
 	now := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.refused, func(of string, r refusedDial) bool { return of == address || now.Sub(r.at) >= refusedFor })
+	maps.DeleteFunc(c.refused, func(of string, r refusedDial) bool { return of == address || now.Sub(r.at) >= refusalTTL })
 	if r, ok := errors.AsType[refusal](err); ok {
 		c.refused[address] = refusedDial{now, r.reason}
 	}
@@ -79,7 +79,7 @@ func (c *Credentials) Check(conn net.Conn) error {
 
 // ClientHandshake implements credentials.TransportCredentials. It gives up when ctx ends.
 func (c *Credentials) ClientHandshake(ctx context.Context, _ string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	limit := time.Now().Add(handshakeLimit)
+	limit := time.Now().Add(handshakeTimeout)
 	if d, ok := ctx.Deadline(); ok && d.Before(limit) {
 		limit = d
 	}
@@ -91,7 +91,7 @@ func (c *Credentials) ClientHandshake(ctx context.Context, _ string, conn net.Co
 	if !stop() {
 		err = errors.Join(ctx.Err(), err)
 	}
-	c.noteDial(conn.RemoteAddr().String(), err)
+	c.recordDial(conn.RemoteAddr().String(), err)
 	if err != nil {
 		return nil, nil, fmt.Errorf("node at %s: %w", conn.RemoteAddr(), err)
 	}
@@ -101,7 +101,7 @@ func (c *Credentials) ClientHandshake(ctx context.Context, _ string, conn net.Co
 // ServerHandshake implements credentials.TransportCredentials. The deadline that it sets holds until gRPC has read the
 // client's first frame.
 func (c *Credentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	if err := conn.SetDeadline(time.Now().Add(handshakeLimit)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return nil, nil, err
 	}
 	first, whole, err := firstByte(conn)

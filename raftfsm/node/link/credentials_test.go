@@ -173,11 +173,11 @@ func TestRefusalsAreForgotten(t *testing.T) {
 		c := NewCredentials(authOf("n1-a", "s3cret"), slog.New(slog.DiscardHandler))
 		for i := range 100 {
 			address := fmt.Sprintf("10.0.0.%d:1", i)
-			c.noteDial(address, errSecretsDiffer)
+			c.recordDial(address, errSecretsDiffer)
 			if got := c.Refusal(address); got != errSecretsDiffer.reason {
 				t.Errorf("%s: got %q; want %q", address, got, errSecretsDiffer.reason)
 			}
-			time.Sleep(refusedFor / 2)
+			time.Sleep(refusalTTL / 2)
 		}
 		if len(c.refused) != 2 {
 			t.Errorf("%d refusals are kept; want those of the last minute", len(c.refused))

@@ -24,10 +24,10 @@ import (
 const (
 	// preamble begins every connection from node to node. Neither HTTP/2 nor TLS begins with a zero byte.
 	preamble = "\x00snode1\n"
-	// frameLimit bounds what an unknown peer can make this node read at once, bytes.
-	frameLimit = 4096
-	// handshakeLimit is how long an inbound connection may take to authenticate.
-	handshakeLimit = 3 * time.Second
+	// maxFrameSize bounds what an unknown peer can make this node read at once, bytes.
+	maxFrameSize = 4096
+	// handshakeTimeout is how long an inbound connection may take to authenticate.
+	handshakeTimeout = 3 * time.Second
 )
 
 // Purposes of a connection. A proof for one is worth nothing for another.
@@ -78,7 +78,7 @@ type (
 	proofMsg struct {
 		MAC []byte `json:"mac"`
 	}
-	verdictMsg struct {
+	resultMsg struct {
 		Refusal string `json:"refusal,omitempty"`
 		MAC     []byte `json:"mac,omitempty"`
 	}
@@ -110,17 +110,17 @@ func (a Auth) dial(conn net.Conn, h helloMsg) error {
 		return fmt.Errorf("%w; check that this is its %s port: %w", ErrNotANode, h.Purpose, err)
 	}
 	if c.Refusal != "" {
-		return refusedBy(c.Refusal)
+		return remoteRefusal(c.Refusal)
 	}
 	if _, err := writeFrame(conn, proofMsg{MAC: a.mac("dialler", hello, challenge)}); err != nil {
 		return err
 	}
-	var v verdictMsg
+	var v resultMsg
 	if _, err := readFrame(conn, &v); err != nil {
 		return err
 	}
 	if v.Refusal != "" {
-		return refusedBy(v.Refusal)
+		return remoteRefusal(v.Refusal)
 	}
 	if !hmac.Equal(v.MAC, a.mac("acceptor", hello, challenge)) {
 		return errSecretsDiffer
@@ -142,7 +142,7 @@ func (a Auth) accept(conn net.Conn, purpose string, admit func(helloMsg) error) 
 	if err != nil {
 		return h, err
 	}
-	if err := a.check(h, purpose, conn.RemoteAddr()); err != nil {
+	if err := a.checkHello(h, purpose, conn.RemoteAddr()); err != nil {
 		_, werr := writeFrame(conn, challengeMsg{Refusal: err.Error()})
 		return h, errors.Join(err, werr)
 	}
@@ -159,20 +159,20 @@ func (a Auth) accept(conn net.Conn, purpose string, admit func(helloMsg) error) 
 		err = admit(h)
 	}
 	if err != nil {
-		_, werr := writeFrame(conn, verdictMsg{Refusal: err.Error()})
+		_, werr := writeFrame(conn, resultMsg{Refusal: err.Error()})
 		return h, errors.Join(err, werr)
 	}
-	_, err = writeFrame(conn, verdictMsg{MAC: a.mac("acceptor", hello, challenge)})
+	_, err = writeFrame(conn, resultMsg{MAC: a.mac("acceptor", hello, challenge)})
 	return h, err
 }
 
-// check refuses a hello that no proof could make acceptable.
-func (a Auth) check(h helloMsg, purpose string, remote net.Addr) error {
+// checkHello refuses a hello that no proof could make acceptable.
+func (a Auth) checkHello(h helloMsg, purpose string, remote net.Addr) error {
 	switch {
 	case h.Purpose != purpose:
 		return refusal{fmt.Sprintf("this is a node's %s port, not its %s port", purpose, sparselog.Quote(h.Purpose))}
 	case h.ClusterName != a.ClusterName:
-		return refusal{fmt.Sprintf("cluster-name is %s on %s and %s on %s", a.ClusterName, a.RaftID, plain(h.ClusterName), plain(string(h.From)))}
+		return refusal{fmt.Sprintf("cluster-name is %s on %s and %s on %s", a.ClusterName, a.RaftID, quoteIfNeeded(h.ClusterName), quoteIfNeeded(string(h.From)))}
 	case h.From == "":
 		return refusal{"the handshake has no Raft ID"}
 	case len(h.Nonce) < nonceSize:
@@ -215,8 +215,8 @@ func encodeFrame(v any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(body) > frameLimit {
-		return nil, fmt.Errorf("handshake of %d bytes: at most %d are allowed", len(body), frameLimit)
+	if len(body) > maxFrameSize {
+		return nil, fmt.Errorf("handshake of %d bytes: at most %d are allowed", len(body), maxFrameSize)
 	}
 	return append(binary.BigEndian.AppendUint16(nil, uint16(len(body))), body...), nil
 }
@@ -237,7 +237,7 @@ func readFrame(r io.Reader, into any) ([]byte, error) {
 		return nil, err
 	}
 	size := int(binary.BigEndian.Uint16(frame))
-	if size > frameLimit {
+	if size > maxFrameSize {
 		return nil, errors.New("handshake message is too long")
 	}
 	frame = append(frame, make([]byte, size)...)
@@ -250,12 +250,12 @@ func readFrame(r io.Reader, into any) ([]byte, error) {
 	return frame, nil
 }
 
-func refusedBy(reason string) error {
+func remoteRefusal(reason string) error {
 	return refusal{"refused by the other node: " + sparselog.Quote(reason)}
 }
 
-// plain returns a name as it is, or quoted where it has characters that need it.
-func plain(name string) string {
+// quoteIfNeeded returns a name as it is, or quoted where it has characters that need it.
+func quoteIfNeeded(name string) string {
 	if shown := sparselog.Quote(name); shown != `"`+name+`"` {
 		return shown
 	}

@@ -21,12 +21,12 @@ import (
 )
 
 const (
-	// handshakesAtOnce bounds the inbound connections that are not authenticated yet. Beyond it the oldest is closed. A node needs only two
+	// maxPendingHandshakes bounds the inbound connections that are not authenticated yet. Beyond it the oldest is closed. A node needs only two
 	// round trips, so that connections which never authenticate keep no node out.
-	handshakesAtOnce = 128
-	// inboundPerNode bounds the connections of one other node, which needs eight at most. Where this node's log store hangs,
+	maxPendingHandshakes = 128
+	// maxInboundPerNode bounds the connections of one other node, which needs eight at most. Where this node's log store hangs,
 	// hashicorp/raft keeps each call, its connection and 256 KB until the store returns, and the caller connects again each time.
-	inboundPerNode = 32
+	maxInboundPerNode = 32
 )
 
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 3}
@@ -52,7 +52,7 @@ type Link struct {
 	accepted chan net.Conn
 	// closing ends with the link, and every wait with it.
 	closing context.Context
-	close   context.CancelFunc
+	cancel  context.CancelFunc
 
 	mu        sync.Mutex
 	clusterID string // "" until Open
@@ -70,7 +70,7 @@ func New(l net.Listener, auth Auth, advertise raftfsm.Addr, dial DialFunc, log *
 		accepted: make(chan net.Conn), live: map[*trackedConn]struct{}{},
 	}
 	link.auth.Store(&auth)
-	link.closing, link.close = context.WithCancel(context.Background())
+	link.closing, link.cancel = context.WithCancel(context.Background())
 	return link
 }
 
@@ -102,12 +102,12 @@ func (l *Link) Run(ctx context.Context) error {
 			continue
 		}
 		pause = 5 * time.Millisecond
-		wg.Go(func() { l.admit(conn) })
+		wg.Go(func() { l.authenticateInbound(conn) })
 	}
 }
 
-// admit hands a connection to Accept once its other end has proven to be a node of this cluster that is looking for this node.
-func (l *Link) admit(raw net.Conn) {
+// authenticateInbound hands a connection to Accept once its other end has proven to be a node of this cluster that is looking for this node.
+func (l *Link) authenticateInbound(raw net.Conn) {
 	if tcp, ok := raw.(*net.TCPConn); ok {
 		_ = tcp.SetKeepAliveConfig(keepAlive)
 	}
@@ -116,7 +116,7 @@ func (l *Link) admit(raw net.Conn) {
 		return
 	}
 	l.addPending(conn)
-	_ = conn.SetDeadline(time.Now().Add(handshakeLimit))
+	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	hello, err := l.auth.Load().accept(conn, purposeRaft, func(h helloMsg) error { return l.checkTarget(conn, h) })
 	l.removePending(conn)
 	if err != nil {
@@ -132,7 +132,7 @@ func (l *Link) admit(raw net.Conn) {
 		return
 	}
 	_ = conn.SetDeadline(time.Time{})
-	waited := time.NewTimer(handshakeLimit)
+	waited := time.NewTimer(handshakeTimeout)
 	defer waited.Stop()
 	select {
 	case l.accepted <- conn:
@@ -148,7 +148,7 @@ func (l *Link) addPending(conn *trackedConn) {
 	l.mu.Lock()
 	l.pending = append(l.pending, conn)
 	var oldest *trackedConn
-	if len(l.pending) > handshakesAtOnce {
+	if len(l.pending) > maxPendingHandshakes {
 		oldest = l.pending[0]
 		l.pending = slices.Delete(l.pending, 0, 1)
 	}
@@ -184,7 +184,7 @@ func (l *Link) checkTarget(conn *trackedConn, h helloMsg) error {
 		return refusal{fmt.Sprintf("this node belongs to cluster %s, not to %s", own, sparselog.Quote(h.ClusterID))}
 	case h.To != l.auth.Load().RaftID:
 		return refusal{fmt.Sprintf("this is node %s, not %s", l.auth.Load().RaftID, sparselog.Quote(string(h.To)))}
-	case held >= inboundPerNode:
+	case held >= maxInboundPerNode:
 		return refusal{fmt.Sprintf("%d connections from node %s are still waiting for a response: the log store may be stalled", held, h.From)}
 	}
 	conn.from = h.From
@@ -225,7 +225,7 @@ func (l *Link) Rekey(secret raftfsm.Secret) (changed bool) { return l.auth.rekey
 // ones.
 func (l *Link) Close() error {
 	l.mu.Lock()
-	l.close()
+	l.cancel()
 	live := l.live
 	l.live = nil
 	l.mu.Unlock()

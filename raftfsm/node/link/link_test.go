@@ -148,7 +148,7 @@ func TestHandshakeWithImpostor(t *testing.T) {
 		_, _ = writeFrame(far, challengeMsg{Nonce: h.Nonce})
 		var p proofMsg
 		_, _ = readFrame(far, &p)
-		_, _ = writeFrame(far, verdictMsg{MAC: p.MAC})
+		_, _ = writeFrame(far, resultMsg{MAC: p.MAC})
 	}()
 	if err := authOf("n1-a", "s3cret").dial(near, helloMsg{Purpose: purposeRaft}); !errors.Is(err, errSecretsDiffer) {
 		t.Errorf("got %v, want %v", err, errSecretsDiffer)
@@ -312,7 +312,7 @@ func TestLinkSilentPeersHoldUpNoNode(t *testing.T) {
 		accepting.Open("c1")
 		begun := time.Now()
 		var silent []net.Conn
-		for range handshakesAtOnce - 1 {
+		for range maxPendingHandshakes - 1 {
 			c, err := l.dial(t.Context(), "", "")
 			if err != nil {
 				t.Fatal(err)
@@ -331,8 +331,8 @@ func TestLinkSilentPeersHoldUpNoNode(t *testing.T) {
 				t.Errorf("a silent peer got %v; want %v", err, io.EOF)
 			}
 		}
-		if took := time.Since(begun); took != handshakeLimit {
-			t.Errorf("silent peers were dropped after %v, want %v", took, handshakeLimit)
+		if took := time.Since(begun); took != handshakeTimeout {
+			t.Errorf("silent peers were dropped after %v, want %v", took, handshakeTimeout)
 		}
 	})
 }
@@ -345,7 +345,7 @@ func TestLinkFloodKeepsNoNodeOut(t *testing.T) {
 		accepting.Open("c1")
 		begun := time.Now()
 		var silent []net.Conn
-		for range 2 * handshakesAtOnce {
+		for range 2 * maxPendingHandshakes {
 			c, err := l.dial(t.Context(), "", "")
 			if err != nil {
 				t.Fatal(err)
@@ -366,13 +366,13 @@ func TestLinkFloodKeepsNoNodeOut(t *testing.T) {
 			}()
 		}
 		synctest.Wait()
-		if n := ended.Load(); n != handshakesAtOnce+1 {
-			t.Errorf("%d silent connections were closed at once, want %d", n, handshakesAtOnce+1)
+		if n := ended.Load(); n != maxPendingHandshakes+1 {
+			t.Errorf("%d silent connections were closed at once, want %d", n, maxPendingHandshakes+1)
 		}
-		time.Sleep(handshakeLimit)
+		time.Sleep(handshakeTimeout)
 		synctest.Wait()
-		if n := ended.Load(); n != 2*handshakesAtOnce {
-			t.Errorf("%d silent connections were closed after %v, want %d", n, handshakeLimit, 2*handshakesAtOnce)
+		if n := ended.Load(); n != 2*maxPendingHandshakes {
+			t.Errorf("%d silent connections were closed after %v, want %d", n, handshakeTimeout, 2*maxPendingHandshakes)
 		}
 		if got := strings.Count(log.String(), "too many others have not authenticated"); got != 1 {
 			t.Errorf("%d lines in the log, want 1:\n%s", got, log.String())
@@ -394,7 +394,7 @@ func TestLinkBoundsConnectionsOfOneNode(t *testing.T) {
 				stuck = append(stuck, conn)
 			}
 		}()
-		for range inboundPerNode {
+		for range maxInboundPerNode {
 			conn, err := dialling.Dial("n2-b@n2:1", time.Second)
 			if err != nil {
 				t.Fatal(err)
@@ -402,7 +402,7 @@ func TestLinkBoundsConnectionsOfOneNode(t *testing.T) {
 			_ = conn.Close()
 		}
 		if _, err := dialling.Dial("n2-b@n2:1", time.Second); err == nil || !strings.Contains(err.Error(), "log store may be stalled") {
-			t.Errorf("%d connections are open; one more: got %v, want a refusal", inboundPerNode, err)
+			t.Errorf("%d connections are open; one more: got %v, want a refusal", maxInboundPerNode, err)
 		}
 		synctest.Wait()
 		_ = stuck[0].Close()
@@ -572,20 +572,20 @@ func TestTransportForgetsFormerNodes(t *testing.T) {
 			if first == nil {
 				first = open()
 			}
-			time.Sleep(senderIdle - time.Second)
+			time.Sleep(senderIdleTimeout - time.Second)
 		}
 		if now := open(); len(first) != 2 || len(now) != 2 || !slices.Contains(now, first[0]) || !slices.Contains(now, first[1]) {
 			t.Errorf("connections %v, and after nine more rounds %v; want the same two", first, now)
 		}
-		takes.Store(int64(senderIdle + time.Second))
+		takes.Store(int64(senderIdleTimeout + time.Second))
 		req := &raft.AppendEntriesRequest{Entries: []*raft.Log{{Data: make([]byte, bulkSize)}}}
 		if err := from.AppendEntries("n2-b", "n2:1", req, new(raft.AppendEntriesResponse)); err != nil {
 			t.Errorf("a slow request: %v; want no error", err)
 		}
 		takes.Store(0)
-		time.Sleep(senderIdle)
+		time.Sleep(senderIdleTimeout)
 		if left := open(); len(left) != 0 || len(from.senders) != 0 {
-			t.Errorf("%d connections and %d senders are left %v after the last request; want none", len(left), len(from.senders), senderIdle)
+			t.Errorf("%d connections and %d senders are left %v after the last request; want none", len(left), len(from.senders), senderIdleTimeout)
 		}
 		if err := from.AppendEntries("n2-b", "n2:1", new(raft.AppendEntriesRequest), new(raft.AppendEntriesResponse)); err != nil {
 			t.Errorf("after a while: %v; want no error", err)

@@ -21,8 +21,8 @@ import (
 // ConnectLimit is how long connecting to another node may take before a call is given up, unsent.
 const ConnectLimit = 500 * time.Millisecond
 
-// poolIdle is how long a connection is kept after the last call on it. A follower calls the leader every 5 s.
-const poolIdle = 15 * time.Second
+// poolIdleTimeout is how long a connection is kept after the last call on it. A follower calls the leader every 5 s.
+const poolIdleTimeout = 15 * time.Second
 
 var errClosed = errors.New("the node is stopping")
 
@@ -32,26 +32,26 @@ type Pool struct {
 	dialer DialFunc // nil: TCP
 
 	mu     sync.Mutex
-	open   map[string]*pooled
+	open   map[string]*pooledConn
 	closed bool
 }
 
-// pooled is a connection of a Pool, which guards it.
-type pooled struct {
+// pooledConn is a connection of a Pool, which guards it.
+type pooledConn struct {
 	*grpc.ClientConn
-	given time.Time   // when a caller got it last
-	idle  *time.Timer // closes it once it is idle
+	lastUsed  time.Time   // when a caller got it last
+	idleTimer *time.Timer // closes it once it is idle
 }
 
 // NewPool connects to nothing. dialer reaches other nodes; nil dials TCP.
 func NewPool(creds credentials.TransportCredentials, dialer DialFunc) *Pool {
-	return &Pool{creds: creds, dialer: dialer, open: map[string]*pooled{}}
+	return &Pool{creds: creds, dialer: dialer, open: map[string]*pooledConn{}}
 }
 
-func (p *Pool) make(address string) (*grpc.ClientConn, error) {
+func (p *Pool) newConn(address string) (*grpc.ClientConn, error) {
 	// passthrough: the dialer resolves again at each attempt. Proxies of the environment are not used between nodes.
 	options := []grpc.DialOption{
-		grpc.WithTransportCredentials(p.creds), grpc.WithNoProxy(), grpc.WithIdleTimeout(poolIdle),
+		grpc.WithTransportCredentials(p.creds), grpc.WithNoProxy(), grpc.WithIdleTimeout(poolIdleTimeout),
 		// After a partition has healed, a connection that TCP still waits for must not hold up calls.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 3 * time.Second}),
 		grpc.WithConnectParams(grpc.ConnectParams{
@@ -83,26 +83,26 @@ func (p *Pool) Conn(address string) (*grpc.ClientConn, error) {
 	}
 	c := p.open[address]
 	if c == nil {
-		cc, err := p.make(address)
+		cc, err := p.newConn(address)
 		if err != nil {
 			return nil, err
 		}
-		c = &pooled{ClientConn: cc}
-		c.idle = time.AfterFunc(poolIdle, func() { p.closeIdle(address, c) })
+		c = &pooledConn{ClientConn: cc}
+		c.idleTimer = time.AfterFunc(poolIdleTimeout, func() { p.closeIdle(address, c) })
 		p.open[address] = c
 	}
-	c.given = time.Now()
+	c.lastUsed = time.Now()
 	return c.ClientConn, nil
 }
 
 // closeIdle closes a connection that no call is using, and looks again later at one that is in use.
-func (p *Pool) closeIdle(address string, c *pooled) {
+func (p *Pool) closeIdle(address string, c *pooledConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case p.closed:
-	case c.GetState() != connectivity.Idle || time.Since(c.given) < poolIdle:
-		c.idle.Reset(poolIdle)
+	case c.GetState() != connectivity.Idle || time.Since(c.lastUsed) < poolIdleTimeout:
+		c.idleTimer.Reset(poolIdleTimeout)
 	default:
 		delete(p.open, address)
 		_ = c.Close() // it fails only where it is closed already
@@ -144,7 +144,7 @@ func (p *Pool) Client(ctx context.Context, address string) (peerv1.PeerServiceCl
 
 // Dial opens a connection of the caller's own.
 func (p *Pool) Dial(address string) (peerv1.PeerServiceClient, io.Closer, error) {
-	cc, err := p.make(address)
+	cc, err := p.newConn(address)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -158,7 +158,7 @@ func (p *Pool) Close() error {
 	p.closed = true
 	var errs []error
 	for _, c := range p.open {
-		c.idle.Stop()
+		c.idleTimer.Stop()
 		errs = append(errs, c.Close())
 	}
 	p.open = nil

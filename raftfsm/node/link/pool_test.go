@@ -55,17 +55,17 @@ func TestPoolForgetsFormerNodes(t *testing.T) {
 		}
 		for range 10 {
 			call()
-			time.Sleep(poolIdle / 2)
+			time.Sleep(poolIdleTimeout / 2)
 		}
-		peer.takes.Store(int64(5 * poolIdle / 2))
+		peer.takes.Store(int64(5 * poolIdleTimeout / 2))
 		call()
 		if dials != 1 {
 			t.Errorf("dialled %d times; want one connection", dials)
 		}
-		time.Sleep(2 * poolIdle)
+		time.Sleep(2 * poolIdleTimeout)
 		synctest.Wait()
 		if len(p.open) != 0 {
-			t.Errorf("%d connections are left %v after the last call; want none", len(p.open), 2*poolIdle)
+			t.Errorf("%d connections are left %v after the last call; want none", len(p.open), 2*poolIdleTimeout)
 		}
 		peer.takes.Store(0)
 		call()

@@ -28,8 +28,8 @@ const (
 	// arrives in time would hold up all later ones for ever. With these numbers 8 MB need 7 Mbit/s.
 	bulkSize   = 256 << 10
 	bulkFactor = 10
-	// senderIdle is how long a sender is kept after its last request. A leader sends to each member several times a second.
-	senderIdle = 5 * time.Second
+	// senderIdleTimeout is how long a sender is kept after its last request. A leader sends to each member several times a second.
+	senderIdleTimeout = 5 * time.Second
 )
 
 // route is what a sender is for. Large entries have connections of their own.
@@ -42,36 +42,36 @@ type route struct {
 // 256 KB each, for as long as it runs.
 type sender struct {
 	*raft.NetworkTransport
-	calls int         // under way; guarded by Transport.mu, like the timer
-	idle  *time.Timer // closes the sender
+	calls     int         // under way; guarded by Transport.mu, like the timer
+	idleTimer *time.Timer // closes the sender
 }
 
 func (s *sender) close() {
-	s.idle.Stop()
+	s.idleTimer.Stop()
 	_ = s.Close()
 	s.CloseStreams()
 }
 
-// outbound dials and accepts nothing.
-type outbound struct {
+// dialOnlyStream dials and accepts nothing.
+type dialOnlyStream struct {
 	*Link
 	timeout time.Duration
 	closed  chan struct{}
 }
 
 // Dial implements raft.StreamLayer. Connecting takes no longer for large entries.
-func (o outbound) Dial(address raft.ServerAddress, _ time.Duration) (net.Conn, error) {
+func (o dialOnlyStream) Dial(address raft.ServerAddress, _ time.Duration) (net.Conn, error) {
 	return o.Link.Dial(address, o.timeout)
 }
 
 // Accept implements net.Listener.
-func (o outbound) Accept() (net.Conn, error) {
+func (o dialOnlyStream) Accept() (net.Conn, error) {
 	<-o.closed
 	return nil, net.ErrClosed
 }
 
 // Close implements net.Listener. The link stays open.
-func (o outbound) Close() error {
+func (o dialOnlyStream) Close() error {
 	close(o.closed)
 	return nil
 }
@@ -90,13 +90,13 @@ func NewTransport(l *Link, timeout time.Duration, log hclog.Logger) *Transport {
 // newSender returns a sender for a route. The caller holds mu.
 func (t *Transport) newSender(to route) *sender {
 	config := &raft.NetworkTransportConfig{
-		Stream: outbound{t.link, t.timeout, make(chan struct{})}, Logger: t.log, Timeout: t.timeout, MaxPool: 3, MaxRPCsInFlight: 1,
+		Stream: dialOnlyStream{t.link, t.timeout, make(chan struct{})}, Logger: t.log, Timeout: t.timeout, MaxPool: 3, MaxRPCsInFlight: 1,
 	}
 	if to.bulk {
 		config.Timeout, config.MaxPool = bulkFactor*t.timeout, 1
 	}
 	s := &sender{NetworkTransport: raft.NewNetworkTransportWithConfig(config)}
-	s.idle = time.AfterFunc(senderIdle, func() { t.closeIdle(to, s) })
+	s.idleTimer = time.AfterFunc(senderIdleTimeout, func() { t.closeIdle(to, s) })
 	return s
 }
 
@@ -119,7 +119,7 @@ func (t *Transport) send(to route, request func(*sender) error) error {
 		defer t.mu.Unlock()
 		s.calls--
 		if t.senders != nil {
-			s.idle.Reset(senderIdle)
+			s.idleTimer.Reset(senderIdleTimeout)
 		}
 	}()
 	return request(s)

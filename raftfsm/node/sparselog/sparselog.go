@@ -22,26 +22,26 @@ const (
 	maxQuoted = 300
 )
 
-// otherKeys is the key that all share for which there is no room.
-const otherKeys = "\x00"
+// overflowKey is the key that all share for which there is no room.
+const overflowKey = "\x00"
 
 // Logger writes lines of one key at most once a minute, with the number of those that it left out. Where there are more than 256 keys in that
 // time, the later ones count as one.
 type Logger struct {
 	log  *slog.Logger
 	mu   sync.Mutex
-	last map[string]written
+	last map[string]keyState
 }
 
-// written is when a line of a key was written last, and how many were left out since.
-type written struct {
-	at      time.Time
-	leftOut int
+// keyState is when a line of a key was written last, and how many were left out since.
+type keyState struct {
+	at         time.Time
+	suppressed int
 }
 
 // New returns a Logger that writes to log.
 func New(log *slog.Logger) *Logger {
-	return &Logger{log: log, last: map[string]written{}}
+	return &Logger{log: log, last: map[string]keyState{}}
 }
 
 // Warn writes a warning unless a line of the same key was written within the last minute.
@@ -52,7 +52,7 @@ func (s *Logger) Log(level slog.Level, key, msg string, args ...any) {
 	if !s.log.Enabled(context.Background(), level) {
 		return
 	}
-	leftOut, due := s.due(key, time.Now())
+	leftOut, due := s.allow(key, time.Now())
 	if !due {
 		return
 	}
@@ -62,23 +62,23 @@ func (s *Logger) Log(level slog.Level, key, msg string, args ...any) {
 	s.log.Log(context.Background(), level, msg, args...)
 }
 
-func (s *Logger) due(key string, now time.Time) (leftOut int, due bool) {
+func (s *Logger) allow(key string, now time.Time) (leftOut int, due bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, known := s.last[key]; !known && len(s.last) >= maxKeys {
-		maps.DeleteFunc(s.last, func(k string, v written) bool { return k != otherKeys && now.Sub(v.at) >= interval })
+		maps.DeleteFunc(s.last, func(k string, v keyState) bool { return k != overflowKey && now.Sub(v.at) >= interval })
 		if len(s.last) >= maxKeys {
-			key = otherKeys
+			key = overflowKey
 		}
 	}
 	before, known := s.last[key]
 	if known && now.Sub(before.at) < interval {
-		before.leftOut++
+		before.suppressed++
 		s.last[key] = before
 		return 0, false
 	}
-	s.last[key] = written{at: now}
-	return before.leftOut, true
+	s.last[key] = keyState{at: now}
+	return before.suppressed, true
 }
 
 // Key returns the first clause of a reason, which identifies it. What follows a colon may be times, which differ each time.
