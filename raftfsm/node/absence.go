@@ -15,22 +15,26 @@ import (
 )
 
 const (
-	// replaceAfter is how long a member must be silent before a node without state and with the same node id replaces it.
+	// replaceAfter is how long a member must be unreachable before a new node with the same node ID
+	// may replace it.
 	replaceAfter = 10 * time.Second
-	// absenceCheckInterval is how often the leader checks which members are silent.
+	// absenceCheckInterval is how often the leader checks which members are unreachable.
 	absenceCheckInterval = 250 * time.Millisecond
-	// removeDeadRetryDelay is the pause after a dead member could not be removed.
+	// removeDeadRetryDelay is the delay after a failed attempt to remove a dead member.
 	removeDeadRetryDelay = 10 * time.Second
 )
 
-// absences count for how long members have been silent in one leadership. Time in which this node itself did not run does not count, nor
-// does time before it led: no member is taken for dead because the leader was suspended.
+// absences tracks how long each member has been unreachable during one leadership. Time before the
+// leadership began does not count, and neither does time in which this process was not running. A
+// suspended leader therefore never concludes that its members are dead.
 type absences struct {
 	mu        sync.Mutex
 	durations map[raft.ServerID]time.Duration
 }
 
-// update adds the time since the last check for every member that was not heard in it.
+// update adds the time since the last check to every member that was unreachable during that time,
+// and resets the others. One call adds at most two check intervals, because a longer gap means that
+// this process was not running.
 func (a *absences) update(passed time.Duration, members []raft.Server, heard func(raft.ServerID) bool) {
 	next := make(map[raft.ServerID]time.Duration, len(members))
 	a.mu.Lock()
@@ -43,14 +47,16 @@ func (a *absences) update(passed time.Duration, members []raft.Server, heard fun
 	a.durations = next
 }
 
-// duration returns for how long a member has been silent; 0 for one that is heard or not known.
+// duration returns how long a member has been unreachable. It returns 0 for a reachable or unknown
+// member.
 func (a *absences) duration(id raft.ServerID) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.durations[id]
 }
 
-// watchAbsences counts the silence of members, and removes those that are silent for longer than remove-dead-nodes-after.
+// watchAbsences keeps l.absences up to date until ctx is done, and removes members that have been
+// unreachable for longer than remove-dead-nodes-after.
 func (ms *membership) watchAbsences(ctx context.Context, r *raft.Raft, l *leadership) error {
 	log := sparselog.New(ms.log)
 	last, rest := time.Now(), time.Time{}
@@ -68,7 +74,8 @@ func (ms *membership) watchAbsences(ctx context.Context, r *raft.Raft, l *leader
 	return nil
 }
 
-// removeDead removes one member that was silent for too long. It returns false where that failed.
+// removeDead removes at most one member that has been unreachable for longer than
+// remove-dead-nodes-after. It returns false if there are such members and none could be removed.
 func (ms *membership) removeDead(ctx context.Context, l *leadership, log *sparselog.Logger) bool {
 	s := ms.server.state()
 	limit := time.Duration(s.Settings().RemoveDeadAfter) * time.Second
@@ -94,7 +101,9 @@ func (ms *membership) removeDead(ctx context.Context, l *leadership, log *sparse
 
 var errStillRunning = errors.New("it responds at its gRPC address; only its Raft port is unreachable")
 
-// removeUnreachable removes a member, unless it runs or a master could never reach its quorum without it.
+// removeUnreachable removes a member that does not respond to Raft. It returns an error instead if
+// a node still responds at the member's gRPC address, or if a master could never reach its quorum
+// without the member.
 func (ms *membership) removeUnreachable(ctx context.Context, s *raftfsm.State, dead *raftfsm.Node) error {
 	may := func(s *raftfsm.State) error {
 		if masters := s.Stranded(dead.RaftID); len(masters) > 0 {

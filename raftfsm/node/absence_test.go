@@ -13,8 +13,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/tier"
 )
 
-// A node without state replaces the member with its node id, at the same address or at another one, once that has been silent for ten seconds of this
-// leadership.
+// A node without state replaces the member that has its node ID, at the same or another address,
+// once that member has been unreachable for ten seconds of the current leadership.
 func TestNewNodeReplacesDeadMember(t *testing.T) {
 	for _, elsewhere := range []bool{false, true} {
 		t.Run(fmt.Sprintf("elsewhere=%v", elsewhere), func(t *testing.T) {
@@ -23,7 +23,8 @@ func TestNewNodeReplacesDeadMember(t *testing.T) {
 	}
 }
 
-// A node without state replaces no member that runs, whether Raft or only gRPC shows that.
+// A node without state does not replace a running member, even if that member responds only to Raft
+// or only to gRPC.
 func TestNewNodeReplacesNoRunningMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
@@ -40,7 +41,7 @@ func TestNewNodeReplacesNoRunningMember(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		refused("a node named " + here.o.NodeID + " is already running at " + here.o.GRPC.String() + ": give the new node a different node-id")
-		// At first Raft hears it and it answers no call, then the other way round.
+		// First the member responds to Raft but not to gRPC, then the other way around.
 		here.hangs.Store(true)
 		refused("was reachable recently")
 		here.hangs.Store(false)
@@ -54,7 +55,8 @@ func TestNewNodeReplacesNoRunningMember(t *testing.T) {
 	})
 }
 
-// Dead members are removed after remove-dead-nodes-after, one at a time, while a majority of the remaining voters is heard.
+// Dead members are removed after remove-dead-nodes-after, one at a time, as long as a majority of
+// the remaining voters is reachable.
 func TestRemoveDeadNodes(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		h.eventually("the level", func() bool { return h.leader().State().FeatureLevel() >= 4 })
@@ -94,7 +96,8 @@ func TestRemoveDeadNodes(t *testing.T) {
 		if !gone[string(dead[0].server.self)] || !gone[string(dead[1].server.self)] {
 			t.Errorf("events of removals: %v; want both dead nodes", gone)
 		}
-		// Of the remaining three one more may be removed, and not before its time. Two always stay.
+		// One more of the remaining three may be removed, but not before its timeout. Two members
+		// always remain.
 		last := h.others(l)[2]
 		if err := last.halt(); err != nil {
 			t.Fatal(err)
@@ -115,7 +118,8 @@ func TestRemoveDeadNodes(t *testing.T) {
 	})
 }
 
-// A leader that was isolated does not take the others for dead, nor a member that only Raft cannot reach.
+// A leader that was isolated does not consider the others dead. Neither is a member dead if only
+// its Raft port is unreachable.
 func TestRemoveDeadNodesKeepsRunningMembers(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		h.eventually("the level", func() bool { return h.leader().State().FeatureLevel() >= 4 })

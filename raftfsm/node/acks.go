@@ -10,35 +10,42 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ackTracker records what followers acknowledge to this node as leader. It answers three questions that hashicorp/raft does not: whether a
-// majority of the voters still follows this term (its VerifyLeader counts non-voters, and answers to requests that were sent before the
-// question), which members are heard, and how far each follower's log is.
+// ackTracker records the acknowledgements that followers send to this node while it is the leader.
+// It provides three things that hashicorp/raft does not: which members are reachable, how far each
+// follower's log reaches, and whether a majority of the voters still accepts this term. Raft's
+// VerifyLeader cannot be used for the last, because it counts non-voters and responses to requests
+// that were sent before the call.
 type ackTracker struct {
-	// checkSeq numbers the confirmations. An acknowledgement has the number that was current when its request was sent, and answers every
-	// checkSeq up to that one, so that no clock is involved.
+	// checkSeq numbers the quorum checks. Each acknowledgement is tagged with the number that was
+	// current when its request was sent, and counts for every check up to that number. No clock is
+	// involved.
 	checkSeq atomic.Uint64
 
 	mu    sync.Mutex
 	peers map[raft.ServerID]ack
-	// updated is woken by each acknowledgement.
+	// updated is signaled after each acknowledgement.
 	updated broadcast
 }
 
-// ack is the newest acknowledgement of one follower.
+// ack summarizes the acknowledgements of one follower in its latest term.
 type ack struct {
 	term     uint64
 	checkSeq uint64
 	at       time.Time
-	// match is the highest entry known to be in its log in this term; 0 for unknown.
+	// match is the highest index that is known to be in the follower's log, or 0 if unknown.
 	match uint64
-	// committed is the highest entry that it knows to be committed, and has applied or is applying; 0 for unknown.
+	// committed is the highest index that the follower knows to be committed, and therefore has
+	// applied or is applying. It is 0 if unknown.
 	committed uint64
-	// rejectingSince is since when it answers and takes no entry, as with a full disk; zero where it takes them.
+	// rejectingSince is when the follower began to reject entries while still responding, as it
+	// does with a full disk. It is zero if the follower accepts entries.
 	rejectingSince time.Time
 }
 
 func newAckTracker() *ackTracker { return &ackTracker{peers: map[raft.ServerID]ack{}} }
 
+// record stores an acknowledgement. One from a newer term resets the follower's record, and one
+// from an older term is ignored. Within a term, the recorded numbers never decrease.
 func (b *ackTracker) record(id raft.ServerID, term, question, match, committed uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -57,7 +64,8 @@ func (b *ackTracker) record(id raft.ServerID, term, question, match, committed u
 	b.updated.signal()
 }
 
-// recordRejection notes that a follower has not taken entries.
+// recordRejection records that a follower has rejected entries, unless it is already known to be
+// rejecting them.
 func (b *ackTracker) recordRejection(id raft.ServerID, term uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -67,16 +75,18 @@ func (b *ackTracker) recordRejection(id raft.ServerID, term uint64) {
 	}
 }
 
+// latest returns the record of a follower, or the zero ack if it has never responded.
 func (b *ackTracker) latest(id raft.ServerID) ack {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.peers[id]
 }
 
-// beginCheck begins a question.
+// beginCheck starts a quorum check and returns its sequence number.
 func (b *ackTracker) beginCheck() uint64 { return b.checkSeq.Add(1) }
 
-// awaitConfirmation waits until a majority of the voters, self included, has acknowledged term to requests sent after the question.
+// awaitConfirmation waits until a majority of the voters, including self, has acknowledged term in
+// response to requests that were sent after the given check began.
 func (b *ackTracker) awaitConfirmation(ctx context.Context, self raft.ServerID, term, question uint64, config func() raft.Configuration) error {
 	yes, voters, err := b.awaitMajority(ctx, self, config, func(a ack) bool { return a.term == term && a.checkSeq >= question })
 	if err != nil {
@@ -85,8 +95,9 @@ func (b *ackTracker) awaitConfirmation(ctx context.Context, self raft.ServerID, 
 	return nil
 }
 
-// awaitMajority waits until a condition holds for the acknowledgements of a majority of the voters, self included. It returns an error when ctx
-// ends; yes is then the number of voters for which the condition holds.
+// awaitMajority waits until the acknowledgements of a majority of the voters satisfy a condition.
+// If self is a voter, it always counts. awaitMajority returns the number of voters that count and
+// the number of all voters, with an error if ctx is done first.
 func (b *ackTracker) awaitMajority(
 	ctx context.Context, self raft.ServerID, config func() raft.Configuration, holds func(ack) bool,
 ) (yes, voters int, err error) {
@@ -115,7 +126,7 @@ func (b *ackTracker) awaitMajority(
 	}
 }
 
-// ackTransport records every acknowledgement on its way to Raft.
+// ackTransport records every response to AppendEntries in an [ackTracker] before Raft sees it.
 type ackTransport struct {
 	raftTransport
 	tracker *ackTracker

@@ -33,7 +33,8 @@ type admission struct {
 	refusals *sparselog.Logger
 }
 
-// join answers a node that asks for admission. Only the leader decides; another node names the leader.
+// join handles a Join request. The leader admits a new node, confirms a current member, or informs
+// a former member of its removal. Any other node responds with the leader's address.
 func (ad *admission) join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1.JoinResponse, error) {
 	if req.GetClusterName() != ad.o.ClusterName {
 		return refuseJoin("this cluster is named %s, not %s", ad.o.ClusterName, req.GetClusterName()), nil
@@ -49,14 +50,15 @@ func (ad *admission) join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 		return refuseJoin("this is cluster %s, not %s: to join it, empty the node's data directory", cluster, id), nil
 	}
 	id := raft.ServerID(req.GetNode().GetRaftId())
-	latest := r.GetConfiguration().Configuration().Servers // a removal that is not committed yet included
+	latest := r.GetConfiguration().Configuration().Servers // includes uncommitted removals
 	at := slices.IndexFunc(latest, func(v raft.Server) bool { return v.ID == id })
 	switch {
 	case at >= 0 && !s.WasCluster(req.GetClusterId()):
 		return ad.readmit(ctx, l, present, latest[at], req)
 	case req.GetClusterId() != "":
-		// It holds state of this cluster, or of the lost one that this cluster continues, and is no member: it was removed. Only a confirmed
-		// leader may say so.
+		// The node has state from this cluster, or from the cluster that this one was recovered
+		// from, but is not a member. It must have been removed. Only a leader that a quorum has
+		// just confirmed may report that.
 		if _, err := ad.leader.confirmLeadership(ctx, l); err != nil {
 			return nil, err
 		}
@@ -72,11 +74,13 @@ func (ad *admission) join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 	return ad.admit(ctx, l, present, req.GetNode())
 }
 
+// refuseJoin returns a response that refuses admission for the formatted reason.
 func refuseJoin(format string, args ...any) *peerv1.JoinResponse {
 	return &peerv1.JoinResponse{Reason: fmt.Sprintf(format, args...)}
 }
 
-// readmit answers a member, whose address may have changed.
+// readmit handles the Join request of a current member, and commits its new Raft address if it has
+// moved. It refuses a voter that has lost its data.
 func (ad *admission) readmit(ctx context.Context, l *leadership, present *memberConfig, v raft.Server, req *peerv1.JoinRequest) (*peerv1.JoinResponse, error) {
 	cluster := ad.server.state().Cluster().ID
 	if req.GetClusterId() == "" && v.Suffrage == raft.Voter {
@@ -93,7 +97,10 @@ func (ad *admission) readmit(ctx context.Context, l *leadership, present *member
 	return &peerv1.JoinResponse{ClusterId: cluster, Admitted: true}, nil
 }
 
-// admit adds a node without state as a non-voter, after an old member with its node id was removed.
+// admit adds a node without state as a non-voter. If a member has the same node ID, admit removes
+// that member first, provided that it has been unreachable for replaceAfter and no longer runs. It
+// refuses a node that does not support the cluster's feature level or that has a member's Raft
+// address.
 func (ad *admission) admit(ctx context.Context, l *leadership, present *memberConfig, node *raftlogv1.RegisterNode) (*peerv1.JoinResponse, error) {
 	s := ad.server.state()
 	if node.GetMaxLevel() < s.FeatureLevel() {
@@ -143,8 +150,10 @@ func (ad *admission) admit(ctx context.Context, l *leadership, present *memberCo
 	return &peerv1.JoinResponse{ClusterId: s.Cluster().ID, Admitted: true}, nil
 }
 
-// recordReportedAddress notes the address of a node that asks for admission, if it is a member. It fails where the member still runs at its old address: each of
-// the two copies could vote in one term, and only their addresses distinguish them.
+// recordReportedAddress records the Raft address in a member's Join request, so that the member can
+// be reached before the address is committed. Requests from non-members are ignored. It returns an
+// error if the member also still runs at its old address: both copies could vote in the same term,
+// and only their addresses distinguish them.
 func (ad *admission) recordReportedAddress(ctx context.Context, req *peerv1.JoinRequest) error {
 	r, s, node := ad.server.raft.Load(), ad.server.state(), req.GetNode()
 	if r == nil || req.GetClusterId() != s.Cluster().ID {
@@ -165,7 +174,8 @@ func (ad *admission) recordReportedAddress(ctx context.Context, req *peerv1.Join
 	return nil
 }
 
-// findDuplicate returns the old address of a member that asks for admission, if another process still runs there as that member; zero otherwise.
+// findDuplicate checks whether a second process runs with the Raft ID of a joining member at the
+// member's registered gRPC address. It returns that address if so, and the zero Addr otherwise.
 func (ad *admission) findDuplicate(ctx context.Context, s *raftfsm.State, node *raftlogv1.RegisterNode) raftfsm.Addr {
 	old, registered := s.Node(node.GetRaftId())
 	if !registered || old.GRPC == raftfsm.AddrOf(node.GetGrpc()) {

@@ -17,19 +17,22 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// appliedStore keeps the index up to which this node has published its state.
+// appliedStore persists the index up to which this node has published its state.
 type appliedStore interface {
-	// load returns the index; known is false where it is lost.
+	// load returns the stored index. If the index was lost, known is false.
 	load() (index uint64, known bool)
-	// store is called in order before each publication; it must not wait for a disk.
+	// store is called before each state is published, in order. It must not wait for the disk.
 	store(index uint64)
 	io.Closer
 }
 
-// appliedSyncInterval is how often the applied index is fsynced. A crash of the process loses nothing; a crash of the machine loses up to this much.
+// appliedSyncInterval is how often the applied index is fsynced. A process crash loses no update,
+// and a machine crash loses at most the updates of one interval.
 const appliedSyncInterval = time.Second
 
-// appliedFile writes the index to the page cache at once, which survives the end of the process, and fsyncs it every [appliedSyncInterval].
+// appliedFile stores the applied index and its checksum in a file. Each write goes to the page
+// cache immediately, where it survives a process crash, and is fsynced within
+// [appliedSyncInterval].
 type appliedFile struct {
 	f     *os.File
 	index uint64
@@ -43,6 +46,8 @@ type appliedFile struct {
 
 var crcTable = crc32.MakeTable(crc32.Castagnoli)
 
+// openApplied opens or creates the file of the applied index in dir, and starts the goroutine that
+// fsyncs it. If the file is empty or corrupt, the index is unknown.
 func openApplied(dir string) (*appliedFile, error) {
 	f, err := os.OpenFile(filepath.Join(dir, "applied"), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -75,6 +80,7 @@ func (a *appliedFile) store(index uint64) {
 	a.written.Store(index)
 }
 
+// syncLoop periodically fsyncs the file if the index has changed, until Close is called.
 func (a *appliedFile) syncLoop() {
 	tick := time.NewTicker(appliedSyncInterval)
 	defer tick.Stop()
@@ -107,16 +113,19 @@ func (a *appliedFile) Close() error {
 	return nil
 }
 
-// appliedMemory is for a node without a disk.
+// appliedMemory is the appliedStore of a node without a data directory.
 type appliedMemory struct{ index atomic.Uint64 }
 
 func (a *appliedMemory) load() (uint64, bool) { return a.index.Load(), true }
 func (a *appliedMemory) store(index uint64)   { a.index.Store(index) }
 func (a *appliedMemory) Close() error         { return nil }
 
-// load returns the state as it was published before a restart, without a leader: the newest snapshot, with the entries of the node's own log up
-// to the applied index. Those are committed, because they were applied. The state may be published from minIndex on. That is above the
-// state's own index only where the applied index is lost: any entry of the log may have been published then.
+// load rebuilds the state that was published before a restart, without needing a leader. It replays
+// the node's own log on top of the newest snapshot, up to the applied index. Those entries are
+// known to be committed because they were applied.
+//
+// minIndex is the lowest state index that may be served to clients. If the applied index was lost,
+// any entry in the log may have been published, so minIndex is the end of the log.
 func (f *fsm) load(snaps raft.SnapshotStore, logs raft.LogStore) (state *raftfsm.State, minIndex uint64, err error) {
 	f.snaps = snaps
 	if err := f.readMembers(); err != nil {
@@ -137,7 +146,8 @@ func (f *fsm) load(snaps raft.SnapshotStore, logs raft.LogStore) (state *raftfsm
 	return state, applied, nil
 }
 
-// replay applies the entries of the log up to an index to the newest snapshot, or to the given state where there is none.
+// replay applies the log entries up to index upTo on top of the newest snapshot, or on top of state
+// if there is no snapshot.
 func replay(state *raftfsm.State, snaps raft.SnapshotStore, logs raft.LogStore, upTo uint64) (*raftfsm.State, error) {
 	metas, err := snaps.List()
 	if err != nil {
@@ -166,7 +176,8 @@ func replay(state *raftfsm.State, snaps raft.SnapshotStore, logs raft.LogStore, 
 	return b.State(), nil
 }
 
-// readSnapshot reads the newest snapshot. An older one cannot replace a damaged one: the entries between the two are gone from the log.
+// readSnapshot reads the snapshot with the given ID. If it is damaged, the node must join again. An
+// older snapshot would not help, because the entries between the two are no longer in the log.
 func readSnapshot(snaps raft.SnapshotStore, id string) (*raftfsm.State, error) {
 	_, rc, err := snaps.Open(id)
 	if err != nil {

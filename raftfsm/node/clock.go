@@ -29,8 +29,10 @@ type clockMonitor struct {
 	skewedClocks atomic.Pointer[map[string]time.Duration]
 }
 
-// SkewedClocks returns, on the leader, how far the clocks of members are ahead of its own, by Raft id, where that is more than five minutes. The
-// caller must not change the map. Such members work as before: only people read the times in the log.
+// SkewedClocks returns the members whose clocks differ from the leader's by more than five minutes.
+// It maps each Raft ID to how far that clock is ahead, and is nil unless this node is the leader.
+// The caller must not modify the map. Such members keep working, because the timestamps in the log
+// are only informational.
 func (n *Node) SkewedClocks() map[string]time.Duration {
 	return n.clocks.skewed()
 }
@@ -43,7 +45,7 @@ func (cm *clockMonitor) skewed() map[string]time.Duration {
 	return nil
 }
 
-// watchClocks reads the members' clocks for as long as this node leads.
+// watchClocks periodically reads the members' clocks until ctx is done, and then clears the result.
 func (cm *clockMonitor) watchClocks(ctx context.Context) error {
 	defer cm.skewedClocks.Store(nil)
 	cm.readClocks(ctx)
@@ -51,7 +53,8 @@ func (cm *clockMonitor) watchClocks(ctx context.Context) error {
 	return nil
 }
 
-// readClocks asks all members at the same time. What is known of one that does not answer stays.
+// readClocks reads the clocks of all members concurrently, updates skewedClocks and logs each
+// change. A member that does not respond keeps its previous result.
 func (cm *clockMonitor) readClocks(ctx context.Context) {
 	s, skewed := cm.server.state(), map[string]time.Duration{}
 	for id, ahead := range cm.skewed() {
@@ -92,7 +95,7 @@ func (cm *clockMonitor) readClocks(ctx context.Context) {
 	cm.skewedClocks.Store(&skewed)
 }
 
-// readClock returns a member's clock, and this node's in the middle of the call.
+// readClock returns the time that a member reports, and the local time at the midpoint of the call.
 func (cm *clockMonitor) readClock(ctx context.Context, v *raftfsm.Node) (there, here time.Time, err error) {
 	begun := cm.now()
 	d, err := cm.client.describe(ctx, v.GRPC.String())

@@ -53,7 +53,8 @@ func TestAdmissionWithoutReportedTime(t *testing.T) {
 	})
 }
 
-// A member whose clock becomes wrong works on, and the leader reports it until the clock is right.
+// A member whose clock becomes wrong keeps working, and the leader reports it until the clock is
+// corrected.
 func TestSkewedClocks(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		h.converge()
@@ -73,7 +74,7 @@ func TestSkewedClocks(t *testing.T) {
 		h.mustPropose(m, monitor("m", 100))
 		m.restart()
 		h.eventually("it is back", func() bool { return m.State().MasterCount() == 1 })
-		// What is known of a member that does not answer stays. The next leader reads the clocks itself.
+		// An unresponsive member keeps its last result. The next leader reads the clocks itself.
 		m.hangs.Store(true)
 		time.Sleep(5 * clockCheckInterval)
 		if len(l.SkewedClocks()) != 1 {

@@ -59,7 +59,8 @@ func TestProposeFromEveryNode(t *testing.T) {
 	})
 }
 
-// A call to a leader that hangs ends when another leads, not at its own time limit.
+// A call to an unresponsive leader is aborted when another leader is elected, before its own
+// timeout.
 func TestCallsToAHangingLeaderEndWithIt(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		h.converge()
@@ -84,7 +85,7 @@ func TestCallsToAHangingLeaderEndWithIt(t *testing.T) {
 	})
 }
 
-// Followers learn of a commit at once, not with the next entry or at CommitTimeout.
+// Followers learn of a commit immediately, not with the next entry or at CommitTimeout.
 func TestFollowersLearnOfCommitsAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		time.Sleep(time.Second)
@@ -325,7 +326,7 @@ func TestTransferLeadership(t *testing.T) {
 		if err := l.TransferLeadership(t.Context(), ""); !errors.Is(err, ErrNotLeader) {
 			t.Errorf("transfer on a follower: %v; want %v", err, ErrNotLeader)
 		}
-		// The target is isolated: this node leads on, in a new scope.
+		// The target is isolated, so this node remains the leader, in a new leadership.
 		gone := h.others(to)[0]
 		h.isolate(gone, true)
 		if err := to.TransferLeadership(t.Context(), string(gone.server.self)); err == nil {
@@ -469,7 +470,8 @@ func expiredIn(t *testing.T, m *member) (term uint64) {
 	return term
 }
 
-// A node that knows its verdicts only from the log does not confirm them: they expire, also those of the leader.
+// A node that knows its verdicts only from the log does not renew them, so they expire. This also
+// applies to the leader.
 func TestReportsWithoutEvidenceAreNotRenewed(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
@@ -488,7 +490,7 @@ func TestReportsWithoutEvidenceAreNotRenewed(t *testing.T) {
 	})
 }
 
-// With a new leader the time of every node starts again, and the nodes renew their reports at once.
+// A new leader restarts every node's expiry timer, and the nodes renew their reports immediately.
 func TestRenewalsRestartWithTheLeader(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
@@ -606,7 +608,8 @@ func TestLogIsCompacted(t *testing.T) {
 	})
 }
 
-// A node that restarts alone answers with the state from its own log, and applies no entry twice when the others return.
+// A node that restarts alone serves the state from its own log, and applies no entry twice when the
+// others return.
 func TestLocalReadsWithoutALeader(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		for i := range 20 {
@@ -658,7 +661,8 @@ func TestLocalReadsWithoutALeader(t *testing.T) {
 	})
 }
 
-// Where the applied index is lost, any entry of the log may have been published: the node waits for a leader.
+// If the applied index is lost, any log entry may have been published, so the node waits for a
+// leader.
 func TestLoadingWithoutTheAppliedIndex(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		h.mustPropose(h.leader(), monitor("m", 100))

@@ -6,16 +6,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// commitNotifier sends each new commit index to the followers at once. hashicorp/raft sends it with the next entry or after CommitTimeout (one
-// or two leases here); a shorter timeout costs 3 % of a core while idle, and an extra entry costs a write to every disk.
+// commitNotifier is a transport layer that sends each new commit index to the followers
+// immediately. hashicorp/raft sends it only with the next entry or after CommitTimeout, which takes
+// one to two lease timeouts here. A shorter timeout would cost 3% of a core while idle, and an
+// extra entry would cost a write on every disk.
 //
-// It sends what Raft would send at CommitTimeout: an AppendEntries without entries (Raft paper, section 5.3), whose previous entry is the
-// highest that the follower has acknowledged in this term. The commit index in it is never above that entry: hashicorp/raft applies up to
-// it, to the end of the follower's own log, where entries of an earlier leader may be. A message that is lost is repeated by Raft at
-// CommitTimeout.
+// A notification is what Raft itself would send at CommitTimeout: an AppendEntries request without
+// entries (Raft paper, section 5.3). Its previous entry is the highest one that the follower has
+// acknowledged in this term. The commit index in the request never exceeds that entry. Otherwise
+// hashicorp/raft could apply entries of an earlier leader that are still at the end of the
+// follower's log. If a notification is lost, Raft repeats it at CommitTimeout.
 type commitNotifier struct {
 	raftTransport
-	// committed is this node's commit index where it leads in the term; 0 where it does not.
+	// committed returns this node's commit index if it is the leader in term, and 0 otherwise.
 	committed func(term uint64) uint64
 
 	mu       sync.Mutex
@@ -23,16 +26,17 @@ type commitNotifier struct {
 	inFlight pendingCounter
 }
 
-// followerCommit is what one follower knows in a term.
+// followerCommit tracks which commit index one follower has been sent in a term.
 type followerCommit struct {
 	term   uint64
 	target raft.ServerAddress
-	// last is the last request that it has acknowledged, without entries: the last of them is its previous entry.
+	// last is the last request that the follower acknowledged. Its entries are removed, and its
+	// previous entry is set to the last of them.
 	last raft.AppendEntriesRequest
-	// commit is the highest commit index that the notifier has sent or the follower has acknowledged; sending is the one in Raft's own request
-	// that is under way.
+	// commit is the highest commit index that the notifier has sent or the follower has
+	// acknowledged. sending is the commit index in Raft's own request in flight, or 0.
 	commit, sending uint64
-	busy            bool // a notification is under way
+	busy            bool // a notification is in flight
 }
 
 func newCommitNotifier(inner raftTransport, committed func(term uint64) uint64) *commitNotifier {
@@ -57,7 +61,7 @@ func (c *commitNotifier) AppendEntries(
 		p = &followerCommit{term: req.Term}
 		c.peers[id] = p
 	}
-	if p.term > req.Term { // an old request, which will be refused
+	if p.term > req.Term { // a request from an old term, which will be rejected
 		c.mu.Unlock()
 		return c.raftTransport.AppendEntries(id, target, req, resp)
 	}
@@ -88,8 +92,9 @@ func (c *commitNotifier) notifyAll() {
 	}
 }
 
-// notify sends the commit index to one follower, unless it knows it or a request with it is under way. After a notification it checks again.
-// The caller holds mu.
+// notify sends the commit index to one follower in the background, unless the follower already
+// knows it or is being sent it. At most one notification per follower is in flight, and notify runs
+// again when it completes. The caller must hold mu.
 func (c *commitNotifier) notify(id raft.ServerID, p *followerCommit) {
 	commit := min(c.committed(p.term), p.last.PrevLogEntry)
 	if p.busy || commit <= max(p.commit, p.sending) {
@@ -102,7 +107,8 @@ func (c *commitNotifier) notify(id raft.ServerID, p *followerCommit) {
 	go func() {
 		defer c.inFlight.done()
 		var resp raft.AppendEntriesResponse
-		// Raft finds the reason of a failure itself: the next heartbeat fails too, or returns the later term.
+		// Errors can be ignored. Raft's next heartbeat fails in the same way, or returns the newer
+		// term.
 		_ = c.raftTransport.AppendEntries(id, target, &req, &resp)
 		c.mu.Lock()
 		defer c.mu.Unlock()

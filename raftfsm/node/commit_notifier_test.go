@@ -10,14 +10,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// follower answers AppendEntries as the test wants, and records the requests.
+// follower is a fake that records AppendEntries requests and responds as the test specifies.
 type follower struct {
 	raftTransport
 	mu  sync.Mutex
 	got []raft.AppendEntriesRequest
-	// With cut requests fail, with refuses they are answered without success, and with later in a later term.
+	// If cut is set, requests fail. If refuses is set, they are rejected. If later is set, the
+	// response has a later term.
 	cut, refuses, later bool
-	// holds has channels by the number of a request, which is answered once its channel is closed.
+	// holds maps request numbers to channels. Such a request gets its response when the channel is
+	// closed.
 	holds map[int]chan struct{}
 }
 
@@ -40,7 +42,8 @@ func (f *follower) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, req *raf
 	return nil
 }
 
-// hold delays the answer to a request, after skip others, until the channel is closed.
+// hold lets skip requests pass, and delays the response to the next one until the returned channel
+// is closed.
 func (f *follower) hold(skip int) chan struct{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -94,7 +97,8 @@ func (h *notifierTest) send(term, prev, last uint64) {
 	_ = h.AppendEntries("n2", "n2:1", req, &raft.AppendEntriesResponse{})
 }
 
-// notification is the request for a commit index, where the follower has acknowledged entries of the term up to last.
+// notification returns the expected notification of a commit index for a follower that has
+// acknowledged the term's entries up to last.
 func notification(term, commit, last uint64) raft.AppendEntriesRequest {
 	return raft.AppendEntriesRequest{
 		RPCHeader: leaderHeader, Term: term, PrevLogEntry: last, PrevLogTerm: term, LeaderCommitIndex: commit,

@@ -5,9 +5,12 @@ import (
 	"sync"
 )
 
-// readIndexBatcher confirms leadership and the commit index once for many callers. A round serves the calls that were made before it began.
+// readIndexBatcher lets concurrent callers share one request for the read index. Requests run in
+// rounds, one at a time. A round serves only the callers that arrived before it began, so no caller
+// gets an index that was determined before its call.
 type readIndexBatcher struct {
-	// fetch returns an index at or above what was committed when it began, once it is certain that no node led a later term then.
+	// fetch returns an index that is at least the commit index at the start of the call, after
+	// confirming that no node was the leader of a later term at that time.
 	fetch func() (uint64, error)
 
 	mu      sync.Mutex
@@ -15,14 +18,15 @@ type readIndexBatcher struct {
 	running bool
 }
 
-// readIndexRound is one call of ask, with its result.
+// readIndexRound is one call of fetch and its result.
 type readIndexRound struct {
 	done  chan struct{}
 	index uint64
 	err   error
 }
 
-// await waits for the next round. run starts the goroutine that carries out rounds.
+// await returns the result of the next round that begins. If no round is in progress, it uses run
+// to start the goroutine that runs the rounds.
 func (c *readIndexBatcher) await(ctx context.Context, run func(func())) (uint64, error) {
 	c.mu.Lock()
 	r := c.next
@@ -43,6 +47,7 @@ func (c *readIndexBatcher) await(ctx context.Context, run func(func())) (uint64,
 	}
 }
 
+// runRounds runs one round after another until no caller is waiting.
 func (c *readIndexBatcher) runRounds() {
 	for {
 		c.mu.Lock()

@@ -21,7 +21,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/link"
 )
 
-// peerPool are the other nodes by their gRPC addresses. [link.Pool] implements it.
+// peerPool provides connections to other nodes by gRPC address. [link.Pool] implements it.
 type peerPool interface {
 	Client(ctx context.Context, address string) (peerv1.PeerServiceClient, error)
 	Warm(address string)
@@ -42,7 +42,8 @@ type peerClient struct {
 	creds *link.Credentials
 }
 
-// leaderAddr returns the gRPC address of the present leader.
+// leaderAddr returns the gRPC address of the current leader. It returns ErrNoLeader if the leader
+// or its address is unknown, and ErrRemoved if this node was removed.
 func (pc *peerClient) leaderAddr() (raftfsm.Addr, error) {
 	if pc.server.isRemoved() {
 		return raftfsm.Addr{}, ErrRemoved
@@ -62,7 +63,8 @@ func (pc *peerClient) leaderAddr() (raftfsm.Addr, error) {
 	return node.GRPC, nil
 }
 
-// leaderClient connects to a leader other than this node.
+// leaderClient connects to the leader. It returns ErrNoLeader if the leader is unknown,
+// unreachable, or this node itself.
 func (pc *peerClient) leaderClient(ctx context.Context) (peerv1.PeerServiceClient, error) {
 	a, err := pc.leaderAddr()
 	if err != nil {
@@ -78,8 +80,9 @@ func (pc *peerClient) leaderClient(ctx context.Context) (peerv1.PeerServiceClien
 	return c, nil
 }
 
-// LeaderConn returns a gRPC connection to the present leader, for requests that only it can answer; ErrNoLeader without one. The Node owns the
-// connection. On the leader it connects to the node itself.
+// LeaderConn returns a gRPC connection to the current leader, for requests that only the leader can
+// serve. On the leader, it connects to the node itself. It returns ErrNoLeader if no leader is
+// known. The Node owns the connection.
 func (n *Node) LeaderConn(context.Context) (*grpc.ClientConn, error) {
 	a, err := n.client.leaderAddr()
 	if err != nil {
@@ -88,8 +91,9 @@ func (n *Node) LeaderConn(context.Context) (*grpc.ClientConn, error) {
 	return n.client.conns.Conn(a.String())
 }
 
-// NodeConn returns a gRPC connection to another member, by its Raft id. The Node owns it. It tries again to connect where that failed before;
-// where it fails again, a call on the connection returns the error.
+// NodeConn returns a gRPC connection to the member with the given Raft ID. The Node owns the
+// connection. If the connection is not ready, NodeConn briefly tries to reconnect. If that fails,
+// it still returns the connection, and calls on it return the error.
 func (n *Node) NodeConn(ctx context.Context, raftID string) (*grpc.ClientConn, error) {
 	node, ok := n.State().Node(raftID)
 	if !ok {
@@ -102,7 +106,7 @@ func (n *Node) NodeConn(ctx context.Context, raftID string) (*grpc.ClientConn, e
 	ctx, cancel := context.WithTimeout(ctx, link.ConnectLimit)
 	defer cancel()
 	for s := cc.GetState(); s != connectivity.Ready && s != connectivity.Shutdown; s = cc.GetState() {
-		cc.Connect() // this only affects an idle connection, as it is after a failure
+		cc.Connect() // only affects an idle connection, such as one that has failed
 		if !cc.WaitForStateChange(ctx, s) {
 			break
 		}
@@ -110,7 +114,8 @@ func (n *Node) NodeConn(ctx context.Context, raftID string) (*grpc.ClientConn, e
 	return cc, nil
 }
 
-// isObserver asks a node whether it is an observer. The answer is not kept in the log: it is the node's configuration.
+// isObserver asks a member whether it is an observer. The role is part of the member's own
+// configuration and is not recorded in the log.
 func (pc *peerClient) isObserver(ctx context.Context, id raft.ServerID) (bool, error) {
 	node, registered := pc.server.state().Node(string(id))
 	if !registered {
@@ -123,13 +128,14 @@ func (pc *peerClient) isObserver(ctx context.Context, id raft.ServerID) (bool, e
 	return d.GetObserver(), err
 }
 
-// isRunning reports whether a registered node runs at its gRPC address.
+// isRunning reports whether a registered node responds at its gRPC address with its own Raft ID,
+// and does not consider itself removed.
 func (pc *peerClient) isRunning(ctx context.Context, node *raftfsm.Node) bool {
 	d, err := pc.describe(ctx, node.GRPC.String())
 	return err == nil && d.GetRaftId() == node.RaftID && !d.GetRemoved()
 }
 
-// describe asks the node at an address about itself.
+// describe calls Describe on the node at a gRPC address, with a timeout of [link.ConnectLimit].
 func (pc *peerClient) describe(ctx context.Context, address string) (*peerv1.DescribeResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, link.ConnectLimit)
 	defer cancel()
@@ -140,8 +146,8 @@ func (pc *peerClient) describe(ctx context.Context, address string) (*peerv1.Des
 	return c.Describe(ctx, &peerv1.DescribeRequest{ClusterName: pc.o.ClusterName, NodeId: pc.o.NodeID, RaftId: string(pc.server.self)})
 }
 
-// peerAddresses returns the gRPC addresses at which other nodes may be found: those that they have registered, and the present addresses of
-// cluster-peers.
+// peerAddresses returns the gRPC addresses at which other nodes may be found: the addresses that
+// members have registered, and the addresses that cluster-peers currently resolves to.
 func (pc *peerClient) peerAddresses(ctx context.Context) []string {
 	var out []string
 	for v := range pc.server.state().Nodes() {
@@ -154,7 +160,7 @@ func (pc *peerClient) peerAddresses(ctx context.Context) []string {
 	for i, p := range pc.o.Peers {
 		wg.Go(func() {
 			if a, err := raftfsm.ParseAddr(p); err == nil && a != pc.o.GRPC {
-				found[i], _ = pc.resolve.Addresses(ctx, a) // an unknown name is looked up again in a second
+				found[i], _ = pc.resolve.Addresses(ctx, a) // the next call retries a failed lookup
 			}
 		})
 	}
@@ -167,8 +173,9 @@ func (pc *peerClient) peerAddresses(ctx context.Context) []string {
 	return out
 }
 
-// handshakeRefusal returns the reason for which the node at a member's gRPC address refuses this one, as while the cluster secret is changed; nil
-// where none runs there, or one that accepts this one. A node that refuses is not dead.
+// handshakeRefusal connects to a member's gRPC address and returns the reason if the node there
+// refuses the handshake, as it does while the cluster secret is being changed. Such a node is not
+// dead. It returns nil if no node responds or if the handshake succeeds.
 func (pc *peerClient) handshakeRefusal(ctx context.Context, node *raftfsm.Node) error {
 	if pc.creds == nil {
 		return nil
@@ -181,7 +188,7 @@ func (pc *peerClient) handshakeRefusal(ctx context.Context, node *raftfsm.Node) 
 	}
 	conn, err := dial(ctx, "tcp", node.GRPC.String())
 	if err != nil {
-		return nil // nothing runs there
+		return nil // nothing is listening
 	}
 	defer func() { _ = conn.Close() }()
 	deadline, _ := ctx.Deadline()
@@ -189,10 +196,13 @@ func (pc *peerClient) handshakeRefusal(ctx context.Context, node *raftfsm.Node) 
 	return pc.creds.Check(conn)
 }
 
-// reportTimeout is the time limit of what a node tells the leader, and tellRetry the pause after no leader could be reached.
+// reportTimeout limits one report to the leader. reportRetryDelay is the delay before the next
+// attempt if the leader could not be reached.
 const reportTimeout, reportRetryDelay = time.Second, 100 * time.Millisecond
 
-// reportToLeader calls tell when another node has become the leader, and again after each pause that tell returns.
+// reportToLeader calls send with a client for the leader, until ctx is done. It does so as soon as
+// another node becomes the leader, and again after each delay that send returns. It does nothing
+// while this node is the leader or no leader is known.
 func (pc *peerClient) reportToLeader(
 	ctx context.Context, r *raft.Raft, tell func(context.Context, *raftfsm.State, peerv1.PeerServiceClient) (pause time.Duration, err error),
 ) {

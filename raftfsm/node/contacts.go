@@ -8,24 +8,28 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Contact describes the last contact of a node with a member.
+// Contact describes this node's last contact with a member.
 type Contact struct {
+	// Heard reports whether the member is currently reachable.
 	Heard bool
-	// At is when the member was heard last; zero for unknown.
+	// At is the time of the last contact, or zero if unknown.
 	At time.Time
 }
 
-// contacts record when members were heard, apart from what followers acknowledge.
+// contacts records the contacts with members other than the acknowledgements in [ackTracker].
 type contacts struct {
 	mu          sync.Mutex
 	leader      raft.ServerID
 	lastContact map[raft.ServerID]time.Time
-	// responded says which members answered when this node last asked them for a leader; nil where it had no need to.
+	// responded records which members responded when this node last searched for a leader. It is
+	// nil if no search was needed.
 	responded map[raft.ServerID]bool
 }
 
-// recordLeader notes who leads, and when the previous leader was heard last: the next one has not heard it itself. On a node that has voted since, that
-// time is too late by the duration of the election, because Raft counts a vote as contact.
+// recordLeader records the current leader. If the leader has changed, last is stored as the last
+// contact with the previous leader, because a new leader has no acknowledgements from it. If this
+// node has voted since, that time is too late by the duration of the election, because Raft counts
+// a vote as contact.
 func (c *contacts) recordLeader(leader raft.ServerID, last time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -35,7 +39,7 @@ func (c *contacts) recordLeader(leader raft.ServerID, last time.Time) {
 	c.leader = leader
 }
 
-// recordLocked keeps the latest contact. The caller holds mu.
+// recordLocked stores a contact unless a later one is known. The caller must hold mu.
 func (c *contacts) recordLocked(id raft.ServerID, at time.Time) {
 	if c.lastContact == nil {
 		c.lastContact = map[raft.ServerID]time.Time{}
@@ -45,7 +49,8 @@ func (c *contacts) recordLocked(id raft.ServerID, at time.Time) {
 	}
 }
 
-// recordResponses notes when each member answered, zero for one that did not; nil where none was asked because a leader is heard.
+// recordResponses stores the result of a search for the leader: the time at which each member
+// responded, or zero if it did not. A nil map means that a leader is known.
 func (c *contacts) recordResponses(answers map[raft.ServerID]time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -59,8 +64,9 @@ func (c *contacts) recordResponses(answers map[raft.ServerID]time.Time) {
 	}
 }
 
-// Contacts returns this node's contacts with the members, by Raft id: on the leader from their acknowledgements, and on a node that hears no
-// leader from their answers. It is nil on any other node, and before the first answers.
+// Contacts returns this node's last contact with each member, by Raft ID. The leader derives the
+// contacts from acknowledgements, and a node without a leader from the responses to its search for
+// one. The result is nil on a follower that has a leader, and before the first search.
 func (n *Node) Contacts() map[string]Contact {
 	r := n.server.raft.Load()
 	if r == nil {
@@ -93,7 +99,8 @@ func (n *Node) Contacts() map[string]Contact {
 	return out
 }
 
-// Lagging returns, on the leader, the Raft ids of the members that it hears and whose logs may lack more than a few entries; nil on any other node.
+// Lagging returns the Raft IDs of the reachable members that may be missing more than a few entries
+// or that reject entries. It returns nil unless this node is the leader.
 func (n *Node) Lagging() []string {
 	r := n.server.raft.Load()
 	if r == nil || r.State() != raft.Leader {
@@ -108,17 +115,20 @@ func (n *Node) Lagging() []string {
 	return out
 }
 
-// rejectionGracePeriod is for how long a member may refuse entries while the leader looks for the end of its log.
+// rejectionGracePeriod is how long a member may reject entries before [Node.Refuses] reports it.
+// Rejections are normal while the leader searches for the end of the member's log.
 const rejectionGracePeriod = 3 * time.Second
 
-// Refuses reports, on the leader, whether a member answers and has taken no entry for a while, so that it counts for no commit.
+// Refuses reports whether a member responds to this leader but has rejected entries for several
+// seconds, so that it does not contribute to commits.
 func (n *Node) Refuses(id string) bool {
 	a, r := n.server.acks.latest(raft.ServerID(id)), n.server.raft.Load()
 	return !a.rejectingSince.IsZero() && time.Since(a.rejectingSince) > rejectionGracePeriod && r != nil && a.term == r.CurrentTerm() && a.match < r.LastIndex()
 }
 
-// Behind returns, on the leader, the Raft ids of the members that it hears and that may not know yet that an entry is committed, so that their
-// clients get older answers; nil on any other node.
+// Behind returns the Raft IDs of the reachable members that may not know yet that index is
+// committed. Their clients may still get older state. It returns nil unless this node is the
+// leader.
 func (n *Node) Behind(index uint64) []string {
 	r := n.server.raft.Load()
 	if r == nil || r.State() != raft.Leader {
@@ -130,8 +140,9 @@ func (n *Node) Behind(index uint64) []string {
 	})
 }
 
-// Awaited returns, on the leader that founded the cluster, the node ids of those that promised to follow it and have not joined yet, for an hour;
-// nil on any other node.
+// Awaited returns the node IDs of the nodes that promised to join the cluster at bootstrap and have
+// not done so yet. It returns nil unless this node bootstrapped the cluster within the last hour
+// and is the leader.
 func (n *Node) Awaited() []string {
 	if r := n.server.raft.Load(); r == nil || r.State() != raft.Leader {
 		return nil
@@ -139,8 +150,8 @@ func (n *Node) Awaited() []string {
 	return n.formation.Missing()
 }
 
-// Heard returns, on the leader, the Raft ids of the members that acknowledged it within [Timing.HeardWithin], itself included; nil on any other
-// node.
+// Heard returns the Raft IDs of this node and of the members that have sent it an acknowledgement
+// within [Timing.HeardWithin]. It returns nil unless this node is the leader.
 func (n *Node) Heard() []string {
 	r := n.server.raft.Load()
 	if r == nil || r.State() != raft.Leader {

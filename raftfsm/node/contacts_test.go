@@ -14,7 +14,8 @@ func TestContacts(t *testing.T) {
 		defer h.close()
 		l := h.leader()
 		h.converge()
-		// expect checks whether a node hears another, and the age of the last contact.
+		// expect checks whether a node considers another reachable, and the age of the last
+		// contact.
 		expect := func(m, of *member, heard bool, least, most time.Duration) {
 			t.Helper()
 			c, known := m.Contacts()[string(of.server.self)]
@@ -37,7 +38,8 @@ func TestContacts(t *testing.T) {
 		cut := time.Since(began)
 		expect(next, l, false, cut, cut+time.Second)
 
-		// The old leader is isolated and gets no answer. The rest lose their majority, and two of them reach each other.
+		// The old leader is isolated and gets no responses. The others lose their majority, but two
+		// of them reach each other.
 		rest := []*member{next}
 		for _, m := range others {
 			if m != next {
@@ -88,7 +90,7 @@ func TestLaggingAndJoining(t *testing.T) {
 		if lag, joining := l.Lagging(), l.Joining(); len(lag) != 0 || len(joining) != 0 || one.Lagging() != nil || one.Joining() != nil {
 			t.Errorf("lagging %v, joining %v; on a follower %v, %v; want none", lag, joining, one.Lagging(), one.Joining())
 		}
-		// It is heard, but its acknowledgement is old.
+		// The member is reachable, but its acknowledged index is old.
 		l.server.acks.mu.Lock()
 		a := l.server.acks.peers[one.server.self]
 		a.match = 1

@@ -10,23 +10,25 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// latencySamples is the number of writes that the median covers.
+// latencySamples is the number of recent log writes that the median latency covers.
 const latencySamples = 128
 
-// diskMonitor records the calls to the stores. A goroutine of Raft that waits for a disk is not stuck: a new process would wait for the same disk.
+// diskMonitor tracks the calls to the stores. It detects a stalled log, and distinguishes a
+// goroutine that is stuck from one that is waiting for the disk. Restarting the process does not
+// help with the latter, because a new process would wait for the same disk.
 type diskMonitor struct {
-	// stallLimit is how long a write of the log may take before the log store counts as hanging.
+	// stallLimit is how long a log write may take before the log store counts as stalled.
 	stallLimit time.Duration
 	calls      pendingCounter
 
 	mu          sync.Mutex
-	lastCallEnd time.Time       // when the last call ended
-	writeStarts []time.Time     // when each write of the log that is under way began; Raft has one at a time
-	latencies   []time.Duration // the latest writes of the log
-	next        int             // the place in took that the next write replaces
+	lastCallEnd time.Time       // when the last call returned
+	writeStarts []time.Time     // start of each log write in progress; Raft makes one at a time
+	latencies   []time.Duration // ring buffer of recent log writes
+	next        int             // the index in latencies to overwrite next
 }
 
-// beginCall counts a call until end is called.
+// beginCall records the start of a call to a store. The caller must call end when it returns.
 func (d *diskMonitor) beginCall() (end func()) {
 	d.calls.add()
 	return func() {
@@ -37,7 +39,7 @@ func (d *diskMonitor) beginCall() (end func()) {
 	}
 }
 
-// beginLogWrite counts and measures a write of the log until end is called.
+// beginLogWrite is like beginCall, but also measures the call for stalled and medianLatency.
 func (d *diskMonitor) beginLogWrite() (end func()) {
 	done, begun := d.beginCall(), time.Now()
 	d.mu.Lock()
@@ -57,7 +59,8 @@ func (d *diskMonitor) beginLogWrite() (end func()) {
 	}
 }
 
-// idleTime returns for how long no store was called; 0 while a call is under way.
+// idleTime returns the time since the last call to a store returned. It returns 0 while a call is
+// in progress, and the maximum duration before the first call.
 func (d *diskMonitor) idleTime() time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -70,7 +73,7 @@ func (d *diskMonitor) idleTime() time.Duration {
 	return time.Since(d.lastCallEnd)
 }
 
-// medianLatency returns how long the latest 128 writes of the log took; 0 before the first.
+// medianLatency returns the median duration of the recent log writes, or 0 before the first.
 func (d *diskMonitor) medianLatency() time.Duration {
 	d.mu.Lock()
 	sorted := slices.Clone(d.latencies)
@@ -82,15 +85,17 @@ func (d *diskMonitor) medianLatency() time.Duration {
 	return sorted[len(sorted)/2]
 }
 
-// stalled reports whether a write of the log has been under way for longer than the limit. Raft does not notice: its main loop waits for the
-// store, and the state of Raft is still Leader long after the others have elected another node.
+// stalled reports whether a log write has been in progress for longer than stallLimit. Raft does
+// not detect this: its main loop is blocked in the store, so it still reports the leader state long
+// after the others have elected another node.
 func (d *diskMonitor) stalled() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.writeStarts) > 0 && time.Since(d.writeStarts[0]) > d.stallLimit
 }
 
-// monitoredLogStore records the writes to Raft's log. Reads come from memory, or follow a write.
+// monitoredLogStore reports the writes to Raft's log to a diskMonitor. Reads are not reported,
+// because they are served from memory or follow a write.
 type monitoredLogStore struct {
 	raft.LogStore
 	disk *diskMonitor
@@ -118,11 +123,11 @@ func (l monitoredLogStore) IsMonotonic() bool {
 	return ok && m.IsMonotonic()
 }
 
-// monitoredStableStore records the writes to Raft's store of its term and vote.
+// monitoredStableStore reports the writes of Raft's term and vote to a diskMonitor.
 type monitoredStableStore struct {
 	raft.StableStore
 	disk *diskMonitor
-	// writeTerm writes the term.
+	// writeTerm wraps each write of a new term. See [storage.writeTerm].
 	writeTerm func(write func() error) error
 }
 
@@ -140,12 +145,12 @@ func (s monitoredStableStore) SetUint64(key []byte, value uint64) error {
 		return write()
 	}
 	if now, err := s.StableStore.GetUint64(key); value == 0 || err == nil && now == value {
-		return nil // Raft writes so at its start, outside its main loop
+		return nil // Raft makes these writes at startup, outside its main loop
 	}
 	return s.writeTerm(write)
 }
 
-// monitoredSnapshotStore records the calls to Raft's snapshots.
+// monitoredSnapshotStore reports the calls to Raft's snapshot store to a diskMonitor.
 type monitoredSnapshotStore struct {
 	raft.SnapshotStore
 	disk *diskMonitor
@@ -173,7 +178,7 @@ func (s monitoredSnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadClos
 	return meta, monitoredReader{rc, s.disk}, nil
 }
 
-// monitoredSink is a snapshot while it is written.
+// monitoredSink reports the writes to a snapshot to a diskMonitor.
 type monitoredSink struct {
 	raft.SnapshotSink
 	disk *diskMonitor
@@ -191,7 +196,7 @@ func (s monitoredSink) Close() error {
 	return s.SnapshotSink.Close()
 }
 
-// monitoredReader is a snapshot while it is read.
+// monitoredReader reports the reads from a snapshot to a diskMonitor.
 type monitoredReader struct {
 	io.ReadCloser
 	disk *diskMonitor
@@ -203,7 +208,7 @@ func (r monitoredReader) Read(p []byte) (int, error) {
 	return r.ReadCloser.Read(p)
 }
 
-// monitoredAppliedStore records the writes of the applied index.
+// monitoredAppliedStore reports the writes of the applied index to a diskMonitor.
 type monitoredAppliedStore struct {
 	appliedStore
 	disk *diskMonitor

@@ -8,16 +8,19 @@ import (
 	"time"
 )
 
-// diskFullRetryDelay is the pause before a node whose disk is full tries again.
+// diskFullRetryDelay is the delay before a write to a full disk is retried.
 const diskFullRetryDelay = time.Second
 
-// isDiskFull reports whether an error means that the disk is full. It compares texts, because hashicorp/raft does not wrap errors.
+// isDiskFull reports whether err was caused by a full disk or an exceeded quota. It compares error
+// messages because hashicorp/raft does not wrap errors.
 func isDiskFull(err error) bool {
 	return err != nil && (strings.Contains(err.Error(), syscall.ENOSPC.Error()) || strings.Contains(err.Error(), syscall.EDQUOT.Error()))
 }
 
-// retryWhileDiskFull calls write, without which the node cannot go on, again and again while the disk is full. A process that ended instead would be
-// given up by its service manager, and not run once there is space again. After done it returns the error of write.
+// retryWhileDiskFull calls write until it succeeds, fails for a reason other than a full disk, or
+// done is closed, and returns its last error. It is for writes that the node cannot continue
+// without. If the process exited instead, its service manager would eventually stop restarting it,
+// and it would not be running when space is freed.
 func (sto *storage) retryWhileDiskFull(done <-chan struct{}, write func() error) error {
 	defer sto.diskFullReason.Store(nil)
 	for logged := false; ; logged = true {
@@ -38,15 +41,18 @@ func (sto *storage) retryWhileDiskFull(done <-chan struct{}, write func() error)
 	}
 }
 
-// termKey is the key of the term in Raft's stable store. hashicorp/raft panics where it cannot write it.
+// termKey is the key of the current term in Raft's stable store. hashicorp/raft panics if writing
+// it fails.
 const termKey = "CurrentTerm"
 
-// writeTerm writes Raft's term, in Raft's main loop. It counts as a write to the log: a leader that waits here must stop sending.
+// writeTerm writes Raft's term from Raft's main loop, and retries while the disk is full. It never
+// returns a disk-full error, which would make Raft panic. The wait counts as a log write, so that a
+// leader that is blocked here stops sending.
 func (sto *storage) writeTerm(write func() error) error {
 	defer sto.disk.beginLogWrite()()
 	err := sto.retryWhileDiskFull(sto.stopping, write)
 	if isDiskFull(err) {
-		runtime.Goexit() // the node is stopping; this ends Raft's main loop
+		runtime.Goexit() // the node is stopping; this terminates Raft's main loop
 	}
 	return err
 }

@@ -18,7 +18,8 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// A member whose disk is full at its start waits and reports it, and continues by itself.
+// A member that starts with a full disk waits, reports the problem, and continues automatically
+// once there is space.
 func TestStartOnFullDisk(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		m := h.others(h.leader())[0]
@@ -62,7 +63,8 @@ func TestStartOnFullDisk(t *testing.T) {
 	})
 }
 
-// A node whose disk is full refuses a change of the configuration, which another node takes. It still proposes what steers a failover.
+// A node with a full disk refuses a configuration change that another node accepts. It still
+// proposes the commands that control a failover.
 func TestFullDiskIsForFailovers(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
@@ -88,8 +90,8 @@ func (s *fullStable) SetUint64(key []byte, value uint64) error {
 	return s.StableStore.SetUint64(key, value)
 }
 
-// An admitted node whose disk is too full for Raft's term, without which Raft panics, waits and reports it. It can be stopped meanwhile, and votes
-// once there is space.
+// If the disk of an admitted node is too full to write Raft's term, the node waits and reports it
+// instead of panicking. It can be stopped meanwhile, and votes once there is space.
 func TestAdmittedNodeOnFullDisk(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		m := h.add(4)
@@ -129,7 +131,7 @@ func TestStopAwaitsWriteOfTerm(t *testing.T) {
 	})
 }
 
-// A leader that cannot write a later term stops sending, so that another node leads.
+// A leader that cannot write a later term stops sending, so that another node is elected.
 func TestLeaderOnFullDiskStopsSending(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
@@ -161,7 +163,8 @@ func TestLeaderOnFullDiskStopsSending(t *testing.T) {
 	})
 }
 
-// A founder whose disk is full while it bootstraps Raft waits. Where it is stopped meanwhile, it founds the same cluster at its next start.
+// A founder whose disk is full while it bootstraps Raft waits. If it is stopped meanwhile, it
+// founds the same cluster at its next start.
 func TestFounderOnFullDisk(t *testing.T) {
 	for _, restarted := range []bool{false, true} {
 		t.Run(fmt.Sprintf("restarted=%v", restarted), func(t *testing.T) {

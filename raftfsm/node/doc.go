@@ -1,3 +1,4 @@
-// Package node runs the replicated state with hashicorp/raft: it keeps the log on disk, applies committed entries and publishes the state after
-// each, commits commands from any node, answers local and linearizable reads, changes the members, and runs the leader's duties.
+// Package node replicates the cluster state with hashicorp/raft. It stores the log on disk, applies
+// committed entries and publishes the resulting state. It also commits commands from any node,
+// serves local and linearizable reads, changes the membership, and runs the leader's duties.
 package node

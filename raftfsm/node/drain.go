@@ -12,19 +12,23 @@ import (
 )
 
 const (
-	// abstainTimeouts is after how many election timeouts without a leader a drained node stands for election all the same. The others are
-	// gone then, or their logs are behind, and a cluster without a leader cannot undrain a node either.
+	// abstainTimeouts is the number of election timeouts without a leader after which a drained
+	// node stands for election anyway. By then the other nodes are down or their logs are behind,
+	// and a cluster without a leader could not even undrain the node.
 	abstainTimeouts = 10
-	// drainRetryDelay is how often a drained leader looks for a successor. The pause grows up to drainRetryMax where transfers fail.
+	// drainRetryDelay is how often a drained leader tries to find a successor. The delay doubles
+	// after each failed transfer, up to drainRetryMaxDelay.
 	drainRetryDelay, drainRetryMaxDelay = time.Second, time.Minute
-	// drainDelay is how long it leads on once it is drained. A client that drained it by way of another node gets its answer first; a change of
-	// the leader would leave the outcome unknown.
+	// drainDelay is how long a leader stays in office after it is drained. The delay lets a client
+	// that sent the command through another node get its response first. A leader change would
+	// leave the outcome unknown.
 	drainDelay = 50 * time.Millisecond
 )
 
-// drainTransport sends no requests for pre-votes while its node abstains. A candidate without pre-votes keeps its term and votes for others, so
-// that no election is disturbed. Requests for votes pass: a leader that transfers leadership has asked for those, and this node gives
-// leadership up as soon as it has it.
+// drainTransport answers the node's own pre-vote requests with a rejection while the node abstains
+// from elections. A candidate without pre-votes keeps its term and still votes for others, so it
+// disturbs no election. Real vote requests pass through: they result from a leadership transfer to
+// this node, which then steps down as soon as it is elected.
 type drainTransport struct {
 	raftTransport
 	abstains func() bool
@@ -41,8 +45,9 @@ func (t drainTransport) RequestPreVote(
 	return t.raftTransport.RequestPreVote(id, target, req, resp)
 }
 
-// abstainsFromElections reports whether this node, whose Raft was started at a time, leaves leadership to others: it is drained, and has heard a leader not
-// long ago.
+// abstainsFromElections reports whether this node should not stand for election. That is the case
+// if it is drained, and fewer than abstainTimeouts election timeouts have passed since its last
+// contact with a leader or since Raft was started at began.
 func (rs *raftServer) abstainsFromElections(began time.Time) bool {
 	r := rs.raft.Load()
 	if r == nil || !rs.state().Drained(string(rs.self)) {
@@ -55,8 +60,9 @@ func (rs *raftServer) abstainsFromElections(began time.Time) bool {
 	return time.Since(heard) < abstainTimeouts*rs.o.Timing.Election
 }
 
-// stepDownWhenDrained transfers leadership whenever this node leads and is drained, as soon as there is a successor. A transfer that fails
-// interrupts the leader's duties for half a second, so that the pauses between two of them grow.
+// stepDownWhenDrained runs until ctx is done, and transfers leadership whenever this node is a
+// drained leader and a successor is available. It backs off after failed transfers, because each
+// one interrupts the leader's duties for half a second.
 func (ho *handover) stepDownWhenDrained(ctx context.Context) {
 	log, pause := sparselog.New(ho.log), drainRetryDelay
 	for {
@@ -67,7 +73,7 @@ func (ho *handover) stepDownWhenDrained(ctx context.Context) {
 			if err != nil && ctx.Err() == nil {
 				log.Log(slog.LevelInfo, "", "drained node is still the leader", "error", err)
 			}
-			// Every commit closes changed, too: only the pause decides when to try again.
+			// Wait only for the timer. Every commit closes changed, which would defeat the backoff.
 			changed, heard, wait = nil, nil, time.After(pause)
 			if err == nil || errors.Is(err, ErrNoSuccessor) {
 				pause = drainRetryDelay
@@ -85,7 +91,8 @@ func (ho *handover) stepDownWhenDrained(ctx context.Context) {
 	}
 }
 
-// transferIfDrained transfers leadership unless this node is undrained within drainDelay.
+// transferIfDrained waits for drainDelay, and then transfers leadership if this node is still
+// drained.
 func (ho *handover) transferIfDrained(ctx context.Context) error {
 	select {
 	case <-time.After(drainDelay):

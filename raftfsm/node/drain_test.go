@@ -78,7 +78,7 @@ func TestDrainedNodeDoesNotLead(t *testing.T) {
 	})
 }
 
-// A leader that stops waits a moment for the only possible successor, which it does not hear yet.
+// A stopping leader waits briefly for the only possible successor, which is not reachable yet.
 func TestStoppingLeaderWaitsForItsSuccessor(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
@@ -102,7 +102,8 @@ func TestStoppingLeaderWaitsForItsSuccessor(t *testing.T) {
 	})
 }
 
-// Where only drained nodes run, one of them leads after a while. It transfers leadership as soon as another node can lead.
+// If only drained nodes are running, one of them eventually becomes the leader. It transfers
+// leadership as soon as another node can take over.
 func TestOnlyDrainedNodesAreLeft(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		m := h.leader()
@@ -141,7 +142,8 @@ func TestOnlyDrainedNodesAreLeft(t *testing.T) {
 	})
 }
 
-// An undrained voter whose log is behind cannot be elected. The drained one leads until that has caught up.
+// An undrained voter whose log is behind cannot be elected. The drained node remains the leader
+// until that voter has caught up.
 func TestDrainedNodeLeadsUntilOthersCatchUp(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		m := h.leader()
@@ -187,7 +189,7 @@ func TestDrainedNodeReturnsWithoutElection(t *testing.T) {
 	})
 }
 
-// silentTransport loses TimeoutNow, with which leadership is transferred, while silent is set.
+// silentTransport drops TimeoutNow requests, which transfer leadership, while silent is set.
 type silentTransport struct {
 	raftTransport
 	silent *atomic.Bool
@@ -200,7 +202,7 @@ func (t silentTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress,
 	return t.raftTransport.TimeoutNow(id, target, req, resp)
 }
 
-// A drained leader whose transfers fail tries less and less often, so that its duties can run.
+// A drained leader backs off after failed transfers, so that its duties can run.
 func TestDrainedLeaderRetriesLessOften(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		h.eventually("level 4", func() bool { return h.leader().State().FeatureLevel() >= 4 })

@@ -6,34 +6,40 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
 )
 
-// Errors that callers distinguish.
+// Errors that callers can test for with [errors.Is].
 var (
 	// ErrNoLeader means that no leader was found in time, and that nothing was appended.
 	ErrNoLeader = errors.New("no leader")
-	// ErrNotLeader means that this node does not lead, and that nothing was appended.
+	// ErrNotLeader means that this node is not the leader, and that nothing was appended.
 	ErrNotLeader = errors.New("not the leader")
-	// ErrUnknownOutcome means that the command may or may not be committed: look at the state.
+	// ErrUnknownOutcome means that the command may or may not have been committed. The caller must
+	// check the state.
 	ErrUnknownOutcome = errors.New("unknown outcome")
-	// ErrLoading means that the state is still older than what this node has answered before, or than what the leader had a second ago.
+	// ErrLoading means that the local state is older than a state that this node has served before,
+	// or older than the state that the leader had a second ago.
 	ErrLoading = errors.New("this node has not caught up with the cluster")
 	// ErrRemoved means that this node was removed from its cluster.
 	ErrRemoved = identity.ErrRemoved
-	// ErrLeadershipLost is the cause with which the context of a leadership ends.
+	// ErrLeadershipLost is the cause with which the context of a leadership is canceled.
 	ErrLeadershipLost = errors.New("leadership lost")
-	// ErrQuorum means that the change would leave the cluster without a majority of voters that take entries.
+	// ErrQuorum means that a membership change would leave the cluster without a majority of voters
+	// that replicate the log.
 	ErrQuorum = errors.New("the cluster would lose its quorum")
-	// ErrChanging means that another change of the members did not end in time.
+	// ErrChanging means that another membership change did not finish in time.
 	ErrChanging = errors.New("another membership change is in progress")
-	// ErrDiskFull means that this node takes no change of the configuration, and that nothing was appended.
+	// ErrDiskFull means that this node refuses configuration changes because its disk is full, and
+	// that nothing was appended.
 	ErrDiskFull = errors.New("the disk is full")
-	// ErrInUse means that another process has the data directory.
+	// ErrInUse means that another process has locked the data directory.
 	ErrInUse = identity.ErrInUse
-	// ErrNoSuccessor means that the named voter, or any, cannot take leadership over, and that nothing was tried.
+	// ErrNoSuccessor means that the requested voter cannot become the leader, or that no voter can
+	// if none was requested. No transfer was attempted.
 	ErrNoSuccessor = errors.New("leadership cannot be transferred")
-	// ErrNotTaken means that the voter did not take leadership over, and that this node leads on.
+	// ErrNotTaken means that a leadership transfer failed, and that this node remains the leader.
 	ErrNotTaken = errors.New("leadership was not taken over")
-	// errCannotApply ends Run, because the state would diverge from that of the other nodes.
+	// errCannotApply stops Run after an entry or snapshot that this build cannot apply. If the node
+	// continued, its state would diverge from that of the other nodes.
 	errCannotApply = errors.New("this node is stopping so that its state does not diverge from the other nodes; run the version that wrote the entry")
-	// errStopping is the cause with which everything ends after the context of Run.
+	// errStopping is the cause with which all work is canceled when the node stops.
 	errStopping = errors.New("the node is stopping")
 )

@@ -23,7 +23,8 @@ type leaderFinder struct {
 	contacts contacts
 }
 
-// watchLeader signals each change of the leader, notes when the last one was heard, and connects to the new one in advance.
+// watchLeader reacts to each leader change until ctx is done. It records the last contact with the
+// previous leader, starts connecting to the new one, and signals leaderChanged.
 func (lf *leaderFinder) watchLeader(ctx context.Context, r *raft.Raft) {
 	seen := make(chan raft.Observation, 16)
 	o := raft.NewObserver(seen, false, func(o *raft.Observation) bool {
@@ -47,11 +48,13 @@ func (lf *leaderFinder) watchLeader(ctx context.Context, r *raft.Raft) {
 	}
 }
 
-// findLeaderInterval is how often a member that hears no leader asks the others for one.
+// findLeaderInterval is how often a member without a leader asks the other nodes for one.
 const findLeaderInterval = time.Second
 
-// findLeader asks the other nodes who leads and whether this node is still a member, while it hears no leader or the leader knows another address
-// of it. Raft does not tell a removed node that its removal is committed.
+// findLeader runs until ctx is done. While this node has no leader, or the cluster has an outdated
+// address for it, findLeader periodically sends Join requests to the other nodes. This reports the
+// node's current address, and is also how a removed node learns of its removal: Raft does not
+// inform it that the removal was committed.
 func (lf *leaderFinder) findLeader(ctx context.Context, r *raft.Raft) {
 	log := sparselog.New(lf.log)
 	runEvery(ctx, findLeaderInterval, func() {
@@ -63,7 +66,9 @@ func (lf *leaderFinder) findLeader(ctx context.Context, r *raft.Raft) {
 	})
 }
 
-// askPeers returns when each member answered, zero for one that did not; nil where a leader has answered.
+// askPeers sends a Join request to each known address until a leader confirms this node's
+// membership or removal, and then returns nil. Otherwise it returns the time at which each member
+// responded, or zero for a member that did not.
 func (lf *leaderFinder) askPeers(ctx context.Context, log *sparselog.Logger) map[raft.ServerID]time.Time {
 	asked := map[string]time.Time{}
 	for _, a := range lf.client.peerAddresses(ctx) {
@@ -80,7 +85,8 @@ func (lf *leaderFinder) askPeers(ctx context.Context, log *sparselog.Logger) map
 	return out
 }
 
-// hasLeader reports whether this node leads, or hears a leader that knows its address.
+// hasLeader reports whether this node is the leader, or has its current address in the
+// configuration and a known or recently heard leader.
 func (lf *leaderFinder) hasLeader(r *raft.Raft) bool {
 	if r.State() == raft.Leader {
 		return true
@@ -94,8 +100,10 @@ func (lf *leaderFinder) hasLeader(r *raft.Raft) bool {
 	return id != "" || time.Since(r.LastContact()) < 2*lf.o.Timing.Election
 }
 
-// askPeer asks the node at an address, and the leader that it names, whether this node is still a member, and notes when each answered. It reports
-// whether a leader has answered.
+// askPeer sends a Join request to the node at an address and follows its redirect to the leader. It
+// records in asked when each address responded, and skips addresses that are already there. It
+// reports whether a leader confirmed this node's membership or removal. In the latter case it marks
+// the node as removed.
 func (lf *leaderFinder) askPeer(ctx context.Context, log *sparselog.Logger, address string, asked map[string]time.Time) bool {
 	if _, was := asked[address]; was || address == lf.o.GRPC.String() {
 		return false

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// foreignCheckInterval is how often a leader looks for nodes of another cluster among its peers.
+// foreignCheckInterval is how often the leader checks cluster-peers for nodes of another cluster.
 const foreignCheckInterval = 30 * time.Second
 
 // foreignNodeMonitor checks on the leader whether cluster-peers lists nodes of another cluster.
@@ -23,8 +23,9 @@ type foreignNodeMonitor struct {
 	foreignNodes atomic.Pointer[[]string]
 }
 
-// ForeignNodes returns, on the leader, the nodes at addresses of cluster-peers that belong to another cluster. Neither cluster accepts anything from
-// the other, but clients that are given all addresses may be answered by either.
+// ForeignNodes describes the nodes in cluster-peers that belong to another cluster. It returns nil
+// unless this node is the leader. Neither cluster accepts anything from the other, but a client
+// that is configured with all addresses may get responses from either.
 func (n *Node) ForeignNodes() []string {
 	if found := n.foreign.foreignNodes.Load(); found != nil {
 		return *found
@@ -32,7 +33,8 @@ func (n *Node) ForeignNodes() []string {
 	return nil
 }
 
-// watchForeignNodes looks for such nodes as long as this node leads.
+// watchForeignNodes periodically updates foreignNodes and logs each new entry. It clears the result
+// when ctx is done.
 func (fm *foreignNodeMonitor) watchForeignNodes(ctx context.Context) error {
 	defer fm.foreignNodes.Store(nil)
 	var known []string
@@ -52,7 +54,8 @@ func (fm *foreignNodeMonitor) watchForeignNodes(ctx context.Context) error {
 	return nil
 }
 
-// findForeignNodes asks all peers that are no members, at the same time.
+// findForeignNodes concurrently queries the addresses in cluster-peers that do not belong to a
+// member. It returns sorted descriptions of the nodes that are in another cluster.
 func (fm *foreignNodeMonitor) findForeignNodes(ctx context.Context) []string {
 	var members []string
 	for v := range fm.server.state().Nodes() {

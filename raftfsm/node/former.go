@@ -9,10 +9,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// pruneInterval is how often a node drops what it keeps of former members. Their last answers may come after their removal.
+// pruneInterval is how often the records of former members are deleted. Deleting them once at
+// removal would not suffice, because their last responses may arrive later.
 const pruneInterval = 10 * time.Second
 
-// pruneFormerMembers drops what this node keeps, by Raft id, of nodes that are no members any more.
+// pruneFormerMembers periodically deletes the in-memory records of nodes that are no longer
+// members, until ctx is done.
 func (n *Node) pruneFormerMembers(ctx context.Context, r *raft.Raft) {
 	runEvery(ctx, pruneInterval, func() {
 		present := &memberConfig{servers: r.GetConfiguration().Configuration().Servers}
@@ -28,7 +30,8 @@ func (n *Node) pruneFormerMembers(ctx context.Context, r *raft.Raft) {
 	})
 }
 
-// pruneNonMembers deletes the entries of a map that are not of a member. mu guards the map and the field that holds it, which others may set.
+// pruneNonMembers deletes the entries of a map whose keys are not the Raft IDs of members. The map
+// is passed by pointer because mu also guards the field that holds it.
 func pruneNonMembers[ID ~string, V any](mu *sync.Mutex, m *map[ID]V, present *memberConfig) {
 	mu.Lock()
 	defer mu.Unlock()
@@ -38,7 +41,8 @@ func pruneNonMembers[ID ~string, V any](mu *sync.Mutex, m *map[ID]V, present *me
 	})
 }
 
-// prune drops the addresses of former members, and those that were committed since: the member may come back to its former one.
+// prune deletes the overrides of former members, and the overrides whose address has been
+// committed. The latter would apply again if the member returned to its old address.
 func (m *addressOverrides) prune(present *memberConfig) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

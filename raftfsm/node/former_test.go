@@ -10,7 +10,7 @@ import (
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 )
 
-// kept returns the Raft ids by which a node keeps anything, with what that is.
+// kept returns the Raft IDs that a node has in-memory records for, with the kind of each record.
 func (m *member) kept() map[raft.ServerID]string {
 	out := map[raft.ServerID]string{}
 	m.server.acks.mu.Lock()
@@ -47,7 +47,7 @@ func (m *member) kept() map[raft.ServerID]string {
 	return out
 }
 
-// Nothing is kept of a member that was removed, nor of an address that was committed since.
+// No record remains of a removed member, or of an address override that has been committed.
 func TestFormerMembersAreForgotten(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l, gone := h.leader(), h.add(4)
@@ -76,7 +76,7 @@ func TestFormerMembersAreForgotten(t *testing.T) {
 		if got := l.kept()[gone.server.self]; got != " acknowledgement commit renewal probes" {
 			t.Errorf("the leader keeps%s of a member; want its acknowledgement, commit, renewal and probes", got)
 		}
-		// A later leader has heard it too.
+		// A later leader has also been in contact with the member.
 		if err := l.TransferLeadership(t.Context(), string(gone.server.self)); err != nil {
 			t.Fatal(err)
 		}

@@ -15,21 +15,26 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// fsm implements raft.FSM. It keeps the latest state and publishes each new one; [raftfsm] decides what an entry does.
-//
-// Invariants: entries are applied once, in order (one at or below the state's index is skipped, because the node may have read it from its own
-// log before Raft knew that it is committed, or have the leader's state); the published index never falls; after the first entry that this build does not understand
-// nothing is applied and no snapshot is made.
+// fsm implements raft.FSM. It holds the latest state and publishes each new one. Package [raftfsm]
+// defines what an entry does. The invariants are:
+//   - Entries are applied once and in order. An entry at or below the state's index is skipped,
+//     because the node may have replayed it from its own log at startup or adopted the leader's
+//     state.
+//   - The published index never decreases.
+//   - After the first entry that this build does not understand, nothing is applied and no snapshot
+//     is taken.
 type fsm struct {
 	state atomic.Pointer[raftfsm.State]
-	// members is Raft's configuration as of the latest entry that has changed it, or the snapshot that covers that entry.
+	// members is Raft's latest applied configuration, from a log entry or from the snapshot that
+	// covers it.
 	members atomic.Pointer[memberConfig]
 	snaps   raft.SnapshotStore
-	// applied stores each index before the state at it is published: the published state is never newer than the stored index.
+	// applied stores each index before its state is published, so the published state is never
+	// newer than the stored index.
 	applied appliedStore
 	// loop observes Raft's goroutine that applies entries.
 	loop watchdog.Loop
-	// onPublished is called after each publication.
+	// onPublished is called after each state is published.
 	onPublished func(b stateChange)
 
 	publishMu sync.Mutex
@@ -53,7 +58,8 @@ func newFSM(applied appliedStore, onApplied func(stateChange)) *fsm {
 	return f
 }
 
-// readMembers reads the members from the newest snapshot: their entry may be gone from the log.
+// readMembers loads the configuration from the newest snapshot, because its entry may no longer be
+// in the log.
 func (f *fsm) readMembers() error {
 	metas, err := f.snaps.List()
 	if err != nil {
@@ -68,13 +74,13 @@ func (f *fsm) readMembers() error {
 // State returns the latest state.
 func (f *fsm) State() *raftfsm.State { return f.state.Load() }
 
-// Changed returns a channel that is closed at the next publication.
+// Changed returns a channel that is closed when the next state is published.
 func (f *fsm) Changed() <-chan struct{} { return f.changed.next() }
 
-// Failed returns a channel that is closed when an entry could not be applied; Err names it.
+// Failed returns a channel that is closed when an entry cannot be applied. Err returns the reason.
 func (f *fsm) Failed() <-chan struct{} { return f.failed }
 
-// Err returns why no more entries can be applied; nil while they can.
+// Err returns the reason why no more entries can be applied, or nil if they can.
 func (f *fsm) Err() error {
 	if p := f.failure.Load(); p != nil {
 		return *p
@@ -117,7 +123,8 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	return out
 }
 
-// applyEntry applies one entry.
+// applyEntry applies one log entry to b. It returns an error that wraps errCannotApply if the entry
+// cannot be decoded or applying it panics.
 func applyEntry(b *raftfsm.Batch, l *raft.Log) (res raftfsm.Result, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -142,8 +149,9 @@ func applyEntry(b *raftfsm.Batch, l *raft.Log) (res raftfsm.Result, err error) {
 	}
 }
 
-// appendedAt returns the leader's clock when it appended an entry, in Unix milliseconds: it is part of the entry, and so the same on all nodes. It
-// is 0 for the first entry, which no leader has appended.
+// appendedAt returns the leader's time when it appended an entry, in Unix milliseconds. The time is
+// part of the entry and therefore the same on all nodes. It is 0 for the bootstrap entry, which no
+// leader appended.
 func appendedAt(l *raft.Log) int64 {
 	if l.AppendedAt.IsZero() {
 		return 0
@@ -151,6 +159,7 @@ func appendedAt(l *raft.Log) int64 {
 	return l.AppendedAt.UnixMilli()
 }
 
+// sortedServers converts Raft's configuration to the state's server list, sorted by ID.
 func sortedServers(c raft.Configuration) []raftfsm.Server {
 	out := make([]raftfsm.Server, 0, len(c.Servers))
 	for _, s := range c.Servers {
@@ -160,6 +169,8 @@ func sortedServers(c raft.Configuration) []raftfsm.Server {
 	return out
 }
 
+// publish publishes a state from Raft's apply goroutine. The watchdog does not count the time that
+// it takes to store the applied index.
 func (f *fsm) publish(b stateChange) {
 	f.loop.Rest()
 	f.advance(b.after)
@@ -167,14 +178,15 @@ func (f *fsm) publish(b stateChange) {
 	f.onPublished(b)
 }
 
-// adopt publishes a state of the same cluster that another node has.
+// adopt publishes a state of the same cluster that was received from another node.
 func (f *fsm) adopt(s *raftfsm.State) {
 	before := f.State()
 	f.advance(s)
 	f.onPublished(stateChange{before: before, after: s})
 }
 
-// advance publishes a state, unless a newer one of the same cluster was published meanwhile.
+// advance stores the index of s and makes s the latest state, unless the latest state is from the
+// same cluster and at least as new.
 func (f *fsm) advance(s *raftfsm.State) {
 	f.publishMu.Lock()
 	defer f.publishMu.Unlock()
@@ -185,12 +197,13 @@ func (f *fsm) advance(s *raftfsm.State) {
 	f.setState(s)
 }
 
-// setState makes a state the latest one.
+// setState makes s the latest state and wakes the goroutines that wait for a change.
 func (f *fsm) setState(s *raftfsm.State) {
 	f.state.Store(s)
 	f.changed.signal()
 }
 
+// fail permanently stops the application of entries. Only the first error is kept.
 func (f *fsm) fail(err error) {
 	if f.failure.CompareAndSwap(nil, &err) {
 		close(f.failed)
@@ -205,8 +218,8 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	return snapshot{f.State()}, nil
 }
 
-// Restore implements raft.FSM. An older snapshot of the same cluster changes nothing, and the entries that follow it are skipped up to the
-// state's index.
+// Restore implements raft.FSM. If the snapshot is from the same cluster and not newer than the
+// state, the state is kept, and the following entries are skipped up to its index.
 func (f *fsm) Restore(rc io.ReadCloser) error {
 	defer func() { _ = rc.Close() }()
 	f.loop.Step()
@@ -229,7 +242,8 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 	return nil
 }
 
-// loopReader marks the loop as idle while it waits for bytes.
+// loopReader marks a watchdog loop as idle during each read, so that slow I/O does not count as
+// being stuck.
 type loopReader struct {
 	io.Reader
 	loop *watchdog.Loop

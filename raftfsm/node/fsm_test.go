@@ -54,7 +54,8 @@ func bytesOf(t *testing.T, s *raftfsm.State) []byte {
 	return b.Bytes()
 }
 
-// Raft applies again what the node has read from its own log. Each publication must be newer than the last.
+// Raft applies entries again that the node has replayed from its own log. Each published state must
+// be newer than the last.
 func TestEntriesAreAppliedOnce(t *testing.T) {
 	logs := history(t)
 	plain := newFSM(&appliedMemory{}, func(stateChange) {})
@@ -130,7 +131,7 @@ func TestSnapshotPersistAndRestore(t *testing.T) {
 	if err := f.Restore(io.NopCloser(bytes.NewReader(good.Bytes()))); err != nil || f.State().Index() != 7 {
 		t.Errorf("an old snapshot has set the state back to index %d, %v; want no error and index 7", f.State().Index(), err)
 	}
-	// The same holds for a snapshot from before a backup was restored, with another public id.
+	// The same applies to a snapshot with another public ID, taken before a backup was restored.
 	backup := raftfsm.Backup{State: f.State()}
 	restore, err := backup.Restore("public-2", true)
 	if err != nil {

@@ -10,13 +10,15 @@ import (
 )
 
 const (
-	// dutyStopTimeout is how long the leader's duties may take to return. Leadership is transferred after it all the same.
+	// dutyStopTimeout is how long a transfer waits for the leader's duties to return. After that,
+	// it proceeds anyway.
 	dutyStopTimeout = 500 * time.Millisecond
-	// electionPollInterval is how often a leader checks whether its successor was elected.
+	// electionPollInterval is how often a leader checks whether its successor has been elected.
 	electionPollInterval = 5 * time.Millisecond
 )
 
-// handover transfers leadership to another voter: on request, when this node is drained, and at shutdown.
+// handover transfers leadership to another voter: on request, when this node is drained, and at
+// shutdown.
 type handover struct {
 	o      *Options
 	log    *slog.Logger
@@ -24,9 +26,13 @@ type handover struct {
 	leader *leaderRole
 }
 
-// TransferLeadership transfers leadership to a voter that is heard, has caught up and is not drained; "" chooses the one with the longest log.
-// The scope of this leadership ends first, and its duties return before another node leads, if they do so within half a second.
-// ErrNoSuccessor means that there is no such voter and that nothing was tried. After ErrNotTaken this node leads on, in a new scope.
+// TransferLeadership transfers leadership to a voter that is reachable, has caught up and is not
+// drained. If raftID is empty, it chooses the reachable, undrained voter with the longest log. The
+// current leadership ends first, and its duties get half a second to return before the other node
+// is asked to take over.
+//
+// ErrNoSuccessor means that there is no suitable voter and that nothing was attempted. After
+// ErrNotTaken, this node remains the leader and begins a new leadership.
 func (n *Node) TransferLeadership(ctx context.Context, raftID string) error {
 	return n.handover.transferLeadership(ctx, raftID)
 }
@@ -48,7 +54,8 @@ func (ho *handover) transferLeadership(ctx context.Context, raftID string) error
 	return ho.transfer(ctx, r, target)
 }
 
-// chooseTarget returns the voter that is to lead next.
+// chooseTarget returns the voter with the given Raft ID, or the best successor if raftID is empty.
+// It returns ErrNoSuccessor with the reason if that voter cannot take over.
 func (ho *handover) chooseTarget(r *raft.Raft, raftID string) (raft.Server, error) {
 	if raftID == "" {
 		return ho.bestSuccessor(r)
@@ -71,7 +78,8 @@ func (ho *handover) chooseTarget(r *raft.Raft, raftID string) (raft.Server, erro
 	return target, nil
 }
 
-// bestSuccessor returns, of the voters that are heard and not drained, the one with the longest log.
+// bestSuccessor returns the voter with the longest log among the other voters that are reachable
+// and not drained. It returns ErrNoSuccessor if there is none.
 func (ho *handover) bestSuccessor(r *raft.Raft) (raft.Server, error) {
 	s := ho.server.state()
 	var best raft.Server
@@ -90,8 +98,9 @@ func (ho *handover) bestSuccessor(r *raft.Raft) (raft.Server, error) {
 	return best, nil
 }
 
-// awaitSuccessor waits until there is a successor. A leader that was only just elected, or whose connections are stale because the other nodes
-// were restarted, has not heard them yet.
+// awaitSuccessor retries bestSuccessor after each acknowledgement, until it succeeds, this node is
+// no longer the leader, or ctx is done. A leader may not have any acknowledgements yet if it was
+// just elected, or if its connections are stale because the other nodes were restarted.
 func (ho *handover) awaitSuccessor(ctx context.Context, r *raft.Raft) (raft.Server, error) {
 	for {
 		noted := ho.server.acks.updated.next()
@@ -107,8 +116,12 @@ func (ho *handover) awaitSuccessor(ctx context.Context, r *raft.Raft) (raft.Serv
 	}
 }
 
-// transfer makes a voter the leader, once the scope of this leadership has ended and with it whatever appends entries. A duty may call it. The
-// context of a duty ends with the scope, so that only its deadline counts for the election.
+// transfer waits for running duties and proposals, and then makes target the leader. The caller
+// must have ended the current leadership, so that nothing new is appended. If the transfer fails, a
+// new leadership is requested and ErrNotTaken is returned.
+//
+// A duty may call transfer. Because its context is canceled when the leadership ends, the election
+// uses only the deadline of ctx and ignores cancellation.
 func (ho *handover) transfer(ctx context.Context, r *raft.Raft, target raft.Server) error {
 	until := time.Now().Add(ho.o.Timing.Election + time.Second)
 	if d, ok := ctx.Deadline(); ok && d.Before(until) {
@@ -116,7 +129,8 @@ func (ho *handover) transfer(ctx context.Context, r *raft.Raft, target raft.Serv
 	}
 	wait, done := context.WithTimeout(ctx, dutyStopTimeout)
 	_ = ho.leader.slot.tasks.wait(wait)
-	_ = ho.server.pendingCalls.wait(wait) // an entry whose proposer has left may still be appended, and the successor would lack it
+	// An entry whose proposer has given up may still be appended, and the successor would miss it.
+	_ = ho.server.pendingCalls.wait(wait)
 	done()
 	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), until)
 	defer cancel()
@@ -128,12 +142,14 @@ func (ho *handover) transfer(ctx context.Context, r *raft.Raft, target raft.Serv
 	case ho.leader.reestablish <- struct{}{}:
 	default:
 	}
-	return fmt.Errorf("%w by node %s: %v", ErrNotTaken, ho.server.state().NodeName(string(target.ID)), err) //nolint:errorlint // the cause is text: a deadline here leaves no outcome open
+	return fmt.Errorf("%w by node %s: %v", ErrNotTaken, ho.server.state().NodeName(string(target.ID)), err) //nolint:errorlint // not wrapped: a timeout here does not mean that the outcome is unknown
 }
 
-// triggerElection waits until a voter has every entry, tells it to stand for election at once, and returns when this node no longer leads
-// (Ongaro's thesis, section 3.10). hashicorp/raft's own LeadershipTransfer is not used: where its target dies, or this node
-// loses leadership meanwhile, it may refuse every change until the process ends (issue 696).
+// triggerElection waits until target has every entry, sends it TimeoutNow so that it starts an
+// election immediately, and returns when this node is no longer the leader (Ongaro's thesis,
+// section 3.10). hashicorp/raft's LeadershipTransfer is not used: if its target dies or this node
+// loses leadership during the transfer, Raft may refuse every change until the process exits
+// (hashicorp/raft issue 696).
 func (ho *handover) triggerElection(ctx context.Context, r *raft.Raft, target raft.Server) error {
 	term := r.CurrentTerm()
 	for {

@@ -12,8 +12,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// After two failed transfers to a dead node whose log is behind, the leader takes changes as before and can transfer leadership to another. It could not
-// after hashicorp/raft's own transfer, see its issue 696.
+// After two failed transfers to a dead node whose log is behind, the leader still accepts changes
+// and can transfer leadership to another node. With hashicorp/raft's own transfer it could not
+// (issue 696).
 func TestTransferToADeadNodeBlocksNothing(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
@@ -39,7 +40,7 @@ func TestTransferToADeadNodeBlocksNothing(t *testing.T) {
 	})
 }
 
-// A duty can transfer leadership. Its context ends with that, and the transfer goes on.
+// A duty can transfer leadership. That cancels its context, but the transfer continues.
 func TestDutyTransfersLeadership(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
@@ -82,8 +83,8 @@ func (t dyingTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, 
 	return err
 }
 
-// The target of a transfer or the leader is isolated while it is under way. The next leader takes changes, and so does the old one when it leads
-// again.
+// The target or the leader is isolated during a transfer. The next leader accepts changes, and so
+// does the old one when it is elected again.
 func TestInterruptedTransferBlocksNothing(t *testing.T) {
 	for _, who := range []string{"target", "leader"} {
 		for _, late := range []bool{false, true} {

@@ -37,13 +37,14 @@ type harness struct {
 
 	mu  sync.Mutex
 	cut map[[2]string]bool // pairs of nodes that do not reach each other
-	// names that resolve.
+	// names maps the host names that resolve to their addresses.
 	names map[string][]string
-	// redirect returns the gRPC address of the node that answers at an address; nil: the address itself.
+	// redirect returns the gRPC address of the node that responds at an address. If it is nil, that
+	// is the address itself.
 	redirect func(address string) string
 }
 
-// member is a node with what survives its restarts.
+// member is a node together with the state that survives its restarts.
 type member struct {
 	*Node
 	h       *harness
@@ -58,11 +59,11 @@ type member struct {
 	done    chan error
 	running atomic.Bool
 	watches bool        // it is an observer
-	hangs   atomic.Bool // it answers no call
+	hangs   atomic.Bool // it responds to no call
 	blind   atomic.Bool // it has no evidence of any instance
 	probes  atomic.Pointer[Probes]
 	ahead   atomic.Int64 // its clock is ahead by so many nanoseconds
-	asked   atomic.Int64 // calls of ReadIndex that came to it
+	asked   atomic.Int64 // ReadIndex calls that it has received
 	log     logBuffer    // of all its runs
 }
 
@@ -325,7 +326,7 @@ func (h *harness) cutRaft(m, to *member) {
 	delete(h.cut, pair(m.number, to.number))
 }
 
-// eventually waits, in virtual time, until ok holds.
+// eventually waits, in virtual time, until ok returns true.
 func (h *harness) eventually(what string, ok func() bool) {
 	h.t.Helper()
 	wait.Poller{Limit: 10 * time.Second}.True(h.t, what, func() bool { synctest.Wait(); return ok() })

@@ -15,18 +15,22 @@ import (
 )
 
 const (
-	// stateCompareInterval is how often a node compares its state with the leader's, and for how long its log may be behind.
+	// stateCompareInterval is how often a node compares its state with the leader's, and therefore
+	// how long its log may lag before it adopts the leader's state.
 	stateCompareInterval = time.Second
-	// readStateTimeout is the time limit for reading the leader's state.
+	// readStateTimeout limits one request for the leader's state.
 	readStateTimeout = 5 * time.Second
-	// maxStateSize is the largest snapshot that is read, in bytes. One of 10,000 masters has 17 MiB.
+	// maxStateSize is the size in bytes of the largest state that is accepted from the leader. A
+	// state with 10,000 masters takes 17 MiB.
 	maxStateSize = 1 << 30
 )
 
 var errOtherCluster = errors.New("the leader has the state of another cluster")
 
-// syncWithLeader replaces this node's state by the leader's while its log stays behind: its disk is full or hangs, or entries do not reach it. Where the
-// leader's state cannot be read either, clients get ErrLoading.
+// syncWithLeader runs until ctx is done, and replaces the local state with the leader's whenever it
+// has not reached the index that the leader reported in the previous round. That happens if the
+// disk is full or stalled, or if entries do not reach this node. If the leader's state cannot be
+// fetched either, clients get ErrLoading.
 func (rd *reader) syncWithLeader(ctx context.Context) {
 	log := sparselog.New(rd.log)
 	for told, pause := uint64(0), stateCompareInterval; ; {
@@ -36,7 +40,7 @@ func (rd *reader) syncWithLeader(ctx context.Context) {
 		case <-time.After(pause):
 		}
 		if rd.server.state().Cluster().ID == "" {
-			continue // it is joining, and Raft brings the state
+			continue // the node is still joining, and Raft will deliver the state
 		}
 		began := time.Now()
 		rd.knownLeaderIndex.Store(told)
@@ -46,12 +50,14 @@ func (rd *reader) syncWithLeader(ctx context.Context) {
 		}
 		told, pause = max(told, index), stateCompareInterval
 		if err == nil {
-			pause = max(pause, 10*time.Since(began)) // a large state is work for both
+			pause = max(pause, 10*time.Since(began)) // a large state is expensive for both nodes
 		}
 	}
 }
 
-// adoptLeaderStateIfBehind returns the index of the leader's state. Where this node's is older than at the index told, it adopts the leader's.
+// adoptLeaderStateIfBehind returns the index of the leader's state. If the local state is older
+// than known, an index that the leader reported earlier, it also fetches and publishes the leader's
+// state.
 func (rd *reader) adoptLeaderStateIfBehind(ctx context.Context, told uint64) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, readStateTimeout)
 	defer cancel()

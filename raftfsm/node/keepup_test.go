@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// A member whose disk is full answers with the leader's state, with none where that cannot be read, and with its own where nobody leads.
+// A member with a full disk serves the leader's state. It serves nothing if that state cannot be
+// fetched, and its own state if there is no leader.
 func TestMemberBehindItsLeader(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		m := h.others(h.leader())[0]
@@ -49,7 +50,7 @@ func TestMemberBehindItsLeader(t *testing.T) {
 	})
 }
 
-// A member that knows that it is behind answers nothing while the leader's state cannot be read.
+// A member that knows that it is behind serves nothing while the leader's state cannot be fetched.
 func TestMemberThatOnlyKnowsThatItIsBehind(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()

@@ -15,8 +15,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// leadership begins when this node has applied its own Mark of a term: from then on its state includes everything that was committed before. It
-// ends with the term, or earlier.
+// leadership is one period in which this node acts as the leader. It begins when the node has
+// applied its own Mark entry, because its state then includes everything that was committed
+// earlier. It ends with the Raft term, or earlier if the log store stalls or a transfer begins. A
+// term can therefore contain several leaderships.
 type leadership struct {
 	term   uint64
 	since  time.Time
@@ -26,7 +28,8 @@ type leadership struct {
 
 	absences absences
 
-	// confirmed is when this node last confirmed all of its votes; confirming guards it.
+	// votesMu guards votesConfirmedAt, the last time at which this node confirmed all of its down
+	// votes.
 	votesMu          sync.Mutex
 	votesConfirmedAt time.Time
 
@@ -35,13 +38,14 @@ type leadership struct {
 	probes  map[string]reportedProbes
 }
 
-// dutyRestartDelay is the pause before failed duties run again in the same leadership.
+// dutyRestartDelay is the delay before failed duties are restarted within the same leadership.
 const dutyRestartDelay = time.Second
 
-// establishRetryDelay separates two tries to commit a Mark.
+// establishRetryDelay is the delay between two attempts to commit a Mark.
 const establishRetryDelay = 10 * time.Millisecond
 
-// leaderRole turns Raft's leader state into a sequence of [leadership] periods, and runs the operations that are only valid within one: duties, proposals and quorum checks.
+// leaderRole turns Raft's leader state into a sequence of [leadership] periods, and runs the
+// operations that are only valid within one: duties, proposals and quorum checks.
 type leaderRole struct {
 	o       *Options
 	log     *slog.Logger
@@ -49,14 +53,18 @@ type leaderRole struct {
 	storage *storage
 
 	slot leadershipSlot
-	// reestablish requests a new leadership if this node is still Raft's leader after a failed transfer.
+	// reestablish requests a new leadership if this node is still Raft's leader after a failed
+	// transfer.
 	reestablish chan struct{}
 }
 
-// Lead runs duties whenever this node leads, after its Mark is applied here. Their context ends with leadership, with the cause. New duties start
-// only after the old ones have returned. Duties that return nil have nothing more to do in this leadership; an error is logged, and they run
-// again after a second.
-// Lead returns ctx's error when ctx ends.
+// Lead runs duties each time this node becomes the leader, after it has applied its Mark entry. The
+// context of duties is canceled, with a cause, when the leadership ends. A new call of duties
+// starts only after the previous one has returned.
+//
+// If duties returns nil, it is not called again in the same leadership. If it returns an error, the
+// error is logged and duties is restarted after a second. Lead returns ctx's error when ctx is
+// done.
 func (n *Node) Lead(ctx context.Context, duties func(ctx context.Context, term uint64) error) error {
 	return n.leader.lead(ctx, duties)
 }
@@ -83,7 +91,9 @@ func (lr *leaderRole) lead(ctx context.Context, duties func(ctx context.Context,
 	}
 }
 
-// runDutiesOnce runs duties once. again means that they failed and may run again in the same leadership.
+// runDutiesOnce calls duties with a context that is canceled when l ends. The caller must have
+// entered l. If duties fails while l is still current, runDutiesOnce waits for dutyRestartDelay and
+// returns true to request a restart.
 func (lr *leaderRole) runDutiesOnce(ctx context.Context, l *leadership, duties func(context.Context, uint64) error) (again bool) {
 	scope, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(l.ctx, func() { cancel(context.Cause(l.ctx)) })
@@ -105,9 +115,12 @@ func (lr *leaderRole) runDutiesOnce(ctx context.Context, l *leadership, duties f
 	return true
 }
 
-// watchLeadership turns Raft's leadership into scopes. Raft's channel holds only the latest change, and a second true means that leadership was
-// lost and regained, so that the present state counts. A leadership whose log store hangs is over, whatever Raft reports. Where the store
-// answers again before another node leads, a new scope begins.
+// watchLeadership begins and ends leaderships as Raft's state changes, until ctx is done.
+//
+// Raft's channel holds only the latest change, so a second true means that leadership was lost and
+// regained. Every signal therefore ends the current leadership, and Raft's present state decides
+// whether a new one begins. A stalled log store also ends the leadership, whatever Raft reports. If
+// the store recovers before another node is elected, a new leadership begins.
 func (lr *leaderRole) watchLeadership(ctx context.Context, r *raft.Raft, again <-chan struct{}) {
 	look := time.NewTicker(lr.o.StallLimit / 4)
 	defer look.Stop()
@@ -143,7 +156,8 @@ func (lr *leaderRole) watchLeadership(ctx context.Context, r *raft.Raft, again <
 	}
 }
 
-// establish commits this leadership's Mark and begins its scope. In a cluster that has no identity yet it commits that too.
+// establish commits a Mark entry and begins a new leadership. If the state has no cluster ID yet,
+// it commits that first.
 func (lr *leaderRole) establish(ctx context.Context, r *raft.Raft) error {
 	ctx, cancel := context.WithTimeout(ctx, lr.o.Timing.Election+time.Second)
 	defer cancel()
@@ -163,8 +177,8 @@ func (lr *leaderRole) establish(ctx context.Context, r *raft.Raft) error {
 	}
 	l := &leadership{term: res.Term, since: time.Now(), renewed: map[string]Renewal{}, probes: map[string]reportedProbes{}}
 	l.ctx, l.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	// From here on the commit index is always that of an entry that the FSM sees: Raft's own no-op of the term is before the Mark, and nothing
-	// here appends a barrier.
+	// From here on, the commit index always refers to an entry that the FSM sees. Raft's own no-op
+	// entry of the term precedes the Mark, and this package appends no barriers.
 	l.quorum.fetch = func() (uint64, error) {
 		committed := r.CommitIndex()
 		return committed, lr.checkQuorum(r, l)
@@ -178,8 +192,8 @@ func (lr *leaderRole) establish(ctx context.Context, r *raft.Raft) error {
 	return nil
 }
 
-// commitMark commits a Mark with the cluster's feature level in its header. A node that does not support that level stops there, even if it could
-// apply all entries before.
+// commitMark commits a Mark entry with the cluster's feature level in its header. A node that does
+// not support that level stops at this entry, even if it could apply all earlier ones.
 func (lr *leaderRole) commitMark(ctx context.Context, r *raft.Raft, term uint64) (raftfsm.Result, error) {
 	_, data, err := lr.server.encode(&raftlogv1.Command{
 		Header: &raftlogv1.Header{Level: lr.server.state().FeatureLevel()},
@@ -195,7 +209,9 @@ func (lr *leaderRole) commitMark(ctx context.Context, r *raft.Raft, term uint64)
 	return res, nil
 }
 
-// awaitLeadership waits until this node's leadership has begun. It returns ErrNotLeader where Raft does not lead.
+// awaitLeadership returns the current leadership. If Raft is the leader but the Mark has not been
+// applied yet, it waits. It returns ErrNotLeader if Raft is not the leader, the log store is
+// stalled, the node is stopping, or ctx is done first.
 func (lr *leaderRole) awaitLeadership(ctx context.Context) (*leadership, error) {
 	for {
 		next := lr.server.leaderChanged.next()
@@ -216,12 +232,13 @@ func (lr *leaderRole) awaitLeadership(ctx context.Context) (*leadership, error) 
 	}
 }
 
-// checkQuorum confirms with a majority, by requests that are sent from now on, that no node leads a later term.
+// checkQuorum confirms that no node is the leader of a later term. It waits until a majority of the
+// voters has acknowledged requests that were sent after the call began.
 func (lr *leaderRole) checkQuorum(r *raft.Raft, l *leadership) error {
 	ctx, cancel := context.WithTimeoutCause(l.ctx, confirmTimeout, errors.New("a majority of voters did not respond in time"))
 	defer cancel()
 	question := lr.server.acks.beginCheck()
-	// The call makes Raft send heartbeats at once. Its answer is not used.
+	// VerifyLeader is called only to make Raft send heartbeats immediately. Its result is not used.
 	r.VerifyLeader()
 	config := func() raft.Configuration { return r.GetConfiguration().Configuration() }
 	if err := lr.server.acks.awaitConfirmation(ctx, lr.server.self, l.term, question, config); err != nil {
@@ -230,10 +247,12 @@ func (lr *leaderRole) checkQuorum(r *raft.Raft, l *leadership) error {
 	return nil
 }
 
-// confirmTimeout is the time limit of a confirmation by a majority.
+// confirmTimeout limits how long a majority may take to confirm the leader.
 const confirmTimeout = time.Second
 
-// confirmLeadership returns when a majority has confirmed l after the call began, with an index at or above what was committed then.
+// confirmLeadership waits until a majority has confirmed l after the start of the call. It returns
+// an index that is at least the commit index at the start of the call. Concurrent callers share one
+// quorum check.
 func (lr *leaderRole) confirmLeadership(ctx context.Context, l *leadership) (uint64, error) {
 	committed, err := l.quorum.await(ctx, lr.server.goTracked)
 	if err != nil {
@@ -245,7 +264,8 @@ func (lr *leaderRole) confirmLeadership(ctx context.Context, l *leadership) (uin
 	return committed, nil
 }
 
-// Verify confirms with a quorum that this node still leads in the given term.
+// Verify confirms with a majority of the voters that this node is still the leader in the given
+// term.
 func (n *Node) Verify(ctx context.Context, term uint64) error {
 	l := n.leader.slot.get()
 	if l == nil || l.term != term {
@@ -257,8 +277,10 @@ func (n *Node) Verify(ctx context.Context, term uint64) error {
 	return err
 }
 
-// ProposeIn commits what a leader decided in its term. It is not sent to another leader, and the state machine refuses it once a later leadership
-// has begun, so that decisions of an ended leadership have no effect. Its errors are those of Propose.
+// ProposeIn commits a command that the leader decided on in the given term. The command is never
+// forwarded to another leader, and the state machine refuses it once a leader of a later term has
+// taken over. A deposed leader's decisions therefore have no effect. The errors are those of
+// [Node.Propose].
 func (n *Node) ProposeIn(ctx context.Context, term uint64, c *raftlogv1.Command) (raftfsm.Result, error) {
 	return n.leader.proposeIn(ctx, term, c)
 }
@@ -279,7 +301,8 @@ func (lr *leaderRole) proposeIn(ctx context.Context, term uint64, c *raftlogv1.C
 	return lr.proposeAsLeader(ctx, c, data)
 }
 
-// proposeAsLeader commits a command as leader.
+// proposeAsLeader commits command c, encoded as data, in the current leadership. A successful
+// Report also counts as a renewal of the reporting node's votes.
 func (lr *leaderRole) proposeAsLeader(ctx context.Context, c *raftlogv1.Command, data []byte) (raftfsm.Result, error) {
 	l, err := lr.awaitLeadership(ctx)
 	if err != nil {
@@ -300,7 +323,8 @@ func (lr *leaderRole) proposeAsLeader(ctx context.Context, c *raftlogv1.Command,
 	return res, nil
 }
 
-// readIndexAsLeader returns the read index on the leader.
+// readIndexAsLeader confirms the leadership with a majority, waits until the commit index is
+// applied locally, and returns that index.
 func (lr *leaderRole) readIndexAsLeader(ctx context.Context) (uint64, error) {
 	l, err := lr.awaitLeadership(ctx)
 	if err != nil {

@@ -10,30 +10,33 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// raiseLevelRetryDelay is the pause after the feature level could not be raised.
+// raiseLevelRetryDelay is the delay after a failed attempt to raise the feature level.
 const raiseLevelRetryDelay = time.Second
 
-// raiseFeatureLevel ends an upgrade: the leader raises the cluster's feature level, without a command, once every member supports a higher one. The level
-// never falls.
+// raiseFeatureLevel completes a rolling upgrade. It automatically raises the cluster's feature
+// level whenever every member supports a higher one, and never lowers it. It returns when the level
+// is the highest that this build supports, or when ctx is done.
 func (lr *leaderRole) raiseFeatureLevel(ctx context.Context, r *raft.Raft, l *leadership) error {
 	for {
 		changed := lr.server.changed()
 		s := lr.server.state()
 		if s.FeatureLevel() >= raftfsm.Level {
-			return nil // this build supports no higher one
+			return nil // this build supports no higher level
 		}
 		retry := (<-chan time.Time)(nil)
 		if level := s.SupportedLevel(); level > s.FeatureLevel() {
 			err := lr.proposeFeatureLevel(ctx, l, level)
 			if err == nil {
 				lr.log.Info("feature level raised", "from", s.FeatureLevel(), "to", level)
-				_, _ = lr.commitMark(ctx, r, l.term) // if it fails, the next leadership begins with such a Mark
+				// if this fails, the next leadership commits such a Mark
+				_, _ = lr.commitMark(ctx, r, l.term)
 				continue
 			}
 			if ctx.Err() == nil {
 				lr.log.Info("feature level not raised", "to", level, "error", err)
 			}
-			changed, retry = nil, time.After(raiseLevelRetryDelay) // a refusal is an entry, and closes changed too
+			// Wait only for the timer. A refused command is a log entry too, and closes changed.
+			changed, retry = nil, time.After(raiseLevelRetryDelay)
 		}
 		select {
 		case <-ctx.Done():
@@ -44,6 +47,8 @@ func (lr *leaderRole) raiseFeatureLevel(ctx context.Context, r *raft.Raft, l *le
 	}
 }
 
+// proposeFeatureLevel commits a new feature level. A refusal by the state machine is returned as an
+// error.
 func (lr *leaderRole) proposeFeatureLevel(ctx context.Context, l *leadership, level uint32) error {
 	res, err := lr.proposeIn(ctx, l.term, &raftlogv1.Command{
 		Op: &raftlogv1.Command_SetFeatureLevel{SetFeatureLevel: &raftlogv1.SetFeatureLevel{Level: level}},

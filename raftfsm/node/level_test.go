@@ -17,7 +17,7 @@ func configure(value string) *raftlogv1.Command {
 	}}}
 }
 
-// level returns the feature level on all running members; 0 where they differ.
+// level returns the feature level of the running members, or 0 if they differ.
 func (h *harness) level() uint32 {
 	var level uint32
 	for _, m := range h.members {
@@ -101,7 +101,8 @@ func TestTheLevelIsRaisedOnce(t *testing.T) {
 	})
 }
 
-// After the level was raised the log has an entry at which an older node stops, and so has the beginning of each later leadership.
+// Raising the level appends an entry at which an older node stops, and so does the start of each
+// later leadership.
 func TestOlderNodesStopAfterTheRaise(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		h.eventually("the level has risen", func() bool { return h.level() == raftfsm.Level })
@@ -126,7 +127,8 @@ func TestOlderNodesStopAfterTheRaise(t *testing.T) {
 
 func atLevel(c *raftlogv1.Command) bool { return c.GetHeader().GetLevel() == raftfsm.Level }
 
-// entry returns the index of the first command in a member's log for which want holds; 0 for none.
+// entry returns the index of the first command in a member's log that satisfies want, or 0 if there
+// is none.
 func (m *member) entry(wanted func(*raftlogv1.Command) bool) uint64 {
 	m.h.t.Helper()
 	last, err := m.stores.logs.LastIndex()

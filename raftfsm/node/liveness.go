@@ -11,7 +11,8 @@ import (
 // livenessInterval is how often Raft's main loop is probed.
 const livenessInterval = time.Second
 
-// livenessTransport lets a node probe its own Raft through the queue of the requests from other nodes.
+// livenessTransport lets a node probe its own Raft main loop, by injecting requests into the queue
+// of requests from other nodes.
 type livenessTransport struct {
 	raftTransport
 	requests  chan raft.RPC
@@ -26,6 +27,7 @@ func newLivenessTransport(inner raftTransport) *livenessTransport {
 	return t
 }
 
+// forward passes incoming requests on to Raft until the transport is closed.
 func (t *livenessTransport) forward() {
 	for {
 		select {
@@ -51,10 +53,11 @@ func (t *livenessTransport) Close() error {
 	return t.raftTransport.Close()
 }
 
-// livenessProbe is a request of an unknown type. Raft's main loop refuses it in every state, without effect.
+// livenessProbe is a request of a type that Raft does not know. The main loop rejects it in every
+// state, without side effects.
 type livenessProbe struct{}
 
-// probe returns when Raft's main loop has answered, or ctx ends.
+// probe sends a livenessProbe, and returns when Raft's main loop has responded or ctx is done.
 func (t *livenessTransport) probe(ctx context.Context) {
 	refused := make(chan raft.RPCResponse, 1)
 	select {
@@ -68,7 +71,7 @@ func (t *livenessTransport) probe(ctx context.Context) {
 	}
 }
 
-// watchMainLoop probes the main loop until ctx ends.
+// watchMainLoop periodically probes Raft's main loop for [Node.RaftStuck], until ctx is done.
 func (rs *raftServer) watchMainLoop(ctx context.Context, t *livenessTransport) {
 	runEvery(ctx, livenessInterval, func() {
 		rs.mainLoop.Step()
@@ -77,12 +80,13 @@ func (rs *raftServer) watchMainLoop(ctx context.Context, t *livenessTransport) {
 	})
 }
 
-// ApplyStuck returns for how long Raft has been applying the present log entry or part of a snapshot. Writing the applied index does not count:
-// see [disk].
+// ApplyStuck returns how long Raft has been applying the current log entry or part of a snapshot.
+// Time spent writing the applied index does not count. See [diskMonitor].
 func (n *Node) ApplyStuck() time.Duration { return n.server.fsm.loop.Stuck() }
 
-// RaftStuck returns for how long Raft's main loop has not answered; 0 while it waits for a disk. A log store that hangs makes a node stop sending,
-// and is no reason to end the process.
+// RaftStuck returns how long Raft's main loop has been unresponsive. It returns 0 while a call to a
+// store is in progress: a stalled log store makes the node stop sending, but is no reason to
+// restart the process.
 func (n *Node) RaftStuck() time.Duration {
 	return min(n.server.mainLoop.Stuck(), n.storage.disk.idleTime())
 }

@@ -42,7 +42,8 @@ func (r slowReader) Read(p []byte) (int, error) {
 	return r.Reader.Read(p[:min(len(p), 100)])
 }
 
-// Applying is stuck where one entry takes long, not where there are many or none, or where the disk is slow.
+// Applying counts as stuck if one entry takes long, but not if there are many entries, no entries,
+// or a slow disk.
 func TestApplyStuck(t *testing.T) {
 	const long = time.Minute
 	logs := commands(history(t))
@@ -117,7 +118,8 @@ func TestRaftIsNotStuck(t *testing.T) {
 	})
 }
 
-// A main loop that hangs is detected, here in a snapshot whose sender has fallen silent, and also that it runs again.
+// A blocked main loop is detected, and so is its recovery. Here it blocks on a snapshot whose
+// sender is unresponsive.
 func TestRaftStuck(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		m := h.others(h.leader())[0]

@@ -15,11 +15,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
-// raftLog writes the log lines of hashicorp/raft to a slog.Logger. Raft logs every election and every failed heartbeat, for ever. This package logs
-// itself what matters, so that each line of Raft gets the next lower level, and those that are visible at the default level appear at most
-// once a minute for each peer.
+// raftLog adapts hashicorp/raft's logging to a slog.Logger. Raft logs every election and every
+// failed heartbeat indefinitely, and this package logs the important events itself. Each of Raft's
+// messages is therefore lowered by one level, and those that remain visible at the default level
+// appear at most once a minute per peer.
 type raftLog struct {
-	hclog.Logger // for what Raft does not ask
+	hclog.Logger // a null logger for the methods that Raft does not call
 	log          *slog.Logger
 	sparse       *sparselog.Logger
 }
@@ -29,15 +30,18 @@ func newRaftLog(log *slog.Logger) hclog.Logger {
 	return raftLog{hclog.NewNullLogger(), log, sparselog.New(log)}
 }
 
-// routineMessages are lines of Raft that appear whenever a cluster forms, or a node joins, stops or is killed.
+// routineMessages are the messages that Raft logs whenever a cluster forms, or a node joins, stops
+// or is killed.
 var routineMessages = map[string]bool{
 	"appendEntries rejected, sending older logs": true,
 	"failed to get previous log":                 true,
 	"failed to decode incoming command":          true,
 	"failed to flush response":                   true,
-	"failed to contact":                          true, // the heartbeat that failed has its own line
+	"failed to contact":                          true, // the failed heartbeat is logged separately
 }
 
+// isRoutine reports whether a message of Raft is expected in normal operation, and should be logged
+// at debug level.
 func isRoutine(msg string, args []any) bool {
 	if routineMessages[msg] {
 		return true
@@ -45,12 +49,13 @@ func isRoutine(msg string, args []any) bool {
 	for _, a := range args {
 		err, ok := a.(error)
 		if ok && (strings.Contains(err.Error(), link.ErrNoState.Error()) || errors.Is(err, net.ErrClosed) || errors.Is(err, context.Canceled)) {
-			return true // this node is stopping, or the other has just been admitted
+			return true // this node is stopping, or the other node was just admitted
 		}
 	}
 	return false
 }
 
+// slogLevel returns the slog level that is one step below Raft's level.
 func slogLevel(l hclog.Level) slog.Level {
 	switch l {
 	case hclog.Error:
@@ -95,12 +100,13 @@ func (l raftLog) Log(level hclog.Level, msg string, args ...any) {
 	l.sparse.Log(at, key, msg, out...)
 }
 
-// peerKeys are the keys that name the node which a line of Raft is about.
+// peerKeys are the attribute keys that identify the node that a Raft message is about.
 var peerKeys = map[any]bool{"peer": true, "target": true, "server_id": true}
 
 var snakeCase = strings.NewReplacer("-", "_", " ", "_")
 
-// formatArgs returns the arguments of an hclog.Format: a structured log has no use for its verb.
+// formatArgs returns the arguments of an hclog.Format without its format string, which a structured
+// log does not need.
 func formatArgs(f hclog.Format) any {
 	if len(f) == 2 {
 		return f[1]

@@ -16,7 +16,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/link"
 )
 
-// Raft's lines about a dead peer, or a missing quorum, appear once a minute for each peer, with the number that was left out.
+// Raft's messages about a dead peer or a missing quorum appear once a minute per peer, with the
+// number of suppressed messages.
 func TestRaftLogIsSparse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
@@ -41,7 +42,8 @@ func TestRaftLogIsSparse(t *testing.T) {
 	})
 }
 
-// Lines of Raft that appear whenever a cluster forms, or a node joins or stops, are for debugging.
+// Raft's routine messages, which appear whenever a cluster forms or a node joins or stops, are
+// logged at debug level.
 func TestRaftLogHidesOrdinaryLines(t *testing.T) {
 	var out bytes.Buffer
 	log := newRaftLog(slog.New(slog.NewTextHandler(&out, nil)))

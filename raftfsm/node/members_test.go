@@ -12,7 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Each of several concurrent removals is decided by the members that the previous one has left. A member that has just died does not count.
+// Each of several concurrent removals is checked against the configuration that the previous one
+// left. A member that has just died does not count.
 func TestConcurrentRemovalsLeaveAQuorum(t *testing.T) {
 	for _, size := range []int{4, 5} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
@@ -73,7 +74,8 @@ func TestRemovalDuringAdmission(t *testing.T) {
 	})
 }
 
-// A change is refused where the members have changed since it was decided: a node that was removed meanwhile is not promoted.
+// A change is refused if the configuration has changed since it was decided. A node that was
+// removed meanwhile is not promoted.
 func TestOutdatedChangeIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
@@ -86,7 +88,7 @@ func TestOutdatedChangeIsRefused(t *testing.T) {
 		if l.membership.promote(t.Context(), l.leader.slot.get(), present, member) || isMember(l.State(), m.server.self) {
 			t.Error("a removed node is a voter again")
 		}
-		// Raft itself refuses it too, where the members change at the last moment.
+		// Raft itself also refuses the change if the configuration changes at the last moment.
 		if err := (memberChange{member: member}).apply(l.server.raft.Load(), present.index); err == nil || isMember(l.State(), m.server.self) {
 			t.Errorf("raft accepted a change of the outdated configuration at index %d: %v", present.index, err)
 		}
@@ -144,7 +146,8 @@ func TestMembersAreKnownFromASnapshot(t *testing.T) {
 	})
 }
 
-// A voter that answers heartbeats but cannot write does not count for the quorum after a removal.
+// A voter that responds to heartbeats but cannot write does not count toward the quorum after a
+// removal.
 func TestRemovalNeedsVotersThatTakeEntries(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
@@ -170,7 +173,7 @@ func TestRemovalNeedsVotersThatTakeEntries(t *testing.T) {
 	})
 }
 
-// fullStore takes no entries while its disk is full.
+// fullStore rejects entries while its disk is full.
 type fullStore struct {
 	raft.LogStore
 	full atomic.Bool

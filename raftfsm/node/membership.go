@@ -14,19 +14,21 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// memberChangeTimeout is how long Raft may take to accept a change of its configuration.
+// memberChangeTimeout is how long Raft may take to accept a configuration change.
 const memberChangeTimeout = 2 * time.Second
 
-// errMembersChanged means that another change came first, and that the decision has to be made again.
+// errMembersChanged means that another change was committed first, so the decision must be made
+// again.
 var errMembersChanged = errors.New("the cluster membership changed in the meantime")
 
-// memberConfig are Raft's configuration, with the index of its entry: hashicorp/raft's own GetConfiguration returns index 0.
+// memberConfig is Raft's configuration together with the index of its log entry. hashicorp/raft's
+// GetConfiguration always reports index 0.
 type memberConfig struct {
 	index   uint64
 	servers []raft.Server
 }
 
-// find returns a member by its Raft id.
+// find returns the member with the given Raft ID.
 func (m *memberConfig) find(id raft.ServerID) (raft.Server, bool) {
 	i := slices.IndexFunc(m.servers, func(v raft.Server) bool { return v.ID == id })
 	if i < 0 {
@@ -35,15 +37,16 @@ func (m *memberConfig) find(id raft.ServerID) (raft.Server, bool) {
 	return m.servers[i], true
 }
 
-// memberChange adds, changes or removes a member.
+// memberChange describes the addition, update or removal of one member.
 type memberChange struct {
 	member raft.Server
 	remove bool
-	// check refuses the change where the present state does not allow it. It may be nil.
+	// check, if not nil, is called with the latest state just before the change. An error cancels
+	// the change.
 	check func(*raftfsm.State) error
 }
 
-// votersAfter returns the voters after the change.
+// votersAfter returns the voters that the configuration would have after the change.
 func (c memberChange) votersAfter(before []raft.Server) []raft.Server {
 	after := slices.DeleteFunc(slices.Clone(before), func(v raft.Server) bool {
 		return v.ID == c.member.ID || v.Suffrage != raft.Voter
@@ -54,7 +57,8 @@ func (c memberChange) votersAfter(before []raft.Server) []raft.Server {
 	return after
 }
 
-// membership changes Raft's configuration on the leader: it adds, promotes, moves and removes members.
+// membership changes Raft's configuration on the leader: it adds, promotes, moves and removes
+// members.
 type membership struct {
 	o      *Options
 	log    *slog.Logger
@@ -62,16 +66,20 @@ type membership struct {
 	client *peerClient
 	leader *leaderRole
 
-	// changeLock is a lock with capacity one. The membership change in progress holds it.
+	// changeLock is a channel of capacity one that the membership change in progress holds as a
+	// lock.
 	changeLock chan struct{}
-	// observers lists the members that reported that they are observers. It is nil unless this node is the leader.
+	// observers lists the members that reported that they are observers. It is nil unless this node
+	// is the leader.
 	observers atomic.Pointer[[]raft.ServerID]
 	overrides addressOverrides
 }
 
-// changeMembers is the only way to change Raft's configuration. Changes are made one at a time, each only where the members are still those that
-// it was decided for, and only while a majority of the future voters takes entries: otherwise nothing could be committed afterwards, not even
-// the reverse change. After any error but ErrUnknownOutcome nothing was changed.
+// changeMembers is the only way to change Raft's configuration. Changes are made one at a time. A
+// change is made only if the configuration is still upon, the one it was decided for, and only if a
+// majority of the future voters is replicating the log. Without that majority nothing could be
+// committed afterwards, not even the reverse change. After any error other than ErrUnknownOutcome,
+// nothing was changed.
 func (ms *membership) changeMembers(ctx context.Context, l *leadership, upon *memberConfig, c memberChange) error {
 	r := ms.server.raft.Load()
 	if r == nil {
@@ -91,7 +99,8 @@ func (ms *membership) changeMembers(ctx context.Context, l *leadership, upon *me
 		return ErrNotLeader
 	}
 	return ms.server.awaitCall(ctx, func() error {
-		defer func() { <-ms.changeLock }() // Raft's answer ends a change, not the caller's time limit
+		// Hold the lock until Raft responds, even if the caller gives up earlier.
+		defer func() { <-ms.changeLock }()
 		defer ms.leader.slot.tasks.done()
 		if ms.server.fsm.members.Load().index != upon.index {
 			return errMembersChanged
@@ -118,7 +127,8 @@ func (ms *membership) changeMembers(ctx context.Context, l *leadership, upon *me
 	})
 }
 
-// apply has Raft change its configuration, if its index is still the given one.
+// apply submits the change to Raft and waits for the result. Raft refuses it unless its
+// configuration still has the given index.
 func (c memberChange) apply(r *raft.Raft, index uint64) error {
 	switch v := c.member; {
 	case c.remove:
@@ -130,8 +140,10 @@ func (c memberChange) apply(r *raft.Raft, index uint64) error {
 	}
 }
 
-// verifyReplication appends an entry and waits until a majority of the voters has it. A node that was heard a moment ago may be dead by now, and one
-// that answers heartbeats may have a full disk.
+// verifyReplication appends a Mark entry and waits until a majority of the given voters has stored
+// it. It returns ErrQuorum if they do not do so in time. Recent heartbeats are not sufficient
+// proof: a node that responded a moment ago may be dead by now, and a node that responds may have a
+// full disk.
 func (ms *membership) verifyReplication(ctx context.Context, r *raft.Raft, l *leadership, voters []raft.Server) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*ms.o.Timing.Heartbeat)
 	defer cancel()
@@ -139,7 +151,7 @@ func (ms *membership) verifyReplication(ctx context.Context, r *raft.Raft, l *le
 	if errors.Is(err, ErrNotLeader) {
 		return err
 	}
-	if err != nil { // the entry may be committed or not: the change was not made
+	if err != nil { // the Mark may be committed, but the change was certainly not made
 		return fmt.Errorf("%w: log entries are not reaching a majority of voters: %v", ErrQuorum, err) //nolint:errorlint // the outcome of the change is known
 	}
 	config := func() raft.Configuration { return raft.Configuration{Servers: voters} }
@@ -150,8 +162,10 @@ func (ms *membership) verifyReplication(ctx context.Context, r *raft.Raft, l *le
 	return nil
 }
 
-// RemoveNode removes a member from Raft's configuration. Only the leader can. It returns ErrQuorum where no majority of the remaining voters
-// takes entries. may, unless it is nil, refuses the removal where the present state does not allow it.
+// RemoveNode removes a member from Raft's configuration, and does nothing if raftID is not a
+// member. It must be called on the leader. It returns ErrQuorum if no majority of the remaining
+// voters is replicating the log. If check is not nil, it is called with the latest state just
+// before the removal, and an error from it cancels the removal.
 func (n *Node) RemoveNode(ctx context.Context, raftID string, may func(*raftfsm.State) error) error {
 	return n.membership.removeNode(ctx, raftID, may)
 }

@@ -189,7 +189,7 @@ func replaceADeadOne(t *testing.T, h *harness, elsewhere bool) {
 	refused("at once")
 	time.Sleep(replaceAfter - time.Second)
 	refused("before its time")
-	// The time starts again with the next leader.
+	// The timer restarts with the next leader.
 	if err := l.TransferLeadership(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}
@@ -324,7 +324,8 @@ func (t haltingTransport) AppendEntries(
 	return t.raftTransport.AppendEntries(id, target, req, resp)
 }
 
-// A member learns of its removal only once that is committed: it would never undo it, but the removal could still fail.
+// A member learns of its removal only after the removal is committed. The member never undoes it,
+// but an uncommitted removal could still fail.
 func TestRemovalIsAnsweredWhenCommitted(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		h.converge()
@@ -373,7 +374,7 @@ func TestRemovalIsAnsweredWhenCommitted(t *testing.T) {
 	})
 }
 
-// A log store that hangs does not hold up the end of a node.
+// A stalled log store does not block the shutdown of a node.
 func TestStoppingWithAHangingStore(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l, hang := h.hangingLeader()
@@ -455,7 +456,7 @@ func TestObserver(t *testing.T) {
 	})
 }
 
-// A duty that fails ends the others, and all run again in the same leadership.
+// A duty that fails cancels the others, and all of them restart in the same leadership.
 func TestFailedDutyRestartsAll(t *testing.T) {
 	inBubble(t, func(t *testing.T, h *harness) {
 		l := h.leader()
@@ -544,7 +545,7 @@ func TestRemovalIsAnEvent(t *testing.T) {
 	})
 }
 
-// An answer of a node that does not lead is not logged as a refusal by the leader.
+// A response from a node that is not the leader is not logged as a refusal by the leader.
 func TestOnlyTheLeaderRefusesAMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
@@ -596,7 +597,7 @@ func TestTwoClustersMeet(t *testing.T) {
 		time.Sleep(time.Minute)
 		lead := h.leader(foreign...)
 		lead.wantLine("WARN", "cluster-peers lists a node of another cluster", "of cluster c1", "cluster_id=c2")
-		// The member that is left hears no leader, and asks its peers.
+		// The remaining member has no leader, and asks its peers.
 		if err := foreign[1].halt(); err != nil {
 			t.Fatal(err)
 		}
@@ -629,7 +630,7 @@ func TestFindLeaderLooksNamesUpAgain(t *testing.T) {
 		if err := l.RemoveNode(t.Context(), string(m.server.self), nil); err != nil {
 			t.Fatal(err)
 		}
-		// The members have moved: they answer only at addresses that this one does not know.
+		// The members have moved, and respond only at addresses that this one does not know.
 		point := func(addresses ...string) {
 			h.mu.Lock()
 			defer h.mu.Unlock()

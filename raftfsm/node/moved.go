@@ -13,27 +13,33 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
-// addressOverrides are the Raft addresses that members report for themselves, where Raft's configuration has others. A leader commits them. Where so many
-// members have moved that none can be elected, the members reach each other by them. A wrong address does no harm: a connection is bound to
-// a server id.
+// addressOverrides holds the Raft addresses that members have reported for themselves and that
+// differ from Raft's configuration. Normally the leader commits such an address. If so many members
+// have moved that no leader can be elected, the overrides let them reach each other. A wrong
+// address does no harm, because each connection is bound to a server ID.
 type addressOverrides struct {
 	mu   sync.Mutex
 	byID map[raft.ServerID]addressOverride
 	held map[raft.ServerID]raft.ServerAddress // see holdReplication
 }
 
-// addressOverride applies while the configuration has the address from, or none at which the member could be.
+// addressOverride redirects a member's traffic from its configured address to the reported one.
 type addressOverride struct{ from, to raft.ServerAddress }
 
+// applies reports whether the override is still needed, which is the case while the configuration
+// has the old address or the placeholder.
 func (v addressOverride) applies(id raft.ServerID, configured raft.ServerAddress) bool {
 	return configured == v.from || configured == placeholderAddress(id)
 }
 
-// placeholderAddress returns the address of a member that has given up its own and cannot have its new one yet. The domain is reserved (RFC 2606).
+// placeholderAddress returns the address that is configured for a member that has given up its old
+// address and cannot have its new one yet. The domain is reserved and never resolves (RFC 2606).
 func placeholderAddress(id raft.ServerID) raft.ServerAddress {
 	return raft.ServerAddress(id) + ".invalid:1"
 }
 
+// record stores that a member configured at from runs at to. If the two are equal, it deletes the
+// override.
 func (m *addressOverrides) record(id raft.ServerID, from, to raft.ServerAddress) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -47,7 +53,8 @@ func (m *addressOverrides) record(id raft.ServerID, from, to raft.ServerAddress)
 	m.byID[id] = addressOverride{from, to}
 }
 
-// resolve returns the address of a member that the configuration has at another.
+// resolve returns the address at which to reach a member: its override if one applies, and the
+// configured address otherwise.
 func (m *addressOverrides) resolve(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -57,14 +64,17 @@ func (m *addressOverrides) resolve(id raft.ServerID, configured raft.ServerAddre
 	return configured
 }
 
-// replicationHoldTime is longer than the pause between two attempts of hashicorp/raft to send entries to a follower.
+// replicationHoldTime must be longer than hashicorp/raft's delay between two attempts to send
+// entries to a follower.
 const replicationHoldTime = 150 * time.Millisecond
 
 var errMoving = errors.New("the address of the member is being changed")
 
-// holdReplication changes the configured address of a member while no entries are sent to the old one: hashicorp/raft replaces the address while
-// the replication goroutine reads it without the lock after each success (replication.go, updateLastAppended). Heartbeats go on, and so
-// does everything at the new address.
+// holdReplication calls change, which must change a member's configured address, while no entries
+// are sent to the old address. This avoids a data race in hashicorp/raft: it replaces the address
+// while the replication goroutine reads it without the lock after each successful request
+// (replication.go, updateLastAppended). Heartbeats and requests to the new address are not
+// affected.
 func (m *addressOverrides) holdReplication(id raft.ServerID, configured raft.ServerAddress, change func() error) error {
 	m.mu.Lock()
 	if m.held == nil {
@@ -80,6 +90,7 @@ func (m *addressOverrides) holdReplication(id raft.ServerID, configured raft.Ser
 	return err
 }
 
+// isHeld reports whether holdReplication currently blocks entries to a member at target.
 func (m *addressOverrides) isHeld(id raft.ServerID, target raft.ServerAddress) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -87,8 +98,9 @@ func (m *addressOverrides) isHeld(id raft.ServerID, target raft.ServerAddress) b
 	return held && at == target
 }
 
-// relocate commits the address at which a member runs. Another member that had it, and runs elsewhere by now, gives it up first: containers that are
-// restarted together may get each other's addresses, and Raft's configuration has none twice.
+// relocate commits a new Raft address for member v. Raft's configuration cannot contain an address
+// twice, and containers that restart together may swap addresses. If another member is configured
+// at that address but now runs elsewhere, it is therefore moved to a placeholder address first.
 func (ms *membership) relocate(ctx context.Context, l *leadership, present *memberConfig, v raft.Server, to raft.ServerAddress) error {
 	at := slices.IndexFunc(present.servers, func(o raft.Server) bool { return o.Address == to && o.ID != v.ID })
 	if at >= 0 {
@@ -109,11 +121,12 @@ func (ms *membership) relocate(ctx context.Context, l *leadership, present *memb
 	return ms.changeMembers(ctx, l, present, memberChange{member: v})
 }
 
-// ownAddressRetryDelay is the pause before a leader tries again to commit its own address.
+// ownAddressRetryDelay is the delay before a leader tries again to commit its own address.
 const ownAddressRetryDelay = time.Second
 
-// commitOwnAddress commits this leader's own address where it has changed: no other node would. It tries as long as this node leads, because another member
-// may have the address for now. The leader's other duties do not wait for it.
+// commitOwnAddress commits the leader's own Raft address if it differs from the configuration,
+// because no other node would do so. It retries until ctx is done, since another member may still
+// hold the address. The leader's other duties do not wait for it.
 func (ms *membership) commitOwnAddress(ctx context.Context, l *leadership) error {
 	log := sparselog.New(ms.log)
 	own := raft.ServerAddress(ms.o.Raft.String())
@@ -140,7 +153,7 @@ func (ms *membership) commitOwnAddress(ctx context.Context, l *leadership) error
 	}
 }
 
-// overrideTransport sends to the addresses that members have reported.
+// overrideTransport applies [addressOverrides] to every outgoing request.
 type overrideTransport struct {
 	raftTransport
 	overrides *addressOverrides

@@ -102,7 +102,7 @@ func TestCopiedMemberIsRefused(t *testing.T) {
 		if at := l.membership.overrides.resolve(m.server.self, raft.ServerAddress(here)); string(at) != here {
 			t.Errorf("the leader sends to %s; want %v", at, here)
 		}
-		// A member with only another Raft port is no copy.
+		// A member that has changed only its Raft port is not a copy.
 		node.Grpc = m.o.GRPC.Proto()
 		if resp, err = c.Join(t.Context(), &peerv1.JoinRequest{Node: node, ClusterName: "test", ClusterId: l.State().Cluster().ID}); err != nil || !resp.GetAdmitted() {
 			t.Errorf("got %v, %+v; want it admitted", err, resp)
@@ -176,7 +176,8 @@ func TestJoinAtAMembersAddress(t *testing.T) {
 	})
 }
 
-// All members restart at each other's addresses, as containers do that get theirs in the order in which they start.
+// All members restart at each other's addresses, as containers do if addresses are assigned in
+// start order.
 func TestMembersSwapAddresses(t *testing.T) {
 	for _, hosts := range [][]int{{2, 1, 3}, {2, 3, 1}} {
 		t.Run(fmt.Sprint(hosts), func(t *testing.T) {

@@ -18,7 +18,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
-// Node is a member of a cluster, or a node that joins or founds one.
+// Node is a member of a cluster, or a node that is about to join or bootstrap one. It creates its
+// parts, runs their goroutines, and provides their operations to other packages. Its methods may be
+// called concurrently.
 type Node struct {
 	o         Options
 	log       *slog.Logger
@@ -43,14 +45,17 @@ type Node struct {
 	foreign    *foreignNodeMonitor
 
 	running atomic.Bool
-	// loaded is closed when the state from before a restart is loaded, as far as that needs no leader.
+	// loaded is closed once the state from before a restart has been loaded, as far as that is
+	// possible without a leader.
 	loaded   chan struct{}
 	loadOnce sync.Once
 }
 
-// New validates the options and starts nothing; it locks the directory, which Run releases.
+// New validates the options and locks the data directory. It starts no goroutines. The caller must
+// call either [Node.Run] or [Node.Close], which release the lock.
 func New(o Options) (*Node, error) { return newNode(o, hooks{}) }
 
+// newNode is [New] with hooks for tests.
 func newNode(o Options, h hooks) (*Node, error) {
 	if err := o.complete(h); err != nil {
 		return nil, err
@@ -92,7 +97,8 @@ func newNode(o Options, h hooks) (*Node, error) {
 	return n, nil
 }
 
-// wire creates the parts of the node in dependency order. refusal returns the reason for which the node at an address last rejected the handshake.
+// wire creates the parts of the node in dependency order. refusal returns the reason for which the
+// node at an address last rejected the handshake.
 func (n *Node) wire(id *identity.Identity, conns peerPool, creds *link.Credentials, refusal func(string) string) {
 	o, log, stopping := &n.o, n.log, make(chan struct{})
 	n.storage = &storage{o: o, log: log, stopping: stopping, disk: diskMonitor{stallLimit: o.StallLimit}}
@@ -132,7 +138,8 @@ func (n *Node) wire(id *identity.Identity, conns peerPool, creds *link.Credentia
 	n.foreign = &foreignNodeMonitor{log: log, server: server, client: client}
 }
 
-// Close releases what New has taken, where [Node.Run] will not be called.
+// Close releases the resources of a node that was never run. It returns an error if [Node.Run] was
+// called.
 func (n *Node) Close() error {
 	if !n.running.CompareAndSwap(false, true) {
 		return errors.New("node: Run was called; it closes the node")
@@ -144,31 +151,36 @@ func (n *Node) Close() error {
 	return errors.Join(err, n.client.conns.Close(), n.server.id.Close())
 }
 
-// Rekey has the connections that are opened from now on authenticate with a cluster secret, and reports whether it is another than before. Open
-// connections stay.
+// Rekey sets the cluster secret for new connections, and reports whether it differs from the
+// previous one. Open connections are not affected.
 func (n *Node) Rekey(secret raftfsm.Secret) (changed bool) {
 	n.client.creds.Rekey(secret)
 	return n.link.Rekey(secret)
 }
 
-// Credentials returns the credentials of gRPC connections between nodes, for both sides. A server with them admits other clients too, without
-// authentication: see [FromNode].
+// Credentials returns the client and server credentials for gRPC connections between nodes. A
+// server that uses them also accepts other clients, without authentication. Use [FromNode] to
+// distinguish the two.
 func (n *Node) Credentials() credentials.TransportCredentials { return n.client.creds }
 
-// FromNode reports whether the call in ctx came over a connection that a node of the cluster opened.
+// FromNode reports whether the call in ctx came over a connection that a node of the cluster
+// opened.
 func FromNode(ctx context.Context) bool {
 	_, ok := link.Caller(ctx)
 	return ok
 }
 
-// RaftID returns this node's Raft server id, which was made with its directory.
+// RaftID returns this node's Raft server ID, which was generated when its data directory was
+// initialized.
 func (n *Node) RaftID() string { return string(n.server.self) }
 
 // State returns the latest applied state, which may be out of date.
 func (n *Node) State() *raftfsm.State { return n.server.fsm.State() }
 
-// Changed returns a channel that is closed when the state changes. Take the channel first, then the state.
+// Changed returns a channel that is closed when the state changes. To avoid missing a change, call
+// Changed before [Node.State].
 func (n *Node) Changed() <-chan struct{} { return n.server.fsm.Changed() }
 
-// Removed returns a channel that is closed once this node was removed from its cluster.
+// Removed returns a channel that is closed when this node learns that it was removed from its
+// cluster.
 func (n *Node) Removed() <-chan struct{} { return n.server.removed }

@@ -10,24 +10,27 @@ import (
 )
 
 const (
-	// maxCaughtUpLag is by how many entries a non-voter may be behind the commit index to become a voter.
+	// maxCaughtUpLag is the number of entries by which a member may trail the commit index and
+	// still count as caught up.
 	maxCaughtUpLag = 64
-	// promoteInterval is how often the leader checks whether one has caught up.
+	// promoteInterval is how often the leader checks whether a non-voter has caught up.
 	promoteInterval = 50 * time.Millisecond
-	// observerRecheckInterval is how often a non-voter that has caught up is asked again whether it is an observer.
+	// observerRecheckInterval is how often an observer is asked again whether it still is one.
 	observerRecheckInterval = 10 * time.Second
-	// unregisteredTimeout is how long an admitted node may be silent before it has registered. It is removed after that.
+	// unregisteredTimeout is how long an admitted node that has not registered may be unreachable
+	// before it is removed.
 	unregisteredTimeout = 10 * time.Minute
 )
 
-// nonVoter is what a leader knows of a non-voter.
+// nonVoter is the leader's record of a non-voter.
 type nonVoter struct {
-	firstSeen  time.Time // when the leader saw it first
-	observerAt time.Time // when it last answered that it is an observer
+	firstSeen  time.Time // when this leader first saw the member
+	observerAt time.Time // when the member last reported that it is an observer
 }
 
-// watchNonVoters promotes members that have caught up and are no observers, and removes those that fell silent before they had registered: no
-// operator knows them by name.
+// watchNonVoters runs on the leader until ctx is done. It promotes the non-voters that have caught
+// up, unless they are observers. It also removes those that became unreachable before they
+// registered, because no operator knows them by name.
 func (ms *membership) watchNonVoters(ctx context.Context, r *raft.Raft, l *leadership) error {
 	known := map[raft.ServerID]nonVoter{}
 	defer ms.observers.Store(nil)
@@ -68,7 +71,7 @@ func (ms *membership) watchNonVoters(ctx context.Context, r *raft.Raft, l *leade
 			}
 			known[s.ID] = v
 			if done {
-				break // the members have changed
+				break // the configuration has changed, so present is out of date
 			}
 		}
 		ms.observers.Store(observersAmong(known))
@@ -81,7 +84,7 @@ func (ms *membership) watchNonVoters(ctx context.Context, r *raft.Raft, l *leade
 	}
 }
 
-// observersAmong returns the members that answered that they are observers.
+// observersAmong returns the members that reported that they are observers.
 func observersAmong(known map[raft.ServerID]nonVoter) *[]raft.ServerID {
 	var out []raft.ServerID
 	for id, v := range known {
@@ -92,7 +95,7 @@ func observersAmong(known map[raft.ServerID]nonVoter) *[]raft.ServerID {
 	return &out
 }
 
-// promote makes a member a voter, and reports whether it did.
+// promote makes a member a voter, and reports whether it succeeded.
 func (ms *membership) promote(ctx context.Context, l *leadership, present *memberConfig, s raft.Server) bool {
 	s.Suffrage = raft.Voter
 	if err := ms.changeMembers(ctx, l, present, memberChange{member: s}); err != nil {
@@ -103,7 +106,9 @@ func (ms *membership) promote(ctx context.Context, l *leadership, present *membe
 	return true
 }
 
-// isAbandoned reports whether a non-voter that has not registered was silent for too long.
+// isAbandoned reports whether a non-voter has not registered and has been unreachable for
+// unregisteredTimeout. The time counts from its last acknowledgement or from since, whichever is
+// later.
 func (ms *membership) isAbandoned(id raft.ServerID, l *leadership, since time.Time) bool {
 	if _, registered := ms.server.state().Node(string(id)); registered {
 		return false
@@ -114,6 +119,7 @@ func (ms *membership) isAbandoned(id raft.ServerID, l *leadership, since time.Ti
 	return time.Since(since) >= unregisteredTimeout
 }
 
+// removeAbandoned removes a non-voter that never registered, and reports whether it succeeded.
 func (ms *membership) removeAbandoned(ctx context.Context, s raft.Server) bool {
 	if err := ms.removeNode(ctx, string(s.ID), nil); err != nil {
 		ms.log.Debug("lost node not removed", "raft_id", s.ID, "error", err)
@@ -123,7 +129,8 @@ func (ms *membership) removeAbandoned(ctx context.Context, s raft.Server) bool {
 	return true
 }
 
-// Joining returns, on the leader, the Raft ids of the members that do not vote yet and are no observers; nil on any other node.
+// Joining returns the Raft IDs of the non-voters that are not known to be observers. It returns nil
+// unless this node is the leader.
 func (n *Node) Joining() []string {
 	r := n.server.raft.Load()
 	if r == nil || r.State() != raft.Leader {

@@ -20,7 +20,7 @@ type Timing struct {
 	Heartbeat, Election, Lease time.Duration
 }
 
-// The timings of the raft-timing directive and of --dev.
+// The presets for the raft-timing directive and for --dev.
 var (
 	TimingDefault = Timing{500 * time.Millisecond, 500 * time.Millisecond, 250 * time.Millisecond}
 	TimingLAN     = Timing{200 * time.Millisecond, 200 * time.Millisecond, 100 * time.Millisecond}
@@ -28,39 +28,48 @@ var (
 	TimingDev     = Timing{50 * time.Millisecond, 50 * time.Millisecond, 50 * time.Millisecond}
 )
 
-// Options of a node. The Node owns RaftListener once New has returned without an error.
+// Options configures a node. Once New has succeeded, the Node owns RaftListener.
 type Options struct {
 	NodeID      string
 	ClusterName string
-	// Dir has the log, the snapshots and the identity; "" keeps everything in memory and founds a cluster of one node at once.
+	// Dir is the data directory, which holds the log, the snapshots and the identity. If it is
+	// empty, everything is kept in memory, and a node that is not an observer immediately
+	// bootstraps a single-node cluster.
 	Dir string
-	// Peers are HOST:GRPCPORT, looked up at each attempt.
+	// Peers lists other nodes as HOST:GRPCPORT. Names are resolved again for each attempt.
 	Peers []string
-	// BootstrapExpect is how many nodes without state must promise each other; 0 = only join.
+	// BootstrapExpect is the number of nodes without state that must agree to bootstrap a cluster.
+	// With 0, the node only joins an existing cluster.
 	BootstrapExpect int
-	// Observer joins a cluster and never votes; it founds none, whatever BootstrapExpect says.
+	// Observer makes the node join a cluster without ever voting. An observer ignores
+	// BootstrapExpect.
 	Observer bool
-	// Secret authenticates nodes to each other; zero = loopback only.
+	// Secret authenticates nodes to each other. Without a secret, only loopback connections are
+	// accepted.
 	Secret raftfsm.Secret
-	// Timing of elections; zero = TimingDefault.
+	// Timing holds the election timeouts. The zero value means TimingDefault.
 	Timing Timing
-	// StallLimit is how long the log store may hang before a leader stops sending; 0 = 1 s.
+	// StallLimit is how long a log write may block before a leader stops sending. Zero means one
+	// second.
 	StallLimit time.Duration
-	// RaftListener accepts Raft connections. Announced addresses are what other nodes dial.
+	// RaftListener accepts Raft connections. Other nodes dial the announced address, Raft.
 	RaftListener net.Listener
-	// DialContext reaches other nodes; nil dials TCP.
+	// DialContext opens connections to other nodes. Nil means plain TCP.
 	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
-	Raft        raftfsm.Addr
-	GRPC        raftfsm.Addr
-	RESP        raftfsm.Addr
-	HTTP        raftfsm.Addr
-	Version     string
-	// ConfirmsVote reports whether what this node has observed since its start confirms a vote of its own; nil = always. Votes that are known only
-	// from the log, or that are out of date, are not renewed.
+	// Raft, GRPC, RESP and HTTP are the addresses that the node announces.
+	Raft    raftfsm.Addr
+	GRPC    raftfsm.Addr
+	RESP    raftfsm.Addr
+	HTTP    raftfsm.Addr
+	Version string
+	// ConfirmsVote reports whether the node's observations since its start support one of its own
+	// down votes. Votes that are out of date or known only from the log are not renewed. Nil
+	// confirms every vote.
 	ConfirmsVote func(raftfsm.Vote) bool
-	// Probes returns what this node reports to the leader about its probes of the masters in a state; nil = it reports nothing.
+	// Probes returns the probe status that the node reports to the leader for the masters in a
+	// state. If it is nil, the node sends no such reports.
 	Probes func(*raftfsm.State) Probes
-	// WrapStores lets a test make the stores in Dir slow or faulty; nil = they are used as they are.
+	// WrapStores lets a test make the stores in Dir slow or faulty. It may be nil.
 	WrapStores WrapStores
 	Log        *slog.Logger
 }
@@ -71,12 +80,13 @@ type hooks struct {
 	stores    func() (*stores, error)
 	transport func() raftTransport
 	peers     peerPool
-	// caller returns the node that a call came from.
+	// caller returns the node that made a gRPC call.
 	caller  func(ctx context.Context) (raft.ServerID, bool)
 	resolve formation.Resolver
 	// now is the wall clock that is compared with those of other nodes.
 	now func() time.Time
-	// voters, unless it is nil, replaces formation: every node of the test begins with this configuration.
+	// voters, if not nil, is the configuration that the node bootstraps with, instead of running
+	// formation.
 	voters []raft.Server
 }
 
@@ -124,5 +134,5 @@ func (o *Options) complete(h hooks) error {
 	return nil
 }
 
-// HeardWithin returns for how long a member counts as heard after its last acknowledgement.
+// HeardWithin returns how long a member counts as reachable after its last acknowledgement.
 func (t Timing) HeardWithin() time.Duration { return max(time.Second, 2*t.Heartbeat) }

@@ -15,16 +15,17 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
-// peerService answers the other nodes of the cluster.
+// peerService implements the gRPC service that the nodes of a cluster call on each other.
 type peerService struct {
 	peerv1.UnimplementedPeerServiceServer
 	n *Node
 }
 
-// PeerServer answers the other nodes; the daemon registers it on its gRPC server.
+// PeerServer returns the service for the other nodes. The daemon registers it on its gRPC server.
 func (n *Node) PeerServer() peerv1.PeerServiceServer { return peerService{n: n} }
 
-// checkCaller refuses calls that come from no node of the cluster, or from another one than claimed, unless that is empty.
+// checkCaller returns PermissionDenied unless the call comes from an authenticated node. If claimed
+// is not empty, it must be that node's Raft ID.
 func (p peerService) checkCaller(ctx context.Context, claimed string) error {
 	id, ok := p.n.hooks.caller(ctx)
 	switch {
@@ -36,7 +37,7 @@ func (p peerService) checkCaller(ctx context.Context, claimed string) error {
 	return nil
 }
 
-// Describe returns what other nodes need to know of this one.
+// Describe returns this node's identity, configuration, clock and current leader.
 func (p peerService) Describe(ctx context.Context, _ *peerv1.DescribeRequest) (*peerv1.DescribeResponse, error) {
 	if err := p.checkCaller(ctx, ""); err != nil {
 		return nil, err
@@ -58,7 +59,7 @@ func (p peerService) Describe(ctx context.Context, _ *peerv1.DescribeRequest) (*
 	return d, nil
 }
 
-// Promise binds this node, if it has no state, to a founder.
+// Promise handles a founder's request to take part in bootstrapping a cluster.
 func (p peerService) Promise(ctx context.Context, req *peerv1.PromiseRequest) (*peerv1.PromiseResponse, error) {
 	if err := p.checkCaller(ctx, req.GetFounderRaftId()); err != nil {
 		return nil, err
@@ -66,7 +67,7 @@ func (p peerService) Promise(ctx context.Context, req *peerv1.PromiseRequest) (*
 	return p.n.formation.Promise(req)
 }
 
-// Join admits the caller.
+// Join handles the caller's request to join or rejoin the cluster. See [admission.join].
 func (p peerService) Join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1.JoinResponse, error) {
 	if err := p.checkCaller(ctx, req.GetNode().GetRaftId()); err != nil {
 		return nil, err
@@ -91,7 +92,7 @@ func (p peerService) Join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 	return resp, toStatus(err)
 }
 
-// Propose commits a command of another node.
+// Propose commits a command that another node has forwarded to the leader.
 func (p peerService) Propose(ctx context.Context, req *peerv1.ProposeRequest) (*peerv1.ProposeResponse, error) {
 	if err := p.checkCaller(ctx, ""); err != nil {
 		return nil, err
@@ -117,7 +118,7 @@ func (p peerService) Propose(ctx context.Context, req *peerv1.ProposeRequest) (*
 	}, nil
 }
 
-// ReadIndex returns the index that a read of another node must wait for.
+// ReadIndex returns the index that another node must apply before it serves a linearizable read.
 func (p peerService) ReadIndex(ctx context.Context, _ *peerv1.ReadIndexRequest) (*peerv1.ReadIndexResponse, error) {
 	if err := p.checkCaller(ctx, ""); err != nil {
 		return nil, err
@@ -134,7 +135,7 @@ func (p peerService) ReadIndex(ctx context.Context, _ *peerv1.ReadIndexRequest) 
 	return &peerv1.ReadIndexResponse{Index: index}, nil
 }
 
-// Renew notes that the caller confirms its reports.
+// Renew records on the leader that the caller still confirms its down votes.
 func (p peerService) Renew(ctx context.Context, req *peerv1.RenewRequest) (*peerv1.RenewResponse, error) {
 	if err := p.checkCaller(ctx, req.GetRaftId()); err != nil {
 		return nil, err
@@ -151,7 +152,7 @@ func (p peerService) Renew(ctx context.Context, req *peerv1.RenewRequest) (*peer
 	return &peerv1.RenewResponse{Term: l.term}, nil
 }
 
-// TellProbes notes the probes that the caller reports.
+// TellProbes records the caller's probe status on the leader.
 func (p peerService) TellProbes(ctx context.Context, req *peerv1.TellProbesRequest) (*peerv1.TellProbesResponse, error) {
 	if err := p.checkCaller(ctx, req.GetRaftId()); err != nil {
 		return nil, err
@@ -168,8 +169,9 @@ func (p peerService) TellProbes(ctx context.Context, req *peerv1.TellProbesReque
 	return &peerv1.TellProbesResponse{}, nil
 }
 
-// toStatus turns an error into the leader's answer to another node; fromStatus is its inverse. FailedPrecondition and PermissionDenied mean that
-// nothing was appended: gRPC itself never returns them.
+// toStatus converts an error to the gRPC status that is returned to another node.
+// FailedPrecondition and PermissionDenied guarantee that nothing was appended, because gRPC itself
+// never generates these codes.
 func toStatus(err error) error {
 	switch {
 	case err == nil:
@@ -183,6 +185,8 @@ func toStatus(err error) error {
 	}
 }
 
+// fromStatus converts the error of a call to the leader. It returns ErrUnknownOutcome unless the
+// status code proves that nothing was appended.
 func fromStatus(err error) error {
 	switch status.Code(err) {
 	case codes.FailedPrecondition:
@@ -194,7 +198,8 @@ func fromStatus(err error) error {
 	}
 }
 
-// ReadState returns this node's state to one whose log is behind.
+// ReadState returns the index of this node's state. If the request asks for a state newer than a
+// given index and this one is, the response also contains a snapshot.
 func (p peerService) ReadState(ctx context.Context, req *peerv1.ReadStateRequest) (*peerv1.ReadStateResponse, error) {
 	if err := p.checkCaller(ctx, ""); err != nil {
 		return nil, err

@@ -14,39 +14,47 @@ import (
 )
 
 const (
-	// probeReportInterval is how often a node reports its probes to the leader, and probesRetry how often while they are incomplete or a report fails.
+	// probeReportInterval is how often a node reports its probe status to the leader.
+	// probeReportRetryDelay applies instead while probes are incomplete or reporting fails.
 	probeReportInterval   = 5 * time.Second
 	probeReportRetryDelay = 500 * time.Millisecond
-	// probeReportTTL is for how long a report counts. A node that cannot send one cannot report a master down either.
+	// probeReportTTL is how long a probe report stays valid. A node that cannot send one could not
+	// report a master as down either.
 	probeReportTTL = 3 * probeReportInterval
-	// lastLevelWithoutProbeReports is the highest feature level of the versions that send no such report.
+	// lastLevelWithoutProbeReports is the highest feature level of the versions that send no probe
+	// reports.
 	lastLevelWithoutProbeReports = 4
-	// maxUnjudged is the largest number that is named. Where there are more, the node has just started.
+	// maxUnjudged is the largest number of masters that a report lists by name. A node with more
+	// has just started, and reports All instead.
 	maxUnjudged = 100
 )
 
-// Probes say of which masters a node would not notice the death.
+// Probes lists the masters whose failure a node would not detect.
 type Probes struct {
-	// Unjudged are the masters without an answer or a verdict, in name order.
+	// Unjudged names the masters for which the node has neither a response nor a verdict yet, in
+	// sorted order.
 	Unjudged []string
-	// All is set where the node has no verdict on any, because it withholds them or its probes are stuck.
+	// All is set if the node has no verdict on any master, because it withholds its verdicts or its
+	// probes are stuck.
 	All bool
 }
 
-// reportedProbes are the Probes that a node has reported in this leadership.
+// reportedProbes is a node's latest probe report in this leadership.
 type reportedProbes struct {
 	Probes
 	at time.Time
 }
 
+// recordProbes stores a node's probe report with the current time.
 func (l *leadership) recordProbes(node string, p Probes) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.probes[node] = reportedProbes{p, time.Now()}
 }
 
-// NotProbing returns, on the leader, the Raft ids of the other voters that would not notice the death of a master, whether they are heard or not;
-// nil on any other node.
+// NotProbing returns the Raft IDs of the other voters that would not detect a failure of the named
+// master, whether or not they are reachable. That includes voters whose probe report is overdue. It
+// returns nil unless this node is the leader.
 func (n *Node) NotProbing(master string) []string {
 	l := n.leader.slot.get()
 	if l == nil {
@@ -72,13 +80,13 @@ func (n *Node) NotProbing(master string) []string {
 	return out
 }
 
-// reportsProbes reports whether the version of a member sends these reports.
+// reportsProbes reports whether a member runs a version that sends probe reports.
 func reportsProbes(s *raftfsm.State, id string) bool {
 	member, ok := s.Node(id)
 	return ok && member.MaxLevel > lastLevelWithoutProbeReports
 }
 
-// reportProbes reports this node's probes to the leader, while there is one.
+// reportProbes periodically sends this node's probe status to the leader, until ctx is done.
 func (rp *reporter) reportProbes(ctx context.Context, r *raft.Raft) {
 	if rp.o.Probes == nil {
 		return
@@ -90,7 +98,7 @@ func (rp *reporter) reportProbes(ctx context.Context, r *raft.Raft) {
 		}
 		_, err := leader.TellProbes(ctx, &peerv1.TellProbesRequest{RaftId: string(rp.server.self), Unjudged: p.Unjudged, All: p.All})
 		switch {
-		case status.Code(err) == codes.Unimplemented: // an older version leads
+		case status.Code(err) == codes.Unimplemented: // the leader runs an older version
 			return probeReportInterval, nil
 		case err != nil, p.All, len(p.Unjudged) > 0:
 			return probeReportRetryDelay, err

@@ -14,27 +14,33 @@ import (
 )
 
 const (
-	// leaderSearchTimeout is how long a call looks for a leader, and repeats what was certainly not appended. An election takes about as long with the
-	// default timing.
+	// leaderSearchTimeout is how long a call is retried while there is no leader. An election takes
+	// about as long with the default timing.
 	leaderSearchTimeout = 1200 * time.Millisecond
-	// leaderSearchInterval is the longest pause between two attempts; a change of the leader ends it at once.
+	// leaderSearchInterval is the longest delay between two such attempts. A leader change triggers
+	// the next attempt immediately.
 	leaderSearchInterval = 50 * time.Millisecond
-	// defaultCallTimeout is the time limit of a call whose context has no deadline.
+	// defaultCallTimeout limits a call whose context has no deadline.
 	defaultCallTimeout = 5 * time.Second
-	// enqueueTimeout is how long Raft may take to accept a command; after it nothing was appended.
+	// enqueueTimeout is how long Raft may take to accept a command. If it expires, nothing was
+	// appended.
 	enqueueTimeout = 500 * time.Millisecond
 )
 
-// proposer commits commands from any node. It appends them locally on the leader, and forwards them to the leader otherwise.
+// proposer commits commands from any node. It appends them locally on the leader, and forwards them
+// to the leader otherwise.
 type proposer struct {
 	server *raftServer
 	client *peerClient
 	leader *leaderRole
 }
 
-// Propose commits a command and returns after it is applied on this node. From a follower it is sent to the leader, once.
-// ErrNoLeader and ErrNotLeader mean that nothing was appended, ErrUnknownOutcome that it may have been. A refusal by the state machine is no
-// error: see Result.Code. Without a deadline in ctx it takes 5 s at most.
+// Propose commits a command and returns after it has been applied on this node. A follower forwards
+// the command to the leader, and never resends a command that may have been appended.
+//
+// ErrNoLeader and ErrNotLeader mean that nothing was appended, and ErrUnknownOutcome that the
+// command may have been. A refusal by the state machine is reported in Result.Code, not as an
+// error. If ctx has no deadline, the call times out after five seconds.
 func (n *Node) Propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
 	return n.proposer.propose(ctx, c)
 }
@@ -59,7 +65,8 @@ func (pr *proposer) propose(ctx context.Context, c *raftlogv1.Command) (raftfsm.
 	return res, err
 }
 
-// refusalResult turns a refusal before a command is appended into its result; other errors stay.
+// refusalResult converts a [raftfsm.Refusal] that occurred before a command was appended into a
+// result, as if the state machine had refused the command. Other errors are returned unchanged.
 func refusalResult(s *raftfsm.State, err error) (raftfsm.Result, error) {
 	if r, ok := errors.AsType[raftfsm.Refusal](err); ok {
 		return raftfsm.Result{Index: s.Index(), Code: r.Code, Detail: r.Detail}, nil
@@ -67,7 +74,7 @@ func refusalResult(s *raftfsm.State, err error) (raftfsm.Result, error) {
 	return raftfsm.Result{}, err
 }
 
-// withDefaultTimeout gives ctx a deadline unless it has one.
+// withDefaultTimeout applies defaultCallTimeout to ctx unless it already has a deadline.
 func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
@@ -75,7 +82,8 @@ func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFun
 	return context.WithTimeout(ctx, defaultCallTimeout)
 }
 
-// forward has the leader commit a command, and waits until it is applied here too.
+// forward sends a command to the leader, and waits until it is committed and also applied on this
+// node.
 func (pr *proposer) forward(ctx context.Context, c *raftlogv1.Command) (raftfsm.Result, error) {
 	call, cancel := pr.server.cancelOnNewLeader(ctx)
 	defer cancel()

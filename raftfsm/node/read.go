@@ -15,26 +15,32 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// minIndexUnknown is the minIndex of a node that has not read yet up to which index it has published its state.
+// minIndexUnknown is the value of minIndex until the node has loaded its applied index. No state is
+// served until then.
 const minIndexUnknown = math.MaxUint64
 
-// reader decides whether the local state is recent enough for clients, and brings it up to date if it is not.
+// reader decides whether the local state is recent enough for clients, and brings it up to date if
+// it is not.
 type reader struct {
 	log    *slog.Logger
 	server *raftServer
 	client *peerClient
 	leader *leaderRole
 
-	// minIndex is the lowest state index that may be served to clients. It is minIndexUnknown until the state has been loaded.
+	// minIndex is the lowest state index that may be served to clients. It is minIndexUnknown until
+	// the state has been loaded.
 	minIndex atomic.Uint64
-	// knownLeaderIndex is the index that the leader's state had at least a second ago. While a leader is known, an older state is not served to clients.
+	// knownLeaderIndex is the index that the leader's state had at least a second ago. While a
+	// leader is known, an older state is not served to clients.
 	knownLeaderIndex atomic.Uint64
 	// readIndexes batches a follower's requests for the leader's read index.
 	readIndexes readIndexBatcher
 }
 
-// Local returns a state that is no older than any answer before a restart, and where a leader is heard, not much older than that one's (otherwise
-// ErrLoading). It also returns the time since this node heard a leader: 0 on the leader, -1 for never since the start.
+// Local returns the local state without contacting the leader, together with [Node.LastContact].
+// The state is at least as new as any state served before a restart and, while a leader is known,
+// not much older than the leader's. Otherwise Local returns ErrLoading, or ErrRemoved if this node
+// was removed.
 func (n *Node) Local() (*raftfsm.State, time.Duration, error) {
 	if n.server.isRemoved() {
 		return nil, 0, ErrRemoved
@@ -46,7 +52,8 @@ func (n *Node) Local() (*raftfsm.State, time.Duration, error) {
 	return s, n.LastContact(), nil
 }
 
-// canServe reports whether clients may get s: this node must be a member, and s no older than earlier answers, and not behind a leader that is heard.
+// canServe reports whether s may be served to clients. This node must be a member in s, s must be
+// at least as new as any state served before a restart, and s must not lag behind a known leader.
 func (rd *reader) canServe(s *raftfsm.State) bool {
 	if s.Index() < rd.knownLeaderIndex.Load() && rd.server.leaderID() != "" {
 		return false
@@ -54,7 +61,8 @@ func (rd *reader) canServe(s *raftfsm.State) bool {
 	return s.Index() >= rd.minIndex.Load() && s.Cluster().ID != "" && isMember(s, rd.server.self)
 }
 
-// LastContact returns the time since this node heard a leader: 0 on the leader, -1 for never since the start.
+// LastContact returns the time since this node last heard from a leader. It returns 0 on the
+// leader, and -1 if there has been no contact since the start.
 func (n *Node) LastContact() time.Duration {
 	r := n.server.raft.Load()
 	if r == nil {
@@ -70,8 +78,9 @@ func (n *Node) LastContact() time.Duration {
 	return time.Since(last)
 }
 
-// Read returns a state that includes every command committed before the call (Raft paper, section 6.4; Ongaro's thesis, section
-// 6.4). Errors: ErrNoLeader, ErrNotLeader, ErrRemoved, or ctx's. Without a deadline in ctx it takes 5 s at most.
+// Read performs a linearizable read: it returns a state that includes every command committed
+// before the call (Ongaro's thesis, section 6.4). It returns ErrNoLeader, ErrNotLeader, ErrRemoved
+// or ctx's error. If ctx has no deadline, the call times out after five seconds.
 func (n *Node) Read(ctx context.Context) (*raftfsm.State, error) {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
@@ -90,7 +99,7 @@ func (n *Node) Read(ctx context.Context) (*raftfsm.State, error) {
 	return s, err
 }
 
-// readIndex returns the index that must be applied before a read that begins now is answered.
+// readIndex returns the index that must be applied before a read that begins now can be served.
 func (rd *reader) readIndex(ctx context.Context) (uint64, error) {
 	if r := rd.server.raft.Load(); r != nil && r.State() == raft.Leader {
 		return rd.leader.readIndexAsLeader(ctx)
@@ -98,15 +107,17 @@ func (rd *reader) readIndex(ctx context.Context) (uint64, error) {
 	return rd.readIndexes.await(ctx, rd.server.goTracked)
 }
 
-// fetchReadIndex asks the leader for the read index, once for all concurrent reads of a follower.
+// fetchReadIndex requests the read index from the leader, on behalf of a batch of concurrent reads
+// on a follower.
 func (rd *reader) fetchReadIndex() (uint64, error) {
-	ctx, stop := rd.server.cancelOnNewLeader(context.Background()) // not that of a caller: each may give up earlier
+	// Do not use a caller's context: one caller giving up must not fail the whole batch.
+	ctx, stop := rd.server.cancelOnNewLeader(context.Background())
 	defer stop()
 	client, err := rd.client.leaderClient(ctx)
 	if err != nil {
 		return 0, err
 	}
-	// Where the leader has just died the call ends after a second: a read can be repeated.
+	// Time out early in case the leader has just died. A read is safe to retry.
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	resp, err := client.ReadIndex(ctx, &peerv1.ReadIndexRequest{})

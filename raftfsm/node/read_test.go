@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Calls during a round share the next one. A call whose context ends returns at once.
+// Calls during a round share the next round. A call whose context is done returns immediately.
 func TestConfirmerSharesRounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var round uint64
@@ -70,7 +70,7 @@ func TestReadsOfAFollowerShareCalls(t *testing.T) {
 		}
 		before := l.asked.Load()
 		l.hangs.Store(true)
-		read() // gets no answer within confirmLimit, and tries again
+		read() // times out after confirmTimeout, and is retried
 		for range 64 {
 			read()
 		}

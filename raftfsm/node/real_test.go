@@ -219,7 +219,7 @@ func TestRealCluster(t *testing.T) {
 	}
 }
 
-// A node without a directory is a cluster of one, at once.
+// A node without a directory immediately forms a single-node cluster.
 func TestMemoryCluster(t *testing.T) {
 	l := listen(t, "127.0.0.1:0")
 	n, err := New(Options{
@@ -287,7 +287,8 @@ func TestCloseWithoutRun(t *testing.T) {
 	}
 }
 
-// While the cluster secret is changed, a node with the other one cannot be reached by the leader. It is not removed as dead, because it runs.
+// While the cluster secret is being changed, the leader cannot reach a node that has the other
+// secret. That node is still running, so it is not removed as dead.
 func TestRemoveDeadNodesKeepsNodeWithOtherSecret(t *testing.T) {
 	t.Parallel()
 	procs := lostCluster(t)

@@ -16,7 +16,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/identity"
 )
 
-// RecoverOptions name the directory of a survivor, with the values of its configuration.
+// RecoverOptions identifies the data directory of a surviving node. The values come from the node's
+// configuration.
 type RecoverOptions struct {
 	Dir         string
 	NodeID      string
@@ -26,22 +27,27 @@ type RecoverOptions struct {
 	Log  *slog.Logger
 }
 
-// ErrNothingToRecover means that the directory has no state of a cluster, or that the node was removed from its cluster.
+// ErrNothingToRecover means that the directory contains no cluster state, or that the node was
+// removed from its cluster.
 var ErrNothingToRecover = errors.New("there is nothing to recover")
 
-// Recovery is the directory of a node whose cluster has lost its majority for good. While it is open no node can use it.
+// Recovery is the opened data directory of a node whose cluster has permanently lost its majority.
+// No node can use the directory while it is open.
 type Recovery struct {
 	o  RecoverOptions
 	id *identity.Identity
 	st *stores
-	// state includes every entry of the log, committed or not: which are committed only a majority could say, and that is lost.
+	// state includes every log entry, committed or not. Only the lost majority could tell which
+	// entries were committed.
 	state *raftfsm.State
-	// index and term are those of the last entry, or of the snapshot where no entry follows it. covered means the latter.
+	// index and term identify the last log entry, or the snapshot if no entry follows it. In the
+	// latter case, endsWithSnapshot is set.
 	index, term      uint64
 	endsWithSnapshot bool
 }
 
-// OpenRecovery locks a directory and reads its state. It changes nothing. [Recovery.Close] unlocks the directory.
+// OpenRecovery locks a data directory and reads its state without changing it. [Recovery.Close]
+// unlocks the directory.
 func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -79,7 +85,8 @@ func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 	return r, nil
 }
 
-// readState replays the newest snapshot and the whole log.
+// readState replays the whole log on top of the newest snapshot, and records the last index and
+// term.
 func (r *Recovery) readState() error {
 	metas, err := r.st.snaps.List()
 	if err != nil {
@@ -103,13 +110,14 @@ func (r *Recovery) readState() error {
 	return err
 }
 
-// RaftID returns the Raft id of the node.
+// RaftID returns the Raft ID of the node.
 func (r *Recovery) RaftID() string { return string(r.id.Get().RaftID) }
 
-// State returns the latest state that the node has of its cluster.
+// State returns the latest cluster state that the node has.
 func (r *Recovery) State() *raftfsm.State { return r.state }
 
-// Alone reports whether the node is the only member, so that there is nothing to recover.
+// Alone reports whether the node is the only member and a voter, in which case there is nothing to
+// recover.
 func (r *Recovery) Alone() bool {
 	servers := r.state.Servers()
 	return len(servers) == 1 && servers[0].ID == r.RaftID() && servers[0].Voter
@@ -126,17 +134,19 @@ func (r *Recovery) Lost() []string {
 	return out
 }
 
-// Run makes the node the only voter of a new cluster, which continues its state: see [raftfsm.Recover]. It changes nothing where the node is that
-// already. A run that was interrupted is repeated; a node that is started in between finds no majority, as before.
+// Run makes the node the only voter of a new cluster that continues the old state (see
+// [raftfsm.Recover]), and reports whether it did. If the node is already the only voter, the state
+// is not changed. An interrupted run can be repeated. A node that is started in between finds no
+// majority, as before.
 //
-// The identity is written first, so that from the first change on no member of the lost cluster is admitted. The log is emptied last, because the
-// snapshot has all of it.
+// The identity is written first, so that no member of the lost cluster is admitted once anything
+// has changed. The log is cleared last, after the new snapshot contains all of it.
 func (r *Recovery) Run() (changed bool, err error) {
 	if r.Alone() {
 		if !r.endsWithSnapshot {
 			return false, nil
 		}
-		return false, r.clearLog() // an earlier run was interrupted
+		return false, r.clearLog() // an earlier run may have been interrupted
 	}
 	b := make([]byte, 16)
 	_, _ = rand.Read(b) // never fails: see crypto/rand
@@ -148,7 +158,8 @@ func (r *Recovery) Run() (changed bool, err error) {
 		return false, err
 	}
 	voters := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(self.ID), Address: raft.ServerAddress(self.Address), Suffrage: raft.Voter}}}
-	_, trans := raft.NewInmemTransport(raft.ServerAddress(self.Address)) // the store needs one to encode addresses
+	// The snapshot store needs a transport to encode addresses.
+	_, trans := raft.NewInmemTransport(raft.ServerAddress(self.Address))
 	sink, err := r.st.snaps.Create(raft.SnapshotVersionMax, index, r.term, voters, index, trans)
 	if err != nil {
 		return false, fmt.Errorf("snapshot at index %d: %w", index, err)
@@ -160,7 +171,8 @@ func (r *Recovery) Run() (changed bool, err error) {
 	return true, r.clearLog()
 }
 
-// clearLog empties the log: its entries are in the snapshot, and belong to the lost cluster.
+// clearLog deletes all log entries. They are contained in the snapshot, and belong to the lost
+// cluster.
 func (r *Recovery) clearLog() error {
 	first, err := r.st.logs.FirstIndex()
 	if err != nil {

@@ -93,7 +93,8 @@ func TestRecoverOnOneSurvivor(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// It leads alone at once, and nodes without state and with the old names join it.
+	// The survivor immediately becomes the leader, and nodes without state join it under the old
+	// names.
 	survivor.start()
 	survivor.mustMonitor(3)
 	if s := survivor.State(); s.MasterCount() != 3 || s.Cluster() != after.Cluster() || s.Voters() != 1 {

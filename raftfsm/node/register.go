@@ -11,7 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
-// registerRetryDelay is the pause before a node tries again to register.
+// registerRetryDelay is the delay after a failed registration.
 const registerRetryDelay = time.Second
 
 // registrar keeps this node's name, addresses and version up to date in the replicated state.
@@ -27,7 +27,7 @@ type registrar struct {
 	announced broadcast
 }
 
-// registration returns what this node registers in the state.
+// registration returns the command that registers this node's current name, addresses and version.
 func (rg *registrar) registration() *raftlogv1.RegisterNode {
 	return &raftlogv1.RegisterNode{
 		RaftId: string(rg.server.self), NodeId: rg.o.NodeID, Raft: rg.o.Raft.Proto(), Grpc: rg.o.GRPC.Proto(), Resp: rg.resp.Load().Proto(),
@@ -35,14 +35,16 @@ func (rg *registrar) registration() *raftlogv1.RegisterNode {
 	}
 }
 
-// AnnounceRESP changes the address that this node announces for the Sentinel protocol; the zero Addr means that it does not serve it. The others
-// learn it from the log.
+// AnnounceRESP changes the address that this node announces for the Sentinel protocol. The zero
+// Addr means that it does not serve the protocol. The other nodes learn the address from the log.
 func (n *Node) AnnounceRESP(a raftfsm.Addr) {
 	n.registrar.resp.Store(&a)
 	n.registrar.announced.signal()
 }
 
-// keepRegistered keeps this node's registration in the state current.
+// keepRegistered proposes this node's registration whenever the state lacks it or has outdated
+// values, until ctx is done. It also warns once if a node that is configured as an observer is a
+// voter.
 func (rg *registrar) keepRegistered(ctx context.Context) {
 	refused := sparselog.New(rg.log)
 	for warned := false; ; {
@@ -59,7 +61,9 @@ func (rg *registrar) keepRegistered(ctx context.Context) {
 			}
 			if err != nil && ctx.Err() == nil {
 				refused.Log(slog.LevelInfo, err.Error(), "not registered yet", "error", err)
-				changed, wait = nil, time.After(registerRetryDelay) // a refusal is an entry, and closes changed too
+				// Wait for the timer instead of changed. A refused command is a log entry too, and
+				// closes changed.
+				changed, wait = nil, time.After(registerRetryDelay)
 			}
 		}
 		select {
@@ -72,6 +76,7 @@ func (rg *registrar) keepRegistered(ctx context.Context) {
 	}
 }
 
+// isRegistered reports whether s has this node's current name, addresses and version.
 func (rg *registrar) isRegistered(s *raftfsm.State) bool {
 	v, ok := s.Node(string(rg.server.self))
 	return ok && v.NodeID == rg.o.NodeID && v.Raft == rg.o.Raft && v.GRPC == rg.o.GRPC && v.RESP == *rg.resp.Load() && v.HTTP == rg.o.HTTP &&

@@ -16,26 +16,27 @@ import (
 )
 
 const (
-	// renewInterval is how often a node renews its reports at the leader.
+	// renewInterval is how often a node renews its reports with the leader.
 	renewInterval = time.Second
-	// renewRetryDelay is the pause after that has failed.
+	// renewRetryDelay is the delay after a failed renewal.
 	renewRetryDelay = 100 * time.Millisecond
-	// reportTTL is after how long reports expire that are not renewed.
+	// reportTTL is how long reports stay valid without a renewal.
 	reportTTL = 3 * time.Second
-	// expiryCheckInterval is how often the leader checks for those.
+	// expiryCheckInterval is how often the leader checks for expired reports.
 	expiryCheckInterval = 250 * time.Millisecond
 )
 
 var errNotConfirmed = errors.New("this node's current observations do not confirm its reports")
 
-// Renewal is the last time at which a node confirmed its reports.
+// Renewal records when a node last confirmed its reports.
 type Renewal struct {
-	// Base of the node's next report, as the node sees it.
+	// Base is the base of the node's next report, according to that node.
 	Base uint64
 	At   time.Time
 }
 
-// reporter keeps the leader informed about this node's down votes and probes. On the leader, it expires the votes that their nodes no longer renew.
+// reporter keeps the leader informed about this node's down votes and probes. On the leader, it
+// expires the votes that their nodes no longer renew.
 type reporter struct {
 	o      *Options
 	log    *slog.Logger
@@ -44,20 +45,23 @@ type reporter struct {
 	leader *leaderRole
 }
 
+// recordRenewal records that a node has confirmed its reports just now.
 func (l *leadership) recordRenewal(node string, base uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.renewed[node] = Renewal{Base: base, At: time.Now()}
 }
 
+// renewals returns a copy of the renewals in this leadership, by Raft ID.
 func (l *leadership) renewals() map[string]Renewal {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return maps.Clone(l.renewed)
 }
 
-// Renewals returns, on the leader, when nodes last renewed or proposed their reports in this leadership, by Raft id. The leader itself counts as
-// renewed now, where it confirms its votes. It is nil on any other node.
+// Renewals returns when each node last renewed or proposed its reports in this leadership, by Raft
+// ID. The leader itself counts as renewed just now if its observations confirm its votes. The
+// result is nil unless this node is the leader.
 func (n *Node) Renewals() map[string]Renewal {
 	return n.reporter.renewals()
 }
@@ -81,11 +85,13 @@ func (rp *reporter) renewals() map[string]Renewal {
 	return out
 }
 
-// voteConfirmationTTL is for how long the leader's confirmation of its votes counts. Checking hundreds of votes takes time, and each step of hundreds of
-// failovers needs the answer. Before a vote counts for a master it is checked once more.
+// voteConfirmationTTL is how long the leader caches the confirmation of its own votes. Checking
+// hundreds of votes takes time, and each step of hundreds of concurrent failovers needs the result.
+// A vote is checked again before it counts against a master.
 const voteConfirmationTTL = 100 * time.Millisecond
 
-// confirmsVotesCached reports whether the leader confirms its votes in s, or did so a moment ago.
+// confirmsVotesCached reports whether check confirms the leader's votes in s, or did so within
+// voteConfirmationTTL. A negative result is not cached.
 func (l *leadership) confirmsVotesCached(check func(*raftfsm.State) bool, s *raftfsm.State) bool {
 	l.votesMu.Lock() // concurrent callers share one check
 	defer l.votesMu.Unlock()
@@ -98,8 +104,8 @@ func (l *leadership) confirmsVotesCached(check func(*raftfsm.State) bool, s *raf
 	return true
 }
 
-// confirmsVotes reports whether this node's own observations confirm all of its votes in s. A node that has just started knows them only from the
-// log.
+// confirmsVotes reports whether this node's own observations confirm all of its down votes in s. A
+// node that has just started knows its votes only from the log.
 func (rp *reporter) confirmsVotes(s *raftfsm.State) bool {
 	if rp.o.ConfirmsVote == nil {
 		return true
@@ -114,7 +120,7 @@ func (rp *reporter) confirmsVotes(s *raftfsm.State) bool {
 	return true
 }
 
-// hasVotes reports whether a node has votes in s.
+// hasVotes reports whether s contains a down vote of the node with the given Raft ID.
 func hasVotes(s *raftfsm.State, node string) bool {
 	for m := range s.MastersWithVotes() {
 		if slices.ContainsFunc(m.Votes, func(v raftfsm.Vote) bool { return v.Node == node }) {
@@ -124,8 +130,9 @@ func hasVotes(s *raftfsm.State, node string) bool {
 	return false
 }
 
-// renewReports confirms this node's reports to the leader every second, and at once when the leader changes. The entry of a report confirms it,
-// too.
+// renewReports renews this node's reports with the leader every second, and immediately after a
+// leader change, until ctx is done. It sends nothing if the node has no votes or its observations
+// do not confirm them. A committed report also counts as a renewal.
 func (rp *reporter) renewReports(ctx context.Context, r *raft.Raft) {
 	rp.client.reportToLeader(ctx, r, func(ctx context.Context, s *raftfsm.State, leader peerv1.PeerServiceClient) (time.Duration, error) {
 		if !hasVotes(s, string(rp.server.self)) {
@@ -145,8 +152,9 @@ func (rp *reporter) renewReports(ctx context.Context, r *raft.Raft) {
 	})
 }
 
-// expireReports removes the reports of nodes that do not renew them. Their time counts from the last renewal, or from the beginning of this
-// leadership.
+// expireReports runs on the leader, and removes the reports of nodes that have not renewed them
+// within reportTTL. The time counts from the last renewal, or from the start of l if there was
+// none.
 func (rp *reporter) expireReports(ctx context.Context, l *leadership) error {
 	tick := time.NewTicker(expiryCheckInterval)
 	defer tick.Stop()
@@ -158,7 +166,7 @@ func (rp *reporter) expireReports(ctx context.Context, l *leadership) error {
 		}
 		s, renewed := rp.server.state(), rp.renewals()
 		if renewed == nil {
-			return nil // this leadership is over
+			return nil // the leadership has ended
 		}
 		for node := range s.Nodes() {
 			since := l.since

@@ -7,18 +7,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// replicationRetryDelay is the pause between two attempts to send entries to a follower.
+// replicationRetryDelay is the delay between two attempts to send entries to a follower.
 const replicationRetryDelay = 100 * time.Millisecond
 
-// retryTransport repeats a request with entries that a follower does not take. hashicorp/raft waits longer after each failure, up to 10 s
-// (replication.go, maxFailureScale), while heartbeats go on: a node that was away for half a minute would hear its leader and receive
-// nothing for up to 10 s, and where its acknowledgement is needed for a majority, nothing would commit.
+// retryTransport retries failed replication requests at a fixed interval, and hides the failures
+// from Raft. hashicorp/raft backs off after each failure, up to 10 seconds (replication.go,
+// maxFailureScale), while heartbeats continue. A node that was down for half a minute would be in
+// contact with its leader but receive no entries for up to 10 seconds. If the majority depended on
+// that node, nothing would commit.
 //
-// Raft's goroutine for that follower waits here instead of in its own pause. It returns within [replicationRetryDelay] after leadership or
-// membership has ended. Nothing else waits for it: leadership is transferred without it, see transferTo.
+// Raft's replication goroutine for the follower waits here instead of in its own backoff. It
+// returns within [replicationRetryDelay] after the leadership or the follower's membership has
+// ended. Nothing else waits for it, not even a leadership transfer (see
+// [handover.triggerElection]).
 type retryTransport struct {
 	raftTransport
-	// shouldRetry reports whether this node leads in the term and the follower is a member at that address.
+	// shouldRetry reports whether this node is still the leader in term, and the follower is still
+	// a member at target.
 	shouldRetry func(id raft.ServerID, target raft.ServerAddress, term uint64) bool
 }
 
@@ -27,7 +32,8 @@ func isHeartbeat(req *raft.AppendEntriesRequest) bool {
 	return req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 && len(req.Entries) == 0
 }
 
-// AppendEntries implements raft.Transport. Heartbeats are sent once: Raft repeats them often.
+// AppendEntries implements raft.Transport. Heartbeats are not retried, because Raft sends them
+// frequently anyway.
 func (t retryTransport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
@@ -37,8 +43,8 @@ func (t retryTransport) AppendEntries(
 	return t.retry(id, target, req, resp)
 }
 
-// InstallSnapshot implements raft.Transport. A snapshot can be read only once, so that a heartbeat is
-// repeated before it until the follower answers.
+// InstallSnapshot implements raft.Transport. The snapshot can be read only once and cannot be
+// retried, so a heartbeat is retried first until the follower responds.
 func (t retryTransport) InstallSnapshot(
 	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
@@ -49,6 +55,7 @@ func (t retryTransport) InstallSnapshot(
 	return t.raftTransport.InstallSnapshot(id, target, req, resp, data)
 }
 
+// retry sends a request until the follower responds or shouldRetry returns false.
 func (t retryTransport) retry(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {

@@ -11,13 +11,16 @@ import (
 )
 
 const (
-	// logReserve is how much the log can grow on a disk that is full otherwise, in bytes. 800 failovers take as much.
+	// logReserve is the disk space in bytes that is preallocated for the log to grow into on a full
+	// disk. It suffices for about 800 failovers.
 	logReserve = 4 << 20
-	// reserveInterval is how often that is looked after.
+	// reserveInterval is how often the reserve is replenished and the free space is checked.
 	reserveInterval = time.Second
 )
 
-// reserveLogSpace keeps disk space for the file of the log, so that masters are failed over while the disks of all nodes are full.
+// reserveLogSpace keeps logReserve bytes preallocated beyond the end of the log file, so that
+// failovers work even if the disks of all nodes are full. It also updates lowOnDisk. It runs until
+// ctx is done.
 func (sto *storage) reserveLogSpace(ctx context.Context) {
 	if sto.o.Dir == "" {
 		return
@@ -36,8 +39,9 @@ func (sto *storage) reserveLogSpace(ctx context.Context) {
 	runEvery(ctx, reserveInterval, look)
 }
 
-// checkDiskSpace refuses a change of the configuration while this node's disk is full. All that a failover needs or is steered by passes: verdicts, facts, orders,
-// pauses and maintenance.
+// checkDiskSpace returns ErrDiskFull if c changes the configuration and this node is low on disk
+// space. Commands that a failover needs or that control it are always allowed: verdicts, facts,
+// manual failovers, pauses and maintenance.
 func (sto *storage) checkDiskSpace(c *raftlogv1.Command) error {
 	switch c.GetOp().(type) {
 	case *raftlogv1.Command_Monitor, *raftlogv1.Command_Remove, *raftlogv1.Command_Set, *raftlogv1.Command_Reset_, *raftlogv1.Command_Configure,

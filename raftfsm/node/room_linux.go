@@ -6,11 +6,13 @@ import (
 	"syscall"
 )
 
-// fallocKeepSize is FALLOC_FL_KEEP_SIZE: the file keeps its length, and what it has beyond it is written when it grows.
+// fallocKeepSize is FALLOC_FL_KEEP_SIZE. The file keeps its length, and uses the blocks allocated
+// beyond it when it grows.
 const fallocKeepSize = 1
 
-// preallocate allocates the blocks of a file and room more, and returns its size. It does nothing where the size is still as it was, or the file system
-// cannot do that.
+// preallocate allocates disk blocks for a file and for extra bytes beyond its end, and returns the
+// file's size. It does nothing if the size still equals lastSize, or if the file system does not
+// support preallocation. After an error it returns lastSize.
 func preallocate(path string, was, room int64) (size int64, err error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -28,7 +30,8 @@ func preallocate(path string, was, room int64) (size int64, err error) {
 	return info.Size(), nil
 }
 
-// hasLessFreeSpace reports whether the file system of a directory has fewer bytes free. One that tells no size has enough.
+// hasLessFreeSpace reports whether the file system of dir has fewer than the given bytes available.
+// It returns false if the file system reports no size.
 func hasLessFreeSpace(dir string, bytes uint64) bool {
 	var fs syscall.Statfs_t
 	return syscall.Statfs(dir, &fs) == nil && fs.Blocks > 0 && fs.Bavail*uint64(fs.Bsize) < bytes

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The file keeps its length, and has the blocks that it will need.
+// The file keeps its length, but has blocks allocated beyond it.
 func TestReserve(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "raft.db")
 	if err := os.WriteFile(path, []byte("entries"), 0o600); err != nil {

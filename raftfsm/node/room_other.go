@@ -2,8 +2,8 @@
 
 package node
 
-// reserve does nothing: a full disk stops the log.
+// preallocate does nothing on this platform, so a full disk stops the log.
 func preallocate(string, int64, int64) (int64, error) { return 0, nil }
 
-// hasLessFreeSpace reports false: there is no room to keep.
+// hasLessFreeSpace always returns false on this platform, because there is no reserve to protect.
 func hasLessFreeSpace(string, uint64) bool { return false }

@@ -14,19 +14,22 @@ import (
 )
 
 const (
-	// transportTimeout is the time limit of each exchange between the Rafts of two nodes.
+	// transportTimeout limits each Raft request to another node.
 	transportTimeout = time.Second
-	// shutdownTransferTimeout is the time limit of the transfer of leadership at the end.
+	// shutdownTransferTimeout limits the leadership transfer at shutdown.
 	shutdownTransferTimeout = time.Second
-	// pendingCallsTimeout is how long Run waits at its end for calls of Raft that are under way.
+	// pendingCallsTimeout is how long shutdown waits for Raft calls that are in progress.
 	pendingCallsTimeout = 300 * time.Millisecond
-	// shutdownTimeout is the time limit of the end of Raft, and of closing its stores, where a disk hangs.
+	// shutdownTimeout limits stopping Raft, and separately closing its stores, in case the disk is
+	// stalled.
 	shutdownTimeout = 700 * time.Millisecond
 )
 
-// Run opens the stores, founds or joins a cluster, and serves until ctx ends. It transfers leadership then, and returns after its last goroutine has
-// ended. It returns an error where this node cannot go on: a store that cannot be opened, or a log entry that this build does not understand.
-// A node that was removed keeps running and refuses requests. Run can be called once.
+// Run opens the stores, bootstraps or joins a cluster, and serves until ctx is done. It then
+// transfers leadership, and returns after its goroutines have exited. It returns an error if the
+// node cannot continue, for example because a store cannot be opened or this build does not
+// understand a log entry. A node that was removed keeps running and refuses requests. Run can be
+// called only once.
 func (n *Node) Run(ctx context.Context) (err error) {
 	if !n.running.CompareAndSwap(false, true) {
 		return errors.New("node: Run was called before")
@@ -68,7 +71,8 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	return n.serve(ctx, r)
 }
 
-// ignoreIfCanceled returns err, or nil where ctx has ended: what fails then fails because of that.
+// ignoreIfCanceled returns nil if ctx is done, because err is then a consequence of the shutdown.
+// Otherwise it returns err.
 func ignoreIfCanceled(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
@@ -76,7 +80,7 @@ func ignoreIfCanceled(ctx context.Context, err error) error {
 	return err
 }
 
-// runLink runs the link until stop is called.
+// runLink starts accepting Raft connections. It continues after ctx is done, until stop is called.
 func (n *Node) runLink(ctx context.Context) (stop func()) {
 	if n.link == nil {
 		return func() {}
@@ -94,8 +98,9 @@ func (n *Node) runLink(ctx context.Context) (stop func()) {
 	}
 }
 
-// loadState loads the state from before a restart, or finds or founds a cluster for a node without state. founded means that Raft must be
-// bootstrapped with this node alone.
+// loadState loads and publishes the state from before a restart. A node without state instead waits
+// until it has joined or founded a cluster. If founded is true, the caller must bootstrap Raft with
+// this node as the only voter.
 func (n *Node) loadState(ctx context.Context, st *stores) (founded bool, err error) {
 	n.server.fsm.applied = monitoredAppliedStore{st.applied, &n.storage.disk}
 	state, minIndex, err := n.server.fsm.load(st.snaps, st.logs)
@@ -106,12 +111,12 @@ func (n *Node) loadState(ctx context.Context, st *stores) (founded bool, err err
 	if err != nil {
 		return false, fmt.Errorf("check for raft state: %w", err)
 	}
-	n.reader.minIndex.Store(minIndex) // before the state: goroutines that it wakes call mayAnswer
+	n.reader.minIndex.Store(minIndex) // first, because setState wakes callers of canServe
 	n.server.fsm.setState(state)
 	n.markLoaded()
 	rec := n.server.id.Get()
 	switch {
-	case rec.Founding: // Raft's log may have begun, or not
+	case rec.Founding: // Raft may or may not have been bootstrapped
 		return true, nil
 	case has || n.hooks.voters != nil:
 		return false, nil
@@ -125,31 +130,37 @@ func (n *Node) loadState(ctx context.Context, st *stores) (founded bool, err err
 }
 
 const (
-	// maxAppendEntries is how many entries share a write to the disks. Each of hundreds of concurrent failovers has one waiting.
+	// maxAppendEntries is the largest number of entries that share one disk write. Each of hundreds
+	// of concurrent failovers may have an entry waiting.
 	maxAppendEntries = 512
-	// snapshotThreshold is after how many entries a snapshot is made: the file of the log never shrinks, and a restart applies all entries after the
-	// snapshot. The last trailing entries stay, for followers that were away.
+	// snapshotThreshold is the number of entries after which a snapshot is taken. It is low because
+	// the log file never shrinks, and a restart replays all entries after the snapshot. The last
+	// trailingLogs entries are kept for followers that were down.
 	snapshotThreshold = 1024
 	trailingLogs      = 2048
-	// snapshotInterval is how often, or half as often, Raft checks their number.
+	// snapshotInterval controls how often Raft checks the threshold: every one to two intervals.
 	snapshotInterval = 10 * time.Second
 )
 
+// raftConfig returns the hashicorp/raft configuration for this node.
 func (n *Node) raftConfig() *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = n.server.self
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = n.o.Timing.Heartbeat, n.o.Timing.Election, n.o.Timing.Lease
 	c.MaxAppendEntries = maxAppendEntries
-	c.CommitTimeout = n.o.Timing.Lease // the commit notifier is faster, and heartbeats keep the followers
+	// Followers do not depend on this: the commit notifier is faster, and heartbeats keep the
+	// contact.
+	c.CommitTimeout = n.o.Timing.Lease
 	c.TrailingLogs, c.SnapshotThreshold, c.SnapshotInterval = trailingLogs, snapshotThreshold, snapshotInterval
 	c.ShutdownOnRemove = false
-	c.NoSnapshotRestoreOnStart = true // loadState has done it
+	c.NoSnapshotRestoreOnStart = true // loadState has restored it
 	c.NoLegacyTelemetry = true
 	c.Logger = newRaftLog(n.log)
 	return c
 }
 
-// startRaft starts Raft on the stores, and opens the link to the members.
+// startRaft builds the transport layers, bootstraps the log if necessary, starts Raft, and opens
+// the link to the other members.
 func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.Raft, error) {
 	cached, err := raft.NewLogCache(logCacheSize, monitoredLogStore{st.logs, &n.storage.disk})
 	if err != nil {
@@ -196,7 +207,9 @@ func (n *Node) startRaft(ctx context.Context, st *stores, founded bool) (*raft.R
 	return r, nil
 }
 
-// serve runs a member until ctx ends, an entry cannot be applied, or the node is removed.
+// serve runs the node's background goroutines until ctx is done, an entry cannot be applied, or the
+// node is removed. It then stops them and shuts down Raft. If ctx is done, a leader first tries to
+// transfer leadership. A removed node returns only when ctx is done.
 func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 	life, end := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
@@ -219,7 +232,8 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 	select {
 	case <-ctx.Done():
 	case <-n.server.removed:
-		if err := n.server.id.Remove(); err != nil { // after a restart the other nodes answer it again
+		// The error is not fatal: after a restart, the other nodes report the removal again.
+		if err := n.server.id.Remove(); err != nil {
 			n.log.Warn("removal from the cluster not written to disk", "error", err)
 		}
 	case <-n.server.fsm.Failed():
@@ -250,7 +264,8 @@ func (n *Node) serve(ctx context.Context, r *raft.Raft) error {
 	return err
 }
 
-// runDuties runs what a leader does for its own cluster.
+// runDuties runs the leader's tasks that maintain the cluster itself, until ctx is done or one
+// fails.
 func (n *Node) runDuties(ctx context.Context, r *raft.Raft, term uint64) error {
 	l := n.leader.slot.get()
 	if l == nil || l.term != term {
@@ -267,7 +282,8 @@ func (n *Node) runDuties(ctx context.Context, r *raft.Raft, term uint64) error {
 	)
 }
 
-// runAll runs duties until all have returned. The first error ends the others and is returned.
+// runAll runs duties concurrently and waits for all of them. The first error cancels the others and
+// is returned.
 func runAll(ctx context.Context, duties ...func(context.Context) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for _, duty := range duties {
@@ -276,8 +292,10 @@ func runAll(ctx context.Context, duties ...func(context.Context) error) error {
 	return g.Wait()
 }
 
-// bootstrap writes the first entry of Raft's log, unless it exists. Raft writes the term before it. Where a full disk or a crash has stopped the
-// founder between the two, Raft would refuse to bootstrap because of the term.
+// bootstrap calls begin to write the first entry of Raft's log, unless the log has already been
+// bootstrapped. Raft writes the term before that entry, and refuses to bootstrap if a term exists.
+// A founder with an empty log therefore resets the term first, in case a crash or a full disk
+// interrupted it between the two writes.
 func (n *Node) bootstrap(st *stores, founded bool, begin func() error) error {
 	last, err := st.logs.LastIndex()
 	if err == nil && founded && last == 0 {
@@ -292,12 +310,13 @@ func (n *Node) bootstrap(st *stores, founded bool, begin func() error) error {
 	return n.server.id.MarkState()
 }
 
-// Loaded returns a channel that is closed once the state from before a restart is loaded, as far as that needs no leader.
+// Loaded returns a channel that is closed once the state from before a restart has been loaded, as
+// far as that is possible without a leader.
 func (n *Node) Loaded() <-chan struct{} { return n.loaded }
 
 func (n *Node) markLoaded() { n.loadOnce.Do(func() { close(n.loaded) }) }
 
-// openStores opens the directory's stores; without a directory they are in memory.
+// openStores opens the stores in the data directory, or in-memory stores if there is no directory.
 func (n *Node) openStores() (*stores, error) {
 	if n.hooks.stores != nil {
 		return n.hooks.stores()

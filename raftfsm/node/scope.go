@@ -4,7 +4,8 @@ import (
 	"sync"
 )
 
-// leadershipSlot holds the present leadership and counts the duties and proposals that run in it.
+// leadershipSlot holds the current leadership, if any, and counts the duties, proposals and
+// membership changes that run in it.
 type leadershipSlot struct {
 	mu      sync.Mutex
 	current *leadership
@@ -12,13 +13,14 @@ type leadershipSlot struct {
 	tasks   pendingCounter
 }
 
+// get returns the current leadership, or nil if there is none.
 func (s *leadershipSlot) get() *leadership {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.current
 }
 
-// begin begins a leadership; it is refused once the scope is closed.
+// begin makes l the current leadership. It returns false if the slot has been closed.
 func (s *leadershipSlot) begin(l *leadership) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -29,10 +31,10 @@ func (s *leadershipSlot) begin(l *leadership) bool {
 	return true
 }
 
-// end ends the present leadership, and reports whether there was one.
+// end ends the current leadership, and reports whether there was one.
 func (s *leadershipSlot) end(cause error) bool { return s.endIfCurrent(s.get(), cause) }
 
-// endIfCurrent ends a leadership, and reports whether it was the present one.
+// endIfCurrent ends l if it is the current leadership, and reports whether it was.
 func (s *leadershipSlot) endIfCurrent(l *leadership, cause error) bool {
 	s.mu.Lock()
 	if l == nil || s.current != l {
@@ -45,7 +47,7 @@ func (s *leadershipSlot) endIfCurrent(l *leadership, cause error) bool {
 	return true
 }
 
-// close ends the present leadership, and no other begins.
+// close ends the current leadership and prevents any later one.
 func (s *leadershipSlot) close(cause error) {
 	s.mu.Lock()
 	s.closed = true
@@ -53,7 +55,8 @@ func (s *leadershipSlot) close(cause error) {
 	s.end(cause)
 }
 
-// enter counts a duty in l, unless l is over.
+// enter registers a task if l is still the current leadership, and reports whether it is. If so,
+// the caller must call tasks.done when the task finishes.
 func (s *leadershipSlot) enter(l *leadership) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -20,7 +20,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
-// raftServer is the local Raft server: the hashicorp/raft instance, its transport and its state machine. It makes no decisions about the cluster. The other parts of a [Node] are built on it.
+// raftServer is the local Raft server: the hashicorp/raft instance, its transport and its state
+// machine. It makes no decisions about the cluster. The other parts of a [Node] are built on it.
 type raftServer struct {
 	o       *Options
 	log     *slog.Logger
@@ -31,16 +32,20 @@ type raftServer struct {
 	fsm  *fsm
 	acks *ackTracker
 
-	// raft is nil until this node has joined a cluster, and again after Raft has been shut down. The three transport fields are set before raft is.
+	// raft is nil until this node has joined a cluster, and again after Raft has been shut down.
+	// The three transport fields are set before raft is.
 	raft           atomic.Pointer[raft.Raft]
 	trans          atomic.Pointer[raftTransport]
 	commitNotifier atomic.Pointer[commitNotifier]
 	liveness       atomic.Pointer[livenessTransport]
-	// mainLoop observes Raft's main loop, which counts as busy from the start of a liveness probe until it responds.
+	// mainLoop observes Raft's main loop, which counts as busy from the start of a liveness probe
+	// until it responds.
 	mainLoop watchdog.Loop
-	// pendingCalls counts the goroutines that are waiting for a response from Raft or from the leader.
+	// pendingCalls counts the goroutines that are waiting for a response from Raft or from the
+	// leader.
 	pendingCalls pendingCounter
-	// leaderChanged is signaled when the known leader changes, and when a leadership of this node begins or ends.
+	// leaderChanged is signaled when the known leader changes, and when a leadership of this node
+	// begins or ends.
 	leaderChanged broadcast
 
 	// stopping is closed when [Node.Run] begins to stop.
@@ -57,7 +62,8 @@ func (rs *raftServer) state() *raftfsm.State { return rs.fsm.State() }
 // changed returns a channel that is closed when the next state is published.
 func (rs *raftServer) changed() <-chan struct{} { return rs.fsm.Changed() }
 
-// onPublished is called after each publication, by its goroutine.
+// onPublished runs after each state is published, in the publishing goroutine. It notifies the
+// followers of the commit index, and detects this node's own removal.
 func (rs *raftServer) onPublished(b stateChange) {
 	if c := rs.commitNotifier.Load(); c != nil {
 		c.notifyAll()
@@ -67,11 +73,12 @@ func (rs *raftServer) onPublished(b stateChange) {
 	}
 }
 
+// isMember reports whether the Raft configuration in s contains id, as a voter or a non-voter.
 func isMember(s *raftfsm.State, id raft.ServerID) bool {
 	return slices.ContainsFunc(s.Servers(), func(v raftfsm.Server) bool { return v.ID == string(id) })
 }
 
-// markRemoved ends this node's membership, for good.
+// markRemoved logs that this node is no longer a member and closes removed. It cannot be undone.
 func (rs *raftServer) markRemoved() {
 	rs.removeOnce.Do(func() {
 		rs.log.Warn("removed from the cluster; to join again, empty this node's data directory", "raft_id", rs.self)
@@ -88,32 +95,39 @@ func (rs *raftServer) isRemoved() bool {
 	}
 }
 
+// markStopping closes stopping. It may be called more than once.
 func (rs *raftServer) markStopping() { rs.stopOnce.Do(func() { close(rs.stopping) }) }
 
-// shutdown ends Raft after the calls that are under way. It does not wait for a log store that hangs.
+// shutdown briefly waits for pending calls, and then stops Raft and its transport. Every wait has a
+// timeout, so a stalled log store does not block it.
 func (rs *raftServer) shutdown(ctx context.Context, r *raft.Raft) {
 	limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), pendingCallsTimeout)
 	defer cancel()
 	_ = rs.pendingCalls.wait(limit)
 	rs.raft.Store(nil)
 	end := r.Shutdown()
-	// Raft waits for exchanges with other nodes, and one may not answer: closing the transport ends them.
+	// Raft waits for its requests to other nodes, which may never respond. Closing the transport
+	// aborts those requests.
 	if trans := rs.trans.Load(); trans != nil {
 		_ = (*trans).Close()
 	}
 	notified, cancelNotified := context.WithTimeout(context.WithoutCancel(ctx), pendingCallsTimeout)
 	defer cancelNotified()
-	_ = rs.commitNotifier.Load().inFlight.wait(notified) // notifications have ended with the transport
+	// Closing the transport has aborted the notifications.
+	_ = rs.commitNotifier.Load().inFlight.wait(notified)
 	ended, cancelEnded := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancelEnded()
 	if err := runWithTimeout(shutdownTimeout, end.Error); err != nil {
 		rs.log.Warn("raft did not shut down", "error", err)
 	}
-	// A heartbeat of a new term writes that term in a goroutine of the transport, which Raft does not wait for.
+	// A heartbeat with a new term writes that term from a goroutine of the transport, which Raft
+	// does not wait for.
 	_ = rs.storage.disk.calls.wait(ended)
 }
 
-// recordHasState records in the identity, once, that this node has entries, so that an empty log is known to be a loss.
+// recordHasState waits until this node has applied an entry, and then records that in the identity
+// file. From then on, an empty log is recognized as data loss. A failed write is retried until ctx
+// is done.
 func (rs *raftServer) recordHasState(ctx context.Context) {
 	log := sparselog.New(rs.log)
 	for {
@@ -135,8 +149,9 @@ func (rs *raftServer) recordHasState(ctx context.Context) {
 	}
 }
 
-// commitIndexInTerm returns the commit index where this node leads in a term, and 0 where it does not. The index is read first: terms only rise, so
-// that a node which leads in the term afterwards led in it then, and the index is not from a later leader.
+// commitIndexInTerm returns the commit index if this node is the leader in term, and 0 otherwise.
+// The index must be read before the term is checked. Terms only increase, so if the check succeeds,
+// the index cannot come from a later leader.
 func (rs *raftServer) commitIndexInTerm(term uint64) uint64 {
 	r := rs.raft.Load()
 	if r == nil {
@@ -149,7 +164,8 @@ func (rs *raftServer) commitIndexInTerm(term uint64) uint64 {
 	return committed
 }
 
-// goTracked runs f in a goroutine that the end of this node waits for.
+// goTracked runs f in a goroutine that is counted in pendingCalls, so that shutdown and leadership
+// transfers wait for it.
 func (rs *raftServer) goTracked(f func()) {
 	rs.pendingCalls.add()
 	go func() {
@@ -158,7 +174,9 @@ func (rs *raftServer) goTracked(f func()) {
 	}()
 }
 
-// encode completes a command and returns it with its log entry.
+// encode returns a copy of c with a complete header, and its encoding as a log entry. It fails if
+// the cluster's feature level does not allow the command, or if [storage.checkDiskSpace] refuses
+// it.
 func (rs *raftServer) encode(c *raftlogv1.Command) (*raftlogv1.Command, []byte, error) {
 	c = proto.CloneOf(c)
 	rs.completeHeader(c)
@@ -172,7 +190,8 @@ func (rs *raftServer) encode(c *raftlogv1.Command) (*raftlogv1.Command, []byte, 
 	return c, data, rs.storage.checkDiskSpace(c)
 }
 
-// completeHeader completes and returns the header of a command.
+// completeHeader fills in the feature level, proposer and time in the header of c, and returns the
+// header. It keeps a proposer, a time or a higher level that is already set.
 func (rs *raftServer) completeHeader(c *raftlogv1.Command) *raftlogv1.Header {
 	if c.Header == nil {
 		c.Header = &raftlogv1.Header{}
@@ -188,7 +207,8 @@ func (rs *raftServer) completeHeader(c *raftlogv1.Command) *raftlogv1.Header {
 	return h
 }
 
-// retryUntilLeader repeats a call that found no leader, until one is found, ctx ends, or [leaderSearchTimeout] is over.
+// retryUntilLeader calls try, and repeats it while it fails with ErrNoLeader or ErrNotLeader. It
+// gives up after [leaderSearchTimeout], when ctx is done, or when the node stops or is removed.
 func (rs *raftServer) retryUntilLeader(ctx context.Context, try func(context.Context) error) error {
 	until := time.Now().Add(leaderSearchTimeout)
 	for {
@@ -212,8 +232,9 @@ func (rs *raftServer) retryUntilLeader(ctx context.Context, try func(context.Con
 	}
 }
 
-// commit appends an entry and waits until it is applied here. Raft's future takes no context, and Raft may not answer it when it is shut down, so
-// that a goroutine waits for it, which [Node.futures] counts.
+// commit appends an entry and waits until it is applied on this node. If ctx is done first, it
+// returns ErrUnknownOutcome. A separate goroutine waits for Raft's future, because the future takes
+// no context and may never complete if Raft is shut down.
 func (rs *raftServer) commit(ctx context.Context, r *raft.Raft, data []byte) (raftfsm.Result, error) {
 	type answer struct {
 		response any
@@ -246,7 +267,8 @@ func (rs *raftServer) commit(ctx context.Context, r *raft.Raft, data []byte) (ra
 	}
 }
 
-// classifyRaftError turns an error of Raft into ErrNotLeader where nothing was appended, and into ErrUnknownOutcome where the entry may still be committed.
+// classifyRaftError wraps an error from Raft in ErrNotLeader if nothing was appended, and in
+// ErrUnknownOutcome if the entry may still be committed.
 func classifyRaftError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout):
@@ -256,8 +278,9 @@ func classifyRaftError(err error) error {
 	}
 }
 
-// cancelOnNewLeader returns a context that ends when another leader is known: one that hangs does not answer, and its successor can be asked. It must be
-// cancelled.
+// cancelOnNewLeader returns a context that is canceled when a different leader becomes known. This
+// aborts calls to an unresponsive leader as soon as its successor can be asked. The caller must
+// call the cancel function.
 func (rs *raftServer) cancelOnNewLeader(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	r := rs.raft.Load()
@@ -281,7 +304,8 @@ func (rs *raftServer) cancelOnNewLeader(ctx context.Context) (context.Context, c
 	return ctx, cancel
 }
 
-// waitApplied returns when the state includes index.
+// waitApplied waits until the local state has reached index. It returns an error if ctx is done
+// first, or if the node is removed, fails or stops.
 func (rs *raftServer) waitApplied(ctx context.Context, index uint64) error {
 	for rs.state().Index() < index {
 		changed := rs.changed()
@@ -303,7 +327,8 @@ func (rs *raftServer) waitApplied(ctx context.Context, index uint64) error {
 	return nil
 }
 
-// awaitCall waits for an answer from Raft, which takes no context. Where ctx ends first the outcome is unknown.
+// awaitCall runs a blocking Raft call, which takes no context, in a tracked goroutine and returns
+// its error. If ctx is done first, it returns ErrUnknownOutcome and the call continues.
 func (rs *raftServer) awaitCall(ctx context.Context, call func() error) error {
 	got := make(chan error, 1)
 	rs.pendingCalls.add()
@@ -319,23 +344,28 @@ func (rs *raftServer) awaitCall(ctx context.Context, call func() error) error {
 	}
 }
 
+// isPromotable reports whether a member has caught up with the log, and has responded within the
+// last heartbeat timeout.
 func (rs *raftServer) isPromotable(id raft.ServerID, r *raft.Raft) bool {
 	return rs.hasRecentLog(id, r) && time.Since(rs.acks.latest(id).at) <= rs.o.Timing.Heartbeat
 }
 
-// hasRecentLog reports whether a member's log is known to lack a few entries at most.
+// hasRecentLog reports whether a member's acknowledgements in this term show that it trails the
+// commit index by at most maxCaughtUpLag entries.
 func (rs *raftServer) hasRecentLog(id raft.ServerID, r *raft.Raft) bool {
 	a := rs.acks.latest(id)
 	return a.term == r.CurrentTerm() && a.match != 0 && a.match+maxCaughtUpLag >= r.CommitIndex()
 }
 
-// isReachable reports whether a member has acknowledged this leader lately.
+// isReachable reports whether a member has acknowledged the current term within
+// [Timing.HeardWithin].
 func (rs *raftServer) isReachable(id raft.ServerID, r *raft.Raft) bool {
 	a := rs.acks.latest(id)
 	return a.term == r.CurrentTerm() && time.Since(a.at) <= rs.o.Timing.HeardWithin()
 }
 
-// replicatesTo reports whether this node leads in a term and sends entries to a member at an address.
+// replicatesTo reports whether this node is the leader in term, and its configuration has the given
+// member at target.
 func (rs *raftServer) replicatesTo(id raft.ServerID, target raft.ServerAddress, term uint64) bool {
 	r := rs.raft.Load()
 	return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term &&

@@ -7,18 +7,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// errStalled refuses what a leader sends while its own log store hangs.
+// errStalled is returned instead of sending a leader's request while its log store is stalled.
 var errStalled = errors.New("log store is stalled: this node sends no entries or heartbeats until the write completes, so that another node can become the leader")
 
-// raftTransport is what each layer around the transport provides.
+// raftTransport is the interface that each transport layer wraps and implements.
 type raftTransport interface {
 	raft.Transport
 	raft.WithPreVote
 	raft.WithClose
 }
 
-// stallTransport sends nothing that a follower would take for a sign of its leader while the log store hangs. Votes pass: a node whose log store
-// hangs answers none, because its main loop waits for the write.
+// stallTransport blocks every request that a follower would count as contact with its leader while
+// the log store is stalled, so that the followers elect another node. Vote requests are not
+// blocked. A stalled node does not respond to them in any case, because its main loop is waiting
+// for the write.
 type stallTransport struct {
 	raftTransport
 	stalled func() bool
@@ -34,12 +36,14 @@ func (t stallTransport) AppendEntries(
 	return t.raftTransport.AppendEntries(id, target, req, resp)
 }
 
-// AppendEntriesPipeline refuses: a pipeline would neither notice the stall nor recover from one of a follower (hashicorp/raft issue 612).
+// AppendEntriesPipeline disables pipelining. A pipeline would neither detect a local stall nor
+// recover from a follower's stall (hashicorp/raft issue 612).
 func (stallTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// InstallSnapshot implements raft.Transport. A follower takes a snapshot for a sign of its leader too.
+// InstallSnapshot implements raft.Transport. A follower also counts a snapshot as contact with its
+// leader.
 func (t stallTransport) InstallSnapshot(
 	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
 ) error {

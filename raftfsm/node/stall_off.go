@@ -2,4 +2,5 @@
 
 package node
 
+// stallFailpoint does nothing in builds without the failpoints tag.
 func stallFailpoint() {}

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// stall makes a write of the log hang while the file that SENTINELD_STALL_FILE names exists, as a disk that does not answer does.
+// stallFailpoint simulates an unresponsive disk. It blocks while the file named by
+// SENTINELD_STALL_FILE exists.
 func stallFailpoint() {
 	name := os.Getenv("SENTINELD_STALL_FILE")
 	if name == "" {

@@ -56,7 +56,8 @@ type stallNode struct {
 	disk  *diskMonitor
 }
 
-// stallCluster starts three Rafts in memory. A leader stops sending where a write takes longer than limit.
+// stallCluster starts three in-memory Raft servers. A leader stops sending if a write takes longer
+// than limit.
 func stallCluster(t *testing.T, limit time.Duration) []*stallNode {
 	t.Helper()
 	const size = 3
@@ -94,7 +95,8 @@ func stallCluster(t *testing.T, limit time.Duration) []*stallNode {
 	return nodes
 }
 
-// leaderBut waits until another node than but leads and accepts a command, and returns how long that took.
+// leaderBut waits until a node other than but is the leader and accepts a command, and returns how
+// long that took.
 func leaderBut(t *testing.T, nodes []*stallNode, but *stallNode, within time.Duration) (leader *stallNode, took time.Duration) {
 	t.Helper()
 	begun := time.Now()

@@ -9,26 +9,28 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Status describes the part of a node in Raft at one moment.
+// Status is a snapshot of a node's Raft status.
 type Status struct {
-	// Role: leader, follower, candidate, none, joining, observer, removed.
+	// Role is one of leader, follower, candidate, none, joining, observer and removed.
 	Role        string
 	RaftID      string
 	NodeID      string
 	LeaderID    string
-	Leader      raftfsm.Addr // its Raft address
+	Leader      raftfsm.Addr // the leader's Raft address
 	Term        uint64
 	CommitIndex uint64
-	// AppliedIndex is the index of this node's state; Raft's own applied index may be higher.
+	// AppliedIndex is the index of this node's state. Raft's own applied index may be higher.
 	AppliedIndex uint64
-	// LastContact is the time since this node heard a leader; 0 on the leader, -1 for never.
+	// LastContact is the result of [Node.LastContact].
 	LastContact time.Duration
-	// ClusterID is the cluster's public id; before this node has any state, the id of the cluster that has admitted it.
+	// ClusterID is the cluster's public ID. Until this node has state, it is the ID of the cluster
+	// that admitted it.
 	ClusterID string
 	Peers     int
-	// Waiting is why this node cannot start or has no cluster yet; empty once it runs as a member.
+	// Waiting explains why this node cannot start or has no cluster yet. It is empty once the node
+	// runs as a member.
 	Waiting string
-	// Loading is set while the state is older than answers from before a restart.
+	// Loading is set while the local state is too old to be served to clients.
 	Loading  bool
 	FsyncP50 time.Duration
 }
@@ -62,17 +64,19 @@ func (n *Node) Status() Status {
 	return st
 }
 
-// Leading reports whether this node leads.
+// Leading reports whether this node is the leader. It returns false while the log store is stalled.
 func (n *Node) Leading() bool {
 	r := n.server.raft.Load()
 	return r != nil && r.State() == raft.Leader && !n.storage.disk.stalled() && !n.server.isRemoved()
 }
 
-// Leader returns the Raft server id of the leader that this node hears; "" for none.
+// Leader returns the Raft ID of the current leader, or "" if none is known.
 func (n *Node) Leader() string {
 	return n.server.leaderID()
 }
 
+// role returns the value of Status.Role for a running Raft. A leader with a stalled log store has
+// the role "none".
 func (n *Node) role(r *raft.Raft) string {
 	switch r.State() {
 	case raft.Leader:
@@ -97,7 +101,8 @@ func (n *Node) role(r *raft.Raft) string {
 	return "joining"
 }
 
-// RaftStats returns Raft's own statistics by its own names; none without a cluster.
+// RaftStats returns the statistics of hashicorp/raft under their original names. The map is empty
+// while Raft is not running.
 func (n *Node) RaftStats() map[string]string {
 	if r := n.server.raft.Load(); r != nil {
 		return r.Stats()

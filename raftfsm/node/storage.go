@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// storage tracks the condition of the node's disk: whether writes are stalled, and whether space has run out.
+// storage tracks the condition of the node's disk: whether writes are stalled, and whether space
+// has run out.
 type storage struct {
 	o   *Options
 	log *slog.Logger
@@ -15,12 +16,15 @@ type storage struct {
 	stopping <-chan struct{}
 
 	disk diskMonitor
-	// diskFullReason explains why the node is waiting for disk space. It is nil if the node is not waiting.
+	// diskFullReason explains why the node is waiting for disk space. It is nil if the node is not
+	// waiting.
 	diskFullReason atomic.Pointer[string]
 	// lowOnDisk is set while less than logRoom bytes are free.
 	lowOnDisk atomic.Bool
 }
 
+// closeStores closes the stores with a timeout. If the log store is stalled, it leaves them open
+// and returns an error.
 func (sto *storage) closeStores(st *stores) error {
 	if sto.disk.stalled() {
 		return errors.New("the log store is stalled and was not closed")
@@ -28,7 +32,8 @@ func (sto *storage) closeStores(st *stores) error {
 	return runWithTimeout(shutdownTimeout, st.Close)
 }
 
-// runWithTimeout returns the error of do, or one of its own after the limit.
+// runWithTimeout returns the error of do, or a disk timeout error if do does not return in time. In
+// that case do keeps running.
 func runWithTimeout(limit time.Duration, do func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- do() }()

@@ -18,17 +18,18 @@ import (
 )
 
 const (
-	// retainSnapshots is one: the entries after an older one are gone from the log.
+	// retainSnapshots is 1 because an older snapshot is useless: the entries that follow it are no
+	// longer in the log.
 	retainSnapshots = 1
-	// logLockTimeout is how long to wait for another process that has the log open.
+	// logLockTimeout is how long to wait for another process to release the log file.
 	logLockTimeout = time.Second
 	// minLogFileSize is the size of an empty bbolt file, in bytes.
 	minLogFileSize = 4 * 4096
-	// logCacheSize is the number of newest entries in memory, from which followers get theirs.
+	// logCacheSize is the number of recent entries that are kept in memory for replication.
 	logCacheSize = 512
 )
 
-// stores hold Raft's log, its term and vote, and its snapshots.
+// stores holds Raft's log, its term and vote, its snapshots, and the applied index.
 type stores struct {
 	logs    raft.LogStore
 	stable  raft.StableStore
@@ -37,14 +38,16 @@ type stores struct {
 	closers []io.Closer
 }
 
-// WrapStores returns what a node uses in place of its stores of the log, and of the term and vote.
+// WrapStores returns replacements for a node's log store and for its store of the term and vote.
 type WrapStores func(raft.LogStore, raft.StableStore) (raft.LogStore, raft.StableStore)
 
-// openStoresIn opens the stores of a directory.
+// openStoresIn opens or creates the stores in a data directory.
 func openStoresIn(dir string, log *slog.Logger) (*stores, error) {
 	path := filepath.Join(dir, "raft.db")
 	if info, err := os.Stat(path); err == nil && info.Size() < minLogFileSize {
-		_ = os.Remove(path) // the disk was full when it was created, or the machine crashed; where this fails, so does opening it
+		// A full disk or a machine crash interrupted the creation of the file. If removing it
+		// fails, opening it fails too.
+		_ = os.Remove(path)
 	}
 	bolt, err := raftboltdb.New(raftboltdb.Options{
 		Path:        path,
@@ -76,14 +79,17 @@ func (st *stores) Close() error {
 	return errors.Join(errs...)
 }
 
-// fileSnapshotStore removes what is left of snapshots that were not finished. Each may be as large as the state, and hashicorp/raft keeps those that a crash has
-// ended, and those that could not be begun or finished because the disk was full.
+// fileSnapshotStore is Raft's file snapshot store with cleanup of unfinished snapshots.
+// hashicorp/raft leaves them behind after a crash, and when a full disk prevents it from starting
+// or finishing one. Each may be as large as the state.
 type fileSnapshotStore struct {
 	*raft.FileSnapshotStore
-	dir string // of the snapshots
+	dir string // the snapshots directory
 	log *slog.Logger
 }
 
+// openSnapshotStore opens the snapshot store in a data directory, and removes unfinished snapshots
+// from earlier runs.
 func openSnapshotStore(dir string, log *slog.Logger) (raft.SnapshotStore, error) {
 	inner, err := raft.NewFileSnapshotStoreWithLogger(dir, retainSnapshots, newRaftLog(log))
 	if err != nil {
@@ -94,7 +100,8 @@ func openSnapshotStore(dir string, log *slog.Logger) (raft.SnapshotStore, error)
 	return s, nil
 }
 
-// removeUnfinished removes the unfinished snapshots whose names begin so. Another one may be being written.
+// removeUnfinished removes the unfinished snapshots whose names start with prefix. The prefix
+// protects other snapshots that are still being written.
 func (s fileSnapshotStore) removeUnfinished(name string) {
 	all, err := os.ReadDir(s.dir)
 	for _, e := range all {
@@ -119,7 +126,8 @@ func (s fileSnapshotStore) Create(
 	return fileSink{sink, s}, nil
 }
 
-// fileSink is a snapshot while it is written.
+// fileSink is a snapshot that is being written. It removes its files if closing or canceling it
+// fails.
 type fileSink struct {
 	raft.SnapshotSink
 	store fileSnapshotStore
@@ -131,6 +139,7 @@ func (s fileSink) Close() error { return s.cleanUpOnError(s.SnapshotSink.Close()
 // Cancel implements raft.SnapshotSink.
 func (s fileSink) Cancel() error { return s.cleanUpOnError(s.SnapshotSink.Cancel()) }
 
+// cleanUpOnError removes the unfinished snapshot if err is not nil, and returns err.
 func (s fileSink) cleanUpOnError(err error) error {
 	if err != nil {
 		s.store.removeUnfinished(s.ID())

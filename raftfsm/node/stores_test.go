@@ -11,12 +11,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// fullSink is a snapshot that cannot be written to its end: hashicorp/raft leaves it where it is.
+// fullSink is a snapshot that cannot be finished. hashicorp/raft leaves such a snapshot on disk.
 type fullSink struct{ raft.SnapshotSink }
 
 func (fullSink) Cancel() error { return syscall.ENOSPC }
 
-// Of snapshots that were not finished nothing stays on the disk, whether a crash has ended them or their last step failed.
+// Unfinished snapshots are removed from disk, whether a crash interrupted them or their last step
+// failed.
 func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
 	dir, log := t.TempDir(), slog.New(slog.DiscardHandler)
 	_, trans := raft.NewInmemTransport("n1")

@@ -6,13 +6,15 @@ import (
 	"time"
 )
 
-// broadcast wakes all waiting goroutines, any number of times. The zero value is ready for use.
+// broadcast is a reusable signal that wakes all waiting goroutines. The zero value is ready for
+// use.
 type broadcast struct {
 	mu sync.Mutex
 	ch chan struct{}
 }
 
-// next returns a channel that is closed at the next wake. Take it before you read what it signals.
+// next returns a channel that is closed by the next signal. To avoid missing a change, call next
+// before reading the value that the signal is about.
 func (b *broadcast) next() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -22,6 +24,7 @@ func (b *broadcast) next() <-chan struct{} {
 	return b.ch
 }
 
+// signal wakes all goroutines that wait on a channel from next.
 func (b *broadcast) signal() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -31,7 +34,7 @@ func (b *broadcast) signal() {
 	}
 }
 
-// runEvery calls do after each pause until ctx ends.
+// runEvery calls do once per interval until ctx is done. The first call happens after one interval.
 func runEvery(ctx context.Context, pause time.Duration, do func()) {
 	tick := time.NewTicker(pause)
 	defer tick.Stop()
@@ -45,12 +48,12 @@ func runEvery(ctx context.Context, pause time.Duration, do func()) {
 	}
 }
 
-// pendingCounter counts operations that are under way and waits until there are none. Unlike with sync.WaitGroup, add may be called during wait, and wait
-// ends with a context.
+// pendingCounter counts operations in progress. Unlike with sync.WaitGroup, add may be called at
+// any time during wait, and wait can be canceled.
 type pendingCounter struct {
 	mu   sync.Mutex
 	n    int
-	idle chan struct{} // closed when n falls to 0; nil while nothing waits
+	idle chan struct{} // closed when n drops to 0; nil if no goroutine has waited since
 }
 
 func (t *pendingCounter) add() {
@@ -75,7 +78,7 @@ func (t *pendingCounter) busy() bool {
 	return t.n > 0
 }
 
-// wait returns when nothing is under way, or with ctx's error.
+// wait blocks until no operation is in progress. It returns ctx's error if ctx is done first.
 func (t *pendingCounter) wait(ctx context.Context) error {
 	t.mu.Lock()
 	if t.n == 0 {

@@ -5,12 +5,14 @@ import (
 	"time"
 )
 
-// maxClockSkew is how far the wall clocks of two nodes may be apart. No verdict, leader or commit depends on them; what people read and
-// order does: when a failover happened, and when a pause or a maintenance ends. It is far above the duration of a call, so that a clock can
-// be compared when its message arrives.
+// maxClockSkew is the largest allowed difference between the wall clocks of two nodes. No verdict,
+// election or commit depends on wall clocks, but the times that operators see and set do: when a
+// failover happened, and when a pause or maintenance expires. The limit is far above the duration
+// of a call, so a clock can simply be compared when its message arrives.
 const maxClockSkew = 5 * time.Minute
 
-// ReportedClock returns the clock that a node reports in a message, and the zero Time for a version that reports none.
+// ReportedClock converts the time in a node's message. It returns the zero Time for 0, which
+// versions that do not report their clock send.
 func ReportedClock(nowMs int64) time.Time {
 	if nowMs == 0 {
 		return time.Time{}
@@ -18,8 +20,9 @@ func ReportedClock(nowMs int64) time.Time {
 	return time.UnixMilli(nowMs)
 }
 
-// ClockSkew returns by how much the clock of another node is ahead of the one here, and whether that is too much. A clock that is not
-// reported counts as right.
+// ClockSkew returns how far another node's clock is ahead of the local one, and whether the
+// difference exceeds the limit in either direction. A clock that was not reported counts as
+// correct.
 func ClockSkew(there, here time.Time) (ahead time.Duration, tooLarge bool) {
 	if there.IsZero() {
 		return 0, false
@@ -28,7 +31,8 @@ func ClockSkew(there, here time.Time) (ahead time.Duration, tooLarge bool) {
 	return ahead, ahead > maxClockSkew || ahead < -maxClockSkew
 }
 
-// ClockSkewReason describes two nodes whose clocks are too far apart. The times follow the first colon, so that sparselog.Key ignores them.
+// ClockSkewReason returns the message for two nodes whose clocks differ too much. The times come
+// after the first colon, so that sparselog.Key ignores them.
 func ClockSkewReason(one string, at time.Time, other string, otherAt time.Time) string {
 	const layout = "2006-01-02 15:04:05Z"
 	return fmt.Sprintf("the clocks of %s and %s are too far apart: %s and %s; the limit is %v; synchronize them, for example with NTP",

@@ -13,23 +13,24 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
-// nodeInfo is what a node reports about itself while clusters are formed.
+// nodeInfo is what a node reports about itself during cluster formation.
 type nodeInfo struct {
-	// address at which it was found; "" for this node.
+	// address is where the node responded. It is empty for the local node.
 	address     string
 	raftID      raft.ServerID
 	nodeID      string
 	clusterName string
-	clusterID   string // "" without state
-	expect      int    // 0: only joins
+	clusterID   string // empty if the node has no state
+	expect      int    // bootstrap-expect; 0 if the node only joins
 	promisedTo  raft.ServerID
 	removed     bool
-	leader      raftfsm.Addr // gRPC, zero for unknown
-	// clock is the time that it reported, zero for none, and here the time of this node at that moment.
+	leader      raftfsm.Addr // the leader's gRPC address, or zero if unknown
+	// clock is the time that the node reported, or zero if it reported none. localClock is the
+	// local time at that moment.
 	clock, localClock time.Time
 }
 
-// clockSkewed reports whether its clock is too far from this node's.
+// clockSkewed reports whether the node's clock differs too much from the local one.
 func (n nodeInfo) clockSkewed() bool {
 	_, tooLarge := ClockSkew(n.clock, n.localClock)
 	return tooLarge
@@ -54,38 +55,44 @@ const (
 // decision is the next action of a node without state, with its details.
 type decision struct {
 	action action
-	// joinVia are the members to ask for admission, in this order.
+	// joinVia lists the members to ask for admission, in order.
 	joinVia []nodeInfo
-	// askForPromise are the nodes to ask for a promise, this one included, in this order, until bootstrap-expect of them have given it. The first
-	// refusal ends the attempt: founders that ask in the same order cannot each hold a promise that the other needs.
+	// askForPromise lists the nodes to ask for a promise, including this one, in order, until
+	// bootstrap-expect of them have promised. The first refusal aborts the attempt. Because all
+	// founders ask in the same order, two of them cannot each hold a promise that the other needs.
 	askForPromise []nodeInfo
-	// reason is why the node waits, and fault whether only an operator can change that.
+	// reason explains why the node waits. needsOperator is set if only an operator can resolve it.
 	reason        string
 	needsOperator bool
-	// key identifies a reason that contains times, which differ each time.
+	// key, if set, identifies the reason for logging. It is needed if the reason contains
+	// timestamps, which differ each time.
 	key string
 }
 
-// waiting is for a reason that may pass by itself.
+// waiting returns a decision to wait for a condition that may resolve automatically.
 func waiting(format string, args ...any) decision {
 	return decision{reason: fmt.Sprintf(format, args...)}
 }
 
-// blocked is for a reason that an operator has to remove.
+// blocked returns a decision to wait for a condition that an operator must resolve.
 func blocked(format string, args ...any) decision {
 	return decision{reason: fmt.Sprintf(format, args...), needsOperator: true}
 }
 
-// decide is the state machine of formation for a node without state. peers are the nodes that answered, this one possibly
-// among them, one node possibly under several addresses; unknown is how many more nodes there may be at addresses that did not
-// answer.
+// decide chooses the next action of a node without state. peers are the nodes that responded. They
+// may include this node, and a node may appear under several addresses. unknown is the number of
+// additional nodes that may exist at addresses that did not respond.
 //
-// Why there are never two clusters: a founder needs bootstrap-expect promises, its own among them, from nodes that hold no
-// state and expect as many; a promise is given once, on disk, and not taken back; and bootstrap-expect is more than half
-// of all nodes that there may be, those that do not answer included. Two founders would need the same promise.
+// Two clusters can never form, for these reasons:
+//   - A founder needs bootstrap-expect promises, including its own, from nodes that have no state
+//     and the same bootstrap-expect.
+//   - A node promises only once, stores the promise on disk, and never withdraws it.
+//   - bootstrap-expect is more than half of all nodes that may exist, including unresponsive ones.
+//
+// Two founders would therefore both need the promise of the same node.
 func decide(self nodeInfo, peers []nodeInfo, unknown int) decision {
 	peers = distinctPeers(self, peers)
-	var members, free []nodeInfo // free: without state
+	var members, free []nodeInfo // free nodes have no state
 	for _, p := range peers {
 		switch {
 		case p.clusterName != self.clusterName:
@@ -108,7 +115,7 @@ func decide(self nodeInfo, peers []nodeInfo, unknown int) decision {
 	return decideFounding(self, free)
 }
 
-// distinctPeers returns peers without this node, each once, by node id.
+// distinctPeers returns peers sorted by node ID, without duplicates and without this node.
 func distinctPeers(self nodeInfo, peers []nodeInfo) []nodeInfo {
 	peers = slices.Clone(peers)
 	slices.SortFunc(peers, func(a, b nodeInfo) int {
@@ -118,6 +125,8 @@ func distinctPeers(self nodeInfo, peers []nodeInfo) []nodeInfo {
 	return slices.DeleteFunc(peers, func(p nodeInfo) bool { return p.raftID == self.raftID })
 }
 
+// decideJoin chooses the members to ask for admission. The decision is blocked if they belong to
+// different clusters or have all been removed.
 func decideJoin(members []nodeInfo) decision {
 	var via []nodeInfo
 	for _, m := range members {
@@ -132,7 +141,7 @@ func decideJoin(members []nodeInfo) decision {
 	if len(via) == 0 {
 		return blocked("%s was removed from its cluster, and no other member is reachable: add a member to cluster-peers, or empty the data directory of the removed node", members[0])
 	}
-	// Those that know a leader come first.
+	// Ask the members that know a leader first.
 	slices.SortStableFunc(via, func(a, b nodeInfo) int {
 		switch {
 		case a.leader.IsZero() == b.leader.IsZero():
@@ -145,7 +154,8 @@ func decideJoin(members []nodeInfo) decision {
 	return decision{action: actionJoin, joinVia: via}
 }
 
-// checkFounders finds what makes it unsafe for any node to found a cluster.
+// checkFounders returns a blocked decision if the configuration makes it unsafe for any node to
+// found a cluster, and the zero decision otherwise.
 func checkFounders(self nodeInfo, free []nodeInfo, unknown int) decision {
 	byName := map[string]nodeInfo{self.nodeID: self}
 	for _, p := range free {
@@ -163,13 +173,15 @@ func checkFounders(self nodeInfo, free []nodeInfo, unknown int) decision {
 	return decision{}
 }
 
-// decideFounding decides which node founds, where none has a cluster and the configuration is right.
+// decideFounding decides whether this node founds the cluster or waits, given that no peer has a
+// cluster and the configuration is valid. The available node with the lowest node ID founds it,
+// unless a node has already begun to do so.
 func decideFounding(self nodeInfo, free []nodeInfo) decision {
 	if self.promisedTo != "" && self.promisedTo != self.raftID {
 		return waiting("this node has agreed to join the cluster that %s is bootstrapping, and is waiting for that node. Only if that node is permanently gone and never created the cluster, stop all nodes that have no cluster, empty their data directories, and start them again", self.promisedTo)
 	}
-	var candidates, available []nodeInfo // available: bound to no other founder
-	clockSkewed := decision{}            // set where a clock excludes a candidate
+	var candidates, available []nodeInfo // available: not promised to another founder
+	clockSkewed := decision{}            // set if clock skew excludes a candidate
 	for _, p := range append([]nodeInfo{self}, free...) {
 		if p.expect == 0 {
 			continue
@@ -201,6 +213,7 @@ func decideFounding(self nodeInfo, free []nodeInfo) decision {
 	return decision{action: actionFound, askForPromise: available}
 }
 
+// formatNodes returns a comma-separated list of nodes for a message.
 func formatNodes(nodes []nodeInfo) string {
 	out := make([]string, len(nodes))
 	for i, n := range nodes {

@@ -132,7 +132,7 @@ func TestDecideIgnoresOrder(t *testing.T) {
 	}
 }
 
-// TestSilence: what to look at, by the errors of real connections.
+// Errors from real connections result in messages that say what to check.
 func TestSilence(t *testing.T) {
 	for text, want := range map[string]string{
 		`rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial tcp 10.0.0.9:1: connect: connection refused"`: "is sentineld running there",

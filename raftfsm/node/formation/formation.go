@@ -1,5 +1,6 @@
-// Package formation brings a node without state into a cluster: it joins the one that its peers belong to, or founds one with them. There are
-// never two; see decide for the proof.
+// Package formation brings a node without state into a cluster. The node joins the cluster that its
+// peers belong to, or founds a new one with them. Two clusters can never form. The comment on
+// decide has the proof.
 package formation
 
 import (
@@ -30,34 +31,37 @@ import (
 )
 
 const (
-	// minRetryDelay and lastWait bound the wait between two attempts; it grows from the one to the other.
+	// The delay between two attempts grows from minRetryDelay to maxRetryDelay.
 	minRetryDelay, maxRetryDelay = 100 * time.Millisecond, time.Second
-	// callTimeout is the time limit of each call to a peer.
+	// callTimeout limits each call to a peer.
 	callTimeout = time.Second
-	// joinTimeout is the time limit of a request for admission, which commits an entry.
+	// joinTimeout limits a Join request, which has to commit an entry.
 	joinTimeout = 5 * time.Second
-	// arrivalTimeout is how long after the founding the nodes that promised to follow are expected. One may never come.
+	// arrivalTimeout is how long after the founding a node that promised to join is reported as
+	// missing. Such a node may never join.
 	arrivalTimeout = time.Hour
-	// reportAfter is how long a reason to wait must last before it is logged.
+	// reportAfter is how long a reason for waiting must persist before it is logged.
 	reportAfter = 2 * time.Second
-	// forgetAfter is after how long a reason that does not come up any more is forgotten. It may name addresses, which change.
+	// forgetAfter is how long a reason is remembered after it last occurred. Reasons may contain
+	// addresses, which change, so they would otherwise accumulate.
 	forgetAfter = time.Hour
 )
 
-// Options describe a node that has no state yet, and how it reaches others.
+// Options describes a node that has no state yet, and how it reaches its peers.
 type Options struct {
 	NodeID      string
 	ClusterName string
-	Expect      int      // bootstrap-expect; 0: the node only joins
+	Expect      int      // bootstrap-expect; with 0, the node only joins
 	Peers       []string // HOST:GRPCPORT
-	// Self is what Join registers.
+	// Self is the registration that is sent in Join requests.
 	Self *raftlogv1.RegisterNode
-	// Dial connects to a resolved HOST:PORT; the Closer closes the connection.
+	// Dial connects to a resolved HOST:PORT. The Closer closes the connection.
 	Dial    func(address string) (peerv1.PeerServiceClient, io.Closer, error)
 	Resolve Resolver
-	// Refusal returns the reason for which the node at a resolved address refuses connections of this one; "" where it does not.
+	// Refusal returns the reason why the node at a resolved address refuses this node's
+	// connections, or "" if it does not.
 	Refusal func(address string) string
-	// Now is the wall clock.
+	// Now returns the wall clock time.
 	Now func() time.Time
 	Log *slog.Logger
 }
@@ -67,33 +71,36 @@ type Formation struct {
 	id *identity.Identity
 	o  Options
 
-	// waiting is why there is no cluster yet.
+	// waiting explains why the node has no cluster yet.
 	waiting atomic.Pointer[string]
-	// awaited are the nodes with whose promises this node founded its cluster, and that have not joined yet: see arrivalLimit.
+	// awaited lists the nodes whose promises this node used to found its cluster, and that have not
+	// joined yet. See arrivalTimeout.
 	awaited       atomic.Pointer[[]nodeInfo]
-	awaitDeadline time.Time         // of awaited; set before it
-	refusals      *sparselog.Logger // of promises
+	awaitDeadline time.Time         // when awaited expires; written before awaited
+	refusals      *sparselog.Logger // logs refused promise requests
 
-	// Only Run uses these.
-	reasons      map[string]reasonRecord // to wait, or to say that a peer does not answer
-	refused      []string                // reasons for which nodes refused connections in this attempt
-	unresponsive []string                // addresses that gave no answer in this attempt, and why
-	reason       decision                // why this attempt has not led to a cluster
+	// The remaining fields are used only by Run.
+	reasons      map[string]reasonRecord // recent reasons for waiting, and peer errors
+	refused      []string                // why nodes refused connections in this attempt
+	unresponsive []string                // addresses that did not respond in this attempt, and why
+	reason       decision                // why this attempt did not result in a cluster
 }
 
-// reasonRecord is when a reason came up first and last, and whether it was logged.
+// reasonRecord tracks when a reason first and last occurred, and whether it has been logged.
 type reasonRecord struct {
 	first, last time.Time
 	logged      bool
 }
 
-// New starts nothing.
+// New returns a Formation for the node with the given identity. It starts no goroutines.
 func New(id *identity.Identity, o Options) *Formation {
 	return &Formation{id: id, o: o, refusals: sparselog.New(o.Log), reasons: map[string]reasonRecord{}}
 }
 
-// Run returns when this node has a cluster, which the identity records already. founded means that Raft is to be bootstrapped with this node
-// alone; otherwise it was admitted. Errors: ctx's, or identity.ErrRemoved. Run waits for whatever an operator can put right, such as a full
+// Run blocks until this node has a cluster, and records the cluster in the identity before it
+// returns. If founded is true, the caller must bootstrap Raft with this node as the only voter.
+// Otherwise an existing cluster has admitted the node. Run returns only ctx's error or
+// identity.ErrRemoved. It keeps retrying after any problem that an operator can fix, such as a full
 // disk.
 func (f *Formation) Run(ctx context.Context) (clusterID string, founded bool, err error) {
 	defer f.waiting.Store(nil)
@@ -127,7 +134,7 @@ func (f *Formation) Run(ctx context.Context) (clusterID string, founded bool, er
 		}
 		why := strings.Join(append([]string{f.reason.reason}, f.unresponsive...), "; ")
 		f.waiting.Store(&why)
-		// Jitter keeps nodes that started together from asking together for ever.
+		// Jitter prevents nodes that started together from retrying in lockstep.
 		select {
 		case <-time.After(wait*3/4 + mathrand.N(wait/2)):
 		case <-ctx.Done():
@@ -136,6 +143,7 @@ func (f *Formation) Run(ctx context.Context) (clusterID string, founded bool, er
 	}
 }
 
+// describeSelf returns the local node's input to decide.
 func (f *Formation) describeSelf() nodeInfo {
 	rec := f.id.Get()
 	return nodeInfo{
@@ -144,14 +152,16 @@ func (f *Formation) describeSelf() nodeInfo {
 	}
 }
 
-// peerEntry is an entry of cluster-peers with its present addresses.
+// peerEntry is an entry of cluster-peers with the addresses that it currently resolves to.
 type peerEntry struct {
 	addresses []netip.AddrPort
-	self      bool // it is this node's announced address
+	self      bool // the entry is this node's announced address
 }
 
-// surveyPeers asks every peer who it is. unknown is how many more nodes there may be: an entry counts for as many nodes as it has
-// addresses of one family, so that a node with an IPv4 and an IPv6 address is not counted twice where it answers at one only.
+// surveyPeers calls Describe on every address in cluster-peers. It returns the nodes that
+// responded, and the number of additional nodes that may exist. An entry counts for as many nodes
+// as it has addresses of one family, so a node with an IPv4 and an IPv6 address is not counted
+// twice if it responds at only one. An entry that does not resolve counts as one node.
 func (f *Formation) surveyPeers(ctx context.Context) (peers []nodeInfo, unknown int) {
 	entries := f.resolvePeers(ctx)
 	answers := f.describeAll(ctx, entries)
@@ -190,6 +200,8 @@ func (f *Formation) surveyPeers(ctx context.Context) (peers []nodeInfo, unknown 
 	return peers, unknown
 }
 
+// resolvePeers resolves all entries of cluster-peers concurrently. An entry that cannot be resolved
+// has no addresses.
 func (f *Formation) resolvePeers(ctx context.Context) []peerEntry {
 	own := raftfsm.AddrOf(f.o.Self.GetGrpc())
 	entries := make([]peerEntry, len(f.o.Peers))
@@ -215,7 +227,8 @@ func (f *Formation) resolvePeers(ctx context.Context) []peerEntry {
 	return entries
 }
 
-// describeAll asks each address once, all at the same time.
+// describeAll queries each address once, concurrently, and returns the responses. It records the
+// failures in f.refused and f.unresponsive.
 func (f *Formation) describeAll(ctx context.Context, entries []peerEntry) map[netip.AddrPort]nodeInfo {
 	type answer struct {
 		d   nodeInfo
@@ -251,6 +264,7 @@ func (f *Formation) describeAll(ctx context.Context, entries []peerEntry) map[ne
 	return out
 }
 
+// describe calls Describe on the node at an address.
 func (f *Formation) describe(ctx context.Context, address string) (nodeInfo, error) {
 	var d nodeInfo
 	err := f.call(ctx, address, callTimeout, func(ctx context.Context, c peerv1.PeerServiceClient) error {
@@ -265,14 +279,15 @@ func (f *Formation) describe(ctx context.Context, address string) (nodeInfo, err
 			address: address, raftID: raft.ServerID(r.GetRaftId()), nodeID: r.GetNodeId(), clusterName: r.GetClusterName(),
 			clusterID: r.GetClusterId(), expect: int(r.GetBootstrapExpect()), promisedTo: raft.ServerID(r.GetPromisedTo()),
 			removed: r.GetRemoved(), leader: raftfsm.AddrOf(r.GetLeaderGrpc()),
-			clock: ReportedClock(r.GetNowMs()), localClock: begun.Add(f.o.Now().Sub(begun) / 2), // the middle of the call
+			// midpoint of the call
+			clock: ReportedClock(r.GetNowMs()), localClock: begun.Add(f.o.Now().Sub(begun) / 2),
 		}
 		return err
 	})
 	return d, err
 }
 
-// call opens a connection for one call.
+// call connects to an address, runs do with a timeout, and closes the connection.
 func (f *Formation) call(
 	ctx context.Context, address string, limit time.Duration, do func(context.Context, peerv1.PeerServiceClient) error,
 ) error {
@@ -285,7 +300,8 @@ func (f *Formation) call(
 	return errors.Join(do(ctx, c), closer.Close())
 }
 
-// foundCluster collects the promises and founds the cluster. It returns "" without an error where that is not possible yet.
+// foundCluster collects bootstrap-expect promises from the nodes in ask, in order, and then records
+// a new cluster ID in the identity. It returns "" and no error if it cannot get the promises yet.
 func (f *Formation) foundCluster(ctx context.Context, ask []nodeInfo) (clusterID string, err error) {
 	self := f.id.Get().RaftID
 	var promised []nodeInfo
@@ -299,7 +315,7 @@ func (f *Formation) foundCluster(ctx context.Context, ask []nodeInfo) (clusterID
 				return "", err
 			}
 			if to != self {
-				return "", nil // another founder was faster
+				return "", nil // this node has just promised another founder
 			}
 		} else if given := f.requestPromise(ctx, d); !given {
 			return "", nil
@@ -321,7 +337,8 @@ func (f *Formation) foundCluster(ctx context.Context, ask []nodeInfo) (clusterID
 	return clusterID, nil
 }
 
-// Arrived notes that a node was admitted. It is not missing from then on, even if it is removed at once.
+// Arrived records that a node was admitted. [Formation.Missing] no longer reports it, even if it is
+// removed immediately.
 func (f *Formation) Arrived(id raft.ServerID) {
 	old := f.awaited.Load()
 	if old == nil {
@@ -331,7 +348,8 @@ func (f *Formation) Arrived(id raft.ServerID) {
 	f.awaited.Store(&left)
 }
 
-// Missing returns the node ids of the nodes that promised to follow this one and have not joined yet, for an hour after the founding.
+// Missing returns the node IDs of the nodes that promised to join this node's cluster and have not
+// done so yet. It returns nil unless this node founded the cluster within the last hour.
 func (f *Formation) Missing() []string {
 	awaited := f.awaited.Load()
 	if awaited == nil || f.o.Now().After(f.awaitDeadline) {
@@ -346,6 +364,7 @@ func (f *Formation) Missing() []string {
 	return out
 }
 
+// requestPromise asks a node for its promise, and reports whether that same node gave it.
 func (f *Formation) requestPromise(ctx context.Context, d nodeInfo) bool {
 	var r *peerv1.PromiseResponse
 	err := f.call(ctx, d.address, callTimeout, func(ctx context.Context, c peerv1.PeerServiceClient) (err error) {
@@ -370,7 +389,7 @@ func (f *Formation) requestPromise(ctx context.Context, d nodeInfo) bool {
 	return false
 }
 
-// Waiting returns why this node has no cluster yet; "" once it has one.
+// Waiting returns the reason why this node has no cluster yet, or "" once it has one.
 func (f *Formation) Waiting() string {
 	if why := f.waiting.Load(); why != nil {
 		return *why
@@ -378,7 +397,9 @@ func (f *Formation) Waiting() string {
 	return ""
 }
 
-// Promise answers PeerService.Promise. It may be called before, during and after Run.
+// Promise implements PeerService.Promise. It promises to join the founder's cluster if this node
+// has no state, has not promised another founder, and has a matching configuration and clock.
+// Otherwise the response contains the reason. It may be called before, during and after Run.
 func (f *Formation) Promise(req *peerv1.PromiseRequest) (*peerv1.PromiseResponse, error) {
 	rec := f.id.Get()
 	resp := &peerv1.PromiseResponse{NodeId: f.o.NodeID, RaftId: string(rec.RaftID)}
@@ -422,7 +443,9 @@ func (f *Formation) Promise(req *peerv1.PromiseRequest) (*peerv1.PromiseResponse
 	return resp, nil
 }
 
-// join asks the members, or the leader that they name, for admission. It returns "" without an error where none has admitted this node yet.
+// join requests admission, first from the leaders that the members name and then from the members
+// themselves. It records the cluster ID in the identity and returns it. It returns "" and no error
+// if no node has admitted this one yet.
 func (f *Formation) join(ctx context.Context, via []nodeInfo) (clusterID string, err error) {
 	asked := map[string]bool{}
 	var todo []string
@@ -467,6 +490,7 @@ func (f *Formation) join(ctx context.Context, via []nodeInfo) (clusterID string,
 	return "", nil
 }
 
+// requestAdmission sends one Join request to the node at an address.
 func (f *Formation) requestAdmission(ctx context.Context, address string) (resp *peerv1.JoinResponse, err error) {
 	err = f.call(ctx, address, joinTimeout, func(ctx context.Context, c peerv1.PeerServiceClient) (err error) {
 		resp, err = c.Join(ctx, &peerv1.JoinRequest{Node: f.o.Self, ClusterName: f.o.ClusterName, NowMs: f.o.Now().UnixMilli()})
@@ -475,8 +499,8 @@ func (f *Formation) requestAdmission(ctx context.Context, address string) (resp 
 	return resp, err
 }
 
-// reportWait notes why this node waits, and logs it once it has lasted. Of the reasons of one attempt Waiting returns the first, but prefers one
-// that an operator has to remove.
+// reportWait records a reason for waiting, and logs it once it has persisted. Of the reasons in one
+// attempt, Waiting returns the first one that needs an operator, or else the first one.
 func (f *Formation) reportWait(d decision) {
 	if f.reason.reason == "" || d.needsOperator && !f.reason.needsOperator {
 		f.reason = d
@@ -490,21 +514,24 @@ func (f *Formation) reportWait(d decision) {
 	}
 }
 
-// reportPeerError logs that a call to a peer fails, once that has lasted. A nil error means that it succeeds again.
+// reportPeerError logs a failing call or lookup once the failure has persisted. A nil error means
+// that it succeeded, and discards the failures that have not been logged yet.
 func (f *Formation) reportPeerError(question, address string, err error) {
 	prefix := question + " " + address + " "
 	if err == nil {
 		maps.DeleteFunc(f.reasons, func(what string, r reasonRecord) bool { return strings.HasPrefix(what, prefix) && !r.logged })
 		return
 	}
-	// The last clause is the cause; the rest may name ports that differ each time.
+	// Identify the error by its last clause, the cause. The rest may contain ports that differ each
+	// time.
 	text := err.Error()
 	if f.shouldLog(prefix + text[strings.LastIndex(text, ": ")+1:]) {
 		f.o.Log.Info("peer is unreachable", "peer", address, "error", err)
 	}
 }
 
-// shouldLog reports, once, that a reason has lasted for a while.
+// shouldLog records an occurrence of a reason. It returns true once per reason, when the reason has
+// persisted for reportAfter.
 func (f *Formation) shouldLog(what string) bool {
 	now := time.Now()
 	maps.DeleteFunc(f.reasons, func(_ string, r reasonRecord) bool { return now.Sub(r.last) >= forgetAfter })

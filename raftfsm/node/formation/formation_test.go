@@ -32,9 +32,10 @@ type harness struct {
 	mu sync.Mutex
 	// cut reports whether a call from one node to another is lost. It and after are called with mu held.
 	cut func(from, to *testNode) bool
-	// after is called when a call was carried out and before it is answered; an error loses the answer.
+	// after is called between handling a call and responding to it. If it returns an error, the
+	// response is lost.
 	after func(from, to *testNode, method string) error
-	// names that resolve; with mu held.
+	// names maps the host names that resolve to their addresses. It is guarded by mu.
 	names map[string][]string
 	nodes map[string]*testNode
 }
@@ -49,7 +50,7 @@ type testNode struct {
 	refusal func(string) string
 	ahead   time.Duration // its clock is ahead by so much
 	log     bytes.Buffer
-	// Of the present run.
+	// These fields belong to the current run.
 	id        *identity.Identity
 	formation *Formation
 	up        bool
@@ -176,7 +177,7 @@ type memClient struct {
 
 var errUnreachable = errors.New("dial tcp 10.0.0.9:1: connect: connection refused")
 
-// find returns the node at the address after 1 ms, or an error where none can be reached.
+// find returns the node at the address after 1 ms, or an error if none is reachable.
 func (w memClient) find(ctx context.Context) (*testNode, *Formation, error) {
 	select {
 	case <-time.After(time.Millisecond):
@@ -326,7 +327,8 @@ func TestFormationReportsWhyItIsRefused(t *testing.T) {
 	})
 }
 
-// A node whose disk is full while a cluster forms waits and reports it. It continues by itself once there is space.
+// A node whose disk is full during formation waits and reports it. It continues automatically once
+// there is space.
 func TestFormationWaitsForDiskSpace(t *testing.T) {
 	for i := range 3 {
 		t.Run(fmt.Sprint("n", i+1), func(t *testing.T) {
@@ -693,7 +695,8 @@ func TestFormationFoundersRace(t *testing.T) {
 	})
 }
 
-// Nodes crash, restart and lose calls and answers at random, until all is well again.
+// Nodes crash, restart and lose requests and responses at random, until the faults stop.
+//
 // To rerun one seed: TEST_LONG=1 go test -run 'TestFormationUnderFaults/seed=7$'.
 func TestFormationUnderFaults(t *testing.T) {
 	for seed := range tier.Pick[uint64](15, 60) {
@@ -834,7 +837,8 @@ func TestPromiseIsRefused(t *testing.T) {
 	}
 }
 
-// A reason is logged once, however long it lasts. One that has not come up for an hour is forgotten: it may name an address that is gone.
+// A reason is logged once, however long it persists. A reason that has not occurred for an hour is
+// forgotten, because it may contain an address that is gone.
 func TestReasonsAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer

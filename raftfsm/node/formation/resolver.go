@@ -10,18 +10,19 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// resolveTimeout is the time limit of each look-up.
+// resolveTimeout limits each name lookup.
 const resolveTimeout = time.Second
 
-// Resolver looks up the addresses of a host. It keeps no earlier answer.
+// Resolver looks up the addresses of a host. It must not cache results.
 type Resolver func(ctx context.Context, host string) ([]netip.Addr, error)
 
-// SystemResolver returns the resolver of the operating system.
+// SystemResolver is the Resolver that uses the operating system's name resolution.
 func SystemResolver(ctx context.Context, host string) ([]netip.Addr, error) {
 	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 }
 
-// Addresses returns the addresses of a peer, each once. A name with several stands for several peers.
+// Addresses returns the distinct addresses of a peer. A name with several addresses may stand for
+// several peers.
 func (r Resolver) Addresses(ctx context.Context, a raftfsm.Addr) ([]netip.AddrPort, error) {
 	ips := []netip.Addr{}
 	if ip, err := netip.ParseAddr(a.Host); err == nil {

@@ -1,5 +1,6 @@
-// Package identity keeps on disk what a node must not lose with its log: its Raft id, its cluster, and the founder that it promised to
-// follow. There are never two clusters because a promise is kept through every crash.
+// Package identity persists the facts that a node must keep even if its log is lost: its Raft ID,
+// its cluster, and the founder whose cluster it promised to join. Because a promise survives every
+// crash, two clusters can never form.
 package identity
 
 import (
@@ -24,56 +25,62 @@ import (
 )
 
 const (
-	// File is the name of the identity in the data directory.
+	// File is the name of the identity file in the data directory.
 	File          = "identity"
 	lockFile      = "lock"
 	formatVersion = 1
 )
 
 var (
-	// ErrInUse means that another process has the data directory.
+	// ErrInUse means that another process has locked the data directory.
 	ErrInUse = errors.New("another sentineld is using it")
 	// ErrRemoved means that this node was removed from its cluster.
 	ErrRemoved = errors.New("this node was removed from its cluster")
 )
 
-// Record is what a node knows of itself beside Raft's stores.
+// Record holds the facts about a node that are stored outside Raft's stores.
 type Record struct {
-	// RaftID is the node's name when dir was made, and a random suffix. It never changes.
+	// RaftID is the node ID at the time the record was created, followed by a random suffix. It
+	// never changes.
 	RaftID      raft.ServerID `json:"raft_id"`
 	ClusterName string        `json:"cluster_name"`
 	// ClusterID is empty until this node has founded a cluster or was admitted to one.
 	ClusterID string `json:"cluster_id"`
-	// PromisedTo is the founder that this node follows; empty for nobody.
+	// PromisedTo is the founder whose cluster this node promised to join. It is empty if the node
+	// has made no promise.
 	PromisedTo raft.ServerID `json:"promised_to"`
-	// Founding is set while this node has founded ClusterID and Raft may not be bootstrapped yet.
+	// Founding is set while this node has founded ClusterID but may not have bootstrapped Raft yet.
 	Founding bool `json:"founding"`
-	// HasState is set once Raft has held entries: an empty log is a loss from then on.
+	// HasState is set once Raft's log has contained entries. From then on, an empty log means that
+	// data was lost.
 	HasState bool `json:"has_state"`
 	Removed  bool `json:"removed"`
 }
 
-// envelope is the content of the file: the record as it was written, and its checksum.
+// envelope is the file format: the encoded record with a format version and a checksum.
 type envelope struct {
 	Version int             `json:"version"`
 	CRC32   uint32          `json:"crc32"`
 	Record  json.RawMessage `json:"record"`
 }
 
-// Identity is the record on disk. Methods may be called concurrently; changes are fsynced when they return. After a failed write the record
-// in memory is as before, and a restart finds the old one or the new one.
+// Identity is a node's Record, stored on disk. Its methods may be called concurrently, and return
+// only after their change has been fsynced. If a write fails, the record in memory is unchanged,
+// and a restart finds either the old or the new record.
 type Identity struct {
-	dir  string   // "" keeps the record in memory
-	lock *os.File // nil in memory
+	dir  string   // empty if the record is kept only in memory
+	lock *os.File // nil if dir is empty
 
 	mu  sync.Mutex
 	rec Record
-	// unwritten is set while the disk was too full for a new record. It makes no promise before it is written.
+	// unwritten is set while a new record exists only in memory because the disk was full. No
+	// promise is made until the record has been written.
 	unwritten bool
 }
 
-// Open locks dir, which must exist, and reads or makes the identity. With dir "" it is kept in memory. Where the disk is too full for a new
-// one, [Identity.Flush] writes it.
+// Open locks dir, which must exist, and reads or creates the identity. If dir is empty, the
+// identity is kept in memory. If the disk is too full for a new identity, Open succeeds and the
+// caller must write it later with [Identity.Flush].
 func Open(dir, nodeID, clusterName string) (*Identity, error) {
 	i := &Identity{dir: dir}
 	if dir == "" {
@@ -91,6 +98,7 @@ func Open(dir, nodeID, clusterName string) (*Identity, error) {
 	return i, nil
 }
 
+// newRecord returns the record of a new node, with a fresh Raft ID.
 func newRecord(nodeID, clusterName string) Record {
 	incarnation := make([]byte, 4)
 	_, _ = rand.Read(incarnation) // never fails: see crypto/rand
@@ -100,12 +108,13 @@ func newRecord(nodeID, clusterName string) Record {
 	}
 }
 
-// NodeID returns the name that a node had when it made its Raft id.
+// NodeID returns the node ID that a Raft ID was generated from.
 func NodeID(id raft.ServerID) string {
 	return string(id)[:max(0, strings.LastIndexByte(string(id), '-'))]
 }
 
-// lockDir locks dir for this process. The kernel releases the lock when the process ends, however it ends.
+// lockDir locks dir for this process. The kernel releases the lock when the process exits for any
+// reason.
 func lockDir(dir string) (*os.File, error) {
 	path := filepath.Join(dir, lockFile)
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
@@ -119,13 +128,15 @@ func lockDir(dir string) (*os.File, error) {
 		}
 		return nil, errors.Join(err, f.Close())
 	}
-	// The process id is for the message above alone.
+	// The process ID is stored only for the error message above.
 	if err := f.Truncate(0); err == nil {
 		_, _ = fmt.Fprintf(f, "%d\n", os.Getpid())
 	}
 	return f, nil
 }
 
+// lockOwner returns the process ID in the lock file as a suffix for an error message, or "" if
+// there is none.
 func lockOwner(f *os.File) string {
 	text, err := io.ReadAll(io.LimitReader(f, 20))
 	if text = bytes.TrimSpace(text); err != nil || len(text) == 0 {
@@ -134,6 +145,9 @@ func lockOwner(f *os.File) string {
 	return fmt.Sprintf(" (process %s)", text)
 }
 
+// load reads the record, or creates one if the file does not exist. The node ID and the cluster
+// name may differ from the stored ones only if the node has never joined or promised to join a
+// cluster. The record is then rewritten.
 func (i *Identity) load(nodeID, clusterName string) error {
 	path := filepath.Join(i.dir, File)
 	data, err := os.ReadFile(path)
@@ -171,7 +185,8 @@ func (i *Identity) load(nodeID, clusterName string) error {
 	return i.store(rec)
 }
 
-// parseRecord refuses unknown fields: a later version may have written one that must not be ignored.
+// parseRecord decodes and verifies the content of an identity file. It rejects unknown fields,
+// because a later version may have written one that must not be ignored.
 func parseRecord(text []byte) (Record, error) {
 	var env envelope
 	if err := unmarshalStrict(text, &env); err != nil {
@@ -193,6 +208,7 @@ func parseRecord(text []byte) (Record, error) {
 	return rec, nil
 }
 
+// unmarshalStrict decodes JSON, and rejects unknown fields and trailing data.
 func unmarshalStrict(text []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
@@ -205,6 +221,7 @@ func unmarshalStrict(text []byte, into any) error {
 	return nil
 }
 
+// writeRecord writes rec in the format of the identity file.
 func writeRecord(out io.Writer, rec Record) error {
 	body, err := json.Marshal(rec)
 	if err != nil {
@@ -213,7 +230,7 @@ func writeRecord(out io.Writer, rec Record) error {
 	return json.NewEncoder(out).Encode(envelope{Version: formatVersion, CRC32: crc32.ChecksumIEEE(body), Record: body})
 }
 
-// store writes rec to disk, then to memory. The caller holds mu or is the only one.
+// store writes rec to disk, and then to memory. The caller must hold mu or have exclusive access.
 func (i *Identity) store(rec Record) error {
 	if rec == i.rec && !i.unwritten {
 		return nil
@@ -228,7 +245,7 @@ func (i *Identity) store(rec Record) error {
 	return nil
 }
 
-// Flush writes the record unless it is on disk.
+// Flush writes the record if it is not on disk yet.
 func (i *Identity) Flush() error { return i.update(func(*Record) error { return nil }) }
 
 // isDiskFull reports whether a write failed because the disk is full.
@@ -236,7 +253,8 @@ func isDiskFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// update applies f to the record and writes it. An error of f changes nothing.
+// update applies f to a copy of the record and stores the result. If f returns an error, nothing
+// changes.
 func (i *Identity) update(f func(*Record) error) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -247,15 +265,15 @@ func (i *Identity) update(f func(*Record) error) error {
 	return i.store(rec)
 }
 
-// Get returns the present record.
+// Get returns the current record.
 func (i *Identity) Get() Record {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.rec
 }
 
-// Promise binds this node to a founder unless it is bound already, and returns the founder that it is bound to. A node that has a cluster
-// makes no new promise.
+// Promise records a promise to founder, unless this node has already made one, has a cluster, or
+// was removed. It returns the founder that the node is promised to afterwards, if any.
 func (i *Identity) Promise(founder raft.ServerID) (raft.ServerID, error) {
 	var bound raft.ServerID
 	err := i.update(func(r *Record) error {
@@ -271,7 +289,8 @@ func (i *Identity) Promise(founder raft.ServerID) (raft.ServerID, error) {
 	return bound, nil
 }
 
-// Found records that this node founds a cluster, before Raft is bootstrapped. It must be bound to itself.
+// Found records that this node is founding a cluster. It must be called before Raft is
+// bootstrapped, and after the node has made its promise to itself.
 func (i *Identity) Found(clusterID string) error {
 	return i.update(func(r *Record) error {
 		if r.ClusterID != "" || r.Removed || r.PromisedTo != r.RaftID {
@@ -296,8 +315,8 @@ func (i *Identity) Join(clusterID string) error {
 	})
 }
 
-// MarkState records that Raft holds entries. It is called once BootstrapCluster has returned and when the first entry is applied, and
-// writes only once.
+// MarkState records that Raft's log contains entries. It is called after BootstrapCluster has
+// returned and when the first entry is applied. Repeated calls write nothing.
 func (i *Identity) MarkState() error {
 	return i.update(func(r *Record) error {
 		r.HasState, r.Founding = true, false
@@ -305,7 +324,7 @@ func (i *Identity) MarkState() error {
 	})
 }
 
-// Recover records a new cluster, which this node continues alone.
+// Recover records the ID of the new cluster that this node continues alone after a recovery.
 func (i *Identity) Recover(clusterID string) error {
 	return i.update(func(r *Record) error {
 		r.ClusterID, r.PromisedTo, r.Founding, r.HasState = clusterID, "", false, true
@@ -321,7 +340,7 @@ func (i *Identity) Remove() error {
 	})
 }
 
-// Close unlocks dir.
+// Close unlocks the data directory.
 func (i *Identity) Close() error {
 	if i.lock == nil {
 		return nil

@@ -20,21 +20,23 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
 )
 
-// Credentials authenticate gRPC connections between nodes, before HTTP/2 begins. Servers admit every other client as anonymous; what
-// anonymous callers may do is for the server's interceptors to decide.
+// Credentials authenticates gRPC connections between nodes before HTTP/2 begins. A server accepts
+// all other clients as anonymous, and its interceptors decide what they may do.
 type Credentials struct {
 	auth currentAuth
 	log  *sparselog.Logger
 
 	mu sync.Mutex
-	// refused holds, by the address that was dialled, the last handshake there where it was refused, for refusedFor.
+	// refused records, by dialed address, the last handshake if it was refused. Entries expire
+	// after refusalTTL.
 	refused map[string]refusedDial
 }
 
-// refusalTTL is for how long it is known why a node refused a connection. Formation asks at once.
+// refusalTTL is how long the reason for a refused connection is kept. Formation reads it
+// immediately.
 const refusalTTL = time.Minute
 
-// refusedDial is when and why a node refused a connection.
+// refusedDial records when and why a node refused a connection.
 type refusedDial struct {
 	at     time.Time
 	reason string
@@ -47,17 +49,19 @@ func NewCredentials(auth Auth, log *slog.Logger) *Credentials {
 	return c
 }
 
-// Rekey does for gRPC connections what [Link.Rekey] does for Raft's.
+// Rekey is like [Link.Rekey], but for gRPC connections.
 func (c *Credentials) Rekey(secret raftfsm.Secret) (changed bool) { return c.auth.rekey(secret) }
 
-// Refusal returns the reason for which the node at an address, a resolved HOST:PORT, refused the last connection of this one; "" where it
-// did not. gRPC gives the callers of a method a text only.
+// Refusal returns the reason why the node at a resolved HOST:PORT refused this node's last
+// connection, or "" if it did not. It is needed because gRPC passes only the text of a handshake
+// error to callers.
 func (c *Credentials) Refusal(address string) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.refused[address].reason
 }
 
+// recordDial stores the result of a handshake for Refusal, and deletes expired entries.
 func (c *Credentials) recordDial(address string, err error) {
 	now := time.Now()
 	c.mu.Lock()
@@ -68,8 +72,9 @@ func (c *Credentials) recordDial(address string, err error) {
 	}
 }
 
-// Check authenticates a connection that is used for nothing else. It returns the reason for which the other node refuses this one; nil
-// where it does not, or where no node answers. The caller sets conn's deadline.
+// Check performs a handshake on a connection that is used for nothing else. If the handshake is
+// refused, it returns the reason. It returns nil if the handshake succeeds or no node responds. The
+// caller must set conn's deadline.
 func (c *Credentials) Check(conn net.Conn) error {
 	if r, refused := errors.AsType[refusal](c.auth.Load().dial(conn, helloMsg{Purpose: purposeGRPC})); refused {
 		return r
@@ -77,7 +82,7 @@ func (c *Credentials) Check(conn net.Conn) error {
 	return nil
 }
 
-// ClientHandshake implements credentials.TransportCredentials. It gives up when ctx ends.
+// ClientHandshake implements credentials.TransportCredentials. It gives up when ctx is done.
 func (c *Credentials) ClientHandshake(ctx context.Context, _ string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	limit := time.Now().Add(handshakeTimeout)
 	if d, ok := ctx.Deadline(); ok && d.Before(limit) {
@@ -98,8 +103,9 @@ func (c *Credentials) ClientHandshake(ctx context.Context, _ string, conn net.Co
 	return conn, newAuthInfo(""), conn.SetDeadline(time.Time{})
 }
 
-// ServerHandshake implements credentials.TransportCredentials. The deadline that it sets holds until gRPC has read the
-// client's first frame.
+// ServerHandshake implements credentials.TransportCredentials. It authenticates a client that
+// starts with the node preamble, and accepts any other as anonymous. The deadline that it sets
+// applies until gRPC has read the client's first frame.
 func (c *Credentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	if err := conn.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return nil, nil, err
@@ -125,16 +131,18 @@ func (c *Credentials) Info() credentials.ProtocolInfo {
 	return credentials.ProtocolInfo{SecurityProtocol: "sentineld-link"}
 }
 
-// Clone implements credentials.TransportCredentials. All connections of a node share the record of refusals.
+// Clone implements credentials.TransportCredentials. All connections of a node share the record of
+// refusals.
 func (c *Credentials) Clone() credentials.TransportCredentials { return c }
 
-// OverrideServerName implements credentials.TransportCredentials; there is no server name to override.
+// OverrideServerName implements credentials.TransportCredentials; there is no server name to
+// override.
 func (c *Credentials) OverrideServerName(string) error { return nil }
 
-// authInfo names the node, if any, that opened a connection.
+// authInfo identifies the node, if any, that opened a connection.
 type authInfo struct {
 	credentials.CommonAuthInfo
-	from raft.ServerID // "" for anyone who is not a node
+	from raft.ServerID // empty if the client is not a node
 }
 
 func newAuthInfo(from raft.ServerID) authInfo {
@@ -149,10 +157,12 @@ func (i authInfo) AuthType() string {
 	return "node"
 }
 
-// ValidateAuthority implements credentials.AuthorityValidator: no name is claimed, so none is wrong.
+// ValidateAuthority implements credentials.AuthorityValidator. It accepts every authority, because
+// the handshake verifies no host names.
 func (authInfo) ValidateAuthority(string) error { return nil }
 
-// Caller returns the Raft id of the node that opened the connection of a call, and false for any other client.
+// Caller returns the Raft ID of the node that made the call in ctx. It returns false if the client
+// is not a node.
 func Caller(ctx context.Context) (raft.ServerID, bool) {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
@@ -162,8 +172,9 @@ func Caller(ctx context.Context) (raft.ServerID, bool) {
 	return info.from, ok && info.from != ""
 }
 
-// firstByte waits for the first byte from the other end. Reading from whole begins with this byte. For TCP whole is conn itself, for
-// which gRPC keeps no buffer while it is idle.
+// firstByte waits for the first byte on conn. It also returns a connection, whole, from which that
+// byte can still be read. If the byte can be peeked, whole is conn itself, because gRPC keeps no
+// buffer for an idle, unwrapped TCP connection.
 func firstByte(conn net.Conn) (first byte, whole net.Conn, err error) {
 	if tcp, ok := conn.(*net.TCPConn); ok && canPeek {
 		first, err = peek(tcp)
@@ -176,7 +187,7 @@ func firstByte(conn net.Conn) (first byte, whole net.Conn, err error) {
 	return b[0], &replayConn{Conn: conn, r: io.MultiReader(bytes.NewReader(b), conn)}, nil
 }
 
-// replayConn is a connection whose first byte was read already.
+// replayConn is a connection that returns an already consumed first byte again.
 type replayConn struct {
 	net.Conn
 	r io.Reader

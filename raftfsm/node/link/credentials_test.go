@@ -167,7 +167,7 @@ func TestFirstByte(t *testing.T) {
 	}
 }
 
-// Nodes come at ever new addresses: why one refused a connection is not kept for ever.
+// Node addresses keep changing, so the reason for a refused connection must expire.
 func TestRefusalsAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewCredentials(authOf("n1-a", "s3cret"), slog.New(slog.DiscardHandler))

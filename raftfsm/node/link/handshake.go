@@ -22,31 +22,33 @@ import (
 )
 
 const (
-	// preamble begins every connection from node to node. Neither HTTP/2 nor TLS begins with a zero byte.
+	// preamble starts every connection between nodes. Neither HTTP/2 nor TLS starts with a zero
+	// byte.
 	preamble = "\x00snode1\n"
-	// maxFrameSize bounds what an unknown peer can make this node read at once, bytes.
+	// maxFrameSize limits the size in bytes of a handshake message, and thereby how much an
+	// unauthenticated peer can make this node read.
 	maxFrameSize = 4096
-	// handshakeTimeout is how long an inbound connection may take to authenticate.
+	// handshakeTimeout is how long a connection may take to authenticate.
 	handshakeTimeout = 3 * time.Second
 )
 
-// Purposes of a connection. A proof for one is worth nothing for another.
+// The purposes of a connection. A proof for one purpose is not valid for the other.
 const (
 	purposeRaft = "raft"
 	purposeGRPC = "grpc"
 )
 
-// Auth is what this node presents and demands when nodes open connections to each other.
+// Auth holds the values with which a node authenticates itself and verifies other nodes.
 type Auth struct {
 	ClusterName string
 	Secret      raftfsm.Secret
 	RaftID      raft.ServerID
 }
 
-// currentAuth is the Auth of the next handshake. Open connections are not asked again.
+// currentAuth holds the Auth for new handshakes. Open connections are not authenticated again.
 type currentAuth struct{ atomic.Pointer[Auth] }
 
-// rekey has the handshakes from now on use a secret, and reports whether it is another than before.
+// rekey sets the secret for new handshakes, and reports whether it differs from the previous one.
 func (a *currentAuth) rekey(secret raftfsm.Secret) (changed bool) {
 	next := *a.Load()
 	changed = next.Secret != secret
@@ -55,11 +57,13 @@ func (a *currentAuth) rekey(secret raftfsm.Secret) (changed bool) {
 	return changed
 }
 
-// The four messages of a handshake, in order: the dialler's hello, the acceptor's challenge, the dialler's proof, the
-// acceptor's verdict. Each is a frame of two bytes of length and JSON. Both proofs are HMAC-SHA256 by the cluster secret
-// over role, hello and challenge as they were sent: with a nonce from either side, neither can be replayed, reflected
-// or used for another node, cluster or purpose. The dialler proves itself first, so that whoever connects without the secret gets
-// nothing to guess it from.
+// A handshake consists of four messages: the dialer's hello, the acceptor's challenge, the dialer's
+// proof, and the acceptor's result. Each is a frame with a two-byte length followed by JSON.
+//
+// Both proofs are an HMAC-SHA256, keyed with the cluster secret, over the sender's role and the
+// hello and challenge frames as they were sent. Each side contributes a nonce, so a proof cannot be
+// replayed, reflected, or used for another node, cluster or purpose. The dialer sends its proof
+// first, so a client without the secret receives nothing from which to guess it.
 type (
 	helloMsg struct {
 		Purpose     string        `json:"purpose"`
@@ -84,14 +88,15 @@ type (
 	}
 )
 
-// refusal is the reason for which this side or the other refused a connection.
+// refusal is the error for a handshake that either side refused, as opposed to a network error.
 type refusal struct{ reason string }
 
 func (r refusal) Error() string { return r.reason }
 
 var errSecretsDiffer = refusal{"the cluster secrets differ: give every node the same cluster-secret-file"}
 
-// dial proves this node to the other side of conn and has it prove itself. The caller sets conn's deadline.
+// dial performs the dialer's side of the handshake: it proves that this node knows the secret, and
+// verifies the other side's proof. The caller must set conn's deadline.
 func (a Auth) dial(conn net.Conn, h helloMsg) error {
 	h.ClusterName, h.Secured, h.From, h.Nonce = a.ClusterName, !a.Secret.IsZero(), a.RaftID, newNonce()
 	hello, err := encodeFrame(h)
@@ -128,7 +133,8 @@ func (a Auth) dial(conn net.Conn, h helloMsg) error {
 	return nil
 }
 
-// accept has the other side of conn prove itself, asks admit, and proves this node. The caller sets conn's deadline.
+// accept performs the acceptor's side of the handshake. It verifies the dialer's proof, calls
+// admit, and sends this node's proof only if both succeed. The caller must set conn's deadline.
 func (a Auth) accept(conn net.Conn, purpose string, admit func(helloMsg) error) (helloMsg, error) {
 	magic := make([]byte, len(preamble))
 	if _, err := io.ReadFull(conn, magic); err != nil {
@@ -166,7 +172,7 @@ func (a Auth) accept(conn net.Conn, purpose string, admit func(helloMsg) error) 
 	return h, err
 }
 
-// checkHello refuses a hello that no proof could make acceptable.
+// checkHello refuses a hello that is unacceptable regardless of the proof that would follow.
 func (a Auth) checkHello(h helloMsg, purpose string, remote net.Addr) error {
 	switch {
 	case h.Purpose != purpose:
@@ -195,6 +201,7 @@ func newNonce() []byte {
 	return n
 }
 
+// mac computes the proof of one role for a handshake. Each part is prefixed with its length.
 func (a Auth) mac(role string, hello, challenge []byte) []byte {
 	m := hmac.New(sha256.New, []byte(a.Secret.Reveal()))
 	for _, part := range [][]byte{[]byte("sentineld link 1"), []byte(role), hello, challenge} {
@@ -204,12 +211,14 @@ func (a Auth) mac(role string, hello, challenge []byte) []byte {
 	return m.Sum(nil)
 }
 
-// isLocal reports whether a connection's other end is on this machine. Networks other than TCP do not leave it.
+// isLocal reports whether a remote address is on this machine. Addresses other than TCP count as
+// local.
 func isLocal(remote net.Addr) bool {
 	tcp, ok := remote.(*net.TCPAddr)
 	return !ok || tcp.IP.IsLoopback()
 }
 
+// encodeFrame encodes v as JSON with a two-byte length prefix.
 func encodeFrame(v any) ([]byte, error) {
 	body, err := json.Marshal(v)
 	if err != nil {
@@ -221,7 +230,7 @@ func encodeFrame(v any) ([]byte, error) {
 	return append(binary.BigEndian.AppendUint16(nil, uint16(len(body))), body...), nil
 }
 
-// writeFrame returns the frame as it was sent, for the proofs.
+// writeFrame sends v as a frame, and returns the bytes of the frame for use in the proofs.
 func writeFrame(w io.Writer, v any) ([]byte, error) {
 	frame, err := encodeFrame(v)
 	if err == nil {
@@ -230,7 +239,8 @@ func writeFrame(w io.Writer, v any) ([]byte, error) {
 	return frame, err
 }
 
-// readFrame returns the frame as it was received. It reads no byte beyond it.
+// readFrame reads and decodes one frame, and returns its bytes for use in the proofs. It never
+// reads beyond the frame.
 func readFrame(r io.Reader, into any) ([]byte, error) {
 	frame := make([]byte, 2)
 	if _, err := io.ReadFull(r, frame); err != nil {
@@ -250,11 +260,14 @@ func readFrame(r io.Reader, into any) ([]byte, error) {
 	return frame, nil
 }
 
+// remoteRefusal returns the error for a refusal by the other node, with the untrusted reason
+// quoted.
 func remoteRefusal(reason string) error {
 	return refusal{"refused by the other node: " + sparselog.Quote(reason)}
 }
 
-// quoteIfNeeded returns a name as it is, or quoted where it has characters that need it.
+// quoteIfNeeded returns name unchanged, or quoted if it contains special characters or is too long
+// for a log line.
 func quoteIfNeeded(name string) string {
 	if shown := sparselog.Quote(name); shown != `"`+name+`"` {
 		return shown
@@ -262,7 +275,9 @@ func quoteIfNeeded(name string) string {
 	return name
 }
 
-// refusalKey distinguishes refusals by host and reason. Errors of the network name ports, which differ each time.
+// refusalKey returns the key by which refused connections are rate-limited in the log: the remote
+// host and the reason. Network errors are left out, because they contain ports that differ each
+// time.
 func refusalKey(conn net.Conn, err error) string {
 	host, _, splitErr := net.SplitHostPort(conn.RemoteAddr().String())
 	if splitErr != nil {

@@ -1,5 +1,5 @@
-// Package link connects the nodes of a cluster, for Raft and for gRPC. Both ends of a connection prove that they know the cluster
-// secret before either takes anything from the other.
+// Package link connects the nodes of a cluster, for Raft and for gRPC. Both ends of a connection
+// prove that they know the cluster secret before either accepts data from the other.
 package link
 
 import (
@@ -21,11 +21,13 @@ import (
 )
 
 const (
-	// maxPendingHandshakes bounds the inbound connections that are not authenticated yet. Beyond it the oldest is closed. A node needs only two
-	// round trips, so that connections which never authenticate keep no node out.
+	// maxPendingHandshakes limits the inbound connections that have not authenticated yet. Beyond
+	// the limit, the oldest is closed. A real node needs only two round trips, so connections that
+	// never authenticate cannot lock it out.
 	maxPendingHandshakes = 128
-	// maxInboundPerNode bounds the connections of one other node, which needs eight at most. Where this node's log store hangs,
-	// hashicorp/raft keeps each call, its connection and 256 KB until the store returns, and the caller connects again each time.
+	// maxInboundPerNode limits the connections from one other node, which normally needs at most
+	// eight. While this node's log store is stalled, hashicorp/raft retains each request with its
+	// connection and 256 KB of memory, and the caller reconnects for every retry.
 	maxInboundPerNode = 32
 )
 
@@ -34,14 +36,16 @@ var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interva
 // DialFunc opens a connection, as [net.Dialer.DialContext] does.
 type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// ErrNoState refuses Raft's calls to a node that was admitted and has not opened its log yet.
+// ErrNoState is the reason for refusing Raft connections to a node that has not opened its log yet,
+// such as one that was just admitted.
 var ErrNoState error = refusal{frozen.NoState}
 
-// ErrNotANode is returned if the other side does not speak the handshake of nodes.
+// ErrNotANode means that the other side does not speak the node handshake.
 var ErrNotANode = errors.New("it did not respond like a sentineld node")
 
-// Link is the raft.StreamLayer. Run must run from before the transport is made until after it is closed. Until Open, every
-// inbound connection is refused with a reason, because a node without state must answer no Raft call.
+// Link implements raft.StreamLayer with authenticated connections. Run must be running from before
+// the transport is created until after it is closed. Until Open is called, every inbound connection
+// is refused with a reason, because a node without state must not respond to Raft requests.
 type Link struct {
 	listener  net.Listener
 	auth      currentAuth
@@ -50,17 +54,18 @@ type Link struct {
 	dialer    DialFunc
 
 	accepted chan net.Conn
-	// closing ends with the link, and every wait with it.
+	// closing is canceled when the link is closed, which ends every wait.
 	closing context.Context
 	cancel  context.CancelFunc
 
 	mu        sync.Mutex
-	clusterID string // "" until Open
+	clusterID string // empty until Open
 	live      map[*trackedConn]struct{}
-	pending   []*trackedConn // inbound and not authenticated yet, oldest first
+	pending   []*trackedConn // inbound and not yet authenticated, oldest first
 }
 
-// New takes over the listener and starts nothing. advertise is what Addr returns. dial reaches other nodes; nil dials TCP.
+// New returns a Link that owns the listener. It starts no goroutines. advertise is the address that
+// Addr returns. dial opens connections to other nodes, and nil means plain TCP.
 func New(l net.Listener, auth Auth, advertise raftfsm.Addr, dial DialFunc, log *slog.Logger) *Link {
 	if dial == nil {
 		dial = (&net.Dialer{KeepAliveConfig: keepAlive}).DialContext
@@ -74,7 +79,8 @@ func New(l net.Listener, auth Auth, advertise raftfsm.Addr, dial DialFunc, log *
 	return link
 }
 
-// Run accepts and authenticates connections until ctx ends or Close is called. It returns after its last goroutine has ended.
+// Run accepts and authenticates connections until ctx is done or Close is called. It returns after
+// all of its goroutines have exited.
 func (l *Link) Run(ctx context.Context) error {
 	defer func() { _ = l.Close() }()
 	stop := context.AfterFunc(ctx, func() { _ = l.Close() })
@@ -106,7 +112,9 @@ func (l *Link) Run(ctx context.Context) error {
 	}
 }
 
-// authenticateInbound hands a connection to Accept once its other end has proven to be a node of this cluster that is looking for this node.
+// authenticateInbound performs the handshake on an inbound connection. It passes the connection to
+// Accept if the dialer is a node of this cluster and meant to reach this node, and closes it
+// otherwise.
 func (l *Link) authenticateInbound(raw net.Conn) {
 	if tcp, ok := raw.(*net.TCPConn); ok {
 		_ = tcp.SetKeepAliveConfig(keepAlive)
@@ -143,7 +151,8 @@ func (l *Link) authenticateInbound(raw net.Conn) {
 	}
 }
 
-// addPending notes a connection that is to authenticate, and closes the oldest of too many.
+// addPending registers a connection that has not authenticated yet. If there are too many, it
+// closes the oldest.
 func (l *Link) addPending(conn *trackedConn) {
 	l.mu.Lock()
 	l.pending = append(l.pending, conn)
@@ -159,14 +168,16 @@ func (l *Link) addPending(conn *trackedConn) {
 	}
 }
 
-// removePending is called when a connection has authenticated, or failed to.
+// removePending unregisters a connection whose handshake has succeeded or failed.
 func (l *Link) removePending(conn *trackedConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.pending = slices.DeleteFunc(l.pending, func(c *trackedConn) bool { return c == conn })
 }
 
-// checkTarget refuses a node that is looking for another one, or that has too many connections open.
+// checkTarget refuses an authenticated dialer if the link is not open yet, if the dialer meant to
+// reach another node or cluster, or if it has too many connections. Otherwise it attributes conn to
+// the dialer.
 func (l *Link) checkTarget(conn *trackedConn, h helloMsg) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -191,13 +202,14 @@ func (l *Link) checkTarget(conn *trackedConn, h helloMsg) error {
 	return nil
 }
 
-// Open allows connections from and to the members of a cluster.
+// Open starts allowing connections from and to the members of the given cluster.
 func (l *Link) Open(clusterID string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.clusterID = clusterID
 }
 
+// cluster returns the cluster ID that was passed to Open, or "" before that.
 func (l *Link) cluster() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -217,12 +229,12 @@ func (l *Link) Accept() (net.Conn, error) {
 // Addr implements net.Listener. It returns the address that other nodes dial.
 func (l *Link) Addr() net.Addr { return announcedAddr(l.advertise.String()) }
 
-// Rekey has the connections that are opened from now on authenticate with a cluster secret, and reports whether it is another than
-// before. Open connections stay.
+// Rekey sets the cluster secret for new connections, and reports whether it differs from the
+// previous one. Open connections are not affected.
 func (l *Link) Rekey(secret raftfsm.Secret) (changed bool) { return l.auth.rekey(secret) }
 
-// Close closes the link and every connection over it, also those that Raft holds: hashicorp/raft closes none of the inbound
-// ones.
+// Close closes the listener and every connection, including those that Raft holds. hashicorp/raft
+// does not close inbound connections itself.
 func (l *Link) Close() error {
 	l.mu.Lock()
 	l.cancel()
@@ -239,7 +251,8 @@ func (l *Link) Close() error {
 	return err
 }
 
-// Dial implements raft.StreamLayer. The address is ID@HOST:PORT, see [Transport]; the timeout covers the handshake.
+// Dial implements raft.StreamLayer. The address has the form ID@HOST:PORT (see [Transport]). The
+// timeout includes the handshake.
 func (l *Link) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	id, target, ok := cutTarget(address)
 	if !ok {
@@ -269,14 +282,15 @@ func (l *Link) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn
 	return conn, nil
 }
 
-// trackedConn is a connection that its link closes at its end.
+// trackedConn is a connection that is closed when its Link is closed.
 type trackedConn struct {
 	net.Conn
 	link *Link
-	from raft.ServerID // of an inbound connection that has authenticated; guarded by link.mu
+	from raft.ServerID // the dialer of an authenticated inbound connection; guarded by link.mu
 }
 
-// track adds a connection to those that Close closes. After Close it closes the connection at once.
+// track registers a connection to be closed by Close. If the link is already closed, it closes the
+// connection and returns false.
 func (l *Link) track(raw net.Conn) (*trackedConn, bool) {
 	conn := &trackedConn{Conn: raw, link: l}
 	l.mu.Lock()

@@ -251,7 +251,8 @@ func TestLinkChecksTheTarget(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var log bytes.Buffer
-				// A node that was just admitted is without state for a moment: that refusal is for debugging alone.
+				// A node that was just admitted briefly has no state. That refusal is logged only
+				// at debug level.
 				all := &slog.HandlerOptions{Level: slog.LevelDebug}
 				dialling, accepting, _ := linkPair(t, slog.New(slog.NewTextHandler(&log, all)))
 				accepting.Open(tc.open)
@@ -337,7 +338,8 @@ func TestLinkSilentPeersHoldUpNoNode(t *testing.T) {
 	})
 }
 
-// Of too many connections that do not authenticate the oldest is closed, and a node is admitted at once.
+// If too many connections do not authenticate, the oldest is closed, and a real node is still
+// admitted immediately.
 func TestLinkFloodKeepsNoNodeOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
@@ -493,7 +495,8 @@ func (c slowConn) Write(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// A large entry arrives over a slow network, however short the time limit of an exchange is. Otherwise none could follow it.
+// A large entry arrives over a slow network even if the request timeout is short. Otherwise it
+// would block all later entries.
 func TestTransportSendsLargeEntries(t *testing.T) {
 	transports := slowTransports(t, time.Second/4, 40*time.Millisecond) // 1.6 MB/s
 	go func() {
@@ -536,7 +539,8 @@ func slowTransports(t *testing.T, timeout, each time.Duration) []*Transport {
 	return out
 }
 
-// Connections to a node are kept while it is sent to, and given back once it is not, as after its removal.
+// Connections to a node stay open while requests are sent to it, and are closed when the requests
+// stop, as after its removal.
 func TestTransportForgetsFormerNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dialling, accepting, _ := linkPair(t, slog.New(slog.DiscardHandler))

@@ -9,7 +9,7 @@ import (
 // canPeek reports whether peek is supported.
 const canPeek = true
 
-// peek waits for the next byte, until the connection's deadline, and leaves it in the socket.
+// peek returns the next byte without consuming it. It waits until the connection's deadline.
 func peek(conn *net.TCPConn) (byte, error) {
 	raw, err := conn.SyscallConn()
 	if err != nil {

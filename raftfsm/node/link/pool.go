@@ -18,45 +18,51 @@ import (
 	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
 )
 
-// ConnectLimit is how long connecting to another node may take before a call is given up, unsent.
+// ConnectLimit is how long connecting to another node may take. After that, the call fails without
+// having been sent.
 const ConnectLimit = 500 * time.Millisecond
 
-// poolIdleTimeout is how long a connection is kept after the last call on it. A follower calls the leader every 5 s.
+// poolIdleTimeout is how long a connection is kept after its last call. A follower calls the leader
+// at least every five seconds.
 const poolIdleTimeout = 15 * time.Second
 
 var errClosed = errors.New("the node is stopping")
 
-// Pool holds one gRPC connection to each node that was called lately.
+// Pool holds one gRPC connection to each recently called node.
 type Pool struct {
 	creds  credentials.TransportCredentials
-	dialer DialFunc // nil: TCP
+	dialer DialFunc // nil means plain TCP
 
 	mu     sync.Mutex
 	open   map[string]*pooledConn
 	closed bool
 }
 
-// pooledConn is a connection of a Pool, which guards it.
+// pooledConn is a connection in a Pool. Its fields are guarded by Pool.mu.
 type pooledConn struct {
 	*grpc.ClientConn
-	lastUsed  time.Time   // when a caller got it last
-	idleTimer *time.Timer // closes it once it is idle
+	lastUsed  time.Time   // when Conn last returned it
+	idleTimer *time.Timer // calls closeIdle
 }
 
-// NewPool connects to nothing. dialer reaches other nodes; nil dials TCP.
+// NewPool returns an empty Pool. dialer opens connections to other nodes, and nil means plain TCP.
 func NewPool(creds credentials.TransportCredentials, dialer DialFunc) *Pool {
 	return &Pool{creds: creds, dialer: dialer, open: map[string]*pooledConn{}}
 }
 
+// newConn creates a gRPC client for an address. It does not connect yet.
 func (p *Pool) newConn(address string) (*grpc.ClientConn, error) {
-	// passthrough: the dialer resolves again at each attempt. Proxies of the environment are not used between nodes.
+	// With the passthrough scheme, the dialer resolves the name again for each attempt. Proxy
+	// settings from the environment do not apply between nodes.
 	options := []grpc.DialOption{
 		grpc.WithTransportCredentials(p.creds), grpc.WithNoProxy(), grpc.WithIdleTimeout(poolIdleTimeout),
-		// After a partition has healed, a connection that TCP still waits for must not hold up calls.
+		// After a partition has healed, calls must not be stuck on a connection that TCP has not
+		// given up yet.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 3 * time.Second}),
 		grpc.WithConnectParams(grpc.ConnectParams{
-			// Short, because it cannot be reset: ClientConn.ResetConnectBackoff reads a map that the connection's own goroutine
-			// writes (grpc-go 1.85). No node is dialled unless it is called.
+			// The backoff is short because it cannot be reset safely:
+			// ClientConn.ResetConnectBackoff reads a map that the connection's own goroutine writes
+			// (grpc-go 1.85). A node is dialed only when it is called.
 			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 100 * time.Millisecond},
 			MinConnectTimeout: ConnectLimit,
 		}),
@@ -73,8 +79,8 @@ func (p *Pool) newConn(address string) (*grpc.ClientConn, error) {
 	return cc, nil
 }
 
-// Conn returns the connection to the node at an address, whatever its state. The Pool owns it, and closes it a while after the last call on
-// it: take it anew for each call.
+// Conn returns the connection to the node at an address, whatever its state. The Pool owns the
+// connection and closes it when it is idle, so call Conn again for each request.
 func (p *Pool) Conn(address string) (*grpc.ClientConn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,7 +101,8 @@ func (p *Pool) Conn(address string) (*grpc.ClientConn, error) {
 	return c.ClientConn, nil
 }
 
-// closeIdle closes a connection that no call is using, and looks again later at one that is in use.
+// closeIdle closes a connection if it is idle and was not recently handed out. Otherwise it
+// schedules another check.
 func (p *Pool) closeIdle(address string, c *pooledConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -105,18 +112,19 @@ func (p *Pool) closeIdle(address string, c *pooledConn) {
 		c.idleTimer.Reset(poolIdleTimeout)
 	default:
 		delete(p.open, address)
-		_ = c.Close() // it fails only where it is closed already
+		_ = c.Close() // fails only if it is already closed
 	}
 }
 
-// Warm begins to connect.
+// Warm starts connecting to an address in the background.
 func (p *Pool) Warm(address string) {
 	if cc, err := p.Conn(address); err == nil {
 		cc.Connect()
 	}
 }
 
-// Client connects, for calls to the node at an address. Its error means that nothing was sent.
+// Client returns a client for the node at an address once the connection is ready, waiting at most
+// [ConnectLimit]. An error means that nothing was sent.
 func (p *Pool) Client(ctx context.Context, address string) (peerv1.PeerServiceClient, error) {
 	cc, err := p.Conn(address)
 	if err != nil {
@@ -142,7 +150,7 @@ func (p *Pool) Client(ctx context.Context, address string) (peerv1.PeerServiceCl
 	}
 }
 
-// Dial opens a connection of the caller's own.
+// Dial returns a client with its own connection outside the pool. The caller must close it.
 func (p *Pool) Dial(address string) (peerv1.PeerServiceClient, io.Closer, error) {
 	cc, err := p.newConn(address)
 	if err != nil {
@@ -151,7 +159,7 @@ func (p *Pool) Dial(address string) (peerv1.PeerServiceClient, io.Closer, error)
 	return peerv1.NewPeerServiceClient(cc), cc, nil
 }
 
-// Close ends every connection; calls under way fail.
+// Close closes every pooled connection. Calls in progress fail.
 func (p *Pool) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

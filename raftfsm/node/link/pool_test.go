@@ -26,7 +26,8 @@ func (p *slowPeer) Describe(context.Context, *peerv1.DescribeRequest) (*peerv1.D
 	return &peerv1.DescribeResponse{}, nil
 }
 
-// A connection to a node is kept while it is called, however long a call takes, and closed once it is not.
+// A connection stays open while it is in use, however long a call takes, and is closed when it is
+// idle.
 func TestPoolForgetsFormerNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := slog.New(slog.DiscardHandler)

@@ -11,10 +11,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Transport is Raft's transport over a Link. It binds each connection to a server id, which raft.NetworkTransport cannot: that dials,
-// and pools, by address alone. Raft itself sees plain addresses.
+// Transport is Raft's transport over a Link. It binds each connection to a server ID.
+// raft.NetworkTransport cannot do that, because it dials and pools connections by address alone, so
+// Transport passes it addresses of the form ID@HOST:PORT. Raft itself sees plain addresses.
 type Transport struct {
-	*raft.NetworkTransport // for what others send to this node
+	*raft.NetworkTransport // receives requests from other nodes
 	link                   *Link
 	timeout                time.Duration
 	log                    hclog.Logger
@@ -24,26 +25,29 @@ type Transport struct {
 }
 
 const (
-	// bulkSize is the size of entries, in bytes, from which on a request may take bulkFactor times as long as others. An entry that never
-	// arrives in time would hold up all later ones for ever. With these numbers 8 MB need 7 Mbit/s.
+	// A request with at least bulkSize bytes of entries gets bulkFactor times the normal timeout.
+	// An entry that can never be sent in time would block all later ones forever. With these
+	// values, 8 MB need 7 Mbit/s.
 	bulkSize   = 256 << 10
 	bulkFactor = 10
-	// senderIdleTimeout is how long a sender is kept after its last request. A leader sends to each member several times a second.
+	// senderIdleTimeout is how long a sender is kept after its last request. A leader sends to each
+	// member several times a second.
 	senderIdleTimeout = 5 * time.Second
 )
 
-// route is what a sender is for. Large entries have connections of their own.
+// route identifies a sender. Large requests use separate connections.
 type route struct {
 	target raft.ServerAddress // ID@HOST:PORT
 	bulk   bool
 }
 
-// sender sends requests to one node. Its connections end with it: raft.NetworkTransport keeps those to a node that is gone, with a buffer of
-// 256 KB each, for as long as it runs.
+// sender sends requests to one node, and closes its connections when it becomes idle. A shared
+// raft.NetworkTransport would keep the connections to a departed node, with a 256 KB buffer each,
+// for as long as it runs.
 type sender struct {
 	*raft.NetworkTransport
-	calls     int         // under way; guarded by Transport.mu, like the timer
-	idleTimer *time.Timer // closes the sender
+	calls     int         // requests in progress; guarded by Transport.mu, as is idleTimer
+	idleTimer *time.Timer // calls closeIdle
 }
 
 func (s *sender) close() {
@@ -52,14 +56,15 @@ func (s *sender) close() {
 	s.CloseStreams()
 }
 
-// dialOnlyStream dials and accepts nothing.
+// dialOnlyStream is the raft.StreamLayer of a sender. It dials through the Link and never accepts a
+// connection.
 type dialOnlyStream struct {
 	*Link
 	timeout time.Duration
 	closed  chan struct{}
 }
 
-// Dial implements raft.StreamLayer. Connecting takes no longer for large entries.
+// Dial implements raft.StreamLayer. It uses the normal timeout even for bulk senders.
 func (o dialOnlyStream) Dial(address raft.ServerAddress, _ time.Duration) (net.Conn, error) {
 	return o.Link.Dial(address, o.timeout)
 }
@@ -76,8 +81,8 @@ func (o dialOnlyStream) Close() error {
 	return nil
 }
 
-// NewTransport returns a transport without pipelining, which gives each exchange a time limit. It starts goroutines: call it while Run
-// runs.
+// NewTransport returns a transport without pipelining that applies timeout to each request. It
+// starts goroutines, and must be called while [Link.Run] is running.
 func NewTransport(l *Link, timeout time.Duration, log hclog.Logger) *Transport {
 	return &Transport{
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -87,7 +92,7 @@ func NewTransport(l *Link, timeout time.Duration, log hclog.Logger) *Transport {
 	}
 }
 
-// newSender returns a sender for a route. The caller holds mu.
+// newSender returns a sender for a route. The caller must hold mu.
 func (t *Transport) newSender(to route) *sender {
 	config := &raft.NetworkTransportConfig{
 		Stream: dialOnlyStream{t.link, t.timeout, make(chan struct{})}, Logger: t.log, Timeout: t.timeout, MaxPool: 3, MaxRPCsInFlight: 1,
@@ -100,7 +105,7 @@ func (t *Transport) newSender(to route) *sender {
 	return s
 }
 
-// send has the sender of a route make a request.
+// send calls request with the sender of a route, and creates the sender if necessary.
 func (t *Transport) send(to route, request func(*sender) error) error {
 	t.mu.Lock()
 	if t.senders == nil {
@@ -125,7 +130,7 @@ func (t *Transport) send(to route, request func(*sender) error) error {
 	return request(s)
 }
 
-// closeIdle closes a sender that makes no request.
+// closeIdle closes a sender unless it has a request in progress.
 func (t *Transport) closeIdle(to route, s *sender) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -135,7 +140,7 @@ func (t *Transport) closeIdle(to route, s *sender) {
 	}
 }
 
-// isBulk reports whether the entries of a request are large.
+// isBulk reports whether the entries of a request total at least bulkSize bytes.
 func isBulk(req *raft.AppendEntriesRequest) bool {
 	size := 0
 	for _, e := range req.Entries {
@@ -144,10 +149,12 @@ func isBulk(req *raft.AppendEntriesRequest) bool {
 	return size >= bulkSize
 }
 
+// joinTarget returns the address ID@HOST:PORT.
 func joinTarget(id raft.ServerID, address raft.ServerAddress) raft.ServerAddress {
 	return raft.ServerAddress(id) + "@" + address
 }
 
+// cutTarget splits an address of the form ID@HOST:PORT.
 func cutTarget(a raft.ServerAddress) (id raft.ServerID, address string, ok bool) {
 	i := strings.LastIndexByte(string(a), '@')
 	if i < 0 {

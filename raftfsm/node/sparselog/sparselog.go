@@ -1,5 +1,5 @@
-// Package sparselog logs what happens between nodes without filling the disk: whoever can reach a port may cause lines, and a
-// dead node causes them for days.
+// Package sparselog rate-limits log messages about other nodes, so that they cannot fill the disk.
+// Anyone who can reach a port can trigger such messages, and a dead node triggers them for days.
 package sparselog
 
 import (
@@ -18,22 +18,23 @@ import (
 const (
 	interval = time.Minute
 	maxKeys  = 256
-	// maxQuoted bounds what is shown of another node's text, in bytes.
+	// maxQuoted limits how many bytes of another node's text are logged.
 	maxQuoted = 300
 )
 
-// overflowKey is the key that all share for which there is no room.
+// overflowKey is shared by all keys that exceed maxKeys.
 const overflowKey = "\x00"
 
-// Logger writes lines of one key at most once a minute, with the number of those that it left out. Where there are more than 256 keys in that
-// time, the later ones count as one.
+// Logger writes at most one message per key and minute, together with the number of messages that
+// it suppressed. If more than 256 keys occur within a minute, the additional ones are treated as a
+// single key.
 type Logger struct {
 	log  *slog.Logger
 	mu   sync.Mutex
 	last map[string]keyState
 }
 
-// keyState is when a line of a key was written last, and how many were left out since.
+// keyState records when a key was last logged, and how many messages were suppressed since.
 type keyState struct {
 	at         time.Time
 	suppressed int
@@ -44,10 +45,10 @@ func New(log *slog.Logger) *Logger {
 	return &Logger{log: log, last: map[string]keyState{}}
 }
 
-// Warn writes a warning unless a line of the same key was written within the last minute.
+// Warn logs a warning unless a message with the same key was logged within the last minute.
 func (s *Logger) Warn(key, msg string, args ...any) { s.Log(slog.LevelWarn, key, msg, args...) }
 
-// Log writes a line unless one of the same key was written within the last minute.
+// Log logs a message unless one with the same key was logged within the last minute.
 func (s *Logger) Log(level slog.Level, key, msg string, args ...any) {
 	if !s.log.Enabled(context.Background(), level) {
 		return
@@ -62,6 +63,8 @@ func (s *Logger) Log(level slog.Level, key, msg string, args ...any) {
 	s.log.Log(context.Background(), level, msg, args...)
 }
 
+// allow reports whether a message with the given key may be logged now. If so, it also returns the
+// number of messages suppressed since the last one. If not, it counts the message as suppressed.
 func (s *Logger) allow(key string, now time.Time) (leftOut int, due bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -81,11 +84,12 @@ func (s *Logger) allow(key string, now time.Time) (leftOut int, due bool) {
 	return before.suppressed, true
 }
 
-// Key returns the first clause of a reason, which identifies it. What follows a colon may be times, which differ each time.
+// Key returns the part of a reason before the first colon, for use as a key. The rest may contain
+// timestamps, which differ each time.
 func Key(reason string) string {
 	clause, _, _ := strings.Cut(reason, ": ")
 	return clause
 }
 
-// Quote makes text from another node fit for a line of the log.
+// Quote shortens and quotes text from another node, so that it is safe to log.
 func Quote(s string) string { return strconv.Quote(text.Shorten(s, maxQuoted)) }
