@@ -35,13 +35,13 @@ type absences struct {
 // update adds the time since the last check to every member that was unreachable during that time,
 // and resets the others. One call adds at most two check intervals, because a longer gap means that
 // this process was not running.
-func (a *absences) update(passed time.Duration, members []raft.Server, heard func(raft.ServerID) bool) {
+func (a *absences) update(elapsed time.Duration, members []raft.Server, reachable func(raft.ServerID) bool) {
 	next := make(map[raft.ServerID]time.Duration, len(members))
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, v := range members {
-		if !heard(v.ID) {
-			next[v.ID] = a.durations[v.ID] + min(passed, 2*absenceCheckInterval)
+		if !reachable(v.ID) {
+			next[v.ID] = a.durations[v.ID] + min(elapsed, 2*absenceCheckInterval)
 		}
 	}
 	a.durations = next
@@ -59,7 +59,7 @@ func (a *absences) duration(id raft.ServerID) time.Duration {
 // unreachable for longer than remove-dead-nodes-after.
 func (ms *membership) watchAbsences(ctx context.Context, r *raft.Raft, l *leadership) error {
 	log := sparselog.New(ms.log)
-	last, rest := time.Now(), time.Time{}
+	last, retryAt := time.Now(), time.Time{}
 	runEvery(ctx, absenceCheckInterval, func() {
 		now := time.Now()
 		l.absences.update(now.Sub(last), r.GetConfiguration().Configuration().Servers, func(id raft.ServerID) bool {
@@ -67,8 +67,8 @@ func (ms *membership) watchAbsences(ctx context.Context, r *raft.Raft, l *leader
 			return id == ms.server.self || a.term == l.term && a.at.After(last)
 		})
 		last = now
-		if now.After(rest) && !ms.removeDead(ctx, l, log) {
-			rest = now.Add(removeDeadRetryDelay)
+		if now.After(retryAt) && !ms.removeDead(ctx, l, log) {
+			retryAt = now.Add(removeDeadRetryDelay)
 		}
 	})
 	return nil
@@ -84,16 +84,16 @@ func (ms *membership) removeDead(ctx context.Context, l *leadership, log *sparse
 	}
 	possible := true
 	for dead := range s.Nodes() {
-		silent := l.absences.duration(raft.ServerID(dead.RaftID))
-		if silent < limit {
+		unreachableFor := l.absences.duration(raft.ServerID(dead.RaftID))
+		if unreachableFor < limit {
 			continue
 		}
 		err := ms.removeUnreachable(ctx, s, dead)
 		if err == nil {
-			ms.log.Warn("removed a node that was unreachable for too long", "node", dead.NodeID, "raft_id", dead.RaftID, "silent_for", silent)
+			ms.log.Warn("removed a node that was unreachable for too long", "node", dead.NodeID, "raft_id", dead.RaftID, "silent_for", unreachableFor)
 			return true
 		}
-		log.Warn(dead.RaftID, "an unreachable node cannot be removed", "node", dead.NodeID, "silent_for", silent, "reason", err)
+		log.Warn(dead.RaftID, "an unreachable node cannot be removed", "node", dead.NodeID, "silent_for", unreachableFor, "reason", err)
 		possible = false
 	}
 	return possible
@@ -105,13 +105,13 @@ var errStillRunning = errors.New("it responds at its gRPC address; only its Raft
 // a node still responds at the member's gRPC address, or if a master could never reach its quorum
 // without the member.
 func (ms *membership) removeUnreachable(ctx context.Context, s *raftfsm.State, dead *raftfsm.Node) error {
-	may := func(s *raftfsm.State) error {
+	check := func(s *raftfsm.State) error {
 		if masters := s.Stranded(dead.RaftID); len(masters) > 0 {
 			return errors.New("without it, these masters could never reach their quorum: " + strings.Join(masters, ", "))
 		}
 		return nil
 	}
-	if err := may(s); err != nil {
+	if err := check(s); err != nil {
 		return err
 	}
 	if ms.client.isRunning(ctx, dead) {
@@ -120,5 +120,5 @@ func (ms *membership) removeUnreachable(ctx context.Context, s *raftfsm.State, d
 	if err := ms.client.handshakeRefusal(ctx, dead); err != nil {
 		return fmt.Errorf("a node is running at its gRPC address %s: %w", dead.GRPC, err)
 	}
-	return ms.removeNode(ctx, dead.RaftID, may)
+	return ms.removeNode(ctx, dead.RaftID, check)
 }

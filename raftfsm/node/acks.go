@@ -46,7 +46,7 @@ func newAckTracker() *ackTracker { return &ackTracker{peers: map[raft.ServerID]a
 
 // record stores an acknowledgement. One from a newer term resets the follower's record, and one
 // from an older term is ignored. Within a term, the recorded numbers never decrease.
-func (b *ackTracker) record(id raft.ServerID, term, question, match, committed uint64) {
+func (b *ackTracker) record(id raft.ServerID, term, check, match, committed uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	a := b.peers[id]
@@ -59,7 +59,7 @@ func (b *ackTracker) record(id raft.ServerID, term, question, match, committed u
 	if match > a.match {
 		a.rejectingSince = time.Time{}
 	}
-	a.checkSeq, a.match, a.committed, a.at = max(a.checkSeq, question), max(a.match, match), max(a.committed, committed), time.Now()
+	a.checkSeq, a.match, a.committed, a.at = max(a.checkSeq, check), max(a.match, match), max(a.committed, committed), time.Now()
 	b.peers[id] = a
 	b.updated.signal()
 }
@@ -87,8 +87,8 @@ func (b *ackTracker) beginCheck() uint64 { return b.checkSeq.Add(1) }
 
 // awaitConfirmation waits until a majority of the voters, including self, has acknowledged term in
 // response to requests that were sent after the given check began.
-func (b *ackTracker) awaitConfirmation(ctx context.Context, self raft.ServerID, term, question uint64, config func() raft.Configuration) error {
-	yes, voters, err := b.awaitMajority(ctx, self, config, func(a ack) bool { return a.term == term && a.checkSeq >= question })
+func (b *ackTracker) awaitConfirmation(ctx context.Context, self raft.ServerID, term, check uint64, config func() raft.Configuration) error {
+	yes, voters, err := b.awaitMajority(ctx, self, config, func(a ack) bool { return a.term == term && a.checkSeq >= check })
 	if err != nil {
 		return fmt.Errorf("only %d of %d voters confirmed term %d: %w", yes, voters, term, err)
 	}
@@ -99,10 +99,10 @@ func (b *ackTracker) awaitConfirmation(ctx context.Context, self raft.ServerID, 
 // If self is a voter, it always counts. awaitMajority returns the number of voters that count and
 // the number of all voters, with an error if ctx is done first.
 func (b *ackTracker) awaitMajority(
-	ctx context.Context, self raft.ServerID, config func() raft.Configuration, holds func(ack) bool,
+	ctx context.Context, self raft.ServerID, config func() raft.Configuration, counts func(ack) bool,
 ) (yes, voters int, err error) {
 	for {
-		noted := b.updated.next()
+		updated := b.updated.next()
 		b.mu.Lock()
 		yes, voters = 0, 0
 		for _, s := range config().Servers {
@@ -110,7 +110,7 @@ func (b *ackTracker) awaitMajority(
 				continue
 			}
 			voters++
-			if s.ID == self || holds(b.peers[s.ID]) {
+			if s.ID == self || counts(b.peers[s.ID]) {
 				yes++
 			}
 		}
@@ -119,7 +119,7 @@ func (b *ackTracker) awaitMajority(
 			return yes, voters, nil
 		}
 		select {
-		case <-noted:
+		case <-updated:
 		case <-ctx.Done():
 			return yes, voters, context.Cause(ctx)
 		}
@@ -136,7 +136,7 @@ type ackTransport struct {
 func (t ackTransport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
-	question := t.tracker.checkSeq.Load()
+	check := t.tracker.checkSeq.Load()
 	if err := t.raftTransport.AppendEntries(id, target, req, resp); err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (t ackTransport) AppendEntries(
 			match = req.Entries[n-1].Index
 		}
 	}
-	t.tracker.record(id, req.Term, question, match, min(match, req.LeaderCommitIndex))
+	t.tracker.record(id, req.Term, check, match, min(match, req.LeaderCommitIndex))
 	if !resp.Success && len(req.Entries) > 0 {
 		t.tracker.recordRejection(id, req.Term)
 	}

@@ -44,7 +44,7 @@ func (ad *admission) join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 		a, _ := ad.client.leaderAddr()
 		return &peerv1.JoinResponse{NotLeader: true, Reason: "this node is not the leader", LeaderGrpc: a.Proto()}, nil
 	}
-	s, r, present := ad.server.state(), ad.server.raft.Load(), ad.server.fsm.members.Load()
+	s, r, config := ad.server.state(), ad.server.raft.Load(), ad.server.fsm.members.Load()
 	cluster := s.Cluster().ID
 	if id := req.GetClusterId(); id != "" && id != cluster && !s.WasCluster(id) {
 		return refuseJoin("this is cluster %s, not %s: to join it, empty the node's data directory", cluster, id), nil
@@ -54,7 +54,7 @@ func (ad *admission) join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 	at := slices.IndexFunc(latest, func(v raft.Server) bool { return v.ID == id })
 	switch {
 	case at >= 0 && !s.WasCluster(req.GetClusterId()):
-		return ad.readmit(ctx, l, present, latest[at], req)
+		return ad.readmit(ctx, l, config, latest[at], req)
 	case req.GetClusterId() != "":
 		// The node has state from this cluster, or from the cluster that this one was recovered
 		// from, but is not a member. It must have been removed. Only a leader that a quorum has
@@ -71,7 +71,7 @@ func (ad *admission) join(ctx context.Context, req *peerv1.JoinRequest) (*peerv1
 	if _, tooLarge := formation.ClockSkew(clock, now); tooLarge {
 		return refuseJoin("%s", formation.ClockSkewReason(ad.o.NodeID, now, req.GetNode().GetNodeId(), clock)), nil
 	}
-	return ad.admit(ctx, l, present, req.GetNode())
+	return ad.admit(ctx, l, config, req.GetNode())
 }
 
 // refuseJoin returns a response that refuses admission for the formatted reason.
@@ -81,7 +81,7 @@ func refuseJoin(format string, args ...any) *peerv1.JoinResponse {
 
 // readmit handles the Join request of a current member, and commits its new Raft address if it has
 // moved. It refuses a voter that has lost its data.
-func (ad *admission) readmit(ctx context.Context, l *leadership, present *memberConfig, v raft.Server, req *peerv1.JoinRequest) (*peerv1.JoinResponse, error) {
+func (ad *admission) readmit(ctx context.Context, l *leadership, config *memberConfig, v raft.Server, req *peerv1.JoinRequest) (*peerv1.JoinResponse, error) {
 	cluster := ad.server.state().Cluster().ID
 	if req.GetClusterId() == "" && v.Suffrage == raft.Voter {
 		return refuseJoin("%s is a voter of this cluster but has lost its data: remove it from the cluster and empty its data directory", v.ID), nil
@@ -90,7 +90,7 @@ func (ad *admission) readmit(ctx context.Context, l *leadership, present *member
 	if addr == v.Address {
 		return &peerv1.JoinResponse{ClusterId: cluster, Admitted: true}, nil
 	}
-	if err := ad.membership.relocate(ctx, l, present, v, addr); err != nil {
+	if err := ad.membership.relocate(ctx, l, config, v, addr); err != nil {
 		return refuseJoin("its new address %s was not committed: %v", addr, err), nil
 	}
 	ad.log.Info("node has moved", "raft_id", v.ID, "from", v.Address, "to", addr)
@@ -101,13 +101,13 @@ func (ad *admission) readmit(ctx context.Context, l *leadership, present *member
 // that member first, provided that it has been unreachable for replaceAfter and no longer runs. It
 // refuses a node that does not support the cluster's feature level or that has a member's Raft
 // address.
-func (ad *admission) admit(ctx context.Context, l *leadership, present *memberConfig, node *raftlogv1.RegisterNode) (*peerv1.JoinResponse, error) {
+func (ad *admission) admit(ctx context.Context, l *leadership, config *memberConfig, node *raftlogv1.RegisterNode) (*peerv1.JoinResponse, error) {
 	s := ad.server.state()
 	if node.GetMaxLevel() < s.FeatureLevel() {
 		return refuseJoin("the cluster is at feature level %d but node %s only supports level %d: upgrade the node first",
 			s.FeatureLevel(), node.GetNodeId(), node.GetMaxLevel()), nil
 	}
-	for _, v := range present.servers {
+	for _, v := range config.servers {
 		name := identity.NodeID(v.ID)
 		old, registered := s.Node(string(v.ID))
 		if registered {
@@ -136,13 +136,13 @@ func (ad *admission) admit(ctx context.Context, l *leadership, present *memberCo
 		return ad.admit(ctx, l, ad.server.fsm.members.Load(), node)
 	}
 	id, addr := raft.ServerID(node.GetRaftId()), raft.ServerAddress(raftfsm.AddrOf(node.GetRaft()).String())
-	if at := slices.IndexFunc(present.servers, func(v raft.Server) bool { return v.Address == addr }); at >= 0 {
-		holder := string(present.servers[at].ID)
+	if at := slices.IndexFunc(config.servers, func(v raft.Server) bool { return v.Address == addr }); at >= 0 {
+		holder := string(config.servers[at].ID)
 		return refuseJoin("the address %s belongs to the member %s (%s): if %[2]s is permanently gone, run: sentinelctl node remove %[4]s",
 			addr, s.NodeName(holder), holder, text.Args(s.NodeName(holder))), nil
 	}
 	joining := memberChange{member: raft.Server{ID: id, Address: addr, Suffrage: raft.Nonvoter}}
-	if err := ad.membership.changeMembers(ctx, l, present, joining); err != nil {
+	if err := ad.membership.changeMembers(ctx, l, config, joining); err != nil {
 		return refuseJoin("not admitted: %v", err), nil
 	}
 	ad.formation.Arrived(id)

@@ -77,12 +77,12 @@ func (cm *clockMonitor) readClocks(ctx context.Context) {
 			ahead, tooLarge := formation.ClockSkew(there, here)
 			mu.Lock()
 			defer mu.Unlock()
-			before, was := skewed[id]
+			before, wasSkewed := skewed[id]
 			switch {
-			case tooLarge && !was:
+			case tooLarge && !wasSkewed:
 				cm.log.Warn("a node's clock differs too much from the leader's", "node", v.NodeID, "raft_id", id,
 					"its_time", there.UTC(), "leader_time", here.UTC(), "ahead", ahead.Round(time.Second))
-			case !tooLarge && was:
+			case !tooLarge && wasSkewed:
 				cm.log.Info("a node's clock is back in sync with the leader's", "node", v.NodeID, "raft_id", id, "was_ahead", before.Round(time.Second))
 			}
 			delete(skewed, id)

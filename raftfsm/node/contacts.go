@@ -123,7 +123,8 @@ const rejectionGracePeriod = 3 * time.Second
 // seconds, so that it does not contribute to commits.
 func (n *Node) Refuses(id string) bool {
 	a, r := n.server.acks.latest(raft.ServerID(id)), n.server.raft.Load()
-	return !a.rejectingSince.IsZero() && time.Since(a.rejectingSince) > rejectionGracePeriod && r != nil && a.term == r.CurrentTerm() && a.match < r.LastIndex()
+	rejecting := !a.rejectingSince.IsZero() && time.Since(a.rejectingSince) > rejectionGracePeriod
+	return rejecting && r != nil && a.term == r.CurrentTerm() && a.match < r.LastIndex()
 }
 
 // Behind returns the Raft IDs of the reachable members that may not know yet that index is

@@ -53,11 +53,11 @@ func (rs *raftServer) abstainsFromElections(began time.Time) bool {
 	if r == nil || !rs.state().Drained(string(rs.self)) {
 		return false
 	}
-	heard := r.LastContact()
-	if began.After(heard) {
-		heard = began
+	lastContact := r.LastContact()
+	if began.After(lastContact) {
+		lastContact = began
 	}
-	return time.Since(heard) < abstainTimeouts*rs.o.Timing.Election
+	return time.Since(lastContact) < abstainTimeouts*rs.o.Timing.Election
 }
 
 // stepDownWhenDrained runs until ctx is done, and transfers leadership whenever this node is a
@@ -66,7 +66,7 @@ func (rs *raftServer) abstainsFromElections(began time.Time) bool {
 func (ho *handover) stepDownWhenDrained(ctx context.Context) {
 	log, pause := sparselog.New(ho.log), drainRetryDelay
 	for {
-		changed, heard := ho.server.changed(), ho.server.leaderChanged.next()
+		changed, leaderChanged := ho.server.changed(), ho.server.leaderChanged.next()
 		wait := (<-chan time.Time)(nil)
 		if ho.leader.slot.get() != nil && ho.server.state().Drained(string(ho.server.self)) {
 			err := ho.transferIfDrained(ctx)
@@ -74,7 +74,7 @@ func (ho *handover) stepDownWhenDrained(ctx context.Context) {
 				log.Log(slog.LevelInfo, "", "drained node is still the leader", "error", err)
 			}
 			// Wait only for the timer. Every commit closes changed, which would defeat the backoff.
-			changed, heard, wait = nil, nil, time.After(pause)
+			changed, leaderChanged, wait = nil, nil, time.After(pause)
 			if err == nil || errors.Is(err, ErrNoSuccessor) {
 				pause = drainRetryDelay
 			} else {
@@ -86,7 +86,7 @@ func (ho *handover) stepDownWhenDrained(ctx context.Context) {
 			return
 		case <-wait:
 		case <-changed:
-		case <-heard:
+		case <-leaderChanged:
 		}
 	}
 }

@@ -58,11 +58,11 @@ const findLeaderInterval = time.Second
 func (lf *leaderFinder) findLeader(ctx context.Context, r *raft.Raft) {
 	log := sparselog.New(lf.log)
 	runEvery(ctx, findLeaderInterval, func() {
-		var answers map[raft.ServerID]time.Time
+		var responses map[raft.ServerID]time.Time
 		if !lf.hasLeader(r) {
-			answers = lf.askPeers(ctx, log)
+			responses = lf.askPeers(ctx, log)
 		}
-		lf.contacts.recordResponses(answers)
+		lf.contacts.recordResponses(responses)
 	})
 }
 
@@ -78,7 +78,7 @@ func (lf *leaderFinder) askPeers(ctx context.Context, log *sparselog.Logger) map
 	}
 	out := map[raft.ServerID]time.Time{}
 	for v := range lf.server.state().Nodes() {
-		if at, was := asked[v.GRPC.String()]; was {
+		if at, ok := asked[v.GRPC.String()]; ok {
 			out[raft.ServerID(v.RaftID)] = at
 		}
 	}
@@ -105,7 +105,7 @@ func (lf *leaderFinder) hasLeader(r *raft.Raft) bool {
 // reports whether a leader confirmed this node's membership or removal. In the latter case it marks
 // the node as removed.
 func (lf *leaderFinder) askPeer(ctx context.Context, log *sparselog.Logger, address string, asked map[string]time.Time) bool {
-	if _, was := asked[address]; was || address == lf.o.GRPC.String() {
+	if _, ok := asked[address]; ok || address == lf.o.GRPC.String() {
 		return false
 	}
 	asked[address] = time.Time{}

@@ -38,19 +38,19 @@ func (n *Node) ForeignNodes() []string {
 func (fm *foreignNodeMonitor) watchForeignNodes(ctx context.Context) error {
 	defer fm.foreignNodes.Store(nil)
 	var known []string
-	look := func() {
+	check := func() {
 		found := fm.findForeignNodes(ctx)
-		for _, who := range found {
-			if !slices.Contains(known, who) {
+		for _, peer := range found {
+			if !slices.Contains(known, peer) {
 				fm.log.Warn("cluster-peers lists a node of another cluster: remove it from cluster-peers, or empty its data directory so that it joins this cluster",
-					"peer", who, "cluster_id", fm.server.id.Get().ClusterID)
+					"peer", peer, "cluster_id", fm.server.id.Get().ClusterID)
 			}
 		}
 		known = found
 		fm.foreignNodes.Store(&found)
 	}
-	look()
-	runEvery(ctx, foreignCheckInterval, look)
+	check()
+	runEvery(ctx, foreignCheckInterval, check)
 	return nil
 }
 

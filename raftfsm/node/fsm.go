@@ -51,8 +51,8 @@ type stateChange struct {
 
 var _ raft.BatchingFSM = (*fsm)(nil)
 
-func newFSM(applied appliedStore, onApplied func(stateChange)) *fsm {
-	f := &fsm{applied: applied, onPublished: onApplied, snaps: raft.NewDiscardSnapshotStore(), failed: make(chan struct{})}
+func newFSM(applied appliedStore, onPublished func(stateChange)) *fsm {
+	f := &fsm{applied: applied, onPublished: onPublished, snaps: raft.NewDiscardSnapshotStore(), failed: make(chan struct{})}
 	f.state.Store(raftfsm.New())
 	f.members.Store(&memberConfig{})
 	return f

@@ -103,13 +103,13 @@ func (ho *handover) bestSuccessor(r *raft.Raft) (raft.Server, error) {
 // just elected, or if its connections are stale because the other nodes were restarted.
 func (ho *handover) awaitSuccessor(ctx context.Context, r *raft.Raft) (raft.Server, error) {
 	for {
-		noted := ho.server.acks.updated.next()
+		updated := ho.server.acks.updated.next()
 		next, err := ho.bestSuccessor(r)
 		if err == nil || r.State() != raft.Leader {
 			return next, err
 		}
 		select {
-		case <-noted:
+		case <-updated:
 		case <-ctx.Done():
 			return next, err
 		}
@@ -153,12 +153,12 @@ func (ho *handover) transfer(ctx context.Context, r *raft.Raft, target raft.Serv
 func (ho *handover) triggerElection(ctx context.Context, r *raft.Raft, target raft.Server) error {
 	term := r.CurrentTerm()
 	for {
-		noted := ho.server.acks.updated.next()
+		updated := ho.server.acks.updated.next()
 		if a := ho.server.acks.latest(target.ID); a.term == term && a.match >= r.LastIndex() {
 			break
 		}
 		select {
-		case <-noted:
+		case <-updated:
 		case <-ctx.Done():
 			return fmt.Errorf("it did not replicate the latest log entries in time")
 		}

@@ -76,18 +76,18 @@ type membership struct {
 }
 
 // changeMembers is the only way to change Raft's configuration. Changes are made one at a time. A
-// change is made only if the configuration is still upon, the one it was decided for, and only if a
+// change is made only if the configuration is still the one that it was decided for, and only if a
 // majority of the future voters is replicating the log. Without that majority nothing could be
 // committed afterwards, not even the reverse change. After any error other than ErrUnknownOutcome,
 // nothing was changed.
-func (ms *membership) changeMembers(ctx context.Context, l *leadership, upon *memberConfig, c memberChange) error {
+func (ms *membership) changeMembers(ctx context.Context, l *leadership, decidedFor *memberConfig, c memberChange) error {
 	r := ms.server.raft.Load()
 	if r == nil {
 		return ErrNotLeader
 	}
-	at := slices.IndexFunc(upon.servers, func(v raft.Server) bool { return v.Address == c.member.Address && v.ID != c.member.ID })
+	at := slices.IndexFunc(decidedFor.servers, func(v raft.Server) bool { return v.Address == c.member.Address && v.ID != c.member.ID })
 	if at >= 0 {
-		return fmt.Errorf("the address %s belongs to the member %s", c.member.Address, upon.servers[at].ID)
+		return fmt.Errorf("the address %s belongs to the member %s", c.member.Address, decidedFor.servers[at].ID)
 	}
 	select {
 	case ms.changeLock <- struct{}{}:
@@ -102,10 +102,10 @@ func (ms *membership) changeMembers(ctx context.Context, l *leadership, upon *me
 		// Hold the lock until Raft responds, even if the caller gives up earlier.
 		defer func() { <-ms.changeLock }()
 		defer ms.leader.slot.tasks.done()
-		if ms.server.fsm.members.Load().index != upon.index {
+		if ms.server.fsm.members.Load().index != decidedFor.index {
 			return errMembersChanged
 		}
-		if err := ms.verifyReplication(ctx, r, l, c.votersAfter(upon.servers)); err != nil {
+		if err := ms.verifyReplication(ctx, r, l, c.votersAfter(decidedFor.servers)); err != nil {
 			return err
 		}
 		if c.check != nil {
@@ -113,10 +113,10 @@ func (ms *membership) changeMembers(ctx context.Context, l *leadership, upon *me
 				return err
 			}
 		}
-		change := func() error { return c.apply(r, upon.index) }
+		change := func() error { return c.apply(r, decidedFor.index) }
 		var err error
-		if was, known := upon.find(c.member.ID); known && !c.remove && was.Address != c.member.Address {
-			err = ms.overrides.holdReplication(was.ID, was.Address, change)
+		if old, known := decidedFor.find(c.member.ID); known && !c.remove && old.Address != c.member.Address {
+			err = ms.overrides.holdReplication(old.ID, old.Address, change)
 		} else {
 			err = change()
 		}
@@ -166,23 +166,23 @@ func (ms *membership) verifyReplication(ctx context.Context, r *raft.Raft, l *le
 // member. It must be called on the leader. It returns ErrQuorum if no majority of the remaining
 // voters is replicating the log. If check is not nil, it is called with the latest state just
 // before the removal, and an error from it cancels the removal.
-func (n *Node) RemoveNode(ctx context.Context, raftID string, may func(*raftfsm.State) error) error {
-	return n.membership.removeNode(ctx, raftID, may)
+func (n *Node) RemoveNode(ctx context.Context, raftID string, check func(*raftfsm.State) error) error {
+	return n.membership.removeNode(ctx, raftID, check)
 }
 
 // removeNode implements [Node.RemoveNode].
-func (ms *membership) removeNode(ctx context.Context, raftID string, may func(*raftfsm.State) error) error {
+func (ms *membership) removeNode(ctx context.Context, raftID string, check func(*raftfsm.State) error) error {
 	for {
 		l, err := ms.leader.awaitLeadership(ctx)
 		if err != nil {
 			return err
 		}
-		present := ms.server.fsm.members.Load()
-		gone, member := present.find(raft.ServerID(raftID))
+		config := ms.server.fsm.members.Load()
+		gone, member := config.find(raft.ServerID(raftID))
 		if !member {
 			return nil
 		}
-		err = ms.changeMembers(ctx, l, present, memberChange{member: gone, remove: true, check: may})
+		err = ms.changeMembers(ctx, l, config, memberChange{member: gone, remove: true, check: check})
 		switch {
 		case err == nil:
 			return nil

@@ -101,24 +101,24 @@ func (m *addressOverrides) isHeld(id raft.ServerID, target raft.ServerAddress) b
 // relocate commits a new Raft address for member v. Raft's configuration cannot contain an address
 // twice, and containers that restart together may swap addresses. If another member is configured
 // at that address but now runs elsewhere, it is therefore moved to a placeholder address first.
-func (ms *membership) relocate(ctx context.Context, l *leadership, present *memberConfig, v raft.Server, to raft.ServerAddress) error {
-	at := slices.IndexFunc(present.servers, func(o raft.Server) bool { return o.Address == to && o.ID != v.ID })
+func (ms *membership) relocate(ctx context.Context, l *leadership, config *memberConfig, v raft.Server, to raft.ServerAddress) error {
+	at := slices.IndexFunc(config.servers, func(o raft.Server) bool { return o.Address == to && o.ID != v.ID })
 	if at >= 0 {
-		former := present.servers[at]
+		former := config.servers[at]
 		runsAt := ms.overrides.resolve(former.ID, to)
 		if former.ID == ms.server.self {
 			runsAt = raft.ServerAddress(ms.o.Raft.String())
 		}
 		if runsAt != to {
 			former.Address = placeholderAddress(former.ID)
-			if err := ms.changeMembers(ctx, l, present, memberChange{member: former}); err != nil {
+			if err := ms.changeMembers(ctx, l, config, memberChange{member: former}); err != nil {
 				return err
 			}
-			present = ms.server.fsm.members.Load()
+			config = ms.server.fsm.members.Load()
 		}
 	}
 	v.Address = to
-	return ms.changeMembers(ctx, l, present, memberChange{member: v})
+	return ms.changeMembers(ctx, l, config, memberChange{member: v})
 }
 
 // ownAddressRetryDelay is the delay before a leader tries again to commit its own address.
@@ -131,12 +131,12 @@ func (ms *membership) commitOwnAddress(ctx context.Context, l *leadership) error
 	log := sparselog.New(ms.log)
 	own := raft.ServerAddress(ms.o.Raft.String())
 	for {
-		present := ms.server.fsm.members.Load()
-		self, member := present.find(ms.server.self)
+		config := ms.server.fsm.members.Load()
+		self, member := config.find(ms.server.self)
 		if !member || self.Address == own {
 			return nil
 		}
-		err := ms.relocate(ctx, l, present, self, own)
+		err := ms.relocate(ctx, l, config, self, own)
 		if err == nil {
 			ms.log.Info("node has moved", "raft_id", ms.server.self, "from", self.Address, "to", own)
 			return nil

@@ -37,12 +37,12 @@ func (ms *membership) watchNonVoters(ctx context.Context, r *raft.Raft, l *leade
 	for {
 		changed := ms.server.changed()
 		wait := (<-chan time.Time)(nil)
-		present := ms.server.fsm.members.Load()
+		config := ms.server.fsm.members.Load()
 		maps.DeleteFunc(known, func(id raft.ServerID, _ nonVoter) bool {
-			s, member := present.find(id)
+			s, member := config.find(id)
 			return !member || s.Suffrage == raft.Voter
 		})
-		for _, s := range present.servers {
+		for _, s := range config.servers {
 			if s.Suffrage == raft.Voter {
 				continue
 			}
@@ -60,18 +60,18 @@ func (ms *membership) watchNonVoters(ctx context.Context, r *raft.Raft, l *leade
 			case ms.isAbandoned(s.ID, l, v.firstSeen):
 				done = ms.removeAbandoned(ctx, s)
 			case ms.server.isPromotable(s.ID, r) && time.Since(v.observerAt) >= observerRecheckInterval:
-				switch observes, err := ms.client.isObserver(ctx, s.ID); {
+				switch isObserver, err := ms.client.isObserver(ctx, s.ID); {
 				case err != nil:
-				case observes:
+				case isObserver:
 					v.observerAt = time.Now()
 				default:
 					v.observerAt = time.Time{}
-					done = ms.promote(ctx, l, present, s)
+					done = ms.promote(ctx, l, config, s)
 				}
 			}
 			known[s.ID] = v
 			if done {
-				break // the configuration has changed, so present is out of date
+				break // the configuration has changed, so config is out of date
 			}
 		}
 		ms.observers.Store(observersAmong(known))
@@ -96,9 +96,9 @@ func observersAmong(known map[raft.ServerID]nonVoter) *[]raft.ServerID {
 }
 
 // promote makes a member a voter, and reports whether it succeeded.
-func (ms *membership) promote(ctx context.Context, l *leadership, present *memberConfig, s raft.Server) bool {
+func (ms *membership) promote(ctx context.Context, l *leadership, config *memberConfig, s raft.Server) bool {
 	s.Suffrage = raft.Voter
-	if err := ms.changeMembers(ctx, l, present, memberChange{member: s}); err != nil {
+	if err := ms.changeMembers(ctx, l, config, memberChange{member: s}); err != nil {
 		ms.log.Debug("node not promoted", "raft_id", s.ID, "error", err)
 		return false
 	}

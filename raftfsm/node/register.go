@@ -79,6 +79,10 @@ func (rg *registrar) keepRegistered(ctx context.Context) {
 // isRegistered reports whether s has this node's current name, addresses and version.
 func (rg *registrar) isRegistered(s *raftfsm.State) bool {
 	v, ok := s.Node(string(rg.server.self))
-	return ok && v.NodeID == rg.o.NodeID && v.Raft == rg.o.Raft && v.GRPC == rg.o.GRPC && v.RESP == *rg.resp.Load() && v.HTTP == rg.o.HTTP &&
-		v.Version == rg.o.Version && v.MaxLevel == raftfsm.Level
+	if !ok || v.NodeID != rg.o.NodeID {
+		return false
+	}
+	sameAddresses := v.Raft == rg.o.Raft && v.GRPC == rg.o.GRPC && v.RESP == *rg.resp.Load() && v.HTTP == rg.o.HTTP
+	sameVersion := v.Version == rg.o.Version && v.MaxLevel == raftfsm.Level
+	return sameAddresses && sameVersion
 }

@@ -102,10 +102,10 @@ func openSnapshotStore(dir string, log *slog.Logger) (raft.SnapshotStore, error)
 
 // removeUnfinished removes the unfinished snapshots whose names start with prefix. The prefix
 // protects other snapshots that are still being written.
-func (s fileSnapshotStore) removeUnfinished(name string) {
+func (s fileSnapshotStore) removeUnfinished(prefix string) {
 	all, err := os.ReadDir(s.dir)
 	for _, e := range all {
-		if strings.HasPrefix(e.Name(), name) && strings.HasSuffix(e.Name(), ".tmp") {
+		if strings.HasPrefix(e.Name(), prefix) && strings.HasSuffix(e.Name(), ".tmp") {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(s.dir, e.Name())))
 		}
 	}

@@ -175,7 +175,7 @@ func (f *Formation) surveyPeers(ctx context.Context) (peers []nodeInfo, unknown 
 			continue
 		}
 		ids, v4, v6 := map[raft.ServerID]bool{}, map[raft.ServerID]bool{}, map[raft.ServerID]bool{}
-		silent4, silent6 := 0, 0
+		unresponsive4, unresponsive6 := 0, 0
 		for _, a := range e.addresses {
 			d, answered := answers[a]
 			switch {
@@ -185,9 +185,9 @@ func (f *Formation) surveyPeers(ctx context.Context) (peers []nodeInfo, unknown 
 				v6[d.raftID] = true
 			case counted[a]:
 			case a.Addr().Is4():
-				silent4++
+				unresponsive4++
 			default:
-				silent6++
+				unresponsive6++
 			}
 			if answered {
 				ids[d.raftID] = true
@@ -195,7 +195,7 @@ func (f *Formation) surveyPeers(ctx context.Context) (peers []nodeInfo, unknown 
 			}
 			counted[a] = true
 		}
-		unknown += max(0, max(len(v4)+silent4, len(v6)+silent6)-len(ids))
+		unknown += max(0, max(len(v4)+unresponsive4, len(v6)+unresponsive6)-len(ids))
 	}
 	return peers, unknown
 }
@@ -516,8 +516,8 @@ func (f *Formation) reportWait(d decision) {
 
 // reportPeerError logs a failing call or lookup once the failure has persisted. A nil error means
 // that it succeeded, and discards the failures that have not been logged yet.
-func (f *Formation) reportPeerError(question, address string, err error) {
-	prefix := question + " " + address + " "
+func (f *Formation) reportPeerError(operation, address string, err error) {
+	prefix := operation + " " + address + " "
 	if err == nil {
 		maps.DeleteFunc(f.reasons, func(what string, r reasonRecord) bool { return strings.HasPrefix(what, prefix) && !r.logged })
 		return

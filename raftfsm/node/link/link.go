@@ -181,10 +181,10 @@ func (l *Link) removePending(conn *trackedConn) {
 func (l *Link) checkTarget(conn *trackedConn, h helloMsg) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	held := 0
+	open := 0
 	for c := range l.live {
 		if c.from == h.From {
-			held++
+			open++
 		}
 	}
 	own := l.clusterID
@@ -195,8 +195,8 @@ func (l *Link) checkTarget(conn *trackedConn, h helloMsg) error {
 		return refusal{fmt.Sprintf("this node belongs to cluster %s, not to %s", own, sparselog.Quote(h.ClusterID))}
 	case h.To != l.auth.Load().RaftID:
 		return refusal{fmt.Sprintf("this is node %s, not %s", l.auth.Load().RaftID, sparselog.Quote(string(h.To)))}
-	case held >= maxInboundPerNode:
-		return refusal{fmt.Sprintf("%d connections from node %s are still waiting for a response: the log store may be stalled", held, h.From)}
+	case open >= maxInboundPerNode:
+		return refusal{fmt.Sprintf("%d connections from node %s are still waiting for a response: the log store may be stalled", open, h.From)}
 	}
 	conn.from = h.From
 	return nil

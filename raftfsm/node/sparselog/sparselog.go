@@ -53,19 +53,19 @@ func (s *Logger) Log(level slog.Level, key, msg string, args ...any) {
 	if !s.log.Enabled(context.Background(), level) {
 		return
 	}
-	leftOut, due := s.allow(key, time.Now())
-	if !due {
+	suppressed, allowed := s.allow(key, time.Now())
+	if !allowed {
 		return
 	}
-	if leftOut > 0 {
-		args = append(slices.Clip(args), "left_out", leftOut)
+	if suppressed > 0 {
+		args = append(slices.Clip(args), "left_out", suppressed)
 	}
 	s.log.Log(context.Background(), level, msg, args...)
 }
 
 // allow reports whether a message with the given key may be logged now. If so, it also returns the
 // number of messages suppressed since the last one. If not, it counts the message as suppressed.
-func (s *Logger) allow(key string, now time.Time) (leftOut int, due bool) {
+func (s *Logger) allow(key string, now time.Time) (suppressed int, allowed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, known := s.last[key]; !known && len(s.last) >= maxKeys {

@@ -204,26 +204,26 @@ const reportTimeout, reportRetryDelay = time.Second, 100 * time.Millisecond
 // another node becomes the leader, and again after each delay that send returns. It does nothing
 // while this node is the leader or no leader is known.
 func (pc *peerClient) reportToLeader(
-	ctx context.Context, r *raft.Raft, tell func(context.Context, *raftfsm.State, peerv1.PeerServiceClient) (pause time.Duration, err error),
+	ctx context.Context, r *raft.Raft, send func(context.Context, *raftfsm.State, peerv1.PeerServiceClient) (pause time.Duration, err error),
 ) {
-	var told raft.ServerID
+	var reportedTo raft.ServerID
 	for due := time.Now(); ; {
-		heard, wait := pc.server.leaderChanged.next(), (<-chan time.Time)(nil)
+		leaderChanged, wait := pc.server.leaderChanged.next(), (<-chan time.Time)(nil)
 		if _, id := r.LeaderWithID(); id != "" && id != pc.server.self {
-			if id != told || !time.Now().Before(due) {
+			if id != reportedTo || !time.Now().Before(due) {
 				call, cancel := context.WithTimeout(ctx, reportTimeout)
 				call, stop := pc.server.cancelOnNewLeader(call)
 				pause := reportRetryDelay
 				leader, err := pc.leaderClient(call)
 				if err == nil {
-					pause, err = tell(call, pc.server.state(), leader)
+					pause, err = send(call, pc.server.state(), leader)
 				}
 				if err != nil {
 					pc.log.Debug("cannot renew reports with the leader", "error", err)
 				}
 				stop()
 				cancel()
-				told, due = id, time.Now().Add(pause)
+				reportedTo, due = id, time.Now().Add(pause)
 			}
 			wait = time.After(time.Until(due))
 		}
@@ -231,7 +231,7 @@ func (pc *peerClient) reportToLeader(
 		case <-ctx.Done():
 			return
 		case <-wait:
-		case <-heard:
+		case <-leaderChanged:
 		}
 	}
 }

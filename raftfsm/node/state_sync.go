@@ -33,7 +33,7 @@ var errOtherCluster = errors.New("the leader has the state of another cluster")
 // fetched either, clients get ErrLoading.
 func (rd *reader) syncWithLeader(ctx context.Context) {
 	log := sparselog.New(rd.log)
-	for told, pause := uint64(0), stateCompareInterval; ; {
+	for known, pause := uint64(0), stateCompareInterval; ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -43,12 +43,12 @@ func (rd *reader) syncWithLeader(ctx context.Context) {
 			continue // the node is still joining, and Raft will deliver the state
 		}
 		began := time.Now()
-		rd.knownLeaderIndex.Store(told)
-		index, err := rd.adoptLeaderStateIfBehind(ctx, told)
-		if err != nil && rd.server.state().Index() < told {
-			log.Warn("", "this node's log is behind, and the leader's state cannot be read", "index", rd.server.state().Index(), "leader_index", told, "error", err)
+		rd.knownLeaderIndex.Store(known)
+		index, err := rd.adoptLeaderStateIfBehind(ctx, known)
+		if err != nil && rd.server.state().Index() < known {
+			log.Warn("", "this node's log is behind, and the leader's state cannot be read", "index", rd.server.state().Index(), "leader_index", known, "error", err)
 		}
-		told, pause = max(told, index), stateCompareInterval
+		known, pause = max(known, index), stateCompareInterval
 		if err == nil {
 			pause = max(pause, 10*time.Since(began)) // a large state is expensive for both nodes
 		}
@@ -58,7 +58,7 @@ func (rd *reader) syncWithLeader(ctx context.Context) {
 // adoptLeaderStateIfBehind returns the index of the leader's state. If the local state is older
 // than known, an index that the leader reported earlier, it also fetches and publishes the leader's
 // state.
-func (rd *reader) adoptLeaderStateIfBehind(ctx context.Context, told uint64) (uint64, error) {
+func (rd *reader) adoptLeaderStateIfBehind(ctx context.Context, known uint64) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, readStateTimeout)
 	defer cancel()
 	client, err := rd.client.leaderClient(ctx)
@@ -66,7 +66,7 @@ func (rd *reader) adoptLeaderStateIfBehind(ctx context.Context, told uint64) (ui
 		return 0, err
 	}
 	req := &peerv1.ReadStateRequest{}
-	if own := rd.server.state().Index(); own < told {
+	if own := rd.server.state().Index(); own < known {
 		req.NewerThan = max(own, 1)
 	}
 	resp, err := client.ReadState(ctx, req, grpc.MaxCallRecvMsgSize(maxStateSize))

@@ -26,17 +26,17 @@ func (sto *storage) reserveLogSpace(ctx context.Context) {
 		return
 	}
 	log := sparselog.New(sto.log)
-	had := int64(0)
-	look := func() {
-		size, err := preallocate(filepath.Join(sto.o.Dir, "raft.db"), had, logReserve)
+	lastSize := int64(0)
+	check := func() {
+		size, err := preallocate(filepath.Join(sto.o.Dir, "raft.db"), lastSize, logReserve)
 		if err != nil {
 			log.Warn("", "cannot reserve disk space for the Raft log", "dir", sto.o.Dir, "error", err)
 		}
-		had = size
+		lastSize = size
 		sto.lowOnDisk.Store(hasLessFreeSpace(sto.o.Dir, logReserve))
 	}
-	look()
-	runEvery(ctx, reserveInterval, look)
+	check()
+	runEvery(ctx, reserveInterval, check)
 }
 
 // checkDiskSpace returns ErrDiskFull if c changes the configuration and this node is low on disk

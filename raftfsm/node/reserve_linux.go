@@ -13,19 +13,19 @@ const fallocKeepSize = 1
 // preallocate allocates disk blocks for a file and for extra bytes beyond its end, and returns the
 // file's size. It does nothing if the size still equals lastSize, or if the file system does not
 // support preallocation. After an error it returns lastSize.
-func preallocate(path string, was, room int64) (size int64, err error) {
+func preallocate(path string, lastSize, extra int64) (size int64, err error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
-		return was, err
+		return lastSize, err
 	}
 	defer func() { _ = f.Close() }()
 	info, err := f.Stat()
-	if err != nil || info.Size() == was {
-		return was, err
+	if err != nil || info.Size() == lastSize {
+		return lastSize, err
 	}
-	err = syscall.Fallocate(int(f.Fd()), fallocKeepSize, 0, info.Size()+room)
+	err = syscall.Fallocate(int(f.Fd()), fallocKeepSize, 0, info.Size()+extra)
 	if err != nil && !errors.Is(err, syscall.EOPNOTSUPP) {
-		return was, err
+		return lastSize, err
 	}
 	return info.Size(), nil
 }

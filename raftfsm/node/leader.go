@@ -75,8 +75,8 @@ func (lr *leaderRole) lead(ctx context.Context, duties func(ctx context.Context,
 	for {
 		next := lr.server.leaderChanged.next()
 		if l := lr.slot.get(); l != nil && l != served && lr.slot.enter(l) {
-			again := lr.runDutiesOnce(ctx, l, duties)
-			if !again {
+			restart := lr.runDutiesOnce(ctx, l, duties)
+			if !restart {
 				served = l
 			}
 			if ctx.Err() == nil {
@@ -94,14 +94,14 @@ func (lr *leaderRole) lead(ctx context.Context, duties func(ctx context.Context,
 // runDutiesOnce calls duties with a context that is canceled when l ends. The caller must have
 // entered l. If duties fails while l is still current, runDutiesOnce waits for dutyRestartDelay and
 // returns true to request a restart.
-func (lr *leaderRole) runDutiesOnce(ctx context.Context, l *leadership, duties func(context.Context, uint64) error) (again bool) {
-	scope, cancel := context.WithCancelCause(ctx)
+func (lr *leaderRole) runDutiesOnce(ctx context.Context, l *leadership, duties func(context.Context, uint64) error) (restart bool) {
+	dutyCtx, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(l.ctx, func() { cancel(context.Cause(l.ctx)) })
 	err := func() error {
 		defer lr.slot.tasks.done()
 		defer cancel(nil)
 		defer stop()
-		return duties(scope, l.term)
+		return duties(dutyCtx, l.term)
 	}()
 	if err == nil || l.ctx.Err() != nil || ctx.Err() != nil {
 		return false
@@ -121,22 +121,22 @@ func (lr *leaderRole) runDutiesOnce(ctx context.Context, l *leadership, duties f
 // regained. Every signal therefore ends the current leadership, and Raft's present state decides
 // whether a new one begins. A stalled log store also ends the leadership, whatever Raft reports. If
 // the store recovers before another node is elected, a new leadership begins.
-func (lr *leaderRole) watchLeadership(ctx context.Context, r *raft.Raft, again <-chan struct{}) {
-	look := time.NewTicker(lr.o.StallLimit / 4)
-	defer look.Stop()
-	hung := false
+func (lr *leaderRole) watchLeadership(ctx context.Context, r *raft.Raft, reestablish <-chan struct{}) {
+	stallCheck := time.NewTicker(lr.o.StallLimit / 4)
+	defer stallCheck.Stop()
+	stalled := false
 	for {
 		select {
 		case <-ctx.Done():
 			lr.slot.end(context.Cause(ctx))
 			return
 		case <-r.LeaderCh():
-		case <-again:
-		case <-look.C:
-			if lr.storage.disk.stalled() == hung {
+		case <-reestablish:
+		case <-stallCheck.C:
+			if lr.storage.disk.stalled() == stalled {
 				continue
 			}
-			hung = !hung
+			stalled = !stalled
 		}
 		if lr.slot.end(ErrLeadershipLost) {
 			lr.log.Info("leadership ended")
@@ -237,11 +237,11 @@ func (lr *leaderRole) awaitLeadership(ctx context.Context) (*leadership, error) 
 func (lr *leaderRole) checkQuorum(r *raft.Raft, l *leadership) error {
 	ctx, cancel := context.WithTimeoutCause(l.ctx, confirmTimeout, errors.New("a majority of voters did not respond in time"))
 	defer cancel()
-	question := lr.server.acks.beginCheck()
+	check := lr.server.acks.beginCheck()
 	// VerifyLeader is called only to make Raft send heartbeats immediately. Its result is not used.
 	r.VerifyLeader()
 	config := func() raft.Configuration { return r.GetConfiguration().Configuration() }
-	if err := lr.server.acks.awaitConfirmation(ctx, lr.server.self, l.term, question, config); err != nil {
+	if err := lr.server.acks.awaitConfirmation(ctx, lr.server.self, l.term, check, config); err != nil {
 		return fmt.Errorf("%w: %w", ErrNotLeader, err)
 	}
 	return nil

@@ -1,0 +1,688 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	peerv1 "github.com/raftsentinel/raftsentinel/proto/peer/v1"
+	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+	"github.com/raftsentinel/raftsentinel/raftfsm/node/sparselog"
+	"github.com/raftsentinel/raftsentinel/test/tier"
+)
+
+// apply asks all nodes for admission, as a node without state does.
+func (h *harness) apply(m *member) *peerv1.JoinResponse {
+	h.t.Helper()
+	for _, o := range h.members {
+		c := memClient{memPeers{h, m.number}, o.o.GRPC.String()}
+		resp, err := c.Join(h.t.Context(), &peerv1.JoinRequest{Node: m.registrar.registration(), ClusterName: m.o.ClusterName})
+		if err == nil && resp.GetLeaderGrpc() == nil {
+			return resp
+		}
+	}
+	h.t.Fatal("no node answers")
+	return nil
+}
+
+func (h *harness) admit(m *member) {
+	h.t.Helper()
+	resp := h.apply(m)
+	if !resp.GetAdmitted() {
+		h.t.Fatalf("not admitted: %s", resp.GetReason())
+	}
+	if err := m.server.id.Join(resp.GetClusterId()); err != nil {
+		h.t.Fatal(err)
+	}
+	m.start()
+}
+
+func (h *harness) drop(m *member) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for i, o := range h.members {
+		if o == m {
+			h.members = append(h.members[:i:i], h.members[i+1:]...)
+			return
+		}
+	}
+}
+
+func TestJoin(t *testing.T) {
+	for _, compacted := range []bool{false, true} {
+		t.Run(fmt.Sprintf("compacted=%v", compacted), func(t *testing.T) {
+			inBubble(t, func(t *testing.T, h *harness) {
+				l := h.leader()
+				for i := range 50 {
+					h.mustPropose(l, monitor(fmt.Sprintf("m%d", i), 100+i))
+				}
+				if compacted {
+					r := l.server.raft.Load()
+					c := r.ReloadableConfig()
+					c.TrailingLogs = 1
+					if err := errors.Join(r.ReloadConfig(c), r.Snapshot().Error()); err != nil {
+						t.Fatal(err)
+					}
+				}
+				m := h.add(4)
+				if _, _, err := m.Local(); !errors.Is(err, ErrLoading) {
+					t.Errorf("a node without state answers: %v; want %v", err, ErrLoading)
+				}
+				h.admit(m)
+				h.eventually("the new node votes", func() bool { return l.State().IsVoter(string(m.server.self)) })
+				h.converge()
+				if s, _, err := m.Local(); err != nil || s.MasterCount() != 50 || !m.server.id.Get().HasState {
+					t.Errorf("the new node: %v, %+v; want 50 masters, an identity with state, and no error", err, m.server.id.Get())
+				}
+				h.mustPropose(m, monitor("m", 300))
+			})
+		})
+	}
+}
+
+// Nodes form a cluster in any order, a fourth one joins it, and one of the first returns with an empty disk.
+func TestFormJoinAndReplace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &harness{t: t, cut: map[[2]string]bool{}}
+		defer h.close()
+		peers := []string{addr(1, 26479).String(), addr(2, 26479).String(), addr(3, 26479).String()}
+		fresh := func(number int) *member {
+			m := h.add(number)
+			m.peers, m.expect = peers, 3
+			m.create(nil, nil)
+			return m
+		}
+		for _, number := range []int{3, 1, 2} {
+			m := fresh(number)
+			time.Sleep(3 * time.Second)
+			if n := len(h.members); n > 1 && h.members[0].server.raft.Load() != nil {
+				t.Errorf("a cluster exists before %d nodes run", n)
+			}
+			m.start()
+		}
+		voters := func(n int) func() bool {
+			return func() bool {
+				for _, m := range h.members {
+					if m.State().Voters() != n {
+						return false
+					}
+				}
+				return true
+			}
+		}
+		h.eventually("three voters", voters(3))
+		fresh(4).start()
+		h.eventually("four voters", voters(4))
+		h.converge()
+		old := h.others(h.leader())[0]
+		if err := old.halt(); err != nil {
+			t.Fatal(err)
+		}
+		h.drop(old)
+		fresh(old.number).start()
+		time.Sleep(replaceAfter)
+		h.eventually("four voters again", voters(4))
+		h.converge()
+		h.mustPropose(h.members[3], monitor("m", 100))
+	})
+}
+
+func TestJoinRefused(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		l := h.leader()
+		voter := h.others(l)[0]
+		duplicate := h.add(7)
+		duplicate.o.NodeID = voter.o.NodeID // a second machine with the node id of one that runs
+		lost := h.add(8)
+		lost.server.self = voter.server.self // the identity of a voter beside an empty log
+		other := h.add(9)
+		other.o.ClusterName = "other"
+		for m, why := range map[*member]string{
+			duplicate: "a node named " + voter.o.NodeID + " is already running at ", lost: " is a voter of this cluster but has lost its data: ",
+			other: "this cluster is named test, not other",
+		} {
+			if resp := h.apply(m); resp.GetAdmitted() || !strings.Contains(resp.GetReason(), why) {
+				t.Errorf("n%d: admitted %v, reason %q, want %q", m.number, resp.GetAdmitted(), resp.GetReason(), why)
+			}
+			asked := l
+			if m == other {
+				asked = h.members[0] // any node can see that
+			}
+			asked.wantLine("WARN", `msg="admission refused"`, why)
+		}
+		if n := len(l.State().Servers()); n != 3 {
+			t.Errorf("%d members, want 3", n)
+		}
+	})
+}
+
+func replaceADeadOne(t *testing.T, h *harness, elsewhere bool) {
+	l := h.leader()
+	old := h.others(l)[0]
+	if err := old.halt(); err != nil {
+		t.Fatal(err)
+	}
+	h.drop(old)
+	m := h.add(old.number)
+	if elsewhere {
+		m.moved = 100
+		m.create(m.server.id, nil)
+	}
+	refused := func(when string) {
+		t.Helper()
+		resp := h.apply(m)
+		if want := fmt.Sprintf("the member %s (%s) was reachable recently", old.o.NodeID, old.server.self); resp.GetAdmitted() || !strings.HasPrefix(resp.GetReason(), want) {
+			t.Fatalf("%s: admitted %v, %q; want it refused because %s", when, resp.GetAdmitted(), resp.GetReason(), want)
+		}
+	}
+	refused("at once")
+	time.Sleep(replaceAfter - time.Second)
+	refused("before its time")
+	// The timer restarts with the next leader.
+	if err := l.TransferLeadership(t.Context(), ""); err != nil {
+		t.Fatal(err)
+	}
+	l = h.leader(h.others(l)...)
+	time.Sleep(replaceAfter / 2)
+	refused("in the next leadership")
+	time.Sleep(replaceAfter/2 + time.Second)
+	h.admit(m)
+	h.eventually("the new node votes", func() bool { return l.State().IsVoter(string(m.server.self)) })
+	h.converge()
+	if s := l.State(); len(s.Servers()) != 3 || isMember(s, old.server.self) {
+		t.Errorf("members are %v", s.Servers())
+	}
+	// The old node returns and learns that it was removed.
+	if elsewhere {
+		old.moved = 200
+	} else {
+		old.number, old.moved = 7, 0
+	}
+	h.mu.Lock()
+	h.members = append(h.members, old)
+	h.mu.Unlock()
+	old.restart()
+	h.eventually("it knows that it was removed", func() bool { return old.Status().Role == "removed" })
+	h.mustPropose(m, monitor("m", 100))
+}
+
+func option(master, name, value string) *raftlogv1.Command {
+	return &raftlogv1.Command{Op: &raftlogv1.Command_Set{Set: &raftlogv1.Set{
+		Name: master, Options: []*raftlogv1.OptionValue{{Name: name, Value: value}},
+	}}}
+}
+
+func setting(name, value string) *raftlogv1.Command {
+	return &raftlogv1.Command{Op: &raftlogv1.Command_Configure{Configure: &raftlogv1.Configure{
+		Settings: []*raftlogv1.OptionValue{{Name: name, Value: value}},
+	}}}
+}
+
+func TestRemovedNodeRefusesRequests(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		l := h.leader()
+		m := h.others(l)[0]
+		if err := m.RemoveNode(t.Context(), string(l.server.self), nil); !errors.Is(err, ErrNotLeader) {
+			t.Errorf("removal by a follower: %v; want %v", err, ErrNotLeader)
+		}
+		if err := l.RemoveNode(t.Context(), string(m.server.self), nil); err != nil {
+			t.Fatal(err)
+		}
+		refuses := func() {
+			t.Helper()
+			h.eventually("it knows that it was removed", func() bool { return m.Status().Role == "removed" })
+			_, _, local := m.Local()
+			_, read := m.Read(t.Context())
+			_, propose := m.Propose(t.Context(), monitor("m", 100))
+			for _, err := range []error{local, read, propose} {
+				if !errors.Is(err, ErrRemoved) {
+					t.Errorf("a removed node answers: %v; want %v", err, ErrRemoved)
+				}
+			}
+		}
+		refuses()
+		m.restart()
+		refuses()
+		h.mustPropose(l, monitor("m", 100))
+	})
+}
+
+// A node that was isolated when it was removed learns it from the others.
+func TestRemovedWhileAway(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		l := h.leader()
+		m := h.others(l)[0]
+		h.isolate(m, true)
+		time.Sleep(2 * time.Second)
+		if err := l.RemoveNode(t.Context(), string(m.server.self), nil); err != nil {
+			t.Fatal(err)
+		}
+		h.isolate(m, false)
+		h.eventually("it knows that it was removed", func() bool { return m.Status().Role == "removed" })
+		if term := l.leader.slot.get().term; h.leader(l).leader.slot.get().term != term {
+			t.Error("the removed node has disturbed the leader")
+		}
+	})
+}
+
+func TestLeaderRemovesItself(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		l := h.leader()
+		_ = l.RemoveNode(t.Context(), string(l.server.self), nil)
+		h.eventually("it knows that it was removed", func() bool { return l.Status().Role == "removed" })
+		next := h.leader(h.others(l)...)
+		h.mustPropose(next, monitor("m", 100))
+		if isMember(next.State(), l.server.self) {
+			t.Error("still a member")
+		}
+	})
+}
+
+func TestRemovalKeepsTheQuorum(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		l := h.leader()
+		away, here := h.others(l)[0], h.others(l)[1]
+		h.isolate(away, true)
+		time.Sleep(2 * time.Second)
+		if err := l.RemoveNode(t.Context(), string(here.server.self), nil); !errors.Is(err, ErrQuorum) {
+			t.Errorf("removal of the last voter that is heard: %v; want %v", err, ErrQuorum)
+		}
+		if err := l.RemoveNode(t.Context(), string(away.server.self), nil); err != nil {
+			t.Errorf("removal of the voter that is not heard: %v", err)
+		}
+		if err := l.RemoveNode(t.Context(), "nobody", nil); err != nil {
+			t.Errorf("removal of a node that is no member: %v", err)
+		}
+		h.isolate(away, false)
+	})
+}
+
+// haltingTransport holds back entries that change the members. The removed member must not get them either: it still counts until Raft uses the new
+// configuration, a moment after it has sent the entry.
+type haltingTransport struct {
+	raftTransport
+	on *atomic.Bool
+}
+
+func (t haltingTransport) AppendEntries(
+	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
+	if t.on.Load() && slices.ContainsFunc(req.Entries, func(l *raft.Log) bool { return l.Type == raft.LogConfiguration }) {
+		return errors.New("its disk hangs")
+	}
+	return t.raftTransport.AppendEntries(id, target, req, resp)
+}
+
+// A member learns of its removal only after the removal is committed. The member never undoes it,
+// but an uncommitted removal could still fail.
+func TestRemovalIsAnsweredWhenCommitted(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		h.converge()
+		sick := h.members[0]
+		var on atomic.Bool
+		for _, m := range h.members[1:] {
+			if err := m.halt(); err != nil {
+				t.Fatal(err)
+			}
+			m.create(m.server.id, m.hooks.voters)
+			m.hooks.transport = func() raftTransport { return haltingTransport{m.transport(), &on} }
+			m.start()
+			h.converge()
+		}
+		if h.leader() == sick {
+			h.eventually("another leads", func() bool { return sick.TransferLeadership(t.Context(), "") == nil })
+		}
+		l := h.leader(h.members[1:]...)
+		m := h.members[1]
+		if m == l {
+			m = h.members[2]
+		}
+		h.converge()
+		on.Store(true)
+		removed := make(chan error, 1)
+		go func() { removed <- l.RemoveNode(t.Context(), string(m.server.self), nil) }()
+		time.Sleep(100 * time.Millisecond)
+		ask := func() *peerv1.JoinResponse {
+			c := memClient{memPeers{h, m.number}, l.o.GRPC.String()}
+			resp, err := c.Join(t.Context(), &peerv1.JoinRequest{Node: m.registrar.registration(), ClusterName: "test", ClusterId: l.State().Cluster().ID})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return resp
+		}
+		if resp := ask(); resp.GetRemoved() || !strings.Contains(resp.GetReason(), "not committed yet") {
+			t.Errorf("got %+v; want it not removed yet, as that is not committed", resp)
+		}
+		on.Store(false)
+		if err := <-removed; err != nil {
+			t.Fatal(err)
+		}
+		if resp := ask(); !resp.GetRemoved() {
+			t.Errorf("got %+v; want it removed", resp)
+		}
+	})
+}
+
+// A stalled log store does not block the shutdown of a node.
+func TestStoppingWithAHangingStore(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		l, hang := h.hangingLeader()
+		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		defer cancel()
+		_, _ = h.leader(h.others(l)...).Propose(ctx, monitor("m", 100))
+		time.Sleep(2 * time.Second)
+		begun := time.Now()
+		err := l.halt()
+		if took := time.Since(begun); took > 2500*time.Millisecond {
+			t.Errorf("stopping took %v; want at most %v", took, 2500*time.Millisecond)
+		}
+		if err == nil {
+			t.Error("Run returned no error about the log that was left open")
+		}
+		close(hang.release)
+	})
+}
+
+// hangingLeader restarts the leader with a log store that hangs from now on.
+func (h *harness) hangingLeader() (*member, *hangingStore) {
+	h.t.Helper()
+	l := h.leader()
+	if err := l.halt(); err != nil {
+		h.t.Fatal(err)
+	}
+	hang := &hangingStore{LogStore: l.stores.logs, release: make(chan struct{})}
+	l.stores.logs = hang
+	l.restart()
+	h.leader()
+	h.converge()
+	hang.hangs.Store(true)
+	return l, hang
+}
+
+type hangingStore struct {
+	raft.LogStore
+	hangs   atomic.Bool
+	release chan struct{}
+}
+
+func (s *hangingStore) StoreLogs(logs []*raft.Log) error {
+	if s.hangs.Load() {
+		<-s.release
+	}
+	return s.LogStore.StoreLogs(logs)
+}
+
+// An observer never votes, under any leader. It votes once it is configured as a voter.
+func TestObserver(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		l := h.leader()
+		m := h.add(4)
+		m.watches, m.peers = true, []string{l.o.GRPC.String()}
+		m.create(m.server.id, nil)
+		h.admit(m)
+		h.converge()
+		for range 2 {
+			time.Sleep(time.Minute)
+			if got := m.Status().Role; l.State().IsVoter(string(m.server.self)) || got != "observer" {
+				t.Errorf("votes: %v, role %s; want no vote, role observer", l.State().IsVoter(string(m.server.self)), got)
+			}
+			if got := l.Joining(); len(got) != 0 {
+				t.Errorf("joining: %v, want no observers", got)
+			}
+			h.mustPropose(m, monitor(fmt.Sprintf("m%d", l.number), 100+l.number))
+			before := l
+			if err := l.TransferLeadership(t.Context(), ""); err != nil {
+				t.Fatal(err)
+			}
+			if l = h.leader(h.others(before)...); l == m {
+				t.Fatal("an observer leads")
+			}
+		}
+		m.watches = false
+		m.restart()
+		time.Sleep(observerRecheckInterval)
+		h.eventually("it votes", func() bool { return l.State().IsVoter(string(m.server.self)) })
+	})
+}
+
+// A duty that fails cancels the others, and all of them restart in the same leadership.
+func TestFailedDutyRestartsAll(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		l := h.leader()
+		var runs atomic.Int32
+		failed := errors.New("no majority in time")
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error, 1)
+		go func() {
+			done <- l.Lead(ctx, func(ctx context.Context, _ uint64) error {
+				return runAll(ctx,
+					func(context.Context) error {
+						if runs.Add(1) == 1 {
+							return failed
+						}
+						return nil
+					},
+					func(ctx context.Context) error { <-ctx.Done(); return nil })
+			})
+		}()
+		h.eventually("they ran again", func() bool { return runs.Load() == 2 })
+		cancel()
+		if err := <-done; !errors.Is(err, context.Canceled) {
+			t.Error(err)
+		}
+	})
+}
+
+// A node that was admitted and never ran is removed after ten minutes. One that has registered stays.
+func TestLostNonVoterIsRemoved(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		l := h.leader()
+		lost, watching := h.add(4), h.add(5)
+		watching.watches, watching.peers = true, []string{l.o.GRPC.String()}
+		watching.create(watching.server.id, nil)
+		h.admit(watching)
+		h.converge()
+		if err := watching.halt(); err != nil {
+			t.Fatal(err)
+		}
+		if resp := h.apply(lost); !resp.GetAdmitted() {
+			t.Fatalf("got %v; want it admitted", resp.GetReason())
+		}
+		member := func(m *member) bool { return isMember(l.State(), m.server.self) }
+		time.Sleep(9 * time.Minute)
+		if !member(lost) {
+			t.Error("removed too early")
+		}
+		time.Sleep(2 * time.Minute)
+		h.eventually("it is removed", func() bool { return !member(lost) })
+		if !member(watching) {
+			t.Error("a registered observer that does not run was removed")
+		}
+		h.drop(lost)
+	})
+}
+
+// A removal emits an event with the time of the removal, not that of the command before it, and the same on all nodes.
+func TestRemovalIsAnEvent(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		h.converge()
+		l := h.leader()
+		gone := h.others(l)[0]
+		time.Sleep(tier.Pick(time.Minute, time.Hour))
+		at := time.Now()
+		if err := l.RemoveNode(t.Context(), string(gone.server.self), nil); err != nil {
+			t.Fatal(err)
+		}
+		h.eventually("all have applied it", func() bool {
+			return !isMember(h.others(gone)[0].State(), gone.server.self) && !isMember(h.others(gone)[1].State(), gone.server.self)
+		})
+		for _, m := range h.others(gone) {
+			found := false
+			events, _ := m.State().EventsSince(raftfsm.Cursor{})
+			for e := range events {
+				if e.Kind == raftfsm.EventNodeGone && e.Node == string(gone.server.self) {
+					found = true
+					if late := e.AtMs - at.UnixMilli(); late < 0 || late > 1000 {
+						t.Errorf("n%d: the event is %d ms after the removal", m.number, late)
+					}
+				}
+			}
+			if !found {
+				t.Errorf("n%d: no event", m.number)
+			}
+		}
+	})
+}
+
+// A response from a node that is not the leader is not logged as a refusal by the leader.
+func TestOnlyTheLeaderRefusesAMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out bytes.Buffer
+		log := sparselog.New(slog.New(slog.NewTextHandler(&out, nil)))
+		h := newHarness(t, 3)
+		defer h.close()
+		h.converge()
+		l := h.leader()
+		one, other := h.others(l)[0], h.others(l)[1]
+		h.isolate(l, true)
+		h.cutRaft(other, one)
+		time.Sleep(time.Minute)
+		for range 90 {
+			one.finder.askPeer(t.Context(), log, other.o.GRPC.String(), map[string]time.Time{})
+			time.Sleep(time.Second)
+		}
+		if out.Len() > 0 {
+			t.Errorf("got %v; want no line", out.String())
+		}
+		h.isolate(l, false)
+		h.isolate(other, false)
+	})
+}
+
+// Two clusters with the same name stay apart: the leader of one refuses members of the other, and both log it.
+func TestTwoClustersMeet(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		h.converge()
+		l := h.leader()
+		peers := []string{l.o.GRPC.String()}
+		var foreign []*member
+		var voters []raft.Server
+		for number := 4; number <= 5; number++ {
+			m := h.add(number)
+			m.peers = peers
+			m.create(nil, nil)
+			if err := m.server.id.Join("c2"); err != nil {
+				t.Fatal(err)
+			}
+			foreign = append(foreign, m)
+			voters = append(voters, raft.Server{ID: m.server.self, Address: raft.ServerAddress(m.o.Raft.String()), Suffrage: raft.Voter})
+		}
+		for _, m := range foreign {
+			m.hooks.voters = voters
+			m.start()
+		}
+		h.leader(foreign...)
+		h.eventually("the second cluster has its id", func() bool { return foreign[0].State().Cluster().ID == "c2" })
+		time.Sleep(time.Minute)
+		lead := h.leader(foreign...)
+		lead.wantLine("WARN", "cluster-peers lists a node of another cluster", "of cluster c1", "cluster_id=c2")
+		// The remaining member has no leader, and asks its peers.
+		if err := foreign[1].halt(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		const why = "this is cluster c1, not c2: "
+		foreign[0].wantLine("WARN", `msg="the leader refuses to readmit this node"`, why)
+		l.wantLine("WARN", `msg="admission refused"`, "node=n4", why)
+		if len(l.State().Servers()) != 3 || foreign[0].State().Cluster().ID != "c2" || len(foreign[0].State().Servers()) != 2 {
+			t.Errorf("members %v and %v of %s; want 3 members here, and 2 of c2", l.State().Servers(), foreign[0].State().Servers(), foreign[0].State().Cluster().ID)
+		}
+		foreign[1].restart()
+		h.leader(foreign...)
+	})
+}
+
+// A member without a leader asks at all present addresses of the names in cluster-peers.
+func TestFindLeaderLooksNamesUpAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHarness(t, 3)
+		defer h.close()
+		h.converge()
+		m := h.others(h.leader())[0]
+		m.peers = []string{"sentinels:26479"}
+		m.restart()
+		h.converge()
+		if err := m.halt(); err != nil {
+			t.Fatal(err)
+		}
+		l := h.leader()
+		if err := l.RemoveNode(t.Context(), string(m.server.self), nil); err != nil {
+			t.Fatal(err)
+		}
+		// The members have moved, and respond only at addresses that this one does not know.
+		point := func(addresses ...string) {
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			h.names = map[string][]string{"sentinels": addresses}
+		}
+		h.mu.Lock()
+		h.redirect = func(address string) string {
+			if number, moved := strings.CutPrefix(address, "10.0.1."); moved {
+				return "10.0.0." + number
+			}
+			return "nowhere"
+		}
+		h.mu.Unlock()
+		point("10.9.9.9")
+		m.create(m.server.id, m.hooks.voters)
+		h.isolate(m, true)
+		m.start()
+		synctest.Wait()
+		h.mu.Lock()
+		clear(h.cut) // calls pass, Raft does not
+		h.mu.Unlock()
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		if m.server.isRemoved() {
+			t.Fatal("it learned of its removal without reaching a member")
+		}
+		point("10.9.9.9", fmt.Sprintf("10.0.1.%d", m.number), fmt.Sprintf("10.0.1.%d", l.number))
+		h.eventually("it learns of its removal", m.server.isRemoved)
+	})
+}
+
+// A member whose registration is refused waits before it tries again: the refusal is an entry itself, and must not cause the next attempt.
+func TestRefusedRegistrationIsNotRepeatedAtOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T, h *harness) {
+		h.converge()
+		l := h.leader()
+		m, namesake := h.others(l)[0], h.others(l)[1]
+		if err := m.halt(); err != nil {
+			t.Fatal(err)
+		}
+		m.create(m.server.id, m.hooks.voters)
+		m.o.NodeID = namesake.o.NodeID
+		m.start()
+		h.eventually("it is refused", func() bool { return strings.Contains(m.log.String(), "is already a member") })
+		before := l.State().Index()
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		if n := l.State().Index() - before; n > 60 {
+			t.Errorf("got %d entries in a minute; want at most 60", n)
+		}
+		if n := strings.Count(m.log.String(), "not registered yet"); n > 2 {
+			t.Errorf("it was logged %d times in a minute; want at most 2", n)
+		}
+	})
+}
