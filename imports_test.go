@@ -49,14 +49,15 @@ var allowed = map[string][]string{
 	"api/access":          {"internal/acl"},
 	"api":                 {"proxy", "raftfsm", "detector", "doctor", "failover", "failover/observed", "failover/candidates", "internal/acl", "api/access", "proto/sentinel/v1", "proto/raftlog/v1", "internal/options", "internal/text"},
 	"api/diagnosis":       {"api", "doctor", "raftfsm", "detector", "internal/redisconn", "proto/sentinel/v1", "proto/raftlog/v1", "internal/text"},
-	"api/resp":            {"internal/options", "internal/socket", "api", "api/access", "raftfsm", "internal/acl", "proto/sentinel/v1"},
+	"api/resp":            {"internal/options", "internal/redisargs", "internal/socket", "api", "api/access", "raftfsm", "internal/acl", "proto/sentinel/v1"},
 	"api/notify":          {"api", "raftfsm", "proto/sentinel/v1", "internal/atomicfile", "internal/text"},
 	"api/web":             {"api", "api/access", "api/web/dashboard", "raftfsm", "proto/sentinel/v1", "proxy"},
 	"api/web/dashboard":   {"api", "api/access", "internal/options", "proto/sentinel/v1"},
 	"api/client":          {"proto/sentinel/v1"},
 	"api/client/goredis":  {"api/client"},
-	"internal/conf":       {"raftfsm", "internal/acl"},
+	"internal/conf":       {"raftfsm", "internal/acl", "internal/redisargs"},
 	"internal/conf/files": {"internal/conf"},
+	"internal/redisargs":  {},
 	"internal/options":    {"raftfsm", "proto/sentinel/v1"},
 	"internal/ctl/plan":   {"internal/conf", "internal/options", "proto/sentinel/v1", "raftfsm"},
 	"internal/ctl/roll":   {"proto/sentinel/v1"},
@@ -89,7 +90,7 @@ var allowed = map[string][]string{
 
 // pure packages decide and do nothing else: nothing that has effects may be imported there.
 var (
-	pure        = []string{"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/lineage", "failover/candidates", "failover/topology", "failover/fence", "doctor", "internal/acl", "internal/conf", "internal/options", "internal/ctl/plan", "internal/ctl/roll", "internal/text", "internal/frozen"}
+	pure        = []string{"raftfsm", "detector", "failover", "failover/observed", "failover/steps", "failover/lineage", "failover/candidates", "failover/topology", "failover/fence", "doctor", "internal/acl", "internal/conf", "internal/redisargs", "internal/options", "internal/ctl/plan", "internal/ctl/roll", "internal/text", "internal/frozen"}
 	withEffects = []string{
 		"context", "crypto/rand", "io/ioutil", "math/rand", "math/rand/v2", "net/http", "os", "os/exec", "runtime", "sync",
 		"sync/atomic", "syscall", "github.com/hashicorp/raft",

@@ -15,6 +15,7 @@ func TestSplitInline(t *testing.T) {
 		`""`:                   {""},
 		`a"b"`:                 {"ab"},
 		``:                     nil,
+		"“a” b\u00a0c":         {"“a”", "b\u00a0c"}, // Only a configuration rejects these characters.
 	} {
 		if got, err := splitInline(line); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s: got %q, %v; want %q", line, got, err, want)

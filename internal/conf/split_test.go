@@ -26,6 +26,7 @@ func TestSplit(t *testing.T) {
 		{line: `x "open\`, err: true},
 		{line: `x 'open`, err: true},
 		{line: `x "a"b`, err: true},
+		{line: "“a” b\u00a0c", err: true}, // An inline command accepts these characters.
 		{line: "x a\x00b", want: []string{"x", "a"}},
 		{line: "x \"a\x00\"", err: true},
 	} {
