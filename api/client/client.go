@@ -25,11 +25,11 @@ import (
 const DefaultPort = 26479
 
 const (
-	// connectWithin is how long to wait for an unresponsive node before trying the next one.
-	connectWithin = time.Second
-	// slowAfter is how long a connection may take before the other nodes are dialed too. It is also the interval at
+	// connectTimeout is how long to wait for an unresponsive node before trying the next one.
+	connectTimeout = time.Second
+	// slowConnectThreshold is how long a connection may take before the other nodes are dialed too. It is also the interval at
 	// which those connections are checked.
-	slowAfter = 100 * time.Millisecond
+	slowConnectThreshold = 100 * time.Millisecond
 )
 
 // Client talks to a cluster through any working node. It implements [grpc.ClientConnInterface], so it can be used with
@@ -39,8 +39,8 @@ type Client struct {
 	conns     []*grpc.ClientConn
 
 	mu sync.Mutex
-	// prefer is the index in endpoints of the node that last worked.
-	prefer int
+	// preferredIndex is the index in endpoints of the node that last worked.
+	preferredIndex int
 }
 
 // Dial creates a client for the nodes at endpoints. Each endpoint is HOST:PORT, or HOST to use [DefaultPort]. Dial does
@@ -54,7 +54,7 @@ func Dial(endpoints []string, opts ...grpc.DialOption) (*Client, error) {
 		grpc.WithNoProxy(),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
-			MinConnectTimeout: 2 * connectWithin,
+			MinConnectTimeout: 2 * connectTimeout,
 		}),
 	}, opts...)
 	c := &Client{}
@@ -105,7 +105,7 @@ func (c *Client) Endpoints() []string { return slices.Clone(c.endpoints) }
 // Invoke makes a unary call on the first working node. It tries the next node if a node is unreachable or reports that
 // it is unavailable. All sentinel.v1 changes are idempotent, so it is safe to retry an interrupted call.
 func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	return c.try(ctx, func(ctx context.Context, i int) error {
+	return c.tryNodes(ctx, func(ctx context.Context, i int) error {
 		return c.conns[i].Invoke(ctx, method, args, reply, opts...)
 	})
 }
@@ -116,14 +116,14 @@ func (c *Client) NewStream(ctx context.Context, desc *grpc.StreamDesc, method st
 	return (&opener{Client: c}).NewStream(ctx, desc, method, opts...)
 }
 
-// try runs call on one node after another, passing the node's index in endpoints.
-func (c *Client) try(ctx context.Context, call func(ctx context.Context, i int) error) error {
+// tryNodes runs call on one node after another, passing the node's index in endpoints.
+func (c *Client) tryNodes(ctx context.Context, call func(ctx context.Context, i int) error) error {
 	var failed NoNodeError
 	var said error
-	left := c.order()
+	left := c.attemptOrder()
 	for len(left) > 0 {
 		var i int
-		i, left = c.next(left)
+		i, left = c.takeNext(left)
 		reached, err := c.connect(ctx, c.conns[i])
 		if err == nil {
 			err = call(ctx, i)
@@ -136,10 +136,10 @@ func (c *Client) try(ctx context.Context, call func(ctx context.Context, i int) 
 			continue
 		case codes.DeadlineExceeded:
 			// A frozen node never responds, so start the next call at another node.
-			c.leave(i)
+			c.preferNext(i)
 			return err
 		default:
-			c.startAt(i)
+			c.setPreferred(i)
 			return err
 		}
 		if len(status.Convert(err).Details()) > 0 {
@@ -147,7 +147,7 @@ func (c *Client) try(ctx context.Context, call func(ctx context.Context, i int) 
 		}
 		failed.Sent = failed.Sent || reached
 		reason := status.Convert(err).Message()
-		if brokeOff(reason) && wantsTLS(ctx, c.endpoints[i]) {
+		if isProtocolMismatch(reason) && speaksTLS(ctx, c.endpoints[i]) {
 			reason = "this node requires TLS and, depending on tls-auth-clients, a client certificate"
 		}
 		failed.Attempts = append(failed.Attempts, Attempt{Endpoint: c.endpoints[i], Reason: reason})
@@ -165,8 +165,8 @@ func (c *Client) try(ctx context.Context, call func(ctx context.Context, i int) 
 	return &failed
 }
 
-// next removes the next node to try from left. After the first attempt, it prefers a node that is already connected.
-func (c *Client) next(left []int) (int, []int) {
+// takeNext removes the next node to try from left. After the first attempt, it prefers a node that is already connected.
+func (c *Client) takeNext(left []int) (int, []int) {
 	at := 0
 	if len(left) < len(c.conns) {
 		at = max(0, slices.IndexFunc(left, func(i int) bool { return c.conns[i].GetState() == connectivity.Ready }))
@@ -175,23 +175,23 @@ func (c *Client) next(left []int) (int, []int) {
 	return i, slices.Delete(left, at, at+1)
 }
 
-// leave makes the node after i the preferred one.
-func (c *Client) leave(i int) { c.startAt((i + 1) % len(c.conns)) }
+// preferNext makes the node after i the preferred one.
+func (c *Client) preferNext(i int) { c.setPreferred((i + 1) % len(c.conns)) }
 
-func (c *Client) startAt(i int) {
+func (c *Client) setPreferred(i int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.prefer = i
+	c.preferredIndex = i
 }
 
 // preferred returns the index of the node that last worked.
 func (c *Client) preferred() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.prefer
+	return c.preferredIndex
 }
 
-func (c *Client) order() []int {
+func (c *Client) attemptOrder() []int {
 	first := c.preferred()
 	order := make([]int, len(c.conns))
 	for i := range order {
@@ -204,7 +204,7 @@ func (c *Client) order() []int {
 // up on this node as soon as one of them is ready. reached reports whether the connection is ready. If the connection
 // failed, the call that follows returns the reason.
 func (c *Client) connect(ctx context.Context, conn *grpc.ClientConn) (reached bool, err error) {
-	end := time.Now().Add(connectWithin)
+	end := time.Now().Add(connectTimeout)
 	for {
 		s := conn.GetState()
 		switch s {
@@ -216,7 +216,7 @@ func (c *Client) connect(ctx context.Context, conn *grpc.ClientConn) (reached bo
 			conn.Connect()
 		case connectivity.Connecting:
 		}
-		if await(ctx, conn, s) {
+		if awaitStateChange(ctx, conn, s) {
 			continue
 		}
 		switch {
@@ -225,22 +225,22 @@ func (c *Client) connect(ctx context.Context, conn *grpc.ClientConn) (reached bo
 		case ctx.Err() != nil:
 			return false, status.Error(codes.Unavailable, "no response before the timeout")
 		case !time.Now().Before(end):
-			return false, status.Errorf(codes.Unavailable, "no response within %v", connectWithin)
-		case c.anotherStands():
+			return false, status.Errorf(codes.Unavailable, "no response within %v", connectTimeout)
+		case c.connectAny():
 			return false, status.Error(codes.Unavailable, "no response yet; skipped because another node responded")
 		}
 	}
 }
 
-// await waits up to slowAfter for the connection to leave state s.
-func await(ctx context.Context, conn *grpc.ClientConn, s connectivity.State) bool {
-	ctx, cancel := context.WithTimeout(ctx, slowAfter)
+// awaitStateChange waits up to slowAfter for the connection to leave state s.
+func awaitStateChange(ctx context.Context, conn *grpc.ClientConn, s connectivity.State) bool {
+	ctx, cancel := context.WithTimeout(ctx, slowConnectThreshold)
 	defer cancel()
 	return conn.WaitForStateChange(ctx, s)
 }
 
-// anotherStands starts connecting to all nodes and reports whether any connection is ready.
-func (c *Client) anotherStands() bool {
+// connectAny starts connecting to all nodes and reports whether any connection is ready.
+func (c *Client) connectAny() bool {
 	stands := false
 	for _, conn := range c.conns {
 		conn.Connect()
@@ -283,24 +283,24 @@ func plainReason(s string) string {
 	if _, why, refused := strings.Cut(s, "remote error: tls: "); refused {
 		return "rejected the TLS handshake: " + strings.Trim(why, `"`)
 	}
-	if brokeOff(s) || strings.Contains(s, "missing selected ALPN") {
+	if isProtocolMismatch(s) || strings.Contains(s, "missing selected ALPN") {
 		return "does not speak gRPC: use a node's grpc-port, not a Sentinel, Raft or Redis port " +
 			"(if the port is correct, the node may have reached its connection limit)"
 	}
 	return strings.Trim(s, `"`)
 }
 
-// brokeOff reports whether the server closed the connection or responded in another protocol.
-func brokeOff(reason string) bool {
+// isProtocolMismatch reports whether the server closed the connection or responded in another protocol.
+func isProtocolMismatch(reason string) bool {
 	reason = strings.Trim(reason, `"`)
 	return strings.Contains(reason, "error reading server preface") && !strings.Contains(reason, "remote error: tls: ") || strings.HasSuffix(reason, "write: broken pipe") ||
 		strings.HasSuffix(reason, "write: connection reset by peer")
 }
 
-// wantsTLS reports whether a node speaks TLS. It is called after a connection without TLS or without a client
+// speaksTLS reports whether a node speaks TLS. It is called after a connection without TLS or without a client
 // certificate has failed.
-func wantsTLS(ctx context.Context, endpoint string) bool {
-	ctx, cancel := context.WithTimeout(ctx, connectWithin)
+func speaksTLS(ctx context.Context, endpoint string) bool {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	speaks := false
 	d := tls.Dialer{Config: &tls.Config{

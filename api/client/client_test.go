@@ -92,7 +92,7 @@ func TestNoNode(t *testing.T) {
 func TestFrozenNodesAreAllNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := fakeNodes{"a:1": {frozen: true}, "b:1": {frozen: true}, "c:1": {frozen: true}}.dial(t, "a:1", "b:1", "c:1")
-		ctx, cancel := context.WithTimeout(t.Context(), 3*connectWithin/2)
+		ctx, cancel := context.WithTimeout(t.Context(), 3*connectTimeout/2)
 		defer cancel()
 		_, err := c.Master(ctx, "m")
 		want := "no node reachable: a:1: no response within 1s; b:1: no response before the timeout; c:1: not tried before the timeout"
@@ -156,7 +156,7 @@ func TestPlainCallToTLS(t *testing.T) {
 		`connection error: desc = "transport: write tcp 127.0.0.1:1->127.0.0.1:2: write: connection reset by peer"`: true,
 		`connection error: desc = "transport: Error while dialing: dial tcp: refused"`:                              false,
 	} {
-		if brokeOff(reason) != broke {
+		if isProtocolMismatch(reason) != broke {
 			t.Errorf("%s: got %v, want %v", reason, !broke, broke)
 		}
 	}
@@ -185,7 +185,7 @@ func TestFrozenNodesCostLittle(t *testing.T) {
 		c := w.dial(t, "a", "b", "c")
 		begun := time.Now()
 		_, err := c.Master(t.Context(), "m")
-		if took := time.Since(begun); err != nil || took > 2*slowAfter {
+		if took := time.Since(begun); err != nil || took > 2*slowConnectThreshold {
 			t.Errorf("got %v after %v; want no error", err, took)
 		}
 	})
@@ -267,8 +267,8 @@ func TestWatchLeavesASilentNode(t *testing.T) {
 				break
 			}
 		}
-		if took := time.Since(begun); took < silentFor || took > silentFor+time.Second {
-			t.Errorf("took %v; want at least %v and at most %v", took, silentFor, silentFor+time.Second)
+		if took := time.Since(begun); took < streamIdleTimeout || took > streamIdleTimeout+time.Second {
+			t.Errorf("took %v; want at least %v and at most %v", took, streamIdleTimeout, streamIdleTimeout+time.Second)
 		}
 	})
 }

@@ -19,34 +19,34 @@ import (
 const (
 	// A node sends a progress message every 10 s, so a longer silence means that it is frozen or partitioned. A healthy
 	// node responds to a new watch immediately.
-	silentFor    = 12 * time.Second
-	answerWithin = 5 * time.Second
+	streamIdleTimeout   = 12 * time.Second
+	firstMessageTimeout = 5 * time.Second
 	// Backoff between attempts to reopen a watch.
-	firstPause = 50 * time.Millisecond
-	lastPause  = time.Second
+	minReopenBackoff = 50 * time.Millisecond
+	maxReopenBackoff = time.Second
 	// Backoff between searches for a node that is in contact with a leader. Jitter is applied because all watchers
 	// start searching at the same moment.
-	firstSearch = 2 * time.Second
-	lastSearch  = 30 * time.Second
+	minSearchBackoff = 2 * time.Second
+	maxSearchBackoff = 30 * time.Second
 )
 
 var (
-	// errSilent cancels a stream that has stopped delivering messages.
-	errSilent = errors.New("the node stopped responding")
-	// errDeaf cancels the stream of a node that has no contact with a leader when another node does.
-	errDeaf = errors.New("the node has no contact with a leader")
+	// errUnresponsive cancels a stream that has stopped delivering messages.
+	errUnresponsive = errors.New("the node stopped responding")
+	// errNoLeaderContact cancels the stream of a node that has no contact with a leader when another node does.
+	errNoLeaderContact = errors.New("the node has no contact with a leader")
 )
 
 // opener opens a stream on the first working node and records which node that is.
 type opener struct {
 	*Client
-	at int
+	nodeIndex int
 }
 
 func (o *opener) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	var stream grpc.ClientStream
-	err := o.try(ctx, func(ctx context.Context, i int) error {
-		o.at = i
+	err := o.tryNodes(ctx, func(ctx context.Context, i int) error {
+		o.nodeIndex = i
 		var err error
 		stream, err = o.conns[i].NewStream(ctx, desc, method, opts...)
 		return err
@@ -57,18 +57,18 @@ func (o *opener) NewStream(ctx context.Context, desc *grpc.StreamDesc, method st
 // feed describes a type of stream that can be resumed on another node.
 type feed[T any] struct {
 	open func(context.Context, grpc.ClientConnInterface) (grpc.ServerStreamingClient[T], error)
-	// note records the position to resume from after each message.
-	note     func(*T)
-	progress func(*T) *sentinelv1.WatchProgress
+	// recordPosition records the position to resume from after each message.
+	recordPosition func(*T)
+	progress       func(*T) *sentinelv1.WatchProgress
 }
 
 // follow keeps reopening a stream, on one node after another. It yields nil whenever no stream is open, including
 // between attempts.
 func follow[T any](ctx context.Context, c *Client, f feed[T]) iter.Seq2[*T, error] {
 	return func(yield func(*T, error) bool) {
-		pause := firstPause
+		pause := minReopenBackoff
 		for {
-			o := &opener{Client: c, at: -1}
+			o := &opener{Client: c, nodeIndex: -1}
 			got, goOn, err := f.drain(ctx, o, func(m *T) bool { return yield(m, nil) })
 			switch {
 			case !goOn:
@@ -81,11 +81,11 @@ func follow[T any](ctx context.Context, c *Client, f feed[T]) iter.Seq2[*T, erro
 				return
 			}
 			if got {
-				pause = firstPause
+				pause = minReopenBackoff
 			}
 			// Another call may have found a working node in the meantime.
-			if c.preferred() == o.at {
-				c.leave(o.at)
+			if c.preferred() == o.nodeIndex {
+				c.preferNext(o.nodeIndex)
 			}
 			if !yield(nil, nil) {
 				return
@@ -94,13 +94,13 @@ func follow[T any](ctx context.Context, c *Client, f feed[T]) iter.Seq2[*T, erro
 			case <-ctx.Done():
 			case <-time.After(pause):
 			}
-			pause = min(2*pause, lastPause)
+			pause = min(2*pause, maxReopenBackoff)
 		}
 	}
 }
 
-// connected filters out the nil messages that mean that no stream is open.
-func connected[T any](seq iter.Seq2[*T, error]) iter.Seq2[*T, error] {
+// skipDisconnects filters out the nil messages that mean that no stream is open.
+func skipDisconnects[T any](seq iter.Seq2[*T, error]) iter.Seq2[*T, error] {
 	return func(yield func(*T, error) bool) {
 		for m, err := range seq {
 			if (m != nil || err != nil) && !yield(m, err) {
@@ -114,10 +114,10 @@ func connected[T any](seq iter.Seq2[*T, error]) iter.Seq2[*T, error] {
 // and goOn whether the caller wants more.
 func (f feed[T]) drain(ctx context.Context, o *opener, pass func(*T) bool) (got, goOn bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	s := searcher{opener: o, leave: func() { cancel(errDeaf) }}
+	s := searcher{opener: o, cancelStream: func() { cancel(errNoLeaderContact) }}
 	defer s.running.Wait()
 	defer cancel(nil)
-	watchdog := time.AfterFunc(answerWithin, func() { cancel(errSilent) })
+	watchdog := time.AfterFunc(firstMessageTimeout, func() { cancel(errUnresponsive) })
 	defer watchdog.Stop()
 	stream, err := f.open(ctx, o)
 	for err == nil {
@@ -125,9 +125,9 @@ func (f feed[T]) drain(ctx context.Context, o *opener, pass func(*T) bool) (got,
 		if m, err = stream.Recv(); err != nil {
 			break
 		}
-		watchdog.Reset(silentFor)
+		watchdog.Reset(streamIdleTimeout)
 		got = true
-		f.note(m)
+		f.recordPosition(m)
 		if p := f.progress(m); p != nil {
 			s.observe(ctx, ageOf(p.GetAgeMs()))
 		}
@@ -137,7 +137,7 @@ func (f feed[T]) drain(ctx context.Context, o *opener, pass func(*T) bool) (got,
 	}
 	// If the node closed the stream or we abandoned it, resume on another node instead of returning an error.
 	cause := context.Cause(ctx)
-	given := errors.Is(err, io.EOF) || errors.Is(cause, errSilent) || errors.Is(cause, errDeaf)
+	given := errors.Is(err, io.EOF) || errors.Is(cause, errUnresponsive) || errors.Is(cause, errNoLeaderContact)
 	if status.Code(err) != codes.Unavailable && given {
 		err = status.Error(codes.Unavailable, err.Error())
 	}
@@ -147,47 +147,47 @@ func (f feed[T]) drain(ctx context.Context, o *opener, pass func(*T) bool) (got,
 // searcher looks for another node while the stream's node has no contact with a leader.
 type searcher struct {
 	*opener
-	// leave cancels the stream.
-	leave   func()
-	running sync.WaitGroup
-	// stay cancels the search. It is nil if no search is running.
-	stay context.CancelFunc
+	// cancelStream cancels the stream.
+	cancelStream func()
+	running      sync.WaitGroup
+	// cancelSearch cancels the search. It is nil if no search is running.
+	cancelSearch context.CancelFunc
 }
 
 // observe starts or stops the search, depending on the age of the watched state.
 func (s *searcher) observe(ctx context.Context, age time.Duration) {
 	switch deaf := isStale(age); {
-	case deaf && s.stay == nil:
-		ctx, s.stay = context.WithCancel(ctx)
+	case deaf && s.cancelSearch == nil:
+		ctx, s.cancelSearch = context.WithCancel(ctx)
 		s.running.Go(func() {
 			if s.search(ctx) {
-				s.leave()
+				s.cancelStream()
 			}
 		})
-	case !deaf && s.stay != nil:
-		s.stay()
-		s.stay = nil
+	case !deaf && s.cancelSearch != nil:
+		s.cancelSearch()
+		s.cancelSearch = nil
 	}
 }
 
 // search waits until a different node serves a request that requires a leader, and so becomes the preferred node. It
 // returns false if ctx is done first. If no node is in contact with a leader, there is no reason to switch.
 func (s *searcher) search(ctx context.Context) bool {
-	for pause := firstSearch; ; pause = min(2*pause, lastSearch) {
+	for pause := minSearchBackoff; ; pause = min(2*pause, maxSearchBackoff) {
 		select {
 		case <-ctx.Done():
 			return false
 		case <-time.After(pause/2 + rand.N(pause/2)):
 		}
-		if s.confirmed(ctx) && s.preferred() != s.at {
+		if s.tryLeaderRead(ctx) && s.preferred() != s.nodeIndex {
 			return true
 		}
 	}
 }
 
-// confirmed sends a request that requires a leader. The node that serves it becomes the preferred node.
-func (s *searcher) confirmed(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, confirmWithin)
+// tryLeaderRead sends a request that requires a leader. The node that serves it becomes the preferred node.
+func (s *searcher) tryLeaderRead(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	_, err := sentinelv1.NewSentinelServiceClient(s.Client).ListMasters(ctx, &sentinelv1.ListMastersRequest{PageSize: 1})
 	return err == nil

@@ -14,7 +14,7 @@ import (
 // and [Client.WatchOperation] can report the remaining progress.
 func (c *Client) Switchover(ctx context.Context, q *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error) {
 	var first *sentinelv1.SwitchoverMasterResponse
-	err := c.try(ctx, func(ctx context.Context, i int) error {
+	err := c.tryNodes(ctx, func(ctx context.Context, i int) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		stream, err := sentinelv1.NewAdminServiceClient(c.conns[i]).SwitchoverMaster(ctx, q)
@@ -30,12 +30,12 @@ func (c *Client) Switchover(ctx context.Context, q *sentinelv1.SwitchoverMasterR
 // WatchOperation streams the progress of a failover or switchover, starting from its current state. The last message
 // has the outcome. The stream moves to another node automatically if needed, and may deliver the same state twice.
 func (c *Client) WatchOperation(ctx context.Context, id string) iter.Seq2[*sentinelv1.WatchOperationResponse, error] {
-	all := connected(follow(ctx, c, feed[sentinelv1.WatchOperationResponse]{
+	all := skipDisconnects(follow(ctx, c, feed[sentinelv1.WatchOperationResponse]{
 		open: func(ctx context.Context, cc grpc.ClientConnInterface) (grpc.ServerStreamingClient[sentinelv1.WatchOperationResponse], error) {
 			return sentinelv1.NewAdminServiceClient(cc).WatchOperation(ctx, &sentinelv1.WatchOperationRequest{OperationId: id})
 		},
-		note:     func(*sentinelv1.WatchOperationResponse) {},
-		progress: func(*sentinelv1.WatchOperationResponse) *sentinelv1.WatchProgress { return nil },
+		recordPosition: func(*sentinelv1.WatchOperationResponse) {},
+		progress:       func(*sentinelv1.WatchOperationResponse) *sentinelv1.WatchProgress { return nil },
 	}))
 	return func(yield func(*sentinelv1.WatchOperationResponse, error) bool) {
 		for m, err := range all {

@@ -38,7 +38,7 @@ func TestMasterWithoutLeader(t *testing.T) {
 		},
 		"an election": {
 			&node{hangs: true}, &node{hangs: true, master: masterAt("h", 1, 2, 20), age: time.Second},
-			5 * time.Second, confirmWithin + soon,
+			5 * time.Second, readTimeout + retryReadTimeout,
 			Master{Name: "m", Addr: "h:1", Cluster: "c", Epoch: 2, Revision: 20, Stale: true, Age: time.Second},
 			codes.OK,
 		},
@@ -50,17 +50,17 @@ func TestMasterWithoutLeader(t *testing.T) {
 		},
 		"a frozen node, and others hear a leader": {
 			&node{stuck: true}, &node{master: masterAt("h", 1, 2, 20)},
-			5 * time.Second, confirmWithin,
+			5 * time.Second, readTimeout,
 			Master{Name: "m", Addr: "h:1", Cluster: "c", Epoch: 2, Revision: 20},
 			codes.OK,
 		},
 		"a frozen node": {
 			&node{stuck: true}, &node{hangs: true, master: masterAt("h", 1, 2, 20)},
-			5 * time.Second, confirmWithin + soon,
+			5 * time.Second, readTimeout + retryReadTimeout,
 			Master{Name: "m", Addr: "h:1", Cluster: "c", Epoch: 2, Revision: 20, Stale: true},
 			codes.OK,
 		},
-		"all frozen":    {&node{stuck: true}, &node{stuck: true}, 5 * time.Second, 3*confirmWithin + soon, Master{}, codes.DeadlineExceeded},
+		"all frozen":    {&node{stuck: true}, &node{stuck: true}, 5 * time.Second, 3*readTimeout + retryReadTimeout, Master{}, codes.DeadlineExceeded},
 		"none is ready": {&node{fail: noLeader}, &node{fail: noLeader}, 5 * time.Second, 0, Master{}, codes.Unavailable},
 		"unknown there": {
 			&node{noLeader: noLeader, fail: status.Error(codes.NotFound, "no master")}, &node{noLeader: noLeader, fail: noLeader},
@@ -189,13 +189,13 @@ func TestWatchWithoutNode(t *testing.T) {
 		begun := time.Now()
 		a.stop()
 		got := next()
-		if took := time.Since(begun); took < staleAfter || took > staleAfter+2*lastPause {
-			t.Errorf("got %q after %v; want at least %v and at most %v", got, took, staleAfter, staleAfter+2*lastPause)
+		if took := time.Since(begun); took < staleAfter || took > staleAfter+2*maxReopenBackoff {
+			t.Errorf("got %q after %v; want at least %v and at most %v", got, took, staleAfter, staleAfter+2*maxReopenBackoff)
 		}
 		// The first message of b shows that it is back, whatever it is.
 		wantLines(t, next, " synced false removed false", " synced true removed false", "b:2 synced false removed false")
-		if took := time.Since(begun); took > time.Minute+2*lastPause {
-			t.Errorf("b is followed after %v; want at most %v", took, time.Minute+2*lastPause)
+		if took := time.Since(begun); took > time.Minute+2*maxReopenBackoff {
+			t.Errorf("b is followed after %v; want at most %v", took, time.Minute+2*maxReopenBackoff)
 		}
 	})
 }
@@ -211,8 +211,8 @@ func TestWatchLeavesADeafNode(t *testing.T) {
 		begun := time.Now()
 		wantLines(t, next, "a:1 synced false removed false", " synced true removed false", " synced false removed false stale 3s",
 			"b:2 synced false removed false", " synced true removed false")
-		if took := time.Since(begun); took > firstSearch+lastPause {
-			t.Errorf("it took %v; want at most %v", took, firstSearch+lastPause)
+		if took := time.Since(begun); took > minSearchBackoff+maxReopenBackoff {
+			t.Errorf("it took %v; want at most %v", took, minSearchBackoff+maxReopenBackoff)
 		}
 		if q, ok := hears.asked[0].(*sentinelv1.WatchMastersRequest); !ok || q.GetAfterRevision() != 12 {
 			t.Errorf("resumed by %v; want it resumed after revision 12", hears.asked)

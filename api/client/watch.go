@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// confirmWithin is the timeout for a read confirmed by the leader, and then for each node's local read.
-	confirmWithin = time.Second
-	// soon is the timeout for retrying a confirmed read through a second node after the first node did not respond.
-	soon = 250 * time.Millisecond
+	// readTimeout is the timeout for a read confirmed by the leader, and then for each node's local read.
+	readTimeout = time.Second
+	// retryReadTimeout is the timeout for retrying a confirmed read through a second node after the first node did not respond.
+	retryReadTimeout = 250 * time.Millisecond
 	// staleAfter is how long a watch may be without a leader before its values are stale. Nodes use the same threshold.
 	staleAfter = 2 * time.Second
 )
@@ -76,15 +76,15 @@ func HostPort(a *sentinelv1.Address) string {
 //	sentinelv1.NewSentinelServiceClient(c).GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: name})
 func (c *Client) Master(ctx context.Context, name string) (Master, error) {
 	q := &sentinelv1.GetMasterRequest{Name: name}
-	m, err := c.master(ctx, q, confirmWithin)
+	m, err := c.queryMaster(ctx, q, readTimeout)
 	if status.Code(err) == codes.DeadlineExceeded && len(c.conns) > 1 {
 		// This node may be frozen while the others are in contact with the leader. If so, they respond quickly.
 		next := c.preferred()
-		again, other := c.master(ctx, q, soon)
+		again, other := c.queryMaster(ctx, q, retryReadTimeout)
 		if !unanswered(other) {
 			return again, other
 		}
-		c.startAt(next)
+		c.setPreferred(next)
 	}
 	var none *NoNodeError
 	if !unanswered(err) || errors.As(err, &none) {
@@ -93,7 +93,7 @@ func (c *Client) Master(ctx context.Context, name string) (Master, error) {
 	q.Consistency = sentinelv1.Consistency_CONSISTENCY_LOCAL
 	// If a frozen node times out, the next attempt starts at another node.
 	for range c.conns {
-		m, local := c.master(ctx, q, confirmWithin)
+		m, local := c.queryMaster(ctx, q, readTimeout)
 		m.Stale = local == nil
 		if status.Code(local) != codes.DeadlineExceeded {
 			return m, local
@@ -102,10 +102,10 @@ func (c *Client) Master(ctx context.Context, name string) (Master, error) {
 	return Master{}, err
 }
 
-// master queries the first reachable node. It waits for the given timeout, but at most half of the time left in ctx.
-func (c *Client) master(ctx context.Context, q *sentinelv1.GetMasterRequest, within time.Duration) (Master, error) {
+// queryMaster queries the first reachable node. It waits for the given timeout, but at most half of the time left in ctx.
+func (c *Client) queryMaster(ctx context.Context, q *sentinelv1.GetMasterRequest, within time.Duration) (Master, error) {
 	var r sentinelv1.GetMasterResponse
-	err := c.try(ctx, func(ctx context.Context, i int) error {
+	err := c.tryNodes(ctx, func(ctx context.Context, i int) error {
 		if end, ok := ctx.Deadline(); ok {
 			within = min(within, time.Until(end)/2)
 		}
@@ -157,7 +157,7 @@ type Update struct {
 // The watch ends when ctx is done, or on an error that any other node would also return.
 func (c *Client) Watch(ctx context.Context, names ...string) iter.Seq2[Update, error] {
 	return func(yield func(Update, error) bool) {
-		w := &watcher{seen: map[string]uint64{}, lost: time.Now()}
+		w := &watcher{seen: map[string]uint64{}, disconnectedAt: time.Now()}
 		for r, err := range follow(ctx, c, mastersFeed(names)) {
 			if err != nil {
 				yield(Update{}, err)
@@ -176,48 +176,48 @@ type watcher struct {
 	seen    map[string]uint64
 	cluster string
 	stale   bool
-	// heard is the time of the last known contact with a leader, or zero if there has been none.
-	heard time.Time
-	// lost is when the stream was lost, or zero while a stream is open.
-	lost time.Time
+	// lastLeaderContact is the time of the last known contact with a leader, or zero if there has been none.
+	lastLeaderContact time.Time
+	// disconnectedAt is when the stream was lost, or zero while a stream is open.
+	disconnectedAt time.Time
 }
 
 // update converts a message into an Update and reports whether to deliver it. A nil message means that no stream is
 // open.
 func (w *watcher) update(r *sentinelv1.WatchMastersResponse, now time.Time) (u Update, due bool) {
 	was := w.stale
-	w.judge(r, now)
-	u, due = w.news(r)
+	w.updateStaleness(r, now)
+	u, due = w.toUpdate(r)
 	if w.stale {
 		u.Stale, u.Age = true, -1
-		if !w.heard.IsZero() {
-			u.Age = now.Sub(w.heard)
+		if !w.lastLeaderContact.IsZero() {
+			u.Age = now.Sub(w.lastLeaderContact)
 		}
 		u.Master.Stale, u.Master.Age = u.Stale, u.Age
 	}
 	return u, due || w.stale != was
 }
 
-// judge determines whether the watch is stale. A node without a leader reports that in its first message.
-func (w *watcher) judge(r *sentinelv1.WatchMastersResponse, now time.Time) {
+// updateStaleness determines whether the watch is stale. A node without a leader reports that in its first message.
+func (w *watcher) updateStaleness(r *sentinelv1.WatchMastersResponse, now time.Time) {
 	p := r.GetProgress()
 	switch {
-	case r == nil && w.lost.IsZero():
-		w.lost = now
+	case r == nil && w.disconnectedAt.IsZero():
+		w.disconnectedAt = now
 	case r == nil:
-		w.stale = w.stale || now.Sub(w.lost) >= staleAfter
+		w.stale = w.stale || now.Sub(w.disconnectedAt) >= staleAfter
 	case p != nil:
 		age := ageOf(p.GetAgeMs())
-		w.lost, w.stale = time.Time{}, isStale(age)
+		w.disconnectedAt, w.stale = time.Time{}, isStale(age)
 		if age >= 0 {
-			w.heard = now.Add(-age)
+			w.lastLeaderContact = now.Add(-age)
 		}
-	case !w.lost.IsZero() || !w.stale:
-		w.lost, w.stale, w.heard = time.Time{}, false, now
+	case !w.disconnectedAt.IsZero() || !w.stale:
+		w.disconnectedAt, w.stale, w.lastLeaderContact = time.Time{}, false, now
 	}
 }
 
-func (w *watcher) news(r *sentinelv1.WatchMastersResponse) (u Update, due bool) {
+func (w *watcher) toUpdate(r *sentinelv1.WatchMastersResponse) (u Update, due bool) {
 	if id := r.GetClusterId(); id != "" && id != w.cluster {
 		w.cluster = id
 		clear(w.seen)
@@ -241,7 +241,7 @@ func (w *watcher) news(r *sentinelv1.WatchMastersResponse) (u Update, due bool) 
 
 // WatchMasters is like [Client.Watch], but delivers every message from the cluster unmodified.
 func (c *Client) WatchMasters(ctx context.Context, names ...string) iter.Seq2[*sentinelv1.WatchMastersResponse, error] {
-	return connected(follow(ctx, c, mastersFeed(names)))
+	return skipDisconnects(follow(ctx, c, mastersFeed(names)))
 }
 
 func mastersFeed(names []string) feed[sentinelv1.WatchMastersResponse] {
@@ -251,7 +251,7 @@ func mastersFeed(names []string) feed[sentinelv1.WatchMastersResponse] {
 			return sentinelv1.NewSentinelServiceClient(cc).WatchMasters(ctx, proto.CloneOf(q))
 		},
 		progress: (*sentinelv1.WatchMastersResponse).GetProgress,
-		note: func(r *sentinelv1.WatchMastersResponse) {
+		recordPosition: func(r *sentinelv1.WatchMastersResponse) {
 			// The state is incomplete until the synced message. Only then can the watch be resumed on another node.
 			if r.GetSynced() != nil || q.GetAfterClusterId() != "" {
 				q.AfterClusterId, q.AfterRevision = r.GetClusterId(), r.GetRevision()
@@ -268,12 +268,12 @@ func mastersFeed(names []string) feed[sentinelv1.WatchMastersResponse] {
 // [Client.Watch], it moves to another node automatically.
 func (c *Client) WatchEvents(ctx context.Context, after *sentinelv1.EventCursor, master string) iter.Seq2[*sentinelv1.WatchEventsResponse, error] {
 	q := &sentinelv1.WatchEventsRequest{After: after, Master: master}
-	return connected(follow(ctx, c, feed[sentinelv1.WatchEventsResponse]{
+	return skipDisconnects(follow(ctx, c, feed[sentinelv1.WatchEventsResponse]{
 		open: func(ctx context.Context, cc grpc.ClientConnInterface) (grpc.ServerStreamingClient[sentinelv1.WatchEventsResponse], error) {
 			return sentinelv1.NewSentinelServiceClient(cc).WatchEvents(ctx, proto.CloneOf(q))
 		},
 		progress: (*sentinelv1.WatchEventsResponse).GetProgress,
-		note: func(r *sentinelv1.WatchEventsResponse) {
+		recordPosition: func(r *sentinelv1.WatchEventsResponse) {
 			if events := r.GetBatch().GetEvents(); len(events) > 0 {
 				last := events[len(events)-1].GetCursor()
 				q.After = &sentinelv1.EventCursor{ClusterId: r.GetClusterId(), Index: last.GetIndex(), Ordinal: last.GetOrdinal()}

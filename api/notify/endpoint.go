@@ -32,11 +32,11 @@ const (
 // timeFormat is that of the times in a message.
 const timeFormat = "2006-01-02T15:04:05.000Z07:00"
 
-// sayAgain is how often the log says that a template fails: it may do so for each event.
-const sayAgain = time.Minute
+// templateErrorLogInterval is how often the log says that a template fails: it may do so for each event.
+const templateErrorLogInterval = time.Minute
 
-// maxAnswer is how much of an answer is read, so that the connection can be used again.
-const maxAnswer = 64 << 10
+// maxResponseBytes is how much of an answer is read, so that the connection can be used again.
+const maxResponseBytes = 64 << 10
 
 // endpoint delivers to one URL, in order.
 type endpoint struct {
@@ -48,27 +48,27 @@ type endpoint struct {
 	client   *http.Client
 	log      *slog.Logger
 
-	// said is when the log said last that the template fails.
-	said time.Time
-	// last is the state that was read last, and pending its events that are still to be delivered.
-	last    *raftfsm.State
-	pending []raftfsm.Event
+	// templateErrorLoggedAt is when the log said last that the template fails.
+	templateErrorLoggedAt time.Time
+	// lastState is the state that was read last, and pending its events that are still to be delivered.
+	lastState *raftfsm.State
+	pending   []raftfsm.Event
 
-	mu sync.Mutex
-	at place
-	// since is when the deliveries began to fail; zero while they do not.
-	since time.Time
-	// passedOver: it fails for so long that it holds the replicated place back no more.
-	passedOver bool
+	mu       sync.Mutex
+	position position
+	// failingSince is when the deliveries began to fail; zero while they do not.
+	failingSince time.Time
+	// excluded: it fails for so long that it holds the replicated place back no more.
+	excluded bool
 }
 
-func newEndpoint(w *Webhooks, target string, body *Template, secret raftfsm.Secret, from place) *endpoint {
+func newEndpoint(w *Webhooks, target string, body *Template, secret raftfsm.Secret, from position) *endpoint {
 	host := ""
 	if u, err := url.Parse(target); err == nil {
 		host = u.Host // the rest may be a secret
 	}
 	return &endpoint{
-		node: w.o.Node, url: target, template: body, secret: secret, client: w.client, log: w.log.With("endpoint", host), at: from,
+		node: w.o.Node, url: target, template: body, secret: secret, client: w.client, log: w.log.With("endpoint", host), position: from,
 	}
 }
 
@@ -76,18 +76,18 @@ func newEndpoint(w *Webhooks, target string, body *Template, secret raftfsm.Secr
 func (e *endpoint) progress(now time.Time) (c raftfsm.Cursor, counts bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	over := !e.since.IsZero() && now.Sub(e.since) >= holdLimit
-	if over && !e.passedOver {
+	over := !e.failingSince.IsZero() && now.Sub(e.failingSince) >= excludeFailingAfter
+	if over && !e.excluded {
 		e.log.Warn("webhook has been failing for too long; if the leader changes, it will miss the events already delivered to the other webhooks",
-			"limit", holdLimit, "after_index", e.at.after.Index)
+			"limit", excludeFailingAfter, "after_index", e.position.after.Index)
 	}
-	e.passedOver = over
-	return e.at.after, !over
+	e.excluded = over
+	return e.position.after, !over
 }
 
 // run delivers until ctx ends.
 func (e *endpoint) run(ctx context.Context) {
-	wait := firstBackoff
+	wait := minBackoff
 	for {
 		changed := e.node.Changed()
 		took, err := e.deliver(ctx, e.node.State())
@@ -95,13 +95,13 @@ func (e *endpoint) run(ctx context.Context) {
 			return
 		}
 		if took {
-			wait = firstBackoff
+			wait = minBackoff
 		}
 		var again <-chan time.Time
 		if err != nil {
-			e.failed(err, wait)
+			e.recordFailure(err, wait)
 			changed, again = nil, time.After(wait)
-			wait = min(2*wait, lastBackoff)
+			wait = min(2*wait, maxBackoff)
 		}
 		select {
 		case <-changed:
@@ -115,9 +115,9 @@ func (e *endpoint) run(ctx context.Context) {
 // deliver posts the events that are new to the endpoint, up to the first that it does not take: those that were left, then those of st. took: whether
 // it took any.
 func (e *endpoint) deliver(ctx context.Context, st *raftfsm.State) (took bool, err error) {
-	if !e.at.in(st) { // e.at is changed by this goroutine alone
-		e.last, e.pending = st, nil
-		e.reached(endOf(st), false)
+	if !e.position.belongsTo(st) { // e.at is changed by this goroutine alone
+		e.lastState, e.pending = st, nil
+		e.advance(endPosition(st), false)
 		return false, nil
 	}
 	for {
@@ -125,38 +125,38 @@ func (e *endpoint) deliver(ctx context.Context, st *raftfsm.State) (took bool, e
 			if err := e.post(ctx, st, e.pending[0]); err != nil {
 				return took, err
 			}
-			e.reached(place{e.at.cluster, e.pending[0].Cursor}, true)
+			e.advance(position{e.position.cluster, e.pending[0].Cursor}, true)
 			took = true
 		}
 		e.pending = nil // the whole array would stay
-		if e.last == st {
+		if e.lastState == st {
 			return took, nil
 		}
-		events, complete := api.EventsAfter(e.last, st, e.at.after)
+		events, complete := api.EventsAfter(e.lastState, st, e.position.after)
 		if !complete {
-			e.log.Error("events were lost because they were compacted before delivery to the webhook", "after_index", e.at.after.Index,
-				"after_ordinal", e.at.after.Ordinal, "index", st.Index())
+			e.log.Error("events were lost because they were compacted before delivery to the webhook", "after_index", e.position.after.Index,
+				"after_ordinal", e.position.after.Ordinal, "index", st.Index())
 		}
-		e.last, e.pending = st, slices.Collect(events)
+		e.lastState, e.pending = st, slices.Collect(events)
 	}
 }
 
-// reached moves the place. well: the endpoint has taken what is before it.
-func (e *endpoint) reached(p place, well bool) {
+// advance moves the place. well: the endpoint has taken what is before it.
+func (e *endpoint) advance(p position, well bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.at = p
-	if well && !e.since.IsZero() {
-		e.log.Info("webhook delivery recovered", "failed_for", time.Since(e.since))
-		e.since = time.Time{}
+	e.position = p
+	if well && !e.failingSince.IsZero() {
+		e.log.Info("webhook delivery recovered", "failed_for", time.Since(e.failingSince))
+		e.failingSince = time.Time{}
 	}
 }
 
-func (e *endpoint) failed(err error, wait time.Duration) {
+func (e *endpoint) recordFailure(err error, wait time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.since.IsZero() {
-		e.since = time.Now()
+	if e.failingSince.IsZero() {
+		e.failingSince = time.Now()
 		e.log.Warn("webhook delivery failed; retrying", "error", err, "delay", wait)
 		return
 	}
@@ -165,7 +165,7 @@ func (e *endpoint) failed(err error, wait time.Duration) {
 
 // post makes one delivery.
 func (e *endpoint) post(ctx context.Context, st *raftfsm.State, ev raftfsm.Event) error {
-	ctx, cancel := context.WithTimeout(ctx, postLimit)
+	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
 	m := messageOf(st, ev)
 	body, err := e.body(m)
@@ -190,7 +190,7 @@ func (e *endpoint) post(ctx context.Context, st *raftfsm.State, ev raftfsm.Event
 		return err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxAnswer)) // only for the connection's sake
+	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxResponseBytes)) // only for the connection's sake
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
 		return fmt.Errorf("the endpoint returned HTTP %d; expected 2xx", resp.StatusCode)
 	}
@@ -204,8 +204,8 @@ func (e *endpoint) body(m message) ([]byte, error) {
 	}
 	body, err := e.template.body(m)
 	if err != nil { // as it would be the next time
-		if now := time.Now(); e.said.IsZero() || now.Sub(e.said) >= sayAgain {
-			e.said = now
+		if now := time.Now(); e.templateErrorLoggedAt.IsZero() || now.Sub(e.templateErrorLoggedAt) >= templateErrorLogInterval {
+			e.templateErrorLoggedAt = now
 			e.log.Error("event not delivered because the webhook template failed; further failures within a minute are not logged", "error", err, "event_id", m.ID, "kind", m.Kind)
 		}
 		return nil, nil

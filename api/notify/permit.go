@@ -26,15 +26,15 @@ func (p Permissions) Permit(master, path string) (file string, err error) {
 	case slices.Contains(p.Named[master], path):
 		return path, nil
 	case p.Dir != "":
-		return inside(p.Dir, path)
+		return resolveInside(p.Dir, path)
 	case p.Any:
 		return path, nil
 	}
 	return "", errors.New("the script is not configured for this master in this node's configuration file, and scripts-dir is not set")
 }
 
-// inside gives what path leads to, if that lies in dir.
-func inside(dir, path string) (file string, err error) {
+// resolveInside gives what path leads to, if that lies in dir.
+func resolveInside(dir, path string) (file string, err error) {
 	home, err := filepath.EvalSymlinks(dir)
 	if err != nil {
 		return "", fmt.Errorf("scripts-dir: %w", err)
@@ -55,8 +55,8 @@ func inside(dir, path string) (file string, err error) {
 	return "", fmt.Errorf("the script is not configured for this master in this node's configuration file, and is not inside scripts-dir %s%s", dir, leads)
 }
 
-// without gives the environment less the variables that begin with one of the prefixes.
-func without(environ []string, prefixes ...string) []string {
+// withoutPrefixes gives the environment less the variables that begin with one of the prefixes.
+func withoutPrefixes(environ []string, prefixes ...string) []string {
 	out := make([]string, 0, len(environ))
 	for _, v := range environ {
 		if !slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(v, p) }) {

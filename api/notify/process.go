@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// exit is how a run ended.
-type exit struct{ signal, code int }
+// exitStatus is how a run ended.
+type exitStatus struct{ signal, code int }
 
 // forkFailed stands for a signal where the system made no process, as in Redis Sentinel; execFailed for an exit code where
 // the file could not be executed.
@@ -18,13 +18,13 @@ const (
 )
 
 // retriable: the script asked to be run again, or could not say.
-func (e exit) retriable() bool { return e.signal != 0 || e.code == 1 }
+func (e exitStatus) retriable() bool { return e.signal != 0 || e.code == 1 }
 
 // process is a script that runs, at the head of a process group of its own.
 type process struct {
 	pid int
 	// wait waits for the end of the script, not of what it has started.
-	wait func() exit
+	wait func() exitStatus
 	// kill signals the whole group. The system gives its number to no other one while a member lives.
 	kill func(syscall.Signal)
 }
@@ -37,26 +37,26 @@ func launch(file string, argv, environ []string) (*process, error) {
 		return nil, err
 	}
 	pid := cmd.Process.Pid
-	wait := func() exit {
+	wait := func() exitStatus {
 		_ = cmd.Wait() // the state says it all
-		return exitOf(cmd.ProcessState)
+		return exitStatusOf(cmd.ProcessState)
 	}
 	return &process{pid: pid, wait: wait, kill: func(s syscall.Signal) { _ = syscall.Kill(-pid, s) }}, nil
 }
 
-func exitOf(s *os.ProcessState) exit {
+func exitStatusOf(s *os.ProcessState) exitStatus {
 	if ws, ok := s.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
-		return exit{signal: int(ws.Signal())}
+		return exitStatus{signal: int(ws.Signal())}
 	}
-	return exit{code: s.ExitCode()}
+	return exitStatus{code: s.ExitCode()}
 }
 
-// unstarted is how a run ended that never began. Want of processes, memory or descriptors may pass; the rest is the file's.
-func unstarted(err error) exit {
+// startFailureStatus is how a run ended that never began. Want of processes, memory or descriptors may pass; the rest is the file's.
+func startFailureStatus(err error) exitStatus {
 	for _, passing := range []error{syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE} {
 		if errors.Is(err, passing) {
-			return exit{signal: forkFailed}
+			return exitStatus{signal: forkFailed}
 		}
 	}
-	return exit{code: execFailed}
+	return exitStatus{code: execFailed}
 }

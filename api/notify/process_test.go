@@ -26,7 +26,7 @@ func startReal(t *testing.T, permit func(master, path string) (string, error)) *
 	s := &started{node: newTestNode(t, "c1"), notices: &notices{}, log: &logBuffer{}}
 	dir := t.TempDir()
 	// Its place is here and now, so that nothing of the test is before it.
-	if err := (ledger{dir}).save(endOf(s.node.State())); err != nil {
+	if err := (positionStore{dir}).save(endPosition(s.node.State())); err != nil {
 		t.Fatal(err)
 	}
 	var err error
@@ -152,11 +152,11 @@ func TestScriptNotStarted(t *testing.T) {
 			t.Errorf("%s: got %d jobs are left; want %d", path, queued, 0)
 		}
 	}
-	for err, want := range map[error]exit{
+	for err, want := range map[error]exitStatus{
 		fmt.Errorf("fork/exec: %w", syscall.EAGAIN): {signal: 99}, syscall.ENOMEM: {signal: 99}, syscall.EMFILE: {signal: 99},
 		syscall.ENOENT: {code: 2}, syscall.ENOEXEC: {code: 2},
 	} {
-		if got := unstarted(err); got != want {
+		if got := startFailureStatus(err); got != want {
 			t.Errorf("%v: %v, want %v", err, got, want)
 		}
 	}

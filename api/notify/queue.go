@@ -12,8 +12,8 @@ const (
 	maxJobs    = 256
 	maxRunning = 16
 	maxRuns    = 10
-	// longestDelay bounds the doubled wait, whatever delay it began with.
-	longestDelay = 24 * time.Hour
+	// maxRetryDelay bounds the doubled wait, whatever delay it began with.
+	maxRetryDelay = 24 * time.Hour
 )
 
 // job is one run of a script that is due, with its repeats.
@@ -22,33 +22,33 @@ type job struct {
 	argv   []string
 	// file is what is executed; argv[0] is how the master's option names it.
 	file string
-	// switched is, for client-reconfig-script, what the switch made of the master; nil for a notification.
-	switched *standing
+	// announces is, for client-reconfig-script, what the switch made of the master; nil for a notification.
+	announces *announcement
 	// runs counts those that were begun.
 	runs int
 	// due is when the next run may begin; zero for at once.
 	due time.Time
 	// running since began. process is nil until it is made.
-	running bool
-	began   time.Time
-	process *process
+	running   bool
+	startedAt time.Time
+	process   *process
 	// killed: it ran for too long and was killed.
 	killed bool
 }
 
-// standing is the address that is announced to clients, and since which failover.
-type standing struct {
+// announcement is the address that is announced to clients, and since which failover.
+type announcement struct {
 	epoch   uint64
 	address raftfsm.Addr
 }
 
 // superseded reports whether the switch that j announces does not stand any more.
 func (j *job) superseded(st *raftfsm.State) bool {
-	if j.switched == nil {
+	if j.announces == nil {
 		return false
 	}
 	m, ok := st.Master(j.master)
-	return !ok || *j.switched != standing{m.Epoch, st.Announced(m.Address)}
+	return !ok || *j.announces != announcement{m.Epoch, st.Announced(m.Address)}
 }
 
 // queue holds jobs in the order in which they became due, running ones too. It knows no clock.
@@ -70,7 +70,7 @@ func (q *queue) remove(j *job) {
 	q.jobs = slices.DeleteFunc(q.jobs, func(other *job) bool { return other == j })
 }
 
-func (q *queue) running() int {
+func (q *queue) countRunning() int {
 	n := 0
 	for _, j := range q.jobs {
 		if j.running {
@@ -80,9 +80,9 @@ func (q *queue) running() int {
 	return n
 }
 
-// next is the first job that may run now; nil for none.
-func (q *queue) next(now time.Time) *job {
-	if q.running() >= maxRunning {
+// nextRunnable is the first job that may run now; nil for none.
+func (q *queue) nextRunnable(now time.Time) *job {
+	if q.countRunning() >= maxRunning {
 		return nil
 	}
 	for _, j := range q.jobs {
@@ -95,19 +95,19 @@ func (q *queue) next(now time.Time) *job {
 
 // mustWait: the scripts of two switches of one master never run side by side, or the older could have the last word.
 func (q *queue) mustWait(j *job) bool {
-	return j.switched != nil && slices.ContainsFunc(q.jobs, func(other *job) bool {
-		return other.running && other.switched != nil && other.master == j.master
+	return j.announces != nil && slices.ContainsFunc(q.jobs, func(other *job) bool {
+		return other.running && other.announces != nil && other.master == j.master
 	})
 }
 
-// begin is the start of a run.
-func (j *job) begin(now time.Time) {
-	j.running, j.began, j.killed = true, now, false
+// startRun is the start of a run.
+func (j *job) startRun(now time.Time) {
+	j.running, j.startedAt, j.killed = true, now, false
 	j.runs++
 }
 
-// end is the end of a run. Where it is to be tried again, delay is how long it waits; else the job leaves the queue.
-func (q *queue) end(j *job, e exit, now time.Time, retryDelay time.Duration) (delay time.Duration, again bool) {
+// finishRun is the end of a run. Where it is to be tried again, delay is how long it waits; else the job leaves the queue.
+func (q *queue) finishRun(j *job, e exitStatus, now time.Time, retryDelay time.Duration) (delay time.Duration, again bool) {
 	j.running, j.process = false, nil
 	if !e.retriable() || j.runs >= maxRuns {
 		q.remove(j)
@@ -115,7 +115,7 @@ func (q *queue) end(j *job, e exit, now time.Time, retryDelay time.Duration) (de
 	}
 	delay = retryDelay
 	for range j.runs - 1 {
-		delay = min(2*min(delay, longestDelay), longestDelay)
+		delay = min(2*min(delay, maxRetryDelay), maxRetryDelay)
 	}
 	j.due = now.Add(delay)
 	return delay, true
@@ -125,20 +125,20 @@ func (q *queue) end(j *job, e exit, now time.Time, retryDelay time.Duration) (de
 func (q *queue) overdue(now time.Time, limit time.Duration) []*job {
 	var out []*job
 	for _, j := range q.jobs {
-		if j.process != nil && !j.killed && now.Sub(j.began) >= limit {
+		if j.process != nil && !j.killed && now.Sub(j.startedAt) >= limit {
 			out = append(out, j)
 		}
 	}
 	return out
 }
 
-// soonest is when the passing of time alone gives something to do; false for never.
-func (q *queue) soonest(now time.Time, limit time.Duration) (at time.Time, ok bool) {
+// nextDeadline is when the passing of time alone gives something to do; false for never.
+func (q *queue) nextDeadline(now time.Time, limit time.Duration) (at time.Time, ok bool) {
 	for _, j := range q.jobs {
 		var t time.Time
 		switch {
 		case j.process != nil && !j.killed:
-			t = j.began.Add(limit)
+			t = j.startedAt.Add(limit)
 		case !j.running && j.due.After(now):
 			t = j.due
 		default:

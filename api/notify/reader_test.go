@@ -35,7 +35,7 @@ func TestRestart(t *testing.T) {
 		th.expect(runs...)
 		stop()
 		// A process that was killed has not saved anything more.
-		if err := os.WriteFile(filepath.Join(th.dir, ledgerFile), []byte(atCrash), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(th.dir, positionFile), []byte(atCrash), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		_, stop = th.open()
@@ -103,7 +103,7 @@ func TestBeginning(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			withScripts(t, func(t *testing.T, th *scriptHarness) {
 				if c.ledger != "" {
-					if err := os.WriteFile(filepath.Join(th.dir, ledgerFile), []byte(c.ledger), 0o600); err != nil {
+					if err := os.WriteFile(filepath.Join(th.dir, positionFile), []byte(c.ledger), 0o600); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -131,7 +131,7 @@ func TestBeginning(t *testing.T) {
 	}
 	t.Run("unreadable", func(t *testing.T) {
 		dir := t.TempDir()
-		if err := os.Mkdir(filepath.Join(dir, ledgerFile), 0o700); err != nil {
+		if err := os.Mkdir(filepath.Join(dir, positionFile), 0o700); err != nil {
 			t.Fatal(err)
 		}
 		_, err := NewScripts(ScriptOptions{Node: newTestNode(t, "c1"), Dir: dir, Permit: anyPath, Log: (&logBuffer{}).logger()})
@@ -184,7 +184,7 @@ func TestSnapshot(t *testing.T) {
 // The disk is written only for masters that have a script, before it starts, and nothing starts while it cannot be.
 func TestLedgerIsWritten(t *testing.T) {
 	withScripts(t, func(t *testing.T, th *scriptHarness) {
-		path := filepath.Join(th.dir, ledgerFile)
+		path := filepath.Join(th.dir, positionFile)
 		th.node.watchMaster("plain", 1)
 		_, stop := th.open()
 		defer stop()
@@ -194,9 +194,9 @@ func TestLedgerIsWritten(t *testing.T) {
 			t.Errorf("written without a script: %v; want %v", err, os.ErrNotExist)
 		}
 		atStart := ""
-		th.direct(func([]string) (time.Duration, exit) {
+		th.direct(func([]string) (time.Duration, exitStatus) {
 			atStart = readFile(path)
-			return 0, exit{}
+			return 0, exitStatus{}
 		})
 		th.node.watchMaster("m", 11, "client-reconfig-script /s")
 		th.node.switchTo(self, "m", 12)

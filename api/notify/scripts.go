@@ -22,17 +22,17 @@ const (
 	defaultRetryDelay = 30 * time.Second
 )
 
-// endGrace is what scripts have from being asked to end until they are killed, when the node stops.
-const endGrace = 500 * time.Millisecond
+// killGracePeriod is what scripts have from being asked to end until they are killed, when the node stops.
+const killGracePeriod = 500 * time.Millisecond
 
 // logDroppedEvery is how often it is logged at most that jobs gave way.
 const logDroppedEvery = 10 * time.Second
 
-// secretEnviron begins the names of variables that hold directives of the daemon; some are passwords.
-const secretEnviron = "SENTINELD_CONF_"
+// configEnvPrefix begins the names of variables that hold directives of the daemon; some are passwords.
+const configEnvPrefix = "SENTINELD_CONF_"
 
-// managerEnviron is where the service manager hears of the daemon; a script does not speak for it.
-const managerEnviron = "NOTIFY_SOCKET="
+// notifySocketEnvPrefix is where the service manager hears of the daemon; a script does not speak for it.
+const notifySocketEnvPrefix = "NOTIFY_SOCKET="
 
 // ScriptOptions are those of [Scripts]. Node, Permit and Log are required.
 type ScriptOptions struct {
@@ -55,15 +55,15 @@ type Scripts struct {
 	// wake wakes the dispatcher after a change in what mu guards.
 	wake chan struct{}
 
-	reader reader // of the following goroutine alone
+	reader eventReader // of the following goroutine alone
 
 	mu         sync.Mutex
 	queue      queue
 	maxRuntime time.Duration
 	retryDelay time.Duration
 	// dropped counts jobs that gave way and were not logged yet; both are the follower's alone.
-	dropped       map[string]int
-	loggedDropped time.Time
+	dropped         map[string]int
+	droppedLoggedAt time.Time
 	// runs and failures count since the start.
 	runs, failures uint64
 	// stopping: what is made now is killed at once.
@@ -79,14 +79,14 @@ func NewScripts(o ScriptOptions) (*Scripts, error) {
 		o.Publish = func(api.Notice) {}
 	}
 	s := &Scripts{
-		o: o, log: o.Log.With("component", "scripts"), environ: without(os.Environ(), secretEnviron, managerEnviron), launch: launch,
+		o: o, log: o.Log.With("component", "scripts"), environ: withoutPrefixes(os.Environ(), configEnvPrefix, notifySocketEnvPrefix), launch: launch,
 		wake: make(chan struct{}, 1), dropped: map[string]int{}, maxRuntime: defaultMaxRuntime, retryDelay: defaultRetryDelay,
 	}
-	s.reader = reader{node: o.Node, permit: o.Permit, log: s.log, ledger: ledger{o.Dir}, refused: map[[2]string]bool{}}
+	s.reader = eventReader{node: o.Node, permit: o.Permit, log: s.log, store: positionStore{o.Dir}, loggedRefusals: map[[2]string]bool{}}
 	var err error
-	s.reader.at, err = s.reader.ledger.load()
-	s.reader.saved = s.reader.at
-	if errors.Is(err, errDamaged) {
+	s.reader.position, err = s.reader.store.load()
+	s.reader.saved = s.reader.position
+	if errors.Is(err, errCorrupt) {
 		s.log.Warn("saved event position is corrupt; scripts run only for new events", "error", err)
 		err = nil
 	}
@@ -114,7 +114,7 @@ func (s *Scripts) Pending() []Job {
 	for _, j := range s.queue.jobs {
 		p := Job{Argv: j.argv, Running: j.running, Runs: j.runs}
 		if j.running {
-			p.RunTime = now.Sub(j.began)
+			p.RunTime = now.Sub(j.startedAt)
 		} else {
 			p.RunDelay = max(0, j.due.Sub(now))
 		}
@@ -130,7 +130,7 @@ func (s *Scripts) Pending() []Job {
 func (s *Scripts) Counts() (running, queued int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.queue.running(), len(s.queue.jobs)
+	return s.queue.countRunning(), len(s.queue.jobs)
 }
 
 // Totals count the runs that were begun since the start, repeats too, and those of them that failed or were killed.
@@ -152,7 +152,7 @@ func (s *Scripts) SetScriptMaxRuntime(d time.Duration) {
 	s.mu.Lock()
 	s.maxRuntime = d
 	s.mu.Unlock()
-	s.signal()
+	s.wakeDispatcher()
 }
 
 // ScriptRetryDelay is the wait before a script's second run; it doubles with each further one.
@@ -173,31 +173,31 @@ func (s *Scripts) SetScriptRetryDelay(d time.Duration) {
 // does not end one, as on a file system that hangs.
 func (s *Scripts) Run(ctx context.Context) error {
 	var follower, runs sync.WaitGroup
-	follower.Go(func() { s.follow(ctx) })
+	follower.Go(func() { s.followEvents(ctx) })
 	s.dispatch(ctx, &runs)
-	s.endAll(&runs)
+	s.terminateAll(&runs)
 	follower.Wait()
 	return nil
 }
 
-// signal wakes the dispatcher.
-func (s *Scripts) signal() {
+// wakeDispatcher wakes the dispatcher.
+func (s *Scripts) wakeDispatcher() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
 	}
 }
 
-// follow turns events into jobs.
-func (s *Scripts) follow(ctx context.Context) {
+// followEvents turns events into jobs.
+func (s *Scripts) followEvents(ctx context.Context) {
 	for {
 		changed := s.o.Node.Changed()
 		jobs, ok := s.reader.read()
-		s.add(jobs)
+		s.enqueue(jobs)
 		var again <-chan time.Time
 		switch {
 		case !ok:
-			again = time.After(readAgain)
+			again = time.After(readRetryInterval)
 		case len(s.dropped) > 0:
 			again = time.After(logDroppedEvery)
 		}
@@ -211,7 +211,7 @@ func (s *Scripts) follow(ctx context.Context) {
 	}
 }
 
-func (s *Scripts) add(jobs []*job) {
+func (s *Scripts) enqueue(jobs []*job) {
 	dropped := map[string]int{}
 	s.mu.Lock()
 	for _, j := range jobs {
@@ -221,7 +221,7 @@ func (s *Scripts) add(jobs []*job) {
 	}
 	s.mu.Unlock()
 	if len(jobs) > 0 {
-		s.signal()
+		s.wakeDispatcher()
 	}
 	s.logDropped(dropped)
 }
@@ -231,14 +231,14 @@ func (s *Scripts) logDropped(dropped map[string]int) {
 	for master, n := range dropped {
 		s.dropped[master] += n
 	}
-	if len(s.dropped) == 0 || time.Since(s.loggedDropped) < logDroppedEvery {
+	if len(s.dropped) == 0 || time.Since(s.droppedLoggedAt) < logDroppedEvery {
 		return
 	}
 	for _, master := range slices.Sorted(maps.Keys(s.dropped)) {
 		s.log.Warn("script queue is full; dropping the oldest scripts", "master", master, "scripts", s.dropped[master], "limit", maxJobs)
 	}
 	clear(s.dropped)
-	s.loggedDropped = time.Now()
+	s.droppedLoggedAt = time.Now()
 }
 
 // dispatch starts what is due and kills what runs for too long, until ctx ends.
@@ -256,12 +256,12 @@ func (s *Scripts) dispatch(ctx context.Context, runs *sync.WaitGroup) {
 			return
 		}
 		now := time.Now()
-		for _, j := range s.due(now) {
-			runs.Go(func() { s.run(j) })
+		for _, j := range s.takeDueJobs(now) {
+			runs.Go(func() { s.runJob(j) })
 		}
 		s.killOverdue(now)
 		s.mu.Lock()
-		at, ok := s.queue.soonest(now, s.maxRuntime)
+		at, ok := s.queue.nextDeadline(now, s.maxRuntime)
 		s.mu.Unlock()
 		timer.Stop()
 		if ok {
@@ -270,18 +270,18 @@ func (s *Scripts) dispatch(ctx context.Context, runs *sync.WaitGroup) {
 	}
 }
 
-// due takes the jobs that may run now, and drops the switches that do not stand any more.
-func (s *Scripts) due(now time.Time) []*job {
+// takeDueJobs takes the jobs that may run now, and drops the switches that do not stand any more.
+func (s *Scripts) takeDueJobs(now time.Time) []*job {
 	st := s.o.Node.State()
 	var out, old []*job
 	s.mu.Lock()
-	for j := s.queue.next(now); j != nil; j = s.queue.next(now) {
+	for j := s.queue.nextRunnable(now); j != nil; j = s.queue.nextRunnable(now) {
 		if j.superseded(st) {
 			s.queue.remove(j)
 			old = append(old, j)
 			continue
 		}
-		j.begin(now)
+		j.startRun(now)
 		s.runs++
 		out = append(out, j)
 	}
@@ -292,11 +292,11 @@ func (s *Scripts) due(now time.Time) []*job {
 	return out
 }
 
-// run is one run of a job, from its start to its end.
-func (s *Scripts) run(j *job) {
+// runJob is one run of a job, from its start to its end.
+func (s *Scripts) runJob(j *job) {
 	p, err := s.launch(j.file, j.argv, s.environ)
 	if err != nil {
-		s.ended(j, unstarted(err), err)
+		s.recordExit(j, startFailureStatus(err), err)
 		return
 	}
 	s.mu.Lock()
@@ -305,13 +305,13 @@ func (s *Scripts) run(j *job) {
 	if s.isStopping() {
 		p.kill(syscall.SIGKILL)
 	}
-	s.signal()
+	s.wakeDispatcher()
 	s.log.Debug("script started", "master", j.master, "argv", j.argv, "pid", p.pid)
 	e := p.wait()
 	if s.isStopping() {
 		p.kill(syscall.SIGKILL) // what it has started and did not wait for
 	}
-	s.ended(j, e, nil)
+	s.recordExit(j, e, nil)
 }
 
 func (s *Scripts) isStopping() bool {
@@ -320,17 +320,17 @@ func (s *Scripts) isStopping() bool {
 	return s.stopping
 }
 
-// ended logs and publishes how a run ended.
-func (s *Scripts) ended(j *job, e exit, err error) {
+// recordExit logs and publishes how a run ended.
+func (s *Scripts) recordExit(j *job, e exitStatus, err error) {
 	s.mu.Lock()
-	delay, again := s.queue.end(j, e, time.Now(), s.retryDelay)
+	delay, again := s.queue.finishRun(j, e, time.Now(), s.retryDelay)
 	runs := j.runs
-	over := e == (exit{}) || s.stopping
+	over := e == (exitStatus{}) || s.stopping
 	if !over {
 		s.failures++
 	}
 	s.mu.Unlock()
-	s.signal()
+	s.wakeDispatcher()
 	if over {
 		s.log.Debug("script finished", "master", j.master, "argv", j.argv, "signal", e.signal, "exit_code", e.code)
 		return
@@ -370,8 +370,8 @@ func (s *Scripts) publish(channel, payload string) {
 	s.o.Publish(api.Notice{Channel: channel, Payload: payload, Warning: true})
 }
 
-// endAll asks the running scripts to end, kills those that do not, and waits for the last that can be killed.
-func (s *Scripts) endAll(runs *sync.WaitGroup) {
+// terminateAll asks the running scripts to end, kills those that do not, and waits for the last that can be killed.
+func (s *Scripts) terminateAll(runs *sync.WaitGroup) {
 	signal := func(sig syscall.Signal) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -383,7 +383,7 @@ func (s *Scripts) endAll(runs *sync.WaitGroup) {
 		}
 	}
 	signal(syscall.SIGTERM)
-	kill := time.AfterFunc(endGrace, func() { signal(syscall.SIGKILL) })
+	kill := time.AfterFunc(killGracePeriod, func() { signal(syscall.SIGKILL) })
 	defer kill.Stop()
 	over := make(chan struct{})
 	go func() {
@@ -392,7 +392,7 @@ func (s *Scripts) endAll(runs *sync.WaitGroup) {
 	}()
 	select {
 	case <-over:
-	case <-time.After(2 * endGrace):
+	case <-time.After(2 * killGracePeriod):
 		running, _ := s.Counts()
 		s.log.Warn("failed to kill scripts; shutting down without waiting for them", "scripts", running)
 	}

@@ -22,7 +22,7 @@ type scriptHarness struct {
 	notices *notices
 	began   time.Time
 	// behave gives how long a run takes, and its end. A run that takes forever ends by SIGKILL alone.
-	behave func(argv []string) (time.Duration, exit)
+	behave func(argv []string) (time.Duration, exitStatus)
 
 	mu     sync.Mutex
 	starts []string // "<seconds since the beginning> <arguments>"
@@ -40,7 +40,7 @@ func withScripts(t *testing.T, test func(t *testing.T, th *scriptHarness)) {
 	synctest.Test(t, func(t *testing.T) {
 		test(t, &scriptHarness{
 			t: t, dir: dir, node: newTestNode(t, "c1"), log: &logBuffer{}, notices: &notices{}, began: time.Now(),
-			behave: func([]string) (time.Duration, exit) { return 0, exit{} },
+			behave: func([]string) (time.Duration, exitStatus) { return 0, exitStatus{} },
 		})
 	})
 }
@@ -76,7 +76,7 @@ func (th *scriptHarness) launch(_ string, argv, _ []string) (*process, error) {
 	th.most = max(th.most, th.now)
 	th.starts = append(th.starts, fmt.Sprintf("%.0f %s", time.Since(th.began).Seconds(), strings.Join(argv, " ")))
 	killed := make(chan syscall.Signal, 3)
-	wait := func() exit {
+	wait := func() exitStatus {
 		defer func() {
 			th.mu.Lock()
 			th.now--
@@ -88,7 +88,7 @@ func (th *scriptHarness) launch(_ string, argv, _ []string) (*process, error) {
 				return end
 			case sig := <-killed:
 				if sig == syscall.SIGKILL {
-					return exit{signal: int(sig)}
+					return exitStatus{signal: int(sig)}
 				}
 			}
 		}
@@ -97,7 +97,7 @@ func (th *scriptHarness) launch(_ string, argv, _ []string) (*process, error) {
 }
 
 // direct says how scripts behave from now on.
-func (th *scriptHarness) direct(behave func(argv []string) (time.Duration, exit)) {
+func (th *scriptHarness) direct(behave func(argv []string) (time.Duration, exitStatus)) {
 	th.mu.Lock()
 	defer th.mu.Unlock()
 	th.behave = behave
@@ -122,6 +122,6 @@ func (th *scriptHarness) expect(want ...string) {
 	}
 }
 
-func (th *scriptHarness) ledger() string { return readFile(filepath.Join(th.dir, ledgerFile)) }
+func (th *scriptHarness) ledger() string { return readFile(filepath.Join(th.dir, positionFile)) }
 
 const switch12, switch21 = "m leader start 10.0.0.1 1 10.0.0.1 2", "m leader start 10.0.0.1 2 10.0.0.1 1"

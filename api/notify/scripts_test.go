@@ -18,23 +18,23 @@ func TestRetries(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		takes   time.Duration
-		end     exit
+		end     exitStatus
 		starts  []int
 		notices []string
 	}{
-		{"asks", 0, exit{code: 1}, []int{0, 30, 90, 210, 450, 930, 1890, 3810, 7650, 15330}, []string{"-script-error /s 0 1"}},
-		{"killed", time.Second, exit{signal: 11}, []int{0, 31, 92, 213, 454, 935, 1896, 3817, 7658, 15339}, []string{"-script-error /s 11 0"}},
-		{"hangs", forever, exit{}, []int{0, 90, 210, 390, 690, 1230, 2250, 4230, 8130, 15870}, []string{
+		{"asks", 0, exitStatus{code: 1}, []int{0, 30, 90, 210, 450, 930, 1890, 3810, 7650, 15330}, []string{"-script-error /s 0 1"}},
+		{"killed", time.Second, exitStatus{signal: 11}, []int{0, 31, 92, 213, 454, 935, 1896, 3817, 7658, 15339}, []string{"-script-error /s 11 0"}},
+		{"hangs", forever, exitStatus{}, []int{0, 90, 210, 390, 690, 1230, 2250, 4230, 8130, 15870}, []string{
 			"-script-timeout /s 1", "-script-timeout /s 2", "-script-timeout /s 3", "-script-timeout /s 4", "-script-timeout /s 5",
 			"-script-timeout /s 6", "-script-timeout /s 7", "-script-timeout /s 8", "-script-timeout /s 9", "-script-timeout /s 10",
 			"-script-error /s 9 0",
 		}},
-		{"given up", 0, exit{code: 2}, []int{0}, []string{"-script-error /s 0 2"}},
-		{"done in time", 59 * time.Second, exit{}, []int{0}, nil},
+		{"given up", 0, exitStatus{code: 2}, []int{0}, []string{"-script-error /s 0 2"}},
+		{"done in time", 59 * time.Second, exitStatus{}, []int{0}, nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			withScripts(t, func(t *testing.T, th *scriptHarness) {
-				th.direct(func([]string) (time.Duration, exit) { return c.takes, c.end })
+				th.direct(func([]string) (time.Duration, exitStatus) { return c.takes, c.end })
 				th.node.watchMaster("m", 1, "client-reconfig-script /s")
 				s, stop := th.open()
 				defer stop()
@@ -81,7 +81,7 @@ func TestForkFails(t *testing.T) {
 // At most 16 run; the queue holds 256, and beyond that the oldest one that does not run gives way.
 func TestBounds(t *testing.T) {
 	withScripts(t, func(t *testing.T, th *scriptHarness) {
-		th.direct(func([]string) (time.Duration, exit) { return 10 * time.Second, exit{} })
+		th.direct(func([]string) (time.Duration, exitStatus) { return 10 * time.Second, exitStatus{} })
 		th.node.by(self, monitor("m", 1))
 		s, stop := th.open()
 		defer stop()
@@ -132,15 +132,15 @@ func TestLongDelay(t *testing.T) {
 	for _, d := range []time.Duration{time.Hour, 30 * time.Hour, math.MaxInt64} {
 		q, last := queue{}, time.Duration(0)
 		j := &job{}
-		for j.begin(now); ; j.begin(now) {
-			delay, again := q.end(j, exit{code: 1}, now, d)
+		for j.startRun(now); ; j.startRun(now) {
+			delay, again := q.finishRun(j, exitStatus{code: 1}, now, d)
 			if !again {
 				break
 			}
-			if delay < last || j.runs > 1 && delay > longestDelay && delay != d || delay <= 0 {
+			if delay < last || j.runs > 1 && delay > maxRetryDelay && delay != d || delay <= 0 {
 				t.Fatalf("%s: after run %d it waits %s, before %s", d, j.runs, delay, last)
 			}
-			last = min(delay, longestDelay)
+			last = min(delay, maxRetryDelay)
 		}
 	}
 }
@@ -148,7 +148,7 @@ func TestLongDelay(t *testing.T) {
 // SENTINEL DEBUG's settings act at once; what waits says for how long.
 func TestSettings(t *testing.T) {
 	withScripts(t, func(t *testing.T, th *scriptHarness) {
-		th.direct(func([]string) (time.Duration, exit) { return forever, exit{} })
+		th.direct(func([]string) (time.Duration, exitStatus) { return forever, exitStatus{} })
 		th.node.watchMaster("m", 1, "client-reconfig-script /s")
 		s, stop := th.open()
 		defer stop()
@@ -181,33 +181,33 @@ func TestSuperseded(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		takes  time.Duration
-		end    exit
+		end    exitStatus
 		steps  []step
 		starts []string
 	}{
-		{"in one state", 0, exit{}, []step{{10, func(th *scriptHarness) {
+		{"in one state", 0, exitStatus{}, []step{{10, func(th *scriptHarness) {
 			st := th.node.State()
 			for i := range 3 {
 				st = th.node.after(st, entry{self, adopt(st, "m", 1+i%2)})
 			}
 			th.node.Publish(st)
 		}}}, []string{"0 /s " + switch12, "10 /s " + switch21}},
-		{"while it waits to be repeated", 0, exit{code: 1}, []step{{10, back}, {20, func(th *scriptHarness) { th.direct(succeed) }}}, []string{
+		{"while it waits to be repeated", 0, exitStatus{code: 1}, []step{{10, back}, {20, func(th *scriptHarness) { th.direct(succeed) }}}, []string{
 			"0 /s " + switch12, "10 /s " + switch21, "40 /s " + switch21,
 		}},
-		{"while it runs", 20 * time.Second, exit{}, []step{{10, back}}, []string{"0 /s " + switch12, "20 /s " + switch21}},
-		{"twice while it runs", 20 * time.Second, exit{}, []step{
+		{"while it runs", 20 * time.Second, exitStatus{}, []step{{10, back}}, []string{"0 /s " + switch12, "20 /s " + switch21}},
+		{"twice while it runs", 20 * time.Second, exitStatus{}, []step{
 			{10, back}, {11, func(th *scriptHarness) { th.node.switchTo(self, "m", 2) }},
 		}, []string{"0 /s " + switch12, "20 /s " + switch12}},
-		{"removed", 0, exit{code: 1}, []step{{10, func(th *scriptHarness) { th.node.by(self, remove("m")) }}}, []string{"0 /s " + switch12}},
-		{"removed and back", 0, exit{code: 1}, []step{{10, func(th *scriptHarness) {
+		{"removed", 0, exitStatus{code: 1}, []step{{10, func(th *scriptHarness) { th.node.by(self, remove("m")) }}}, []string{"0 /s " + switch12}},
+		{"removed and back", 0, exitStatus{code: 1}, []step{{10, func(th *scriptHarness) {
 			th.node.by(self, remove("m"))
 			th.node.watchMaster("m", 2, "client-reconfig-script /s")
 		}}}, []string{"0 /s " + switch12}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			withScripts(t, func(t *testing.T, th *scriptHarness) {
-				th.direct(func([]string) (time.Duration, exit) { return c.takes, c.end })
+				th.direct(func([]string) (time.Duration, exitStatus) { return c.takes, c.end })
 				th.node.watchMaster("m", 1, "client-reconfig-script /s")
 				_, stop := th.open()
 				defer stop()
@@ -233,11 +233,11 @@ func TestHostNames(t *testing.T) {
 		th.node.by(self, c)
 		_, stop := th.open()
 		defer stop()
-		th.direct(func(argv []string) (time.Duration, exit) {
+		th.direct(func(argv []string) (time.Duration, exitStatus) {
 			if argv[len(argv)-2] == "10.1.0.1" { // it fails until another address is announced
-				return 0, exit{code: 1}
+				return 0, exitStatus{code: 1}
 			}
-			return 0, exit{}
+			return 0, exitStatus{}
 		})
 		resolve := func(ip string) {
 			m, _ := th.node.State().Master("m")
@@ -263,20 +263,20 @@ func TestHostNames(t *testing.T) {
 	})
 }
 
-func succeed([]string) (time.Duration, exit) { return 0, exit{} }
+func succeed([]string) (time.Duration, exitStatus) { return 0, exitStatus{} }
 
 // A hanging script does not hold Run up for longer than the grace.
 func TestRunEndsHangingScripts(t *testing.T) {
 	withScripts(t, func(t *testing.T, th *scriptHarness) {
-		th.direct(func([]string) (time.Duration, exit) { return forever, exit{} })
+		th.direct(func([]string) (time.Duration, exitStatus) { return forever, exitStatus{} })
 		th.node.watchMaster("m", 1, "client-reconfig-script /s")
 		_, stop := th.open()
 		th.node.switchTo(self, "m", 2)
 		synctest.Wait()
 		began := time.Now()
 		stop()
-		if took := time.Since(began); took != endGrace {
-			t.Errorf("Run took %s to end, want %s", took, endGrace)
+		if took := time.Since(began); took != killGracePeriod {
+			t.Errorf("Run took %s to end, want %s", took, killGracePeriod)
 		}
 	})
 }
@@ -295,8 +295,8 @@ func TestRunEndsWithoutWhatCannotBeKilled(t *testing.T) {
 		synctest.Wait()
 		began := time.Now()
 		stop()
-		if took := time.Since(began); took != 2*endGrace || th.log.count("failed to kill scripts") != 1 {
-			t.Errorf("Run took %s to end, and logged %d lines; want %s and one line", took, th.log.count("failed to kill scripts"), 2*endGrace)
+		if took := time.Since(began); took != 2*killGracePeriod || th.log.count("failed to kill scripts") != 1 {
+			t.Errorf("Run took %s to end, and logged %d lines; want %s and one line", took, th.log.count("failed to kill scripts"), 2*killGracePeriod)
 		}
 		close(back)
 	})

@@ -19,8 +19,8 @@ type Template struct {
 	t    *template.Template
 }
 
-// kinds finds the events that a template names.
-var kinds = regexp.MustCompile("[\"`]([+-][a-z-]+)[\"`]")
+// eventKindPattern finds the events that a template names.
+var eventKindPattern = regexp.MustCompile("[\"`]([+-][a-z-]+)[\"`]")
 
 // ParseTemplate reads a template and tries it with an event of each kind that it names, and of another one. The error names the line.
 func ParseTemplate(name, text string) (*Template, error) {
@@ -29,7 +29,7 @@ func ParseTemplate(name, text string) (*Template, error) {
 		return nil, err
 	}
 	out := &Template{text, t}
-	for _, found := range append(kinds.FindAllStringSubmatch(text, -1), []string{"", "+another"}) {
+	for _, found := range append(eventKindPattern.FindAllStringSubmatch(text, -1), []string{"", "+another"}) {
 		if _, err := out.body(message{
 			ID: "0-1-0", Cluster: "sentineld", Kind: found[1], At: "2026-11-24T15:13:31.407Z", Master: "mymaster", Instance: "10.0.0.2:6379",
 			Role: "master", From: "10.0.0.1:6379", To: "10.0.0.2:6379", Epoch: 1, Cause: "timeout", Node: "n1", Actor: "n1", Detail: `a "detail"`,
@@ -54,14 +54,14 @@ func addTime(at, span string) (string, error) {
 func shellWord(escaped string) (string, error) {
 	var word string
 	err := json.Unmarshal([]byte(`"`+escaped+`"`), &word)
-	return escape(text.Args(word)), err
+	return escapeJSONString(text.Args(word)), err
 }
 
-var errNoJSON = errors.New("the template does not produce valid JSON; put values in quotes")
+var errInvalidJSON = errors.New("the template does not produce valid JSON; put values in quotes")
 
 // body is what is sent for an event; nothing where the template gives nothing.
 func (t *Template) body(m message) ([]byte, error) {
-	values, err := valuesOf(m)
+	values, err := templateValues(m)
 	if err != nil {
 		return nil, err
 	}
@@ -71,13 +71,13 @@ func (t *Template) body(m message) ([]byte, error) {
 	}
 	body := bytes.TrimSpace(out.Bytes())
 	if len(body) > 0 && !json.Valid(body) {
-		return nil, errNoJSON
+		return nil, errInvalidJSON
 	}
 	return body, nil
 }
 
-// valuesOf are the keys of the message. No text can end the JSON string that it is put into, or break a line of it.
-func valuesOf(m message) (map[string]any, error) {
+// templateValues are the keys of the message. No text can end the JSON string that it is put into, or break a line of it.
+func templateValues(m message) (map[string]any, error) {
 	b, err := json.Marshal(m)
 	if err != nil {
 		return nil, err
@@ -88,15 +88,15 @@ func valuesOf(m message) (map[string]any, error) {
 	}
 	for key, v := range values {
 		if text, is := v.(string); is {
-			values[key] = escape(text)
+			values[key] = escapeJSONString(text)
 		}
 	}
 	values["epoch"] = m.Epoch // no float
 	return values, nil
 }
 
-// escape writes what has a meaning in a JSON string by its number, quotes too, so that the function html leaves it alone.
-func escape(text string) string {
+// escapeJSONString writes what has a meaning in a JSON string by its number, quotes too, so that the function html leaves it alone.
+func escapeJSONString(text string) string {
 	var b strings.Builder
 	for _, r := range text {
 		if r < ' ' || r == '"' || r == '\'' || r == '\\' {

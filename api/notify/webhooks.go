@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// postLimit bounds one delivery, its answer included.
-	postLimit = 5 * time.Second
-	// firstBackoff is the wait after a delivery that failed; it doubles up to lastBackoff.
-	firstBackoff = time.Second
-	lastBackoff  = time.Minute
-	// keepEvery is how often the place is replicated while it moves.
-	keepEvery = time.Second
-	// holdLimit is how long an endpoint that fails holds the replicated place back for all.
-	holdLimit = 10 * time.Minute
+	// postTimeout bounds one delivery, its answer included.
+	postTimeout = 5 * time.Second
+	// minBackoff is the wait after a delivery that failed; it doubles up to lastBackoff.
+	minBackoff = time.Second
+	maxBackoff = time.Minute
+	// replicateInterval is how often the place is replicated while it moves.
+	replicateInterval = time.Second
+	// excludeFailingAfter is how long an endpoint that fails holds the replicated place back for all.
+	excludeFailingAfter = 10 * time.Minute
 )
 
 // WebhookOptions are those of [Webhooks]. All are required.
@@ -106,7 +106,7 @@ func (w *Webhooks) Set(urls []string, secret raftfsm.Secret, templates ...*Templ
 	return nil
 }
 
-func (w *Webhooks) present() (targets, <-chan struct{}) {
+func (w *Webhooks) currentTargets() (targets, <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.targets, w.changed
@@ -118,7 +118,7 @@ func (w *Webhooks) Duties(ctx context.Context, _ uint64) error {
 	defer w.client.CloseIdleConnections()
 	reached := map[string]*endpoint{} // by URL: what was set anew goes on where it was
 	for ctx.Err() == nil {
-		t, changed := w.present()
+		t, changed := w.currentTargets()
 		round, end := context.WithCancel(ctx)
 		var wg sync.WaitGroup
 		wg.Go(func() { w.deliver(round, t, reached) })
@@ -136,27 +136,27 @@ func (w *Webhooks) Duties(ctx context.Context, _ uint64) error {
 func (w *Webhooks) deliver(ctx context.Context, t targets, reached map[string]*endpoint) {
 	if len(t.urls) == 0 {
 		for _, e := range reached { // the place is enough to go on from, and a former state takes memory
-			e.last, e.pending = nil, nil
+			e.lastState, e.pending = nil, nil
 		}
 		<-ctx.Done()
 		return
 	}
 	st := w.o.Node.State()
-	from := place{st.Cluster().ID, st.Delivered()}
+	from := position{st.Cluster().ID, st.Delivered()}
 	if from.after == (raftfsm.Cursor{}) {
-		from = endOf(st) // never used: what has been before is nobody's business
+		from = endPosition(st) // never used: what has been before is nobody's business
 	}
 	endpoints := make([]*endpoint, len(t.urls))
 	var wg sync.WaitGroup
 	for i, u := range t.urls {
 		e := newEndpoint(w, u, t.template(i), t.secret, from)
 		if was := reached[u]; was != nil {
-			e.at, e.last, e.pending = was.at, was.last, was.pending
+			e.position, e.lastState, e.pending = was.position, was.lastState, was.pending
 		}
 		endpoints[i] = e
 		wg.Go(func() { e.run(ctx) })
 	}
-	w.keep(ctx, endpoints, st.Delivered(), from.after)
+	w.replicatePosition(ctx, endpoints, st.Delivered(), from.after)
 	wg.Wait()
 	clear(reached)
 	for _, e := range endpoints {
@@ -164,11 +164,11 @@ func (w *Webhooks) deliver(ctx context.Context, t targets, reached map[string]*e
 	}
 }
 
-// keep replicates how far all endpoints have come, until ctx ends: first where they begin, if that was not kept before.
-func (w *Webhooks) keep(ctx context.Context, endpoints []*endpoint, kept, next raftfsm.Cursor) {
-	tick := time.NewTicker(keepEvery)
+// replicatePosition replicates how far all endpoints have come, until ctx ends: first where they begin, if that was not kept before.
+func (w *Webhooks) replicatePosition(ctx context.Context, endpoints []*endpoint, kept, next raftfsm.Cursor) {
+	tick := time.NewTicker(replicateInterval)
 	defer tick.Stop()
-	for failing := false; ; next = slowest(endpoints, time.Now()) {
+	for failing := false; ; next = slowestCursor(endpoints, time.Now()) {
 		if next.Compare(kept) > 0 {
 			err := w.o.Deliver(ctx, next)
 			switch {
@@ -188,8 +188,8 @@ func (w *Webhooks) keep(ctx context.Context, endpoints []*endpoint, kept, next r
 	}
 }
 
-// slowest is the place that every endpoint has reached, but for those that have failed for too long; zero where that is all.
-func slowest(endpoints []*endpoint, now time.Time) raftfsm.Cursor {
+// slowestCursor is the place that every endpoint has reached, but for those that have failed for too long; zero where that is all.
+func slowestCursor(endpoints []*endpoint, now time.Time) raftfsm.Cursor {
 	var out raftfsm.Cursor
 	for _, e := range endpoints {
 		c, counts := e.progress(now)

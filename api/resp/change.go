@@ -20,40 +20,40 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// refusal turns an error of the API into one of this protocol.
-func refusal(err error) reply {
+// apiErrorReply turns an error of the API into one of this protocol.
+func apiErrorReply(err error) reply {
 	text := api.MessageWithoutHint(err)
 	switch api.ReasonOf(err) {
 	case sentinelv1.ErrorReason_ERROR_REASON_MASTER_NOT_FOUND:
 		return errNoMaster
 	case sentinelv1.ErrorReason_ERROR_REASON_DUPLICATE_MASTER:
-		return failure("ERR Duplicate master name.")
+		return errorReply("ERR Duplicate master name.")
 	case sentinelv1.ErrorReason_ERROR_REASON_NO_LEADER, sentinelv1.ErrorReason_ERROR_REASON_TIMEOUT:
-		return failure("NOQUORUM a majority of the nodes is unreachable; nothing was changed")
+		return errorReply("NOQUORUM a majority of the nodes is unreachable; nothing was changed")
 	case sentinelv1.ErrorReason_ERROR_REASON_UNKNOWN_OUTCOME:
-		return failure("UNKNOWN outcome, ask again: the change may or may not have been made")
+		return errorReply("UNKNOWN outcome, ask again: the change may or may not have been made")
 	case sentinelv1.ErrorReason_ERROR_REASON_LOADING:
-		return failure("LOADING " + text)
+		return errorReply("LOADING " + text)
 	case sentinelv1.ErrorReason_ERROR_REASON_SCRIPTS_DENIED:
 		return errScripts
 	case sentinelv1.ErrorReason_ERROR_REASON_INVALID_ARGUMENT:
 		switch api.MetaOf(err, "script") {
 		case "notification-script":
-			return failure("ERR Notification script seems non existing or non executable")
+			return errorReply("ERR Notification script seems non existing or non executable")
 		case "client-reconfig-script":
-			return failure("ERR Client reconfiguration script seems non existing or non executable")
+			return errorReply("ERR Client reconfiguration script seems non existing or non executable")
 		}
-		return failure("ERR " + text)
+		return errorReply("ERR " + text)
 	default:
-		return failure("ERR " + text)
+		return errorReply("ERR " + text)
 	}
 }
 
-// controls finds an argument that could break a line.
-func controls(command string, first int, args []string) reply {
+// rejectControlChars finds an argument that could break a line.
+func rejectControlChars(command string, first int, args []string) reply {
 	for i, a := range args {
 		if strings.ContainsFunc(a, func(r rune) bool { return r < ' ' || r == 0x7f }) {
-			return failure(fmt.Sprintf("ERR Invalid argument at index %d for SENTINEL %s: control characters are not allowed",
+			return errorReply(fmt.Sprintf("ERR Invalid argument at index %d for SENTINEL %s: control characters are not allowed",
 				first+i, command))
 		}
 	}
@@ -62,22 +62,22 @@ func controls(command string, first int, args []string) reply {
 
 // monitor checks in Redis's order (sentinel.c, sentinelCommand and createSentinelRedisInstance).
 func (s *Server) monitor(ctx context.Context, _ *conn, args []string) reply {
-	if bad := controls("MONITOR", 2, args); bad != nil {
+	if bad := rejectControlChars("MONITOR", 2, args); bad != nil {
 		return bad
 	}
 	name, host := args[0], args[1]
 	quorum, err := strconv.ParseInt(args[3], 10, 64)
 	if err != nil {
-		return failure("ERR Invalid quorum")
+		return errorReply("ERR Invalid quorum")
 	}
 	n, err := strconv.ParseInt(args[2], 10, 64)
 	switch {
 	case err != nil:
-		return failure("ERR Invalid port")
+		return errorReply("ERR Invalid port")
 	case quorum <= 0:
-		return failure("ERR Quorum must be 1 or greater.")
+		return errorReply("ERR Quorum must be 1 or greater.")
 	case quorum > 1<<31-1:
-		return failure("ERR Invalid quorum")
+		return errorReply("ERR Invalid quorum")
 	}
 	if _, err := raftfsm.NewAddr(host, 1); err != nil || raftfsm.CheckHost(host) != nil {
 		return errHost
@@ -86,11 +86,11 @@ func (s *Server) monitor(ctx context.Context, _ *conn, args []string) reply {
 		return errHost
 	}
 	if n < 1 || n > 65535 {
-		return failure("ERR Invalid port number.")
+		return errorReply("ERR Invalid port number.")
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeLimit)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	if _, known := s.o.Node.State().Owner(raftfsm.Addr{Host: host, Port: uint16(n)}); !known && s.nowhere(ctx, host) {
+	if _, known := s.o.Node.State().Owner(raftfsm.Addr{Host: host, Port: uint16(n)}); !known && s.isUnknownHost(ctx, host) {
 		return errHost
 	}
 	_, err = s.admin.MonitorMaster(ctx, &sentinelv1.MonitorMasterRequest{
@@ -98,38 +98,38 @@ func (s *Server) monitor(ctx context.Context, _ *conn, args []string) reply {
 		Options: &sentinelv1.MasterOptions{Quorum: new(int32(quorum))},
 	})
 	if api.ReasonOf(err) == sentinelv1.ErrorReason_ERROR_REASON_DUPLICATE_MASTER {
-		return s.duplicate(name, raftfsm.Addr{Host: host, Port: uint16(n)})
+		return s.duplicateMasterReply(name, raftfsm.Addr{Host: host, Port: uint16(n)})
 	}
 	if err != nil {
-		return refusal(err)
+		return apiErrorReply(err)
 	}
 	return simple("OK")
 }
 
-// duplicate refuses a master that exists, and says how to move it to another address.
-func (s *Server) duplicate(name string, to raftfsm.Addr) reply {
+// duplicateMasterReply refuses a master that exists, and says how to move it to another address.
+func (s *Server) duplicateMasterReply(name string, to raftfsm.Addr) reply {
 	const refusal = "ERR Duplicate master name."
 	m, ok := s.o.Node.State().Master(name)
 	if !ok || m.Address == to {
-		return failure(refusal)
+		return errorReply(refusal)
 	}
 	if _, member := m.Instance(to); member {
-		return failure(fmt.Sprintf("%s Its master is %s, and %s is a replica. To promote the replica, run: sentinelctl switchover %s", refusal, m.Address, to, quoting.Args(name, "--to", to.String())))
+		return errorReply(fmt.Sprintf("%s Its master is %s, and %s is a replica. To promote the replica, run: sentinelctl switchover %s", refusal, m.Address, to, quoting.Args(name, "--to", to.String())))
 	}
-	return failure(fmt.Sprintf("%s It is monitored at %s. To monitor %s instead, run SENTINEL REMOVE %s first", refusal, m.Address, to, name))
+	return errorReply(fmt.Sprintf("%s It is monitored at %s. To monitor %s instead, run SENTINEL REMOVE %s first", refusal, m.Address, to, name))
 }
 
-const errHost = failure("ERR Invalid IP address or hostname specified")
+const errHost = errorReply("ERR Invalid IP address or hostname specified")
 
-// lookupLimit leaves most of a change's time to the change.
-const lookupLimit = 500 * time.Millisecond
+// dnsTimeout leaves most of a change's time to the change.
+const dnsTimeout = 500 * time.Millisecond
 
-// nowhere reports whether a host name certainly does not resolve. A resolver that does not answer proves nothing.
-func (s *Server) nowhere(ctx context.Context, host string) bool {
+// isUnknownHost reports whether a host name certainly does not resolve. A resolver that does not answer proves nothing.
+func (s *Server) isUnknownHost(ctx context.Context, host string) bool {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupLimit)
+	ctx, cancel := context.WithTimeout(ctx, dnsTimeout)
 	defer cancel()
 	_, err := s.o.LookupHost(ctx, host)
 	none, ok := errors.AsType[*net.DNSError](err)
@@ -137,12 +137,12 @@ func (s *Server) nowhere(ctx context.Context, host string) bool {
 }
 
 func (s *Server) remove(ctx context.Context, _ *conn, args []string) reply {
-	ctx, cancel := context.WithTimeout(ctx, changeLimit)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	resp, err := s.admin.RemoveMaster(ctx, &sentinelv1.RemoveMasterRequest{Name: args[0]})
 	switch {
 	case err != nil:
-		return refusal(err)
+		return apiErrorReply(err)
 	case !resp.GetChanged():
 		return errNoMaster
 	}
@@ -151,10 +151,10 @@ func (s *Server) remove(ctx context.Context, _ *conn, args []string) reply {
 
 // set changes all options or none, unlike Redis.
 func (s *Server) set(ctx context.Context, c *conn, args []string) reply {
-	if bad := controls("SET", 2, args); bad != nil {
+	if bad := rejectControlChars("SET", 2, args); bad != nil {
 		return bad
 	}
-	_, m, no := s.lookup(c, args[0])
+	_, m, no := s.lookupMaster(c, args[0])
 	if no != nil {
 		return no
 	}
@@ -167,7 +167,7 @@ func (s *Server) set(ctx context.Context, c *conn, args []string) reply {
 			words = 3
 		}
 		if !known || opt.Note || len(rest) < words {
-			return failure(fmt.Sprintf("ERR Unknown option or number of arguments for SENTINEL SET '%s'", rest[0]))
+			return errorReply(fmt.Sprintf("ERR Unknown option or number of arguments for SENTINEL SET '%s'", rest[0]))
 		}
 		value := strings.Join(rest[1:words], " ")
 		var err error
@@ -175,7 +175,7 @@ func (s *Server) set(ctx context.Context, c *conn, args []string) reply {
 			if opt.Secret {
 				value = options.Hidden
 			}
-			return failure(fmt.Sprintf("ERR Invalid argument '%s' for SENTINEL SET '%s'", value, rest[0]))
+			return errorReply(fmt.Sprintf("ERR Invalid argument '%s' for SENTINEL SET '%s'", value, rest[0]))
 		}
 		if opt.Name == options.Rename {
 			renamed = append(renamed, strings.ToLower(strings.Fields(value)[0]))
@@ -184,7 +184,7 @@ func (s *Server) set(ctx context.Context, c *conn, args []string) reply {
 		}
 		rest = rest[words:]
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeLimit)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	_, err := api.RetryStale(func() (*sentinelv1.UpdateMasterResponse, error) {
 		if latest, ok := s.o.Node.State().Master(m.Name); ok {
@@ -193,7 +193,7 @@ func (s *Server) set(ctx context.Context, c *conn, args []string) reply {
 		return s.admin.UpdateMaster(ctx, updateRequest(m, wanted, given, renamed))
 	})
 	if err != nil {
-		return refusal(err)
+		return apiErrorReply(err)
 	}
 	return simple("OK")
 }
@@ -217,15 +217,15 @@ func updateRequest(m *raftfsm.Master, wanted raftfsm.Options, given, renamed []s
 	return req
 }
 
-const errScripts = failure("ERR Reconfiguration of scripts path is denied for security reasons. Check the " +
+const errScripts = errorReply("ERR Reconfiguration of scripts path is denied for security reasons. Check the " +
 	"deny-scripts-reconfig configuration directive in your Sentinel configuration")
 
 // ckquorum asks the leader, who knows which voters it hears. Without one, this node answers what it knows.
 func (s *Server) ckquorum(ctx context.Context, c *conn, args []string) reply {
-	if _, _, no := s.lookup(c, args[0]); no != nil {
+	if _, _, no := s.lookupMaster(c, args[0]); no != nil {
 		return no
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeLimit)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	req := &sentinelv1.CheckQuorumRequest{Name: args[0]}
 	if s.o.Node.Status().LeaderID == "" {
@@ -234,9 +234,9 @@ func (s *Server) ckquorum(ctx context.Context, c *conn, args []string) reply {
 	resp, err := s.admin.CheckQuorum(ctx, req)
 	switch {
 	case err != nil:
-		return refusal(err)
+		return apiErrorReply(err)
 	case !resp.GetOk():
-		return failure("NOQUORUM " + resp.GetMessage())
+		return errorReply("NOQUORUM " + resp.GetMessage())
 	}
 	return simple("OK " + resp.GetMessage())
 }

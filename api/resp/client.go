@@ -9,33 +9,33 @@ import (
 )
 
 var clientCommands = map[string]command{
-	"caching":      {arity: 3, answer: (*Server).clientCaching},
-	"getname":      {arity: 2, answer: (*Server).clientGetName},
-	"getredir":     {arity: 2, answer: (*Server).clientGetRedir},
-	"help":         {arity: 2, answer: help("client")},
-	"id":           {arity: 2, answer: (*Server).clientID},
-	"info":         {arity: 2, answer: (*Server).clientInfo},
-	"kill":         {arity: -3, answer: (*Server).clientKill},
-	"list":         {arity: -2, answer: (*Server).clientList},
-	"no-evict":     {arity: 3, answer: (*Server).clientNoEvict},
-	"pause":        {arity: -3, answer: (*Server).clientPause},
-	"reply":        {arity: 3, answer: (*Server).clientReply},
-	"setinfo":      {arity: 4, answer: (*Server).clientSetInfo},
-	"setname":      {arity: 3, answer: (*Server).clientSetName},
-	"tracking":     {arity: -3, answer: (*Server).clientTracking},
-	"trackinginfo": {arity: 2, answer: (*Server).clientTrackingInfo},
-	"unblock":      {arity: -3, answer: (*Server).clientUnblock},
-	"unpause":      {arity: 2, answer: (*Server).clientUnpause},
+	"caching":      {arity: 3, handler: (*Server).clientCaching},
+	"getname":      {arity: 2, handler: (*Server).clientGetName},
+	"getredir":     {arity: 2, handler: (*Server).clientGetRedir},
+	"help":         {arity: 2, handler: helpHandler("client")},
+	"id":           {arity: 2, handler: (*Server).clientID},
+	"info":         {arity: 2, handler: (*Server).clientInfo},
+	"kill":         {arity: -3, handler: (*Server).clientKill},
+	"list":         {arity: -2, handler: (*Server).clientList},
+	"no-evict":     {arity: 3, handler: (*Server).clientNoEvict},
+	"pause":        {arity: -3, handler: (*Server).clientPause},
+	"reply":        {arity: 3, handler: (*Server).clientReply},
+	"setinfo":      {arity: 4, handler: (*Server).clientSetInfo},
+	"setname":      {arity: 3, handler: (*Server).clientSetName},
+	"tracking":     {arity: -3, handler: (*Server).clientTracking},
+	"trackinginfo": {arity: 2, handler: (*Server).clientTrackingInfo},
+	"unblock":      {arity: -3, handler: (*Server).clientUnblock},
+	"unpause":      {arity: 2, handler: (*Server).clientUnpause},
 }
 
-const errClientName = failure("ERR Client names cannot contain spaces, newlines or special characters.")
+const errClientName = errorReply("ERR Client names cannot contain spaces, newlines or special characters.")
 
-// maxShown bounds the name and the library that a client may set, in bytes.
-const maxShown = 256
+// maxClientTextLen bounds the name and the library that a client may set, in bytes.
+const maxClientTextLen = 256
 
-// printable reports whether a text may stand in a line of CLIENT LIST.
-func printable(text string) bool {
-	return len(text) <= maxShown && !strings.ContainsFunc(text, func(r rune) bool { return r < '!' || r > '~' })
+// isValidClientText reports whether a text may stand in a line of CLIENT LIST.
+func isValidClientText(text string) bool {
+	return len(text) <= maxClientTextLen && !strings.ContainsFunc(text, func(r rune) bool { return r < '!' || r > '~' })
 }
 
 func (s *Server) clientID(_ context.Context, c *conn, _ []string) reply { return integer(c.id) }
@@ -43,29 +43,29 @@ func (s *Server) clientID(_ context.Context, c *conn, _ []string) reply { return
 func (s *Server) clientGetName(_ context.Context, c *conn, _ []string) reply {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.shown.name == "" {
+	if c.info.name == "" {
 		return null{}
 	}
-	return bulk(c.shown.name)
+	return bulk(c.info.name)
 }
 
 func (s *Server) clientSetName(_ context.Context, c *conn, args []string) reply {
-	if !printable(args[0]) {
+	if !isValidClientText(args[0]) {
 		return errClientName
 	}
-	c.show(func(t *clientInfo) { t.name = args[0] })
+	c.updateInfo(func(t *clientInfo) { t.name = args[0] })
 	return simple("OK")
 }
 
 func (s *Server) clientSetInfo(_ context.Context, c *conn, args []string) reply {
 	attribute, value := strings.ToLower(args[0]), args[1]
 	if attribute != "lib-name" && attribute != "lib-ver" {
-		return failure("ERR Unrecognized option '" + echo(args[0]) + "'")
+		return errorReply("ERR Unrecognized option '" + truncateArg(args[0]) + "'")
 	}
-	if !printable(value) {
-		return failure("ERR " + attribute + " cannot contain spaces, newlines or special characters.")
+	if !isValidClientText(value) {
+		return errorReply("ERR " + attribute + " cannot contain spaces, newlines or special characters.")
 	}
-	c.show(func(t *clientInfo) {
+	c.updateInfo(func(t *clientInfo) {
 		if attribute == "lib-name" {
 			t.libName = value
 		} else {
@@ -101,13 +101,13 @@ func (s *Server) clientNoEvict(_ context.Context, _ *conn, args []string) reply 
 // clientUnblock finds nobody blocked: no command waits for a key.
 func (s *Server) clientUnblock(_ context.Context, _ *conn, args []string) reply {
 	if len(args) > 2 {
-		return wrongUse("CLIENT", "UNBLOCK")
+		return subcommandUsageError("CLIENT", "UNBLOCK")
 	}
 	if len(args) == 2 && !strings.EqualFold(args[1], "timeout") && !strings.EqualFold(args[1], "error") {
-		return failure("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
+		return errorReply("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
 	}
 	if _, err := strconv.ParseInt(args[0], 10, 64); err != nil {
-		return errNoNumber
+		return errNotInteger
 	}
 	return integer(0)
 }
@@ -117,18 +117,18 @@ func (s *Server) clientPause(_ context.Context, _ *conn, args []string) reply {
 	all := true
 	switch {
 	case len(args) > 2:
-		return wrongUse("CLIENT", "PAUSE")
+		return subcommandUsageError("CLIENT", "PAUSE")
 	case len(args) == 2 && strings.EqualFold(args[1], "write"):
 		all = false
 	case len(args) == 2 && !strings.EqualFold(args[1], "all"):
-		return failure("ERR CLIENT PAUSE mode must be WRITE or ALL")
+		return errorReply("ERR CLIENT PAUSE mode must be WRITE or ALL")
 	}
 	n, err := strconv.ParseInt(args[0], 10, 64)
 	switch {
 	case err != nil || n > math.MaxInt64/int64(time.Millisecond):
-		return failure("ERR timeout is not an integer or out of range")
+		return errorReply("ERR timeout is not an integer or out of range")
 	case n < 0:
-		return failure("ERR timeout is negative")
+		return errorReply("ERR timeout is negative")
 	}
 	if all {
 		s.pause.begin(time.Duration(n) * time.Millisecond)

@@ -9,30 +9,30 @@ import (
 	"time"
 )
 
-// client is one connection as CLIENT LIST shows it.
-type client struct {
+// clientSnapshot is one connection as CLIENT LIST shows it.
+type clientSnapshot struct {
 	*conn
-	shown         clientInfo
-	queued, count int // bytes and pieces that wait for it
-	ended         bool
+	info                      clientInfo
+	queuedBytes, queuedWrites int // bytes and pieces that wait for it
+	ended                     bool
 }
 
-// about returns what CLIENT LIST shows of a connection, all of one moment.
-func about(c *conn) client {
+// snapshotOf returns what CLIENT LIST shows of a connection, all of one moment.
+func snapshotOf(c *conn) clientSnapshot {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return client{c, c.shown, c.queued, len(c.queue), c.ended.Load()}
+	return clientSnapshot{c, c.info, c.queuedBytes, len(c.queue), c.ended.Load()}
 }
 
-func (c client) subscriber() bool { return c.shown.channels+c.shown.patterns > 0 }
+func (c clientSnapshot) isSubscriber() bool { return c.info.channels+c.info.patterns > 0 }
 
-// line describes the connection as Redis does (networking.c, catClientInfoString). What does not exist here is 0.
-func (c client) line(now time.Time) string {
+// listLine describes the connection as Redis does (networking.c, catClientInfoString). What does not exist here is 0.
+func (c clientSnapshot) listLine(now time.Time) string {
 	flags := ""
-	if c.subscriber() {
+	if c.isSubscriber() {
 		flags += "P"
 	}
-	if c.shown.tracking {
+	if c.info.tracking {
 		flags += "t"
 	}
 	if flags == "" {
@@ -41,62 +41,62 @@ func (c client) line(now time.Time) string {
 	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=%d flags=%s db=0 sub=%d psub=%d ssub=0 multi=-1 "+
 		"qbuf=%d qbuf-free=%d argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=%d omem=%d tot-mem=%d events=%s cmd=%s user=%s redir=-1 "+
 		"resp=%d lib-name=%s lib-ver=%s",
-		c.id, c.addr, c.laddr, c.fd, c.shown.name, int64(now.Sub(c.began).Seconds()), int64(now.Sub(c.shown.at).Seconds()), flags,
-		c.shown.channels, c.shown.patterns, c.shown.unread, max(0, bufferSize-c.shown.unread), c.count, c.queued, c.shown.unread+c.queued,
-		choose(c.count > 0, "rw", "r"), c.shown.command, c.shown.user, c.shown.proto, c.shown.libName, c.shown.libVersion)
+		c.id, c.addr, c.laddr, c.fd, c.info.name, int64(now.Sub(c.connectedAt).Seconds()), int64(now.Sub(c.info.lastActive).Seconds()), flags,
+		c.info.channels, c.info.patterns, c.info.unread, max(0, bufferSize-c.info.unread), c.queuedWrites, c.queuedBytes, c.info.unread+c.queuedBytes,
+		choose(c.queuedWrites > 0, "rw", "r"), c.info.command, c.info.user, c.info.proto, c.info.libName, c.info.libVersion)
 }
 
-// describe is the line of the connection that runs a command now.
-func (s *Server) describe(c *conn) string {
-	c.show(func(t *clientInfo) { t.command, t.at = c.last, time.Now() })
-	return about(c).line(time.Now())
+// describeClient is the line of the connection that runs a command now.
+func (s *Server) describeClient(c *conn) string {
+	c.updateInfo(func(t *clientInfo) { t.command, t.lastActive = c.lastCommand, time.Now() })
+	return snapshotOf(c).listLine(time.Now())
 }
 
 func (s *Server) clientInfo(_ context.Context, c *conn, _ []string) reply {
-	return verbatim(s.describe(c) + "\n")
+	return verbatim(s.describeClient(c) + "\n")
 }
 
 // clientTypes are the types of connections. There are no replication links.
 var clientTypes = []string{"normal", "master", "replica", "slave", "pubsub"}
 
-func (c client) is(kind string) bool {
-	return kind == choose(c.subscriber(), "pubsub", "normal")
+func (c clientSnapshot) hasType(kind string) bool {
+	return kind == choose(c.isSubscriber(), "pubsub", "normal")
 }
 
-func unknownType(word string) reply {
-	return failure("ERR Unknown client type '" + echo(word) + "'")
+func unknownClientType(word string) reply {
+	return errorReply("ERR Unknown client type '" + truncateArg(word) + "'")
 }
 
 // clientList lists all, or those of one type, or those with the ids given.
 func (s *Server) clientList(_ context.Context, c *conn, args []string) reply {
-	wanted := func(client) bool { return true }
+	wanted := func(clientSnapshot) bool { return true }
 	switch {
 	case len(args) == 0:
 	case len(args) == 2 && strings.EqualFold(args[0], "type"):
 		kind := strings.ToLower(args[1])
 		if !slices.Contains(clientTypes, kind) {
-			return unknownType(args[1])
+			return unknownClientType(args[1])
 		}
-		wanted = func(v client) bool { return v.is(kind) }
+		wanted = func(v clientSnapshot) bool { return v.hasType(kind) }
 	case len(args) > 1 && strings.EqualFold(args[0], "id"):
 		ids := map[int64]bool{}
 		for _, word := range args[1:] {
 			id, err := strconv.ParseInt(word, 10, 64)
 			if err != nil {
-				return failure("ERR Invalid client ID")
+				return errorReply("ERR Invalid client ID")
 			}
 			ids[id] = true
 		}
-		wanted = func(v client) bool { return ids[v.id] }
+		wanted = func(v clientSnapshot) bool { return ids[v.id] }
 	default:
 		return errSyntax
 	}
-	s.describe(c)
+	s.describeClient(c)
 	var b strings.Builder
 	now := time.Now()
 	for _, other := range s.clients() {
-		if v := about(other); !v.ended && wanted(v) {
-			b.WriteString(v.line(now))
+		if v := snapshotOf(other); !v.ended && wanted(v) {
+			b.WriteString(v.listLine(now))
 			b.WriteByte('\n')
 		}
 	}
@@ -106,8 +106,8 @@ func (s *Server) clientList(_ context.Context, c *conn, args []string) reply {
 // clientKill ends connections: the one from an address, in the old form, or all that meet every filter.
 func (s *Server) clientKill(_ context.Context, c *conn, args []string) reply {
 	if len(args) == 1 {
-		if s.killAllThat(c, func(v client) bool { return v.addr == args[0] }) == 0 {
-			return failure("ERR No such client")
+		if s.killMatching(c, func(v clientSnapshot) bool { return v.addr == args[0] }) == 0 {
+			return errorReply("ERR No such client")
 		}
 		return simple("OK")
 	}
@@ -115,42 +115,42 @@ func (s *Server) clientKill(_ context.Context, c *conn, args []string) reply {
 	if bad != nil {
 		return bad
 	}
-	return integer(s.killAllThat(c, func(v client) bool {
-		return !slices.ContainsFunc(filters, func(meets func(client) bool) bool { return !meets(v) })
+	return integer(s.killMatching(c, func(v clientSnapshot) bool {
+		return !slices.ContainsFunc(filters, func(meets func(clientSnapshot) bool) bool { return !meets(v) })
 	}))
 }
 
 // killFilters reads pairs of an option and its value. The asking connection is spared unless SKIPME says no.
-func killFilters(self *conn, args []string) (filters []func(client) bool, bad reply) {
+func killFilters(self *conn, args []string) (filters []func(clientSnapshot) bool, bad reply) {
 	spare := true
 	for ; len(args) > 0; args = args[2:] {
 		if len(args) == 1 {
 			return nil, errSyntax
 		}
 		value := args[1]
-		var meets func(client) bool
+		var meets func(clientSnapshot) bool
 		switch strings.ToLower(args[0]) {
 		case "id":
 			id, err := strconv.ParseInt(value, 10, 64)
 			if err != nil || id < 1 {
-				return nil, failure("ERR client-id should be greater than 0")
+				return nil, errorReply("ERR client-id should be greater than 0")
 			}
-			meets = func(v client) bool { return v.id == id }
+			meets = func(v clientSnapshot) bool { return v.id == id }
 		case "type":
 			kind := strings.ToLower(value)
 			if !slices.Contains(clientTypes, kind) {
-				return nil, unknownType(value)
+				return nil, unknownClientType(value)
 			}
-			meets = func(v client) bool { return v.is(kind) }
+			meets = func(v clientSnapshot) bool { return v.hasType(kind) }
 		case "addr":
-			meets = func(v client) bool { return v.addr == value }
+			meets = func(v clientSnapshot) bool { return v.addr == value }
 		case "laddr":
-			meets = func(v client) bool { return v.laddr == value }
+			meets = func(v clientSnapshot) bool { return v.laddr == value }
 		case "user":
 			if _, known := self.s.o.Access.Users().Get(value); !known {
-				return nil, failure("ERR No such user '" + echo(value) + "'")
+				return nil, errorReply("ERR No such user '" + truncateArg(value) + "'")
 			}
-			meets = func(v client) bool { return v.shown.user == value }
+			meets = func(v clientSnapshot) bool { return v.info.user == value }
 		case "skipme":
 			if !strings.EqualFold(value, "yes") && !strings.EqualFold(value, "no") {
 				return nil, errSyntax
@@ -163,16 +163,16 @@ func killFilters(self *conn, args []string) (filters []func(client) bool, bad re
 		filters = append(filters, meets)
 	}
 	if spare {
-		filters = append(filters, func(v client) bool { return v.conn != self })
+		filters = append(filters, func(v clientSnapshot) bool { return v.conn != self })
 	}
 	return filters, nil
 }
 
-// killAllThat ends connections and counts them. The asking one gets the reply before it ends.
-func (s *Server) killAllThat(self *conn, meets func(client) bool) int {
+// killMatching ends connections and counts them. The asking one gets the reply before it ends.
+func (s *Server) killMatching(self *conn, meets func(clientSnapshot) bool) int {
 	n := 0
 	for _, other := range s.clients() {
-		v := about(other)
+		v := snapshotOf(other)
 		switch {
 		case v.ended || !meets(v):
 			continue

@@ -14,71 +14,71 @@ type command struct {
 	name string
 	// arity counts the command's words; negative means at least that many.
 	arity int
-	// answer gets the words behind the command, or behind the subcommand, which are valid until it returns. nil is no answer.
-	answer func(s *Server, ctx context.Context, c *conn, args []string) reply
+	// handler gets the words behind the command, or behind the subcommand, which are valid until it returns. nil is no answer.
+	handler func(s *Server, ctx context.Context, c *conn, args []string) reply
 	// subcommands are chosen by the second word. Without one, answer is called.
 	subcommands map[string]command
-	// subscribed: a RESP2 connection with subscriptions may send it too. It could not tell the replies to others from messages.
-	subscribed bool
-	// instant: it changes nothing and waits for nobody, so that several that came together can be answered from one state.
-	instant bool
+	// allowedWhileSubscribed: a RESP2 connection with subscriptions may send it too. It could not tell the replies to others from messages.
+	allowedWhileSubscribed bool
+	// readsLocally: it changes nothing and waits for nobody, so that several that came together can be answered from one state.
+	readsLocally bool
 	// unlisted: COMMAND does not list it, because a Sentinel does not have it.
 	unlisted bool
 }
 
 // commands are all known commands.
-var commands = named("", map[string]command{
-	"acl":          {arity: -2, subcommands: named("acl|", aclCommands)},
-	"auth":         {arity: -2, answer: (*Server).auth},
-	"client":       {arity: -2, subcommands: named("client|", clientCommands)},
-	"command":      {arity: -1, answer: (*Server).commandAll, subcommands: named("command|", commandCommands)},
-	"host:":        {arity: -1, answer: (*Server).foreign, subscribed: true, unlisted: true},
-	"hello":        {arity: -1, answer: (*Server).hello},
-	"info":         {arity: -1, answer: (*Server).info, instant: true},
-	"ping":         {arity: -1, answer: (*Server).ping, subscribed: true, instant: true},
-	"post":         {arity: -1, answer: (*Server).foreign, subscribed: true, unlisted: true},
-	"psubscribe":   {arity: -2, answer: (*Server).psubscribe, subscribed: true},
-	"publish":      {arity: 3, answer: (*Server).publish},
-	"punsubscribe": {arity: -1, answer: (*Server).punsubscribe, subscribed: true},
-	"quit":         {arity: -1, answer: (*Server).quit, subscribed: true, unlisted: true},
-	"reset":        {arity: 1, answer: (*Server).resetConn, subscribed: true, unlisted: true},
-	"role":         {arity: 1, answer: (*Server).role, instant: true},
-	"sentinel":     {arity: -2, subcommands: named("sentinel|", sentinelCommands)},
-	"shutdown":     {arity: -1, answer: (*Server).shutdown},
-	"subscribe":    {arity: -2, answer: (*Server).subscribe, subscribed: true},
-	"unsubscribe":  {arity: -1, answer: (*Server).unsubscribe, subscribed: true},
+var commands = withFullNames("", map[string]command{
+	"acl":          {arity: -2, subcommands: withFullNames("acl|", aclCommands)},
+	"auth":         {arity: -2, handler: (*Server).auth},
+	"client":       {arity: -2, subcommands: withFullNames("client|", clientCommands)},
+	"command":      {arity: -1, handler: (*Server).commandAll, subcommands: withFullNames("command|", commandCommands)},
+	"host:":        {arity: -1, handler: (*Server).rejectHTTP, allowedWhileSubscribed: true, unlisted: true},
+	"hello":        {arity: -1, handler: (*Server).hello},
+	"info":         {arity: -1, handler: (*Server).info, readsLocally: true},
+	"ping":         {arity: -1, handler: (*Server).ping, allowedWhileSubscribed: true, readsLocally: true},
+	"post":         {arity: -1, handler: (*Server).rejectHTTP, allowedWhileSubscribed: true, unlisted: true},
+	"psubscribe":   {arity: -2, handler: (*Server).psubscribe, allowedWhileSubscribed: true},
+	"publish":      {arity: 3, handler: (*Server).publish},
+	"punsubscribe": {arity: -1, handler: (*Server).punsubscribe, allowedWhileSubscribed: true},
+	"quit":         {arity: -1, handler: (*Server).quit, allowedWhileSubscribed: true, unlisted: true},
+	"reset":        {arity: 1, handler: (*Server).resetConn, allowedWhileSubscribed: true, unlisted: true},
+	"role":         {arity: 1, handler: (*Server).role, readsLocally: true},
+	"sentinel":     {arity: -2, subcommands: withFullNames("sentinel|", sentinelCommands)},
+	"shutdown":     {arity: -1, handler: (*Server).shutdown},
+	"subscribe":    {arity: -2, handler: (*Server).subscribe, allowedWhileSubscribed: true},
+	"unsubscribe":  {arity: -1, handler: (*Server).unsubscribe, allowedWhileSubscribed: true},
 })
 
 var sentinelCommands = map[string]command{
-	"ckquorum":                 {arity: 3, answer: (*Server).ckquorum},
-	"config":                   {arity: -4, answer: (*Server).config},
-	"debug":                    {arity: -2, answer: (*Server).debug},
-	"failover":                 {arity: -3, answer: (*Server).failover},
-	"flushconfig":              {arity: 2, answer: (*Server).flushConfig},
-	"get-master-addr-by-name":  {arity: 3, answer: (*Server).masterAddr, instant: true},
-	"get-primary-addr-by-name": {arity: 3, answer: (*Server).masterAddr, instant: true, unlisted: true},
-	"help":                     {arity: 2, answer: help("sentinel")},
-	"info-cache":               {arity: -3, answer: (*Server).infoCache, instant: true},
-	"is-master-down-by-addr":   {arity: 6, answer: (*Server).isMasterDown, instant: true},
-	"is-primary-down-by-addr":  {arity: 6, answer: (*Server).isMasterDown, instant: true, unlisted: true},
-	"master":                   {arity: 3, answer: (*Server).master, instant: true},
-	"masters":                  {arity: 2, answer: (*Server).masters, instant: true},
-	"monitor":                  {arity: 6, answer: (*Server).monitor},
-	"myid":                     {arity: 2, answer: (*Server).myid, instant: true},
-	"pending-scripts":          {arity: 2, answer: (*Server).pendingScripts, instant: true},
-	"primaries":                {arity: 2, answer: (*Server).masters, instant: true, unlisted: true},
-	"primary":                  {arity: 3, answer: (*Server).master, instant: true, unlisted: true},
-	"remove":                   {arity: 3, answer: (*Server).remove},
-	"replicas":                 {arity: 3, answer: (*Server).replicas, instant: true},
-	"reset":                    {arity: 3, answer: (*Server).reset},
-	"sentinels":                {arity: 3, answer: (*Server).sentinels},
-	"set":                      {arity: -5, answer: (*Server).set},
-	"simulate-failure":         {arity: -3, answer: (*Server).simulateFailure},
-	"slaves":                   {arity: 3, answer: (*Server).replicas, instant: true},
+	"ckquorum":                 {arity: 3, handler: (*Server).ckquorum},
+	"config":                   {arity: -4, handler: (*Server).config},
+	"debug":                    {arity: -2, handler: (*Server).debug},
+	"failover":                 {arity: -3, handler: (*Server).failover},
+	"flushconfig":              {arity: 2, handler: (*Server).flushConfig},
+	"get-master-addr-by-name":  {arity: 3, handler: (*Server).masterAddr, readsLocally: true},
+	"get-primary-addr-by-name": {arity: 3, handler: (*Server).masterAddr, readsLocally: true, unlisted: true},
+	"help":                     {arity: 2, handler: helpHandler("sentinel")},
+	"info-cache":               {arity: -3, handler: (*Server).infoCache, readsLocally: true},
+	"is-master-down-by-addr":   {arity: 6, handler: (*Server).isMasterDown, readsLocally: true},
+	"is-primary-down-by-addr":  {arity: 6, handler: (*Server).isMasterDown, readsLocally: true, unlisted: true},
+	"master":                   {arity: 3, handler: (*Server).master, readsLocally: true},
+	"masters":                  {arity: 2, handler: (*Server).masters, readsLocally: true},
+	"monitor":                  {arity: 6, handler: (*Server).monitor},
+	"myid":                     {arity: 2, handler: (*Server).myid, readsLocally: true},
+	"pending-scripts":          {arity: 2, handler: (*Server).pendingScripts, readsLocally: true},
+	"primaries":                {arity: 2, handler: (*Server).masters, readsLocally: true, unlisted: true},
+	"primary":                  {arity: 3, handler: (*Server).master, readsLocally: true, unlisted: true},
+	"remove":                   {arity: 3, handler: (*Server).remove},
+	"replicas":                 {arity: 3, handler: (*Server).replicas, readsLocally: true},
+	"reset":                    {arity: 3, handler: (*Server).reset},
+	"sentinels":                {arity: 3, handler: (*Server).sentinels},
+	"set":                      {arity: -5, handler: (*Server).set},
+	"simulate-failure":         {arity: -3, handler: (*Server).simulateFailure},
+	"slaves":                   {arity: 3, handler: (*Server).replicas, readsLocally: true},
 }
 
-// named sets the names of a table's commands.
-func named(prefix string, table map[string]command) map[string]command {
+// withFullNames sets the names of a table's commands.
+func withFullNames(prefix string, table map[string]command) map[string]command {
 	out := make(map[string]command, len(table))
 	for name, cmd := range table {
 		cmd.name = prefix + name
@@ -87,73 +87,73 @@ func named(prefix string, table map[string]command) map[string]command {
 	return out
 }
 
-// answer runs one command.
-func (s *Server) answer(ctx context.Context, c *conn, args []string) reply {
-	cmd, rest, bad := resolve(args)
+// execute runs one command.
+func (s *Server) execute(ctx context.Context, c *conn, args []string) reply {
+	cmd, rest, bad := resolveCommand(args)
 	if bad != nil {
 		return bad
 	}
-	if no := s.forbid(c, cmd, rest); no != nil {
+	if no := s.checkAccess(c, cmd, rest); no != nil {
 		return no
 	}
-	if c.proto < 3 && c.subscriptions.count() > 0 && !cmd.subscribed {
-		return failure(fmt.Sprintf("ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
+	if c.proto < 3 && c.subscriptions.count() > 0 && !cmd.allowedWhileSubscribed {
+		return errorReply(fmt.Sprintf("ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
 			cmd.name))
 	}
-	c.last = cmd.name
-	paused := s.pause.on.Load() && cmd.name != "client|unpause"
-	if cmd.instant && !paused {
-		return cmd.answer(s, ctx, c, rest)
+	c.lastCommand = cmd.name
+	paused := s.pause.active.Load() && cmd.name != "client|unpause"
+	if cmd.readsLocally && !paused {
+		return cmd.handler(s, ctx, c, rest)
 	}
 	// Earlier replies do not wait for a command that may take a while.
-	if !c.flush() || paused && !s.pause.sitOut(ctx) {
+	if !c.flush() || paused && !s.pause.wait(ctx) {
 		c.quit = true
 		return nil
 	}
-	c.st = nil
-	r := cmd.answer(s, ctx, c, rest)
-	c.st = nil
+	c.pinnedState = nil
+	r := cmd.handler(s, ctx, c, rest)
+	c.pinnedState = nil
 	return r
 }
 
-// foreign closes the connection without a reply, because it speaks HTTP. A page in a browser on this machine could have it
+// rejectHTTP closes the connection without a reply, because it speaks HTTP. A page in a browser on this machine could have it
 // send commands in a request's body, and loopback is served to everybody (Redis: server.c, securityWarningCommand).
-func (s *Server) foreign(_ context.Context, c *conn, _ []string) reply {
+func (s *Server) rejectHTTP(_ context.Context, c *conn, _ []string) reply {
 	s.o.Log.Warn("closed a connection that sent a request in another protocol", "client", c.addr)
 	c.quit = true
 	return nil
 }
 
-// resolve finds the command that the words name, and the words behind its name. It checks in Redis's order.
-func resolve(args []string) (cmd command, rest []string, bad reply) {
-	cmd, ok := find(commands, args[0])
+// resolveCommand finds the command that the words name, and the words behind its name. It checks in Redis's order.
+func resolveCommand(args []string) (cmd command, rest []string, bad reply) {
+	cmd, ok := findCommand(commands, args[0])
 	rest = args[1:]
 	switch {
 	case !ok:
 		return cmd, nil, unknownCommand(args)
-	case !fits(cmd.arity, len(args)):
-		return cmd, nil, arity(cmd.name)
+	case !matchesArity(cmd.arity, len(args)):
+		return cmd, nil, arityError(cmd.name)
 	case cmd.subcommands == nil || len(rest) == 0:
 		return cmd, rest, nil
 	}
 	parent := cmd
-	cmd, ok = find(parent.subcommands, rest[0])
+	cmd, ok = findCommand(parent.subcommands, rest[0])
 	switch {
 	case !ok:
-		return cmd, nil, failure(fmt.Sprintf("ERR unknown subcommand '%s'. Try %s HELP.", echo(rest[0]), strings.ToUpper(parent.name)))
-	case !fits(cmd.arity, len(args)):
-		return cmd, nil, arity(cmd.name)
+		return cmd, nil, errorReply(fmt.Sprintf("ERR unknown subcommand '%s'. Try %s HELP.", truncateArg(rest[0]), strings.ToUpper(parent.name)))
+	case !matchesArity(cmd.arity, len(args)):
+		return cmd, nil, arityError(cmd.name)
 	}
 	return cmd, rest[1:], nil
 }
 
-// longestName bounds the length of command names.
-const longestName = 32
+// maxCommandNameLen bounds the length of command names.
+const maxCommandNameLen = 32
 
-// find looks a command up by its name in any case.
-func find(table map[string]command, word string) (command, bool) {
-	var name [longestName]byte
-	if len(word) > longestName {
+// findCommand looks a command up by its name in any case.
+func findCommand(table map[string]command, word string) (command, bool) {
+	var name [maxCommandNameLen]byte
+	if len(word) > maxCommandNameLen {
 		return command{}, false
 	}
 	for i := range len(word) {
@@ -166,15 +166,15 @@ func find(table map[string]command, word string) (command, bool) {
 	return cmd, ok
 }
 
-func fits(arity, n int) bool { return n == arity || (arity < 0 && n >= -arity) }
+func matchesArity(arity, n int) bool { return n == arity || (arity < 0 && n >= -arity) }
 
-func arity(name string) failure {
-	return failure(fmt.Sprintf("ERR wrong number of arguments for '%s' command", name))
+func arityError(name string) errorReply {
+	return errorReply(fmt.Sprintf("ERR wrong number of arguments for '%s' command", name))
 }
 
-// wrongUse is for a subcommand with more words than it takes.
-func wrongUse(container, name string) reply {
-	return failure("ERR unknown subcommand or wrong number of arguments for '" + name + "'. Try " + container + " HELP.")
+// subcommandUsageError is for a subcommand with more words than it takes.
+func subcommandUsageError(container, name string) reply {
+	return errorReply("ERR unknown subcommand or wrong number of arguments for '" + name + "'. Try " + container + " HELP.")
 }
 
 // unknownCommand is Redis's text (server.c, commandCheckExistence), with its space at the end.
@@ -186,16 +186,16 @@ func unknownCommand(args []string) reply {
 		}
 		fmt.Fprintf(&b, "'%s' ", text.CutBytes(a, maxEcho-b.Len()))
 	}
-	return failure(fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s", echo(args[0]), b.String()))
+	return errorReply(fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s", truncateArg(args[0]), b.String()))
 }
 
 // maxEcho is how many bytes of a client's word Redis repeats.
 const maxEcho = 128
 
-// echo returns a client's word as Redis repeats it.
-func echo(word string) string { return text.CutBytes(word, maxEcho) }
+// truncateArg returns a client's word as Redis repeats it.
+func truncateArg(word string) string { return text.CutBytes(word, maxEcho) }
 
 const (
-	errSyntax   = failure("ERR syntax error")
-	errNoNumber = failure("ERR value is not an integer or out of range")
+	errSyntax     = errorReply("ERR syntax error")
+	errNotInteger = errorReply("ERR value is not an integer or out of range")
 )

@@ -12,19 +12,19 @@ import (
 )
 
 var commandCommands = map[string]command{
-	"count":           {arity: 2, answer: (*Server).commandCount},
-	"docs":            {arity: -2, answer: (*Server).commandDocs},
-	"getkeys":         {arity: -4, answer: (*Server).commandGetKeys},
-	"getkeysandflags": {arity: -4, answer: (*Server).commandGetKeys},
-	"help":            {arity: 2, answer: help("command")},
-	"info":            {arity: -2, answer: (*Server).commandInfo},
-	"list":            {arity: -2, answer: (*Server).commandList},
+	"count":           {arity: 2, handler: (*Server).commandCount},
+	"docs":            {arity: -2, handler: (*Server).commandDocs},
+	"getkeys":         {arity: -4, handler: (*Server).commandGetKeys},
+	"getkeysandflags": {arity: -4, handler: (*Server).commandGetKeys},
+	"help":            {arity: 2, handler: helpHandler("command")},
+	"info":            {arity: -2, handler: (*Server).commandInfo},
+	"list":            {arity: -2, handler: (*Server).commandList},
 }
 
-// maxNamed bounds the commands of one reply: each takes some kilobytes, however short its name is.
-const maxNamed = 1024
+// maxCommandNames bounds the commands of one reply: each takes some kilobytes, however short its name is.
+const maxCommandNames = 1024
 
-const errTooManyNamed = failure("ERR too many command names: the limit is 1024")
+const errTooManyNames = errorReply("ERR too many command names: the limit is 1024")
 
 // doc is what COMMAND returns about a command, beside its name and arity. Flags and tips are in Redis's words.
 type doc struct {
@@ -33,7 +33,7 @@ type doc struct {
 	summary                  string
 	args                     []arg
 	// instead is what to use in its place since the version deprecated.
-	deprecated, instead string
+	deprecatedSince, replacedBy string
 }
 
 // arg is an argument of a command: of a kind, or, with parts, a choice of them or all of them in order.
@@ -57,8 +57,8 @@ const (
 	kindBlock   = "block"
 )
 
-// entry is a command that COMMAND lists.
-type entry struct {
+// catalogueEntry is a command that COMMAND lists.
+type catalogueEntry struct {
 	command
 	doc
 	categories []string
@@ -67,64 +67,64 @@ type entry struct {
 // catalogue is the list of commands that COMMAND and ACL know: those that a Sentinel has.
 type catalogue struct {
 	// all are commands and subcommands, in the order of their names.
-	all []entry
+	all []catalogueEntry
 	// commands are the tables without what is unlisted.
 	commands map[string]command
 	count    int
 }
 
 func newCatalogue() catalogue {
-	out := catalogue{commands: listed(commands)}
+	out := catalogue{commands: withoutUnlisted(commands)}
 	out.count = len(out.commands)
 	add := func(table map[string]command) {
 		for _, cmd := range table {
-			out.all = append(out.all, entry{cmd, docs[cmd.name], acl.CategoriesOf(cmd.name)})
+			out.all = append(out.all, catalogueEntry{cmd, docs[cmd.name], acl.CategoriesOf(cmd.name)})
 		}
 	}
 	add(out.commands)
 	for _, cmd := range out.commands {
 		add(cmd.subcommands)
 	}
-	slices.SortFunc(out.all, func(a, b entry) int { return cmp.Compare(a.name, b.name) })
+	slices.SortFunc(out.all, func(a, b catalogueEntry) int { return cmp.Compare(a.name, b.name) })
 	return out
 }
 
-func listed(table map[string]command) map[string]command {
+func withoutUnlisted(table map[string]command) map[string]command {
 	out := map[string]command{}
 	for name, cmd := range table {
 		if cmd.unlisted {
 			continue
 		}
 		if cmd.subcommands != nil {
-			cmd.subcommands = listed(cmd.subcommands)
+			cmd.subcommands = withoutUnlisted(cmd.subcommands)
 		}
 		out[name] = cmd
 	}
 	return out
 }
 
-// entry finds a command by its full name, such as client|list.
-func (t catalogue) entry(name string) (entry, bool) {
-	i, known := slices.BinarySearchFunc(t.all, strings.ToLower(name), func(e entry, name string) int { return cmp.Compare(e.name, name) })
+// lookup finds a command by its full name, such as client|list.
+func (t catalogue) lookup(name string) (catalogueEntry, bool) {
+	i, known := slices.BinarySearchFunc(t.all, strings.ToLower(name), func(e catalogueEntry, name string) int { return cmp.Compare(e.name, name) })
 	if !known {
-		return entry{}, false
+		return catalogueEntry{}, false
 	}
 	return t.all[i], true
 }
 
-// under are the subcommands of a command.
-func (t catalogue) under(parent entry) []entry {
-	var out []entry
+// subcommandsOf are the subcommands of a command.
+func (t catalogue) subcommandsOf(parent catalogueEntry) []catalogueEntry {
+	var out []catalogueEntry
 	for _, name := range slices.Sorted(maps.Keys(parent.subcommands)) {
-		e, _ := t.entry(parent.name + "|" + name)
+		e, _ := t.lookup(parent.name + "|" + name)
 		out = append(out, e)
 	}
 	return out
 }
 
-// top are the commands that are no subcommands.
-func (t catalogue) top() []entry {
-	return slices.DeleteFunc(slices.Clone(t.all), func(e entry) bool { return strings.Contains(e.name, "|") })
+// topLevel are the commands that are no subcommands.
+func (t catalogue) topLevel() []catalogueEntry {
+	return slices.DeleteFunc(slices.Clone(t.all), func(e catalogueEntry) bool { return strings.Contains(e.name, "|") })
 }
 
 func (s *Server) commandCount(context.Context, *conn, []string) reply {
@@ -133,23 +133,23 @@ func (s *Server) commandCount(context.Context, *conn, []string) reply {
 
 func (s *Server) commandAll(context.Context, *conn, []string) reply {
 	out := array{}
-	for _, e := range s.catalogue.top() {
-		out = append(out, s.catalogue.info(e))
+	for _, e := range s.catalogue.topLevel() {
+		out = append(out, s.catalogue.infoReply(e))
 	}
 	return out
 }
 
 func (s *Server) commandInfo(ctx context.Context, c *conn, args []string) reply {
-	if len(args) > maxNamed {
-		return errTooManyNamed
+	if len(args) > maxCommandNames {
+		return errTooManyNames
 	}
 	if len(args) == 0 {
 		return s.commandAll(ctx, c, nil)
 	}
 	out := array{}
 	for _, name := range args {
-		if e, known := s.catalogue.entry(name); known {
-			out = append(out, s.catalogue.info(e))
+		if e, known := s.catalogue.lookup(name); known {
+			out = append(out, s.catalogue.infoReply(e))
 		} else {
 			out = append(out, null{})
 		}
@@ -157,14 +157,14 @@ func (s *Server) commandInfo(ctx context.Context, c *conn, args []string) reply 
 	return out
 }
 
-// info is a command as COMMAND INFO returns it. None has keys.
-func (t catalogue) info(e entry) reply {
+// infoReply is a command as COMMAND INFO returns it. None has keys.
+func (t catalogue) infoReply(e catalogueEntry) reply {
 	// In RESP3 none are a set, and some are an array.
 	var below reply = set{}
-	if subs := t.under(e); len(subs) > 0 {
+	if subs := t.subcommandsOf(e); len(subs) > 0 {
 		all := array{}
 		for _, sub := range subs {
-			all = append(all, t.info(sub))
+			all = append(all, t.infoReply(sub))
 		}
 		below = all
 	}
@@ -176,12 +176,12 @@ func (t catalogue) info(e entry) reply {
 		tips = append(tips, bulk(tip))
 	}
 	return array{
-		bulk(e.name), integer(e.arity), words(e.flags), integer(0), integer(0), integer(0), categories, tips, set{}, below,
+		bulk(e.name), integer(e.arity), flagSet(e.flags), integer(0), integer(0), integer(0), categories, tips, set{}, below,
 	}
 }
 
-// words are flags: a set of simple strings.
-func words(list string) set {
+// flagSet are flags: a set of simple strings.
+func flagSet(list string) set {
 	out := set{}
 	for w := range strings.FieldsSeq(list) {
 		out = append(out, simple(w))
@@ -190,17 +190,17 @@ func words(list string) set {
 }
 
 func (s *Server) commandList(_ context.Context, _ *conn, args []string) reply {
-	wanted := func(entry) bool { return true }
+	wanted := func(catalogueEntry) bool { return true }
 	switch {
 	case len(args) == 0:
 	case len(args) != 3 || !strings.EqualFold(args[0], "filterby"):
 		return errSyntax
 	case strings.EqualFold(args[1], "module"):
-		wanted = func(entry) bool { return false }
+		wanted = func(catalogueEntry) bool { return false }
 	case strings.EqualFold(args[1], "aclcat"):
-		wanted = func(e entry) bool { return slices.Contains(e.categories, strings.ToLower(args[2])) }
+		wanted = func(e catalogueEntry) bool { return slices.Contains(e.categories, strings.ToLower(args[2])) }
 	case strings.EqualFold(args[1], "pattern"):
-		wanted = func(e entry) bool { return raftfsm.Glob(strings.ToLower(args[2]), e.name) }
+		wanted = func(e catalogueEntry) bool { return raftfsm.Glob(strings.ToLower(args[2]), e.name) }
 	default:
 		return errSyntax
 	}
@@ -215,55 +215,55 @@ func (s *Server) commandList(_ context.Context, _ *conn, args []string) reply {
 
 // commandGetKeys finds none: no command has a key.
 func (s *Server) commandGetKeys(_ context.Context, _ *conn, args []string) reply {
-	if _, known := find(s.catalogue.commands, args[0]); !known {
-		return failure("ERR Invalid command specified")
+	if _, known := findCommand(s.catalogue.commands, args[0]); !known {
+		return errorReply("ERR Invalid command specified")
 	}
-	return failure("ERR The command has no key arguments")
+	return errorReply("ERR The command has no key arguments")
 }
 
 func (s *Server) commandDocs(_ context.Context, _ *conn, args []string) reply {
-	if len(args) > maxNamed {
-		return errTooManyNamed
+	if len(args) > maxCommandNames {
+		return errTooManyNames
 	}
-	var listed []entry
+	var listed []catalogueEntry
 	for _, name := range args {
-		if e, known := s.catalogue.entry(name); known {
+		if e, known := s.catalogue.lookup(name); known {
 			listed = append(listed, e)
 		}
 	}
 	if len(args) == 0 {
-		listed = s.catalogue.top()
+		listed = s.catalogue.topLevel()
 	}
 	out := mapping{}
 	for _, e := range listed {
-		out = append(out, bulk(e.name), s.catalogue.docs(e))
+		out = append(out, bulk(e.name), s.catalogue.docsReply(e))
 	}
 	return out
 }
 
-func (t catalogue) docs(e entry) reply {
+func (t catalogue) docsReply(e catalogueEntry) reply {
 	out := mapping{bulk("summary"), bulk(e.summary), bulk("since"), bulk(e.since), bulk("group"), bulk(e.group)}
 	if e.complexity != "" {
 		out = append(out, bulk("complexity"), bulk(e.complexity))
 	}
-	if e.deprecated != "" {
-		out = append(out, bulk("doc_flags"), words("deprecated"), bulk("deprecated_since"), bulk(e.deprecated),
-			bulk("replaced_by"), bulk(e.instead))
+	if e.deprecatedSince != "" {
+		out = append(out, bulk("doc_flags"), flagSet("deprecated"), bulk("deprecated_since"), bulk(e.deprecatedSince),
+			bulk("replaced_by"), bulk(e.replacedBy))
 	}
 	if len(e.args) > 0 {
-		out = append(out, bulk("arguments"), arguments(e.args))
+		out = append(out, bulk("arguments"), argumentsReply(e.args))
 	}
-	if below := t.under(e); len(below) > 0 {
+	if below := t.subcommandsOf(e); len(below) > 0 {
 		subs := mapping{}
 		for _, sub := range below {
-			subs = append(subs, bulk(sub.name), t.docs(sub))
+			subs = append(subs, bulk(sub.name), t.docsReply(sub))
 		}
 		out = append(out, bulk("subcommands"), subs)
 	}
 	return out
 }
 
-func arguments(args []arg) reply {
+func argumentsReply(args []arg) reply {
 	out := array{}
 	for _, a := range args {
 		item := mapping{bulk("name"), bulk(a.name), bulk("type"), bulk(a.kind)}
@@ -280,28 +280,28 @@ func arguments(args []arg) reply {
 			}
 		}
 		if flags != nil {
-			item = append(item, bulk("flags"), words(strings.Join(flags, " ")))
+			item = append(item, bulk("flags"), flagSet(strings.Join(flags, " ")))
 		}
 		if len(a.parts) > 0 {
-			item = append(item, bulk("arguments"), arguments(a.parts))
+			item = append(item, bulk("arguments"), argumentsReply(a.parts))
 		}
 		out = append(out, item)
 	}
 	return out
 }
 
-// help lists the subcommands of a command, each with its arguments and what it does.
-func help(name string) func(*Server, context.Context, *conn, []string) reply {
+// helpHandler lists the subcommands of a command, each with its arguments and what it does.
+func helpHandler(name string) func(*Server, context.Context, *conn, []string) reply {
 	return func(s *Server, _ context.Context, _ *conn, _ []string) reply {
-		parent, _ := s.catalogue.entry(name)
+		parent, _ := s.catalogue.lookup(name)
 		out := array{simple(strings.ToUpper(name) + " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:")}
 		add := func(head, summary string) { out = append(out, simple(head), simple("    "+summary)) }
-		if parent.answer != nil {
+		if parent.handler != nil {
 			add("(no subcommand)", parent.summary)
 		}
-		for _, e := range s.catalogue.under(parent) {
+		for _, e := range s.catalogue.subcommandsOf(parent) {
 			_, short, _ := strings.Cut(e.name, "|")
-			if short != "help" && e.deprecated == "" {
+			if short != "help" && e.deprecatedSince == "" {
 				add(strings.TrimSuffix(strings.ToUpper(short)+" "+usage(e.args), " "), e.summary)
 			}
 		}

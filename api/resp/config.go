@@ -43,8 +43,8 @@ var parameters = []string{
 	paramResolve, paramAnnounceNames, paramAnnounceIP, paramAnnouncePort, paramUser, paramPass, paramLogLevel, paramBrake, paramRemoveDead,
 }
 
-// ofCluster are the parameters of the whole cluster.
-var ofCluster = []string{paramResolve, paramAnnounceNames, paramBrake, paramRemoveDead}
+// clusterParameters are the parameters of the whole cluster.
+var clusterParameters = []string{paramResolve, paramAnnounceNames, paramBrake, paramRemoveDead}
 
 func (s *Server) config(ctx context.Context, _ *conn, args []string) reply {
 	switch verb := strings.ToLower(args[0]); {
@@ -53,7 +53,7 @@ func (s *Server) config(ctx context.Context, _ *conn, args []string) reply {
 	case verb == "set" && len(args) > 2:
 		return s.configSet(ctx, args[1:])
 	}
-	return failure("ERR Only SENTINEL CONFIG GET <param> [<param> <param> ...] / SET <param> <value> [<param> <value> ...] are supported.")
+	return errorReply("ERR Only SENTINEL CONFIG GET <param> [<param> <param> ...] / SET <param> <value> [<param> <value> ...] are supported.")
 }
 
 // configGet returns the parameters that match any of the patterns: each once, pattern by pattern.
@@ -69,12 +69,12 @@ func (s *Server) configGet(ctx context.Context, patterns []string) reply {
 		}
 	}
 	var settings map[string]string
-	if slices.ContainsFunc(names, func(name string) bool { return slices.Contains(ofCluster, name) }) {
-		ctx, cancel := context.WithTimeout(ctx, changeLimit)
+	if slices.ContainsFunc(names, func(name string) bool { return slices.Contains(clusterParameters, name) }) {
+		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 		defer cancel()
 		resp, err := s.admin.GetSettings(ctx, &sentinelv1.GetSettingsRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 		if err != nil {
-			return refusal(err)
+			return apiErrorReply(err)
 		}
 		settings = options.SettingValues(resp.GetSettings())
 	}
@@ -87,7 +87,7 @@ func (s *Server) configGet(ctx context.Context, patterns []string) reply {
 		case paramAnnounceIP:
 			out.add(name, ip)
 		case paramAnnouncePort:
-			out.num(name, int64(announced))
+			out.addInt(name, int64(announced))
 		case paramLogLevel:
 			out.add(name, s.o.Local.LogLevel())
 		default: // nodes need no user and password among themselves
@@ -100,21 +100,21 @@ func (s *Server) configGet(ctx context.Context, patterns []string) reply {
 // configSet checks everything before it changes anything. What concerns the cluster, and can fail without a majority, is
 // changed first.
 func (s *Server) configSet(ctx context.Context, args []string) reply {
-	if bad := controls("CONFIG SET", 3, args); bad != nil {
+	if bad := rejectControlChars("CONFIG SET", 3, args); bad != nil {
 		return bad
 	}
-	values, bad := readParameters(args)
+	values, bad := parseParameters(args)
 	if bad != nil {
 		return bad
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeLimit)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	var done []string
 	for _, step := range []struct {
 		names []string
 		do    func(context.Context, map[string]string) error
 	}{
-		{slices.Clone(ofCluster), s.setSettings},
+		{slices.Clone(clusterParameters), s.setSettings},
 		{[]string{paramAnnounceIP, paramAnnouncePort}, s.setAnnounce},
 		{[]string{paramLogLevel}, func(_ context.Context, v map[string]string) error { return s.o.Local.SetLogLevel(v[paramLogLevel]) }},
 	} {
@@ -123,17 +123,17 @@ func (s *Server) configSet(ctx context.Context, args []string) reply {
 			continue
 		}
 		if err := step.do(ctx, values); err != nil {
-			return partly(refusal(err), done)
+			return withAppliedParameters(apiErrorReply(err), done)
 		}
 		done = append(done, due...)
 	}
 	return simple("OK")
 }
 
-// partly adds to an error what had been changed before it.
-func partly(r reply, done []string) reply {
-	if f, failed := r.(failure); failed && len(done) > 0 {
-		return f + failure("; "+strings.Join(done, " and ")+" had already been set")
+// withAppliedParameters adds to an error what had been changed before it.
+func withAppliedParameters(r reply, done []string) reply {
+	if f, failed := r.(errorReply); failed && len(done) > 0 {
+		return f + errorReply("; "+strings.Join(done, " and ")+" had already been set")
 	}
 	return r
 }
@@ -156,21 +156,21 @@ func (s *Server) setAnnounce(ctx context.Context, values map[string]string) erro
 	return s.o.Local.SetAnnounce(ctx, ip, announced)
 }
 
-// readParameters reads pairs in Redis's order of checks: known, not twice, with a value, and a good one.
-func readParameters(args []string) (map[string]string, reply) {
+// parseParameters reads pairs in Redis's order of checks: known, not twice, with a value, and a good one.
+func parseParameters(args []string) (map[string]string, reply) {
 	values := map[string]string{}
 	for ; len(args) > 0; args = args[2:] {
 		name := strings.ToLower(args[0])
 		_, twice := values[name]
 		switch {
 		case !slices.Contains(parameters, name):
-			return nil, failure(fmt.Sprintf("ERR Invalid argument '%s' to SENTINEL CONFIG SET", echo(args[0])))
+			return nil, errorReply(fmt.Sprintf("ERR Invalid argument '%s' to SENTINEL CONFIG SET", truncateArg(args[0])))
 		case twice:
-			return nil, failure(fmt.Sprintf("ERR Duplicate argument '%s' to SENTINEL CONFIG SET", args[0]))
+			return nil, errorReply(fmt.Sprintf("ERR Duplicate argument '%s' to SENTINEL CONFIG SET", args[0]))
 		case len(args) == 1:
-			return nil, failure(fmt.Sprintf("ERR Missing argument '%s' value", args[0]))
+			return nil, errorReply(fmt.Sprintf("ERR Missing argument '%s' value", args[0]))
 		}
-		value, bad := readParameter(name, args[0], args[1])
+		value, bad := parseParameter(name, args[0], args[1])
 		if bad != nil {
 			return nil, bad
 		}
@@ -179,11 +179,11 @@ func readParameters(args []string) (map[string]string, reply) {
 	return values, nil
 }
 
-// levels are the words of loglevel.
-var levels = []string{"debug", "verbose", "notice", "warning", "nothing"}
+// logLevels are the words of loglevel.
+var logLevels = []string{"debug", "verbose", "notice", "warning", "nothing"}
 
-// readParameter returns a value in its normal form; asked is how the client spelt the name.
-func readParameter(name, asked, value string) (string, reply) {
+// parseParameter returns a value in its normal form; asked is how the client spelt the name.
+func parseParameter(name, asked, value string) (string, reply) {
 	good := false
 	switch name {
 	case paramResolve, paramAnnounceNames, paramBrake, paramRemoveDead:
@@ -199,15 +199,15 @@ func readParameter(name, asked, value string) (string, reply) {
 		good = value == "" || err == nil && raftfsm.CheckHost(value) == nil
 	case paramLogLevel:
 		value = strings.ToLower(value)
-		good = slices.Contains(levels, value)
+		good = slices.Contains(logLevels, value)
 	case paramUser, paramPass:
 		if value != "" {
-			return "", failure("ERR " + name + " does not apply to sentineld: nodes authenticate each other with cluster-secret-file")
+			return "", errorReply("ERR " + name + " does not apply to sentineld: nodes authenticate each other with cluster-secret-file")
 		}
 		good = true
 	}
 	if !good {
-		return "", failure(fmt.Sprintf("ERR Invalid value '%s' to SENTINEL CONFIG SET '%s'", echo(value), asked))
+		return "", errorReply(fmt.Sprintf("ERR Invalid value '%s' to SENTINEL CONFIG SET '%s'", truncateArg(value), asked))
 	}
 	return value, nil
 }

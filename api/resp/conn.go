@@ -17,25 +17,25 @@ import (
 )
 
 const (
-	// writeLimit bounds how long a client may leave its replies unread.
-	writeLimit = 10 * time.Second
-	// loginLimit is how long a client may take to log in, where it has to.
-	loginLimit = time.Minute
-	// messageLimit bounds the messages that wait for one subscriber, in bytes. All subscribers share the memory of a message.
-	messageLimit = 1 << 20
+	// writeTimeout bounds how long a client may leave its replies unread.
+	writeTimeout = 10 * time.Second
+	// loginTimeout is how long a client may take to log in, where it has to.
+	loginTimeout = time.Minute
+	// maxQueuedMessageBytes bounds the messages that wait for one subscriber, in bytes. All subscribers share the memory of a message.
+	maxQueuedMessageBytes = 1 << 20
 	// bufferSize is what a connection reads into, and answers from, while it has something to do.
 	bufferSize = 16 << 10
 )
 
-// buffers are lent to connections that have something to do. One that waits for its client holds none.
-var buffers = sync.Pool{New: func() any { return new([bufferSize]byte) }}
+// bufferPool are lent to connections that have something to do. One that waits for its client holds none.
+var bufferPool = sync.Pool{New: func() any { return new([bufferSize]byte) }}
 
-func borrow() []byte { return buffers.Get().(*[bufferSize]byte)[:0] }
+func getBuffer() []byte { return bufferPool.Get().(*[bufferSize]byte)[:0] }
 
-// giveBack takes a buffer back; one that has grown is let go.
-func giveBack(b []byte) {
+// putBuffer takes a buffer back; one that has grown is let go.
+func putBuffer(b []byte) {
 	if cap(b) == bufferSize {
-		buffers.Put((*[bufferSize]byte)(b[:bufferSize]))
+		bufferPool.Put((*[bufferSize]byte)(b[:bufferSize]))
 	}
 }
 
@@ -53,13 +53,13 @@ type conn struct {
 
 	cancel context.CancelFunc
 
-	base context.Context // ctx before anybody has logged in
-	// early: it was let in as the default user before all users were known.
-	early bool
+	baseCtx context.Context // ctx before anybody has logged in
+	// provisionalLogin: it was let in as the default user before all users were known.
+	provisionalLogin bool
 
 	id            int64
 	addr, laddr   string
-	began         time.Time
+	connectedAt   time.Time
 	parser        parser
 	in, out       []byte // what has come and is not used yet; answers not sent yet
 	proto         int    // 2 or 3
@@ -69,27 +69,27 @@ type conn struct {
 	skipNext      bool
 	subscriptions subscriptions
 	tracking      tracking
-	last          string // the command that was run last
+	lastCommand   string // the command that was run last
 	user          string // who has logged in; "" for nobody
-	// st is the state that look-ups that came together are answered from; nil where the next one takes the latest.
-	st      *raftfsm.State
-	traffic traffic
+	// pinnedState is the state that look-ups that came together are answered from; nil where the next one takes the latest.
+	pinnedState *raftfsm.State
+	traffic     traffic
 
-	mu    sync.Mutex
-	shown clientInfo
+	mu   sync.Mutex
+	info clientInfo
 	// queue is what the socket would not take at once, in order, queued its size, and messages the size of what no command
 	// asked for. drained is there while a goroutine writes the queue, and closed when it is empty.
-	queue            []waiting
-	queued, messages int
-	drained          chan struct{}
+	queue                           []queuedWrite
+	queuedBytes, queuedMessageBytes int
+	drained                         chan struct{}
 	// ended is set under mu.
 	ended atomic.Bool
 }
 
-// waiting is a piece of the queue for the socket.
-type waiting struct {
-	bytes   []byte
-	message bool
+// queuedWrite is a piece of the queue for the socket.
+type queuedWrite struct {
+	bytes     []byte
+	isMessage bool
 }
 
 // clientInfo is what CLIENT LIST shows of a connection; guarded by mu.
@@ -97,7 +97,7 @@ type clientInfo struct {
 	name, libName, libVersion string
 	user                      string
 	command                   string
-	at                        time.Time
+	lastActive                time.Time
 	proto                     int
 	channels, patterns        int
 	unread                    int // bytes of a command whose rest is still to come
@@ -107,11 +107,11 @@ type clientInfo struct {
 func newConn(ctx context.Context, s *Server, id int64, nc net.Conn) *conn {
 	now := time.Now()
 	c := &conn{
-		s: s, nc: nc, id: id, addr: nc.RemoteAddr().String(), laddr: nc.LocalAddr().String(), began: now, proto: 2, last: "NULL",
-		shown: clientInfo{at: now, proto: 2, command: "NULL"},
+		s: s, nc: nc, id: id, addr: nc.RemoteAddr().String(), laddr: nc.LocalAddr().String(), connectedAt: now, proto: 2, lastCommand: "NULL",
+		info: clientInfo{lastActive: now, proto: 2, command: "NULL"},
 	}
-	c.base, c.cancel = context.WithCancel(ctx)
-	c.leave()
+	c.baseCtx, c.cancel = context.WithCancel(ctx)
+	c.logout()
 	if sc, ok := nc.(syscall.Conn); ok {
 		if raw, err := sc.SyscallConn(); err == nil && raw.Control(func(fd uintptr) { c.fd = fd }) == nil {
 			c.raw = raw
@@ -123,48 +123,48 @@ func newConn(ctx context.Context, s *Server, id int64, nc net.Conn) *conn {
 // serve runs until the connection ends, and closes it. A client that has not logged in in time gets an error first.
 func (c *conn) serve() {
 	defer c.close()
-	late, ok := errors.AsType[net.Error](c.read())
+	late, ok := errors.AsType[net.Error](c.readLoop())
 	if ok && late.Timeout() && c.user == "" && !c.ended.Load() {
 		_ = c.nc.SetWriteDeadline(time.Now().Add(time.Second))
 		_, _ = io.WriteString(c.nc, "-"+string(errNoAuth)+"\r\n")
 	}
 }
 
-func (c *conn) read() error {
+func (c *conn) readLoop() error {
 	if c.raw != nil {
-		return c.raw.Read(c.readable)
+		return c.raw.Read(c.onReadable)
 	}
 	for first := true; ; first = false {
-		n, err := c.nc.Read(c.free())
+		n, err := c.nc.Read(c.readSpace())
 		if first && n > 0 {
-			c.certified()
+			c.loginByCertificate()
 		}
-		if n > 0 && !c.took(n) || err != nil {
+		if n > 0 && !c.processInput(n) || err != nil {
 			return err
 		}
-		c.rest()
+		c.releaseBuffers()
 	}
 }
 
-// readable reads and answers until nothing more has come. done means that the connection is to be closed.
-func (c *conn) readable(fd uintptr) (done bool) {
+// onReadable reads and answers until nothing more has come. done means that the connection is to be closed.
+func (c *conn) onReadable(fd uintptr) (done bool) {
 	for {
-		n, errno := socket.Read(fd, c.free())
+		n, errno := socket.Read(fd, c.readSpace())
 		switch {
 		case errno == syscall.EINTR:
 		case errno == syscall.EAGAIN:
-			c.rest()
+			c.releaseBuffers()
 			return false
-		case errno != 0 || n == 0 || !c.took(n):
+		case errno != 0 || n == 0 || !c.processInput(n):
 			return true
 		}
 	}
 }
 
-// free is the free part of the read buffer.
-func (c *conn) free() []byte {
+// readSpace is the free part of the read buffer.
+func (c *conn) readSpace() []byte {
 	if c.in == nil {
-		c.in = borrow()
+		c.in = getBuffer()
 	}
 	if len(c.in) == cap(c.in) {
 		c.in = slices.Grow(c.in, cap(c.in))
@@ -172,31 +172,31 @@ func (c *conn) free() []byte {
 	return c.in[len(c.in):cap(c.in)]
 }
 
-// rest gives the buffers back until something comes.
-func (c *conn) rest() {
+// releaseBuffers gives the buffers back until something comes.
+func (c *conn) releaseBuffers() {
 	if len(c.in) == 0 && c.in != nil {
-		giveBack(c.in)
+		putBuffer(c.in)
 		c.in = nil
 	}
 	if c.out != nil {
-		giveBack(c.out)
+		putBuffer(c.out)
 		c.out = nil
 	}
-	c.parser.forget()
+	c.parser.releaseLargeArgs()
 }
 
-// took runs the commands that are complete with the n bytes that were read. Replies to commands that came together are sent together,
+// processInput runs the commands that are complete with the n bytes that were read. Replies to commands that came together are sent together,
 // without waiting for the rest of an incomplete one. false: the connection is to be closed.
-func (c *conn) took(n int) bool {
+func (c *conn) processInput(n int) bool {
 	c.in = c.in[:len(c.in)+n]
 	if c.out == nil {
-		c.out = borrow()
+		c.out = getBuffer()
 	}
 	used, commands := 0, 0
 	for !c.quit {
 		args, width, err := c.parser.next(c.in[used:])
 		if err != nil {
-			c.out = failure("ERR "+err.Error()).append(c.out, c.proto)
+			c.out = errorReply("ERR "+err.Error()).append(c.out, c.proto)
 			c.quit = true
 			break
 		}
@@ -211,37 +211,37 @@ func (c *conn) took(n int) bool {
 			continue
 		}
 		commands++
-		c.answer(c.s.answer(c.ctx, c, args))
-		if len(c.out) > maxBytes {
-			c.st = nil // it may take a while
+		c.appendReply(c.s.execute(c.ctx, c, args))
+		if len(c.out) > maxCommandBytes {
+			c.pinnedState = nil // it may take a while
 			if !c.flush() {
 				return false
 			}
 		}
 	}
-	c.keep(c.in[used:])
-	c.st = nil
+	c.keepUnparsed(c.in[used:])
+	c.pinnedState = nil
 	c.traffic.reads.Add(1)
 	c.traffic.in.Add(int64(n))
 	c.traffic.commands.Add(int64(commands))
-	c.show(func(t *clientInfo) { t.command, t.at, t.unread = c.last, time.Now(), len(c.in) })
+	c.updateInfo(func(t *clientInfo) { t.command, t.lastActive, t.unread = c.lastCommand, time.Now(), len(c.in) })
 	return c.flush() && !c.quit
 }
 
-// keep keeps the beginning of an incomplete command. A buffer that has grown for a large command is released after it.
-func (c *conn) keep(rest []byte) {
+// keepUnparsed keeps the beginning of an incomplete command. A buffer that has grown for a large command is released after it.
+func (c *conn) keepUnparsed(rest []byte) {
 	if cap(c.in) > bufferSize && len(rest) < bufferSize {
-		c.in = append(borrow(), rest...)
+		c.in = append(getBuffer(), rest...)
 		return
 	}
 	c.in = c.in[:copy(c.in, rest)]
 }
 
-// answer adds a reply to what is sent next; nil is no reply. A muted connection gets none.
-func (c *conn) answer(r reply) {
+// appendReply adds a reply to what is sent next; nil is no reply. A muted connection gets none.
+func (c *conn) appendReply(r reply) {
 	muted := c.mute || c.skip
 	c.skip, c.skipNext = c.skipNext, false
-	if _, bad := r.(failure); bad {
+	if _, bad := r.(errorReply); bad {
 		c.traffic.errors.Add(1)
 	}
 	if r != nil && !muted {
@@ -255,7 +255,7 @@ func (c *conn) flush() bool {
 		return !c.ended.Load()
 	}
 	c.mu.Lock()
-	n := c.write(c.out)
+	n := c.tryWrite(c.out)
 	if n < len(c.out) {
 		c.enqueue(bytes.Clone(c.out[n:]), false)
 	}
@@ -268,24 +268,24 @@ func (c *conn) flush() bool {
 	return !c.ended.Load()
 }
 
-// send sends a message, which must not change any more, after everything that was sent before. It never waits: a client with more than
+// sendMessage sends a message, which must not change any more, after everything that was sent before. It never waits: a client with more than
 // messageLimit of waiting messages is disconnected.
-func (c *conn) send(b []byte) {
+func (c *conn) sendMessage(b []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n := c.write(b)
+	n := c.tryWrite(b)
 	switch {
 	case n == len(b), c.ended.Load():
-	case c.messages+len(b)-n > messageLimit:
-		c.s.o.Log.Warn("subscriber too slow, disconnected", "client", c.addr, "waiting_bytes", c.messages, "limit_bytes", messageLimit)
-		c.end()
+	case c.queuedMessageBytes+len(b)-n > maxQueuedMessageBytes:
+		c.s.o.Log.Warn("subscriber too slow, disconnected", "client", c.addr, "waiting_bytes", c.queuedMessageBytes, "limit_bytes", maxQueuedMessageBytes)
+		c.killLocked()
 	default:
 		c.enqueue(b[n:], true)
 	}
 }
 
-// write gives the socket as much as it takes at once, or nothing where something waits already. The caller holds mu.
-func (c *conn) write(b []byte) int {
+// tryWrite gives the socket as much as it takes at once, or nothing where something waits already. The caller holds mu.
+func (c *conn) tryWrite(b []byte) int {
 	if c.raw == nil || c.drained != nil || c.ended.Load() {
 		return 0
 	}
@@ -297,7 +297,7 @@ func (c *conn) write(b []byte) int {
 		case errno == syscall.EAGAIN:
 			return sent
 		case errno != 0:
-			c.end()
+			c.killLocked()
 			return sent
 		default:
 			sent += n
@@ -313,23 +313,23 @@ func (c *conn) enqueue(b []byte, message bool) {
 	if c.ended.Load() {
 		return
 	}
-	c.queue = append(c.queue, waiting{b, message})
-	c.queued += len(b)
+	c.queue = append(c.queue, queuedWrite{b, message})
+	c.queuedBytes += len(b)
 	if message {
-		c.messages += len(b)
+		c.queuedMessageBytes += len(b)
 	}
 	if c.drained == nil {
 		c.drained = make(chan struct{})
-		c.s.writers.Go(c.drain)
+		c.s.writers.Go(c.drainQueue)
 	}
 }
 
-// drain writes the queue, and ends when it is empty or the connection is.
-func (c *conn) drain() {
+// drainQueue writes the queue, and ends when it is empty or the connection is.
+func (c *conn) drainQueue() {
 	for {
 		c.mu.Lock()
 		if len(c.queue) == 0 || c.ended.Load() {
-			c.queue, c.queued, c.messages = nil, 0, 0
+			c.queue, c.queuedBytes, c.queuedMessageBytes = nil, 0, 0
 			close(c.drained)
 			c.drained = nil
 			c.mu.Unlock()
@@ -337,26 +337,26 @@ func (c *conn) drain() {
 		}
 		next := c.queue[0]
 		// Under mu, so that it does not overrule the deadline of an end.
-		_ = c.nc.SetWriteDeadline(time.Now().Add(writeLimit))
+		_ = c.nc.SetWriteDeadline(time.Now().Add(writeTimeout))
 		c.mu.Unlock()
 		n, err := c.nc.Write(next.bytes)
 		c.traffic.writes.Add(1)
 		c.traffic.out.Add(int64(n))
 		c.mu.Lock()
 		c.queue = c.queue[1:]
-		c.queued -= len(next.bytes)
-		if next.message {
-			c.messages -= len(next.bytes)
+		c.queuedBytes -= len(next.bytes)
+		if next.isMessage {
+			c.queuedMessageBytes -= len(next.bytes)
 		}
 		if err != nil {
-			c.end()
+			c.killLocked()
 		}
 		c.mu.Unlock()
 	}
 }
 
-// end makes the connection's goroutines return. The caller holds mu.
-func (c *conn) end() {
+// killLocked makes the connection's goroutines return. The caller holds mu.
+func (c *conn) killLocked() {
 	c.ended.Store(true)
 	c.cancel() // also for the command under way
 	_ = c.nc.SetDeadline(time.Unix(1, 0))
@@ -366,14 +366,14 @@ func (c *conn) end() {
 func (c *conn) kill() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.end()
+	c.killLocked()
 }
 
 // close is the end of the connection's own goroutine.
 func (c *conn) close() {
-	c.s.subscribers.leave(c)
+	c.s.subscribers.unsubscribeAll(c)
 	c.mu.Lock()
-	c.end()
+	c.killLocked()
 	drained := c.drained
 	c.mu.Unlock()
 	if drained != nil {
@@ -382,9 +382,9 @@ func (c *conn) close() {
 	_ = c.nc.Close()
 }
 
-// show changes what CLIENT LIST shows.
-func (c *conn) show(change func(*clientInfo)) {
+// updateInfo changes what CLIENT LIST shows.
+func (c *conn) updateInfo(change func(*clientInfo)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	change(&c.shown)
+	change(&c.info)
 }

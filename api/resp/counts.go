@@ -11,11 +11,11 @@ type Counts struct {
 
 // Counts counts the clients.
 func (s *Server) Counts() Counts {
-	t, accepted, rejected := s.total()
+	t, accepted, rejected := s.totalTraffic()
 	out := Counts{Accepted: accepted, Rejected: rejected, Commands: t.commands.Load(), Errors: t.errors.Load()}
 	for _, c := range s.clients() {
 		out.Connections++
-		if about(c).subscriber() {
+		if snapshotOf(c).isSubscriber() {
 			out.Subscribers++
 		}
 	}

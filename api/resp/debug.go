@@ -60,39 +60,39 @@ func (s *Server) pendingScripts(context.Context, *conn, []string) reply {
 
 func decimal(n int64) bulk { return bulk(strconv.FormatInt(n, 10)) }
 
-// setting is a time that SENTINEL DEBUG shows.
-type setting struct {
+// debugSetting is a time that SENTINEL DEBUG shows.
+type debugSetting struct {
 	name string
 	get  func(*Server) time.Duration
 	// set changes it; nil where it cannot be changed, and why says the reason.
-	set func(Scripts, time.Duration)
-	why string
+	set            func(Scripts, time.Duration)
+	readOnlyReason string
 }
 
-func none(*Server) time.Duration { return 0 }
+func zeroDuration(*Server) time.Duration { return 0 }
 
-// settings are in Sentinel's order. What has no counterpart here is 0.
-var settings = []setting{
-	{name: "INFO-PERIOD", get: func(s *Server) time.Duration { return s.o.Periods.Info }, why: "the interval is fixed, and INFO is also read immediately when needed"},
+// debugSettings are in Sentinel's order. What has no counterpart here is 0.
+var debugSettings = []debugSetting{
+	{name: "INFO-PERIOD", get: func(s *Server) time.Duration { return s.o.Periods.Info }, readOnlyReason: "the interval is fixed, and INFO is also read immediately when needed"},
 	{
 		name: "PING-PERIOD", get: func(s *Server) time.Duration { return s.o.Periods.Ping },
-		why: "each instance is probed ten times per down-after-milliseconds, and at least once per this period",
+		readOnlyReason: "each instance is probed ten times per down-after-milliseconds, and at least once per this period",
 	},
-	{name: "ASK-PERIOD", get: none, why: "nodes do not poll each other; they report failures through the Raft log"},
-	{name: "PUBLISH-PERIOD", get: none, why: "sentineld does not publish hello messages; nodes discover each other through Raft"},
+	{name: "ASK-PERIOD", get: zeroDuration, readOnlyReason: "nodes do not poll each other; they report failures through the Raft log"},
+	{name: "PUBLISH-PERIOD", get: zeroDuration, readOnlyReason: "sentineld does not publish hello messages; nodes discover each other through Raft"},
 	{
 		name: "DEFAULT-DOWN-AFTER", get: func(*Server) time.Duration { return raftfsm.DefaultOptions().DownAfter },
-		why: "set it per master with SENTINEL SET down-after-milliseconds",
+		readOnlyReason: "set it per master with SENTINEL SET down-after-milliseconds",
 	},
 	{
 		name: "DEFAULT-FAILOVER-TIMEOUT", get: func(*Server) time.Duration { return raftfsm.DefaultOptions().FailoverTimeout },
-		why: "set it per master with SENTINEL SET failover-timeout",
+		readOnlyReason: "set it per master with SENTINEL SET failover-timeout",
 	},
-	{name: "TILT-TRIGGER", get: none, why: "there is no TILT mode; a node restarts its failure timers after a stall"},
-	{name: "TILT-PERIOD", get: none, why: "there is no TILT mode; a node restarts its failure timers after a stall"},
-	{name: "SLAVE-RECONF-TIMEOUT", get: none, why: "reconfiguring a replica is retried until the master's failover-timeout expires"},
-	{name: "MIN-LINK-RECONNECT-PERIOD", get: none, why: "broken connections are reestablished immediately"},
-	{name: "ELECTION-TIMEOUT", get: func(s *Server) time.Duration { return s.o.Periods.Election }, why: "this is the Raft election timeout, which is the same on all " +
+	{name: "TILT-TRIGGER", get: zeroDuration, readOnlyReason: "there is no TILT mode; a node restarts its failure timers after a stall"},
+	{name: "TILT-PERIOD", get: zeroDuration, readOnlyReason: "there is no TILT mode; a node restarts its failure timers after a stall"},
+	{name: "SLAVE-RECONF-TIMEOUT", get: zeroDuration, readOnlyReason: "reconfiguring a replica is retried until the master's failover-timeout expires"},
+	{name: "MIN-LINK-RECONNECT-PERIOD", get: zeroDuration, readOnlyReason: "broken connections are reestablished immediately"},
+	{name: "ELECTION-TIMEOUT", get: func(s *Server) time.Duration { return s.o.Periods.Election }, readOnlyReason: "this is the Raft election timeout, which is the same on all " +
 		"nodes; see raft-timing"},
 	{
 		name: "SCRIPT-MAX-RUNTIME", set: Scripts.SetScriptMaxRuntime,
@@ -108,30 +108,30 @@ var settings = []setting{
 func (s *Server) debug(_ context.Context, _ *conn, args []string) reply {
 	if len(args) == 0 {
 		var out fields
-		for _, v := range settings {
-			out.num(v.name, v.get(s).Milliseconds())
+		for _, v := range debugSettings {
+			out.addInt(v.name, v.get(s).Milliseconds())
 		}
 		return out
 	}
 	type change struct {
-		setting
+		debugSetting
 		to time.Duration
 	}
 	var changes []change
 	for ; len(args) > 0; args = args[2:] {
-		v, known := findSetting(args[0])
+		v, known := findDebugSetting(args[0])
 		if !known || len(args) == 1 {
-			return failure(fmt.Sprintf("ERR Unknown option or number of arguments for SENTINEL DEBUG '%s'", echo(args[0])))
+			return errorReply(fmt.Sprintf("ERR Unknown option or number of arguments for SENTINEL DEBUG '%s'", truncateArg(args[0])))
 		}
 		n, err := strconv.ParseInt(args[1], 10, 64)
 		if err != nil || n < 1 || n > math.MaxInt64/int64(time.Millisecond) {
-			return failure(fmt.Sprintf("ERR Invalid argument '%s' for SENTINEL DEBUG '%s'", echo(args[1]), args[0]))
+			return errorReply(fmt.Sprintf("ERR Invalid argument '%s' for SENTINEL DEBUG '%s'", truncateArg(args[1]), args[0]))
 		}
 		changes = append(changes, change{v, time.Duration(n) * time.Millisecond})
 	}
 	for _, c := range changes {
 		if c.set == nil {
-			return failure(fmt.Sprintf("ERR %s cannot be set here: %s", c.name, c.why))
+			return errorReply(fmt.Sprintf("ERR %s cannot be set here: %s", c.name, c.readOnlyReason))
 		}
 	}
 	for _, c := range changes {
@@ -140,13 +140,13 @@ func (s *Server) debug(_ context.Context, _ *conn, args []string) reply {
 	return simple("OK")
 }
 
-func findSetting(name string) (setting, bool) {
-	for _, v := range settings {
+func findDebugSetting(name string) (debugSetting, bool) {
+	for _, v := range debugSettings {
 		if strings.EqualFold(v.name, name) {
 			return v, true
 		}
 	}
-	return setting{}, false
+	return debugSetting{}, false
 }
 
 // The flags of SENTINEL SIMULATE-FAILURE, as INFO shows them.
@@ -166,22 +166,22 @@ func (s *Server) simulateFailure(_ context.Context, _ *conn, args []string) repl
 			flags |= crashAfterPromotion
 		case "help":
 			if s.o.Simulate != nil {
-				s.simulate(0)
+				s.setSimulatedFailures(0)
 			}
 			return array{bulk("crash-after-election"), bulk("crash-after-promotion")}
 		default:
-			return failure("ERR Unknown failure simulation specified")
+			return errorReply("ERR Unknown failure simulation specified")
 		}
 	}
 	if s.o.Simulate == nil {
-		return failure("ERR failures cannot be simulated on this node")
+		return errorReply("ERR failures cannot be simulated on this node")
 	}
-	s.simulate(flags)
+	s.setSimulatedFailures(flags)
 	return simple("OK")
 }
 
-func (s *Server) simulate(flags int) {
-	s.simulated.Store(int64(flags))
+func (s *Server) setSimulatedFailures(flags int) {
+	s.simulatedFailures.Store(int64(flags))
 	s.o.Simulate(flags&crashAfterElection != 0, flags&crashAfterPromotion != 0)
 }
 

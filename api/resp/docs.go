@@ -4,7 +4,7 @@ import "strings"
 
 // docs describes every listed command, by its full name.
 var docs = map[string]doc{
-	"acl":                     {since: "6.0.0", group: "server", complexity: subcommand, summary: "Manages users and their ACL permissions."},
+	"acl":                     {since: "6.0.0", group: "server", complexity: subcommandComplexity, summary: "Manages users and their ACL permissions."},
 	"acl|cat":                 aclDoc("6.0.0", "Lists the ACL categories, or the commands in a category.", optional(str("categoryname"))),
 	"acl|deluser":             aclAdmin("6.0.0", "Removes users from the cluster.", multiple(str("username"))),
 	"acl|dryrun":              aclAdmin("7.0.0", "Reports whether a user may run a command.", str("username"), str("command"), optional(multiple(str("arg")))),
@@ -13,38 +13,38 @@ var docs = map[string]doc{
 	"acl|help":                helpDoc("6.0.0", "server"),
 	"acl|list":                aclAdmin("6.0.0", "Lists the users in ACL file format."),
 	"acl|load":                aclAdmin("6.0.0", "Reloads the ACL file, if one is configured."),
-	"acl|log":                 aclAdmin("6.0.0", "Lists failed authentication attempts, or clears the list.", optional(one("operation", num("count"), token("RESET")))),
+	"acl|log":                 aclAdmin("6.0.0", "Lists failed authentication attempts, or clears the list.", optional(oneOf("operation", num("count"), token("RESET")))),
 	"acl|save":                aclAdmin("6.0.0", "Has no effect; accepted if an ACL file is configured."),
 	"acl|setuser":             aclAdmin("6.0.0", "Creates or modifies a cluster-wide user.", str("username"), optional(multiple(str("rule")))),
 	"acl|users":               aclAdmin("6.0.0", "Lists the names of the users."),
 	"acl|whoami":              aclDoc("6.0.0", "Returns the user of this connection."),
 	"auth":                    loginDoc("1.0.0", "Authenticates the connection.", optional(str("username")), str("password")),
-	"client":                  {since: "2.4.0", group: "connection", complexity: subcommand, summary: "Manages client connections."},
-	"client|caching":          clientDoc("6.0.0", "Accepted for compatibility; there are no keys to cache.", one("mode", token("YES"), token("NO"))),
+	"client":                  {since: "2.4.0", group: "connection", complexity: subcommandComplexity, summary: "Manages client connections."},
+	"client|caching":          clientDoc("6.0.0", "Accepted for compatibility; there are no keys to cache.", oneOf("mode", token("YES"), token("NO"))),
 	"client|getname":          clientDoc("2.6.9", "Returns the name of this connection."),
 	"client|getredir":         clientDoc("6.0.0", "Returns the client ID that CLIENT TRACKING redirects to."),
 	"client|help":             helpDoc("5.0.0", "connection"),
 	"client|id":               clientDoc("5.0.0", "Returns the id of this connection."),
-	"client|info":             tip(clientDoc("6.2.0", "Describes this connection."), "nondeterministic_output"),
+	"client|info":             withTips(clientDoc("6.2.0", "Describes this connection."), "nondeterministic_output"),
 	"client|kill":             clientAdmin("2.4.0", "Closes connections.", argKill),
-	"client|list":             tip(clientAdmin("2.4.0", "Lists connections.", after("TYPE", optional(argType)), after("ID", optional(all("id", multiple(num("client-id")))))), "nondeterministic_output"),
-	"client|no-evict":         clientAdmin("7.0.0", "Accepted for compatibility; connections are never evicted.", one("enabled", token("ON"), token("OFF"))),
-	"client|pause":            clientAdmin("2.9.50", "Suspends all commands for the given time; WRITE mode has no effect.", num("timeout"), optional(one("mode", token("WRITE"), token("ALL")))),
-	"client|reply":            clientDoc("3.2.0", "Switches the replies to this connection on or off.", one("on_off_skip", token("ON"), token("OFF"), token("SKIP"))),
-	"client|setinfo":          clientDoc("7.2.0", "Sets the name or version of the client library.", one("attr", after("LIB-NAME", str("libname")), after("LIB-VER", str("libver")))),
+	"client|list":             withTips(clientAdmin("2.4.0", "Lists connections.", withToken("TYPE", optional(argType)), withToken("ID", optional(blockOf("id", multiple(num("client-id")))))), "nondeterministic_output"),
+	"client|no-evict":         clientAdmin("7.0.0", "Accepted for compatibility; connections are never evicted.", oneOf("enabled", token("ON"), token("OFF"))),
+	"client|pause":            clientAdmin("2.9.50", "Suspends all commands for the given time; WRITE mode has no effect.", num("timeout"), optional(oneOf("mode", token("WRITE"), token("ALL")))),
+	"client|reply":            clientDoc("3.2.0", "Switches the replies to this connection on or off.", oneOf("on_off_skip", token("ON"), token("OFF"), token("SKIP"))),
+	"client|setinfo":          clientDoc("7.2.0", "Sets the name or version of the client library.", oneOf("attr", withToken("LIB-NAME", str("libname")), withToken("LIB-VER", str("libver")))),
 	"client|setname":          clientDoc("2.6.9", "Sets the name of this connection.", str("connection-name")),
 	"client|tracking":         clientDoc("6.0.0", "Accepted for compatibility; there are no keys to invalidate.", argTracking...),
 	"client|trackinginfo":     clientDoc("6.2.0", "Returns the options of CLIENT TRACKING."),
-	"client|unblock":          clientAdmin("5.0.0", "Has no effect; no command blocks on a key.", num("client-id"), optional(one("timeout_error", token("TIMEOUT"), token("ERROR")))),
+	"client|unblock":          clientAdmin("5.0.0", "Has no effect; no command blocks on a key.", num("client-id"), optional(oneOf("timeout_error", token("TIMEOUT"), token("ERROR")))),
 	"client|unpause":          clientAdmin("6.2.0", "Resumes commands suspended by CLIENT PAUSE."),
-	"command":                 tip(commandDoc("2.8.13", "Lists all commands with their details."), "nondeterministic_output_order"),
+	"command":                 withTips(commandDoc("2.8.13", "Lists all commands with their details."), "nondeterministic_output_order"),
 	"command|count":           commandDoc("2.8.13", "Counts the commands."),
-	"command|docs":            tip(commandDoc("7.0.0", "Returns documentation for all commands, or for the specified ones.", argNames), "nondeterministic_output_order"),
+	"command|docs":            withTips(commandDoc("7.0.0", "Returns documentation for all commands, or for the specified ones.", argNames), "nondeterministic_output_order"),
 	"command|getkeys":         commandDoc("2.8.13", "Accepted for compatibility; no command has key arguments."),
 	"command|getkeysandflags": commandDoc("7.0.0", "Accepted for compatibility; no command has key arguments."),
 	"command|help":            commandDoc("5.0.0", helpSummary),
-	"command|info":            tip(commandDoc("2.8.13", "Returns details of all commands, or of the specified ones.", argNames), "nondeterministic_output_order"),
-	"command|list":            tip(commandDoc("7.0.0", "Lists the names of commands.", argFilter), "nondeterministic_output_order"),
+	"command|info":            withTips(commandDoc("2.8.13", "Returns details of all commands, or of the specified ones.", argNames), "nondeterministic_output_order"),
+	"command|list":            withTips(commandDoc("7.0.0", "Lists the names of commands.", argFilter), "nondeterministic_output_order"),
 	"hello":                   loginDoc("6.0.0", "Selects the protocol version and returns server information.", argHello),
 	"info": {
 		since: "1.0.0", group: "server", complexity: "O(N) with the number of masters", flags: "loading stale",
@@ -55,23 +55,23 @@ var docs = map[string]doc{
 		since: "1.0.0", group: "connection", complexity: "O(1)", flags: "fast",
 		tips: "request_policy:all_shards response_policy:all_succeeded", summary: "Returns PONG, or the given message.", args: []arg{optional(str("message"))},
 	},
-	"psubscribe": pubsubDoc("Subscribes to channels that match the patterns.", multiple(all("pattern", pattern()))),
+	"psubscribe": pubsubDoc("Subscribes to channels that match the patterns.", multiple(blockOf("pattern", pattern()))),
 	"publish": {
 		since: "2.0.0", group: "pubsub", complexity: "O(1)", flags: "pubsub loading stale fast",
 		summary: "Accepts and ignores Sentinel hello messages.", args: []arg{str("channel"), str("message")},
 	},
 	"punsubscribe": pubsubDoc("Unsubscribes from the patterns.", optional(multiple(pattern()))),
 	"role": {
-		since: "2.8.12", group: "server", complexity: "O(N) with the number of masters", flags: anyTime + " fast",
+		since: "2.8.12", group: "server", complexity: "O(N) with the number of masters", flags: baseFlags + " fast",
 		summary: "Returns the role (sentinel) and the names of the monitored masters.",
 	},
 	"sentinel": {
-		since: "2.8.4", group: "sentinel", complexity: subcommand, flags: "admin",
+		since: "2.8.4", group: "sentinel", complexity: subcommandComplexity, flags: "admin",
 		summary: "Manages monitored masters and their replicas.",
 	},
 	"sentinel|ckquorum":                sentinelDoc("2.8.4", "Reports whether a failover would succeed if the master died now.", argMaster),
 	"sentinel|config":                  sentinelDoc("6.2.0", "Gets or sets node and cluster settings.", argConfig),
-	"sentinel|debug":                   sentinelDoc("7.0.0", "Returns timing parameters in milliseconds; only the script parameters can be changed.", multiple(all("parameter_value", str("parameter"), str("value")))),
+	"sentinel|debug":                   sentinelDoc("7.0.0", "Returns timing parameters in milliseconds; only the script parameters can be changed.", multiple(blockOf("parameter_value", str("parameter"), str("value")))),
 	"sentinel|failover":                sentinelDoc("2.8.4", "Switches over a running master without data loss, or fails over a master that is down.", argMaster, optional(token("COORDINATED"))),
 	"sentinel|flushconfig":             sentinelDoc("2.8.4", "Has no effect; every change is already written to disk."),
 	"sentinel|get-master-addr-by-name": sentinelDoc("2.8.4", "Returns host and port of the master.", argMaster),
@@ -87,14 +87,14 @@ var docs = map[string]doc{
 	"sentinel|replicas":                sentinelDoc("5.0.0", "Returns the states of the master's replicas.", argMaster),
 	"sentinel|reset":                   sentinelDoc("2.8.4", "Resets the discovered state of the masters whose names match the pattern.", pattern()),
 	"sentinel|sentinels":               sentinelDoc("2.8.4", "Lists the other nodes.", argMaster),
-	"sentinel|set":                     sentinelDoc("2.8.4", "Changes options of a master atomically.", argMaster, multiple(all("option_value", str("option"), str("value")))),
-	"sentinel|simulate-failure":        sentinelDoc("3.2.0", "Makes this node crash in the next failover that it leads.", optional(multiple(one("mode", token("CRASH-AFTER-ELECTION"), token("CRASH-AFTER-PROMOTION"), token("HELP"))))),
-	"sentinel|slaves":                  replaced(sentinelDoc("2.8.0", "Returns the states of the master's replicas.", argMaster), "5.0.0", "`SENTINEL REPLICAS`"),
+	"sentinel|set":                     sentinelDoc("2.8.4", "Changes options of a master atomically.", argMaster, multiple(blockOf("option_value", str("option"), str("value")))),
+	"sentinel|simulate-failure":        sentinelDoc("3.2.0", "Makes this node crash in the next failover that it leads.", optional(multiple(oneOf("mode", token("CRASH-AFTER-ELECTION"), token("CRASH-AFTER-PROMOTION"), token("HELP"))))),
+	"sentinel|slaves":                  withDeprecation(sentinelDoc("2.8.0", "Returns the states of the master's replicas.", argMaster), "5.0.0", "`SENTINEL REPLICAS`"),
 	"shutdown": {
-		since: "1.0.0", group: "server", complexity: "O(1)", flags: adminAny + " no_multi allow_busy",
+		since: "1.0.0", group: "server", complexity: "O(1)", flags: adminFlags + " no_multi allow_busy",
 		summary: "Stops this node, as SIGTERM does.",
 		args: []arg{
-			optional(one("nosave_save", token("NOSAVE"), token("SAVE"))), optional(token("NOW")), optional(token("FORCE")), optional(token("ABORT")),
+			optional(oneOf("nosave_save", token("NOSAVE"), token("SAVE"))), optional(token("NOW")), optional(token("FORCE")), optional(token("ABORT")),
 		},
 	},
 	"subscribe":   pubsubDoc("Subscribes to channels.", multiple(str("channel"))),
@@ -103,29 +103,29 @@ var docs = map[string]doc{
 
 // Texts that many commands share.
 const (
-	anyTime     = "noscript loading stale"
-	adminAny    = "admin noscript loading stale"
-	subcommand  = "Depends on the subcommand."
-	helpSummary = "Lists the subcommands."
+	baseFlags            = "noscript loading stale"
+	adminFlags           = "admin noscript loading stale"
+	subcommandComplexity = "Depends on the subcommand."
+	helpSummary          = "Lists the subcommands."
 )
 
 func aclDoc(since, summary string, args ...arg) doc {
-	return doc{since: since, group: "server", complexity: "O(1)", flags: anyTime, summary: summary, args: args}
+	return doc{since: since, group: "server", complexity: "O(1)", flags: baseFlags, summary: summary, args: args}
 }
 
 func aclAdmin(since, summary string, args ...arg) doc {
 	d := aclDoc(since, summary, args...)
-	d.flags = adminAny
+	d.flags = adminFlags
 	return d
 }
 
 func clientDoc(since, summary string, args ...arg) doc {
-	return doc{since: since, group: "connection", complexity: "O(1)", flags: anyTime, summary: summary, args: args}
+	return doc{since: since, group: "connection", complexity: "O(1)", flags: baseFlags, summary: summary, args: args}
 }
 
 func clientAdmin(since, summary string, args ...arg) doc {
 	d := clientDoc(since, summary, args...)
-	d.flags, d.complexity = adminAny, "O(N) with the number of connections"
+	d.flags, d.complexity = adminFlags, "O(N) with the number of connections"
 	return d
 }
 
@@ -135,14 +135,14 @@ func commandDoc(since, summary string, args ...arg) doc {
 
 func loginDoc(since, summary string, args ...arg) doc {
 	return doc{
-		since: since, group: "connection", complexity: "O(1)", flags: anyTime + " fast no_auth allow_busy",
+		since: since, group: "connection", complexity: "O(1)", flags: baseFlags + " fast no_auth allow_busy",
 		summary: summary, args: args,
 	}
 }
 
 func pubsubDoc(summary string, args ...arg) doc {
 	return doc{
-		since: "2.0.0", group: "pubsub", complexity: "O(N) with the number of names", flags: "pubsub " + anyTime,
+		since: "2.0.0", group: "pubsub", complexity: "O(N) with the number of names", flags: "pubsub " + baseFlags,
 		summary: summary, args: args,
 	}
 }
@@ -155,9 +155,12 @@ func helpDoc(since, group string) doc {
 	return doc{since: since, group: group, complexity: "O(1)", flags: "loading stale", summary: helpSummary}
 }
 
-func tip(d doc, tips string) doc { d.tips = tips; return d }
+func withTips(d doc, tips string) doc { d.tips = tips; return d }
 
-func replaced(d doc, since, instead string) doc { d.deprecated, d.instead = since, instead; return d }
+func withDeprecation(d doc, since, instead string) doc {
+	d.deprecatedSince, d.replacedBy = since, instead
+	return d
+}
 
 func str(name string) arg { return arg{name: name, kind: kindString} }
 
@@ -168,33 +171,33 @@ func pattern() arg { return arg{name: "pattern", kind: kindPattern} }
 // token is a word that stands for itself.
 func token(word string) arg { return arg{name: strings.ToLower(word), kind: kindToken, token: word} }
 
-func one(name string, parts ...arg) arg { return arg{name: name, kind: kindOneOf, parts: parts} }
+func oneOf(name string, parts ...arg) arg { return arg{name: name, kind: kindOneOf, parts: parts} }
 
-func all(name string, parts ...arg) arg { return arg{name: name, kind: kindBlock, parts: parts} }
+func blockOf(name string, parts ...arg) arg { return arg{name: name, kind: kindBlock, parts: parts} }
 
 func optional(a arg) arg { a.optional = true; return a }
 
 func multiple(a arg) arg { a.multiple = true; return a }
 
-// after puts a token before an argument.
-func after(token string, a arg) arg { a.token = token; return a }
+// withToken puts a token before an argument.
+func withToken(token string, a arg) arg { a.token = token; return a }
 
 var (
 	argMaster = str("master-name")
 	argNames  = optional(multiple(str("command-name")))
-	argType   = one("normal_master_replica_pubsub", token("NORMAL"), token("MASTER"), token("REPLICA"), token("PUBSUB"))
-	argKill   = one("filter", str("ip:port"), multiple(one("new-format",
-		after("ID", optional(num("client-id"))), after("TYPE", optional(argType)), after("USER", optional(str("username"))),
-		after("ADDR", optional(str("ip:port"))), after("LADDR", optional(str("ip:port"))), after("SKIPME", optional(str("yes/no"))))))
+	argType   = oneOf("normal_master_replica_pubsub", token("NORMAL"), token("MASTER"), token("REPLICA"), token("PUBSUB"))
+	argKill   = oneOf("filter", str("ip:port"), multiple(oneOf("new-format",
+		withToken("ID", optional(num("client-id"))), withToken("TYPE", optional(argType)), withToken("USER", optional(str("username"))),
+		withToken("ADDR", optional(str("ip:port"))), withToken("LADDR", optional(str("ip:port"))), withToken("SKIPME", optional(str("yes/no"))))))
 	argTracking = []arg{
-		one("status", token("ON"), token("OFF")), after("REDIRECT", optional(num("client-id"))),
+		oneOf("status", token("ON"), token("OFF")), withToken("REDIRECT", optional(num("client-id"))),
 		{name: "prefix", kind: kindString, token: "PREFIX", optional: true, multiple: true, repeatToken: true},
 		optional(token("BCAST")), optional(token("OPTIN")), optional(token("OPTOUT")), optional(token("NOLOOP")),
 	}
-	argFilter = after("FILTERBY", optional(one("filterby",
-		after("MODULE", str("module-name")), after("ACLCAT", str("category")), after("PATTERN", pattern()))))
-	argHello = optional(all("arguments", num("protover"),
-		after("AUTH", optional(all("username_password", str("username"), str("password")))), after("SETNAME", optional(str("clientname")))))
-	argConfig = one("set_or_get",
-		after("SET", multiple(all("set_param_value", str("parameter"), str("value")))), after("GET", multiple(str("parameter"))))
+	argFilter = withToken("FILTERBY", optional(oneOf("filterby",
+		withToken("MODULE", str("module-name")), withToken("ACLCAT", str("category")), withToken("PATTERN", pattern()))))
+	argHello = optional(blockOf("arguments", num("protover"),
+		withToken("AUTH", optional(blockOf("username_password", str("username"), str("password")))), withToken("SETNAME", optional(str("clientname")))))
+	argConfig = oneOf("set_or_get",
+		withToken("SET", multiple(blockOf("set_param_value", str("parameter"), str("value")))), withToken("GET", multiple(str("parameter"))))
 )

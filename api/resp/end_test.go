@@ -53,8 +53,8 @@ func TestAKilledClientRunsNothingMore(t *testing.T) {
 		if got := c.read(); got != io.EOF.Error() {
 			t.Errorf("the killed one reads %q; want %v", got, io.EOF.Error())
 		}
-		if v := about(victim); v.shown.name != "" || time.Since(began) > time.Millisecond {
-			t.Errorf("name %q, ended after %v; want empty", v.shown.name, time.Since(began))
+		if v := snapshotOf(victim); v.info.name != "" || time.Since(began) > time.Millisecond {
+			t.Errorf("name %q, ended after %v; want empty", v.info.name, time.Since(began))
 		}
 	})
 }
@@ -69,7 +69,7 @@ func TestRepliesDoNotWaitForASlowCommand(t *testing.T) {
 		c.write("PING\r\nSENTINEL REMOVE m\r\nSENTINEL REMOVE m\r\n")
 		for i, want := range []string{"+PONG", "-NOQUORUM", "-NOQUORUM"} {
 			got := c.read()
-			if took, limit := time.Since(began), time.Duration(i)*changeLimit; !strings.HasPrefix(got, want) || took > limit {
+			if took, limit := time.Since(began), time.Duration(i)*changeTimeout; !strings.HasPrefix(got, want) || took > limit {
 				t.Errorf("%s after %v; want %s within %v", got, took, want, limit)
 			}
 		}
@@ -100,9 +100,9 @@ func TestALargeReplyIsNoSlowSubscriber(t *testing.T) {
 	c.do("SUBSCRIBE", "x")
 	c.write(strings.Repeat("SENTINEL MASTERS\r\n", 8))
 	served := r.server.clients()[0]
-	poll.True(t, "an answer larger than a subscriber's bound waits", func() bool { return about(served).queued > messageLimit })
+	poll.True(t, "an answer larger than a subscriber's bound waits", func() bool { return snapshotOf(served).queuedBytes > maxQueuedMessageBytes })
 	r.server.Publish("x", "news")
-	if about(served).ended {
+	if snapshotOf(served).ended {
 		t.Error("disconnected for one short message")
 	}
 }
@@ -111,7 +111,7 @@ func TestALargeReplyIsNoSlowSubscriber(t *testing.T) {
 func TestBoundsOfAConnection(t *testing.T) {
 	r := newHarness(t, nil)
 	c := r.client(t)
-	long := strings.Repeat("x", maxShown+1)
+	long := strings.Repeat("x", maxClientTextLen+1)
 	for _, command := range []string{
 		"CLIENT SETNAME " + long, "CLIENT SETINFO lib-name " + long, "CLIENT TRACKING ON BCAST PREFIX " + long,
 		"CLIENT TRACKING ON BCAST" + strings.Repeat(" PREFIX p", maxPrefixes+1),
@@ -128,7 +128,7 @@ func TestBoundsOfAConnection(t *testing.T) {
 	confirmed := 0
 	for ; strings.HasPrefix(c.read(), "[subscribe "); confirmed++ {
 	}
-	if shown := about(r.server.clients()[0]).shown.channels; shown != confirmed || confirmed > subscriptionLimit/256 {
+	if shown := snapshotOf(r.server.clients()[0]).info.channels; shown != confirmed || confirmed > maxSubscriptionBytes/256 {
 		t.Errorf("%d subscriptions confirmed, %d shown; want them equal and within the bound", confirmed, shown)
 	}
 }

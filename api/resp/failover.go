@@ -14,31 +14,31 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-const errInProgress = failure("INPROG Failover already in progress")
+const errInProgress = errorReply("INPROG Failover already in progress")
 
 // failover moves a master that is up by a switchover, which loses nothing, and forces a failover of one that is down, which
 // COORDINATED never does. It answers once the failover is committed.
 func (s *Server) failover(ctx context.Context, c *conn, args []string) reply {
 	switch {
 	case len(args) > 2:
-		return arity("sentinel|failover")
+		return arityError("sentinel|failover")
 	case len(args) == 2 && !strings.EqualFold(args[1], "COORDINATED"):
-		return failure("ERR Unknown failover option specified")
+		return errorReply("ERR Unknown failover option specified")
 	}
-	st, m, no := s.lookup(c, args[0])
+	st, m, no := s.lookupMaster(c, args[0])
 	switch {
 	case no != nil:
 		return no
 	case m.Failover != nil && !m.Failover.Switched:
 		return errInProgress
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeLimit)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	id := requestID(st, m)
+	id := failoverRequestID(st, m)
 	if len(args) < 2 {
 		resp, err := s.admin.FailoverMaster(ctx, &sentinelv1.FailoverMasterRequest{Name: m.Name, RequestId: id})
 		if api.ReasonOf(err) != sentinelv1.ErrorReason_ERROR_REASON_MASTER_HEALTHY {
-			return begun(resp, err)
+			return failoverReply(resp, err)
 		}
 	}
 	if m.Failover != nil {
@@ -49,32 +49,32 @@ func (s *Server) failover(ctx context.Context, c *conn, args []string) reply {
 	resp, err := s.o.Switchover(ctx, &sentinelv1.SwitchoverMasterRequest{Name: m.Name, RequestId: id})
 	if reason := api.ReasonOf(err); len(args) == 2 && (reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN || reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_UNSETTLED) {
 		// Programs that know Valkey 9 then ask for a failover without the word.
-		return failure("NOGOODPRIMARY " + status.Convert(err).Message() + "; nothing was changed")
+		return errorReply("NOGOODPRIMARY " + status.Convert(err).Message() + "; nothing was changed")
 	}
-	return begun(resp, err)
+	return failoverReply(resp, err)
 }
 
-// begun is the reply to an order for a failover, which another node, or the same client, may have given before.
-func begun(resp interface {
+// failoverReply is the reply to an order for a failover, which another node, or the same client, may have given before.
+func failoverReply(resp interface {
 	GetChanged() bool
 	GetFailover() *sentinelv1.Failover
 }, err error,
 ) reply {
 	if err != nil {
-		return failoverRefusal(err)
+		return failoverErrorReply(err)
 	}
 	switch f := resp.GetFailover(); {
 	case resp.GetChanged() || f.GetSwitched():
 		return simple("OK")
 	case f.GetEndedAt() != nil:
-		return failure("NOGOODSLAVE the failover was aborted: " + f.GetEndReason())
+		return errorReply("NOGOODSLAVE the failover was aborted: " + f.GetEndReason())
 	}
 	return errInProgress
 }
 
-// requestID names the next failover of a master in this state. The protocol has no ids of its own. So every order that is given before
+// failoverRequestID names the next failover of a master in this state. The protocol has no ids of its own. So every order that is given before
 // that failover shows in the state, on whatever node, means the same one and begins no second.
-func requestID(st *raftfsm.State, m *raftfsm.Master) string {
+func failoverRequestID(st *raftfsm.State, m *raftfsm.Master) string {
 	last := uint64(0)
 	if n := len(m.History); n > 0 {
 		last = m.History[n-1].Epoch
@@ -86,20 +86,20 @@ func requestID(st *raftfsm.State, m *raftfsm.Master) string {
 	return "sentinel-" + hex.EncodeToString(sum[:12])
 }
 
-// failoverRefusal has Sentinel's codes.
-func failoverRefusal(err error) reply {
+// failoverErrorReply has Sentinel's codes.
+func failoverErrorReply(err error) reply {
 	switch api.ReasonOf(err) {
 	case sentinelv1.ErrorReason_ERROR_REASON_FAILOVER_IN_PROGRESS:
 		return errInProgress
 	case sentinelv1.ErrorReason_ERROR_REASON_NO_GOOD_REPLICA:
-		return failure("NOGOODSLAVE No suitable replica to promote: " + status.Convert(err).Message())
+		return errorReply("NOGOODSLAVE No suitable replica to promote: " + status.Convert(err).Message())
 	case sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN, sentinelv1.ErrorReason_ERROR_REASON_MASTER_UNSETTLED,
 		sentinelv1.ErrorReason_ERROR_REASON_FEATURE_LEVEL:
-		return failure("NOGOODSLAVE " + status.Convert(err).Message() + "; nothing was changed")
+		return errorReply("NOGOODSLAVE " + status.Convert(err).Message() + "; nothing was changed")
 	case sentinelv1.ErrorReason_ERROR_REASON_SENTINELS_ACTIVE:
-		return failure("NOGOODSLAVE " + status.Convert(err).Message())
+		return errorReply("NOGOODSLAVE " + status.Convert(err).Message())
 	default:
-		return refusal(err)
+		return apiErrorReply(err)
 	}
 }
 
@@ -108,11 +108,11 @@ func (s *Server) reset(ctx context.Context, _ *conn, args []string) reply {
 	if args[0] == "" { // matches no name
 		return integer(0)
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeLimit)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	resp, err := s.admin.ResetMasters(ctx, &sentinelv1.ResetMastersRequest{Pattern: args[0]})
 	if err != nil {
-		return refusal(err)
+		return apiErrorReply(err)
 	}
 	return integer(len(resp.GetNames()))
 }

@@ -52,7 +52,7 @@ func (s *Server) info(_ context.Context, c *conn, args []string) reply {
 	return bulk(strings.Join(out, "\r\n"))
 }
 
-func section(title string, lines ...string) string {
+func infoSection(title string, lines ...string) string {
 	return "# " + title + "\r\n" + strings.Join(lines, "\r\n") + "\r\n"
 }
 
@@ -83,7 +83,7 @@ func (s *Server) infoServer(*conn) string {
 	if a, err := raftfsm.ParseAddr(s.o.Listener.Addr().String()); err == nil {
 		tcp = int(a.Port)
 	}
-	return section("Server", append(lines,
+	return infoSection("Server", append(lines,
 		infoLine("tcp_port", tcp),
 		infoLine("server_time_usec", now.UnixMicro()),
 		infoLine("uptime_in_seconds", int64(up.Seconds())),
@@ -101,14 +101,14 @@ func (s *Server) infoServer(*conn) string {
 func (s *Server) infoClients(*conn) string {
 	var unread, queued, tracking, connected int
 	for _, c := range s.clients() {
-		v := about(c)
+		v := snapshotOf(c)
 		connected++
-		unread, queued = max(unread, v.shown.unread), max(queued, v.queued)
-		if v.shown.tracking {
+		unread, queued = max(unread, v.info.unread), max(queued, v.queuedBytes)
+		if v.info.tracking {
 			tracking++
 		}
 	}
-	return section("Clients",
+	return infoSection("Clients",
 		infoLine("connected_clients", connected),
 		infoLine("cluster_connections", 0),
 		infoLine("maxclients", s.o.Places.Most()),
@@ -122,19 +122,19 @@ func (s *Server) infoClients(*conn) string {
 
 // Fields of a Redis with data, or with a replication link, which are 0 on every Sentinel.
 var (
-	noReplication = zeros("total_net_repl_input_bytes", "total_net_repl_output_bytes")
-	noReplicas    = zeros("instantaneous_input_repl_kbps", "instantaneous_output_repl_kbps")
-	noKeys        = zeros("sync_full", "sync_partial_ok", "sync_partial_err", "expired_keys", "expired_stale_perc",
+	noReplication = zeroFields("total_net_repl_input_bytes", "total_net_repl_output_bytes")
+	noReplicas    = zeroFields("instantaneous_input_repl_kbps", "instantaneous_output_repl_kbps")
+	noKeys        = zeroFields("sync_full", "sync_partial_ok", "sync_partial_err", "expired_keys", "expired_stale_perc",
 		"expired_time_cap_reached_count", "expire_cycle_cpu_milliseconds", "evicted_keys", "evicted_clients",
 		"total_eviction_exceeded_time", "current_eviction_exceeded_time", "keyspace_hits", "keyspace_misses")
-	noForks = zeros("pubsubshard_channels", "latest_fork_usec", "total_forks", "migrate_cached_sockets", "slave_expires_tracked_keys",
+	noForks = zeroFields("pubsubshard_channels", "latest_fork_usec", "total_forks", "migrate_cached_sockets", "slave_expires_tracked_keys",
 		"active_defrag_hits", "active_defrag_misses", "active_defrag_key_hits", "active_defrag_key_misses", "total_active_defrag_time",
 		"current_active_defrag_time", "tracking_total_keys", "tracking_total_items", "tracking_total_prefixes", "unexpected_error_replies")
-	noThreads = zeros("io_threaded_reads_processed", "io_threaded_writes_processed", "reply_buffer_shrinks", "reply_buffer_expands")
+	noThreads = zeroFields("io_threaded_reads_processed", "io_threaded_writes_processed", "reply_buffer_shrinks", "reply_buffer_expands")
 )
 
-// zeros are fields that are always 0; times and rates as Redis writes them.
-func zeros(names ...string) []string {
+// zeroFields are fields that are always 0; times and rates as Redis writes them.
+func zeroFields(names ...string) []string {
 	out := make([]string, 0, len(names))
 	for _, n := range names {
 		fraction := strings.HasSuffix(n, "_kbps") || strings.HasSuffix(n, "_perc")
@@ -144,10 +144,10 @@ func zeros(names ...string) []string {
 }
 
 func (s *Server) infoStats(*conn) string {
-	t, accepted, rejected := s.total()
-	rate := s.rates.now(time.Now(), t)
+	t, accepted, rejected := s.totalTraffic()
+	rate := s.rates.measure(time.Now(), t)
 	channels, patterns := s.subscribers.count()
-	return section("Stats", slices.Concat(
+	return infoSection("Stats", slices.Concat(
 		[]string{
 			infoLine("total_connections_received", accepted),
 			infoLine("total_commands_processed", t.commands.Load()),
@@ -182,7 +182,7 @@ func (s *Server) infoCPU(*conn) string {
 		return ""
 	}
 	seconds := func(t syscall.Timeval) string { return fmt.Sprintf("%.6f", time.Duration(t.Nano()).Seconds()) }
-	return section("CPU",
+	return infoSection("CPU",
 		infoLine("used_cpu_sys", seconds(self.Stime)),
 		infoLine("used_cpu_user", seconds(self.Utime)),
 		infoLine("used_cpu_sys_children", seconds(children.Stime)),
@@ -191,7 +191,7 @@ func (s *Server) infoCPU(*conn) string {
 }
 
 func (s *Server) infoSentinel(c *conn) string {
-	st, refusal := s.local(c)
+	st, refusal := s.localState(c)
 	if refusal != nil {
 		return ""
 	}
@@ -203,11 +203,11 @@ func (s *Server) infoSentinel(c *conn) string {
 		infoLine("sentinel_total_tilt", 0),
 		infoLine("sentinel_running_scripts", running),
 		infoLine("sentinel_scripts_queue_length", queued),
-		infoLine("sentinel_simulate_failure_flags", s.simulated.Load()),
+		infoLine("sentinel_simulate_failure_flags", s.simulatedFailures.Load()),
 	}
-	n, sentinels := 0, s.others(st)+1
+	n, sentinels := 0, s.countOtherNodes(st)+1
 	for m := range st.Masters() {
-		l := s.lookAtMaster(st, m)
+		l := s.viewMaster(st, m)
 		status := "ok"
 		switch {
 		case l.odown():
@@ -220,12 +220,12 @@ func (s *Server) infoSentinel(c *conn) string {
 			n, m.Name, status, address.Host, address.Port, len(m.Replicas()), sentinels))
 		n++
 	}
-	return section("Sentinel", lines...)
+	return infoSection("Sentinel", lines...)
 }
 
 func (s *Server) infoRaft(*conn) string {
 	status := s.o.Node.Status()
-	return section("Raft",
+	return infoSection("Raft",
 		infoLine("raft_state", status.Role),
 		infoLine("raft_leader", leaderName(s.o.Node.State(), status)),
 		infoLine("raft_term", status.Term),

@@ -8,30 +8,30 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// local returns the state that look-ups are answered from, or the error where there is none. Consecutive look-ups that came together get
+// localState returns the state that look-ups are answered from, or the error where there is none. Consecutive look-ups that came together get
 // the same one, so that their replies agree with each other.
-func (s *Server) local(c *conn) (*raftfsm.State, reply) {
-	if c.st != nil {
-		return c.st, nil
+func (s *Server) localState(c *conn) (*raftfsm.State, reply) {
+	if c.pinnedState != nil {
+		return c.pinnedState, nil
 	}
 	st, _, err := s.o.Node.Local()
 	if err == nil {
-		c.st = st
+		c.pinnedState = st
 		return st, nil
 	}
 	switch s.o.Classify(err) {
 	case api.FailureLoading:
-		return nil, failure("LOADING sentineld has not caught up with its cluster")
+		return nil, errorReply("LOADING sentineld has not caught up with its cluster")
 	case api.FailureRemoved:
-		return nil, failure("ERR this node was removed from its cluster; try another node")
+		return nil, errorReply("ERR this node was removed from its cluster; try another node")
 	case api.FailureOther, api.FailureNoLeader, api.FailureUnknownOutcome, api.FailureRefused:
 	}
-	return nil, failure("ERR " + err.Error())
+	return nil, errorReply("ERR " + err.Error())
 }
 
-// lookup returns the state and a master of it, or the error to reply.
-func (s *Server) lookup(c *conn, name string) (*raftfsm.State, *raftfsm.Master, reply) {
-	st, refusal := s.local(c)
+// lookupMaster returns the state and a master of it, or the error to reply.
+func (s *Server) lookupMaster(c *conn, name string) (*raftfsm.State, *raftfsm.Master, reply) {
+	st, refusal := s.localState(c)
 	if refusal != nil {
 		return nil, nil, refusal
 	}
@@ -42,37 +42,37 @@ func (s *Server) lookup(c *conn, name string) (*raftfsm.State, *raftfsm.Master, 
 	return st, m, nil
 }
 
-const errNoMaster = failure("ERR No such master with that name")
+const errNoMaster = errorReply("ERR No such master with that name")
 
 func (s *Server) myid(context.Context, *conn, []string) reply {
 	return bulk(api.SentinelID(s.o.Node.Status().NodeID))
 }
 
 func (s *Server) masterAddr(_ context.Context, c *conn, args []string) reply {
-	st, m, refusal := s.lookup(c, args[0])
+	st, m, refusal := s.lookupMaster(c, args[0])
 	switch {
 	case refusal == errNoMaster:
 		return nullArray{}
 	case refusal != nil:
 		return refusal
 	}
-	return endpoint(st.Announced(m.Address))
+	return addrReply(st.Announced(m.Address))
 }
 
-// endpoint is an address as a pair of host and port.
-type endpoint raftfsm.Addr
+// addrReply is an address as a pair of host and port.
+type addrReply raftfsm.Addr
 
-func (r endpoint) append(b []byte, _ int) []byte {
-	b = appendBulk(header(b, '*', 2), r.Host)
+func (r addrReply) append(b []byte, _ int) []byte {
+	b = appendBulk(appendHeader(b, '*', 2), r.Host)
 	var digits [5]byte
 	number := strconv.AppendUint(digits[:0], uint64(r.Port), 10)
-	b = append(header(b, '$', len(number)), number...)
+	b = append(appendHeader(b, '$', len(number)), number...)
 	return append(b, "\r\n"...)
 }
 
 // role answers ROLE as a Sentinel does, with the names of the masters.
 func (s *Server) role(_ context.Context, c *conn, _ []string) reply {
-	st, refusal := s.local(c)
+	st, refusal := s.localState(c)
 	if refusal != nil {
 		return refusal
 	}
@@ -88,18 +88,18 @@ func (s *Server) role(_ context.Context, c *conn, _ []string) reply {
 func (s *Server) isMasterDown(_ context.Context, c *conn, args []string) reply {
 	n, err := strconv.ParseInt(args[1], 10, 64)
 	if err != nil {
-		return errNoNumber
+		return errNotInteger
 	}
 	if _, err := strconv.ParseInt(args[2], 10, 64); err != nil {
-		return errNoNumber
+		return errNotInteger
 	}
-	st, refusal := s.local(c)
+	st, refusal := s.localState(c)
 	if refusal != nil {
 		return refusal
 	}
 	down := integer(0)
 	if n >= 1 && n <= 65535 {
-		if m := masterAt(st, raftfsm.Addr{Host: args[0], Port: uint16(n)}); m != nil && s.lookAtMaster(st, m).sdown() {
+		if m := masterAt(st, raftfsm.Addr{Host: args[0], Port: uint16(n)}); m != nil && s.viewMaster(st, m).sdown() {
 			down = 1
 		}
 	}
@@ -121,7 +121,7 @@ func masterAt(st *raftfsm.State, a raftfsm.Addr) *raftfsm.Master {
 
 // infoCache returns the last INFO of the named masters and their replicas, and its age.
 func (s *Server) infoCache(_ context.Context, c *conn, args []string) reply {
-	st, refusal := s.local(c)
+	st, refusal := s.localState(c)
 	if refusal != nil {
 		return refusal
 	}
@@ -132,18 +132,18 @@ func (s *Server) infoCache(_ context.Context, c *conn, args []string) reply {
 			continue
 		}
 		done[m.Name] = true
-		all := array{s.lookAtMaster(st, m).cached()}
+		all := array{s.viewMaster(st, m).infoCacheReply()}
 		for _, in := range m.Replicas() {
-			all = append(all, s.look(st, m, in).cached())
+			all = append(all, s.viewInstance(st, m, in).infoCacheReply())
 		}
 		out = append(out, bulk(m.Name), all)
 	}
 	return out
 }
 
-func (l look) cached() reply {
-	if l.seen.Info == nil {
+func (l instanceView) infoCacheReply() reply {
+	if l.observed.Info == nil {
 		return array{integer(0), null{}}
 	}
-	return array{integer(l.since(l.seen.InfoAt)), bulk(l.seen.Info.Text)}
+	return array{integer(l.msSince(l.observed.InfoAt)), bulk(l.observed.Info.Text)}
 }

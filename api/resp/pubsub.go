@@ -12,18 +12,18 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// subscriptionLimit bounds what the subscriptions of one connection take in memory, in bytes: about a thousand.
-const subscriptionLimit = 256 << 10
+// maxSubscriptionBytes bounds what the subscriptions of one connection take in memory, in bytes: about a thousand.
+const maxSubscriptionBytes = 256 << 10
 
-// kind is one of the two ways to subscribe, with the commands that begin and end it and that its answers begin with.
-type kind int
+// subscriptionKind is one of the two ways to subscribe, with the commands that begin and end it and that its answers begin with.
+type subscriptionKind int
 
 const (
-	byChannel kind = iota
+	byChannel subscriptionKind = iota
 	byPattern
 )
 
-var kindWords = [2]struct{ on, off string }{{"subscribe", "unsubscribe"}, {"psubscribe", "punsubscribe"}}
+var subscriptionCommands = [2]struct{ on, off string }{{"subscribe", "unsubscribe"}, {"psubscribe", "punsubscribe"}}
 
 // subscriptions are those of one connection. Its own goroutine changes names, and does so under the mutex of subscribers; others read them under it.
 type subscriptions struct {
@@ -35,30 +35,30 @@ func (s *subscriptions) count() int { return len(s.names[byChannel]) + len(s.nam
 
 // subscribers finds who listens to a channel.
 type subscribers struct {
-	mu        sync.Mutex
-	audiences [2]audience
-	messages  int64 // that were sent
+	mu       sync.Mutex
+	indexes  [2]subscriberIndex
+	messages int64 // that were sent
 }
 
-// audience are the connections that subscribed to each name.
-type audience map[string]map[*conn]struct{}
+// subscriberIndex are the connections that subscribed to each name.
+type subscriberIndex map[string]map[*conn]struct{}
 
-func (a audience) add(name string, c *conn) {
+func (a subscriberIndex) add(name string, c *conn) {
 	if a[name] == nil {
 		a[name] = map[*conn]struct{}{}
 	}
 	a[name][c] = struct{}{}
 }
 
-func (a audience) remove(name string, c *conn) {
+func (a subscriberIndex) remove(name string, c *conn) {
 	delete(a[name], c)
 	if len(a[name]) == 0 {
 		delete(a, name)
 	}
 }
 
-// leave ends all subscriptions of a connection.
-func (s *subscribers) leave(c *conn) {
+// unsubscribeAll ends all subscriptions of a connection.
+func (s *subscribers) unsubscribeAll(c *conn) {
 	if c.subscriptions.count() == 0 {
 		return
 	}
@@ -66,19 +66,19 @@ func (s *subscribers) leave(c *conn) {
 	defer s.mu.Unlock()
 	for k, names := range c.subscriptions.names {
 		for name := range names {
-			s.audiences[k].remove(name, c)
+			s.indexes[k].remove(name, c)
 		}
 	}
 	c.subscriptions = subscriptions{}
 }
 
-// permitted reports whether a user has the right to everything that the connection has subscribed to.
-func (s *subscribers) permitted(c *conn, user acl.User) bool {
+// allPermitted reports whether a user has the right to everything that the connection has subscribed to.
+func (s *subscribers) allPermitted(c *conn, user acl.User) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for k, names := range c.subscriptions.names {
 		for name := range names {
-			if !user.MayHear(name, kind(k) == byPattern, raftfsm.Glob) {
+			if !user.MayHear(name, subscriptionKind(k) == byPattern, raftfsm.Glob) {
 				return false
 			}
 		}
@@ -104,79 +104,79 @@ func (s *Server) punsubscribe(_ context.Context, c *conn, names []string) reply 
 
 // subscribe answers (P)SUBSCRIBE, once for each name. The reply is sent under the same lock as messages: none of the channel comes
 // before it, and none after it is missed.
-func (k kind) subscribe(s *Server, c *conn, names []string) reply {
-	defer c.countSubscriptions()
+func (k subscriptionKind) subscribe(s *Server, c *conn, names []string) reply {
+	defer c.updateSubscriptionCounts()
 	own := &c.subscriptions.names[k]
 	for _, name := range names {
 		if _, has := (*own)[name]; !has {
-			if c.subscriptions.bytes+cost(name) > subscriptionLimit {
-				return failure("ERR too many subscriptions on one connection")
+			if c.subscriptions.bytes+subscriptionCost(name) > maxSubscriptionBytes {
+				return errorReply("ERR too many subscriptions on one connection")
 			}
-			c.subscriptions.bytes += cost(name)
+			c.subscriptions.bytes += subscriptionCost(name)
 		}
 		s.subscribers.mu.Lock()
 		if *own == nil {
 			*own = map[string]struct{}{}
 		}
 		(*own)[name] = struct{}{}
-		s.subscribers.audiences[k].add(name, c)
-		c.send(push{bulk(kindWords[k].on), bulk(name), integer(c.subscriptions.count())}.append(nil, c.proto))
+		s.subscribers.indexes[k].add(name, c)
+		c.sendMessage(push{bulk(subscriptionCommands[k].on), bulk(name), integer(c.subscriptions.count())}.append(nil, c.proto))
 		s.subscribers.mu.Unlock()
 	}
 	return nil
 }
 
-// cost is about what a subscription takes in memory, in bytes.
-func cost(name string) int { return len(name) + 256 }
+// subscriptionCost is about what a subscription takes in memory, in bytes.
+func subscriptionCost(name string) int { return len(name) + 256 }
 
 // unsubscribe answers (P)UNSUBSCRIBE, once for each name; without names it ends all of the kind. As in Redis, the confirmation is not a
 // reply that CLIENT REPLY could suppress.
-func (k kind) unsubscribe(s *Server, c *conn, names []string) reply {
+func (k subscriptionKind) unsubscribe(s *Server, c *conn, names []string) reply {
 	own := c.subscriptions.names[k]
 	if len(names) == 0 {
 		names = slices.Sorted(maps.Keys(own))
 	}
 	if len(names) == 0 {
-		c.out = push{bulk(kindWords[k].off), null{}, integer(c.subscriptions.count())}.append(c.out, c.proto)
+		c.out = push{bulk(subscriptionCommands[k].off), null{}, integer(c.subscriptions.count())}.append(c.out, c.proto)
 		return nil
 	}
 	s.subscribers.mu.Lock()
 	for _, name := range names {
 		if _, has := own[name]; has {
-			c.subscriptions.bytes -= cost(name)
+			c.subscriptions.bytes -= subscriptionCost(name)
 			delete(own, name)
-			s.subscribers.audiences[k].remove(name, c)
+			s.subscribers.indexes[k].remove(name, c)
 		}
-		c.out = push{bulk(kindWords[k].off), bulk(name), integer(c.subscriptions.count())}.append(c.out, c.proto)
+		c.out = push{bulk(subscriptionCommands[k].off), bulk(name), integer(c.subscriptions.count())}.append(c.out, c.proto)
 	}
 	s.subscribers.mu.Unlock()
-	c.countSubscriptions()
+	c.updateSubscriptionCounts()
 	return nil
 }
 
-// speak sets the protocol version; the publisher reads it under the same lock.
-func (c *conn) speak(proto int) {
+// setProtocol sets the protocol version; the publisher reads it under the same lock.
+func (c *conn) setProtocol(proto int) {
 	c.s.subscribers.mu.Lock()
 	c.proto = proto
 	c.s.subscribers.mu.Unlock()
-	c.show(func(t *clientInfo) { t.proto = proto })
+	c.updateInfo(func(t *clientInfo) { t.proto = proto })
 }
 
-func (c *conn) countSubscriptions() {
-	c.show(func(t *clientInfo) {
+func (c *conn) updateSubscriptionCounts() {
+	c.updateInfo(func(t *clientInfo) {
 		t.channels, t.patterns = len(c.subscriptions.names[byChannel]), len(c.subscriptions.names[byPattern])
 	})
 }
 
 // message is a published message, encoded once for all subscribers who get the same bytes.
 type message struct {
-	head   push
-	frames [4][]byte // by protocol version
+	content push
+	frames  [4][]byte // by protocol version
 }
 
 func (m *message) frame(proto int) []byte {
 	if m.frames[proto] == nil {
-		m.frames[proto] = m.head.append(nil, proto)
+		m.frames[proto] = m.content.append(nil, proto)
 	}
 	return m.frames[proto]
 }
@@ -186,18 +186,18 @@ func (m *message) frame(proto int) []byte {
 func (s *subscribers) publish(channel, payload string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	m := message{head: push{bulk("message"), bulk(channel), bulk(payload)}}
-	for c := range s.audiences[byChannel][channel] {
-		c.send(m.frame(c.proto))
+	m := message{content: push{bulk("message"), bulk(channel), bulk(payload)}}
+	for c := range s.indexes[byChannel][channel] {
+		c.sendMessage(m.frame(c.proto))
 		s.messages++
 	}
-	for pattern, listeners := range s.audiences[byPattern] {
+	for pattern, listeners := range s.indexes[byPattern] {
 		if !raftfsm.Glob(pattern, channel) {
 			continue
 		}
-		m := message{head: push{bulk("pmessage"), bulk(pattern), bulk(channel), bulk(payload)}}
+		m := message{content: push{bulk("pmessage"), bulk(pattern), bulk(channel), bulk(payload)}}
 		for c := range listeners {
-			c.send(m.frame(c.proto))
+			c.sendMessage(m.frame(c.proto))
 			s.messages++
 		}
 	}
@@ -206,10 +206,10 @@ func (s *subscribers) publish(channel, payload string) {
 func (s *subscribers) count() (channels, patterns int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.audiences[byChannel]), len(s.audiences[byPattern])
+	return len(s.indexes[byChannel]), len(s.indexes[byPattern])
 }
 
-func (s *subscribers) none() bool {
+func (s *subscribers) isEmpty() bool {
 	channels, patterns := s.count()
 	return channels == 0 && patterns == 0
 }
@@ -230,7 +230,7 @@ func (s *Server) publishEvents(ctx context.Context, started func()) {
 			if id := st.Cluster().ID; id != cluster {
 				cluster, self, last = id, s.o.Node.Status().RaftID, st
 			}
-			s.publishAfter(last, st, self)
+			s.publishBetween(last, st, self)
 			last = st
 		}
 		started()
@@ -242,9 +242,9 @@ func (s *Server) publishEvents(ctx context.Context, started func()) {
 	}
 }
 
-// publishAfter publishes what has happened between two states. self is this node's Raft id, which is the same for as long as it is in one cluster.
-func (s *Server) publishAfter(last, st *raftfsm.State, self string) {
-	if last.Index() == st.Index() || s.subscribers.none() {
+// publishBetween publishes what has happened between two states. self is this node's Raft id, which is the same for as long as it is in one cluster.
+func (s *Server) publishBetween(last, st *raftfsm.State, self string) {
+	if last.Index() == st.Index() || s.subscribers.isEmpty() {
 		return
 	}
 	events, _ := api.EventsAfter(last, st, raftfsm.Cursor{Index: last.Index(), Ordinal: math.MaxUint32 - 1})

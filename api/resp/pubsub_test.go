@@ -65,7 +65,7 @@ func TestSubscriptions(t *testing.T) {
 		answers("SUBSCRIBE a", "[subscribe a :1]")
 		answers("QUIT", "+OK", io.EOF.Error())
 	}
-	if !r.server.subscribers.none() {
+	if !r.server.subscribers.isEmpty() {
 		t.Error("connections that have ended listen")
 	}
 }
@@ -303,9 +303,9 @@ func TestASlowSubscriberIsDisconnected(t *testing.T) {
 			payload := strings.Repeat("p", 32<<10)
 			most, messages := 0, 0
 			server := r.server.clients()[0]
-			for !about(server).ended {
+			for !snapshotOf(server).ended {
 				r.server.Publish("x", payload)
-				most = max(most, about(server).queued)
+				most = max(most, snapshotOf(server).queuedBytes)
 				if got := good.read(); got != "[message x "+payload+"]" {
 					t.Fatalf("message %d: got %.80q; want %v", messages, got, "[message x "+payload+"]")
 				}
@@ -313,11 +313,11 @@ func TestASlowSubscriberIsDisconnected(t *testing.T) {
 					t.Fatal("it is never disconnected")
 				}
 			}
-			if most > messageLimit {
-				t.Errorf("%d bytes waited for one subscriber, want at most %d", most, messageLimit)
+			if most > maxQueuedMessageBytes {
+				t.Errorf("%d bytes waited for one subscriber, want at most %d", most, maxQueuedMessageBytes)
 			}
-			if n := messages * len(payload); n < messageLimit {
-				t.Errorf("disconnected after %d bytes; want at least %v", n, messageLimit)
+			if n := messages * len(payload); n < maxQueuedMessageBytes {
+				t.Errorf("disconnected after %d bytes; want at least %v", n, maxQueuedMessageBytes)
 			}
 			poll.True(t, "the slow one is gone", func() bool { return len(r.server.clients()) == 1 })
 			good.converse(step{"UNSUBSCRIBE x", "[unsubscribe x :0]"}, step{"PING", "+PONG"})
@@ -358,7 +358,7 @@ func TestAThousandSubscribers(t *testing.T) {
 func TestTooManySubscriptions(t *testing.T) {
 	c := newHarness(t, nil).client(t)
 	name := strings.Repeat("x", 60<<10)
-	for i := range subscriptionLimit / len(name) {
+	for i := range maxSubscriptionBytes / len(name) {
 		c.do("SUBSCRIBE", name+strconv.Itoa(i))
 	}
 	if got := c.do("SUBSCRIBE", name); got != "-ERR too many subscriptions on one connection" {

@@ -9,9 +9,9 @@ type reply interface {
 
 type (
 	simple string
-	// failure is an error: its first word is the code.
-	failure string
-	bulk    string
+	// errorReply is an error: its first word is the code.
+	errorReply string
+	bulk       string
 	// verbatim is a text for people, such as CLIENT LIST's, which RESP3 marks as such.
 	verbatim string
 	integer  int64
@@ -31,11 +31,11 @@ type (
 	push []reply
 )
 
-func (r simple) append(b []byte, _ int) []byte { return line(b, '+', string(r)) }
+func (r simple) append(b []byte, _ int) []byte { return appendLine(b, '+', string(r)) }
 
-func (r failure) append(b []byte, _ int) []byte { return line(b, '-', string(r)) }
+func (r errorReply) append(b []byte, _ int) []byte { return appendLine(b, '-', string(r)) }
 
-func (r integer) append(b []byte, _ int) []byte { return header(b, ':', int(r)) }
+func (r integer) append(b []byte, _ int) []byte { return appendHeader(b, ':', int(r)) }
 
 func (r double) append(b []byte, proto int) []byte {
 	number := strconv.FormatFloat(float64(r), 'f', -1, 64)
@@ -52,7 +52,7 @@ func (r verbatim) append(b []byte, proto int) []byte {
 	if proto < 3 {
 		return appendBulk(b, string(r))
 	}
-	b = header(b, '=', len(r)+len("txt:"))
+	b = appendHeader(b, '=', len(r)+len("txt:"))
 	b = append(b, "txt:"...)
 	b = append(b, r...)
 	return append(b, "\r\n"...)
@@ -72,22 +72,24 @@ func (nullArray) append(b []byte, proto int) []byte {
 	return append(b, "_\r\n"...)
 }
 
-func (r array) append(b []byte, proto int) []byte { return appendAll(header(b, '*', len(r)), r, proto) }
+func (r array) append(b []byte, proto int) []byte {
+	return appendAll(appendHeader(b, '*', len(r)), r, proto)
+}
 
 func (r set) append(b []byte, proto int) []byte {
-	return appendAll(header(b, choose(proto < 3, byte('*'), '~'), len(r)), r, proto)
+	return appendAll(appendHeader(b, choose(proto < 3, byte('*'), '~'), len(r)), r, proto)
 }
 
 func (r push) append(b []byte, proto int) []byte {
-	return appendAll(header(b, choose(proto < 3, byte('*'), '>'), len(r)), r, proto)
+	return appendAll(appendHeader(b, choose(proto < 3, byte('*'), '>'), len(r)), r, proto)
 }
 
 func (r mapping) append(b []byte, proto int) []byte {
-	return appendAll(mapHeader(b, len(r), proto), r, proto)
+	return appendAll(appendMapHeader(b, len(r), proto), r, proto)
 }
 
 func (r fields) append(b []byte, proto int) []byte {
-	b = mapHeader(b, len(r), proto)
+	b = appendMapHeader(b, len(r), proto)
 	for _, e := range r {
 		b = appendBulk(b, e)
 	}
@@ -97,7 +99,7 @@ func (r fields) append(b []byte, proto int) []byte {
 // add appends a field. Numbers inside maps are bulk strings too.
 func (r *fields) add(name, value string) { *r = append(*r, name, value) }
 
-func (r *fields) num(name string, value int64) { r.add(name, strconv.FormatInt(value, 10)) }
+func (r *fields) addInt(name string, value int64) { r.add(name, strconv.FormatInt(value, 10)) }
 
 func appendAll(b []byte, replies []reply, proto int) []byte {
 	for _, e := range replies {
@@ -106,25 +108,25 @@ func appendAll(b []byte, replies []reply, proto int) []byte {
 	return b
 }
 
-func mapHeader(b []byte, n, proto int) []byte {
+func appendMapHeader(b []byte, n, proto int) []byte {
 	if proto < 3 {
-		return header(b, '*', n)
+		return appendHeader(b, '*', n)
 	}
-	return header(b, '%', n/2)
+	return appendHeader(b, '%', n/2)
 }
 
-func header(b []byte, sign byte, n int) []byte {
+func appendHeader(b []byte, sign byte, n int) []byte {
 	b = strconv.AppendInt(append(b, sign), int64(n), 10)
 	return append(b, "\r\n"...)
 }
 
 func appendBulk(b []byte, s string) []byte {
-	b = append(header(b, '$', len(s)), s...)
+	b = append(appendHeader(b, '$', len(s)), s...)
 	return append(b, "\r\n"...)
 }
 
-// line writes a text that must not break the protocol: control characters become spaces.
-func line(b []byte, sign byte, s string) []byte {
+// appendLine writes a text that must not break the protocol: control characters become spaces.
+func appendLine(b []byte, sign byte, s string) []byte {
 	b = append(b, sign)
 	for i := range len(s) {
 		b = append(b, choose(s[i] == '\r' || s[i] == '\n', ' ', s[i]))

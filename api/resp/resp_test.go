@@ -94,9 +94,9 @@ func TestCommands(t *testing.T) {
 
 // TestNoForce: an error does not mention force, which the protocol does not have.
 func TestNoForce(t *testing.T) {
-	got := refusal(&api.Error{Code: codes.FailedPrecondition, Text: "10.0.0.1:6379 is a replica" + api.ForceHint})
-	if got != failure("ERR 10.0.0.1:6379 is a replica") {
-		t.Errorf("got %q; want %v", got, failure("ERR 10.0.0.1:6379 is a replica"))
+	got := apiErrorReply(&api.Error{Code: codes.FailedPrecondition, Text: "10.0.0.1:6379 is a replica" + api.ForceHint})
+	if got != errorReply("ERR 10.0.0.1:6379 is a replica") {
+		t.Errorf("got %q; want %v", got, errorReply("ERR 10.0.0.1:6379 is a replica"))
 	}
 }
 
@@ -110,7 +110,7 @@ func TestNoForceWithMetadata(t *testing.T) {
 	if got := api.MessageWithoutHint(received); got != want {
 		t.Errorf("got message %q; want %q", got, want)
 	}
-	if got := refusal(received); got != failure("ERR "+want) {
+	if got := apiErrorReply(received); got != errorReply("ERR "+want) {
 		t.Errorf("got reply %q; want %q", got, "ERR "+want)
 	}
 }
@@ -247,8 +247,8 @@ func TestNoQuorum(t *testing.T) {
 		if got := c.do("SENTINEL", "REMOVE", "m"); !strings.HasPrefix(got, "-NOQUORUM ") || !strings.HasSuffix(got, "nothing was changed") {
 			t.Errorf("got %v; want %q at the beginning, %q at the end", got, "-NOQUORUM ", "nothing was changed")
 		}
-		if took := time.Since(began); took > changeLimit {
-			t.Errorf("took %v; want at most %v", took, changeLimit)
+		if took := time.Since(began); took > changeTimeout {
+			t.Errorf("took %v; want at most %v", took, changeTimeout)
 		}
 		if got := c.do("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "m"); got != "[10.0.0.1 6379]" {
 			t.Errorf("got %v; want [10.0.0.1 6379]", got)
@@ -341,8 +341,8 @@ func TestLargeCommands(t *testing.T) {
 		{words("PING", 50_000), "-ERR wrong number of arguments for 'ping' command"},
 		{strings.Repeat("€", 50) + "\r\n", "-ERR unknown command '" + strings.Repeat("€", 42) + "\xe2\x82', with args beginning with: "}, // Redis cuts within a character
 		{words("GET", 1025), "-ERR unknown command 'GET', with args beginning with: " + strings.Repeat("'x' ", 32)},
-		{string(fields(append([]string{"COMMAND", "DOCS"}, slices.Repeat([]string{"sentinel"}, 1025)...)).append(nil, 2)), "-" + string(errTooManyNamed)},
-		{string(fields(append([]string{"COMMAND", "INFO"}, slices.Repeat([]string{"sentinel"}, 1025)...)).append(nil, 2)), "-" + string(errTooManyNamed)},
+		{string(fields(append([]string{"COMMAND", "DOCS"}, slices.Repeat([]string{"sentinel"}, 1025)...)).append(nil, 2)), "-" + string(errTooManyNames)},
+		{string(fields(append([]string{"COMMAND", "INFO"}, slices.Repeat([]string{"sentinel"}, 1025)...)).append(nil, 2)), "-" + string(errTooManyNames)},
 		{"PING " + strings.Repeat("x ", 3000) + "\r\n", "-ERR wrong number of arguments for 'ping' command"},
 		{string(fields([]string{"PING", large}).append(nil, 2)), large},
 		{"*1\r\n$4\r\nPINGxx", "+PONG"}, // Redis does not look at the line's end
@@ -365,11 +365,11 @@ func TestLargeCommands(t *testing.T) {
 func TestALargeCommandLeavesNoLargeBuffer(t *testing.T) {
 	c := &conn{in: make([]byte, 0, 1<<20)}
 	c.in = append(c.in, "*1\r\n"...)
-	if c.keep(c.in[1:]); string(c.in) != "1\r\n" || cap(c.in) != bufferSize {
+	if c.keepUnparsed(c.in[1:]); string(c.in) != "1\r\n" || cap(c.in) != bufferSize {
 		t.Errorf("got %q in a buffer of %d bytes, want a small one", c.in, cap(c.in))
 	}
 	c.in = append(c.in, make([]byte, 2*bufferSize)...)
-	if c.keep(c.in[1:]); string(c.in[:2]) != "\r\n" || len(c.in) != 2*bufferSize+2 {
+	if c.keepUnparsed(c.in[1:]); string(c.in[:2]) != "\r\n" || len(c.in) != 2*bufferSize+2 {
 		t.Errorf("the buffer has %d bytes, want a small one", len(c.in))
 	}
 }
@@ -384,7 +384,7 @@ func TestProtectedMode(t *testing.T) {
 			b, _ := io.ReadAll(theirs)
 			answer <- string(b)
 		}()
-		kept := s.keep(t.Context(), from{ours, &net.TCPAddr{IP: net.ParseIP(ip)}}) != nil
+		kept := s.accept(t.Context(), from{ours, &net.TCPAddr{IP: net.ParseIP(ip)}}) != nil
 		s.writers.Wait()
 		_ = ours.Close()
 		if got := <-answer; kept != allowed || strings.HasPrefix(got, "-DENIED ") == allowed {

@@ -32,7 +32,7 @@ func TestEachCommandWantsARight(t *testing.T) {
 	passwords := map[string]string{"ada": "a-long-secret", "app": "another-secret", "prometheus": "a-third-secret"}
 	r := newHarness(t, nil, func(o *Options) { o.Access.Set(users) })
 	try := func(cmd command) {
-		if cmd.answer == nil { // it has subcommands alone
+		if cmd.handler == nil { // it has subcommands alone
 			return
 		}
 		words := strings.Split(cmd.name, "|")

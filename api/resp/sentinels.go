@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// hearingLimit bounds how long the leader may take to report which members it hears.
-	hearingLimit = 200 * time.Millisecond
-	// hearingAge is how long its answer, or the lack of one, is used.
-	hearingAge = time.Second
+	// contactQueryTimeout bounds how long the leader may take to report which members it hears.
+	contactQueryTimeout = 200 * time.Millisecond
+	// contactCacheTTL is how long its answer, or the lack of one, is used.
+	contactCacheTTL = time.Second
 )
 
-// others counts the members other than this node: clients know them as other Sentinels.
-func (s *Server) others(st *raftfsm.State) int {
+// countOtherNodes counts the members other than this node: clients know them as other Sentinels.
+func (s *Server) countOtherNodes(st *raftfsm.State) int {
 	self, n := s.o.Node.Status().RaftID, 0
 	for _, v := range st.Servers() {
 		if v.ID != self {
@@ -30,106 +30,106 @@ func (s *Server) others(st *raftfsm.State) int {
 
 // sentinels lists the other members that clients can reach: those that have registered an address for this protocol.
 func (s *Server) sentinels(ctx context.Context, c *conn, args []string) reply {
-	st, m, refusal := s.lookup(c, args[0])
+	st, m, refusal := s.lookupMaster(c, args[0])
 	if refusal != nil {
 		return refusal
 	}
-	heard := s.hearing.of(ctx, s)
+	heard := s.contacts.get(ctx, s)
 	self, now, out := s.o.Node.Status().RaftID, time.Now(), array{}
 	for _, v := range st.Servers() {
 		if n, registered := st.Node(v.ID); registered && v.ID != self && !n.RESP.IsZero() {
-			out = append(out, sentinelMap(st, m, n, heard[v.ID], now))
+			out = append(out, sentinelReply(st, m, n, heard[v.ID], now))
 		}
 	}
 	return out
 }
 
-// sentinelMap is a member in Sentinel's words (sentinel.c, addReplySentinelRedisInstance). Its link is Raft's, on which every
+// sentinelReply is a member in Sentinel's words (sentinel.c, addReplySentinelRedisInstance). Its link is Raft's, on which every
 // message is a hello and an answer.
-func sentinelMap(st *raftfsm.State, m *raftfsm.Master, n *raftfsm.Node, h hearingOf, now time.Time) reply {
+func sentinelReply(st *raftfsm.State, m *raftfsm.Master, n *raftfsm.Node, h memberContact, now time.Time) reply {
 	var f fields
-	ago, since := age(now, h.at), age(now, h.since)
+	ago, since := ageMs(now, h.lastContact), ageMs(now, h.downSince)
 	id := api.SentinelID(n.NodeID)
 	f.add("name", id)
 	f.add("ip", n.RESP.Host)
-	f.add("port", port(n.RESP))
+	f.add("port", portString(n.RESP))
 	f.add("runid", id)
-	f.add("flags", choose(h.lost, "s_down,sentinel,disconnected", "sentinel"))
-	f.num("link-pending-commands", choose[int64](h.lost, 1, 0))
-	f.num("link-refcount", int64(st.MasterCount()))
-	f.num("last-ping-sent", choose(h.lost, ago, 0))
-	f.num("last-ok-ping-reply", ago)
-	f.num("last-ping-reply", ago)
-	if h.lost {
-		f.num("s-down-time", since)
+	f.add("flags", choose(h.unreachable, "s_down,sentinel,disconnected", "sentinel"))
+	f.addInt("link-pending-commands", choose[int64](h.unreachable, 1, 0))
+	f.addInt("link-refcount", int64(st.MasterCount()))
+	f.addInt("last-ping-sent", choose(h.unreachable, ago, 0))
+	f.addInt("last-ok-ping-reply", ago)
+	f.addInt("last-ping-reply", ago)
+	if h.unreachable {
+		f.addInt("s-down-time", since)
 	}
-	f.num("down-after-milliseconds", m.Options.DownAfter.Milliseconds())
-	f.num("last-hello-message", ago)
+	f.addInt("down-after-milliseconds", m.Options.DownAfter.Milliseconds())
+	f.addInt("last-hello-message", ago)
 	// There is no election for a single master.
 	f.add("voted-leader", "?")
-	f.num("voted-leader-epoch", 0)
+	f.addInt("voted-leader-epoch", 0)
 	return f
 }
 
-// hearing is the latest report about which members are heard.
-type hearing struct {
+// contactCache is the latest report about which members are heard.
+type contactCache struct {
 	mu sync.Mutex
-	// asked is when the leader was asked last.
-	asked   time.Time
-	members map[string]hearingOf
-	// asking is closed when the question under way is answered; nil for none.
-	asking chan struct{}
+	// queriedAt is when the leader was asked last.
+	queriedAt time.Time
+	members   map[string]memberContact
+	// queryDone is closed when the question under way is answered; nil for none.
+	queryDone chan struct{}
 }
 
-// hearingOf is what is known of one member; the zero value where there is no report yet.
-type hearingOf struct {
-	lost bool
-	// at is its last sign of life, or the first report about it; since is from when a lost member counts as lost.
-	at, since time.Time
+// memberContact is what is known of one member; the zero value where there is no report yet.
+type memberContact struct {
+	unreachable bool
+	// lastContact is its last sign of life, or the first report about it; since is from when a lost member counts as lost.
+	lastContact, downSince time.Time
 }
 
-// of is what is known of the members now: from this node's own contact with them, or else from the leader's, which is asked again after
+// get is what is known of the members now: from this node's own contact with them, or else from the leader's, which is asked again after
 // hearingAge, and once for all callers. Where the leader does not answer, its last report holds, and the ages in it grow.
-func (h *hearing) of(ctx context.Context, s *Server) map[string]hearingOf {
+func (h *contactCache) get(ctx context.Context, s *Server) map[string]memberContact {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for h.asking != nil {
-		asking := h.asking
+	for h.queryDone != nil {
+		asking := h.queryDone
 		h.mu.Unlock()
 		<-asking // bounded by hearingLimit
 		h.mu.Lock()
 	}
 	contacts := s.o.Node.Contacts()
-	if contacts == nil && (h.asked.IsZero() || time.Since(h.asked) >= hearingAge) {
-		h.asking = make(chan struct{})
+	if contacts == nil && (h.queriedAt.IsZero() || time.Since(h.queriedAt) >= contactCacheTTL) {
+		h.queryDone = make(chan struct{})
 		h.mu.Unlock()
-		contacts = s.askContacts(ctx)
+		contacts = s.queryLeaderContacts(ctx)
 		h.mu.Lock()
-		h.asked = time.Now()
-		close(h.asking)
-		h.asking = nil
+		h.queriedAt = time.Now()
+		close(h.queryDone)
+		h.queryDone = nil
 	}
 	if contacts != nil {
-		h.note(time.Now(), contacts, s.o.HeardWithin)
+		h.store(time.Now(), contacts, s.o.HeardWithin)
 	}
 	return h.members
 }
 
-// note stores a report. The map that it replaces may still be read. The caller holds mu.
-func (h *hearing) note(now time.Time, contacts map[string]api.Contact, within time.Duration) {
-	members := map[string]hearingOf{}
+// store stores a report. The map that it replaces may still be read. The caller holds mu.
+func (h *contactCache) store(now time.Time, contacts map[string]api.Contact, within time.Duration) {
+	members := map[string]memberContact{}
 	for id, c := range contacts {
 		was, known := h.members[id]
-		m := hearingOf{lost: !c.Heard, at: c.At, since: was.since}
+		m := memberContact{unreachable: !c.Heard, lastContact: c.At, downSince: was.downSince}
 		switch {
-		case m.at.IsZero() && !known:
-			m.at = now
-		case m.at.Before(was.at):
-			m.at = was.at // a new leader has not heard it for as long
+		case m.lastContact.IsZero() && !known:
+			m.lastContact = now
+		case m.lastContact.Before(was.lastContact):
+			m.lastContact = was.lastContact // a new leader has not heard it for as long
 		}
-		if m.lost && !was.lost {
-			if m.since = m.at.Add(within); m.since.After(now) {
-				m.since = now
+		if m.unreachable && !was.unreachable {
+			if m.downSince = m.lastContact.Add(within); m.downSince.After(now) {
+				m.downSince = now
 			}
 		}
 		members[id] = m
@@ -137,9 +137,9 @@ func (h *hearing) note(now time.Time, contacts map[string]api.Contact, within ti
 	h.members = members
 }
 
-// askContacts asks the leader; nil where none answers.
-func (s *Server) askContacts(ctx context.Context) map[string]api.Contact {
-	ctx, cancel := context.WithTimeout(ctx, hearingLimit)
+// queryLeaderContacts asks the leader; nil where none answers.
+func (s *Server) queryLeaderContacts(ctx context.Context) map[string]api.Contact {
+	ctx, cancel := context.WithTimeout(ctx, contactQueryTimeout)
 	defer cancel()
 	resp, err := s.cluster.ListNodes(ctx, &sentinelv1.ListNodesRequest{})
 	if err != nil {

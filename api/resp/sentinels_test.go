@@ -121,8 +121,8 @@ func TestSentinelsOfAFollower(t *testing.T) {
 		began := time.Now()
 		c.converse(step{"SENTINEL SENTINELS m", entry(lostFlags, "3750", "3750", "2750")})
 		c.converse(step{"SENTINEL SENTINELS m", entry(lostFlags, "3750", "3750", "2750")})
-		if took := time.Since(began); took != hearingLimit {
-			t.Errorf("a leader that does not answer delayed the reply by %v, want %v", took, hearingLimit)
+		if took := time.Since(began); took != contactQueryTimeout {
+			t.Errorf("a leader that does not answer delayed the reply by %v, want %v", took, contactQueryTimeout)
 		}
 		// Without a leader, this node's own contacts count, and no node is asked.
 		asked = 0

@@ -24,10 +24,10 @@ import (
 )
 
 const (
-	// changeLimit bounds a change, so that clients hear of a lost quorum within 1.5 s.
-	changeLimit = 1500 * time.Millisecond
-	// refuseLimit is how long a client by TLS that is turned away may take to hear why.
-	refuseLimit = time.Second
+	// changeTimeout bounds a change, so that clients hear of a lost quorum within 1.5 s.
+	changeTimeout = 1500 * time.Millisecond
+	// rejectTimeout is how long a client by TLS that is turned away may take to hear why.
+	rejectTimeout = time.Second
 )
 
 // Node is this member of the cluster, as look-ups need it: a part of [api.Node].
@@ -83,28 +83,28 @@ type Options struct {
 
 // Server answers the Sentinel protocol.
 type Server struct {
-	o           Options
-	admin       sentinelv1.AdminServiceClient
-	cluster     sentinelv1.ClusterServiceClient
-	catalogue   catalogue
-	started     time.Time
-	runID       string // of this process
-	subscribers subscribers
-	hearing     hearing
-	denials     denials
-	pause       pause
-	rates       rates
-	simulated   atomic.Int64 // flags of SENTINEL SIMULATE-FAILURE
+	o                 Options
+	admin             sentinelv1.AdminServiceClient
+	cluster           sentinelv1.ClusterServiceClient
+	catalogue         catalogue
+	started           time.Time
+	runID             string // of this process
+	subscribers       subscribers
+	contacts          contactCache
+	denials           denialLog
+	pause             pause
+	rates             rateMeter
+	simulatedFailures atomic.Int64 // flags of SENTINEL SIMULATE-FAILURE
 	// writers are the goroutines that write what a socket would not take at once.
 	writers sync.WaitGroup
-	// refusals counts the clients by TLS that are being told why they are turned away.
-	refusals atomic.Int64
+	// pendingRejections counts the clients by TLS that are being told why they are turned away.
+	pendingRejections atomic.Int64
 
-	mu       sync.Mutex
-	conns    map[int64]*conn
-	lastID   int64
-	rejected int64
-	past     traffic // of connections that have ended
+	mu            sync.Mutex
+	conns         map[int64]*conn
+	lastID        int64
+	rejected      int64
+	closedTraffic traffic // of connections that have ended
 }
 
 // New validates the options and starts nothing.
@@ -124,14 +124,14 @@ func New(o Options) (*Server, error) {
 	return &Server{
 		o: o, admin: sentinelv1.NewAdminServiceClient(o.API), cluster: sentinelv1.NewClusterServiceClient(o.API),
 		catalogue: newCatalogue(), runID: hex.EncodeToString(id[:]), conns: map[int64]*conn{},
-		subscribers: subscribers{audiences: [2]audience{{}, {}}},
+		subscribers: subscribers{indexes: [2]subscriberIndex{{}, {}}},
 	}, nil
 }
 
 // Run serves until ctx ends, then closes the listener and every connection, and returns after the last goroutine.
 func (s *Server) Run(ctx context.Context) error {
 	s.started = time.Now()
-	defer s.o.Access.Follow(s.dismiss, func(port, from, name string) {
+	defer s.o.Access.Follow(s.disconnectUnauthorized, func(port, from, name string) {
 		s.denials.add(denial{reason: "auth", object: port, user: name, client: "addr=" + from})
 	})()
 	ctx, cancel := context.WithCancel(ctx)
@@ -158,21 +158,21 @@ func (s *Server) Run(ctx context.Context) error {
 		case err != nil:
 			return err
 		}
-		if c := s.keep(ctx, nc); c != nil {
+		if c := s.accept(ctx, nc); c != nil {
 			wg.Go(func() {
-				defer s.drop(c)
+				defer s.unregister(c)
 				c.serve()
 			})
 		}
 	}
 }
 
-// keep accepts a connection, or refuses it.
-func (s *Server) keep(ctx context.Context, nc net.Conn) *conn {
+// accept accepts a connection, or refuses it.
+func (s *Server) accept(ctx context.Context, nc net.Conn) *conn {
 	refuse := ""
 	switch {
-	case s.o.Protected && !loopback(nc.RemoteAddr()) && s.o.Access.Users().Default().Open():
-		refuse = denied
+	case s.o.Protected && !isLoopback(nc.RemoteAddr()) && s.o.Access.Users().Default().Open():
+		refuse = protectedModeError
 	case s.o.Places.Full(s.Connections()):
 		refuse = "ERR max number of clients reached"
 	}
@@ -186,18 +186,18 @@ func (s *Server) keep(ctx context.Context, nc net.Conn) *conn {
 	}
 	s.rejected++
 	s.mu.Unlock()
-	s.turnAway(nc, refuse)
+	s.reject(nc, refuse)
 	return nil
 }
 
-// turnAway tells a client why it is not served, and closes the connection. It waits for nobody, but TLS does: for the client's part of the handshake.
-func (s *Server) turnAway(nc net.Conn, why string) {
+// reject tells a client why it is not served, and closes the connection. It waits for nobody, but TLS does: for the client's part of the handshake.
+func (s *Server) reject(nc net.Conn, why string) {
 	if why == "" {
 		_ = nc.Close()
 		return
 	}
 	tell := func() {
-		_ = nc.SetDeadline(time.Now().Add(refuseLimit))
+		_ = nc.SetDeadline(time.Now().Add(rejectTimeout))
 		_, _ = io.WriteString(nc, "-"+why+"\r\n")
 		_ = nc.Close()
 	}
@@ -205,13 +205,13 @@ func (s *Server) turnAway(nc net.Conn, why string) {
 		tell()
 		return
 	}
-	if s.refusals.Add(1) > int64(s.o.Places.Spare()) {
-		s.refusals.Add(-1)
+	if s.pendingRejections.Add(1) > int64(s.o.Places.Spare()) {
+		s.pendingRejections.Add(-1)
 		_ = nc.Close()
 		return
 	}
 	s.writers.Go(func() {
-		defer s.refusals.Add(-1)
+		defer s.pendingRejections.Add(-1)
 		tell()
 	})
 }
@@ -223,11 +223,11 @@ func (s *Server) Connections() int {
 	return len(s.conns)
 }
 
-func (s *Server) drop(c *conn) {
+func (s *Server) unregister(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c.id)
-	s.past.add(&c.traffic)
+	s.closedTraffic.add(&c.traffic)
 }
 
 func (s *Server) killAll() {
@@ -247,12 +247,12 @@ func (s *Server) clients() []*conn {
 	return out
 }
 
-func loopback(a net.Addr) bool {
+func isLoopback(a net.Addr) bool {
 	tcp, ok := a.(*net.TCPAddr)
 	return !ok || tcp.IP.IsLoopback()
 }
 
-// denied is as Redis's (networking.c), for what is configured here.
-const denied = "DENIED sentineld is running in protected mode because protected mode is enabled and no password is set for " +
+// protectedModeError is as Redis's (networking.c), for what is configured here.
+const protectedModeError = "DENIED sentineld is running in protected mode because protected mode is enabled and no password is set for " +
 	"the default user. In this mode connections are only accepted from the loopback interface. To connect from other " +
 	"computers give the default user a password (requirepass), or set 'protected-mode no' if every host that can reach this port may change the cluster."

@@ -21,7 +21,7 @@ func (s *Server) ping(_ context.Context, c *conn, args []string) reply {
 	default:
 		return bulk(args[0])
 	}
-	return arity("ping")
+	return arityError("ping")
 }
 
 // quit is answered although Redis 7's Sentinel does not know it, because old health checks send it.
@@ -32,26 +32,26 @@ func (s *Server) quit(_ context.Context, c *conn, _ []string) reply {
 
 // resetConn makes a connection like a new one.
 func (s *Server) resetConn(_ context.Context, c *conn, _ []string) reply {
-	s.subscribers.leave(c)
-	c.speak(2)
-	c.leave()
+	s.subscribers.unsubscribeAll(c)
+	c.setProtocol(2)
+	c.logout()
 	c.mute, c.skip, c.tracking = false, false, tracking{}
-	c.show(func(t *clientInfo) { t.name, t.channels, t.patterns, t.tracking = "", 0, 0, false })
+	c.updateInfo(func(t *clientInfo) { t.name, t.channels, t.patterns, t.tracking = "", 0, 0, false })
 	return simple("RESET")
 }
 
-const errWrongPass = failure("WRONGPASS invalid username-password pair or user is disabled.")
+const errWrongPass = errorReply("WRONGPASS invalid username-password pair or user is disabled.")
 
-// enter logs a user in.
-func (c *conn) enter(user string) {
-	c.admit(true)
-	c.early = false
-	c.user, c.ctx = user, api.WithActor(c.base, api.Actor(user, c.nc.RemoteAddr()))
-	c.show(func(t *clientInfo) { t.user = user })
+// setUser logs a user in.
+func (c *conn) setUser(user string) {
+	c.setAuthenticated(true)
+	c.provisionalLogin = false
+	c.user, c.ctx = user, api.WithActor(c.baseCtx, api.Actor(user, c.nc.RemoteAddr()))
+	c.updateInfo(func(t *clientInfo) { t.user = user })
 }
 
-// certified logs a client in as the user whom its certificate names, if that one may log in.
-func (c *conn) certified() {
+// loginByCertificate logs a client in as the user whom its certificate names, if that one may log in.
+func (c *conn) loginByCertificate() {
 	if c.s.o.Certified == nil {
 		return
 	}
@@ -61,31 +61,31 @@ func (c *conn) certified() {
 	}
 	for _, name := range names {
 		if u, known := c.s.o.Access.Users().Get(name); known && u.On {
-			c.enter(name)
+			c.setUser(name)
 			return
 		}
 	}
 }
 
-// leave makes the connection that of the default user again, if that one needs no password.
-func (c *conn) leave() {
-	c.enter(acl.DefaultUser)
+// logout makes the connection that of the default user again, if that one needs no password.
+func (c *conn) logout() {
+	c.setUser(acl.DefaultUser)
 	if !c.s.o.Access.Users().Default().Open() {
 		c.user = ""
-		c.admit(false)
+		c.setAuthenticated(false)
 	}
-	c.early = !c.s.o.Access.Known()
+	c.provisionalLogin = !c.s.o.Access.Known()
 }
 
-// admit ends the bounds of a client that has not logged in, or begins them.
-func (c *conn) admit(in bool) {
-	if c.parser.guest != in {
+// setAuthenticated ends the bounds of a client that has not logged in, or begins them.
+func (c *conn) setAuthenticated(in bool) {
+	if c.parser.unauthenticated != in {
 		return
 	}
-	c.parser.guest = !in
+	c.parser.unauthenticated = !in
 	var until time.Time
 	if !in {
-		until = time.Now().Add(loginLimit)
+		until = time.Now().Add(loginTimeout)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -99,7 +99,7 @@ func (s *Server) auth(ctx context.Context, c *conn, args []string) reply {
 	switch len(args) {
 	case 1:
 		if u := s.o.Access.Users().Default(); u.NoPass {
-			return failure("ERR AUTH <password> called without any password configured for the default user. " +
+			return errorReply("ERR AUTH <password> called without any password configured for the default user. " +
 				"Are you sure your configuration is correct?")
 		}
 	case 2:
@@ -116,13 +116,13 @@ func (s *Server) auth(ctx context.Context, c *conn, args []string) reply {
 // login lets a user in, or notes that it did not and says why.
 func (s *Server) login(ctx context.Context, c *conn, command, user, password string) reply {
 	if _, in := s.o.Access.Login(ctx, "", c.addr, user, password); in {
-		c.enter(user)
+		c.setUser(user)
 		return nil
 	}
 	if !s.o.Access.Known() {
 		return errUsersUnknown
 	}
-	s.denials.add(denial{reason: "auth", object: command, user: user, client: s.describe(c)})
+	s.denials.add(denial{reason: "auth", object: command, user: user, client: s.describeClient(c)})
 	return errWrongPass
 }
 
@@ -132,10 +132,10 @@ func (s *Server) hello(ctx context.Context, c *conn, args []string) reply {
 	if len(args) > 0 {
 		n, err := strconv.ParseInt(args[0], 10, 64)
 		if err != nil {
-			return failure("ERR Protocol version is not an integer or out of range")
+			return errorReply("ERR Protocol version is not an integer or out of range")
 		}
 		if n != 2 && n != 3 {
-			return failure("NOPROTO unsupported protocol version")
+			return errorReply("NOPROTO unsupported protocol version")
 		}
 		proto, args = int(n), args[1:]
 	}
@@ -146,12 +146,12 @@ func (s *Server) hello(ctx context.Context, c *conn, args []string) reply {
 		case word == "AUTH" && len(args) > 2:
 			user, password, args = &args[1], &args[2], args[3:]
 		case word == "SETNAME" && len(args) > 1:
-			if !printable(args[1]) {
+			if !isValidClientText(args[1]) {
 				return errClientName
 			}
 			name, args = &args[1], args[2:]
 		default:
-			return failure("ERR Syntax error in HELLO option '" + echo(args[0]) + "'")
+			return errorReply("ERR Syntax error in HELLO option '" + truncateArg(args[0]) + "'")
 		}
 	}
 	if user != nil {
@@ -160,14 +160,14 @@ func (s *Server) hello(ctx context.Context, c *conn, args []string) reply {
 		}
 	}
 	if c.user == "" {
-		return failure("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> " +
+		return errorReply("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> " +
 			"option can be used to authenticate the client and select the RESP protocol version at the same time")
 	}
 	if name != nil {
-		c.show(func(t *clientInfo) { t.name = *name })
+		c.updateInfo(func(t *clientInfo) { t.name = *name })
 	}
 	if proto != c.proto {
-		c.speak(proto)
+		c.setProtocol(proto)
 	}
 	return mapping{
 		bulk("server"), bulk("redis"), bulk("version"), bulk(redisVersion), bulk("proto"), integer(proto),
@@ -183,7 +183,7 @@ const helloChannel = "__sentinel__:hello"
 // message.
 func (s *Server) publish(_ context.Context, _ *conn, args []string) reply {
 	if args[0] != helloChannel {
-		return failure("ERR Only HELLO messages are accepted by Sentinel instances.")
+		return errorReply("ERR Only HELLO messages are accepted by Sentinel instances.")
 	}
 	return integer(1)
 }
@@ -204,9 +204,9 @@ func (s *Server) shutdown(_ context.Context, c *conn, args []string) reply {
 	case known != len(words), words["nosave"] && words["save"], words["abort"] && known > 1:
 		return errSyntax
 	case words["abort"]:
-		return failure("ERR No shutdown in progress.")
+		return errorReply("ERR No shutdown in progress.")
 	case s.o.Shutdown == nil:
-		return failure("ERR this node cannot be stopped over this port")
+		return errorReply("ERR this node cannot be stopped over this port")
 	}
 	s.o.Log.Warn("shutdown requested by a client", "client", c.addr)
 	s.o.Shutdown()

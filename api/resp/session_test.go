@@ -98,11 +98,11 @@ func TestRefusedLogins(t *testing.T) {
 		time.Sleep(time.Minute)
 		c.do("AUTH", "mallory", "z")
 		c.converse(step{"ACL LOG 1", "[[count :1 …username mallory …entry-id :2 …]]"}, step{"ACL LOG RESET", "+OK"}, step{"ACL LOG", "[]"})
-		for i := range 2 * denialLimit {
+		for i := range 2 * maxDenials {
 			c.do("AUTH", fmt.Sprint("user-", i), "p")
 		}
-		if n := strings.Count(c.do("ACL", "LOG", "10000"), "count :1"); n != denialLimit {
-			t.Errorf("got %d entries; want %v", n, denialLimit)
+		if n := strings.Count(c.do("ACL", "LOG", "10000"), "count :1"); n != maxDenials {
+			t.Errorf("got %d entries; want %v", n, maxDenials)
 		}
 	})
 }

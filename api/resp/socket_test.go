@@ -71,7 +71,7 @@ func TestAClientThatDoesNotRead(t *testing.T) {
 			other.do("PING")
 		}
 		sent, before = server.traffic.out.Load(), server.traffic.commands.Load()
-		return sent == was && before == ran && about(server).queued > 0
+		return sent == was && before == ran && snapshotOf(server).queuedBytes > 0
 	})
 	for range 50 {
 		other.do("PING")
@@ -82,8 +82,8 @@ func TestAClientThatDoesNotRead(t *testing.T) {
 	if ran := server.traffic.commands.Load(); ran > commands*9/10 {
 		t.Errorf("%d commands were run before replies waited, want at most %v: this test needs some that wait", ran, commands*9/10)
 	}
-	if v := about(server); v.queued > 2*maxBytes {
-		t.Errorf("got %d bytes wait for one client; want at most %v", v.queued, 2*maxBytes)
+	if v := snapshotOf(server); v.queuedBytes > 2*maxCommandBytes {
+		t.Errorf("got %d bytes wait for one client; want at most %v", v.queuedBytes, 2*maxCommandBytes)
 	}
 	for i := range commands {
 		if got := c.read(); got != answer {
@@ -109,7 +109,7 @@ func TestKill(t *testing.T) {
 			}
 		}
 	}()
-	poll.True(t, "answers wait for the deaf one", func() bool { return about(r.server.clients()[2]).queued > 0 })
+	poll.True(t, "answers wait for the deaf one", func() bool { return snapshotOf(r.server.clients()[2]).queuedBytes > 0 })
 	killer.converse(
 		step{"CLIENT KILL ID 2", ":1"},
 		step{"CLIENT KILL " + deaf.conn.LocalAddr().String(), "+OK"},
@@ -162,13 +162,13 @@ func TestTheServersEnd(t *testing.T) {
 		}
 	})
 	poll.True(t, "they are busy", func() bool {
-		total, _, _ := r.server.total()
+		total, _, _ := r.server.totalTraffic()
 		return total.commands.Load() > 10_000
 	})
 	began := time.Now()
 	r.stop()
 	r.ended(t)
-	if took := time.Since(began); took > writeLimit/2 { // by when those that do not read would be ended anyway
+	if took := time.Since(began); took > writeTimeout/2 { // by when those that do not read would be ended anyway
 		t.Errorf("the server ended after %v, want it sooner", took)
 	}
 	cancel()

@@ -20,7 +20,7 @@ type tracking struct {
 const maxPrefixes = 16
 
 func (s *Server) clientTracking(_ context.Context, c *conn, args []string) reply {
-	next, bad := s.readTracking(args[1:])
+	next, bad := s.parseTrackingOptions(args[1:])
 	if bad != nil {
 		return bad
 	}
@@ -31,21 +31,21 @@ func (s *Server) clientTracking(_ context.Context, c *conn, args []string) reply
 	case !strings.EqualFold(args[0], "on"):
 		return errSyntax
 	case !next.bcast && len(next.prefixes) > 0:
-		return failure("ERR PREFIX option requires BCAST mode to be enabled")
+		return errorReply("ERR PREFIX option requires BCAST mode to be enabled")
 	case now.on && now.bcast != next.bcast:
-		return failure("ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it with a different mode.")
+		return errorReply("ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it with a different mode.")
 	case next.bcast && (next.optIn || next.optOut):
-		return failure("ERR OPTIN and OPTOUT are not compatible with BCAST")
+		return errorReply("ERR OPTIN and OPTOUT are not compatible with BCAST")
 	case next.optIn && next.optOut:
-		return failure("ERR You can't specify both OPTIN mode and OPTOUT mode")
+		return errorReply("ERR You can't specify both OPTIN mode and OPTOUT mode")
 	case now.optIn && next.optOut, now.optOut && next.optIn:
-		return failure("ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode.")
+		return errorReply("ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode.")
 	default:
-		if bad := overlap(now.prefixes, next.prefixes); bad != nil {
+		if bad := checkPrefixOverlap(now.prefixes, next.prefixes); bad != nil {
 			return bad
 		}
 		if len(now.prefixes)+len(next.prefixes) > maxPrefixes {
-			return failure("ERR too many prefixes on one connection")
+			return errorReply("ERR too many prefixes on one connection")
 		}
 		next.on = true
 		next.prefixes = append(slices.Clip(now.prefixes), next.prefixes...)
@@ -54,12 +54,12 @@ func (s *Server) clientTracking(_ context.Context, c *conn, args []string) reply
 		}
 	}
 	c.tracking = next
-	c.show(func(t *clientInfo) { t.tracking = next.on })
+	c.updateInfo(func(t *clientInfo) { t.tracking = next.on })
 	return simple("OK")
 }
 
-// readTracking reads the options.
-func (s *Server) readTracking(args []string) (t tracking, bad reply) {
+// parseTrackingOptions reads the options.
+func (s *Server) parseTrackingOptions(args []string) (t tracking, bad reply) {
 	for len(args) > 0 {
 		used := 1
 		switch word := strings.ToLower(args[0]); {
@@ -68,17 +68,17 @@ func (s *Server) readTracking(args []string) (t tracking, bad reply) {
 			id, err := strconv.ParseInt(args[1], 10, 64)
 			switch {
 			case t.redirect != 0:
-				return t, failure("ERR A client can only redirect to a single other client")
+				return t, errorReply("ERR A client can only redirect to a single other client")
 			case err != nil:
-				return t, errNoNumber
+				return t, errNotInteger
 			case !slices.ContainsFunc(s.clients(), func(c *conn) bool { return c.id == id }):
-				return t, failure("ERR The client ID you want redirect to does not exist")
+				return t, errorReply("ERR The client ID you want redirect to does not exist")
 			}
 			t.redirect = id
 		case word == "prefix" && len(args) > 1:
 			used = 2
-			if len(args[1]) > maxShown {
-				return t, failure("ERR the prefix is too long")
+			if len(args[1]) > maxClientTextLen {
+				return t, errorReply("ERR the prefix is too long")
 			}
 			t.prefixes = append(t.prefixes, args[1])
 		case word == "bcast":
@@ -97,15 +97,15 @@ func (s *Server) readTracking(args []string) (t tracking, bad reply) {
 	return t, nil
 }
 
-// overlap refuses a prefix that another one begins with, or that begins with another one.
-func overlap(old, added []string) reply {
+// checkPrefixOverlap refuses a prefix that another one begins with, or that begins with another one.
+func checkPrefixOverlap(old, added []string) reply {
 	for i, p := range added {
 		for j, other := range slices.Concat(added[i+1:], old) {
 			if !strings.HasPrefix(p, other) && !strings.HasPrefix(other, p) {
 				continue
 			}
 			kind := choose(j < len(added[i+1:]), "another provided", "an existing")
-			return failure("ERR Prefix '" + p + "' overlaps with " + kind + " prefix '" + other + "'. Prefixes for a single client must not overlap.")
+			return errorReply("ERR Prefix '" + p + "' overlaps with " + kind + " prefix '" + other + "'. Prefixes for a single client must not overlap.")
 		}
 	}
 	return nil
@@ -114,11 +114,11 @@ func overlap(old, added []string) reply {
 func (s *Server) clientCaching(_ context.Context, c *conn, args []string) reply {
 	switch word := strings.ToLower(args[0]); {
 	case !c.tracking.on:
-		return failure("ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled")
+		return errorReply("ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled")
 	case word == "yes" && !c.tracking.optIn:
-		return failure("ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
+		return errorReply("ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
 	case word == "no" && !c.tracking.optOut:
-		return failure("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
+		return errorReply("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
 	case word != "yes" && word != "no":
 		return errSyntax
 	default:
@@ -128,11 +128,11 @@ func (s *Server) clientCaching(_ context.Context, c *conn, args []string) reply 
 }
 
 func (s *Server) clientGetRedir(_ context.Context, c *conn, _ []string) reply {
-	return c.tracking.target()
+	return c.tracking.redirectID()
 }
 
-// target is where invalidations would go: -1 without tracking, 0 to the client itself.
-func (t tracking) target() integer {
+// redirectID is where invalidations would go: -1 without tracking, 0 to the client itself.
+func (t tracking) redirectID() integer {
 	if !t.on {
 		return -1
 	}
@@ -156,5 +156,5 @@ func (s *Server) clientTrackingInfo(_ context.Context, c *conn, _ []string) repl
 	for _, p := range t.prefixes {
 		prefixes = append(prefixes, bulk(p))
 	}
-	return mapping{bulk("flags"), flags, bulk("redirect"), t.target(), bulk("prefixes"), prefixes}
+	return mapping{bulk("flags"), flags, bulk("redirect"), t.redirectID(), bulk("prefixes"), prefixes}
 }

@@ -18,12 +18,12 @@ func (t *traffic) add(o *traffic) {
 	t.out.Add(o.out.Load())
 }
 
-// total is the traffic of all connections that ever were, and how many were accepted and rejected.
-func (s *Server) total() (t *traffic, accepted, rejected int64) {
+// totalTraffic is the traffic of all connections that ever were, and how many were accepted and rejected.
+func (s *Server) totalTraffic() (t *traffic, accepted, rejected int64) {
 	t = new(traffic)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t.add(&s.past)
+	t.add(&s.closedTraffic)
 	for _, c := range s.conns {
 		t.add(&c.traffic)
 	}
@@ -33,21 +33,21 @@ func (s *Server) total() (t *traffic, accepted, rejected int64) {
 // rate is per second.
 type rate struct{ commands, in, out float64 }
 
-// rates is the present traffic: that since the previous INFO, at least rateSpan ago.
-type rates struct {
+// rateMeter is the present traffic: that since the previous INFO, at least rateSpan ago.
+type rateMeter struct {
 	mu   sync.Mutex
 	at   time.Time
 	from [3]int64
 	last rate
 }
 
-const rateSpan = time.Second
+const minRateInterval = time.Second
 
-func (r *rates) now(now time.Time, t *traffic) rate {
+func (r *rateMeter) measure(now time.Time, t *traffic) rate {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	span := now.Sub(r.at).Seconds()
-	if span < rateSpan.Seconds() {
+	if span < minRateInterval.Seconds() {
 		return r.last
 	}
 	sums := [3]int64{t.commands.Load(), t.in.Load(), t.out.Load()}

@@ -148,12 +148,12 @@ func TestBoundsBeforeTheLogin(t *testing.T) {
 		idle, in := r.client(t), r.client(t)
 		in.converse(step{"AUTH door", "+OK"}, step{"PING 1 2 3 4 5 6 7 8 9 10 11", "-ERR wrong number of arguments for 'ping' command"})
 		r.client(t).converse(step{"PING 1 2 3 4 5 6 7 8 9 10 11", "-ERR Protocol error: unauthenticated multibulk length"})
-		r.client(t).converse(step{"AUTH " + strings.Repeat("x", guestBulk+1), "-ERR Protocol error: unauthenticated bulk length"})
+		r.client(t).converse(step{"AUTH " + strings.Repeat("x", maxUnauthenticatedBulk+1), "-ERR Protocol error: unauthenticated bulk length"})
 		began := time.Now()
-		if got, took := idle.read(), time.Since(began); got != "-NOAUTH Authentication required." || took != loginLimit {
-			t.Errorf("a client that never logs in got %q after %v, want NOAUTH after %v", got, took, loginLimit)
+		if got, took := idle.read(), time.Since(began); got != "-NOAUTH Authentication required." || took != loginTimeout {
+			t.Errorf("a client that never logs in got %q after %v, want NOAUTH after %v", got, took, loginTimeout)
 		}
-		time.Sleep(loginLimit)
+		time.Sleep(loginTimeout)
 		in.converse(step{"PING", "+PONG"})
 	})
 }

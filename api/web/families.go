@@ -20,96 +20,96 @@ var roles = []string{"candidate", "follower", "joining", "leader", "none", "obse
 var families = slices.Concat(nodeFamilies, findingFamilies, proxyFamilies)
 
 var nodeFamilies = []*family{
-	ofNode("sentineld_build_info", "Always 1. The labels show the running version.",
-		func(s *scrape, add adder) { add(1, "go_version", runtime.Version(), "version", s.o.Version) }),
-	ofNode("sentineld_node_info", "Always 1. The labels identify this node.",
-		func(s *scrape, add adder) {
+	nodeMetric("sentineld_build_info", "Always 1. The labels show the running version.",
+		func(s *scrape, add addSample) { add(1, "go_version", runtime.Version(), "version", s.o.Version) }),
+	nodeMetric("sentineld_node_info", "Always 1. The labels identify this node.",
+		func(s *scrape, add addSample) {
 			add(1, "cluster_id", s.status.ClusterID, "node", s.status.NodeID, "raft_id", s.status.RaftID)
 		}),
-	ofNode("sentineld_loading", "1 until the node has caught up after startup. A loading node exports no master metrics.",
-		func(s *scrape, add adder) { add(truth(s.status.Loading)) }),
-	ofState("sentineld_feature_level", "The feature level that all members support.",
+	nodeMetric("sentineld_loading", "1 until the node has caught up after startup. A loading node exports no master metrics.",
+		func(s *scrape, add addSample) { add(boolValue(s.status.Loading)) }),
+	stateMetric("sentineld_feature_level", "The feature level that all members support.",
 		func(s *scrape) float64 { return float64(s.st.FeatureLevel()) }),
 
-	ofNode("sentineld_raft_role", "1 for the current Raft role of this node, 0 for the other roles.",
-		func(s *scrape, add adder) {
+	nodeMetric("sentineld_raft_role", "1 for the current Raft role of this node, 0 for the other roles.",
+		func(s *scrape, add addSample) {
 			for _, r := range roles {
-				add(truth(r == s.status.Role), "role", r)
+				add(boolValue(r == s.status.Role), "role", r)
 			}
 		}),
-	ofNode("sentineld_raft_has_leader", "1 if this node is the leader or is in contact with a leader.",
-		func(s *scrape, add adder) { add(truth(HearsLeader(s.status) == nil)) }),
-	ofNode("sentineld_raft_term", "The current Raft term. It increases with each election.",
-		func(s *scrape, add adder) { add(float64(s.status.Term)) }),
-	ofNode("sentineld_raft_commit_index", "The highest committed log index known to this node.",
-		func(s *scrape, add adder) { add(float64(s.status.CommitIndex)) }),
-	ofNode("sentineld_raft_applied_index", "The highest log index that this node has applied to its state.",
-		func(s *scrape, add adder) { add(float64(s.status.AppliedIndex)) }),
-	ofNode("sentineld_raft_last_contact_seconds", "Time since the last contact with a leader. 0 on the leader; absent if there has been no contact.",
-		func(s *scrape, add adder) {
+	nodeMetric("sentineld_raft_has_leader", "1 if this node is the leader or is in contact with a leader.",
+		func(s *scrape, add addSample) { add(boolValue(HearsLeader(s.status) == nil)) }),
+	nodeMetric("sentineld_raft_term", "The current Raft term. It increases with each election.",
+		func(s *scrape, add addSample) { add(float64(s.status.Term)) }),
+	nodeMetric("sentineld_raft_commit_index", "The highest committed log index known to this node.",
+		func(s *scrape, add addSample) { add(float64(s.status.CommitIndex)) }),
+	nodeMetric("sentineld_raft_applied_index", "The highest log index that this node has applied to its state.",
+		func(s *scrape, add addSample) { add(float64(s.status.AppliedIndex)) }),
+	nodeMetric("sentineld_raft_last_contact_seconds", "Time since the last contact with a leader. 0 on the leader; absent if there has been no contact.",
+		func(s *scrape, add addSample) {
 			if s.status.LastContact >= 0 {
 				add(s.status.LastContact.Seconds())
 			}
 		}),
-	ofNode("sentineld_raft_log_write_p50_seconds", "Median duration of recent durable writes to the Raft log. Absent before the first write.",
-		func(s *scrape, add adder) {
+	nodeMetric("sentineld_raft_log_write_p50_seconds", "Median duration of recent durable writes to the Raft log. Absent before the first write.",
+		func(s *scrape, add addSample) {
 			if s.status.FsyncP50 > 0 {
 				add(s.status.FsyncP50.Seconds())
 			}
 		}),
-	ofState("sentineld_raft_members", "Number of cluster members.",
+	stateMetric("sentineld_raft_members", "Number of cluster members.",
 		func(s *scrape) float64 { return float64(len(s.st.Servers())) }),
-	ofState("sentineld_raft_voters", "Number of voting members.",
+	stateMetric("sentineld_raft_voters", "Number of voting members.",
 		func(s *scrape) float64 { return float64(s.st.Voters()) }),
-	ofState("sentineld_raft_members_drained", "Number of drained members. A drained member votes but does not act as leader.",
+	stateMetric("sentineld_raft_members_drained", "Number of drained members. A drained member votes but does not act as leader.",
 		func(s *scrape) float64 { return float64(len(s.st.DrainedNodes())) }),
-	ofNode("sentineld_raft_members_heard", "Number of members that the leader has had recent contact with, including itself. Only the leader exports it.",
-		func(s *scrape, add adder) {
+	nodeMetric("sentineld_raft_members_heard", "Number of members that the leader has had recent contact with, including itself. Only the leader exports it.",
+		func(s *scrape, add addSample) {
 			if s.status.Heard != nil {
 				add(float64(len(s.status.Heard)))
 			}
 		}),
 
-	ofState("sentineld_masters", "Number of monitored masters.",
+	stateMetric("sentineld_masters", "Number of monitored masters.",
 		func(s *scrape) float64 { return float64(len(s.masters)) }),
-	ofNode("sentineld_instances", "Number of Redis instances across all masters, by expected role.",
-		func(s *scrape, add adder) {
+	nodeMetric("sentineld_instances", "Number of Redis instances across all masters, by expected role.",
+		func(s *scrape, add addSample) {
 			if s.st != nil {
 				add(float64(s.instances.masters), "role", "master")
 				add(float64(s.instances.replicas), "role", "replica")
 			}
 		}),
-	ofState("sentineld_instances_probed", "Number of Redis instances that this node probes.",
+	stateMetric("sentineld_instances_probed", "Number of Redis instances that this node probes.",
 		func(s *scrape) float64 { return float64(s.instances.probed) }),
-	ofState("sentineld_instances_connected", "Number of Redis instances that this node is connected to and does not consider down.",
+	stateMetric("sentineld_instances_connected", "Number of Redis instances that this node is connected to and does not consider down.",
 		func(s *scrape) float64 { return float64(s.instances.connected) }),
-	ofState("sentineld_instances_unseen", "Number of Redis instances that this node cannot probe because of a local problem, such as a lack of file descriptors.",
+	stateMetric("sentineld_instances_unseen", "Number of Redis instances that this node cannot probe because of a local problem, such as a lack of file descriptors.",
 		func(s *scrape) float64 { return float64(s.instances.unseen) }),
 
-	places("sentineld_connections_limit", "Current limit on client connections for each port of this node. It is capped by LimitNOFILE.",
+	portMetric("sentineld_connections_limit", "Current limit on client connections for each port of this node. It is capped by LimitNOFILE.",
 		func(p *access.Places) float64 { return float64(p.Most()) }),
-	places("sentineld_connections_refused_total", "Connections refused because the port had reached its connection limit.",
+	portMetric("sentineld_connections_refused_total", "Connections refused because the port had reached its connection limit.",
 		func(p *access.Places) float64 { return float64(p.Refused()) }),
-	served("sentineld_resp_connections", "Open connections to the Sentinel port.",
+	respClientMetric("sentineld_resp_connections", "Open connections to the Sentinel port.",
 		func(c Clients) float64 { return float64(c.Connections) }),
-	served("sentineld_resp_subscribers", "Connections to the Sentinel port that are subscribed to events.",
+	respClientMetric("sentineld_resp_subscribers", "Connections to the Sentinel port that are subscribed to events.",
 		func(c Clients) float64 { return float64(c.Subscribers) }),
-	served("sentineld_resp_connections_accepted_total", "Connections to the Sentinel port since it was opened, including rejected connections.",
+	respClientMetric("sentineld_resp_connections_accepted_total", "Connections to the Sentinel port since it was opened, including rejected connections.",
 		func(c Clients) float64 { return float64(c.Accepted) }),
-	served("sentineld_resp_connections_rejected_total", "Connections to the Sentinel port that were rejected.",
+	respClientMetric("sentineld_resp_connections_rejected_total", "Connections to the Sentinel port that were rejected.",
 		func(c Clients) float64 { return float64(c.Rejected) }),
-	served("sentineld_resp_commands_total", "Commands received on the Sentinel port.",
+	respClientMetric("sentineld_resp_commands_total", "Commands received on the Sentinel port.",
 		func(c Clients) float64 { return float64(c.Commands) }),
-	served("sentineld_resp_errors_total", "Commands on the Sentinel port that returned an error.",
+	respClientMetric("sentineld_resp_errors_total", "Commands on the Sentinel port that returned an error.",
 		func(c Clients) float64 { return float64(c.Errors) }),
-	served("sentineld_resp_messages_total", "Messages sent to subscribers on the Sentinel port, counted once per subscriber.",
+	respClientMetric("sentineld_resp_messages_total", "Messages sent to subscribers on the Sentinel port, counted once per subscriber.",
 		func(c Clients) float64 { return float64(c.Messages) }),
 
-	ofNode("sentineld_logins_refused_total", "Failed authentication attempts on all ports of this node.",
-		func(s *scrape, add adder) { add(float64(s.o.Access.Failed())) }),
+	nodeMetric("sentineld_logins_refused_total", "Failed authentication attempts on all ports of this node.",
+		func(s *scrape, add addSample) { add(float64(s.o.Access.Failed())) }),
 
-	ofNode("sentineld_certificate_end_timestamp_seconds", "Earliest expiry time of this node's certificates, in Unix time. Absent without TLS.",
-		func(s *scrape, add adder) {
+	nodeMetric("sentineld_certificate_end_timestamp_seconds", "Earliest expiry time of this node's certificates, in Unix time. Absent without TLS.",
+		func(s *scrape, add addSample) {
 			if s.o.CertificateEnds == nil {
 				return
 			}
@@ -118,93 +118,93 @@ var nodeFamilies = []*family{
 			}
 		}),
 
-	scripts("sentineld_scripts_running", "Number of scripts running on this node.",
+	scriptMetric("sentineld_scripts_running", "Number of scripts running on this node.",
 		func(c Scripts) float64 { return float64(c.Running) }),
-	scripts("sentineld_scripts_waiting", "Number of scripts queued on this node.",
+	scriptMetric("sentineld_scripts_waiting", "Number of scripts queued on this node.",
 		func(c Scripts) float64 { return float64(c.Waiting) }),
-	scripts("sentineld_script_runs_total", "Script runs started by this node, including retries.",
+	scriptMetric("sentineld_script_runs_total", "Script runs started by this node, including retries.",
 		func(c Scripts) float64 { return float64(c.Runs) }),
-	scripts("sentineld_script_failures_total", "Script runs that failed, were killed by a signal, or could not start.",
+	scriptMetric("sentineld_script_failures_total", "Script runs that failed, were killed by a signal, or could not start.",
 		func(c Scripts) float64 { return float64(c.Failures) }),
 
-	ofMasters("sentineld_master_info", "Always 1. The labels show the recorded master's address, the address announced to clients, and the epoch.",
-		func(r *masterView, add adder) {
+	labelledMasterMetric("sentineld_master_info", "Always 1. The labels show the recorded master's address, the address announced to clients, and the epoch.",
+		func(r *masterView, add addSample) {
 			add(1, "address", r.m.Address.String(), "announced", r.announced.String(), "epoch", strconv.FormatUint(r.m.Epoch, 10))
 		}),
-	ofMaster("sentineld_master_up", "1 if the master has been reached and neither the cluster nor this node considers it down.",
-		func(r *masterView) float64 { return truth(r.up()) }),
-	ofMaster("sentineld_master_sdown", "1 if this node considers the master down (SDOWN).",
-		func(r *masterView) float64 { return truth(r.sdown()) }),
-	ofMaster("sentineld_master_odown", "1 if the cluster considers the master down (ODOWN).",
-		func(r *masterView) float64 { return truth(r.m.IsODown()) }),
-	ofMaster("sentineld_master_down_votes", "Number of voters that consider the master down.",
+	masterMetric("sentineld_master_up", "1 if the master has been reached and neither the cluster nor this node considers it down.",
+		func(r *masterView) float64 { return boolValue(r.up()) }),
+	masterMetric("sentineld_master_sdown", "1 if this node considers the master down (SDOWN).",
+		func(r *masterView) float64 { return boolValue(r.sdown()) }),
+	masterMetric("sentineld_master_odown", "1 if the cluster considers the master down (ODOWN).",
+		func(r *masterView) float64 { return boolValue(r.m.IsODown()) }),
+	masterMetric("sentineld_master_down_votes", "Number of voters that consider the master down.",
 		func(r *masterView) float64 { return float64(r.downVotes) }),
-	ofMaster("sentineld_master_quorum", "Number of votes required to consider the master down.",
+	masterMetric("sentineld_master_quorum", "Number of votes required to consider the master down.",
 		func(r *masterView) float64 { return float64(r.m.Options.Quorum) }),
-	ofMaster("sentineld_master_auth_rejected", "1 if the master is running but rejects the credentials of at least one node.",
-		func(r *masterView) float64 { return truth(r.rejected()) }),
-	ofMaster("sentineld_master_ping_seconds", "Round-trip time from this node to the master, from the last probe or, when idle, the kernel's smoothed estimate.",
+	masterMetric("sentineld_master_auth_rejected", "1 if the master is running but rejects the credentials of at least one node.",
+		func(r *masterView) float64 { return boolValue(r.authRejected()) }),
+	masterMetric("sentineld_master_ping_seconds", "Round-trip time from this node to the master, from the last probe or, when idle, the kernel's smoothed estimate.",
 		func(r *masterView) float64 {
-			if r.seen.PingTime <= 0 {
+			if r.observed.PingTime <= 0 {
 				return math.NaN()
 			}
-			return r.seen.PingTime.Seconds()
+			return r.observed.PingTime.Seconds()
 		}),
-	ofMaster("sentineld_master_replicas", "Number of known replicas.",
+	masterMetric("sentineld_master_replicas", "Number of known replicas.",
 		func(r *masterView) float64 { return float64(r.replicas) }),
-	ofMaster("sentineld_master_replicas_connected", "Number of replicas that this node is connected to and does not consider down.",
+	masterMetric("sentineld_master_replicas_connected", "Number of replicas that this node is connected to and does not consider down.",
 		func(r *masterView) float64 { return float64(r.connected) }),
-	ofMaster("sentineld_master_replicas_in_sync", "Number of replicas that share the master's replication history and whose replication link is up, as seen by this node.",
+	masterMetric("sentineld_master_replicas_in_sync", "Number of replicas that share the master's replication history and whose replication link is up, as seen by this node.",
 		func(r *masterView) float64 { return float64(r.inSync) }),
-	ofMaster("sentineld_master_replica_lag_max_bytes", "Largest replication lag among the connected replicas, in bytes, based on the last INFO of the master and the replica. Absent if unknown.",
-		func(r *masterView) float64 { return r.lag }),
-	ofMaster("sentineld_master_maintenance_instances", "Number of instances in maintenance mode, including the master.",
+	masterMetric("sentineld_master_replica_lag_max_bytes", "Largest replication lag among the connected replicas, in bytes, based on the last INFO of the master and the replica. Absent if unknown.",
+		func(r *masterView) float64 { return r.maxLag }),
+	masterMetric("sentineld_master_maintenance_instances", "Number of instances in maintenance mode, including the master.",
 		func(r *masterView) float64 { return float64(r.maintenance) }),
-	ofMaster("sentineld_master_address_conflicts", "Number of addresses that the master lists as replicas but that belong to another master.",
+	masterMetric("sentineld_master_address_conflicts", "Number of addresses that the master lists as replicas but that belong to another master.",
 		func(r *masterView) float64 { return float64(len(r.m.Disputed())) }),
-	ofMaster("sentineld_master_paused", "1 if automatic actions are paused for the master.",
-		func(r *masterView) float64 { return truth(r.m.Pause != nil) }),
-	ofMaster("sentineld_master_held", "1 if the master is held: the cluster cannot tell which instance has the data to keep, and an operator must decide.",
-		func(r *masterView) float64 { return truth(r.m.Hold != nil) }),
-	ofMaster("sentineld_master_failover_in_progress", "1 while a failover or switchover of the master is in progress.",
-		func(r *masterView) float64 { return truth(r.m.Failover != nil) }),
-	ofMaster("sentineld_master_failover_ready", "1 if a failover is possible now, as seen by this node.",
-		func(r *masterView) float64 { return ready(r, failoverBlockers) }),
-	ofMasters("sentineld_master_failover_blocked", "1 for each reason that currently blocks a failover, as seen by this node.",
-		func(r *masterView, add adder) { blocked(r, failoverBlockers, add) }),
-	ofMaster("sentineld_master_switchover_ready", "1 if a switchover could start now, as seen by this node.",
-		func(r *masterView) float64 { return ready(r, switchoverBlockers) }),
-	ofMasters("sentineld_master_switchover_blocked", "1 for each reason that currently blocks a switchover, as seen by this node.",
-		func(r *masterView, add adder) { blocked(r, switchoverBlockers, add) }),
-	ofMaster("sentineld_master_predicted_loss_bytes", "Replication lag of the replica that a failover would promote now, as seen by this node. Absent if unknown.",
+	masterMetric("sentineld_master_paused", "1 if automatic actions are paused for the master.",
+		func(r *masterView) float64 { return boolValue(r.m.Pause != nil) }),
+	masterMetric("sentineld_master_held", "1 if the master is held: the cluster cannot tell which instance has the data to keep, and an operator must decide.",
+		func(r *masterView) float64 { return boolValue(r.m.Hold != nil) }),
+	masterMetric("sentineld_master_failover_in_progress", "1 while a failover or switchover of the master is in progress.",
+		func(r *masterView) float64 { return boolValue(r.m.Failover != nil) }),
+	masterMetric("sentineld_master_failover_ready", "1 if a failover is possible now, as seen by this node.",
+		func(r *masterView) float64 { return readyValue(r, failoverBlockers) }),
+	labelledMasterMetric("sentineld_master_failover_blocked", "1 for each reason that currently blocks a failover, as seen by this node.",
+		func(r *masterView, add addSample) { addBlockers(r, failoverBlockers, add) }),
+	masterMetric("sentineld_master_switchover_ready", "1 if a switchover could start now, as seen by this node.",
+		func(r *masterView) float64 { return readyValue(r, switchoverBlockers) }),
+	labelledMasterMetric("sentineld_master_switchover_blocked", "1 for each reason that currently blocks a switchover, as seen by this node.",
+		func(r *masterView, add addSample) { addBlockers(r, switchoverBlockers, add) }),
+	masterMetric("sentineld_master_predicted_loss_bytes", "Replication lag of the replica that a failover would promote now, as seen by this node. Absent if unknown.",
 		func(r *masterView) float64 {
 			if r.outlook == nil || r.outlook.LossBytes < 0 {
 				return math.NaN()
 			}
 			return float64(r.outlook.LossBytes)
 		}),
-	ofMasters("sentineld_master_failovers_total", "Failovers and switchovers that have finished since this process started, as seen by this node.",
-		func(r *masterView, add adder) {
+	labelledMasterMetric("sentineld_master_failovers_total", "Failovers and switchovers that have finished since this process started, as seen by this node.",
+		func(r *masterView, add addSample) {
 			for i, kind := range kindNames {
 				for j, outcome := range outcomeNames {
 					add(float64(r.counts.n[i][j]), "kind", kind, "outcome", outcome)
 				}
 			}
 		}),
-	ofLast("sentineld_master_last_failover_timestamp_seconds", "When the last failover switched the master, in Unix time. Absent before the first failover.",
-		func(r *masterView) float64 { return float64(r.last.SwitchedAtMs) / 1000 }),
-	ofLast("sentineld_master_last_failover_duration_seconds", "Time from the decision to the switch, for the last failover that switched the master.",
+	lastFailoverMetric("sentineld_master_last_failover_timestamp_seconds", "When the last failover switched the master, in Unix time. Absent before the first failover.",
+		func(r *masterView) float64 { return float64(r.lastFailover.SwitchedAtMs) / 1000 }),
+	lastFailoverMetric("sentineld_master_last_failover_duration_seconds", "Time from the decision to the switch, for the last failover that switched the master.",
 		func(r *masterView) float64 {
-			return max(0, (time.Duration(r.last.SwitchedAtMs-r.last.BegunAtMs) * time.Millisecond).Seconds())
+			return max(0, (time.Duration(r.lastFailover.SwitchedAtMs-r.lastFailover.BegunAtMs) * time.Millisecond).Seconds())
 		}),
-	ofLast("sentineld_master_last_failover_loss_known", "1 if the data loss of the last failover is known exactly, 0 if it is a lower bound or unknown.",
-		func(r *masterView) float64 { return truth(r.lossKnown()) }),
-	ofLast("sentineld_master_last_failover_loss_bytes", "Minimum number of bytes of the old master's replication stream that the last failover lost. Absent if unknown.",
-		(*masterView).loss),
+	lastFailoverMetric("sentineld_master_last_failover_loss_known", "1 if the data loss of the last failover is known exactly, 0 if it is a lower bound or unknown.",
+		func(r *masterView) float64 { return boolValue(r.lossKnown()) }),
+	lastFailoverMetric("sentineld_master_last_failover_loss_bytes", "Minimum number of bytes of the old master's replication stream that the last failover lost. Absent if unknown.",
+		(*masterView).lossBytes),
 }
 
-// ofNode has any values of the node. A name that ends with _total is a counter's.
-func ofNode(name, help string, values func(*scrape, adder)) *family {
+// nodeMetric has any values of the node. A name that ends with _total is a counter's.
+func nodeMetric(name, help string, values func(*scrape, addSample)) *family {
 	kind := dto.MetricType_GAUGE
 	if strings.HasSuffix(name, "_total") {
 		kind = dto.MetricType_COUNTER
@@ -212,58 +212,58 @@ func ofNode(name, help string, values func(*scrape, adder)) *family {
 	return &family{name: name, kind: kind, help: help, node: values}
 }
 
-// ofMaster has one value of each master.
-func ofMaster(name, help string, value func(r *masterView) float64) *family {
-	f := ofNode(name, help, nil)
+// masterMetric has one value of each master.
+func masterMetric(name, help string, value func(r *masterView) float64) *family {
+	f := nodeMetric(name, help, nil)
 	f.master = value
 	return f
 }
 
-// ofMasters has any values of each master.
-func ofMasters(name, help string, values func(r *masterView, add adder)) *family {
-	f := ofNode(name, help, nil)
+// labelledMasterMetric has any values of each master.
+func labelledMasterMetric(name, help string, values func(r *masterView, add addSample)) *family {
+	f := nodeMetric(name, help, nil)
 	f.masters = values
 	return f
 }
 
-// ofState has one value of the replicated state, which is absent while the node may not answer from it.
-func ofState(name, help string, value func(s *scrape) float64) *family {
-	return ofNode(name, help, func(s *scrape, add adder) {
+// stateMetric has one value of the replicated state, which is absent while the node may not answer from it.
+func stateMetric(name, help string, value func(s *scrape) float64) *family {
+	return nodeMetric(name, help, func(s *scrape, add addSample) {
 		if s.st != nil {
 			add(value(s))
 		}
 	})
 }
 
-// places has a value of each port.
-func places(name, help string, value func(*access.Places) float64) *family {
-	return ofNode(name, help, func(s *scrape, add adder) {
+// portMetric has a value of each port.
+func portMetric(name, help string, value func(*access.Places) float64) *family {
+	return nodeMetric(name, help, func(s *scrape, add addSample) {
 		for _, p := range s.o.AllPlaces {
 			add(value(p), "port", p.Port())
 		}
 	})
 }
 
-func served(name, help string, value func(Clients) float64) *family {
-	return ofNode(name, help, func(s *scrape, add adder) {
-		if s.served {
+func respClientMetric(name, help string, value func(Clients) float64) *family {
+	return nodeMetric(name, help, func(s *scrape, add addSample) {
+		if s.hasClients {
 			add(value(s.clients))
 		}
 	})
 }
 
-func scripts(name, help string, value func(Scripts) float64) *family {
-	return ofNode(name, help, func(s *scrape, add adder) {
+func scriptMetric(name, help string, value func(Scripts) float64) *family {
+	return nodeMetric(name, help, func(s *scrape, add addSample) {
 		if s.o.Scripts != nil {
 			add(value(s.scripts))
 		}
 	})
 }
 
-// ofLast has a value of the last failover that switched the master.
-func ofLast(name, help string, value func(r *masterView) float64) *family {
-	return ofMaster(name, help, func(r *masterView) float64 {
-		if r.last == nil {
+// lastFailoverMetric has a value of the last failover that switched the master.
+func lastFailoverMetric(name, help string, value func(r *masterView) float64) *family {
+	return masterMetric(name, help, func(r *masterView) float64 {
+		if r.lastFailover == nil {
 			return math.NaN()
 		}
 		return value(r)
@@ -274,15 +274,15 @@ func failoverBlockers(o *Outlook) []string { return o.FailoverBlockers }
 
 func switchoverBlockers(o *Outlook) []string { return o.SwitchoverBlockers }
 
-// ready is not known on a node that probes nothing.
-func ready(r *masterView, blockers func(*Outlook) []string) float64 {
+// readyValue is not known on a node that probes nothing.
+func readyValue(r *masterView, blockers func(*Outlook) []string) float64 {
 	if r.outlook == nil {
 		return math.NaN()
 	}
-	return truth(len(blockers(r.outlook)) == 0)
+	return boolValue(len(blockers(r.outlook)) == 0)
 }
 
-func blocked(r *masterView, blockers func(*Outlook) []string, add adder) {
+func addBlockers(r *masterView, blockers func(*Outlook) []string, add addSample) {
 	if r.outlook == nil {
 		return
 	}

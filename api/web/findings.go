@@ -10,12 +10,12 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// verdictLimit is how long a scrape waits for other nodes. Prometheus waits 10 s for a scrape by default.
-const verdictLimit = 3 * time.Second
+// statusTimeout is how long a scrape waits for other nodes. Prometheus waits 10 s for a scrape by default.
+const statusTimeout = 3 * time.Second
 
 var findingFamilies = []*family{
-	ofNode("sentineld_finding", "Number of findings by code, master and node, as listed by sentinelctl status. Absent if there are none.", eachFinding),
-	ofNode("sentineld_findings", "Total number of findings by severity.", func(s *scrape, add adder) {
+	nodeMetric("sentineld_finding", "Number of findings by code, master and node, as listed by sentinelctl status. Absent if there are none.", addFindingCounts),
+	nodeMetric("sentineld_findings", "Total number of findings by severity.", func(s *scrape, add addSample) {
 		if s.verdict != nil {
 			add(float64(s.verdict.GetProblems()), "severity", "problem")
 			add(float64(s.verdict.GetWarnings()), "severity", "warning")
@@ -23,16 +23,16 @@ var findingFamilies = []*family{
 	}),
 }
 
-// verdict is that of a status; nil where there is none in time, and then its metrics are absent.
-func (m *metrics) verdict() *sentinelv1.Verdict {
-	ctx, cancel := context.WithTimeout(context.Background(), verdictLimit)
+// fetchVerdict is that of a status; nil where there is none in time, and then its metrics are absent.
+func (m *metrics) fetchVerdict() *sentinelv1.Verdict {
+	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
 	s, _ := sentinelv1.StatusWithAllProblems(ctx, sentinelv1.NewClusterServiceClient(m.o.API), &sentinelv1.GetStatusRequest{})
 	return s.GetVerdict()
 }
 
-// eachFinding counts findings by their labels. An instance is no label, so that no series breaks off at a failover.
-func eachFinding(s *scrape, add adder) {
+// addFindingCounts counts findings by their labels. An instance is no label, so that no series breaks off at a failover.
+func addFindingCounts(s *scrape, add addSample) {
 	counts := map[[5]string]uint32{}
 	for _, f := range s.verdict.GetFindings() {
 		severity := "warning"

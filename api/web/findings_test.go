@@ -40,8 +40,8 @@ func TestScrapeWithoutAVerdict(t *testing.T) {
 		o.API = unanswered{}
 		began := time.Now()
 		got, _ := scrapeText(t, newServer(t, o))
-		if took := time.Since(began); took > verdictLimit || got["sentineld_masters"] != "1" || got[`sentineld_findings{severity="problem"}`] != "" {
-			t.Errorf("after %v: got %v; want all but the findings within %v", took, got, verdictLimit)
+		if took := time.Since(began); took > statusTimeout || got["sentineld_masters"] != "1" || got[`sentineld_findings{severity="problem"}`] != "" {
+			t.Errorf("after %v: got %v; want all but the findings within %v", took, got, statusTimeout)
 		}
 	})
 }

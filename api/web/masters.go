@@ -17,73 +17,73 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// statuses are the HTTP statuses for the gRPC codes of a read; any other code is an internal error.
-var statuses = map[codes.Code]int{
+// httpStatusByCode are the HTTP statuses for the gRPC codes of a read; any other code is an internal error.
+var httpStatusByCode = map[codes.Code]int{
 	codes.NotFound: http.StatusNotFound, codes.InvalidArgument: http.StatusBadRequest, codes.Unavailable: http.StatusServiceUnavailable,
 	codes.FailedPrecondition: http.StatusServiceUnavailable, codes.DeadlineExceeded: http.StatusServiceUnavailable,
 	codes.Canceled: http.StatusServiceUnavailable,
 }
 
-// master answers what GetMaster does, from local state.
-func (s *Server) master(r *http.Request) answer {
-	if _, err := query(r); err != nil {
-		return bad(err)
+// getMaster answers what GetMaster does, from local state.
+func (s *Server) getMaster(r *http.Request) response {
+	if _, err := parseQuery(r); err != nil {
+		return badRequest(err)
 	}
 	got, err := s.app.GetMaster(r.Context(), &sentinelv1.GetMasterRequest{
 		Name: r.PathValue("name"), Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL,
 	})
 	if err != nil {
 		e, _ := status.FromError(err)
-		code, known := statuses[e.Code()]
+		code, known := httpStatusByCode[e.Code()]
 		if !known {
 			code = http.StatusInternalServerError
 		}
-		return answer{status: code, text: e.Message()}
+		return response{status: code, text: e.Message()}
 	}
-	return answer{status: http.StatusOK, age: new(got.GetAgeMs()), json: sentinelv1.JSON(got)}
+	return response{status: http.StatusOK, ageMs: new(got.GetAgeMs()), json: sentinelv1.JSON(got)}
 }
 
-// question is what a load balancer asks about one of its servers.
-type question struct {
+// balancerCheck is what a load balancer asks about one of its servers.
+type balancerCheck struct {
 	st   *raftfsm.State
 	m    *raftfsm.Master
 	addr raftfsm.Addr
 	// maxLag is -1 for any.
 	maxLag int64
-	age    int64
+	ageMs  int64
 }
 
 // isMaster says yes for the committed master, under the address that the cluster knows or the one that clients are given.
-func (s *Server) isMaster(r *http.Request) answer {
-	q, refused := s.question(r, "addr")
+func (s *Server) isMaster(r *http.Request) response {
+	q, refused := s.parseBalancerCheck(r, "addr")
 	if refused != nil {
 		return *refused
 	}
 	if q.addr == q.m.Address || q.addr == q.st.Announced(q.m.Address) {
-		return q.say(nil, "the master")
+		return q.response(nil, "the master")
 	}
-	return q.say(fmt.Errorf("the master is %s", q.st.Announced(q.m.Address)), "the master")
+	return q.response(fmt.Errorf("the master is %s", q.st.Announced(q.m.Address)), "the master")
 }
 
 // isReplica says yes for a replica that this node sees following, and near enough.
-func (s *Server) isReplica(r *http.Request) answer {
-	q, refused := s.question(r, "addr", "max-lag-bytes")
+func (s *Server) isReplica(r *http.Request) response {
+	q, refused := s.parseBalancerCheck(r, "addr", "max-lag-bytes")
 	if refused != nil {
 		return *refused
 	}
-	return q.say(s.serves(q), "a replica")
+	return q.response(s.checkReplica(q), "a replica")
 }
 
-// say is the answer: yes where whyNot is nil.
-func (q question) say(whyNot error, what string) answer {
+// response is the answer: yes where whyNot is nil.
+func (q balancerCheck) response(whyNot error, what string) response {
 	if whyNot != nil {
-		return answer{status: http.StatusServiceUnavailable, age: &q.age, text: fmt.Sprintf("no: %s: %v", q.addr, whyNot)}
+		return response{status: http.StatusServiceUnavailable, ageMs: &q.ageMs, text: fmt.Sprintf("no: %s: %v", q.addr, whyNot)}
 	}
-	return answer{status: http.StatusOK, age: &q.age, text: fmt.Sprintf("yes: %s is %s of %s", q.addr, what, q.m.Name)}
+	return response{status: http.StatusOK, ageMs: &q.ageMs, text: fmt.Sprintf("yes: %s is %s of %s", q.addr, what, q.m.Name)}
 }
 
-// serves returns why an address is not a replica that readers can use; nil where it is.
-func (s *Server) serves(q question) error {
+// checkReplica returns why an address is not a replica that readers can use; nil where it is.
+func (s *Server) checkReplica(q balancerCheck) error {
 	i := slices.IndexFunc(q.m.Instances, func(in raftfsm.Instance) bool {
 		return q.addr == in.Addr || q.addr == q.st.Announced(in.Addr)
 	})
@@ -93,43 +93,43 @@ func (s *Server) serves(q question) error {
 	return api.Readable(s.o.Fleet, q.st, q.m, q.m.Instances[i], q.maxLag, time.Now())
 }
 
-// question reads a check, or refuses it.
-func (s *Server) question(r *http.Request, parameters ...string) (question, *answer) {
-	refuse := func(a answer) (question, *answer) { return question{}, &a }
-	values, err := query(r, parameters...)
+// parseBalancerCheck reads a check, or refuses it.
+func (s *Server) parseBalancerCheck(r *http.Request, parameters ...string) (balancerCheck, *response) {
+	refuse := func(a response) (balancerCheck, *response) { return balancerCheck{}, &a }
+	values, err := parseQuery(r, parameters...)
 	if err != nil {
-		return refuse(bad(err))
+		return refuse(badRequest(err))
 	}
-	q := question{maxLag: -1}
+	q := balancerCheck{maxLag: -1}
 	if q.addr, err = raftfsm.ParseAddr(values.Get("addr")); err != nil {
-		return refuse(bad(fmt.Errorf("addr: %w", err)))
+		return refuse(badRequest(fmt.Errorf("addr: %w", err)))
 	}
 	if v := values.Get("max-lag-bytes"); v != "" {
 		n, err := strconv.ParseUint(v, 10, 64)
 		if err != nil || n > math.MaxInt64 {
-			return refuse(bad(fmt.Errorf("max-lag-bytes: %q: expected a whole number of bytes, 0 or more", v)))
+			return refuse(badRequest(fmt.Errorf("max-lag-bytes: %q: expected a whole number of bytes, 0 or more", v)))
 		}
 		q.maxLag = int64(n)
 	}
 	st, age, err := s.o.Node.Local()
 	if err != nil {
-		return refuse(answer{status: http.StatusServiceUnavailable, text: err.Error()})
+		return refuse(response{status: http.StatusServiceUnavailable, text: err.Error()})
 	}
-	q.st, q.age = st, -1
+	q.st, q.ageMs = st, -1
 	if age >= 0 {
-		q.age = age.Milliseconds()
+		q.ageMs = age.Milliseconds()
 	}
 	name := r.PathValue("name")
 	m, ok := st.Master(name)
 	if !ok {
-		return refuse(answer{status: http.StatusNotFound, age: &q.age, text: fmt.Sprintf("no master named %q", name)})
+		return refuse(response{status: http.StatusNotFound, ageMs: &q.ageMs, text: fmt.Sprintf("no master named %q", name)})
 	}
 	q.m = m
 	return q, nil
 }
 
-// query reads the parameters of a request. Unknown ones are refused, because a misspelt bound would not apply.
-func query(r *http.Request, known ...string) (url.Values, error) {
+// parseQuery reads the parameters of a request. Unknown ones are refused, because a misspelt bound would not apply.
+func parseQuery(r *http.Request, known ...string) (url.Values, error) {
 	values, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
 		return nil, fmt.Errorf("query: %w", err)
@@ -145,4 +145,6 @@ func query(r *http.Request, known ...string) (url.Values, error) {
 	return values, nil
 }
 
-func bad(err error) answer { return answer{status: http.StatusBadRequest, text: err.Error()} }
+func badRequest(err error) response {
+	return response{status: http.StatusBadRequest, text: err.Error()}
+}

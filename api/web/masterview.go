@@ -17,26 +17,26 @@ type masterView struct {
 	m         *raftfsm.Master
 	announced raftfsm.Addr
 	labels    []*dto.LabelPair
-	// seen is the master as this node sees it; zero where it does not.
-	seen      api.Observation
+	// observed is the master as this node sees it; zero where it does not.
+	observed  api.Observation
 	downVotes int
 	// replicas are the known ones, then those of them that this node reaches, and those that follow with the master's history.
 	replicas, connected, inSync int
 	maintenance                 int
-	// lag is the greatest lag of the replicas in bytes; NaN where none is known.
-	lag float64
-	// last is the latest failover that switched the master; nil for none.
-	last *raftfsm.Failover
+	// maxLag is the greatest lag of the replicas in bytes; NaN where none is known.
+	maxLag float64
+	// lastFailover is the latest failover that switched the master; nil for none.
+	lastFailover *raftfsm.Failover
 	// outlook is nil where it cannot be known.
 	outlook *Outlook
-	counts  *counts
+	counts  *failoverCounts
 }
 
 func (s *scrape) viewOf(m *raftfsm.Master) masterView {
 	name := "master"
 	r := masterView{
 		m: m, announced: s.st.Announced(m.Address), labels: []*dto.LabelPair{{Name: &name, Value: &m.Name}},
-		downVotes: s.st.DownVotes(m, m.Address), lag: math.NaN(), last: lastSwitch(m),
+		downVotes: s.st.DownVotes(m, m.Address), maxLag: math.NaN(), lastFailover: lastSwitch(m),
 	}
 	for _, in := range m.Instances {
 		o, probed := s.observe(in.Addr)
@@ -44,15 +44,15 @@ func (s *scrape) viewOf(m *raftfsm.Master) masterView {
 			r.maintenance++
 		}
 		if in.Addr == m.Address {
-			r.seen = o
+			r.observed = o
 			s.instances.masters++
 		} else {
-			s.replica(&r, in.Addr, o)
+			s.countReplica(&r, in.Addr, o)
 		}
 		if probed {
 			s.instances.probed++
-			s.instances.connected += int(truth(o.Connected && !o.Down))
-			s.instances.unseen += int(truth(o.Unseen != ""))
+			s.instances.connected += int(boolValue(o.Connected && !o.Down))
+			s.instances.unseen += int(boolValue(o.Unseen != ""))
 		}
 	}
 	if s.o.Outlook != nil {
@@ -70,8 +70,8 @@ func (s *scrape) observe(a raftfsm.Addr) (api.Observation, bool) {
 	return s.o.Fleet.Observe(a)
 }
 
-// replica adds a replica to the counts.
-func (s *scrape) replica(r *masterView, a raftfsm.Addr, o api.Observation) {
+// countReplica adds a replica to the counts.
+func (s *scrape) countReplica(r *masterView, a raftfsm.Addr, o api.Observation) {
 	s.instances.replicas++
 	r.replicas++
 	if !o.Connected || o.Down {
@@ -82,8 +82,8 @@ func (s *scrape) replica(r *masterView, a raftfsm.Addr, o api.Observation) {
 	if !api.SameHistory(master, o) {
 		return
 	}
-	if bytes, known := api.RecentLag(a, master, o, s.now); known && (math.IsNaN(r.lag) || float64(bytes) > r.lag) {
-		r.lag = float64(bytes)
+	if bytes, known := api.RecentLag(a, master, o, s.now); known && (math.IsNaN(r.maxLag) || float64(bytes) > r.maxLag) {
+		r.maxLag = float64(bytes)
 	}
 	if o.Info.Role == raftfsm.RoleReplica && o.Info.MasterLinkUp && !o.Info.Loading {
 		r.inSync++
@@ -106,15 +106,15 @@ func lastSwitch(m *raftfsm.Master) *raftfsm.Failover {
 // up reports whether the master was reached, and neither the cluster nor this node holds it down.
 func (r *masterView) up() bool {
 	in, _ := r.m.Instance(r.m.Address)
-	reached := in.Role != raftfsm.RoleUnknown || r.seen.Info != nil
+	reached := in.Role != raftfsm.RoleUnknown || r.observed.Info != nil
 	return reached && !r.m.IsODown() && !r.sdown()
 }
 
 // sdown is this node's own verdict.
-func (r *masterView) sdown() bool { return r.seen.Down && raftfsm.Counts(r.seen.Cause) }
+func (r *masterView) sdown() bool { return r.observed.Down && raftfsm.Counts(r.observed.Cause) }
 
-func (r *masterView) rejected() bool {
-	if r.seen.AuthRejected {
+func (r *masterView) authRejected() bool {
+	if r.observed.AuthRejected {
 		return true
 	}
 	for _, v := range r.m.Votes {
@@ -131,12 +131,12 @@ var (
 	outcomes = [...]raftfsm.FailoverOutcome{
 		raftfsm.OutcomeCompleted, raftfsm.OutcomeTimedOut, raftfsm.OutcomeAborted, raftfsm.OutcomeOvertaken,
 	}
-	kindNames    = names("FAILOVER_KIND_", kinds[:])
-	outcomeNames = names("FAILOVER_OUTCOME_", outcomes[:])
+	kindNames    = enumLabels("FAILOVER_KIND_", kinds[:])
+	outcomeNames = enumLabels("FAILOVER_OUTCOME_", outcomes[:])
 )
 
-// names are those of the public enums, without their prefix, in lower case.
-func names[T interface{ String() string }](prefix string, values []T) []string {
+// enumLabels are those of the public enums, without their prefix, in lower case.
+func enumLabels[T interface{ String() string }](prefix string, values []T) []string {
 	out := make([]string, len(values))
 	for i, v := range values {
 		out[i] = strings.ToLower(strings.TrimPrefix(v.String(), prefix))
@@ -144,45 +144,45 @@ func names[T interface{ String() string }](prefix string, values []T) []string {
 	return out
 }
 
-// counts are a master's failovers that ended since this process began, by kind and outcome.
-type counts struct {
-	upTo uint64 // the epoch of the last of them, which a restore does not change
-	n    [len(kinds)][len(outcomes)]uint64
+// failoverCounts are a master's failovers that ended since this process began, by kind and outcome.
+type failoverCounts struct {
+	lastEpoch uint64 // the epoch of the last of them, which a restore does not change
+	n         [len(kinds)][len(outcomes)]uint64
 }
 
-// tally counts failovers. The state keeps no count of them: its history forgets the oldest, and a counter that falls would read as many
+// failoverCounter counts failovers. The state keeps no count of them: its history forgets the oldest, and a counter that falls would read as many
 // new ones. Failovers that ended before this process began are not counted.
-type tally struct {
-	began int64 // Unix milliseconds
+type failoverCounter struct {
+	startedAtMs int64 // Unix milliseconds
 
 	mu      sync.Mutex
-	masters map[string]*counts
+	masters map[string]*failoverCounts
 }
 
-// count adds the failovers that have ended since the last scrape, and forgets removed masters.
-func (t *tally) count(masters []masterView) {
+// update adds the failovers that have ended since the last scrape, and forgets removed masters.
+func (t *failoverCounter) update(masters []masterView) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now := make(map[string]*counts, len(masters))
+	now := make(map[string]*failoverCounts, len(masters))
 	for i := range masters {
 		r := &masters[i]
-		c := new(counts)
+		c := new(failoverCounts)
 		if known := t.masters[r.m.Name]; known != nil {
 			*c = *known // another scrape may be reading that one
 		}
 		for _, f := range r.m.History {
-			c.take(f, t.began)
+			c.add(f, t.startedAtMs)
 		}
 		now[r.m.Name], r.counts = c, c
 	}
 	t.masters = now
 }
 
-func (c *counts) take(f *raftfsm.Failover, began int64) {
-	if f.Epoch <= c.upTo {
+func (c *failoverCounts) add(f *raftfsm.Failover, began int64) {
+	if f.Epoch <= c.lastEpoch {
 		return
 	}
-	c.upTo = f.Epoch
+	c.lastEpoch = f.Epoch
 	if f.EndedAtMs < began {
 		return
 	}
@@ -196,11 +196,11 @@ func (c *counts) take(f *raftfsm.Failover, began int64) {
 }
 
 // lossKnown and loss are of the last failover.
-func (r *masterView) lossKnown() bool { return r.last.Loss.Kind == raftfsm.LossExact }
+func (r *masterView) lossKnown() bool { return r.lastFailover.Loss.Kind == raftfsm.LossExact }
 
-func (r *masterView) loss() float64 {
-	if r.lossKnown() || r.last.Loss.Kind == raftfsm.LossLowerBound {
-		return float64(r.last.Loss.Bytes)
+func (r *masterView) lossBytes() float64 {
+	if r.lossKnown() || r.lastFailover.Loss.Kind == raftfsm.LossLowerBound {
+		return float64(r.lastFailover.Loss.Bytes)
 	}
 	return math.NaN()
 }

@@ -48,12 +48,12 @@ type metrics struct {
 	o     Options
 	began time.Time
 	// process has the usual metrics of Go and of the process.
-	process *prometheus.Registry
-	tally   tally
+	process   *prometheus.Registry
+	failovers failoverCounter
 }
 
 func newMetrics(o Options, began time.Time) *metrics {
-	m := &metrics{o: o, began: began, process: prometheus.NewRegistry(), tally: tally{began: began.UnixMilli()}}
+	m := &metrics{o: o, began: began, process: prometheus.NewRegistry(), failovers: failoverCounter{startedAtMs: began.UnixMilli()}}
 	m.process.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
@@ -68,13 +68,13 @@ func (m *metrics) handler() http.Handler {
 func (m *metrics) Gather() ([]*dto.MetricFamily, error) {
 	out, err := m.process.Gather()
 	s := m.scrape()
-	return appended(out, s, families), err
+	return appendFamilies(out, s, families), err
 }
 
-// appended adds families in the order of their names.
-func appended(out []*dto.MetricFamily, s *scrape, families []*family) []*dto.MetricFamily {
+// appendFamilies adds families in the order of their names.
+func appendFamilies(out []*dto.MetricFamily, s *scrape, families []*family) []*dto.MetricFamily {
 	for _, f := range families {
-		if made := f.make(s); made != nil {
+		if made := f.build(s); made != nil {
 			out = append(out, made)
 		}
 	}
@@ -103,21 +103,21 @@ type scrape struct {
 	o      Options
 	status api.NodeStatus
 	// st is nil while the node may not answer from it. Then there are only metrics of the node itself.
-	st        *raftfsm.State
-	masters   []masterView
-	instances struct{ masters, replicas, probed, connected, unseen int }
-	clients   Clients
-	served    bool
-	scripts   Scripts
-	proxies   []proxy.Status
-	verdict   *sentinelv1.Verdict
+	st         *raftfsm.State
+	masters    []masterView
+	instances  struct{ masters, replicas, probed, connected, unseen int }
+	clients    Clients
+	hasClients bool
+	scripts    Scripts
+	proxies    []proxy.Status
+	verdict    *sentinelv1.Verdict
 }
 
 func (m *metrics) scrape() *scrape {
-	verdict := m.verdict() // first, because it may wait
+	verdict := m.fetchVerdict() // first, because it may wait
 	s := &scrape{now: time.Now(), o: m.o, status: m.o.Node.Status(), verdict: verdict}
 	if m.o.Clients != nil {
-		s.clients, s.served = m.o.Clients()
+		s.clients, s.hasClients = m.o.Clients()
 	}
 	if m.o.Scripts != nil {
 		s.scripts = m.o.Scripts()
@@ -134,7 +134,7 @@ func (m *metrics) scrape() *scrape {
 	for master := range st.Masters() {
 		s.masters = append(s.masters, s.viewOf(master))
 	}
-	m.tally.count(s.masters)
+	m.failovers.update(s.masters)
 	return s
 }
 
@@ -142,28 +142,28 @@ func (m *metrics) scrape() *scrape {
 type family struct {
 	name, help string
 	kind       dto.MetricType
-	node       func(s *scrape, add adder)
+	node       func(s *scrape, add addSample)
 	master     func(r *masterView) float64 // NaN: not known, and left out
-	masters    func(r *masterView, add adder)
+	masters    func(r *masterView, add addSample)
 }
 
-// adder takes a value, and names and values of its labels in turn, in the order of the names.
-type adder func(v float64, labels ...string)
+// addSample takes a value, and names and values of its labels in turn, in the order of the names.
+type addSample func(v float64, labels ...string)
 
-// sample returns one value of a metric.
-func sample(kind dto.MetricType, v float64, labels []*dto.LabelPair) *dto.Metric {
+// newSample returns one value of a metric.
+func newSample(kind dto.MetricType, v float64, labels []*dto.LabelPair) *dto.Metric {
 	if kind == dto.MetricType_COUNTER {
 		return &dto.Metric{Label: labels, Counter: &dto.Counter{Value: &v}}
 	}
 	return &dto.Metric{Label: labels, Gauge: &dto.Gauge{Value: &v}}
 }
 
-// make returns the family with its samples; nil where there is none.
-func (f *family) make(s *scrape) *dto.MetricFamily {
+// build returns the family with its samples; nil where there is none.
+func (f *family) build(s *scrape) *dto.MetricFamily {
 	var out []*dto.Metric
-	add := func(base []*dto.LabelPair) adder {
+	add := func(base []*dto.LabelPair) addSample {
 		return func(v float64, labels ...string) {
-			out = append(out, sample(f.kind, v, pairs(base, labels...)))
+			out = append(out, newSample(f.kind, v, labelPairs(base, labels...)))
 		}
 	}
 	switch {
@@ -173,7 +173,7 @@ func (f *family) make(s *scrape) *dto.MetricFamily {
 		out = make([]*dto.Metric, 0, len(s.masters))
 		for i := range s.masters {
 			if v := f.master(&s.masters[i]); !math.IsNaN(v) {
-				out = append(out, sample(f.kind, v, s.masters[i].labels))
+				out = append(out, newSample(f.kind, v, s.masters[i].labels))
 			}
 		}
 	case f.masters != nil:
@@ -187,8 +187,8 @@ func (f *family) make(s *scrape) *dto.MetricFamily {
 	return &dto.MetricFamily{Name: &f.name, Help: &f.help, Type: &f.kind, Metric: out}
 }
 
-// pairs are labels in the order of their names.
-func pairs(base []*dto.LabelPair, labels ...string) []*dto.LabelPair {
+// labelPairs are labels in the order of their names.
+func labelPairs(base []*dto.LabelPair, labels ...string) []*dto.LabelPair {
 	if len(labels) == 0 {
 		return base
 	}
@@ -200,7 +200,7 @@ func pairs(base []*dto.LabelPair, labels ...string) []*dto.LabelPair {
 	return out
 }
 
-func truth(b bool) float64 {
+func boolValue(b bool) float64 {
 	if b {
 		return 1
 	}

@@ -279,7 +279,7 @@ func TestTally(t *testing.T) {
 	ended := func(epoch uint64, at int64) *raftfsm.Failover {
 		return &raftfsm.Failover{Kind: raftfsm.KindAutomatic, Outcome: raftfsm.OutcomeCompleted, Epoch: epoch, EndedIndex: 7, EndedAtMs: at}
 	}
-	tl := tally{began: 1000}
+	tl := failoverCounter{startedAtMs: 1000}
 	for i, c := range []struct {
 		history []*raftfsm.Failover
 		want    uint64
@@ -292,12 +292,12 @@ func TestTally(t *testing.T) {
 		{[]*raftfsm.Failover{ended(12, 1300), ended(13, 1400)}, 4},
 	} {
 		r := masters(c.history...)
-		tl.count(r)
+		tl.update(r)
 		if got := r[0].counts.n[0][0]; got != c.want {
 			t.Errorf("%d: %d, want %d", i, got, c.want)
 		}
 	}
-	tl.count(nil)
+	tl.update(nil)
 	if len(tl.masters) != 0 {
 		t.Error("a master that is gone is remembered")
 	}

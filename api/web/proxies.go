@@ -15,28 +15,28 @@ import (
 
 // proxyFamilies are the metrics of proxies, of a node's and of one that runs alone.
 var proxyFamilies = []*family{
-	proxied("sentineld_proxy_up", "1 while the proxy's port is open.",
-		func(p proxy.Status) float64 { return truth(p.Fault == "") }),
-	proxied("sentineld_proxy_connections", "Open client connections to the proxy.",
+	proxyMetric("sentineld_proxy_up", "1 while the proxy's port is open.",
+		func(p proxy.Status) float64 { return boolValue(p.Fault == "") }),
+	proxyMetric("sentineld_proxy_connections", "Open client connections to the proxy.",
 		func(p proxy.Status) float64 { return float64(p.Open) }),
-	proxied("sentineld_proxy_connections_held", "Open client connections that are waiting for an instance.",
+	proxyMetric("sentineld_proxy_connections_held", "Open client connections that are waiting for an instance.",
 		func(p proxy.Status) float64 { return float64(p.Held) }),
-	proxied("sentineld_proxy_connections_accepted_total", "Client connections received by the proxy.",
+	proxyMetric("sentineld_proxy_connections_accepted_total", "Client connections received by the proxy.",
 		func(p proxy.Status) float64 { return float64(p.Accepted) }),
-	proxied("sentineld_proxy_connections_refused_total", "Client connections refused because of a lack of file descriptors, a disallowed source network or a failed TLS handshake.",
+	proxyMetric("sentineld_proxy_connections_refused_total", "Client connections refused because of a lack of file descriptors, a disallowed source network or a failed TLS handshake.",
 		func(p proxy.Status) float64 { return float64(p.Refused) }),
-	proxied("sentineld_proxy_connections_unserved_total", "Client connections for which no instance became available within proxy-wait.",
+	proxyMetric("sentineld_proxy_connections_unserved_total", "Client connections for which no instance became available within proxy-wait.",
 		func(p proxy.Status) float64 { return float64(p.Unserved) }),
-	proxied("sentineld_proxy_connections_switched_total", "Connections closed because the master changed or a replica became unresponsive.",
+	proxyMetric("sentineld_proxy_connections_switched_total", "Connections closed because the master changed or a replica became unresponsive.",
 		func(p proxy.Status) float64 { return float64(p.Switched) }),
-	proxied("sentineld_proxy_sent_bytes_total", "Bytes sent by clients.",
+	proxyMetric("sentineld_proxy_sent_bytes_total", "Bytes sent by clients.",
 		func(p proxy.Status) float64 { return float64(p.Sent) }),
-	proxied("sentineld_proxy_received_bytes_total", "Bytes received by clients.",
+	proxyMetric("sentineld_proxy_received_bytes_total", "Bytes received by clients.",
 		func(p proxy.Status) float64 { return float64(p.Received) }),
 }
 
-func proxied(name, help string, value func(proxy.Status) float64) *family {
-	return ofNode(name, help, func(s *scrape, add adder) {
+func proxyMetric(name, help string, value func(proxy.Status) float64) *family {
+	return nodeMetric(name, help, func(s *scrape, add addSample) {
 		for _, p := range s.proxies {
 			add(value(p), "master", p.Name, "port", p.At(), "to", p.To)
 		}
@@ -62,19 +62,19 @@ func NewAlone(o AloneOptions) *Server {
 	s := &Server{o: Options{Access: o.Access, Protected: o.Protected, Places: o.Places, Version: o.Version, Log: o.Log.With("component", "web")}}
 	metrics := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 		out, err := process.Gather()
-		return appended(out, &scrape{o: s.o, proxies: o.Proxies()}, append(nodeFamilies[:1:1], proxyFamilies...)), err
+		return appendFamilies(out, &scrape{o: s.o, proxies: o.Proxies()}, append(nodeFamilies[:1:1], proxyFamilies...)), err
 	})
 	ready := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		writeFindings(w, r, []finding{{"masters", o.Ready()}, {"proxies", allOpen(o.Proxies())}})
+		writeCheckResults(w, r, []checkResult{{"masters", o.Ready()}, {"proxies", checkProxiesListening(o.Proxies())}})
 	})
 	mux := http.NewServeMux()
 	for path, h := range map[string]http.Handler{
 		"/metrics": promhttp.HandlerFor(metrics, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes}),
-		"/livez":   http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { writeFindings(w, r, nil) }),
+		"/livez":   http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { writeCheckResults(w, r, nil) }),
 		"/readyz":  ready,
 		"/proxyz":  ready, // it goes on without the nodes, too
 	} {
-		mux.Handle(path, only(h, http.MethodGet, http.MethodHead))
+		mux.Handle(path, allowMethods(h, http.MethodGet, http.MethodHead))
 	}
 	s.handler = mux
 	return s

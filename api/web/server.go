@@ -26,20 +26,20 @@ import (
 )
 
 const (
-	// headerLimit is how long a request's header may take, readLimit the request, writeLimit the answer: a scrape of very many
+	// readHeaderTimeout is how long a request's header may take, readLimit the request, writeLimit the answer: a scrape of very many
 	// masters over a slow line.
-	headerLimit = 5 * time.Second
-	readLimit   = 10 * time.Second
-	writeLimit  = 30 * time.Second
-	idleLimit   = 2 * time.Minute
-	// maxHeader bounds a request's header, in bytes. The dashboard alone reads bodies, and bounds them.
-	maxHeader = 16 << 10
-	// grace is how long answers under way may take once the node stops.
-	grace = 500 * time.Millisecond
-	// checkLimit is how long a part of the node has to show that it lives.
-	checkLimit = time.Second
-	// leaderSilence is how long a node may hear no leader and still be ready, as the API has it for reads.
-	leaderSilence = 2 * time.Second
+	readHeaderTimeout = 5 * time.Second
+	readTimeout       = 10 * time.Second
+	writeTimeout      = 30 * time.Second
+	idleTimeout       = 2 * time.Minute
+	// maxHeaderBytes bounds a request's header, in bytes. The dashboard alone reads bodies, and bounds them.
+	maxHeaderBytes = 16 << 10
+	// shutdownGracePeriod is how long answers under way may take once the node stops.
+	shutdownGracePeriod = 500 * time.Millisecond
+	// checkTimeout is how long a part of the node has to show that it lives.
+	checkTimeout = time.Second
+	// maxLeaderContactAge is how long a node may hear no leader and still be ready, as the API has it for reads.
+	maxLeaderContactAge = 2 * time.Second
 	// maxScrapes bounds how many are made at once.
 	maxScrapes = 4
 )
@@ -84,20 +84,20 @@ type Options struct {
 
 // Server answers HTTP requests; it is an [http.Handler].
 type Server struct {
-	o       Options
-	app     sentinelv1.SentinelServiceClient
-	metrics *metrics
-	live    []Check
-	asking  singleflight.Group // by the names of live
-	began   time.Time
-	handler http.Handler
+	o              Options
+	app            sentinelv1.SentinelServiceClient
+	metrics        *metrics
+	livenessChecks []Check
+	runningChecks  singleflight.Group // by the names of live
+	began          time.Time
+	handler        http.Handler
 	// requests are those under way.
-	requests sync.WaitGroup
-	open     atomic.Int64 // connections
+	requests  sync.WaitGroup
+	openConns atomic.Int64 // connections
 }
 
-// surplus marks the requests of a connection beyond the bound.
-type surplus struct{}
+// overLimitKey marks the requests of a connection beyond the bound.
+type overLimitKey struct{}
 
 // New validates the options and starts nothing.
 func New(o Options) (*Server, error) {
@@ -109,11 +109,11 @@ func New(o Options) (*Server, error) {
 	}
 	o.Log = o.Log.With("component", "web")
 	s := &Server{o: o, app: sentinelv1.NewSentinelServiceClient(o.API), began: time.Now()}
-	s.live = append([]Check{{"node", s.askNode}}, o.Live...)
+	s.livenessChecks = append([]Check{{"node", s.checkNodeLocks}}, o.Live...)
 	s.metrics = newMetrics(o, s.began)
 	mux := http.NewServeMux()
 	for pattern, r := range s.routes() {
-		mux.Handle(pattern, only(r.handler, r.methods...))
+		mux.Handle(pattern, allowMethods(r.handler, r.methods...))
 	}
 	s.handler = mux
 	return s, nil
@@ -133,11 +133,11 @@ func (s *Server) routes() map[string]route {
 	return map[string]route{
 		"/{$}":                          {page, read},
 		"/dashboard/":                   {page, append(read, http.MethodPost)},
-		"/metrics":                      {s.permitted(s.metrics.handler()), read},
+		"/metrics":                      {s.requireMetricsLogin(s.metrics.handler()), read},
 		"/livez":                        {http.HandlerFunc(s.livez), read},
 		"/readyz":                       {http.HandlerFunc(s.readyz), read},
 		"/proxyz":                       {http.HandlerFunc(s.proxyz), read},
-		"/v1/masters/{name}":            {respond(s.master), check},
+		"/v1/masters/{name}":            {respond(s.getMaster), check},
 		"/v1/masters/{name}/is-master":  {respond(s.isMaster), check},
 		"/v1/masters/{name}/is-replica": {respond(s.isReplica), check},
 	}
@@ -150,20 +150,20 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
-	if r.Context().Value(surplus{}) != nil {
+	if r.Context().Value(overLimitKey{}) != nil {
 		h.Set("Connection", "close")
 		http.Error(w, "this node has reached its limit of "+strconv.Itoa(s.o.Places.Most())+" HTTP connections", http.StatusServiceUnavailable)
 		return
 	}
-	if s.o.Protected && !loopback(r.RemoteAddr) && s.o.Access.Users().Default().Open() {
-		http.Error(w, denied, http.StatusForbidden)
+	if s.o.Protected && !isLoopback(r.RemoteAddr) && s.o.Access.Users().Default().Open() {
+		http.Error(w, protectedModeError, http.StatusForbidden)
 		return
 	}
 	s.handler.ServeHTTP(w, r)
 }
 
-// permitted wants a user who may run INFO, where metrics want one.
-func (s *Server) permitted(h http.Handler) http.Handler {
+// requireMetricsLogin wants a user who may run INFO, where metrics want one.
+func (s *Server) requireMetricsLogin(h http.Handler) http.Handler {
 	if !s.o.MetricsLogin {
 		return h
 	}
@@ -185,10 +185,10 @@ func (s *Server) permitted(h http.Handler) http.Handler {
 	})
 }
 
-const denied = "protected-mode is on and the default user has no password, so only connections from this machine are accepted. " +
+const protectedModeError = "protected-mode is on and the default user has no password, so only connections from this machine are accepted. " +
 	"Set 'protected-mode no' if every host that can reach this port may read the state of the cluster."
 
-func loopback(remote string) bool {
+func isLoopback(remote string) bool {
 	a, err := netip.ParseAddrPort(remote)
 	return err == nil && a.Addr().Unmap().IsLoopback()
 }
@@ -196,28 +196,28 @@ func loopback(remote string) bool {
 // Run serves on l until ctx ends, gives answers under way a moment, and returns after the last of them. It closes l.
 func (s *Server) Run(ctx context.Context, l net.Listener) error {
 	server := &http.Server{
-		Handler: s, ReadHeaderTimeout: headerLimit, ReadTimeout: readLimit, WriteTimeout: writeLimit, IdleTimeout: idleLimit,
-		MaxHeaderBytes: maxHeader, ErrorLog: slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug),
+		Handler: s, ReadHeaderTimeout: readHeaderTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
+		MaxHeaderBytes: maxHeaderBytes, ErrorLog: slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			open := int(s.open.Add(1)) - 1
+			open := int(s.openConns.Add(1)) - 1
 			if !s.o.Places.Full(open) {
 				return ctx
 			}
 			if open >= s.o.Places.Most()+s.o.Places.Spare() {
 				_ = c.Close()
 			}
-			return context.WithValue(ctx, surplus{}, true)
+			return context.WithValue(ctx, overLimitKey{}, true)
 		},
 		ConnState: func(_ net.Conn, now http.ConnState) {
 			if now == http.StateClosed {
-				s.open.Add(-1)
+				s.openConns.Add(-1)
 			}
 		},
 	}
 	stopped := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(stopped)
-		limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), grace)
+		limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownGracePeriod)
 		defer cancel()
 		if server.Shutdown(limit) != nil {
 			_ = server.Close()
@@ -234,8 +234,8 @@ func (s *Server) Run(ctx context.Context, l net.Listener) error {
 	return err
 }
 
-// only answers these methods, and refuses others with a list of them.
-func only(h http.Handler, methods ...string) http.Handler {
+// allowMethods answers these methods, and refuses others with a list of them.
+func allowMethods(h http.Handler, methods ...string) http.Handler {
 	allowed := strings.Join(methods, ", ")
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !slices.Contains(methods, r.Method) || r.Method == http.MethodOptions {
@@ -249,11 +249,11 @@ func only(h http.Handler, methods ...string) http.Handler {
 	})
 }
 
-// answer is what a request is answered.
-type answer struct {
+// response is what a request is answered.
+type response struct {
 	status int
-	// age is how long ago this node heard a leader, in milliseconds, -1 for never; nil where the answer is not from the state.
-	age *int64
+	// ageMs is how long ago this node heard a leader, in milliseconds, -1 for never; nil where the answer is not from the state.
+	ageMs *int64
 	// json, or else text: one line.
 	json []byte
 	text string
@@ -263,7 +263,7 @@ type answer struct {
 const ageHeader = "Sentineld-Age-Ms"
 
 // respond writes answers. OPTIONS, the method of HAProxy's plain httpchk, is answered like GET, but without the body.
-func respond(ask func(*http.Request) answer) http.Handler {
+func respond(ask func(*http.Request) response) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		a := ask(r)
 		body, kind := a.json, "application/json"
@@ -273,8 +273,8 @@ func respond(ask func(*http.Request) answer) http.Handler {
 		body = append(body, '\n')
 		h := w.Header()
 		h.Set("Content-Type", kind)
-		if a.age != nil {
-			h.Set(ageHeader, strconv.FormatInt(*a.age, 10))
+		if a.ageMs != nil {
+			h.Set(ageHeader, strconv.FormatInt(*a.ageMs, 10))
 		}
 		if r.Method == http.MethodOptions {
 			h.Set("Content-Length", "0")

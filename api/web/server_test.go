@@ -160,7 +160,7 @@ func TestHangingPart(t *testing.T) {
 		for range 3 {
 			began := time.Now()
 			w := ask(s, http.MethodGet, "/livez")
-			if w.Code != 503 || w.Body.String() != "[-] probes: no response within 1s\n" || time.Since(began) != checkLimit {
+			if w.Code != 503 || w.Body.String() != "[-] probes: no response within 1s\n" || time.Since(began) != checkTimeout {
 				t.Errorf("got %d %q after %v; want 503, [-] probes: no response within 1s\n", w.Code, w.Body, time.Since(began))
 			}
 		}

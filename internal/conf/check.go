@@ -10,8 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// refusedDirs are emptied at a reboot, or are no place for anybody's state.
-var refusedDirs = []string{"/", "/tmp", "/var/tmp", "/run", "/dev/shm"}
+// unsafeDirs are emptied at a reboot, or are no place for anybody's state.
+var unsafeDirs = []string{"/", "/tmp", "/var/tmp", "/run", "/dev/shm"}
 
 // check compares settings with each other. It runs on what could be read, so that one start shows all faults; a setting
 // that was refused is compared with nothing.
@@ -20,93 +20,93 @@ func (p *parser) check(in Input) {
 		check func()
 		of    []string
 	}{
-		{p.checkName, nil},
+		{p.checkDefaultNodeID, nil},
 		{p.checkPorts, []string{"port", "tls-port", "grpc-port", "raft-port", "http-port"}},
-		{p.checkProxies, []string{"port", "tls-port", "grpc-port", "raft-port", "http-port"}},
+		{p.checkProxyPorts, []string{"port", "tls-port", "grpc-port", "raft-port", "http-port"}},
 		{p.checkDir, []string{"dir"}},
 		{p.checkCluster, []string{"cluster-peers", "bootstrap-expect", "node-role"}},
-		{p.checkReach, []string{"cluster-peers", "bind", "announce-ip"}},
+		{p.checkReachability, []string{"cluster-peers", "bind", "announce-ip"}},
 		{p.checkWebhooks, []string{"webhook", "webhook-secret-file"}},
 		{func() { p.checkScripts(in) }, []string{"scripts-dir"}},
 		{func() { p.checkTLS(in) }, []string{"tls-port", "tls-cert-file", "tls-key-file", "tls-ca-cert-file", "tls-ca-cert-dir", "tls-cluster"}},
 	} {
-		if !slices.ContainsFunc(c.of, func(name string) bool { return p.bad[name] }) {
+		if !slices.ContainsFunc(c.of, func(name string) bool { return p.rejected[name] }) {
 			c.check()
 		}
 	}
 }
 
-func (p *parser) at(name string) Place { return p.set[name].place }
+func (p *parser) locationOf(name string) Place { return p.applied[name].location }
 
-func (p *parser) checkName() {
-	if _, given := p.set["node-id"]; given {
+func (p *parser) checkDefaultNodeID() {
+	if _, given := p.applied["node-id"]; given {
 		return
 	}
 	if err := setName(&p.config.NodeID, p.config.NodeID); err != nil {
-		p.fault(Place{}, "the host name %q is not a valid node name; add the line: node-id NAME, where NAME is %s", p.config.NodeID, wantName)
+		p.addFault(Place{}, "the host name %q is not a valid node name; add the line: node-id NAME, where NAME is %s", p.config.NodeID, wantName)
 	}
 }
 
-// ownPort is a port of the node itself; n is 0 where it is off.
-type ownPort struct {
-	name string
-	n    int
+// nodePort is a port of the node itself; n is 0 where it is off.
+type nodePort struct {
+	name   string
+	number int
 }
 
-func (c *Config) ownPorts() []ownPort {
-	return []ownPort{{"port", c.Port}, {"tls-port", c.TLS.Port}, {"grpc-port", c.GRPCPort}, {"raft-port", c.RaftPort}, {"http-port", c.HTTPPort}}
+func (c *Config) nodePorts() []nodePort {
+	return []nodePort{{"port", c.Port}, {"tls-port", c.TLS.Port}, {"grpc-port", c.GRPCPort}, {"raft-port", c.RaftPort}, {"http-port", c.HTTPPort}}
 }
 
 func (p *parser) checkPorts() {
 	taken := map[int]string{}
-	for _, port := range p.config.ownPorts() {
-		if port.n == 0 {
+	for _, port := range p.config.nodePorts() {
+		if port.number == 0 {
 			continue
 		}
-		if other, ok := taken[port.n]; ok {
-			place := p.at(port.name)
+		if other, ok := taken[port.number]; ok {
+			place := p.locationOf(port.name)
 			if place.File == "" {
-				place = p.at(other)
+				place = p.locationOf(other)
 			}
-			p.fault(place, "%s %d is already used as %s; choose a different port", port.name, port.n, other)
+			p.addFault(place, "%s %d is already used as %s; choose a different port", port.name, port.number, other)
 		}
-		taken[port.n] = port.name
+		taken[port.number] = port.name
 	}
 }
 
 func (p *parser) checkDir() {
-	if slices.Contains(refusedDirs, p.config.Dir) {
-		p.fault(p.at("dir"), "dir %s is a temporary or shared directory and is not safe for the node's state; use a dedicated one, for example: dir /var/lib/sentineld",
+	if slices.Contains(unsafeDirs, p.config.Dir) {
+		p.addFault(p.locationOf("dir"), "dir %s is a temporary or shared directory and is not safe for the node's state; use a dedicated one, for example: dir /var/lib/sentineld",
 			p.config.Dir)
 	}
 }
 
 func (p *parser) checkCluster() {
 	c := &p.config
-	expect, given := p.set["bootstrap-expect"]
+	expect, given := p.applied["bootstrap-expect"]
 	switch {
 	case c.NodeRole == RoleObserver && len(c.Peers) == 0:
-		p.fault(p.at("node-role"), "an observer needs a cluster to join; add the line: cluster-peers HOST HOST HOST")
+		p.addFault(p.locationOf("node-role"), "an observer needs a cluster to join; add the line: cluster-peers HOST HOST HOST")
 	case c.Dev && len(c.Peers) > 0:
-		p.fault(p.at("cluster-peers"), "cluster-peers cannot be combined with --dev, which runs a single node; remove one of them")
+		p.addFault(p.locationOf("cluster-peers"), "cluster-peers cannot be combined with --dev, which runs a single node; remove one of them")
 	case len(c.Peers) > 0 && !given:
-		p.fault(p.at("cluster-peers"), "cluster-peers needs bootstrap-expect; add the line: bootstrap-expect %d, or 0 for a node that only joins a running cluster", len(c.Peers))
+		p.addFault(p.locationOf("cluster-peers"), "cluster-peers needs bootstrap-expect; add the line: bootstrap-expect %d, or 0 for a node that only joins a running cluster", len(c.Peers))
 	case len(c.Peers) > 0 && c.BootstrapExpect != 0 && 2*c.BootstrapExpect <= len(c.Peers):
-		p.fault(expect.place, "bootstrap-expect %d is not more than half of the %d cluster-peers, so two separate clusters could form; use %d to %d, or 0 to only join an existing cluster",
+		p.addFault(expect.location, "bootstrap-expect %d is not more than half of the %d cluster-peers, so two separate clusters could form; use %d to %d, or 0 to only join an existing cluster",
 			c.BootstrapExpect, len(c.Peers), len(c.Peers)/2+1, len(c.Peers))
 	case len(c.Peers) == 0 && given && c.BootstrapExpect != 1:
-		p.fault(expect.place, "bootstrap-expect %d requires cluster-peers to find the other nodes; add the line: cluster-peers HOST HOST HOST",
+		p.addFault(expect.location, "bootstrap-expect %d requires cluster-peers to find the other nodes; add the line: cluster-peers HOST HOST HOST",
 			c.BootstrapExpect)
 	}
-	if p.clustered != nil && len(c.Peers) == 0 {
-		p.fault(p.clustered.place, "this line requires a cluster of several nodes, but cluster-peers is not set; "+
+	if p.firstClusterLine != nil && len(c.Peers) == 0 {
+		p.addFault(p.firstClusterLine.location, "this line requires a cluster of several nodes, but cluster-peers is not set; "+
 			"add the lines: cluster-peers HOST HOST HOST and bootstrap-expect 3, or use a quorum of 1")
 	}
 	if len(c.Peers) == 0 {
 		return
 	}
-	if c.BootstrapExpect > len(c.Peers) && !slices.ContainsFunc(c.Peers, hasName) {
-		p.warn(expect.place, "bootstrap-expect %d is more than the %d cluster-peers, so no cluster can form; cluster-peers must list all nodes, including this one",
+	if c.BootstrapExpect > len(c.Peers) && !slices.ContainsFunc(c.Peers, isHostName) {
+		p.warn(expect.location, "bootstrap-expect %d is more than the %d cluster-peers, so no cluster can form; cluster-peers must list all nodes, including this one",
 			c.BootstrapExpect, len(c.Peers))
 	}
 	for _, s := range c.Seeds {
@@ -117,35 +117,35 @@ func (p *parser) checkCluster() {
 	}
 }
 
-// hasName reports whether the host of a peer is a name, which may stand for several addresses.
-func hasName(peer string) bool {
+// isHostName reports whether the host of a peer is a name, which may stand for several addresses.
+func isHostName(peer string) bool {
 	_, err := netip.ParseAddrPort(peer)
 	return err != nil
 }
 
-// checkReach finds settings that other machines could not use.
-func (p *parser) checkReach() {
+// checkReachability finds settings that other machines could not use.
+func (p *parser) checkReachability() {
 	c := &p.config
-	remote := p.remotePeer()
+	remote := p.firstRemotePeer()
 	if remote != "" && !c.BindsBeyondLoopback() {
-		p.fault(p.at("cluster-peers"), "cluster-peers includes %s on another machine, but this node listens only on loopback; add the line: bind * -::*", remote)
+		p.addFault(p.locationOf("cluster-peers"), "cluster-peers includes %s on another machine, but this node listens only on loopback; add the line: bind * -::*", remote)
 	}
 	if len(c.Peers) > 0 && (remote != "" || c.BindsBeyondLoopback()) && c.ClusterSecretFile == "" {
-		p.fault(p.at("cluster-peers"), "nodes that communicate over non-loopback addresses need a shared secret; add the line: cluster-secret-file PATH, with the same file on every node")
+		p.addFault(p.locationOf("cluster-peers"), "nodes that communicate over non-loopback addresses need a shared secret; add the line: cluster-secret-file PATH, with the same file on every node")
 	}
 	if c.BindsBeyondLoopback() && c.ProtectedMode && c.Users.Default().Open() {
-		p.warn(p.at("bind"), "clients on other hosts are refused because protected-mode is yes and the default user has no password; "+
+		p.warn(p.locationOf("bind"), "clients on other hosts are refused because protected-mode is yes and the default user has no password; "+
 			"configure users, or add the line: requirepass PASSWORD")
 	}
 	if remote == "" {
 		return
 	}
 	if c.AnnounceIP != "" && (raftfsm.Addr{Host: c.AnnounceIP, Port: 1}).IsLoopback() {
-		p.fault(p.at("announce-ip"), "announce-ip %s is not reachable from %s; use an address that the other nodes can reach", c.AnnounceIP, remote)
+		p.addFault(p.locationOf("announce-ip"), "announce-ip %s is not reachable from %s; use an address that the other nodes can reach", c.AnnounceIP, remote)
 	}
 	for _, s := range c.Seeds {
 		if s.Address.IsLoopback() {
-			p.fault(s.Place, "sentinel monitor %s: %s is a loopback address, so each node would monitor a different instance; use an address that every node can reach",
+			p.addFault(s.Place, "sentinel monitor %s: %s is a loopback address, so each node would monitor a different instance; use an address that every node can reach",
 				s.Name, s.Address)
 		}
 	}
@@ -153,10 +153,10 @@ func (p *parser) checkReach() {
 
 func (p *parser) checkWebhooks() {
 	if c := &p.config; len(c.Webhooks) > 0 && c.WebhookSecretFile == "" {
-		p.fault(p.at("webhook"), "webhook requires a secret to sign its requests; add the line: webhook-secret-file PATH")
+		p.addFault(p.locationOf("webhook"), "webhook requires a secret to sign its requests; add the line: webhook-secret-file PATH")
 	}
 	if c := &p.config; len(c.WebhookTemplates) > 0 && len(c.WebhookTemplates) != len(c.Webhooks) {
-		p.fault(p.at("webhook-template"), "webhook-template lists %d files, but webhook lists %d URLs; list one file per URL in the same order, with \"\" for no template",
+		p.addFault(p.locationOf("webhook-template"), "webhook-template lists %d files, but webhook lists %d URLs; list one file per URL in the same order, with \"\" for no template",
 			len(c.WebhookTemplates), len(c.Webhooks))
 	}
 }
@@ -171,13 +171,13 @@ func (p *parser) checkScripts(in Input) {
 			if script == "" {
 				continue
 			}
-			script = absolute(in.WorkDir, p.config.Path(script))
+			script = absolutePath(in.WorkDir, p.config.Path(script))
 			err := InDir(p.config.ScriptsDir, script)
 			if err == nil && in.Script != nil {
 				err = in.Script(script)
 			}
 			if err != nil {
-				p.fault(named.Place, "sentinel %s %s: %v", named.Name, s.Name, err)
+				p.addFault(named.Place, "sentinel %s %s: %v", named.Name, s.Name, err)
 			}
 		}
 	}
@@ -191,8 +191,8 @@ func InDir(dir, script string) error {
 	return fmt.Errorf("%s is not inside scripts-dir %s", script, dir)
 }
 
-// remotePeer is the first peer on another machine, "" for none.
-func (p *parser) remotePeer() string {
+// firstRemotePeer is the first peer on another machine, "" for none.
+func (p *parser) firstRemotePeer() string {
 	for _, peer := range p.config.Peers {
 		if addr, err := raftfsm.ParseAddr(peer); err == nil && !addr.IsLoopback() {
 			return peer

@@ -78,18 +78,18 @@ type Config struct {
 	// failover-brake, in percent, and remove-dead-nodes-after, in seconds.
 	Settings map[string]string
 
-	places map[string]Place
+	locations map[string]Place
 }
 
 // Place is where a directive was given; zero for one that has its default.
-func (c *Config) Place(directive string) Place { return c.places[directive] }
+func (c *Config) Place(directive string) Place { return c.locations[directive] }
 
 // Path gives a path that counts from dir, as Redis takes those of logfile, aclfile and of scripts.
 func (c *Config) Path(name string) string {
 	if c.Dir == "" {
 		return name
 	}
-	return absolute(c.Dir, name)
+	return absolutePath(c.Dir, name)
 }
 
 // Bind is one local address to listen on.
@@ -130,10 +130,10 @@ type Named struct {
 func Parse(in Input) (*Config, []Warning, error) {
 	p := newParser(in)
 	p.read(in)
-	p.directives()
-	p.seeds()
-	p.defaults(in)
-	p.access(in)
+	p.applyDirectives()
+	p.parseSeeds()
+	p.applyDefaults(in)
+	p.loadUsers(in)
 	p.check(in)
 	p.finish()
 	return p.result()
@@ -145,10 +145,10 @@ func ParseProxy(in Input) (*Config, []Warning, error) {
 	p := newParser(in)
 	p.config.Port = 0
 	p.read(in)
-	p.directives()
-	p.config.Dir = absolute(in.WorkDir, p.config.Dir)
-	p.files(in)
-	p.checkProxyAlone(in)
+	p.applyDirectives()
+	p.config.Dir = absolutePath(in.WorkDir, p.config.Dir)
+	p.resolvePaths(in)
+	p.checkStandaloneProxy(in)
 	p.finish()
 	return p.result()
 }
@@ -157,11 +157,11 @@ func (p *parser) result() (*Config, []Warning, error) {
 	if len(p.faults) > 0 {
 		return nil, p.warnings, p.faults
 	}
-	if len(p.set) > 0 {
-		p.config.places = make(map[string]Place, len(p.set))
+	if len(p.applied) > 0 {
+		p.config.locations = make(map[string]Place, len(p.applied))
 	}
-	for name, l := range p.set {
-		p.config.places[name] = l.place
+	for name, l := range p.applied {
+		p.config.locations[name] = l.location
 	}
 	return &p.config, p.warnings, nil
 }
@@ -180,8 +180,8 @@ func ParseWanted(in Input, known ...string) (*Wanted, []Warning, error) {
 	p := newParser(in)
 	p.mastersOnly = true
 	p.read(in)
-	p.directives()
-	p.seeds(known...)
+	p.applyDirectives()
+	p.parseSeeds(known...)
 	p.finish()
 	if len(p.faults) > 0 {
 		return nil, p.warnings, p.faults
@@ -193,13 +193,13 @@ func ParseWanted(in Input, known ...string) (*Wanted, []Warning, error) {
 type parser struct {
 	reader
 	config Config
-	// set holds the line that gave a directive its value; bad are those among them that were refused.
-	set map[string]line
-	bad map[string]bool
-	// listed are the kinds of names that a fault has listed.
-	listed map[string]bool
-	// clustered is the first line that only a member of several would have.
-	clustered *line
+	// applied holds the line that gave a directive its value; bad are those among them that were refused.
+	applied  map[string]line
+	rejected map[string]bool
+	// listedKinds are the kinds of names that a fault has listed.
+	listedKinds map[string]bool
+	// firstClusterLine is the first line that only a member of several would have.
+	firstClusterLine *line
 	// users are those that lines define, or the ACL file.
 	users acl.Users
 	// mastersOnly passes over what concerns a node.
@@ -224,9 +224,9 @@ func newParser(in Input) *parser {
 			TLS:           TLS{Clients: AuthYes, ClientUser: UserOff, Cluster: ClusterNo},
 			Proxy:         Proxying{Wait: 5, Grace: 2},
 		},
-		set:    map[string]line{},
-		bad:    map[string]bool{},
-		listed: map[string]bool{},
+		applied:     map[string]line{},
+		rejected:    map[string]bool{},
+		listedKinds: map[string]bool{},
 	}
 }
 
@@ -241,70 +241,70 @@ func stateDirectory(env []string) string {
 	return "."
 }
 
-// directives applies all lines that are not about one master.
-func (p *parser) directives() {
+// applyDirectives applies all lines that are not about one master.
+func (p *parser) applyDirectives() {
 	for _, l := range p.lines {
-		l, own := global(l)
+		l, own := asGlobalDirective(l)
 		if !own {
 			continue
 		}
-		d, known := lookup(l.words[0])
+		d, known := lookupDirective(l.words[0])
 		switch {
 		case l.words[0] == "include":
-			p.fault(l.place, "include is allowed only in a configuration file")
+			p.addFault(l.location, "include is allowed only in a configuration file")
 		case !known:
-			p.unknown(l)
-		case p.mastersOnly && !slices.Contains(settings, d.name):
-		case d.flagOnly && l.place.level != levelFlag:
-			p.fault(l.place, "%s is allowed only as a command-line flag", d.name)
+			p.reportUnknown(l)
+		case p.mastersOnly && !slices.Contains(clusterSettings, d.name):
+		case d.flagOnly && l.location.precedence != fromFlag:
+			p.addFault(l.location, "%s is allowed only as a command-line flag", d.name)
 		case d.name == "user":
-			p.user(l)
+			p.addUser(l)
 		case d.name == "proxy":
-			p.proxy(l)
-		case d.ignored != "":
-			p.passOver(l.place, l.words[0], d.ignored)
+			p.addProxy(l)
+		case d.ignoreReason != "":
+			p.noteIgnored(l.location, l.words[0], d.ignoreReason)
 		default:
 			p.apply(d, l)
 		}
 	}
 }
 
-// settings are the directives about the whole cluster.
-var settings = []string{"announce-hostnames", "resolve-hostnames", "failover-brake", "remove-dead-nodes-after"}
+// clusterSettings are the directives about the whole cluster.
+var clusterSettings = []string{"announce-hostnames", "resolve-hostnames", "failover-brake", "remove-dead-nodes-after"}
 
 // SettingNames are the directives about the whole cluster.
-func SettingNames() []string { return slices.Clone(settings) }
+func SettingNames() []string { return slices.Clone(clusterSettings) }
 
-// nodeLines are the directives that may stand behind "sentinel" without being about a master.
-var nodeLines = append([]string{"announce-ip", "announce-port", "deny-scripts-reconfig"}, settings...)
+// globalSentinelDirectives are the directives that may stand behind "sentinel" without being about a master.
+var globalSentinelDirectives = append([]string{"announce-ip", "announce-port", "deny-scripts-reconfig"}, clusterSettings...)
 
-// global gives a line as a directive of the node: "sentinel announce-ip X" is announce-ip X. Lines about masters are not.
-func global(l line) (line, bool) {
+// asGlobalDirective gives a line as a directive of the node: "sentinel announce-ip X" is announce-ip X. Lines about masters are not.
+func asGlobalDirective(l line) (line, bool) {
 	if l.words[0] != "sentinel" {
 		return l, true
 	}
 	if len(l.words) < 2 {
 		return l, false
 	}
-	if name := strings.ToLower(l.words[1]); slices.Contains(nodeLines, name) {
-		return line{l.place, append([]string{name}, l.words[2:]...)}, true
+	if name := strings.ToLower(l.words[1]); slices.Contains(globalSentinelDirectives, name) {
+		return line{l.location, append([]string{name}, l.words[2:]...)}, true
 	}
 	return l, false
 }
 
 func (p *parser) apply(d directive, l line) {
-	before, again := p.set[d.name]
-	if again && before.place.level > l.place.level {
+	before, again := p.applied[d.name]
+	if again && before.location.precedence > l.location.precedence {
 		return
 	}
-	if again && before.place.level == l.place.level {
-		p.warn(l.place, "%s is set more than once; this value overrides the one at %s", d.name, before.place)
+	if again && before.location.precedence == l.location.precedence {
+		p.warn(l.location, "%s is set more than once; this value overrides the one at %s", d.name, before.location)
 	}
-	p.set[d.name] = l
+	p.applied[d.name] = l
 	values := l.words[1:]
-	p.bad[d.name] = true
-	if len(values) < d.least || d.most > 0 && len(values) > d.most {
-		p.fault(l.place, "%s: wrong number of arguments (%d); expected %s%s", d.name, len(values), d.words, commentHint(values))
+	p.rejected[d.name] = true
+	if len(values) < d.minArgs || d.maxArgs > 0 && len(values) > d.maxArgs {
+		p.addFault(l.location, "%s: wrong number of arguments (%d); expected %s%s", d.name, len(values), d.expected, commentHint(values))
 		return
 	}
 	if err := d.set(&p.config, values); err != nil {
@@ -313,39 +313,39 @@ func (p *parser) apply(d directive, l line) {
 			shown = "the value"
 		}
 		why := ": " + err.Error()
-		if errors.Is(err, errValue) {
-			why = "; expected " + d.words + commentHint(values)
+		if errors.Is(err, errInvalidValue) {
+			why = "; expected " + d.expected + commentHint(values)
 		}
-		p.fault(l.place, "%s: %s is not allowed%s", d.name, shown, why)
+		p.addFault(l.location, "%s: %s is not allowed%s", d.name, shown, why)
 		return
 	}
-	p.bad[d.name] = false
+	p.rejected[d.name] = false
 }
 
-// user takes a line that defines a user. There may be many; requirepass counts where none defines the default user.
-func (p *parser) user(l line) {
-	if _, again := p.set["user"]; !again {
-		p.set["user"] = l
+// addUser takes a line that defines a user. There may be many; requirepass counts where none defines the default user.
+func (p *parser) addUser(l line) {
+	if _, again := p.applied["user"]; !again {
+		p.applied["user"] = l
 	}
 	users, err := p.users.Define(l.words[1:])
 	if err != nil {
-		p.fault(l.place, "%v", err)
+		p.addFault(l.location, "%v", err)
 		return
 	}
 	p.users = users
 }
 
-// access puts the users together: those of user lines or of the ACL file, and the default user with the password of requirepass.
-func (p *parser) access(in Input) {
-	if place := p.at("aclfile"); p.config.ACLFile != "" {
-		if _, both := p.set["user"]; both {
-			p.fault(place, "aclfile cannot be combined with user lines, as in Redis; move the users defined at %s into the ACL file, or remove this line", p.at("user"))
+// loadUsers puts the users together: those of user lines or of the ACL file, and the default user with the password of requirepass.
+func (p *parser) loadUsers(in Input) {
+	if place := p.locationOf("aclfile"); p.config.ACLFile != "" {
+		if _, both := p.applied["user"]; both {
+			p.addFault(place, "aclfile cannot be combined with user lines, as in Redis; move the users defined at %s into the ACL file, or remove this line", p.locationOf("user"))
 			return
 		}
-		p.config.ACLFile = absolute(in.WorkDir, p.config.Path(p.config.ACLFile))
+		p.config.ACLFile = absolutePath(in.WorkDir, p.config.Path(p.config.ACLFile))
 		users, err := p.readUsers(in, p.config.ACLFile)
 		if err != nil {
-			p.fault(place, "aclfile %s: %v", p.config.ACLFile, err)
+			p.addFault(place, "aclfile %s: %v", p.config.ACLFile, err)
 			return
 		}
 		p.users = users
@@ -380,8 +380,8 @@ func commentHint(values []string) string {
 	return ""
 }
 
-// defaults fills in what depends on other settings.
-func (p *parser) defaults(in Input) {
+// applyDefaults fills in what depends on other settings.
+func (p *parser) applyDefaults(in Input) {
 	c := &p.config
 	base := cmp.Or(c.Port, 26379)
 	for _, port := range []struct {
@@ -389,12 +389,12 @@ func (p *parser) defaults(in Input) {
 		to    *int
 		above int
 	}{{"grpc-port", &c.GRPCPort, 100}, {"raft-port", &c.RaftPort, 200}, {"http-port", &c.HTTPPort, 300}} {
-		if _, given := p.set[port.name]; given {
+		if _, given := p.applied[port.name]; given {
 			continue
 		}
 		*port.to = base + port.above
 		if *port.to > 65535 {
-			p.fault(p.set["port"].place, "port %d: %s would default to %d, which is above 65535; set %s explicitly", base, port.name, *port.to, port.name)
+			p.addFault(p.applied["port"].location, "port %d: %s would default to %d, which is above 65535; set %s explicitly", base, port.name, *port.to, port.name)
 		}
 	}
 	if c.AnnouncePort == 0 {
@@ -409,19 +409,19 @@ func (p *parser) defaults(in Input) {
 			c.Peers[i] = raftfsm.Addr{Host: host, Port: uint16(c.GRPCPort)}.String()
 		}
 	}
-	if _, given := p.set["bootstrap-expect"]; !given && len(c.Peers) == 0 {
+	if _, given := p.applied["bootstrap-expect"]; !given && len(c.Peers) == 0 {
 		c.BootstrapExpect = 1
 	}
-	p.stateElsewhere(in)
-	c.Dir = absolute(in.WorkDir, c.Dir)
+	p.replaceUnsafeDir(in)
+	c.Dir = absolutePath(in.WorkDir, c.Dir)
 	if c.Dev {
 		c.Dir = ""
 	}
-	p.files(in)
+	p.resolvePaths(in)
 }
 
-// files completes the paths of files.
-func (p *parser) files(in Input) {
+// resolvePaths completes the paths of files.
+func (p *parser) resolvePaths(in Input) {
 	c := &p.config
 	if c.LogFile != "" {
 		c.LogFile = c.Path(c.LogFile)
@@ -432,22 +432,22 @@ func (p *parser) files(in Input) {
 		}
 	}
 	if c.ScriptsDir != "" {
-		c.ScriptsDir = absolute(in.WorkDir, c.ScriptsDir)
+		c.ScriptsDir = absolutePath(in.WorkDir, c.ScriptsDir)
 	}
 }
 
-// stateElsewhere passes over a dir line of a file that stands in every stock sentinel.conf, where the service manager names a better place.
-func (p *parser) stateElsewhere(in Input) {
-	given := p.set["dir"]
+// replaceUnsafeDir passes over a dir line of a file that stands in every stock sentinel.conf, where the service manager names a better place.
+func (p *parser) replaceUnsafeDir(in Input) {
+	given := p.applied["dir"]
 	other := stateDirectory(in.Env)
-	if given.place.File == "" || given.place.level != levelFile || other == "." || !slices.Contains(refusedDirs, absolute(in.WorkDir, p.config.Dir)) {
+	if given.location.File == "" || given.location.precedence != fromFile || other == "." || !slices.Contains(unsafeDirs, absolutePath(in.WorkDir, p.config.Dir)) {
 		return
 	}
-	p.warn(given.place, "dir %s is not safe for the node's state; using %s from STATE_DIRECTORY instead", p.config.Dir, other)
+	p.warn(given.location, "dir %s is not safe for the node's state; using %s from STATE_DIRECTORY instead", p.config.Dir, other)
 	p.config.Dir = other
 }
 
-func absolute(from, name string) string {
+func absolutePath(from, name string) string {
 	if path.IsAbs(name) {
 		return path.Clean(name)
 	}

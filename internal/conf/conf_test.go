@@ -355,11 +355,11 @@ func TestInclude(t *testing.T) {
 // TestTableNames: names are unique and spelled as lines are looked up.
 func TestTableNames(t *testing.T) {
 	seen := map[string]bool{}
-	for _, d := range table {
+	for _, d := range directiveTable {
 		if seen[d.name] || d.name != strings.ToLower(d.name) {
 			t.Errorf("directive %q is there twice, or not in lower case; want %q", d.name, strings.ToLower(d.name))
 		}
-		if (d.set == nil) == (d.ignored == "") {
+		if (d.set == nil) == (d.ignoreReason == "") {
 			t.Errorf("directive %q: has a meaning or a reason to have none", d.name)
 		}
 		seen[d.name] = true

@@ -12,75 +12,75 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// errValue refuses a value for no other reason than that it is not what the directive's words allow.
-var errValue = errors.New("bad value")
+// errInvalidValue refuses a value for no other reason than that it is not what the directive's words allow.
+var errInvalidValue = errors.New("bad value")
 
 // directive is a row of the table of directives.
 type directive struct {
 	name string
-	// least and most values; most 0 is no bound.
-	least, most int
-	// words say what is allowed, for faults.
-	words string
-	// ignored says why a directive of redis-sentinel has no meaning here; such a row has nothing else.
-	ignored string
+	// minArgs and most values; most 0 is no bound.
+	minArgs, maxArgs int
+	// expected say what is allowed, for faults.
+	expected string
+	// ignoreReason says why a directive of redis-sentinel has no meaning here; such a row has nothing else.
+	ignoreReason string
 	// flagOnly rows stand on the command line alone.
 	flagOnly bool
 	// secret values are not shown.
 	secret bool
 	// set takes the values; an error other than errValue says better than words what is wrong.
 	set func(*Config, []string) error
-	// at is the place of the value, for a directive that is shown as it is.
-	at func(*Config) any
+	// field is the place of the value, for a directive that is shown as it is.
+	field func(*Config) any
 	// show gives the values, without a secret, of one that is not; nil where other lines show it.
 	show func(*Config) []string
 }
 
 const wantName = "1 to 64 letters, digits, dots, dashes and underscores"
 
-// table holds every directive that is known.
-var table = slices.Concat([]directive{
-	oneName("cluster-name", func(c *Config) *string { return &c.ClusterName }),
-	oneName("node-id", func(c *Config) *string { return &c.NodeID }),
-	{name: "bind", least: 1, words: "one or more addresses (* for all, -ADDR for an optional address)", set: setBind, show: func(c *Config) []string { return binds(c.Bind) }},
-	one("announce-ip", "a host name or a non-wildcard address", func(c *Config) *string { return &c.AnnounceIP }, setAnnounceIP),
-	port("announce-port", wantPort0, 0, func(c *Config) *int { return &c.AnnouncePort }),
-	port("port", wantPort0+" to disable it", 0, func(c *Config) *int { return &c.Port }),
-	port("grpc-port", wantPort1, 1, func(c *Config) *int { return &c.GRPCPort }),
-	port("raft-port", wantPort1, 1, func(c *Config) *int { return &c.RaftPort }),
-	port("http-port", wantPort0+" to disable it", 0, func(c *Config) *int { return &c.HTTPPort }),
-	one("dir", wantDir, func(c *Config) *string { return &c.Dir }, setText),
-	{name: "cluster-peers", least: 1, words: "HOST[:GRPCPORT] ...", set: setPeers, at: func(c *Config) any { return &c.Peers }},
-	one("bootstrap-expect", "a whole number, 0 to 99", func(c *Config) *int { return &c.BootstrapExpect }, upTo(99)),
-	choice("node-role", func(c *Config) *string { return &c.NodeRole }, RoleVoter, RoleObserver),
-	choice("loglevel", func(c *Config) *string { return &c.LogLevel }, "debug", "verbose", "notice", "warning", "nothing"),
+// directiveTable holds every directive that is known.
+var directiveTable = slices.Concat([]directive{
+	nameDirective("cluster-name", func(c *Config) *string { return &c.ClusterName }),
+	nameDirective("node-id", func(c *Config) *string { return &c.NodeID }),
+	{name: "bind", minArgs: 1, expected: "one or more addresses (* for all, -ADDR for an optional address)", set: setBind, show: func(c *Config) []string { return formatBinds(c.Bind) }},
+	singleValue("announce-ip", "a host name or a non-wildcard address", func(c *Config) *string { return &c.AnnounceIP }, setAnnounceIP),
+	portDirective("announce-port", wantPort0, 0, func(c *Config) *int { return &c.AnnouncePort }),
+	portDirective("port", wantPort0+" to disable it", 0, func(c *Config) *int { return &c.Port }),
+	portDirective("grpc-port", wantPort1, 1, func(c *Config) *int { return &c.GRPCPort }),
+	portDirective("raft-port", wantPort1, 1, func(c *Config) *int { return &c.RaftPort }),
+	portDirective("http-port", wantPort0+" to disable it", 0, func(c *Config) *int { return &c.HTTPPort }),
+	singleValue("dir", wantDir, func(c *Config) *string { return &c.Dir }, setText),
+	{name: "cluster-peers", minArgs: 1, expected: "HOST[:GRPCPORT] ...", set: setPeers, field: func(c *Config) any { return &c.Peers }},
+	singleValue("bootstrap-expect", "a whole number, 0 to 99", func(c *Config) *int { return &c.BootstrapExpect }, intSetter(99)),
+	enumDirective("node-role", func(c *Config) *string { return &c.NodeRole }, RoleVoter, RoleObserver),
+	enumDirective("loglevel", func(c *Config) *string { return &c.LogLevel }, "debug", "verbose", "notice", "warning", "nothing"),
 	{
-		name: "logfile", least: 1, most: 1, words: "a path, or an empty string for stderr", show: func(c *Config) []string { return []string{c.LogFile} },
+		name: "logfile", minArgs: 1, maxArgs: 1, expected: "a path, or an empty string for stderr", show: func(c *Config) []string { return []string{c.LogFile} },
 		set: func(c *Config, v []string) error { c.LogFile = v[0]; return nil },
 	},
-	logFormat(),
-	yesOrNo("protected-mode", func(c *Config) *bool { return &c.ProtectedMode }),
-	choice("raft-timing", func(c *Config) *string { return &c.RaftTiming }, TimingDefault, TimingLAN, TimingWAN),
-	one("cluster-secret-file", wantFile, func(c *Config) *string { return &c.ClusterSecretFile }, setText),
-	{name: "deny-scripts-reconfig", least: 1, most: 1, words: wantYesNo, set: setDenyScripts, show: func(c *Config) []string { return []string{yesNo(!c.ScriptsReconfig)} }},
-	one("scripts-dir", wantDir, func(c *Config) *string { return &c.ScriptsDir }, setText),
-	{name: "webhook", least: 1, words: "http:// or https:// URLs", secret: true, set: setWebhooks, show: func(c *Config) []string { return servers(c.Webhooks) }},
-	one("webhook-secret-file", wantFile, func(c *Config) *string { return &c.WebhookSecretFile }, setText),
+	logFormatDirective(),
+	boolDirective("protected-mode", func(c *Config) *bool { return &c.ProtectedMode }),
+	enumDirective("raft-timing", func(c *Config) *string { return &c.RaftTiming }, TimingDefault, TimingLAN, TimingWAN),
+	singleValue("cluster-secret-file", wantFile, func(c *Config) *string { return &c.ClusterSecretFile }, setText),
+	{name: "deny-scripts-reconfig", minArgs: 1, maxArgs: 1, expected: wantYesNo, set: setDenyScripts, show: func(c *Config) []string { return []string{yesNo(!c.ScriptsReconfig)} }},
+	singleValue("scripts-dir", wantDir, func(c *Config) *string { return &c.ScriptsDir }, setText),
+	{name: "webhook", minArgs: 1, expected: "http:// or https:// URLs", secret: true, set: setWebhooks, show: func(c *Config) []string { return redactURLs(c.Webhooks) }},
+	singleValue("webhook-secret-file", wantFile, func(c *Config) *string { return &c.WebhookSecretFile }, setText),
 	{
-		name: "webhook-template", least: 1, words: "one path per webhook URL, in the same order (an empty string for no template)",
-		set: func(c *Config, v []string) error { c.WebhookTemplates = slices.Clone(v); return nil }, at: func(c *Config) any { return &c.WebhookTemplates },
+		name: "webhook-template", minArgs: 1, expected: "one path per webhook URL, in the same order (an empty string for no template)",
+		set: func(c *Config, v []string) error { c.WebhookTemplates = slices.Clone(v); return nil }, field: func(c *Config) any { return &c.WebhookTemplates },
 	},
-	setting("resolve-hostnames"),
-	setting("announce-hostnames"),
-	setting("failover-brake"),
-	setting("remove-dead-nodes-after"),
-	yesOrNo("metrics-login", func(c *Config) *bool { return &c.MetricsLogin }),
-	{name: "requirepass", least: 1, most: 1, words: "a password, or an empty string for no password", secret: true, set: setRequirePass},
-	{name: "user", least: 1, words: "NAME followed by ACL rules", secret: true, set: func(*Config, []string) error { return nil }},
-	one("aclfile", wantFile, func(c *Config) *string { return &c.ACLFile }, setText),
-	{name: "dev", most: 1, words: "yes, no, or no value", flagOnly: true, set: setDev, at: func(c *Config) any { return &c.Dev }},
-	{name: "state-key-file", least: 1, secret: true, set: func(*Config, []string) error { return errStateKey }},
-}, tlsDirectives(), proxyDirectives(), withoutMeaning())
+	settingDirective("resolve-hostnames"),
+	settingDirective("announce-hostnames"),
+	settingDirective("failover-brake"),
+	settingDirective("remove-dead-nodes-after"),
+	boolDirective("metrics-login", func(c *Config) *bool { return &c.MetricsLogin }),
+	{name: "requirepass", minArgs: 1, maxArgs: 1, expected: "a password, or an empty string for no password", secret: true, set: setRequirePass},
+	{name: "user", minArgs: 1, expected: "NAME followed by ACL rules", secret: true, set: func(*Config, []string) error { return nil }},
+	singleValue("aclfile", wantFile, func(c *Config) *string { return &c.ACLFile }, setText),
+	{name: "dev", maxArgs: 1, expected: "yes, no, or no value", flagOnly: true, set: setDev, field: func(c *Config) any { return &c.Dev }},
+	{name: "state-key-file", minArgs: 1, secret: true, set: func(*Config, []string) error { return errStateKey }},
+}, tlsDirectives(), proxyDirectives(), ignoredDirectives())
 
 const (
 	wantPort0 = "a port, 1 to 65535, or 0"
@@ -90,40 +90,40 @@ const (
 	wantDir   = "the path of a directory"
 )
 
-// one is a directive with one value.
-func one[T any](name, words string, at func(*Config) *T, set func(to *T, v string) error) directive {
+// singleValue is a directive with one value.
+func singleValue[T any](name, words string, at func(*Config) *T, set func(to *T, v string) error) directive {
 	return directive{
-		name: name, least: 1, most: 1, words: words, at: func(c *Config) any { return at(c) },
+		name: name, minArgs: 1, maxArgs: 1, expected: words, field: func(c *Config) any { return at(c) },
 		set: func(c *Config, v []string) error { return set(at(c), v[0]) },
 	}
 }
 
-func oneName(name string, at func(*Config) *string) directive {
-	return one(name, wantName, at, setName)
+func nameDirective(name string, at func(*Config) *string) directive {
+	return singleValue(name, wantName, at, setName)
 }
 
-func port(name, words string, least int, at func(*Config) *int) directive {
-	return one(name, words, at, func(to *int, v string) error { return setPort(to, v, least) })
+func portDirective(name, words string, least int, at func(*Config) *int) directive {
+	return singleValue(name, words, at, func(to *int, v string) error { return setPort(to, v, least) })
 }
 
-func yesOrNo(name string, at func(*Config) *bool) directive {
-	return one(name, wantYesNo, at, setYesNo)
+func boolDirective(name string, at func(*Config) *bool) directive {
+	return singleValue(name, wantYesNo, at, setYesNo)
 }
 
-func choice(name string, at func(*Config) *string, allowed ...string) directive {
-	return one(name, "one of "+strings.Join(allowed, ", "), at, func(to *string, v string) error {
+func enumDirective(name string, at func(*Config) *string, allowed ...string) directive {
+	return singleValue(name, "one of "+strings.Join(allowed, ", "), at, func(to *string, v string) error {
 		v = strings.ToLower(v)
 		if !slices.Contains(allowed, v) {
-			return errValue
+			return errInvalidValue
 		}
 		*to = v
 		return nil
 	})
 }
 
-// logFormat takes Valkey's two formats of plain lines for text.
-func logFormat() directive {
-	d := choice("log-format", func(c *Config) *string { return &c.LogFormat }, FormatText, FormatJSON)
+// logFormatDirective takes Valkey's two formats of plain lines for text.
+func logFormatDirective() directive {
+	d := enumDirective("log-format", func(c *Config) *string { return &c.LogFormat }, FormatText, FormatJSON)
 	set := d.set
 	d.set = func(c *Config, v []string) error {
 		if strings.EqualFold(v[0], "legacy") || strings.EqualFold(v[0], "logfmt") {
@@ -134,69 +134,69 @@ func logFormat() directive {
 	return d
 }
 
-// upTo sets whole numbers.
-func upTo(most uint64) func(*int, string) error {
+// intSetter sets whole numbers.
+func intSetter(most uint64) func(*int, string) error {
 	return func(to *int, v string) error {
 		n, err := strconv.ParseUint(v, 10, 16)
 		if err != nil || n > most {
-			return errValue
+			return errInvalidValue
 		}
 		*to = int(n)
 		return nil
 	}
 }
 
-// setting is a setting of the whole cluster, which a file gives its first value.
-func setting(name string) directive {
+// settingDirective is a setting of the whole cluster, which a file gives its first value.
+func settingDirective(name string) directive {
 	return directive{
-		name: name, least: 1, most: 1, words: raftfsm.SettingWant(name), show: func(c *Config) []string { return given(c.Settings[name]) },
+		name: name, minArgs: 1, maxArgs: 1, expected: raftfsm.SettingWant(name), show: func(c *Config) []string { return nonEmpty(c.Settings[name]) },
 		set: func(c *Config, v []string) error {
 			value, good := raftfsm.SettingValue(name, v[0])
 			if !good {
-				return errValue
+				return errInvalidValue
 			}
-			c.give(name, value)
+			c.setClusterSetting(name, value)
 			return nil
 		},
 	}
 }
 
-// give is the first value of a setting of the whole cluster.
-func (c *Config) give(name, value string) {
+// setClusterSetting is the first value of a setting of the whole cluster.
+func (c *Config) setClusterSetting(name, value string) {
 	if c.Settings == nil {
 		c.Settings = map[string]string{}
 	}
 	c.Settings[name] = value
 }
 
-func lookup(name string) (directive, bool) {
-	i := slices.IndexFunc(table, func(d directive) bool { return d.name == name })
+func lookupDirective(name string) (directive, bool) {
+	i := slices.IndexFunc(directiveTable, func(d directive) bool { return d.name == name })
 	if i < 0 {
 		return directive{}, false
 	}
-	return table[i], true
+	return directiveTable[i], true
 }
 
-func (p *parser) unknown(l line) {
+func (p *parser) reportUnknown(l line) {
 	name := l.words[0]
-	if before, _, ok := strings.Cut(name, "="); ok && l.place.level == levelFlag {
-		p.fault(l.place, "unknown directive %q; pass the value as a separate argument: --%s VALUE", name, before)
+	if before, _, ok := strings.Cut(name, "="); ok && l.location.precedence == fromFlag {
+		p.addFault(l.location, "unknown directive %q; pass the value as a separate argument: --%s VALUE", name, before)
 		return
 	}
 	names := []string{"include", "sentinel"}
-	for _, d := range table {
-		if d.ignored == "" {
+	for _, d := range directiveTable {
+		if d.ignoreReason == "" {
 			names = append(names, d.name)
 		}
 	}
-	p.fault(l.place, "unknown directive %q%s", name, p.suggest("directives", name, names))
+	p.addFault(l.location, "unknown directive %q%s", name, p.suggest("directives", name, names))
 }
 
 // suggest names what is near to a misspelt word, or else, once, everything of its kind that there is.
 func (p *parser) suggest(kind, word string, known []string) string {
 	best, least := "", 3
 	for _, k := range known {
-		if d := distance(word, k); d < least {
+		if d := editDistance(word, k); d < least {
 			best, least = k, d
 		}
 		if best == "" && strings.HasPrefix(k, word+"-") {
@@ -206,15 +206,15 @@ func (p *parser) suggest(kind, word string, known []string) string {
 	if best != "" {
 		return fmt.Sprintf("; did you mean %s?", best)
 	}
-	if p.listed[kind] {
+	if p.listedKinds[kind] {
 		return "; see the list of valid directives above"
 	}
-	p.listed[kind] = true
+	p.listedKinds[kind] = true
 	return "; valid directives are " + strings.Join(known, ", ")
 }
 
-// distance is Levenshtein's, bytewise; words too long to be typing errors are simply far.
-func distance(a, b string) int {
+// editDistance is Levenshtein's, bytewise; words too long to be typing errors are simply far.
+func editDistance(a, b string) int {
 	if len(a) > 40 {
 		return len(a)
 	}
@@ -237,20 +237,20 @@ func distance(a, b string) int {
 }
 
 func setName(to *string, v string) error {
-	if v == "" || len(v) > 64 || strings.ContainsFunc(v, notInName) {
-		return errValue
+	if v == "" || len(v) > 64 || strings.ContainsFunc(v, isInvalidNameRune) {
+		return errInvalidValue
 	}
 	*to = v
 	return nil
 }
 
-func notInName(r rune) bool {
+func isInvalidNameRune(r rune) bool {
 	return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r))
 }
 
 func setText(to *string, v string) error {
 	if v == "" || strings.ContainsFunc(v, func(r rune) bool { return r < ' ' || r == 0x7f }) {
-		return errValue
+		return errInvalidValue
 	}
 	*to = v
 	return nil
@@ -259,7 +259,7 @@ func setText(to *string, v string) error {
 func setPort(to *int, v string, least int) error {
 	n, err := strconv.ParseUint(v, 10, 16)
 	if err != nil || int(n) < least {
-		return errValue
+		return errInvalidValue
 	}
 	*to = int(n)
 	return nil
@@ -272,7 +272,7 @@ func setYesNo(to *bool, v string) error {
 	case "no":
 		*to = false
 	default:
-		return errValue
+		return errInvalidValue
 	}
 	return nil
 }
@@ -301,7 +301,7 @@ func setWebhooks(c *Config, values []string) error {
 		u, err := url.Parse(v)
 		switch {
 		case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
-			return errValue
+			return errInvalidValue
 		case u.User != nil:
 			return errors.New("URLs must not contain credentials; requests are signed with the secret in webhook-secret-file instead")
 		case slices.Contains(values[:i], v):
@@ -335,12 +335,12 @@ func setBind(c *Config, values []string) error {
 		}
 		binds = append(binds, Bind{Host: host, Optional: optional})
 	}
-	c.Bind = wildcards(binds)
+	c.Bind = mergeWildcards(binds)
 	return nil
 }
 
-// wildcards makes one of all addresses of IPv4 and all of IPv6: "*" stands for both, and a port can be taken once.
-func wildcards(binds []Bind) []Bind {
+// mergeWildcards makes one of all addresses of IPv4 and all of IPv6: "*" stands for both, and a port can be taken once.
+func mergeWildcards(binds []Bind) []Bind {
 	v4 := slices.IndexFunc(binds, func(b Bind) bool { return b.Host == "*" || b.Host == "0.0.0.0" })
 	v6 := func(b Bind) bool { return b.Host == "::" }
 	if v4 < 0 || !slices.ContainsFunc(binds, v6) {

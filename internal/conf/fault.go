@@ -14,17 +14,17 @@ type Place struct {
 	// Line from 1; 0 where there are no lines.
 	Line int
 
-	level level // which kind of source
-	order int   // position among all lines read
+	precedence precedence // which kind of source
+	order      int        // position among all lines read
 }
 
-// level is what beats what: a greater one beats a lesser.
-type level int
+// precedence is what beats what: a greater one beats a lesser.
+type precedence int
 
 const (
-	levelFile level = iota
-	levelEnv
-	levelFlag
+	fromFile precedence = iota
+	fromEnv
+	fromFlag
 )
 
 // String is FILE:LINE, --NAME or the variable's name.
@@ -74,48 +74,48 @@ type Warning struct {
 // String is PLACE: TEXT.
 func (w Warning) String() string { return Fault{w.Place, w.Text}.Error() }
 
-// findings collects faults and warnings while a configuration is read.
-type findings struct {
+// diagnostics collects faults and warnings while a configuration is read.
+type diagnostics struct {
 	faults   Faults
 	warnings []Warning
-	passed   []passed
+	ignored  []ignoredLines
 }
 
-// passed are lines without a meaning here, for one reason.
-type passed struct {
-	first Place
-	names []string
-	why   string
+// ignoredLines are lines without a meaning here, for one reason.
+type ignoredLines struct {
+	first  Place
+	names  []string
+	reason string
 }
 
-// passOver notes a line without a meaning here.
-func (f *findings) passOver(at Place, name, why string) {
-	i := slices.IndexFunc(f.passed, func(p passed) bool { return p.why == why })
+// noteIgnored notes a line without a meaning here.
+func (f *diagnostics) noteIgnored(at Place, name, why string) {
+	i := slices.IndexFunc(f.ignored, func(p ignoredLines) bool { return p.reason == why })
 	if i < 0 {
-		i = len(f.passed)
-		f.passed = append(f.passed, passed{first: at, why: why})
+		i = len(f.ignored)
+		f.ignored = append(f.ignored, ignoredLines{first: at, reason: why})
 	}
-	if p := &f.passed[i]; !slices.Contains(p.names, name) {
+	if p := &f.ignored[i]; !slices.Contains(p.names, name) {
 		p.names = append(p.names, name)
 	}
 }
 
-func (f *findings) fault(p Place, format string, args ...any) {
+func (f *diagnostics) addFault(p Place, format string, args ...any) {
 	f.faults = append(f.faults, Fault{p, fmt.Sprintf(format, args...)})
 }
 
-func (f *findings) warn(p Place, format string, args ...any) {
+func (f *diagnostics) warn(p Place, format string, args ...any) {
 	f.warnings = append(f.warnings, Warning{Place: p, Text: fmt.Sprintf(format, args...)})
 }
 
 // finish warns once of each kind of line without a meaning, and puts all in the order in which lines were read.
-func (f *findings) finish() {
-	for _, p := range f.passed {
+func (f *diagnostics) finish() {
+	for _, p := range f.ignored {
 		text := p.names[0] + " does not apply to sentineld and is ignored: "
 		if len(p.names) > 1 {
 			text = strings.Join(p.names, ", ") + " do not apply to sentineld and are ignored: "
 		}
-		f.warnings = append(f.warnings, Warning{p.first, text + p.why, true})
+		f.warnings = append(f.warnings, Warning{p.first, text + p.reason, true})
 	}
 	slices.SortStableFunc(f.faults, func(a, b Fault) int { return cmp.Compare(a.Place.order, b.Place.order) })
 	slices.SortStableFunc(f.warnings, func(a, b Warning) int { return cmp.Compare(a.Place.order, b.Place.order) })

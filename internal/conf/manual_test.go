@@ -13,8 +13,8 @@ import (
 // TestManualIsWhole: each directive and each option of a master that means something is explained, once, and nothing else is.
 func TestManualIsWhole(t *testing.T) {
 	var want []string
-	for _, d := range table {
-		if d.ignored == "" && !d.flagOnly && d.name != "state-key-file" {
+	for _, d := range directiveTable {
+		if d.ignoreReason == "" && !d.flagOnly && d.name != "state-key-file" {
 			want = append(want, d.name)
 		}
 	}
@@ -56,7 +56,7 @@ func TestManualDefaults(t *testing.T) {
 				}
 				with.Settings = nil
 			}
-			with.places, without.places = nil, nil
+			with.locations, without.locations = nil, nil
 			for i := range with.Seeds {
 				with.Seeds[i].Named, without.Seeds[i].Named = nil, nil
 			}
@@ -77,7 +77,7 @@ func TestSample(t *testing.T) {
 	}
 	untouched, warnings := mustParse(t, input(sample))
 	alone, _ := mustParse(t, input("dir /var/lib/sentineld"))
-	untouched.places, alone.places = nil, nil
+	untouched.locations, alone.locations = nil, nil
 	if !reflect.DeepEqual(untouched, alone) || len(warnings) > 0 {
 		t.Errorf("untouched: %+v, %v; with dir alone %+v; want the same, and no warning", untouched, warnings, alone)
 	}

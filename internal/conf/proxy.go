@@ -28,20 +28,20 @@ const wantProxy = "NAME [ADDRESS:]PORT [master | replicas | replicas master]; re
 func proxyDirectives() []directive {
 	const wantSeconds = "a whole number of seconds, 0 to 3600"
 	return []directive{
-		{name: "proxy", least: 2, words: wantProxy, set: func(*Config, []string) error { return nil }},
-		one("proxy-wait", wantSeconds, func(c *Config) *int { return &c.Proxy.Wait }, upTo(3600)),
-		one("proxy-grace", wantSeconds, func(c *Config) *int { return &c.Proxy.Grace }, upTo(3600)),
-		one("proxy-max-lag", "a whole number of bytes, or 0 for no limit", func(c *Config) *int64 { return &c.Proxy.MaxLag }, func(to *int64, v string) error {
+		{name: "proxy", minArgs: 2, expected: wantProxy, set: func(*Config, []string) error { return nil }},
+		singleValue("proxy-wait", wantSeconds, func(c *Config) *int { return &c.Proxy.Wait }, intSetter(3600)),
+		singleValue("proxy-grace", wantSeconds, func(c *Config) *int { return &c.Proxy.Grace }, intSetter(3600)),
+		singleValue("proxy-max-lag", "a whole number of bytes, or 0 for no limit", func(c *Config) *int64 { return &c.Proxy.MaxLag }, func(to *int64, v string) error {
 			n, err := strconv.ParseInt(v, 10, 64)
 			if err != nil || n < 0 {
-				return errValue
+				return errInvalidValue
 			}
 			*to = n
 			return nil
 		}),
 		{
-			name: "proxy-allow", least: 1, words: "networks such as 10.0.0.0/8, or addresses", set: setProxyAllow,
-			show: func(c *Config) []string { return networks(c.Proxy.Allow) },
+			name: "proxy-allow", minArgs: 1, expected: "networks such as 10.0.0.0/8, or addresses", set: setProxyAllow,
+			show: func(c *Config) []string { return formatNetworks(c.Proxy.Allow) },
 		},
 	}
 }
@@ -54,7 +54,7 @@ func setProxyAllow(c *Config, values []string) error {
 			network, err = one.Prefix(one.BitLen())
 		}
 		if err != nil {
-			return errValue
+			return errInvalidValue
 		}
 		if network != network.Masked() {
 			return errors.New("the address has host bits set; use " + network.Masked().String() + ", or the address without a prefix length")
@@ -64,23 +64,23 @@ func setProxyAllow(c *Config, values []string) error {
 	return nil
 }
 
-// proxy takes a line that opens a port. There may be many.
-func (p *parser) proxy(l line) {
-	if _, again := p.set["proxy"]; !again {
-		p.set["proxy"] = l
+// addProxy takes a line that opens a port. There may be many.
+func (p *parser) addProxy(l line) {
+	if _, again := p.applied["proxy"]; !again {
+		p.applied["proxy"] = l
 	}
-	v, err := proxyOf(l.words[1:])
+	v, err := parseProxyArgs(l.words[1:])
 	if err != nil {
 		why := ": " + err.Error()
-		if errors.Is(err, errValue) {
+		if errors.Is(err, errInvalidValue) {
 			why = "; expected " + wantProxy + commentHint(l.words)
 		}
-		p.fault(l.place, "proxy: %s is not allowed%s", strings.Join(quoteAll(l.words[1:]), " "), why)
+		p.addFault(l.location, "proxy: %s is not allowed%s", strings.Join(quoteAll(l.words[1:]), " "), why)
 		return
 	}
 	for _, other := range p.config.Proxy.Services {
 		if other.Overlaps(v) {
-			p.fault(l.place, "proxy %s %d: the port is already used by proxy %s; choose a different port", v.Name, v.Port, other.Name)
+			p.addFault(l.location, "proxy %s %d: the port is already used by proxy %s; choose a different port", v.Name, v.Port, other.Name)
 			return
 		}
 	}
@@ -89,16 +89,16 @@ func (p *parser) proxy(l line) {
 
 // ParseProxyLine reads what follows the word proxy.
 func ParseProxyLine(words []string) (raftfsm.Proxy, error) {
-	p, err := proxyOf(words)
-	if errors.Is(err, errValue) {
+	p, err := parseProxyArgs(words)
+	if errors.Is(err, errInvalidValue) {
 		err = errors.New("expected " + wantProxy)
 	}
 	return p, err
 }
 
-func proxyOf(words []string) (raftfsm.Proxy, error) {
+func parseProxyArgs(words []string) (raftfsm.Proxy, error) {
 	if len(words) < 2 {
-		return raftfsm.Proxy{}, errValue
+		return raftfsm.Proxy{}, errInvalidValue
 	}
 	p, err := ProxyAt(words[1])
 	p.Name, p.To = words[0], cmp.Or(strings.ToLower(strings.Join(words[2:], " ")), raftfsm.ProxyMaster)
@@ -106,7 +106,7 @@ func proxyOf(words []string) (raftfsm.Proxy, error) {
 		return raftfsm.Proxy{}, err
 	}
 	if !slices.Contains([]string{raftfsm.ProxyMaster, raftfsm.ProxyReplicas, raftfsm.ProxyReplicasOrMaster}, p.To) {
-		return raftfsm.Proxy{}, errValue
+		return raftfsm.Proxy{}, errInvalidValue
 	}
 	return p, err
 }
@@ -130,29 +130,29 @@ func ProxyAt(at string) (p raftfsm.Proxy, err error) {
 	return p, err
 }
 
-// checkProxies finds ports that the node needs itself.
-func (p *parser) checkProxies() {
+// checkProxyPorts finds ports that the node needs itself.
+func (p *parser) checkProxyPorts() {
 	c := &p.config
 	for _, v := range c.Proxy.Services {
-		for _, own := range c.ownPorts() {
-			if own.n == v.Port && v.Host == "" {
-				p.fault(p.at("proxy"), "proxy %s %d: the port is already used as %s; choose a different port", v.Name, v.Port, own.name)
+		for _, own := range c.nodePorts() {
+			if own.number == v.Port && v.Host == "" {
+				p.addFault(p.locationOf("proxy"), "proxy %s %d: the port is already used as %s; choose a different port", v.Name, v.Port, own.name)
 			}
 		}
 	}
 }
 
-// checkProxyAlone checks a proxy without a node.
-func (p *parser) checkProxyAlone(in Input) {
+// checkStandaloneProxy checks a proxy without a node.
+func (p *parser) checkStandaloneProxy(in Input) {
 	c := &p.config
 	if len(c.Peers) == 0 {
-		p.fault(Place{}, "no sentineld nodes are configured; add: --endpoints HOST HOST HOST")
+		p.addFault(Place{}, "no sentineld nodes are configured; add: --endpoints HOST HOST HOST")
 	}
 	if len(c.Proxy.Services) == 0 && len(p.faults) == 0 {
-		p.fault(Place{}, "no proxy port is configured; add: --proxy NAME PORT")
+		p.addFault(Place{}, "no proxy port is configured; add: --proxy NAME PORT")
 	}
 	c.Port, c.GRPCPort, c.RaftPort = 0, 0, 0
-	p.checkProxies()
+	p.checkProxyPorts()
 	cluster := c.TLS.Cluster
 	c.TLS.Cluster = ClusterNo // it serves nobody by it: nodes may want no certificate of clients
 	p.checkTLS(in)

@@ -13,73 +13,73 @@ import (
 // seedDraft is a seed while its lines are read.
 type seedDraft struct {
 	Seed
-	// set holds the place that gave an option its value; a repeated option has many.
-	set map[string]Place
+	// optionLocations holds the place that gave an option its value; a repeated option has many.
+	optionLocations map[string]Place
 }
 
-// seeds reads the lines about masters: all monitor lines first, so that their order does not matter, as in Redis since 6.2.
+// parseSeeds reads the lines about masters: all monitor lines first, so that their order does not matter, as in Redis since 6.2.
 // The masters that are known need none.
-func (p *parser) seeds(known ...string) {
+func (p *parser) parseSeeds(known ...string) {
 	drafts := map[string]*seedDraft{}
 	for _, l := range p.lines {
 		if l.words[0] != "sentinel" {
 			continue
 		}
 		if len(l.words) < 2 {
-			p.fault(l.place, "sentinel requires arguments, for example: sentinel monitor mymaster 127.0.0.1 6379 2")
+			p.addFault(l.location, "sentinel requires arguments, for example: sentinel monitor mymaster 127.0.0.1 6379 2")
 			continue
 		}
 		if strings.EqualFold(l.words[1], "monitor") {
-			p.monitor(drafts, l)
+			p.parseMonitor(drafts, l)
 		}
 	}
 	for _, name := range known {
 		if drafts[name] == nil {
-			drafts[name] = &seedDraft{Seed: Seed{Name: name, Options: raftfsm.DefaultOptions()}, set: map[string]Place{}}
+			drafts[name] = &seedDraft{Seed: Seed{Name: name, Options: raftfsm.DefaultOptions()}, optionLocations: map[string]Place{}}
 		}
 	}
 	for _, l := range p.lines {
 		if l.words[0] == "sentinel" && len(l.words) >= 2 && !strings.EqualFold(l.words[1], "monitor") {
-			p.option(drafts, l)
+			p.parseMasterLine(drafts, l)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(drafts)) {
 		p.config.Seeds = append(p.config.Seeds, drafts[name].finish())
 	}
-	p.sharedAddresses()
+	p.checkSharedAddresses()
 }
 
-func (p *parser) monitor(drafts map[string]*seedDraft, l line) {
+func (p *parser) parseMonitor(drafts map[string]*seedDraft, l line) {
 	if len(l.words) != 6 {
-		p.fault(l.place, "sentinel monitor: wrong number of arguments (%d); expected NAME HOST PORT QUORUM%s", len(l.words)-2, commentHint(l.words))
+		p.addFault(l.location, "sentinel monitor: wrong number of arguments (%d); expected NAME HOST PORT QUORUM%s", len(l.words)-2, commentHint(l.words))
 		return
 	}
 	name := l.words[2]
 	if err := raftfsm.CheckNewName(name); err != nil {
-		p.fault(l.place, "sentinel monitor: %v; choose a different name and update the clients to use it", err)
+		p.addFault(l.location, "sentinel monitor: %v; choose a different name and update the clients to use it", err)
 		return
 	}
 	if before, again := drafts[name]; again {
-		p.fault(l.place, "sentinel monitor: master %s is already defined at %s; names must be unique", name, before.Place)
+		p.addFault(l.location, "sentinel monitor: master %s is already defined at %s; names must be unique", name, before.Place)
 		return
 	}
-	d := &seedDraft{Seed: Seed{Name: name, Place: l.place}, set: map[string]Place{"quorum": l.place}}
+	d := &seedDraft{Seed: Seed{Name: name, Place: l.location}, optionLocations: map[string]Place{"quorum": l.location}}
 	drafts[name] = d
 	port, err := strconv.ParseUint(l.words[4], 10, 16)
 	if err != nil || port == 0 {
-		p.fault(l.place, "sentinel monitor %s: port %q is not allowed; expected %s", name, l.words[4], wantPort1)
+		p.addFault(l.location, "sentinel monitor %s: port %q is not allowed; expected %s", name, l.words[4], wantPort1)
 		return
 	}
 	if d.Address, err = raftfsm.NewAddr(l.words[3], int(port)); err == nil {
 		err = raftfsm.CheckHost(l.words[3])
 	}
 	if err != nil {
-		p.fault(l.place, "sentinel monitor %s: %v", name, err)
+		p.addFault(l.location, "sentinel monitor %s: %v", name, err)
 		return
 	}
 	d.Options, err = raftfsm.DefaultOptions().Set("quorum", l.words[5])
 	if err != nil {
-		p.fault(l.place, "sentinel monitor %s: %v", name, err)
+		p.addFault(l.location, "sentinel monitor %s: %v", name, err)
 		return
 	}
 	if d.Options.Quorum > 1 {
@@ -89,16 +89,16 @@ func (p *parser) monitor(drafts map[string]*seedDraft, l line) {
 
 // finish is the seed with its options' names and places, in the order of the option table.
 func (d *seedDraft) finish() Seed {
-	if _, named := d.set[raftfsm.CrashAfterOption]; !named { // a seed needs a higher feature level than this option
+	if _, named := d.optionLocations[raftfsm.CrashAfterOption]; !named { // a seed needs a higher feature level than this option
 		d.Options.CrashAfter = d.Options.CrashAfterOfNew()
 	}
 	for _, opt := range raftfsm.OptionTable() {
-		for key, place := range d.set {
+		for key, place := range d.optionLocations {
 			if name, _, _ := strings.Cut(key, " "); name != opt.Name {
 				continue
 			}
 			if n := len(d.Named); n > 0 && d.Named[n-1].Name == opt.Name {
-				d.Named[n-1].Place = later(d.Named[n-1].Place, place)
+				d.Named[n-1].Place = laterLocation(d.Named[n-1].Place, place)
 				continue
 			}
 			d.Named = append(d.Named, Named{opt.Name, place})
@@ -107,7 +107,7 @@ func (d *seedDraft) finish() Seed {
 	return d.Seed
 }
 
-func later(a, b Place) Place {
+func laterLocation(a, b Place) Place {
 	if a.order > b.order {
 		return a
 	}
@@ -116,43 +116,43 @@ func later(a, b Place) Place {
 
 // markClustered notes a line that only a member of several nodes would have.
 func (p *parser) markClustered(l line) {
-	if p.clustered == nil {
-		p.clustered = &l
+	if p.firstClusterLine == nil {
+		p.firstClusterLine = &l
 	}
 }
 
-func (p *parser) option(drafts map[string]*seedDraft, l line) {
+func (p *parser) parseMasterLine(drafts map[string]*seedDraft, l line) {
 	name := strings.ToLower(l.words[1])
-	if _, own := global(l); own {
+	if _, own := asGlobalDirective(l); own {
 		return
 	}
-	if why, ok := ownLines[name]; ok {
+	if why, ok := ignoredSentinelLines[name]; ok {
 		if name == "known-sentinel" {
 			p.markClustered(l)
 		}
-		if !knownReplica(drafts, name, l.words[2:]) && !p.mastersOnly {
-			p.passOver(l.place, "sentinel "+name, why)
+		if !addKnownReplica(drafts, name, l.words[2:]) && !p.mastersOnly {
+			p.noteIgnored(l.location, "sentinel "+name, why)
 		}
 		return
 	}
 	opt, ok := raftfsm.LookupOption(name)
 	if !ok || opt.Name == "quorum" || opt.Note {
-		p.fault(l.place, "unknown directive \"sentinel %s\"%s", name, p.suggest("sentinel", name, sentinelNames()))
+		p.addFault(l.location, "unknown directive \"sentinel %s\"%s", name, p.suggest("sentinel", name, sentinelDirectiveNames()))
 		return
 	}
 	if len(l.words) < 4 || len(l.words) > 4 && !opt.Repeated {
-		p.fault(l.place, "sentinel %s: wrong number of arguments (%d); expected NAME VALUE, where VALUE is %s%s", name, len(l.words)-2, opt.Want(),
+		p.addFault(l.location, "sentinel %s: wrong number of arguments (%d); expected NAME VALUE, where VALUE is %s%s", name, len(l.words)-2, opt.Want(),
 			commentHint(l.words))
 		return
 	}
 	d, ok := drafts[l.words[2]]
 	if !ok && opt.Secret {
-		p.fault(l.place, "sentinel %s: the first argument is not a monitored master (it is not shown because it may be the secret); "+
+		p.addFault(l.location, "sentinel %s: the first argument is not a monitored master (it is not shown because it may be the secret); "+
 			"expected NAME VALUE, with a matching line sentinel monitor NAME HOST PORT QUORUM", name)
 		return
 	}
 	if !ok {
-		p.fault(l.place, "sentinel %s: master %q is not monitored; add the line: sentinel monitor NAME HOST PORT QUORUM", name, l.words[2])
+		p.addFault(l.location, "sentinel %s: master %q is not monitored; add the line: sentinel monitor NAME HOST PORT QUORUM", name, l.words[2])
 		return
 	}
 	p.setOption(d, opt, l)
@@ -161,8 +161,8 @@ func (p *parser) option(drafts map[string]*seedDraft, l line) {
 // maxReplicas is how many replicas of a master are taken from a file. Redis Sentinel forgets none that is gone.
 const maxReplicas = 200
 
-// knownReplica takes a line that names a replica, as Redis Sentinel writes them, and reports whether it was one that counts.
-func knownReplica(drafts map[string]*seedDraft, name string, words []string) bool {
+// addKnownReplica takes a line that names a replica, as Redis Sentinel writes them, and reports whether it was one that counts.
+func addKnownReplica(drafts map[string]*seedDraft, name string, words []string) bool {
 	if name != "known-replica" && name != "known-slave" || len(words) != 3 || drafts[words[0]] == nil {
 		return false
 	}
@@ -186,24 +186,24 @@ func (p *parser) setOption(d *seedDraft, opt raftfsm.Option, l line) {
 	if opt.Repeated {
 		key += " " + strings.ToLower(l.words[3])
 	}
-	before, again := d.set[key]
-	if again && before.level > l.place.level {
+	before, again := d.optionLocations[key]
+	if again && before.precedence > l.location.precedence {
 		return
 	}
-	if again && before.level == l.place.level {
-		p.warn(l.place, "sentinel %s %s is set more than once; this value overrides the one at %s", opt.Name, d.Name, before)
+	if again && before.precedence == l.location.precedence {
+		p.warn(l.location, "sentinel %s %s is set more than once; this value overrides the one at %s", opt.Name, d.Name, before)
 	}
-	d.set[key] = l.place
+	d.optionLocations[key] = l.location
 	opts, err := d.Options.Set(opt.Name, strings.Join(l.words[3:], " "))
 	if err != nil {
-		p.fault(l.place, "sentinel %s %s: %v", opt.Name, d.Name, err)
+		p.addFault(l.location, "sentinel %s %s: %v", opt.Name, d.Name, err)
 		return
 	}
 	d.Options = opts
 }
 
-func sentinelNames() []string {
-	names := append([]string{"monitor"}, nodeLines...)
+func sentinelDirectiveNames() []string {
+	names := append([]string{"monitor"}, globalSentinelDirectives...)
 	for _, o := range raftfsm.OptionTable() {
 		if o.Name != "quorum" && !o.Note {
 			names = append(names, o.Name)
@@ -212,14 +212,14 @@ func sentinelNames() []string {
 	return names
 }
 
-// sharedAddresses refuses an instance that two masters claim.
-func (p *parser) sharedAddresses() {
+// checkSharedAddresses refuses an instance that two masters claim.
+func (p *parser) checkSharedAddresses() {
 	seeds := slices.Clone(p.config.Seeds)
 	slices.SortStableFunc(seeds, func(a, b Seed) int { return cmp.Compare(a.Place.order, b.Place.order) })
 	owner := map[raftfsm.Addr]Seed{}
 	for _, s := range seeds {
 		if before, taken := owner[s.Address]; taken && !s.Address.IsZero() {
-			p.fault(s.Place, "sentinel monitor %s: %s is already monitored as master %s, at %s", s.Name, s.Address, before.Name, before.Place)
+			p.addFault(s.Place, "sentinel monitor %s: %s is already monitored as master %s, at %s", s.Name, s.Address, before.Name, before.Place)
 		}
 		owner[s.Address] = s
 	}

@@ -24,8 +24,8 @@ func (c *Config) Show() []string {
 		}
 		out = append(out, strings.Join(words, " "))
 	}
-	for _, d := range table {
-		if values := d.shown(c); len(values) > 0 && (c.TLS.Used() || !strings.Contains(d.name, "tls")) {
+	for _, d := range directiveTable {
+		if values := d.displayValues(c); len(values) > 0 && (c.TLS.Used() || !strings.Contains(d.name, "tls")) {
 			line(append([]string{d.name}, values...)...)
 		}
 	}
@@ -65,17 +65,17 @@ func (c *Config) Show() []string {
 	return out
 }
 
-// shown are the values of a directive, without a secret; none where nothing is given.
-func (d directive) shown(c *Config) []string {
+// displayValues are the values of a directive, without a secret; none where nothing is given.
+func (d directive) displayValues(c *Config) []string {
 	switch {
 	case d.show != nil:
 		return d.show(c)
-	case d.at == nil:
+	case d.field == nil:
 		return nil
 	}
-	switch v := d.at(c).(type) {
+	switch v := d.field(c).(type) {
 	case *string:
-		return given(*v)
+		return nonEmpty(*v)
 	case *bool:
 		return []string{yesNo(*v)}
 	case *[]string:
@@ -87,14 +87,14 @@ func (d directive) shown(c *Config) []string {
 	}
 }
 
-func given(v string) []string {
+func nonEmpty(v string) []string {
 	if v == "" {
 		return nil
 	}
 	return []string{v}
 }
 
-func networks(list []netip.Prefix) []string {
+func formatNetworks(list []netip.Prefix) []string {
 	var out []string
 	for _, network := range list {
 		out = append(out, network.String())
@@ -104,7 +104,7 @@ func networks(list []netip.Prefix) []string {
 
 func yesNo(b bool) string { return map[bool]string{true: "yes", false: "no"}[b] }
 
-func binds(list []Bind) []string {
+func formatBinds(list []Bind) []string {
 	var out []string
 	for _, b := range list {
 		if b.Optional {
@@ -115,8 +115,8 @@ func binds(list []Bind) []string {
 	return out
 }
 
-// servers are where URLs lead, without user, path and query, which may be secrets.
-func servers(urls []string) []string {
+// redactURLs are where URLs lead, without user, path and query, which may be secrets.
+func redactURLs(urls []string) []string {
 	var out []string
 	for _, text := range urls {
 		shown := withheld

@@ -56,8 +56,8 @@ func TestShowIsWhole(t *testing.T) {
 		"proxy":             true, // a line each
 		"tls-key-file-pass": true, "tls-client-key-file-pass": true, "state-key-file": true,
 	}
-	for _, d := range table {
-		if d.show == nil && d.at == nil && d.ignored == "" && !without[d.name] {
+	for _, d := range directiveTable {
+		if d.show == nil && d.field == nil && d.ignoreReason == "" && !without[d.name] {
 			t.Errorf("%s is not shown: give it a show, without what is secret of it", d.name)
 		}
 	}

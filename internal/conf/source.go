@@ -6,10 +6,10 @@ import (
 )
 
 const (
-	envPrefix    = "SENTINELD_CONF_"
-	includeDepth = 8
-	// includeFiles bounds files that include each other in breadth.
-	includeFiles = 256
+	envPrefix       = "SENTINELD_CONF_"
+	maxIncludeDepth = 8
+	// maxIncludeFiles bounds files that include each other in breadth.
+	maxIncludeFiles = 256
 )
 
 // File is a configuration file that was read.
@@ -38,27 +38,27 @@ type Input struct {
 
 // line is a directive with its words, the directive's name in lower case as the first.
 type line struct {
-	place Place
-	words []string
+	location Place
+	words    []string
 }
 
 // reader collects the lines of all sources.
 type reader struct {
-	findings
-	open  func(string) ([]File, error)
-	files int
-	lines []line
+	diagnostics
+	open      func(string) ([]File, error)
+	fileCount int
+	lines     []line
 }
 
-func (r *reader) place(file string, n int, l level) Place {
-	return Place{File: file, Line: n, level: l, order: len(r.lines) + 1}
+func (r *reader) newLocation(file string, n int, l precedence) Place {
+	return Place{File: file, Line: n, precedence: l, order: len(r.lines) + 1}
 }
 
 // read reads files, then the environment, then flags.
 func (r *reader) read(in Input) {
 	args := in.Args
 	if len(args) > 0 && !isFlag(args[0]) {
-		r.readFile(r.place(args[0], 0, levelFile), args[0], nil)
+		r.readFile(r.newLocation(args[0], 0, fromFile), args[0], nil)
 		args = args[1:]
 	}
 	r.readEnv(in.Env)
@@ -69,16 +69,16 @@ func (r *reader) read(in Input) {
 func (r *reader) readFile(from Place, name string, trail []string) {
 	files, err := r.open(name)
 	if err != nil {
-		r.fault(from, "cannot read %q: %v", name, err)
+		r.addFault(from, "cannot read %q: %v", name, err)
 		return
 	}
 	for _, f := range files {
-		r.files++
+		r.fileCount++
 		switch {
 		case slices.Contains(trail, f.Path):
-			r.fault(from, "include %q: the file includes itself through %s", f.Path, strings.Join(trail, ", "))
-		case len(trail) == includeDepth || r.files > includeFiles:
-			r.fault(from, "include %q: includes are limited to %d levels and %d files in total", f.Path, includeDepth, includeFiles)
+			r.addFault(from, "include %q: the file includes itself through %s", f.Path, strings.Join(trail, ", "))
+		case len(trail) == maxIncludeDepth || r.fileCount > maxIncludeFiles:
+			r.addFault(from, "include %q: includes are limited to %d levels and %d files in total", f.Path, maxIncludeDepth, maxIncludeFiles)
 		default:
 			r.readText(f, append(slices.Clone(trail), f.Path))
 		}
@@ -88,21 +88,21 @@ func (r *reader) readFile(from Place, name string, trail []string) {
 func (r *reader) readText(f File, trail []string) {
 	whole, err := Text(f.Text)
 	if err != nil {
-		r.fault(r.place(f.Path, 0, levelFile), "the file %v", err)
+		r.addFault(r.newLocation(f.Path, 0, fromFile), "the file %v", err)
 		return
 	}
 	n := 0
 	for text := range strings.Lines(whole) {
 		n++
-		words := r.split(r.place(f.Path, n, levelFile), text)
+		words := r.split(r.newLocation(f.Path, n, fromFile), text)
 		switch {
 		case len(words) == 0:
 		case words[0] != "include":
-			r.lines = append(r.lines, line{r.place(f.Path, n, levelFile), words})
+			r.lines = append(r.lines, line{r.newLocation(f.Path, n, fromFile), words})
 		case len(words) != 2:
-			r.fault(r.place(f.Path, n, levelFile), "include expects one path or pattern, but got %d arguments", len(words)-1)
+			r.addFault(r.newLocation(f.Path, n, fromFile), "include expects one path or pattern, but got %d arguments", len(words)-1)
 		default:
-			r.readFile(r.place(f.Path, n, levelFile), words[1], trail)
+			r.readFile(r.newLocation(f.Path, n, fromFile), words[1], trail)
 		}
 	}
 }
@@ -115,7 +115,7 @@ func (r *reader) split(p Place, text string) []string {
 	}
 	words, err := Split(text)
 	if err != nil {
-		r.fault(p, "%v", err)
+		r.addFault(p, "%v", err)
 		return nil
 	}
 	if len(words) > 0 {
@@ -134,10 +134,10 @@ func (r *reader) readEnv(env []string) {
 		}
 		directive = strings.ToLower(strings.ReplaceAll(directive, "_", "-"))
 		for text := range strings.Lines(value) {
-			p := r.place(name, 0, levelEnv)
+			p := r.newLocation(name, 0, fromEnv)
 			words, err := Split(text)
 			if err != nil {
-				r.fault(p, "%v", err)
+				r.addFault(p, "%v", err)
 				continue
 			}
 			if len(words) > 0 {
@@ -151,9 +151,9 @@ func (r *reader) readEnv(env []string) {
 // value given as one word may hold several.
 func (r *reader) readFlags(args []string) {
 	for i := 0; i < len(args); {
-		p := r.place(args[i], 0, levelFlag)
+		p := r.newLocation(args[i], 0, fromFlag)
 		if !isFlag(args[i]) {
-			r.fault(p, "this argument is neither a --directive nor a directive's value; a configuration file must be the first argument")
+			r.addFault(p, "this argument is neither a --directive nor a directive's value; a configuration file must be the first argument")
 			i++
 			continue
 		}
@@ -161,10 +161,10 @@ func (r *reader) readFlags(args []string) {
 		for i++; i < len(args) && !isFlag(args[i]); i++ {
 			words = append(words, args[i])
 		}
-		if len(words) == 2 && takesSeveral(words[0]) {
+		if len(words) == 2 && takesMultipleValues(words[0]) {
 			several, err := Split(words[1])
 			if err != nil {
-				r.fault(p, "%v", err)
+				r.addFault(p, "%v", err)
 				continue
 			}
 			words = append(words[:1], several...)
@@ -173,9 +173,9 @@ func (r *reader) readFlags(args []string) {
 	}
 }
 
-func takesSeveral(name string) bool {
-	d, known := lookup(name)
-	return known && d.most == 0 && d.ignored == "" || name == "sentinel"
+func takesMultipleValues(name string) bool {
+	d, known := lookupDirective(name)
+	return known && d.maxArgs == 0 && d.ignoreReason == "" || name == "sentinel"
 }
 
 func isFlag(word string) bool { return len(word) > 2 && strings.HasPrefix(word, "--") }

@@ -10,7 +10,7 @@ import (
 // rejects an unquoted word that contains a character that only looks like a space or a quote.
 func Split(line string) ([]string, error) {
 	return redisargs.SplitConfig(line, func(word string) error {
-		if err := plain(word); err != nil {
+		if err := checkLookalikes(word); err != nil {
 			return fmt.Errorf("the line %w", err)
 		}
 		return nil

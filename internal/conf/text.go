@@ -27,9 +27,9 @@ func Text(raw string) (string, error) {
 
 var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
-// plain refuses a word without quotes that holds what looks like a space or a quote and is none, as text that was copied from a
+// checkLookalikes refuses a word without quotes that holds what looks like a space or a quote and is none, as text that was copied from a
 // web page or a document has it. It would be a part of the word.
-func plain(word string) error {
+func checkLookalikes(word string) error {
 	for i, r := range word {
 		switch {
 		case r == '\u00a0', r == utf8.RuneError && word[i] == '\xa0':

@@ -45,19 +45,19 @@ const (
 
 // tlsDirectives are those of Redis, tls-cluster, http-tls and tls-proxy.
 func tlsDirectives() []directive {
-	file := func(name string, at func(*Config) *string) directive { return one(name, wantFile, at, setText) }
+	file := func(name string, at func(*Config) *string) directive { return singleValue(name, wantFile, at, setText) }
 	password := func(name string, at func(*Config) *string) directive {
-		d := one(name, "a password", at, func(to *string, v string) error { *to = v; return nil })
-		d.secret, d.at = true, nil
+		d := singleValue(name, "a password", at, func(to *string, v string) error { *to = v; return nil })
+		d.secret, d.field = true, nil
 		return d
 	}
 	list := func(name, words, sep string, at func(*Config) *[]string, set func(*[]string, string) error) directive {
-		d := one(name, words, at, set)
-		d.show = func(c *Config) []string { return given(strings.Join(*at(c), sep)) }
+		d := singleValue(name, words, at, set)
+		d.show = func(c *Config) []string { return nonEmpty(strings.Join(*at(c), sep)) }
 		return d
 	}
 	return []directive{
-		port("tls-port", wantPort0+" to disable it", 0, func(c *Config) *int { return &c.TLS.Port }),
+		portDirective("tls-port", wantPort0+" to disable it", 0, func(c *Config) *int { return &c.TLS.Port }),
 		file("tls-cert-file", func(c *Config) *string { return &c.TLS.Cert }),
 		file("tls-key-file", func(c *Config) *string { return &c.TLS.Key }),
 		password("tls-key-file-pass", func(c *Config) *string { return &c.TLS.KeyPass }),
@@ -66,15 +66,15 @@ func tlsDirectives() []directive {
 		password("tls-client-key-file-pass", func(c *Config) *string { return &c.TLS.ClientKeyPass }),
 		file("tls-ca-cert-file", func(c *Config) *string { return &c.TLS.CAFile }),
 		file("tls-ca-cert-dir", func(c *Config) *string { return &c.TLS.CADir }),
-		choice("tls-auth-clients", func(c *Config) *string { return &c.TLS.Clients }, AuthYes, AuthNo, AuthOptional),
-		choice("tls-auth-clients-user", func(c *Config) *string { return &c.TLS.ClientUser }, UserOff, UserCN, UserURI),
+		enumDirective("tls-auth-clients", func(c *Config) *string { return &c.TLS.Clients }, AuthYes, AuthNo, AuthOptional),
+		enumDirective("tls-auth-clients-user", func(c *Config) *string { return &c.TLS.ClientUser }, UserOff, UserCN, UserURI),
 		list("tls-protocols", `"TLSv1.2 TLSv1.3", or one of them`, " ", func(c *Config) *[]string { return &c.TLS.Versions }, setProtocols),
 		list("tls-ciphers", "a colon-separated list of OpenSSL cipher names", ":", func(c *Config) *[]string { return &c.TLS.Ciphers }, setCiphers),
-		yesOrNo("tls-verify-hostnames", func(c *Config) *bool { return &c.TLS.Names }),
-		yesOrNo("tls-replication", func(c *Config) *bool { return &c.TLS.Replication }),
-		yesOrNo("http-tls", func(c *Config) *bool { return &c.TLS.HTTP }),
-		yesOrNo("tls-proxy", func(c *Config) *bool { return &c.TLS.Proxy }),
-		choice("tls-cluster", func(c *Config) *string { return &c.TLS.Cluster }, ClusterNo, ClusterOptional, ClusterYes),
+		boolDirective("tls-verify-hostnames", func(c *Config) *bool { return &c.TLS.Names }),
+		boolDirective("tls-replication", func(c *Config) *bool { return &c.TLS.Replication }),
+		boolDirective("http-tls", func(c *Config) *bool { return &c.TLS.HTTP }),
+		boolDirective("tls-proxy", func(c *Config) *bool { return &c.TLS.Proxy }),
+		enumDirective("tls-cluster", func(c *Config) *string { return &c.TLS.Cluster }, ClusterNo, ClusterOptional, ClusterYes),
 	}
 }
 
@@ -87,7 +87,7 @@ func setProtocols(to *[]string, v string) error {
 			*to = append(*to, version)
 		case "1", "1.0", "1.1":
 		default:
-			return errValue
+			return errInvalidValue
 		}
 	}
 	if len(*to) == 0 {
@@ -96,8 +96,8 @@ func setProtocols(to *[]string, v string) error {
 	return nil
 }
 
-// ciphers are the safe suites of TLS 1.2 by OpenSSL's names, and as Go has them.
-var ciphers = map[string]string{
+// goCipherNames are the safe suites of TLS 1.2 by OpenSSL's names, and as Go has them.
+var goCipherNames = map[string]string{
 	"ECDHE-ECDSA-AES128-GCM-SHA256": "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
 	"ECDHE-RSA-AES128-GCM-SHA256":   "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
 	"ECDHE-ECDSA-AES256-GCM-SHA384": "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384",
@@ -110,11 +110,11 @@ var ciphers = map[string]string{
 func setCiphers(to *[]string, v string) error {
 	*to = nil
 	names := strings.FieldsFunc(v, func(r rune) bool { return r == ':' || r == ',' || r == ' ' })
-	if slices.ContainsFunc(names, isExpression) {
+	if slices.ContainsFunc(names, isCipherExpression) {
 		return nil
 	}
 	for _, name := range names {
-		if known, ok := ciphers[strings.ToUpper(name)]; ok {
+		if known, ok := goCipherNames[strings.ToUpper(name)]; ok {
 			*to = append(*to, known)
 		}
 	}
@@ -124,8 +124,8 @@ func setCiphers(to *[]string, v string) error {
 	return nil
 }
 
-// isExpression reports whether a word is a rule of OpenSSL's and not the name of a cipher.
-func isExpression(word string) bool {
+// isCipherExpression reports whether a word is a rule of OpenSSL's and not the name of a cipher.
+func isCipherExpression(word string) bool {
 	return !strings.Contains(word, "-") || strings.ContainsAny(word[:1], "!+-@") || strings.Contains(word, "+")
 }
 
@@ -141,9 +141,9 @@ func (p *parser) checkTLS(in Input) {
 	for _, pair := range []struct{ cert, key, directive string }{{t.Cert, t.Key, "tls-"}, {t.ClientCert, t.ClientKey, "tls-client-"}} {
 		switch {
 		case pair.cert != "" && pair.key == "":
-			p.fault(p.at(pair.directive+"cert-file"), "%scert-file needs the certificate's key; add the line: %[1]skey-file PATH", pair.directive)
+			p.addFault(p.locationOf(pair.directive+"cert-file"), "%scert-file needs the certificate's key; add the line: %[1]skey-file PATH", pair.directive)
 		case pair.cert == "" && pair.key != "":
-			p.fault(p.at(pair.directive+"key-file"), "%skey-file needs its certificate; add the line: %[1]scert-file PATH", pair.directive)
+			p.addFault(p.locationOf(pair.directive+"key-file"), "%skey-file needs its certificate; add the line: %[1]scert-file PATH", pair.directive)
 		}
 	}
 	if len(p.faults) > before {
@@ -152,21 +152,21 @@ func (p *parser) checkTLS(in Input) {
 	serving := map[string]bool{"tls-port": t.Port != 0, "http-tls": t.HTTP, "tls-proxy": t.Proxy, "tls-cluster": t.Cluster != ClusterNo}
 	for _, name := range []string{"tls-port", "http-tls", "tls-proxy", "tls-cluster"} {
 		if serving[name] && t.Cert == "" && t.Key == "" {
-			p.fault(p.at(name), "%s needs a certificate; add the lines: tls-cert-file PATH and tls-key-file PATH (sentinelctl tls init creates these files)", name)
+			p.addFault(p.locationOf(name), "%s needs a certificate; add the lines: tls-cert-file PATH and tls-key-file PATH (sentinelctl tls init creates these files)", name)
 			return
 		}
 	}
 	if t.Serves() && t.Clients != AuthNo && t.CAFile == "" && t.CADir == "" {
-		p.fault(p.at("tls-cert-file"), "client certificates cannot be verified (tls-auth-clients %s) because no CA is configured; "+
+		p.addFault(p.locationOf("tls-cert-file"), "client certificates cannot be verified (tls-auth-clients %s) because no CA is configured; "+
 			"add the line: tls-ca-cert-file PATH, or tls-auth-clients no", t.Clients)
 		return
 	}
-	if _, given := p.set["tls-ciphers"]; given && len(t.Ciphers) == 0 {
-		p.warn(p.at("tls-ciphers"), "tls-ciphers is ignored because it is an OpenSSL expression; Go's secure default ciphers are used instead")
+	if _, given := p.applied["tls-ciphers"]; given && len(t.Ciphers) == 0 {
+		p.warn(p.locationOf("tls-ciphers"), "tls-ciphers is ignored because it is an OpenSSL expression; Go's secure default ciphers are used instead")
 	}
 	if t.Used() && len(p.faults) == 0 && in.Certificates != nil {
 		if err := in.Certificates(p.config.TLS); err != nil {
-			p.fault(p.at("tls-cert-file"), "certificates: %v", err)
+			p.addFault(p.locationOf("tls-cert-file"), "certificates: %v", err)
 		}
 	}
 }

@@ -26,7 +26,7 @@ const (
 // if you need a *redis.Client.
 type Client struct {
 	*redis.Client
-	follower *follower
+	tracker *masterTracker
 }
 
 // New returns a client for the named master and tracks that master until [Client.Close] is called. New does not block.
@@ -61,11 +61,11 @@ func New(cluster *client.Client, master string, opt *redis.Options) *Client {
 	if o.MaxRetries == 0 {
 		o.MaxRetries = maxRetries
 	}
-	f := newFollower(cluster, master, dialer(&o), o.DialTimeout)
+	f := newMasterTracker(cluster, master, dialer(&o), o.DialTimeout)
 	o.Network, o.Addr, o.Dialer = "tcp", master, f.dial
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
-	c := &Client{Client: redis.NewClient(&o), follower: f}
-	c.AddHook(used{f})
+	c := &Client{Client: redis.NewClient(&o), tracker: f}
+	c.AddHook(errorHook{f})
 	f.start()
 	return c
 }
@@ -73,7 +73,7 @@ func New(cluster *client.Client, master string, opt *redis.Options) *Client {
 // Close closes the connections and stops the watch. It does not close the [client.Client], which belongs to the caller.
 func (c *Client) Close() error {
 	err := c.Client.Close()
-	c.follower.stop()
+	c.tracker.stop()
 	return err
 }
 

@@ -13,7 +13,7 @@ import (
 // conn is a connection to the master that the follower can drop.
 type conn struct {
 	net.Conn
-	follower *follower
+	tracker *masterTracker
 	// answered is true once the server has sent at least one byte.
 	answered atomic.Bool
 	// used is true once anything other than the go-redis handshake has been sent.
@@ -27,55 +27,55 @@ func (c *conn) Read(b []byte) (int, error) {
 	if n > 0 {
 		c.answered.Store(true)
 	}
-	return n, c.explain(err)
+	return n, c.wrapError(err)
 }
 
 func (c *conn) Write(b []byte) (int, error) {
-	if !c.used.Load() && !ofHandshake(b) {
+	if !c.used.Load() && !isHandshake(b) {
 		c.used.Store(true)
 	}
 	n, err := c.Conn.Write(b)
-	return n, c.explain(err)
+	return n, c.wrapError(err)
 }
 
 // go-redis sets a deadline before each read or write, and treats a failure to set it as a failure of that read or
 // write.
 
-func (c *conn) SetDeadline(t time.Time) error { return c.explain(c.Conn.SetDeadline(t)) }
+func (c *conn) SetDeadline(t time.Time) error { return c.wrapError(c.Conn.SetDeadline(t)) }
 
-func (c *conn) SetReadDeadline(t time.Time) error { return c.explain(c.Conn.SetReadDeadline(t)) }
+func (c *conn) SetReadDeadline(t time.Time) error { return c.wrapError(c.Conn.SetReadDeadline(t)) }
 
 // SetWriteDeadline lets the next write report a dropped connection. Only the write can distinguish the handshake from
 // the application's first command, which must be retried.
 func (c *conn) SetWriteDeadline(t time.Time) error {
 	if err := c.Conn.SetWriteDeadline(t); err != nil && c.dropped.Load() == nil {
-		return c.explain(err)
+		return c.wrapError(err)
 	}
 	return nil
 }
 
-// explain adds the cause to the error of a dropped connection. Other errors make the follower check the master, except
+// wrapError adds the cause to the error of a dropped connection. Other errors make the follower check the master, except
 // timeouts, which are normal for a subscriber.
-func (c *conn) explain(err error) error {
+func (c *conn) wrapError(err error) error {
 	if err == nil {
 		return nil
 	}
 	if why := c.dropped.Load(); why != nil {
 		err = fmt.Errorf("%w: %w", *why, err)
 	} else if !errors.Is(err, os.ErrDeadlineExceeded) {
-		c.follower.doubt()
+		c.tracker.requestRecheck()
 	}
 	if !c.used.Load() {
-		err = &unusedError{err}
+		err = &handshakeError{err}
 	}
 	return err
 }
 
 // Close closes the connection. If the server never responded on it, the follower checks the master.
 func (c *conn) Close() error {
-	c.follower.forget(c)
+	c.tracker.forget(c)
 	if !c.answered.Load() && c.dropped.Load() == nil {
-		c.follower.doubt()
+		c.tracker.requestRecheck()
 	}
 	return c.Conn.Close()
 }
@@ -97,19 +97,19 @@ func (c *conn) SyscallConn() (syscall.RawConn, error) {
 	if plain, ok := c.Conn.(syscall.Conn); ok {
 		return plain.SyscallConn()
 	}
-	return opaque{c}, nil
+	return opaqueRawConn{c}, nil
 }
 
-// opaque stands in for a socket that carries TLS, on which pending bytes are not necessarily replies.
-type opaque struct{ c *conn }
+// opaqueRawConn stands in for a socket that carries TLS, on which pending bytes are not necessarily replies.
+type opaqueRawConn struct{ c *conn }
 
-func (o opaque) err() error {
+func (o opaqueRawConn) err() error {
 	if o.c.dropped.Load() != nil {
 		return net.ErrClosed
 	}
 	return nil
 }
 
-func (o opaque) Control(func(uintptr)) error    { return o.err() }
-func (o opaque) Read(func(uintptr) bool) error  { return o.err() }
-func (o opaque) Write(func(uintptr) bool) error { return o.err() }
+func (o opaqueRawConn) Control(func(uintptr)) error    { return o.err() }
+func (o opaqueRawConn) Read(func(uintptr) bool) error  { return o.err() }
+func (o opaqueRawConn) Write(func(uintptr) bool) error { return o.err() }

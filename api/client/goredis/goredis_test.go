@@ -168,7 +168,7 @@ func TestDroppedBetweenStepsOfTheHandshake(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &conn{Conn: socket, follower: newFollower(nil, "m", nil, time.Second)}
+	c := &conn{Conn: socket, tracker: newMasterTracker(nil, "m", nil, time.Second)}
 	c.drop(errors.New("moved"))
 	_, read := c.Read(make([]byte, 1))
 	_, wrote := c.Write([]byte("*1\r\n$5\r\nHELLO\r\n"))
@@ -211,8 +211,8 @@ func TestFirstMaster(t *testing.T) {
 		begun = time.Now()
 		time.AfterFunc(2*time.Second, func() { r.cluster.report(addrA) })
 		r.wantPing(c, addrA)
-		if took := time.Since(begun); took > 2*time.Second+redialEvery {
-			t.Errorf("it took %v; want at most %v", took, 2*time.Second+redialEvery)
+		if took := time.Since(begun); took > 2*time.Second+redialInterval {
+			t.Errorf("it took %v; want at most %v", took, 2*time.Second+redialInterval)
 		}
 	})
 }
@@ -230,7 +230,7 @@ func TestRefusedLogin(t *testing.T) {
 				return err
 			},
 		} {
-			ctx, cancel := context.WithTimeout(t.Context(), askAfter/4)
+			ctx, cancel := context.WithTimeout(t.Context(), recheckDelay/4)
 			err := send(ctx)
 			cancel()
 			const want = "authentication required: to authenticate to the nodes, pass client.WithLogin"
@@ -283,8 +283,8 @@ func TestRestart(t *testing.T) {
 		begun := time.Now()
 		time.AfterFunc(2*time.Second, func() { r.a.Restart(false) })
 		r.wantPing(c, addrA)
-		if took := time.Since(begun); took > 2*time.Second+redialEvery {
-			t.Errorf("it took %v; want at most %v", took, 2*time.Second+redialEvery)
+		if took := time.Since(begun); took > 2*time.Second+redialInterval {
+			t.Errorf("it took %v; want at most %v", took, 2*time.Second+redialInterval)
 		}
 	})
 }
@@ -382,7 +382,7 @@ func TestKeepsTheMaster(t *testing.T) {
 				r.wantPing(c, addrA)
 				r.cluster.change(func() { r.cluster.refuse, r.cluster.at = nil, 10 })
 				r.cluster.report(addrB)
-				time.Sleep(2 * watchAgain)
+				time.Sleep(2 * watchRetryDelay)
 				r.wantPing(c, addrB)
 			})
 		})
@@ -391,7 +391,7 @@ func TestKeepsTheMaster(t *testing.T) {
 
 // TestNothingOlder: a late answer of one cluster is not gone back to; another cluster counts anew.
 func TestNothingOlder(t *testing.T) {
-	f := newFollower(nil, "m", nil, 0)
+	f := newMasterTracker(nil, "m", nil, 0)
 	for _, step := range []struct {
 		from client.Master
 		want string
@@ -402,8 +402,8 @@ func TestNothingOlder(t *testing.T) {
 		{client.Master{Cluster: "c", Addr: addrA, Revision: 6}, addrB},
 		{client.Master{Cluster: "d", Addr: addrA, Revision: 1}, addrA},
 	} {
-		f.take(step.from)
-		if got, _ := f.present(); got != step.want {
+		f.setMaster(step.from)
+		if got, _ := f.currentAddr(); got != step.want {
 			t.Errorf("after %+v: got %s, want %s", step.from, got, step.want)
 		}
 	}

@@ -10,40 +10,44 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// unusedError wraps an error that broke a connection during the go-redis handshake. go-redis retries a handshake
+// handshakeError wraps an error that broke a connection during the go-redis handshake. go-redis retries a handshake
 // command on the same broken connection, with the usual backoff, before it opens a new one. This can add up to a second
 // of outage for connections that are opened during a switch. unusedError hides the properties that make go-redis treat
 // an error as retryable, so the handshake fails immediately.
-type unusedError struct{ err error }
+type handshakeError struct{ err error }
 
-func (e *unusedError) Error() string { return e.err.Error() }
+func (e *handshakeError) Error() string { return e.err.Error() }
 
-// used unwraps a handshake error for the application's command, so that the command is retried normally. It is the
+// errorHook unwraps a handshake error for the application's command, so that the command is retried normally. It is the
 // client's first hook, and go-redis also calls it for handshake commands.
-type used struct{ follower *follower }
+type errorHook struct{ tracker *masterTracker }
 
-func (used) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (errorHook) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-func (u used) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error { return u.follower.late(unwrap(next(ctx, cmd))) }
+func (u errorHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		return u.tracker.explainTimeout(unwrapHandshakeError(next(ctx, cmd)))
+	}
 }
 
-func (u used) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return func(ctx context.Context, cmds []redis.Cmder) error { return u.follower.late(unwrap(next(ctx, cmds))) }
+func (u errorHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		return u.tracker.explainTimeout(unwrapHandshakeError(next(ctx, cmds)))
+	}
 }
 
-func unwrap(err error) error {
-	if u, ok := errors.AsType[*unusedError](err); ok {
+func unwrapHandshakeError(err error) error {
+	if u, ok := errors.AsType[*handshakeError](err); ok {
 		return u.err
 	}
 	return err
 }
 
-// handshake lists the commands that go-redis uses to initialize a connection.
-var handshake = []string{"hello", "auth", "select", "readonly", "client"}
+// handshakeCommands lists the commands that go-redis uses to initialize a connection.
+var handshakeCommands = []string{"hello", "auth", "select", "readonly", "client"}
 
-// ofHandshake reports whether a RESP request starts with a handshake command: *N CRLF $N CRLF name.
-func ofHandshake(b []byte) bool {
+// isHandshake reports whether a RESP request starts with a handshake command: *N CRLF $N CRLF name.
+func isHandshake(b []byte) bool {
 	parts := bytes.SplitN(b, []byte("\r\n"), 4)
-	return len(parts) == 4 && slices.Contains(handshake, strings.ToLower(string(parts[2])))
+	return len(parts) == 4 && slices.Contains(handshakeCommands, strings.ToLower(string(parts[2])))
 }

@@ -121,7 +121,7 @@ func TestDropUnderTLS(t *testing.T) {
 	near, far := net.Pipe()
 	defer func() { _ = far.Close() }()
 	under := &farewell{Conn: near}
-	c := &conn{Conn: under, follower: newFollower(nil, "m", nil, 0)}
+	c := &conn{Conn: under, tracker: newMasterTracker(nil, "m", nil, 0)}
 	check := func() error {
 		raw, err := c.SyscallConn()
 		if err != nil {

@@ -29,51 +29,51 @@ import (
 //go:embed page
 var page embed.FS
 
-// policy lets the page load its own files, talk to its own node, and nothing else.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+// contentSecurityPolicy lets the page load its own files, talk to its own node, and nothing else.
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
 // maxBody bounds an order and a login, in bytes.
 const maxBody = 16 << 10
 
 // Dashboard is an [http.Handler] for / and everything under /dashboard/.
 type Dashboard struct {
-	access   *access.Gate
-	app      sentinelv1.SentinelServiceClient
-	admin    sentinelv1.AdminServiceClient
-	cluster  sentinelv1.ClusterServiceClient
-	orders   map[string]order
-	sessions sessions
-	watches  chan struct{}      // one element for each page that is open
-	answers  singleflight.Group // to questions of open pages
-	mux      *http.ServeMux
+	access        *access.Gate
+	app           sentinelv1.SentinelServiceClient
+	admin         sentinelv1.AdminServiceClient
+	cluster       sentinelv1.ClusterServiceClient
+	actions       map[string]action
+	sessions      sessionStore
+	watchSlots    chan struct{}      // one element for each page that is open
+	sharedQueries singleflight.Group // to questions of open pages
+	mux           *http.ServeMux
 }
 
 // New makes a dashboard that calls conn, which is [api.Server.Direct].
 func New(conn grpc.ClientConnInterface, gate *access.Gate) *Dashboard {
 	d := &Dashboard{
 		access: gate, app: sentinelv1.NewSentinelServiceClient(conn), admin: sentinelv1.NewAdminServiceClient(conn),
-		cluster: sentinelv1.NewClusterServiceClient(conn), sessions: sessions{by: map[string]session{}}, watches: make(chan struct{}, maxWatches),
+		cluster: sentinelv1.NewClusterServiceClient(conn), sessions: sessionStore{byKey: map[string]session{}}, watchSlots: make(chan struct{}, maxWatches),
 		mux: http.NewServeMux(),
 	}
-	d.orders = d.allOrders()
+	d.actions = d.allActions()
 	for path, file := range map[string]string{"/{$}": "index.html", "/dashboard/app.js": "app.js", "/dashboard/app.css": "app.css", "/dashboard/icon.svg": "icon.svg"} {
 		d.mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, page, "page/"+file) })
 	}
 	d.mux.HandleFunc("GET /dashboard/watch", d.watch)
-	d.mux.HandleFunc("POST /dashboard/login", own(d.login))
-	d.mux.HandleFunc("POST /dashboard/logout", own(d.logout))
-	d.mux.HandleFunc("POST /dashboard/orders/{order}", own(d.order))
+	d.mux.HandleFunc("POST /dashboard/login", sameOriginOnly(d.login))
+	d.mux.HandleFunc("POST /dashboard/logout", sameOriginOnly(d.logout))
+	d.mux.HandleFunc("POST /dashboard/orders/{order}", sameOriginOnly(d.performAction))
 	return d
 }
 
 // ServeHTTP implements [http.Handler].
 func (d *Dashboard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
-	h.Set("Content-Security-Policy", policy)
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
-	if d.access.Users().Default().Open() && !local(r.Host) {
+	if d.access.Users().Default().Open() && !isRebindingSafe(r.Host) {
 		http.Error(w, "the default user has no password, so the dashboard is only served by IP address or by a host name without a dot. "+
 			"This prevents DNS rebinding, in which another site points its own name at this node and reads the page through your browser. "+
 			"Use the IP address, or set a password.", http.StatusForbidden)
@@ -82,8 +82,8 @@ func (d *Dashboard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	d.mux.ServeHTTP(w, r)
 }
 
-// local reports whether no other site can have this name.
-func local(host string) bool {
+// isRebindingSafe reports whether no other site can have this name.
+func isRebindingSafe(host string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
@@ -91,12 +91,12 @@ func local(host string) bool {
 	return err == nil || !strings.Contains(host, ".")
 }
 
-// own answers only what the page itself sends, and not what another site has a browser send.
-func own(h http.HandlerFunc) http.HandlerFunc {
+// sameOriginOnly answers only what the page itself sends, and not what another site has a browser send.
+func sameOriginOnly(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		from, err := url.Parse(r.Header.Get("Origin"))
 		if err != nil || from.Host == "" || from.Host != r.Host {
-			refuse(w, status.Errorf(codes.PermissionDenied, "cross-origin request rejected: the origin is %q, but the dashboard is at %q; nothing was changed", r.Header.Get("Origin"), r.Host))
+			writeError(w, status.Errorf(codes.PermissionDenied, "cross-origin request rejected: the origin is %q, but the dashboard is at %q; nothing was changed", r.Header.Get("Origin"), r.Host))
 			return
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, maxBody)
@@ -104,37 +104,37 @@ func own(h http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// caller is the context of calls on behalf of whoever sent r: the API checks the login, the right and protected-mode, as it does by gRPC.
-func (d *Dashboard) caller(r *http.Request) (context.Context, session) {
+// callerContext is the context of calls on behalf of whoever sent r: the API checks the login, the right and protected-mode, as it does by gRPC.
+func (d *Dashboard) callerContext(r *http.Request) (context.Context, session) {
 	ctx := r.Context()
 	from, _ := netip.ParseAddrPort(r.RemoteAddr) // the zero address is no loopback one
 	ctx = peer.NewContext(ctx, &peer.Peer{Addr: net.TCPAddrFromAddrPort(from)})
-	s, in := d.sessions.of(r)
+	s, in := d.sessions.lookup(r)
 	if in {
 		ctx = metadata.NewIncomingContext(ctx, metadata.Pairs("authorization", s.authorization))
 	}
 	return ctx, s
 }
 
-// statuses are the HTTP statuses for the codes of refused calls; any other code is an internal error.
-var statuses = map[codes.Code]int{
+// httpStatusByCode are the HTTP statuses for the codes of refused calls; any other code is an internal error.
+var httpStatusByCode = map[codes.Code]int{
 	codes.InvalidArgument: http.StatusBadRequest, codes.Unauthenticated: http.StatusUnauthorized, codes.PermissionDenied: http.StatusForbidden,
 	codes.NotFound: http.StatusNotFound, codes.FailedPrecondition: http.StatusConflict, codes.Aborted: http.StatusConflict,
 	codes.ResourceExhausted: http.StatusServiceUnavailable, codes.Unavailable: http.StatusServiceUnavailable, codes.DeadlineExceeded: http.StatusGatewayTimeout,
 }
 
-func refuse(w http.ResponseWriter, err error) {
-	code, known := statuses[status.Code(err)]
+func writeError(w http.ResponseWriter, err error) {
+	code, known := httpStatusByCode[status.Code(err)]
 	if !known {
 		code = http.StatusInternalServerError
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_, _ = w.Write(refusal(err))
+	_, _ = w.Write(errorJSON(err))
 }
 
-// refusal is an error as the page gets it.
-func refusal(err error) []byte {
+// errorJSON is an error as the page gets it.
+func errorJSON(err error) []byte {
 	reason := strings.TrimPrefix(api.ReasonOf(err).String(), "ERROR_REASON_")
 	b, _ := json.Marshal(map[string]string{"reason": reason, "error": status.Convert(err).Message()})
 	return b

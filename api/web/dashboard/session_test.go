@@ -9,16 +9,16 @@ import (
 // TestOldSessionsAreForgotten: a login whose time is over is not kept, also where its browser never comes again.
 func TestOldSessionsAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := sessions{by: map[string]session{}}
-		s.begin("ada", "sesame")
-		time.Sleep(sessionLife / 2)
-		s.begin("bob", "sesame")
-		if len(s.by) != 2 {
-			t.Errorf("got %d sessions, want both", len(s.by))
+		s := sessionStore{byKey: map[string]session{}}
+		s.create("ada", "sesame")
+		time.Sleep(sessionLifetime / 2)
+		s.create("bob", "sesame")
+		if len(s.byKey) != 2 {
+			t.Errorf("got %d sessions, want both", len(s.byKey))
 		}
-		time.Sleep(sessionLife/2 + time.Second)
-		if s.begin("eve", "sesame"); len(s.by) != 2 {
-			t.Errorf("got %d sessions after the first has ended, want 2", len(s.by))
+		time.Sleep(sessionLifetime/2 + time.Second)
+		if s.create("eve", "sesame"); len(s.byKey) != 2 {
+			t.Errorf("got %d sessions after the first has ended, want 2", len(s.byKey))
 		}
 	})
 }

@@ -20,12 +20,12 @@ func TestAnswersAreShared(t *testing.T) {
 		closed := errors.New("closed")
 		for i := range 11 {
 			ctx, leave := context.WithCancelCause(t.Context())
-			w := &watching{Dashboard: d}
+			w := &pageStream{Dashboard: d}
 			if i == 10 {
 				w.revision.Store(1)
 			}
 			go func() {
-				data, err := w.share(ctx, "overview", answer)
+				data, err := w.sharedQuery(ctx, "overview", answer)
 				switch {
 				case i == 0 && !errors.Is(err, closed):
 					t.Errorf("a closed page got %q, %v; want %v", data, err, closed)

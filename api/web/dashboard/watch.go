@@ -24,25 +24,25 @@ import (
 const (
 	// maxWatches bounds the open pages: each has its node ask the leader every second.
 	maxWatches = 200
-	// askEvery is how often that is shown which no change of the state tells: lag, links, nodes that are not heard. A change has it asked at once,
+	// pollInterval is how often that is shown which no change of the state tells: lag, links, nodes that are not heard. A change has it asked at once,
 	// and no sooner than askPause after the last time.
-	askEvery = time.Second
-	askPause = 100 * time.Millisecond
-	// leaderLimit is how long the leader may take for an answer that this node can give, too.
-	leaderLimit = 1500 * time.Millisecond
-	// sendLimit is how long a browser may take for a message.
-	sendLimit = 10 * time.Second
-	// pageOf masters are sent in one message at first.
-	pageOf = 500
-	// failoversShown are the last of a master, failoversTold the last of all.
-	failoversShown = 20
-	failoversTold  = 5
-	// findingsShown are the first of all.
-	findingsShown = 100
+	pollInterval = time.Second
+	minPollPause = 100 * time.Millisecond
+	// leaderTimeout is how long the leader may take for an answer that this node can give, too.
+	leaderTimeout = 1500 * time.Millisecond
+	// sendTimeout is how long a browser may take for a message.
+	sendTimeout = 10 * time.Second
+	// initialBatchSize masters are sent in one message at first.
+	initialBatchSize = 500
+	// maxMasterFailovers are the last of a master, failoversTold the last of all.
+	maxMasterFailovers   = 20
+	maxOverviewFailovers = 5
+	// maxFindings are the first of all.
+	maxFindings = 100
 )
 
-// row is a master in the list of all masters.
-type row struct {
+// masterRow is a master in the list of all masters.
+type masterRow struct {
 	Name    string `json:"name"`
 	Address string `json:"address"`
 	// Status is that of [sentinelv1.MasterStatus], in lower case.
@@ -59,8 +59,8 @@ type row struct {
 	Moving *string         `json:"moving"`
 }
 
-func rowOf(m *sentinelv1.Master) row {
-	r := row{
+func rowOf(m *sentinelv1.Master) masterRow {
+	r := masterRow{
 		Name: m.GetName(), Address: hostPort(m.GetAddress()), Votes: m.GetDownVotes(), Quorum: m.GetOptions().GetQuorum(), Replicas: m.GetReplicaCount(),
 		Epoch: m.GetEpoch(), Status: strings.ToLower(strings.TrimPrefix(m.GetStatus().String(), "MASTER_STATUS_")),
 	}
@@ -85,15 +85,15 @@ func hostPort(a *sentinelv1.Address) string {
 	return net.JoinHostPort(a.GetHost(), strconv.FormatUint(uint64(a.GetPort()), 10))
 }
 
-// watching is one open page.
-type watching struct {
+// pageStream is one open page.
+type pageStream struct {
 	*Dashboard
 	session  session
 	request  *http.Request
 	master   string        // that is shown with all its instances; "" for none
 	revision atomic.Uint64 // up to which the masters were sent
 	// These wake who asks for the overview, for the master, and for who would win its failover.
-	changed, touched, moved chan struct{}
+	wakeOverview, wakeDetail, wakeExplain chan struct{}
 
 	mu  sync.Mutex
 	out http.ResponseWriter
@@ -102,11 +102,11 @@ type watching struct {
 // watch sends server-sent events until the browser leaves or a call is refused. With after and cluster, which the last message had, masters that
 // have not changed since are left out. A refusal is an event too: a browser does not tell a page what else a request for events was answered.
 func (d *Dashboard) watch(out http.ResponseWriter, r *http.Request) {
-	ctx, s := d.caller(r)
+	ctx, s := d.callerContext(r)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	w := &watching{
-		Dashboard: d, session: s, request: r, master: r.FormValue("master"), out: out, changed: make(chan struct{}, 1), touched: make(chan struct{}, 1), moved: make(chan struct{}, 1),
+	w := &pageStream{
+		Dashboard: d, session: s, request: r, master: r.FormValue("master"), out: out, wakeOverview: make(chan struct{}, 1), wakeDetail: make(chan struct{}, 1), wakeExplain: make(chan struct{}, 1),
 	}
 	out.Header().Set("Content-Type", "text/event-stream")
 	out.Header().Set("X-Accel-Buffering", "no") // nginx would keep events back
@@ -115,8 +115,8 @@ func (d *Dashboard) watch(out http.ResponseWriter, r *http.Request) {
 	}
 	_ = http.NewResponseController(out).SetReadDeadline(time.Time{}) // nothing more is read, and the connection has to outlive the bound on a request
 	select {
-	case d.watches <- struct{}{}:
-		defer func() { <-d.watches }()
+	case d.watchSlots <- struct{}{}:
+		defer func() { <-d.watchSlots }()
 	default:
 		cancel(status.Errorf(codes.ResourceExhausted, "this node has reached its limit of %d open dashboard pages; use the dashboard of another node", maxWatches))
 	}
@@ -131,44 +131,44 @@ func (d *Dashboard) watch(out http.ResponseWriter, r *http.Request) {
 		}
 	}
 	part(func() error {
-		return w.masters(ctx, &sentinelv1.WatchMastersRequest{AfterClusterId: r.FormValue("cluster"), AfterRevision: after})
+		return w.streamMasters(ctx, &sentinelv1.WatchMastersRequest{AfterClusterId: r.FormValue("cluster"), AfterRevision: after})
 	})
-	part(func() error { return w.regularly(ctx, "overview", w.changed, w.overview) })
+	part(func() error { return w.poll(ctx, "overview", w.wakeOverview, w.overview) })
 	if w.master != "" {
-		part(func() error { return w.regularly(ctx, "master", w.touched, w.detail) })
-		part(func() error { return w.regularly(ctx, "explain", w.moved, w.explain) }) // alone, because it waits for instances that do not answer
+		part(func() error { return w.poll(ctx, "master", w.wakeDetail, w.detail) })
+		part(func() error { return w.poll(ctx, "explain", w.wakeExplain, w.explain) }) // alone, because it waits for instances that do not answer
 	}
 	parts.Wait()
 	if r.Context().Err() == nil {
-		_ = w.send("refused", refusal(context.Cause(ctx)))
+		_ = w.send("refused", errorJSON(context.Cause(ctx)))
 	}
 }
 
 // send writes an event. data has no line break.
-func (w *watching) send(event string, data []byte) error {
+func (w *pageStream) send(event string, data []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c := http.NewResponseController(w.out)
-	_ = c.SetWriteDeadline(time.Now().Add(sendLimit))
+	_ = c.SetWriteDeadline(time.Now().Add(sendTimeout))
 	if _, err := fmt.Fprintf(w.out, "event: %s\ndata: %s\n\n", event, data); err != nil {
 		return err
 	}
 	return c.Flush()
 }
 
-// masters follows the state.
-func (w *watching) masters(ctx context.Context, q *sentinelv1.WatchMastersRequest) error {
+// streamMasters follows the state.
+func (w *pageStream) streamMasters(ctx context.Context, q *sentinelv1.WatchMastersRequest) error {
 	stream, err := w.app.WatchMasters(ctx, q)
 	if err != nil {
 		return err
 	}
 	message := struct {
-		Cluster  string   `json:"cluster"`
-		Revision uint64   `json:"revision"`
-		Reset    bool     `json:"reset"` // all that was sent before is void
-		Synced   bool     `json:"synced"`
-		Masters  []row    `json:"masters"`
-		Removed  []string `json:"removed"`
+		Cluster  string      `json:"cluster"`
+		Revision uint64      `json:"revision"`
+		Reset    bool        `json:"reset"` // all that was sent before is void
+		Synced   bool        `json:"synced"`
+		Masters  []masterRow `json:"masters"`
+		Removed  []string    `json:"removed"`
 	}{Reset: q.GetAfterRevision() == 0}
 	for {
 		m, err := stream.Recv()
@@ -179,7 +179,7 @@ func (w *watching) masters(ctx context.Context, q *sentinelv1.WatchMastersReques
 		switch u := m.GetUpdate().(type) {
 		case *sentinelv1.WatchMastersResponse_Master:
 			message.Masters = append(message.Masters, rowOf(u.Master))
-			if !message.Synced && len(message.Masters) < pageOf {
+			if !message.Synced && len(message.Masters) < initialBatchSize {
 				continue
 			}
 		case *sentinelv1.WatchMastersResponse_Removed:
@@ -201,7 +201,7 @@ func (w *watching) masters(ctx context.Context, q *sentinelv1.WatchMastersReques
 		}
 		message.Reset, message.Masters, message.Removed = false, message.Masters[:0], nil
 		w.revision.Store(message.Revision)
-		for _, c := range []chan struct{}{w.changed, w.touched, w.moved} {
+		for _, c := range []chan struct{}{w.wakeOverview, w.wakeDetail, w.wakeExplain} {
 			select {
 			case c <- struct{}{}:
 			default:
@@ -210,16 +210,16 @@ func (w *watching) masters(ctx context.Context, q *sentinelv1.WatchMastersReques
 	}
 }
 
-// regularly sends an event at once, after each change, and every [askEvery], at the same moments as other pages. It rests as long as the last time took.
-func (w *watching) regularly(ctx context.Context, event string, changed <-chan struct{}, ask func(context.Context) ([]byte, error)) error {
+// poll sends an event at once, after each change, and every [pollInterval], at the same moments as other pages. It rests as long as the last time took.
+func (w *pageStream) poll(ctx context.Context, event string, changed <-chan struct{}, ask func(context.Context) ([]byte, error)) error {
 	for {
-		if s, _ := w.sessions.of(w.request); s != w.session {
+		if s, _ := w.sessions.lookup(w.request); s != w.session {
 			return status.Error(codes.Unauthenticated, "the session has expired")
 		}
 		began := time.Now()
-		data, err := w.share(ctx, event, ask)
-		if missing(err) {
-			err = w.send("missing", refusal(err))
+		data, err := w.sharedQuery(ctx, event, ask)
+		if isMissingMaster(err) {
+			err = w.send("missing", errorJSON(err))
 		} else if err == nil {
 			err = w.send(event, data)
 		}
@@ -227,11 +227,11 @@ func (w *watching) regularly(ctx context.Context, event string, changed <-chan s
 			return err
 		}
 		took := time.Since(began)
-		next := time.Now().Truncate(askEvery).Add(askEvery)
+		next := time.Now().Truncate(pollInterval).Add(pollInterval)
 		for _, wait := range []struct {
 			d     time.Duration
 			early <-chan struct{}
-		}{{max(askPause, took), nil}, {time.Until(next), changed}} {
+		}{{max(minPollPause, took), nil}, {time.Until(next), changed}} {
 			select {
 			case <-time.After(wait.d):
 			case <-wait.early:
@@ -242,10 +242,10 @@ func (w *watching) regularly(ctx context.Context, event string, changed <-chan s
 	}
 }
 
-// share asks, or waits for the answer to another page that asks the same: with 10,000 masters each answer costs the leader tens of milliseconds.
-func (w *watching) share(ctx context.Context, event string, ask func(context.Context) ([]byte, error)) ([]byte, error) {
+// sharedQuery asks, or waits for the answer to another page that asks the same: with 10,000 masters each answer costs the leader tens of milliseconds.
+func (w *pageStream) sharedQuery(ctx context.Context, event string, ask func(context.Context) ([]byte, error)) ([]byte, error) {
 	question := fmt.Sprintf("%s\n%s\n%s\n%d", event, w.master, w.session.authorization, w.revision.Load())
-	asked := w.answers.DoChan(question, func() (any, error) { return ask(context.WithoutCancel(ctx)) })
+	asked := w.sharedQueries.DoChan(question, func() (any, error) { return ask(context.WithoutCancel(ctx)) })
 	select {
 	case r := <-asked:
 		data, _ := r.Val.([]byte)
@@ -256,7 +256,7 @@ func (w *watching) share(ctx context.Context, event string, ask func(context.Con
 }
 
 // overview is how the cluster and its nodes are, the last failovers, and what the user may do.
-func (w *watching) overview(ctx context.Context) ([]byte, error) {
+func (w *pageStream) overview(ctx context.Context) ([]byte, error) {
 	s, err := sentinelv1.StatusWithAllProblems(ctx, w.cluster, &sentinelv1.GetStatusRequest{})
 	if err != nil {
 		return nil, err
@@ -267,7 +267,7 @@ func (w *watching) overview(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	last, err := w.admin.ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL, PageSize: failoversTold})
+	last, err := w.admin.ListFailovers(ctx, &sentinelv1.ListFailoversRequest{Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL, PageSize: maxOverviewFailovers})
 	if err != nil {
 		return nil, err
 	}
@@ -280,11 +280,11 @@ func (w *watching) overview(ctx context.Context) ([]byte, error) {
 		u, _ := users.Get(name)
 		login = login || u.On && !u.Open()
 	}
-	who, err := json.Marshal(map[string]any{"user": w.session.user, "may": w.may(w.session), "login": login})
+	who, err := json.Marshal(map[string]any{"user": w.session.user, "may": w.permittedActions(w.session), "login": login})
 	if err != nil {
 		return nil, err
 	}
-	worst, err := json.Marshal(shorten(s.GetVerdict(), w.master))
+	worst, err := json.Marshal(trimFindings(s.GetVerdict(), w.master))
 	if err != nil {
 		return nil, err
 	}
@@ -298,15 +298,15 @@ type problem struct {
 	Settling bool   `json:"settling"`
 }
 
-// shorten leaves a verdict its first findings and those of the master that is shown. It returns the worst problem of every master.
-func shorten(v *sentinelv1.Verdict, master string) map[string]problem {
+// trimFindings leaves a verdict its first findings and those of the master that is shown. It returns the worst problem of every master.
+func trimFindings(v *sentinelv1.Verdict, master string) map[string]problem {
 	worst := map[string]problem{}
 	for name, f := range v.WorstProblems() {
 		worst[name] = problem{f.GetCode(), f.GetSettling()}
 	}
 	var kept []*sentinelv1.Finding
 	for i, f := range v.GetFindings() {
-		if i < findingsShown || master != "" && f.GetMaster() == master {
+		if i < maxFindings || master != "" && f.GetMaster() == master {
 			kept = append(kept, f)
 		}
 	}
@@ -315,14 +315,14 @@ func shorten(v *sentinelv1.Verdict, master string) map[string]problem {
 }
 
 // detail is one master and its last failovers.
-func (w *watching) detail(ctx context.Context) ([]byte, error) {
+func (w *pageStream) detail(ctx context.Context) ([]byte, error) {
 	m, err := w.app.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: w.master, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	if err != nil {
 		return nil, err
 	}
 	now := time.Now().UnixMilli() // for the ages in it
 	f, err := w.admin.ListFailovers(ctx, &sentinelv1.ListFailoversRequest{
-		Name: w.master, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL, PageSize: failoversShown,
+		Name: w.master, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL, PageSize: maxMasterFailovers,
 	})
 	if err != nil {
 		return nil, err
@@ -335,7 +335,7 @@ func (w *watching) detail(ctx context.Context) ([]byte, error) {
 }
 
 // explain is who would win a failover of the master, and why each other would not.
-func (w *watching) explain(ctx context.Context) ([]byte, error) {
+func (w *pageStream) explain(ctx context.Context) ([]byte, error) {
 	x, err := leaderOrLocal(ctx, func(ctx context.Context, c sentinelv1.Consistency) (*sentinelv1.ExplainMasterResponse, error) {
 		return w.admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: w.master, Consistency: c})
 	})
@@ -345,14 +345,14 @@ func (w *watching) explain(ctx context.Context) ([]byte, error) {
 	return sentinelv1.JSON(x), nil
 }
 
-// missing reports that there is no such master, which the page says and goes on to wait for it.
-func missing(err error) bool {
+// isMissingMaster reports that there is no such master, which the page says and goes on to wait for it.
+func isMissingMaster(err error) bool {
 	return status.Code(err) == codes.NotFound || status.Code(err) == codes.InvalidArgument
 }
 
 // leaderOrLocal asks the leader, and this node where none answers soon.
 func leaderOrLocal[A any](ctx context.Context, ask func(context.Context, sentinelv1.Consistency) (A, error)) (A, error) {
-	soon, cancel := context.WithTimeout(ctx, leaderLimit)
+	soon, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	answer, err := ask(soon, sentinelv1.Consistency_CONSISTENCY_UNSPECIFIED)
 	if code := status.Code(err); code == codes.Unavailable || code == codes.DeadlineExceeded {

@@ -13,8 +13,8 @@ func TestShorten(t *testing.T) {
 	for i := range 1000 {
 		v.Findings = append(v.Findings, &sentinelv1.Finding{Severity: sentinelv1.Severity_SEVERITY_PROBLEM, Code: "paused", Master: strconv.Itoa(i)})
 	}
-	worst := shorten(v, "777")
-	if kept := v.GetFindings(); len(worst) != 1000 || len(kept) != findingsShown+1 || kept[findingsShown].GetMaster() != "777" {
-		t.Errorf("got %d problems and %d findings; want 1000, and the first %d with that of the shown master", len(worst), len(kept), findingsShown)
+	worst := trimFindings(v, "777")
+	if kept := v.GetFindings(); len(worst) != 1000 || len(kept) != maxFindings+1 || kept[maxFindings].GetMaster() != "777" {
+		t.Errorf("got %d problems and %d findings; want 1000, and the first %d with that of the shown master", len(worst), len(kept), maxFindings)
 	}
 }

@@ -66,7 +66,7 @@ func readAll(t *testing.T, input []byte, step int) (commands [][]string, err err
 			switch {
 			case err != nil:
 				return commands, err
-			case used > len(have) || used == 0 && len(args) > 0 || len(args)*wordCost > maxBytes:
+			case used > len(have) || used == 0 && len(args) > 0 || len(args)*argOverhead > maxCommandBytes:
 				t.Fatalf("got %d words from %d of %d bytes, want them within the bounds", len(args), used, len(have))
 			}
 			if used == 0 {

@@ -9,14 +9,14 @@ import (
 const (
 	// maxLine bounds an inline command, and the line of a count or length, as Redis does.
 	maxLine = 64 << 10
-	// maxBytes bounds what a command takes in memory: its words, and wordCost for each.
-	maxBytes = 1 << 20
-	wordCost = 16
+	// maxCommandBytes bounds what a command takes in memory: its words, and wordCost for each.
+	maxCommandBytes = 1 << 20
+	argOverhead     = 16
 	// maxBulk is the length of a word from which on Redis calls it invalid.
 	maxBulk = 512 << 20
-	// guestWords and guestBulk bound what a client sends before it has logged in, as Redis does.
-	guestWords = 10
-	guestBulk  = 16 << 10
+	// maxUnauthenticatedArgs and guestBulk bound what a client sends before it has logged in, as Redis does.
+	maxUnauthenticatedArgs = 10
+	maxUnauthenticatedBulk = 16 << 10
 )
 
 // protocolError is a malformed frame. The text is Redis's.
@@ -27,15 +27,15 @@ func (e protocolError) Error() string { return "Protocol error: " + string(e) }
 // parser reads commands, arrays of bulk strings or inline, from what has arrived of a stream. Of an array that is not whole yet
 // it keeps how far it came, so that each byte is looked at once however it comes.
 type parser struct {
-	// guest is a client that has to log in first.
-	guest bool
+	// unauthenticated is a client that has to log in first.
+	unauthenticated bool
 	// need is how many bytes the command in hand takes at least: with fewer it is not looked at again.
 	need int
 	// count are the words of the array in hand, 0 for none, read those that were read, pos the bytes that they took, and size
 	// what they take in memory.
 	count, read, pos, size int
-	// words are those of the last command. They are used again, so that a client that repeats a command costs no memory.
-	words []string
+	// args are those of the last command. They are used again, so that a client that repeats a command costs no memory.
+	args []string
 }
 
 // next reads the command that b begins with. used is how many bytes it takes, or 0 where the rest of it is still to come:
@@ -47,7 +47,7 @@ func (p *parser) next(b []byte) (args []string, used int, err error) {
 	}
 	p.need = 0
 	if b[0] == '*' {
-		return p.array(b)
+		return p.parseArray(b)
 	}
 	text, used, err := cutLine(b)
 	if err != nil || used == 0 {
@@ -57,18 +57,18 @@ func (p *parser) next(b []byte) (args []string, used int, err error) {
 	return args, used, err
 }
 
-// array reads the bulk strings of a command; none for a count of 0 or less.
-func (p *parser) array(b []byte) (args []string, used int, err error) {
+// parseArray reads the bulk strings of a command; none for a count of 0 or less.
+func (p *parser) parseArray(b []byte) (args []string, used int, err error) {
 	if p.count == 0 {
 		digits, width, err := cutCount(b, "too big mbulk count string")
 		if err != nil || width == 0 {
 			return nil, 0, err
 		}
-		n, ok := number(digits)
+		n, ok := parseInt(digits)
 		switch {
 		case !ok || n > math.MaxInt32:
 			return nil, 0, protocolError("invalid multibulk length")
-		case p.guest && n > guestWords:
+		case p.unauthenticated && n > maxUnauthenticatedArgs:
 			return nil, 0, protocolError("unauthenticated multibulk length")
 		case n <= 0:
 			return nil, width, nil
@@ -83,13 +83,13 @@ func (p *parser) array(b []byte) (args []string, used int, err error) {
 		if b[p.pos] != '$' {
 			return nil, 0, protocolError("expected '$', got '" + string(b[p.pos:p.pos+1]) + "'")
 		}
-		n, ok := number(digits)
+		n, ok := parseInt(digits)
 		switch {
 		case !ok || n < 0 || n > maxBulk:
 			return nil, 0, protocolError("invalid bulk length")
-		case p.guest && n > guestBulk:
+		case p.unauthenticated && n > maxUnauthenticatedBulk:
 			return nil, 0, protocolError("unauthenticated bulk length")
-		case p.size+n+wordCost > maxBytes:
+		case p.size+n+argOverhead > maxCommandBytes:
 			return nil, 0, protocolError("too big request")
 		}
 		from := p.pos + width
@@ -98,35 +98,35 @@ func (p *parser) array(b []byte) (args []string, used int, err error) {
 			p.need = end + 2
 			return nil, 0, nil
 		}
-		p.word(p.read, b[from:end])
-		p.size += n + wordCost
+		p.setArg(p.read, b[from:end])
+		p.size += n + argOverhead
 		p.pos = end + 2 // Redis does not look at the line's end either
 	}
-	args, p.count = p.words[:p.count], 0
+	args, p.count = p.args[:p.count], 0
 	return args, p.pos, nil
 }
 
-// word sets the i-th word. It is copied only where it differs from the last command's.
-func (p *parser) word(i int, b []byte) {
+// setArg sets the i-th word. It is copied only where it differs from the last command's.
+func (p *parser) setArg(i int, b []byte) {
 	switch {
-	case i == len(p.words):
-		p.words = append(p.words, string(b))
-	case p.words[i] != string(b):
-		p.words[i] = string(b)
+	case i == len(p.args):
+		p.args = append(p.args, string(b))
+	case p.args[i] != string(b):
+		p.args[i] = string(b)
 	}
 }
 
-// forget releases the words of a large command.
-func (p *parser) forget() {
+// releaseLargeArgs releases the words of a large command.
+func (p *parser) releaseLargeArgs() {
 	if p.count > 0 {
 		return
 	}
 	size := 0
-	for _, w := range p.words {
+	for _, w := range p.args {
 		size += 16 + len(w)
 	}
 	if size > 512 {
-		p.words = nil
+		p.args = nil
 	}
 }
 
@@ -159,9 +159,9 @@ func cutCount(b []byte, tooLong protocolError) (digits []byte, width int, err er
 	return b[min(1, i):i], i + 2, nil
 }
 
-// number reads a decimal number as Redis does (util.c, string2ll): no sign but -, no spaces, no leading zeros. One with more digits than
+// parseInt reads a decimal number as Redis does (util.c, string2ll): no sign but -, no spaces, no leading zeros. One with more digits than
 // any bound of this protocol is refused.
-func number(b []byte) (int, bool) {
+func parseInt(b []byte) (int, bool) {
 	negative := len(b) > 0 && b[0] == '-'
 	if negative {
 		b = b[1:]

@@ -18,17 +18,19 @@ type Node interface {
 	Self() string
 }
 
-// place is where a listener stands in the events of a cluster. The zero place is in none.
-type place struct {
+// position is where a listener stands in the events of a cluster. The zero place is in none.
+type position struct {
 	cluster string
 	// after is the last event that the listener has dealt with.
 	after raftfsm.Cursor
 }
 
-// endOf is the place behind all events of st.
-func endOf(st *raftfsm.State) place {
-	return place{st.Cluster().ID, raftfsm.Cursor{Index: st.Index(), Ordinal: math.MaxUint32 - 1}}
+// endPosition is the place behind all events of st.
+func endPosition(st *raftfsm.State) position {
+	return position{st.Cluster().ID, raftfsm.Cursor{Index: st.Index(), Ordinal: math.MaxUint32 - 1}}
 }
 
-// in reports whether p is a place in the events of st's cluster. Indexes of another cluster mean nothing here.
-func (p place) in(st *raftfsm.State) bool { return p.cluster != "" && p.cluster == st.Cluster().ID }
+// belongsTo reports whether p is a place in the events of st's cluster. Indexes of another cluster mean nothing here.
+func (p position) belongsTo(st *raftfsm.State) bool {
+	return p.cluster != "" && p.cluster == st.Cluster().ID
+}

@@ -8,9 +8,9 @@ import (
 
 var errStateKey = errors.New("this version does not encrypt its state; remove the line and keep dir on an encrypted disk")
 
-// foreign are the directives that redis-sentinel and valkey-sentinel take, because a Redis server does, and that change
+// ignoredByReason are the directives that redis-sentinel and valkey-sentinel take, because a Redis server does, and that change
 // nothing here: all of Redis 8.8 and Valkey 9.1. The reasons are those of the warning.
-var foreign = map[string]string{
+var ignoredByReason = map[string]string{
 	"run sentineld in the foreground, under a service manager": `
 		daemonize pidfile supervised shutdown-on-sigint shutdown-on-sigterm shutdown-timeout`,
 	"logs go to stderr or to logfile": `
@@ -73,20 +73,20 @@ var foreign = map[string]string{
 		cluster-compatibility-sample-ratio cluster-slot-migration-handoff-max-lag-bytes cluster-slot-migration-write-pause-timeout`,
 }
 
-// withoutMeaning are the entries of those directives, in name order.
-func withoutMeaning() []directive {
+// ignoredDirectives are the entries of those directives, in name order.
+func ignoredDirectives() []directive {
 	var all []directive
-	for reason, names := range foreign {
+	for reason, names := range ignoredByReason {
 		for name := range strings.FieldsSeq(names) {
-			all = append(all, directive{name: name, ignored: reason})
+			all = append(all, directive{name: name, ignoreReason: reason})
 		}
 	}
 	slices.SortFunc(all, func(a, b directive) int { return strings.Compare(a.name, b.name) })
 	return all
 }
 
-// ownLines are lines that redis-sentinel writes for itself, and settings of it that have no meaning here, with the reason.
-var ownLines = map[string]string{
+// ignoredSentinelLines are lines that redis-sentinel writes for itself, and settings of it that have no meaning here, with the reason.
+var ignoredSentinelLines = map[string]string{
 	"myid":              "the ID is derived from node-id",
 	"current-epoch":     "epochs are stored in the replicated state",
 	"config-epoch":      "epochs are stored in the replicated state",

@@ -56,7 +56,7 @@ func TestARefusalWaitsForNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t, nil, bounded(0), func(o *Options) { o.Listener = &muteFirst{Listener: o.Listener} })
 		silent, began := r.client(t), time.Now()
-		if got := r.client(t).read(); got != "-ERR max number of clients reached" || time.Since(began) > refuseLimit/2 {
+		if got := r.client(t).read(); got != "-ERR max number of clients reached" || time.Since(began) > rejectTimeout/2 {
 			t.Errorf("got %s after %v; want the refusal at once", got, time.Since(began))
 		}
 		if _, err := silent.conn.Read(make([]byte, 1)); err == nil {
