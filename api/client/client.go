@@ -191,6 +191,7 @@ func (c *Client) preferred() int {
 	return c.preferredIndex
 }
 
+// attemptOrder returns the indexes of all nodes, starting with the preferred one.
 func (c *Client) attemptOrder() []int {
 	first := c.preferred()
 	order := make([]int, len(c.conns))

@@ -150,7 +150,7 @@ type searcher struct {
 	// cancelStream cancels the stream.
 	cancelStream func()
 	running      sync.WaitGroup
-	// cancelSearch cancels the search. It is nil if no search is running.
+	// cancelSearch stops the search. It is nil if no search is running.
 	cancelSearch context.CancelFunc
 }
 

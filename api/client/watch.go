@@ -217,6 +217,8 @@ func (w *watcher) updateStaleness(r *sentinelv1.WatchMastersResponse, now time.T
 	}
 }
 
+// toUpdate converts a message into an Update. due is false if the message has nothing new, such as
+// a master at a revision that was already delivered.
 func (w *watcher) toUpdate(r *sentinelv1.WatchMastersResponse) (u Update, due bool) {
 	if id := r.GetClusterId(); id != "" && id != w.cluster {
 		w.cluster = id

@@ -1,4 +1,4 @@
-// Package notify sends events out: Sentinel's notification and client-reconfig scripts on every node, and webhooks
-// from the leader. It follows the replicated events with a cursor of its own, so that nothing is repeated after a restart or
-// a snapshot.
+// Package notify delivers events to the outside: every node runs Redis Sentinel's notification and
+// client-reconfig scripts, and the leader posts webhooks. Both keep their own position in the
+// replicated events, so that they continue from there after a restart or a snapshot.
 package notify

@@ -23,56 +23,59 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// The headers of a delivery.
+// The HTTP headers of a delivery.
 const (
 	headerSignature = "Sentineld-Signature"
 	headerEventID   = "Sentineld-Event-Id"
 )
 
-// timeFormat is that of the times in a message.
+// timeFormat is the format of times in a message.
 const timeFormat = "2006-01-02T15:04:05.000Z07:00"
 
-// templateErrorLogInterval is how often the log says that a template fails: it may do so for each event.
+// templateErrorLogInterval is the minimum time between log lines about a failing template, which
+// may fail for every event.
 const templateErrorLogInterval = time.Minute
 
-// maxResponseBytes is how much of an answer is read, so that the connection can be used again.
+// maxResponseBytes limits how much of a response is read so that the connection can be reused.
 const maxResponseBytes = 64 << 10
 
-// endpoint delivers to one URL, in order.
+// endpoint delivers events to one URL, in order.
 type endpoint struct {
 	node   Node
 	url    string
 	secret raftfsm.Secret
-	// template makes the bodies; nil: they are the events.
+	// template renders the request bodies. If it is nil, the body is the event as JSON.
 	template *Template
 	client   *http.Client
 	log      *slog.Logger
 
-	// templateErrorLoggedAt is when the log said last that the template fails.
+	// templateErrorLoggedAt is when a template failure was last logged.
 	templateErrorLoggedAt time.Time
-	// lastState is the state that was read last, and pending its events that are still to be delivered.
+	// lastState is the state that was read last, and pending holds its undelivered events.
 	lastState *raftfsm.State
 	pending   []raftfsm.Event
 
 	mu       sync.Mutex
 	position position
-	// failingSince is when the deliveries began to fail; zero while they do not.
+	// failingSince is when deliveries began to fail. It is zero while they succeed.
 	failingSince time.Time
-	// excluded: it fails for so long that it holds the replicated place back no more.
+	// excluded is true if deliveries have failed for so long that the replicated position no longer
+	// waits for this endpoint.
 	excluded bool
 }
 
 func newEndpoint(w *Webhooks, target string, body *Template, secret raftfsm.Secret, from position) *endpoint {
 	host := ""
 	if u, err := url.Parse(target); err == nil {
-		host = u.Host // the rest may be a secret
+		host = u.Host // The rest of the URL may be secret.
 	}
 	return &endpoint{
 		node: w.o.Node, url: target, template: body, secret: secret, client: w.client, log: w.log.With("endpoint", host), position: from,
 	}
 }
 
-// progress is how far the endpoint has come. counts is false where it has failed for too long to be waited for.
+// progress returns the cursor up to which events were delivered. counts is false if the endpoint
+// has been failing for excludeFailingAfter or longer.
 func (e *endpoint) progress(now time.Time) (c raftfsm.Cursor, counts bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -85,7 +88,7 @@ func (e *endpoint) progress(now time.Time) (c raftfsm.Cursor, counts bool) {
 	return e.position.after, !over
 }
 
-// run delivers until ctx ends.
+// run delivers events until ctx is done, and retries failures with exponential backoff.
 func (e *endpoint) run(ctx context.Context) {
 	wait := minBackoff
 	for {
@@ -112,10 +115,11 @@ func (e *endpoint) run(ctx context.Context) {
 	}
 }
 
-// deliver posts the events that are new to the endpoint, up to the first that it does not take: those that were left, then those of st. took: whether
-// it took any.
+// deliver posts the pending events and then the new events of st, and stops at the first failure.
+// took reports whether it delivered any. If st is of another cluster, deliver skips to its end.
 func (e *endpoint) deliver(ctx context.Context, st *raftfsm.State) (took bool, err error) {
-	if !e.position.belongsTo(st) { // e.at is changed by this goroutine alone
+	// Only this goroutine changes the position, so no lock is needed.
+	if !e.position.belongsTo(st) {
 		e.lastState, e.pending = st, nil
 		e.advance(endPosition(st), false)
 		return false, nil
@@ -128,7 +132,7 @@ func (e *endpoint) deliver(ctx context.Context, st *raftfsm.State) (took bool, e
 			e.advance(position{e.position.cluster, e.pending[0].Cursor}, true)
 			took = true
 		}
-		e.pending = nil // the whole array would stay
+		e.pending = nil // Release the backing array.
 		if e.lastState == st {
 			return took, nil
 		}
@@ -141,7 +145,7 @@ func (e *endpoint) deliver(ctx context.Context, st *raftfsm.State) (took bool, e
 	}
 }
 
-// advance moves the place. well: the endpoint has taken what is before it.
+// advance sets the position. If delivered is true, it also ends a period of failures.
 func (e *endpoint) advance(p position, well bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -152,6 +156,8 @@ func (e *endpoint) advance(p position, well bool) {
 	}
 }
 
+// recordFailure logs a failed delivery: the first of a series as a warning, and the rest at debug
+// level.
 func (e *endpoint) recordFailure(err error, wait time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -163,7 +169,7 @@ func (e *endpoint) recordFailure(err error, wait time.Duration) {
 	e.log.Debug("webhook delivery failed; retrying", "error", err, "delay", wait)
 }
 
-// post makes one delivery.
+// post sends one event. It returns nil without sending if the body is empty.
 func (e *endpoint) post(ctx context.Context, st *raftfsm.State, ev raftfsm.Event) error {
 	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
@@ -185,25 +191,27 @@ func (e *endpoint) post(ctx context.Context, st *raftfsm.State, ev raftfsm.Event
 	resp, err := e.client.Do(req)
 	if err != nil {
 		if inner, ok := errors.AsType[*url.Error](err); ok {
-			err = inner.Err // without the URL
+			err = inner.Err // Remove the URL, which may be secret.
 		}
 		return err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxResponseBytes)) // only for the connection's sake
+	// Drain the body so that the connection can be reused.
+	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxResponseBytes))
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
 		return fmt.Errorf("the endpoint returned HTTP %d; expected 2xx", resp.StatusCode)
 	}
 	return nil
 }
 
-// body is what is sent for an event; nothing where its template wants nothing sent.
+// body returns the request body for an event. It is empty if the template produces nothing or
+// fails.
 func (e *endpoint) body(m message) ([]byte, error) {
 	if e.template == nil {
 		return json.Marshal(m)
 	}
 	body, err := e.template.body(m)
-	if err != nil { // as it would be the next time
+	if err != nil { // A retry would fail in the same way, so the event is skipped.
 		if now := time.Now(); e.templateErrorLoggedAt.IsZero() || now.Sub(e.templateErrorLoggedAt) >= templateErrorLogInterval {
 			e.templateErrorLoggedAt = now
 			e.log.Error("event not delivered because the webhook template failed; further failures within a minute are not logged", "error", err, "event_id", m.ID, "kind", m.Kind)
@@ -213,7 +221,7 @@ func (e *endpoint) body(m message) ([]byte, error) {
 	return body, nil
 }
 
-// sign proves to who has the secret that body was sent at a time.
+// sign returns the signature header: a timestamp, and an HMAC-SHA256 of the timestamp and the body.
 func sign(secret raftfsm.Secret, at time.Time, body []byte) string {
 	t := strconv.FormatInt(at.Unix(), 10)
 	mac := hmac.New(sha256.New, []byte(secret.Reveal()))
@@ -222,21 +230,22 @@ func sign(secret raftfsm.Secret, at time.Time, body []byte) string {
 	return "t=" + t + ",v1=" + hex.EncodeToString(mac.Sum(nil))
 }
 
-// message is the body of a delivery. No key is ever left out; what an event does not have is empty, or 0.
+// message is the body of a delivery. Every key is always present, and is empty or 0 if it does not
+// apply to the event.
 type message struct {
 	ID      string `json:"id"`
 	Cluster string `json:"cluster"`
 	Kind    string `json:"kind"`
 	At      string `json:"at"`
 	Master  string `json:"master"`
-	// Instance that it is about, with its role.
+	// Instance is the instance that the event is about, and Role is its role.
 	Instance string `json:"instance"`
 	Role     string `json:"role"`
 	From     string `json:"from"`
 	To       string `json:"to"`
 	Epoch    uint64 `json:"epoch"`
 	Cause    string `json:"cause"`
-	// Node that it is about, Actor who caused it: by name.
+	// Node names the node that the event is about, and Actor the user or node that caused it.
 	Node   string `json:"node"`
 	Actor  string `json:"actor"`
 	Detail string `json:"detail"`

@@ -8,19 +8,23 @@ import (
 	"strings"
 )
 
-// Permissions say which scripts may run on a node. The options of a master are replicated, so that whoever may change them
-// anywhere would else choose what every node executes.
+// Permissions determines which scripts may run on a node. The options of a master are replicated,
+// so without this check, a user who can change them on any node could choose what every node
+// executes.
 type Permissions struct {
-	// Named are the paths that this node's own configuration names, by master: they may run.
+	// Named maps each master to the script paths in this node's own configuration. They may always
+	// run.
 	Named map[string][]string
-	// Dir is the node's scripts-dir: what lies inside may run for every master, and what is not named has to. "" for none.
+	// Dir is the node's scripts-dir, or empty. If it is set, every other script must be inside it,
+	// and any script inside it may run for any master.
 	Dir string
-	// Any path may run where there is no Dir (deny-scripts-reconfig no).
+	// Any allows every path if Dir is empty (deny-scripts-reconfig no).
 	Any bool
 }
 
-// Permit gives the file to execute for a path that may run, or says why it may not. Inside Dir that is what the path leads
-// to now, so that a link which is changed afterwards does not count.
+// Permit returns the file to execute for a script path, or an error if the script may not run. For
+// a script that is allowed by Dir, it resolves symbolic links, so that changing a link later has no
+// effect.
 func (p Permissions) Permit(master, path string) (file string, err error) {
 	switch {
 	case slices.Contains(p.Named[master], path):
@@ -33,7 +37,8 @@ func (p Permissions) Permit(master, path string) (file string, err error) {
 	return "", errors.New("the script is not configured for this master in this node's configuration file, and scripts-dir is not set")
 }
 
-// resolveInside gives what path leads to, if that lies in dir.
+// resolveInside resolves the symbolic links in path. It returns an error unless the result is
+// inside dir.
 func resolveInside(dir, path string) (file string, err error) {
 	home, err := filepath.EvalSymlinks(dir)
 	if err != nil {
@@ -55,7 +60,7 @@ func resolveInside(dir, path string) (file string, err error) {
 	return "", fmt.Errorf("the script is not configured for this master in this node's configuration file, and is not inside scripts-dir %s%s", dir, leads)
 }
 
-// withoutPrefixes gives the environment less the variables that begin with one of the prefixes.
+// withoutPrefixes returns environ without the variables that start with any of the prefixes.
 func withoutPrefixes(environ []string, prefixes ...string) []string {
 	out := make([]string, 0, len(environ))
 	for _, v := range environ {

@@ -12,13 +12,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// positionFile stands in the data directory.
+// positionFile is the name of the file in the data directory.
 const positionFile = "scripts"
 
-// positionStore keeps a place over restarts. What it has saved is on disk when save returns: a script that was started is never
-// behind a saved place.
+// positionStore persists the event position of scripts across restarts. The position is saved
+// before a script starts, so the event of a started script is never after the saved position.
 type positionStore struct {
-	dir string // "" keeps it in memory
+	dir string // If dir is empty, nothing is persisted.
 }
 
 type positionRecord struct {
@@ -27,10 +27,10 @@ type positionRecord struct {
 	Ordinal   uint32 `json:"ordinal"`
 }
 
-// errCorrupt: the file cannot be read as what it should be.
+// errCorrupt reports that the position file cannot be parsed.
 var errCorrupt = errors.New("damaged")
 
-// load gives the place that was saved last; the zero place where none was.
+// load returns the last saved position, or the zero position if none was saved.
 func (l positionStore) load() (position, error) {
 	if l.dir == "" {
 		return position{}, nil
@@ -50,7 +50,7 @@ func (l positionStore) load() (position, error) {
 	return position{r.ClusterID, raftfsm.Cursor{Index: r.Index, Ordinal: r.Ordinal}}, nil
 }
 
-// save makes p durable. After an error the file holds p or what it held before.
+// save writes p durably. After an error, the file holds either p or its previous contents.
 func (l positionStore) save(p position) error {
 	if l.dir == "" {
 		return nil

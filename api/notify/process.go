@@ -7,30 +7,31 @@ import (
 	"syscall"
 )
 
-// exitStatus is how a run ended.
+// exitStatus describes how a script run ended. The zero value means success.
 type exitStatus struct{ signal, code int }
 
-// forkFailed stands for a signal where the system made no process, as in Redis Sentinel; execFailed for an exit code where
-// the file could not be executed.
+// forkFailed is the signal number that is reported if no process could be created, as in Redis
+// Sentinel. execFailed is the exit code that is reported if the file could not be executed.
 const (
 	forkFailed = 99
 	execFailed = 2
 )
 
-// retriable: the script asked to be run again, or could not say.
+// retriable reports whether the script asked for a retry with exit code 1, or ended by a signal.
 func (e exitStatus) retriable() bool { return e.signal != 0 || e.code == 1 }
 
-// process is a script that runs, at the head of a process group of its own.
+// process is a running script, which leads its own process group.
 type process struct {
 	pid int
-	// wait waits for the end of the script, not of what it has started.
+	// wait waits for the script to exit, but not for processes that it started.
 	wait func() exitStatus
-	// kill signals the whole group. The system gives its number to no other one while a member lives.
+	// kill signals the whole process group. The kernel does not reuse the group's ID while any
+	// member is alive.
 	kill func(syscall.Signal)
 }
 
-// launch starts a script. It reads nothing, and what it writes goes nowhere: a pipe would tie what it leaves running in the
-// background to this process.
+// launch starts a script with its standard streams connected to the null device. A pipe would tie
+// any background process that the script leaves behind to this process.
 func launch(file string, argv, environ []string) (*process, error) {
 	cmd := &exec.Cmd{Path: file, Args: argv, Env: environ, SysProcAttr: &syscall.SysProcAttr{Setpgid: true}}
 	if err := cmd.Start(); err != nil {
@@ -38,7 +39,7 @@ func launch(file string, argv, environ []string) (*process, error) {
 	}
 	pid := cmd.Process.Pid
 	wait := func() exitStatus {
-		_ = cmd.Wait() // the state says it all
+		_ = cmd.Wait() // ProcessState has the result.
 		return exitStatusOf(cmd.ProcessState)
 	}
 	return &process{pid: pid, wait: wait, kill: func(s syscall.Signal) { _ = syscall.Kill(-pid, s) }}, nil
@@ -51,7 +52,9 @@ func exitStatusOf(s *os.ProcessState) exitStatus {
 	return exitStatus{code: s.ExitCode()}
 }
 
-// startFailureStatus is how a run ended that never began. Want of processes, memory or descriptors may pass; the rest is the file's.
+// startFailureStatus returns the status for a script that could not be started. A lack of
+// processes, memory or file descriptors may be temporary, so it is retriable. Any other error is
+// attributed to the file.
 func startFailureStatus(err error) exitStatus {
 	for _, passing := range []error{syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE} {
 		if errors.Is(err, passing) {

@@ -7,42 +7,44 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// As Redis Sentinel has them.
+// The first three limits are those of Redis Sentinel.
 const (
 	maxJobs    = 256
 	maxRunning = 16
 	maxRuns    = 10
-	// maxRetryDelay bounds the doubled wait, whatever delay it began with.
+	// maxRetryDelay caps the doubling of the retry delay, whatever its initial value.
 	maxRetryDelay = 24 * time.Hour
 )
 
-// job is one run of a script that is due, with its repeats.
+// job is one invocation of a script, including its retries.
 type job struct {
 	master string
 	argv   []string
-	// file is what is executed; argv[0] is how the master's option names it.
+	// file is the file to execute. argv[0] is the path as the master's option gives it.
 	file string
-	// announces is, for client-reconfig-script, what the switch made of the master; nil for a notification.
+	// announces is the result of the switch that a client-reconfig-script reports. It is nil for a
+	// notification.
 	announces *announcement
-	// runs counts those that were begun.
+	// runs is how often the job has been started.
 	runs int
-	// due is when the next run may begin; zero for at once.
+	// due is the earliest time for the next run. Zero means immediately.
 	due time.Time
-	// running since began. process is nil until it is made.
+	// running is true from startedAt until the run ends. process is nil until it has been created.
 	running   bool
 	startedAt time.Time
 	process   *process
-	// killed: it ran for too long and was killed.
+	// killed is true if the run was killed for exceeding its time limit.
 	killed bool
 }
 
-// announcement is the address that is announced to clients, and since which failover.
+// announcement is a master's announced address, and the epoch of the failover that set it.
 type announcement struct {
 	epoch   uint64
 	address raftfsm.Addr
 }
 
-// superseded reports whether the switch that j announces does not stand any more.
+// superseded reports whether j announces a switch that is no longer current, because the master has
+// changed again or was removed.
 func (j *job) superseded(st *raftfsm.State) bool {
 	if j.announces == nil {
 		return false
@@ -51,17 +53,19 @@ func (j *job) superseded(st *raftfsm.State) bool {
 	return !ok || *j.announces != announcement{m.Epoch, st.Announced(m.Address)}
 }
 
-// queue holds jobs in the order in which they became due, running ones too. It knows no clock.
+// queue holds the waiting and running jobs in the order in which they were added. It takes the time
+// as an argument and never reads the clock.
 type queue struct{ jobs []*job }
 
-// add appends a job. Over the bound the oldest one that does not run gives way, and is returned.
+// add appends a job. If the queue is then over its limit, add removes and returns the oldest job
+// that is not running.
 func (q *queue) add(j *job) (dropped *job) {
 	q.jobs = append(q.jobs, j)
 	if len(q.jobs) <= maxJobs {
 		return nil
 	}
 	i := slices.IndexFunc(q.jobs, func(j *job) bool { return !j.running })
-	dropped = q.jobs[i] // fewer may run than may wait
+	dropped = q.jobs[i] // There is always one, because maxRunning < maxJobs.
 	q.jobs = slices.Delete(q.jobs, i, i+1)
 	return dropped
 }
@@ -80,7 +84,7 @@ func (q *queue) countRunning() int {
 	return n
 }
 
-// nextRunnable is the first job that may run now; nil for none.
+// nextRunnable returns the first job that may start now, or nil if there is none.
 func (q *queue) nextRunnable(now time.Time) *job {
 	if q.countRunning() >= maxRunning {
 		return nil
@@ -93,20 +97,22 @@ func (q *queue) nextRunnable(now time.Time) *job {
 	return nil
 }
 
-// mustWait: the scripts of two switches of one master never run side by side, or the older could have the last word.
+// mustWait reports whether j is a client-reconfig-script and another one is running for the same
+// master. They must not overlap, or the older one could finish last.
 func (q *queue) mustWait(j *job) bool {
 	return j.announces != nil && slices.ContainsFunc(q.jobs, func(other *job) bool {
 		return other.running && other.announces != nil && other.master == j.master
 	})
 }
 
-// startRun is the start of a run.
+// startRun marks the job as running.
 func (j *job) startRun(now time.Time) {
 	j.running, j.startedAt, j.killed = true, now, false
 	j.runs++
 }
 
-// finishRun is the end of a run. Where it is to be tried again, delay is how long it waits; else the job leaves the queue.
+// finishRun records the end of a run. It either schedules a retry and returns its delay, or removes
+// the job from the queue.
 func (q *queue) finishRun(j *job, e exitStatus, now time.Time, retryDelay time.Duration) (delay time.Duration, again bool) {
 	j.running, j.process = false, nil
 	if !e.retriable() || j.runs >= maxRuns {
@@ -121,7 +127,7 @@ func (q *queue) finishRun(j *job, e exitStatus, now time.Time, retryDelay time.D
 	return delay, true
 }
 
-// overdue are the jobs that have run for longer than limit and were not killed yet.
+// overdue returns the jobs that have run for at least limit and have not been killed yet.
 func (q *queue) overdue(now time.Time, limit time.Duration) []*job {
 	var out []*job
 	for _, j := range q.jobs {
@@ -132,7 +138,8 @@ func (q *queue) overdue(now time.Time, limit time.Duration) []*job {
 	return out
 }
 
-// nextDeadline is when the passing of time alone gives something to do; false for never.
+// nextDeadline returns the earliest time at which a running job times out or a retry is due. ok is
+// false if there is no such time.
 func (q *queue) nextDeadline(now time.Time, limit time.Duration) (at time.Time, ok bool) {
 	for _, j := range q.jobs {
 		var t time.Time

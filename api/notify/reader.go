@@ -10,39 +10,46 @@ import (
 )
 
 const (
-	// readRetryInterval is how soon a node that cannot be read, or a disk that cannot be written, is tried again.
+	// readRetryInterval is the delay before a retry if the state cannot be read or the position
+	// cannot be saved.
 	readRetryInterval = time.Second
-	// maxNotificationAge is the age at which a notification is not worth running: a node that was away need not report past trouble.
+	// maxNotificationAge is the age above which a notification is skipped. A node that was
+	// unavailable need not report old problems.
 	maxNotificationAge = 10 * time.Minute
-	// maxLoggedRefusals bounds the memory of what may not run.
+	// maxLoggedRefusals limits how many refused scripts are remembered.
 	maxLoggedRefusals = 1024
 )
 
-// eventReader turns the events of the state into jobs, each of them once in the life of the data directory.
+// eventReader turns the events of the state into jobs, at most once in the life of the data
+// directory.
 //
-// Invariant: no job leaves the reader before the place behind its event is on disk. And the place on disk is never before
-// the setting of a script: an event that a script could have run for moves the place on disk, whether it did or not.
+// It keeps two invariants. First, it returns a job only after the position past the job's event is
+// on disk. Second, the saved position is never before the point at which a script was configured:
+// every event of a master that has a script advances the saved position, even if the event starts
+// no job.
 type eventReader struct {
 	node   Node
 	permit func(master, path string) (string, error)
 	log    *slog.Logger
 	store  positionStore
-	// position is the place, saved what the ledger has.
+	// position is the current position, and saved is the one in the store.
 	position, saved position
-	// lastState is the state that was read last: it knows masters that have been removed since.
+	// lastState is the state that was read last. It still has the masters that were removed since.
 	lastState      *raftfsm.State
-	loggedRefusals map[[2]string]bool // master, path: logged
-	// saveFailing: the ledger cannot be written, and that is logged.
+	loggedRefusals map[[2]string]bool // The keys are master and path.
+	// saveFailing is true if the last save failed, which has then been logged.
 	saveFailing bool
-	// skippedLate counts the notifications of this reading that are not worth running any more. Their age is measured by the clock of the
-	// node that proposed them, and clocks differ: only where nothing was read for as long on this node's own clock is it believed.
+	// skippedLate counts the notifications that the current read skipped as too old. An event's
+	// time comes from the clock of the node that proposed it, and clocks differ. The age is
+	// therefore trusted only if wasAway is true: by this node's own clock, the previous read is
+	// also more than maxNotificationAge ago.
 	skippedLate int
 	readAt      time.Time
 	wasAway     bool
 }
 
-// read gives the jobs of the events since the last call. ok is false where it should be tried again soon, because the node
-// is still loading or the disk does not take the place.
+// read returns the jobs for the events since the last call. ok is false if the caller should retry
+// soon, because the state is unavailable or the position could not be saved.
 func (r *eventReader) read() (jobs []*job, ok bool) {
 	st, _, err := r.node.Local()
 	if err != nil {
@@ -53,7 +60,7 @@ func (r *eventReader) read() (jobs []*job, ok bool) {
 	if !r.position.belongsTo(st) {
 		to, save = endPosition(st), anyScripts(st)
 	} else {
-		// A state that has not come as far as the place, as after a power failure, has no events behind it.
+		// After a power failure, the state may be behind the position. It then yields no events.
 		events, complete := api.EventsAfter(r.lastState, st, r.position.after)
 		if !complete && anyScripts(st) {
 			r.log.Warn("events were compacted before this node received them; scripts run only for masters whose address changed while the node was running",
@@ -77,7 +84,7 @@ func (r *eventReader) read() (jobs []*job, ok bool) {
 	return jobs, true
 }
 
-// findMaster finds the master of an event, also where that has been removed just now.
+// findMaster returns the named master, even if it was removed since the last read, or nil.
 func (r *eventReader) findMaster(st *raftfsm.State, name string) *raftfsm.Master {
 	m, ok := st.Master(name)
 	if !ok && r.lastState != nil {
@@ -86,7 +93,8 @@ func (r *eventReader) findMaster(st *raftfsm.State, name string) *raftfsm.Master
 	return m
 }
 
-// save makes a place durable.
+// save writes a position to the store and reports success. It logs only the first of consecutive
+// failures.
 func (r *eventReader) save(p position) bool {
 	err := r.store.save(p)
 	if err != nil && !r.saveFailing {
@@ -98,14 +106,15 @@ func (r *eventReader) save(p position) bool {
 	return err == nil
 }
 
-// close saves the place where the ledger lags behind, so that the next start misses nothing in the ring.
+// close saves the position if the store is behind, so that the next start finds no gap in the event
+// ring.
 func (r *eventReader) close() {
 	if r.saved.cluster != "" && r.saved != r.position {
 		r.save(r.position)
 	}
 }
 
-// jobsFor are the runs that an event of a master calls for.
+// jobsFor returns the notification and client-reconfig jobs for one event of a master.
 func (r *eventReader) jobsFor(st *raftfsm.State, m *raftfsm.Master, e raftfsm.Event) []*job {
 	out := r.notificationJobs(st, m, e)
 	e = e.Announced()
@@ -125,6 +134,8 @@ func (r *eventReader) jobsFor(st *raftfsm.State, m *raftfsm.Master, e raftfsm.Ev
 	return out
 }
 
+// notificationJobs returns a job for each warning-level notice of an event, unless the event is too
+// old.
 func (r *eventReader) notificationJobs(st *raftfsm.State, m *raftfsm.Master, e raftfsm.Event) []*job {
 	path := m.Options.NotificationScript
 	if path == "" {
@@ -146,7 +157,7 @@ func (r *eventReader) notificationJobs(st *raftfsm.State, m *raftfsm.Master, e r
 	return out
 }
 
-// newJob is a run of a script of m, if it may run here.
+// newJob returns a job for a script of m, or nil if the script may not run on this node.
 func (r *eventReader) newJob(m *raftfsm.Master, path string, args ...string) *job {
 	file, err := r.permit(m.Name, path)
 	if err != nil {
@@ -156,7 +167,7 @@ func (r *eventReader) newJob(m *raftfsm.Master, path string, args ...string) *jo
 	return &job{master: m.Name, argv: append([]string{path}, args...), file: file}
 }
 
-// logRefusal logs, once for a master and path, that a script may not run here.
+// logRefusal logs that a script may not run on this node, once for each master and path.
 func (r *eventReader) logRefusal(master, path string, why error) {
 	key := [2]string{master, path}
 	if r.loggedRefusals[key] {

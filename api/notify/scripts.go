@@ -16,32 +16,37 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Redis Sentinel's settings of scripts.
+// These defaults are those of Redis Sentinel.
 const (
 	defaultMaxRuntime = 60 * time.Second
 	defaultRetryDelay = 30 * time.Second
 )
 
-// killGracePeriod is what scripts have from being asked to end until they are killed, when the node stops.
+// killGracePeriod is the time between SIGTERM and SIGKILL for running scripts when the node stops.
 const killGracePeriod = 500 * time.Millisecond
 
-// logDroppedEvery is how often it is logged at most that jobs gave way.
+// logDroppedEvery is the minimum time between log lines about dropped jobs.
 const logDroppedEvery = 10 * time.Second
 
-// configEnvPrefix begins the names of variables that hold directives of the daemon; some are passwords.
+// configEnvPrefix starts the variables that hold the daemon's directives. Scripts do not inherit
+// them, because some are passwords.
 const configEnvPrefix = "SENTINELD_CONF_"
 
-// notifySocketEnvPrefix is where the service manager hears of the daemon; a script does not speak for it.
+// notifySocketEnvPrefix matches the variable that names the service manager's socket. Scripts do
+// not inherit it, because they must not report the daemon's status.
 const notifySocketEnvPrefix = "NOTIFY_SOCKET="
 
-// ScriptOptions are those of [Scripts]. Node, Permit and Log are required.
+// ScriptOptions configures [Scripts]. Node, Permit and Log are required.
 type ScriptOptions struct {
 	Node Node
-	// Dir is the data directory, where the place in the events is kept; "" keeps it in memory.
+	// Dir is the data directory, in which the event position is saved. If it is empty, the position
+	// is kept only in memory.
 	Dir string
-	// Permit gives the file to execute for the script of a master, or says why it may not run: see [Permissions].
+	// Permit returns the file to execute for a master's script, or an error if the script may not
+	// run. See [Permissions].
 	Permit func(master, path string) (file string, err error)
-	// Publish hands out -script-error and -script-timeout, this node's own messages. It must not wait; nil is nobody.
+	// Publish sends this node's -script-error and -script-timeout messages. It must not block, and
+	// may be nil.
 	Publish func(api.Notice)
 	Log     *slog.Logger
 }
@@ -52,25 +57,26 @@ type Scripts struct {
 	log     *slog.Logger
 	environ []string
 	launch  func(file string, argv, environ []string) (*process, error)
-	// wake wakes the dispatcher after a change in what mu guards.
+	// wake wakes the dispatcher after a change to the fields that mu guards.
 	wake chan struct{}
 
-	reader eventReader // of the following goroutine alone
+	reader eventReader // Only followEvents uses it.
 
 	mu         sync.Mutex
 	queue      queue
 	maxRuntime time.Duration
 	retryDelay time.Duration
-	// dropped counts jobs that gave way and were not logged yet; both are the follower's alone.
+	// dropped counts, by master, the dropped jobs that have not been logged yet. Only the goroutine
+	// of followEvents uses dropped and droppedLoggedAt.
 	dropped         map[string]int
 	droppedLoggedAt time.Time
-	// runs and failures count since the start.
+	// runs and failures are totals since startup.
 	runs, failures uint64
-	// stopping: what is made now is killed at once.
+	// stopping is true during shutdown. A process that starts after that is killed immediately.
 	stopping bool
 }
 
-// NewScripts validates the options, reads the place in the events, and starts nothing.
+// NewScripts validates the options and loads the saved event position. It starts nothing.
 func NewScripts(o ScriptOptions) (*Scripts, error) {
 	if o.Node == nil || o.Permit == nil || o.Log == nil {
 		return nil, errors.New("scripts: Node, Permit and Log are required")
@@ -93,19 +99,21 @@ func NewScripts(o ScriptOptions) (*Scripts, error) {
 	return s, err
 }
 
-// Job is a script that runs or will.
+// Job is a running or queued script.
 type Job struct {
 	Argv    []string
 	Running bool
-	// PID of a running one.
+	// PID is set if the script is running.
 	PID int
-	// RunTime is how long a running one has run, RunDelay after how long another will.
+	// RunTime is how long a running script has run. RunDelay is the time until a queued script is
+	// due.
 	RunTime, RunDelay time.Duration
-	// Runs counts those that were begun: SENTINEL PENDING-SCRIPTS' retry-num.
+	// Runs is how often the script has been started. SENTINEL PENDING-SCRIPTS shows it as
+	// retry-num.
 	Runs int
 }
 
-// Pending are the jobs of the queue in its order.
+// Pending returns the jobs in queue order.
 func (s *Scripts) Pending() []Job {
 	now := time.Now()
 	s.mu.Lock()
@@ -126,28 +134,31 @@ func (s *Scripts) Pending() []Job {
 	return out
 }
 
-// Counts are INFO's sentinel_running_scripts and sentinel_scripts_queue_length, which counts the running ones too.
+// Counts returns INFO's sentinel_running_scripts and sentinel_scripts_queue_length. queued includes
+// the running scripts.
 func (s *Scripts) Counts() (running, queued int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.queue.countRunning(), len(s.queue.jobs)
 }
 
-// Totals count the runs that were begun since the start, repeats too, and those of them that failed or were killed.
+// Totals returns the number of runs since startup, including retries, and how many of them failed
+// or were killed.
 func (s *Scripts) Totals() (runs, failures uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.runs, s.failures
 }
 
-// ScriptMaxRuntime is how long a script may run.
+// ScriptMaxRuntime returns how long a script may run.
 func (s *Scripts) ScriptMaxRuntime() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.maxRuntime
 }
 
-// SetScriptMaxRuntime changes it, until a restart, for running scripts too.
+// SetScriptMaxRuntime changes the time limit until the node restarts. It also applies to running
+// scripts.
 func (s *Scripts) SetScriptMaxRuntime(d time.Duration) {
 	s.mu.Lock()
 	s.maxRuntime = d
@@ -155,22 +166,25 @@ func (s *Scripts) SetScriptMaxRuntime(d time.Duration) {
 	s.wakeDispatcher()
 }
 
-// ScriptRetryDelay is the wait before a script's second run; it doubles with each further one.
+// ScriptRetryDelay returns the delay before a script's first retry. It doubles with each further
+// retry.
 func (s *Scripts) ScriptRetryDelay() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.retryDelay
 }
 
-// SetScriptRetryDelay changes it, until a restart, for runs that fail from now on.
+// SetScriptRetryDelay changes the retry delay until the node restarts. It applies to runs that fail
+// from now on.
 func (s *Scripts) SetScriptRetryDelay(d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.retryDelay = d
 }
 
-// Run follows the events and runs scripts until ctx ends. It then ends those that run, and returns after the last of them, or a second later where the kernel
-// does not end one, as on a file system that hangs.
+// Run follows the events and runs scripts until ctx is done. It then terminates the running scripts
+// and waits for them. It gives up after a second if the kernel cannot kill one, for example on a
+// hung file system.
 func (s *Scripts) Run(ctx context.Context) error {
 	var follower, runs sync.WaitGroup
 	follower.Go(func() { s.followEvents(ctx) })
@@ -180,7 +194,6 @@ func (s *Scripts) Run(ctx context.Context) error {
 	return nil
 }
 
-// wakeDispatcher wakes the dispatcher.
 func (s *Scripts) wakeDispatcher() {
 	select {
 	case s.wake <- struct{}{}:
@@ -188,7 +201,7 @@ func (s *Scripts) wakeDispatcher() {
 	}
 }
 
-// followEvents turns events into jobs.
+// followEvents turns events into queued jobs until ctx is done.
 func (s *Scripts) followEvents(ctx context.Context) {
 	for {
 		changed := s.o.Node.Changed()
@@ -226,7 +239,8 @@ func (s *Scripts) enqueue(jobs []*job) {
 	s.logDropped(dropped)
 }
 
-// logDropped warns of jobs that gave way, by master. In a storm that is once in a while, with the count since the last time.
+// logDropped warns about dropped jobs, by master. It logs at most once per logDroppedEvery, with
+// the counts since the previous warning.
 func (s *Scripts) logDropped(dropped map[string]int) {
 	for master, n := range dropped {
 		s.dropped[master] += n
@@ -241,7 +255,7 @@ func (s *Scripts) logDropped(dropped map[string]int) {
 	s.droppedLoggedAt = time.Now()
 }
 
-// dispatch starts what is due and kills what runs for too long, until ctx ends.
+// dispatch starts the jobs that are due and kills those that run too long, until ctx is done.
 func (s *Scripts) dispatch(ctx context.Context, runs *sync.WaitGroup) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -270,7 +284,8 @@ func (s *Scripts) dispatch(ctx context.Context, runs *sync.WaitGroup) {
 	}
 }
 
-// takeDueJobs takes the jobs that may run now, and drops the switches that do not stand any more.
+// takeDueJobs marks the jobs that may start now as running, and returns them. It drops those that
+// announce a superseded switch.
 func (s *Scripts) takeDueJobs(now time.Time) []*job {
 	st := s.o.Node.State()
 	var out, old []*job
@@ -292,7 +307,7 @@ func (s *Scripts) takeDueJobs(now time.Time) []*job {
 	return out
 }
 
-// runJob is one run of a job, from its start to its end.
+// runJob starts a job's script, waits for it to exit and records the result.
 func (s *Scripts) runJob(j *job) {
 	p, err := s.launch(j.file, j.argv, s.environ)
 	if err != nil {
@@ -309,7 +324,7 @@ func (s *Scripts) runJob(j *job) {
 	s.log.Debug("script started", "master", j.master, "argv", j.argv, "pid", p.pid)
 	e := p.wait()
 	if s.isStopping() {
-		p.kill(syscall.SIGKILL) // what it has started and did not wait for
+		p.kill(syscall.SIGKILL) // Kill the processes that the script left behind.
 	}
 	s.recordExit(j, e, nil)
 }
@@ -320,7 +335,8 @@ func (s *Scripts) isStopping() bool {
 	return s.stopping
 }
 
-// recordExit logs and publishes how a run ended.
+// recordExit schedules a retry of the job or removes it, and logs and publishes a failure. err is
+// set if the script could not be started.
 func (s *Scripts) recordExit(j *job, e exitStatus, err error) {
 	s.mu.Lock()
 	delay, again := s.queue.finishRun(j, e, time.Now(), s.retryDelay)
@@ -370,7 +386,8 @@ func (s *Scripts) publish(channel, payload string) {
 	s.o.Publish(api.Notice{Channel: channel, Payload: payload, Warning: true})
 }
 
-// terminateAll asks the running scripts to end, kills those that do not, and waits for the last that can be killed.
+// terminateAll sends SIGTERM to the running scripts, and SIGKILL after killGracePeriod. It waits
+// for them for at most twice that period.
 func (s *Scripts) terminateAll(runs *sync.WaitGroup) {
 	signal := func(sig syscall.Signal) {
 		s.mu.Lock()
@@ -398,7 +415,7 @@ func (s *Scripts) terminateAll(runs *sync.WaitGroup) {
 	}
 }
 
-// anyScripts reports whether a master of st has a script.
+// anyScripts reports whether any master in st has a script.
 func anyScripts(st *raftfsm.State) bool {
 	for m := range st.Masters() {
 		if hasScripts(m) {

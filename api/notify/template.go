@@ -13,16 +13,17 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
-// Template makes the body of a delivery for a receiver that wants another one than the event itself.
+// Template renders the request body for a receiver that needs a format other than the event's JSON.
 type Template struct {
 	text string
 	t    *template.Template
 }
 
-// eventKindPattern finds the events that a template names.
+// eventKindPattern matches the event kinds that a template mentions as string literals.
 var eventKindPattern = regexp.MustCompile("[\"`]([+-][a-z-]+)[\"`]")
 
-// ParseTemplate reads a template and tries it with an event of each kind that it names, and of another one. The error names the line.
+// ParseTemplate parses a template, and tests it with a sample event of each kind that it mentions
+// and of one other kind. A syntax or execution error includes the line.
 func ParseTemplate(name, text string) (*Template, error) {
 	t, err := template.New(name).Option("missingkey=error").Funcs(template.FuncMap{"add": addTime, "shell": shellWord}).Parse(text)
 	if err != nil {
@@ -40,7 +41,7 @@ func ParseTemplate(name, text string) (*Template, error) {
 	return out, nil
 }
 
-// addTime moves a time of an event by a span, such as 24h or -1m.
+// addTime adds a duration, such as 24h or -1m, to the time of an event.
 func addTime(at, span string) (string, error) {
 	t, err := time.Parse(time.RFC3339, at)
 	if err != nil {
@@ -50,7 +51,8 @@ func addTime(at, span string) (string, error) {
 	return t.Add(d).Format(timeFormat), err
 }
 
-// shellWord quotes a value of an event for a shell. It takes and gives the value as it stands in a JSON string.
+// shellWord quotes a value for a shell. Both its argument and its result are escaped for a JSON
+// string.
 func shellWord(escaped string) (string, error) {
 	var word string
 	err := json.Unmarshal([]byte(`"`+escaped+`"`), &word)
@@ -59,7 +61,7 @@ func shellWord(escaped string) (string, error) {
 
 var errInvalidJSON = errors.New("the template does not produce valid JSON; put values in quotes")
 
-// body is what is sent for an event; nothing where the template gives nothing.
+// body renders an event. The result is either empty or valid JSON.
 func (t *Template) body(m message) ([]byte, error) {
 	values, err := templateValues(m)
 	if err != nil {
@@ -76,7 +78,8 @@ func (t *Template) body(m message) ([]byte, error) {
 	return body, nil
 }
 
-// templateValues are the keys of the message. No text can end the JSON string that it is put into, or break a line of it.
+// templateValues returns the fields of a message by their JSON keys. Strings are escaped, so that a
+// value cannot end the JSON string that contains it or add a line break.
 func templateValues(m message) (map[string]any, error) {
 	b, err := json.Marshal(m)
 	if err != nil {
@@ -91,11 +94,12 @@ func templateValues(m message) (map[string]any, error) {
 			values[key] = escapeJSONString(text)
 		}
 	}
-	values["epoch"] = m.Epoch // no float
+	values["epoch"] = m.Epoch // Unmarshal made it a float.
 	return values, nil
 }
 
-// escapeJSONString writes what has a meaning in a JSON string by its number, quotes too, so that the function html leaves it alone.
+// escapeJSONString escapes control characters, quotes and backslashes as \uXXXX. The template
+// function html leaves that form unchanged.
 func escapeJSONString(text string) string {
 	var b strings.Builder
 	for _, r := range text {

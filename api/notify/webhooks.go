@@ -15,26 +15,27 @@ import (
 )
 
 const (
-	// postTimeout bounds one delivery, its answer included.
+	// postTimeout limits one delivery, including the response.
 	postTimeout = 5 * time.Second
-	// minBackoff is the wait after a delivery that failed; it doubles up to lastBackoff.
+	// minBackoff is the delay after a failed delivery. It doubles up to maxBackoff.
 	minBackoff = time.Second
 	maxBackoff = time.Minute
-	// replicateInterval is how often the place is replicated while it moves.
+	// replicateInterval is how often the delivery position is replicated while it advances.
 	replicateInterval = time.Second
-	// excludeFailingAfter is how long an endpoint that fails holds the replicated place back for all.
+	// excludeFailingAfter is how long a failing endpoint may hold back the replicated position.
 	excludeFailingAfter = 10 * time.Minute
 )
 
-// WebhookOptions are those of [Webhooks]. All are required.
+// WebhookOptions configures [Webhooks]. All fields are required.
 type WebhookOptions struct {
 	Node Node
-	// Deliver replicates that every event up to a place was delivered: [raftfsm.State.Delivered].
+	// Deliver records in the replicated state that all events up to the cursor were delivered. See
+	// [raftfsm.State.Delivered].
 	Deliver func(context.Context, raftfsm.Cursor) error
 	Log     *slog.Logger
 }
 
-// Webhooks deliver the events of the replicated state from the node that leads, at least once.
+// Webhooks delivers the events of the replicated state from the leader, at least once.
 type Webhooks struct {
 	o      WebhookOptions
 	log    *slog.Logger
@@ -42,13 +43,13 @@ type Webhooks struct {
 
 	mu      sync.Mutex
 	targets targets
-	changed chan struct{} // closed when targets are set anew
+	changed chan struct{} // Closed when the targets change.
 }
 
-// targets are where to deliver.
+// targets is the webhook configuration.
 type targets struct {
 	urls []string
-	// templates are one for each URL, or none at all.
+	// templates is either empty or has one element per URL.
 	templates []*Template
 	secret    raftfsm.Secret
 }
@@ -75,14 +76,16 @@ func NewWebhooks(o WebhookOptions) (*Webhooks, error) {
 	}
 	return &Webhooks{o: o, log: o.Log.With("component", "webhooks"), changed: make(chan struct{}), client: &http.Client{
 		Transport: transport,
-		// A signed body is for the endpoint that was configured, and a moved one is the operator's to correct.
+		// Do not follow redirects. A signed body is meant for the configured endpoint, and the
+		// operator must correct a URL that has moved.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}, nil
 }
 
-// Set says where to deliver from now on: every URL gets every event, in order and at its own pace. Deliveries are signed
-// with the secret, if there is one. Templates, one for each URL or none, make the bodies; nil is for the event itself. After an error nothing
-// has changed.
+// Set replaces the webhook configuration. Every URL gets every event, in order and independently of
+// the other URLs. Requests are signed if there is a secret. templates is either empty or has one
+// element per URL, and a nil template sends the event as JSON. If Set returns an error, nothing has
+// changed.
 func (w *Webhooks) Set(urls []string, secret raftfsm.Secret, templates ...*Template) error {
 	if len(templates) > 0 && len(templates) != len(urls) {
 		return fmt.Errorf("%d templates for %d URLs", len(templates), len(urls))
@@ -90,7 +93,7 @@ func (w *Webhooks) Set(urls []string, secret raftfsm.Secret, templates ...*Templ
 	for i, text := range urls {
 		u, err := url.Parse(text)
 		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-			// What it says is not repeated: a URL may hold a password.
+			// Omit the URL and the parse error, because a URL may contain a password.
 			return fmt.Errorf("webhook %d: expected http://HOST/PATH or https://HOST/PATH", i+1)
 		}
 	}
@@ -98,7 +101,7 @@ func (w *Webhooks) Set(urls []string, secret raftfsm.Secret, templates ...*Templ
 	defer w.mu.Unlock()
 	next := targets{slices.Clone(urls), slices.Clone(templates), secret}
 	if next.equal(w.targets) {
-		return nil // what is under way, and for how long an endpoint has failed, stays
+		return nil // Keep the running deliveries, and the record of how long each has failed.
 	}
 	w.targets = next
 	close(w.changed)
@@ -112,11 +115,13 @@ func (w *Webhooks) currentTargets() (targets, <-chan struct{}) {
 	return w.targets, w.changed
 }
 
-// Duties deliver for one leadership, from the replicated place on, until ctx ends. They begin when this node has applied
-// what was committed before, and with it how far the former leader came.
+// Duties delivers events for one term of leadership, starting at the replicated position, until ctx
+// is done. Call it after this node has applied all earlier entries, which include the previous
+// leader's position.
 func (w *Webhooks) Duties(ctx context.Context, _ uint64) error {
 	defer w.client.CloseIdleConnections()
-	reached := map[string]*endpoint{} // by URL: what was set anew goes on where it was
+	// By URL, so that a URL keeps its position when the targets change.
+	reached := map[string]*endpoint{}
 	for ctx.Err() == nil {
 		t, changed := w.currentTargets()
 		round, end := context.WithCancel(ctx)
@@ -132,10 +137,12 @@ func (w *Webhooks) Duties(ctx context.Context, _ uint64) error {
 	return nil
 }
 
-// deliver serves the targets until ctx ends, and notes how far each has come.
+// deliver runs one endpoint per target until ctx is done. Each continues from its entry in reached,
+// if it has one, and is stored there afterwards.
 func (w *Webhooks) deliver(ctx context.Context, t targets, reached map[string]*endpoint) {
 	if len(t.urls) == 0 {
-		for _, e := range reached { // the place is enough to go on from, and a former state takes memory
+		// The position is enough to continue, and an old state wastes memory.
+		for _, e := range reached {
 			e.lastState, e.pending = nil, nil
 		}
 		<-ctx.Done()
@@ -144,7 +151,7 @@ func (w *Webhooks) deliver(ctx context.Context, t targets, reached map[string]*e
 	st := w.o.Node.State()
 	from := position{st.Cluster().ID, st.Delivered()}
 	if from.after == (raftfsm.Cursor{}) {
-		from = endPosition(st) // never used: what has been before is nobody's business
+		from = endPosition(st) // Webhooks were never used before, so earlier events are skipped.
 	}
 	endpoints := make([]*endpoint, len(t.urls))
 	var wg sync.WaitGroup
@@ -164,7 +171,9 @@ func (w *Webhooks) deliver(ctx context.Context, t targets, reached map[string]*e
 	}
 }
 
-// replicatePosition replicates how far all endpoints have come, until ctx ends: first where they begin, if that was not kept before.
+// replicatePosition periodically commits the position of the slowest endpoint, until ctx is done.
+// kept is the position that is already committed. next is the starting position, which is committed
+// first if it is later.
 func (w *Webhooks) replicatePosition(ctx context.Context, endpoints []*endpoint, kept, next raftfsm.Cursor) {
 	tick := time.NewTicker(replicateInterval)
 	defer tick.Stop()
@@ -188,7 +197,8 @@ func (w *Webhooks) replicatePosition(ctx context.Context, endpoints []*endpoint,
 	}
 }
 
-// slowestCursor is the place that every endpoint has reached, but for those that have failed for too long; zero where that is all.
+// slowestCursor returns the cursor that all endpoints have reached, ignoring those that have been
+// failing for too long. It returns zero if all are ignored.
 func slowestCursor(endpoints []*endpoint, now time.Time) raftfsm.Cursor {
 	var out raftfsm.Cursor
 	for _, e := range endpoints {

@@ -55,7 +55,7 @@ func (s *Server) aclCat(_ context.Context, _ *conn, args []string) reply {
 	return out
 }
 
-// aclSetUser changes a user of the whole cluster.
+// aclSetUser creates or changes a cluster-wide user.
 func (s *Server) aclSetUser(ctx context.Context, _ *conn, args []string) reply {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -85,11 +85,12 @@ func (s *Server) aclDelUser(ctx context.Context, _ *conn, args []string) reply {
 	return removed
 }
 
-// errNoACLFile is Redis's text.
+// errNoACLFile has the same text as in Redis.
 const errNoACLFile = errorReply("ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER " +
 	"command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store users in the Redis configuration.")
 
-// aclSave has nothing to write: users of the file are only changed there, and those of the cluster are in the replicated state.
+// aclSave writes nothing. Users from the ACL file can be changed only in that file, and
+// cluster-wide users are already in the replicated state.
 func (s *Server) aclSave(context.Context, *conn, []string) reply {
 	if s.o.HasUsersFile == nil || !s.o.HasUsersFile() {
 		return errNoACLFile
@@ -147,7 +148,7 @@ func (s *Server) aclGenPass(_ context.Context, _ *conn, args []string) reply {
 	}
 	digits := (bits + 3) / 4
 	secret := make([]byte, (digits+1)/2)
-	_, _ = rand.Read(secret) // it never fails
+	_, _ = rand.Read(secret) // Read never fails.
 	return bulk(hex.EncodeToString(secret)[:digits])
 }
 
@@ -188,13 +189,14 @@ func (s *Server) aclUsers(context.Context, *conn, []string) reply {
 
 func (s *Server) aclWhoAmI(_ context.Context, c *conn, _ []string) reply { return bulk(c.user) }
 
-// errUsersUnknown: the node has no state of its cluster yet.
+// errUsersUnknown is returned while the node has not loaded the state of its cluster.
 const errUsersUnknown = errorReply("LOADING this node has not loaded the cluster's users yet")
 
 const errNoAuth = errorReply("NOAUTH Authentication required.")
 
-// checkAccess refuses what the connection's user may not do, in Redis's words and order (server.c, processCommand); nil where it may. A
-// removed user is logged out.
+// checkAccess returns an error reply if the connection's user may not run the command, and nil
+// otherwise. The texts and the order of the checks are those of Redis (server.c, processCommand). A
+// user that was removed counts as not authenticated.
 func (s *Server) checkAccess(c *conn, cmd command, args []string) reply {
 	if slices.Contains([]string{"auth", "hello", "quit", "reset", "host:", "post"}, cmd.name) {
 		return nil
@@ -202,7 +204,8 @@ func (s *Server) checkAccess(c *conn, cmd command, args []string) reply {
 	if !cmd.readsLocally && !s.o.Access.Await(c.ctx) {
 		return errUsersUnknown
 	}
-	if c.provisionalLogin && s.o.Access.Known() { // it came when the default user seemed to need no password
+	// The default user may have turned out to need a password.
+	if c.provisionalLogin && s.o.Access.Known() {
 		c.logout()
 	}
 	user, known := s.o.Access.Users().Get(c.user)
@@ -225,8 +228,9 @@ func (s *Server) checkAccess(c *conn, cmd command, args []string) reply {
 	return nil
 }
 
-// disconnectUnauthorized ends the connections whose user was removed, or has lost the right to a channel that they subscribed to, as Redis does. A new user
-// of the same name is another one. The reply to a command under way is still sent.
+// disconnectUnauthorized closes the connections whose user was removed or may no longer use one of
+// the subscribed channels, as Redis does. A user that is later created with the same name does not
+// inherit the connections. The reply to a running command is still sent.
 func (s *Server) disconnectUnauthorized(users acl.Users) {
 	for _, c := range s.clients() {
 		if user, known := users.Get(snapshotOf(c).info.user); !known || !s.subscribers.allPermitted(c, user) {
@@ -235,7 +239,7 @@ func (s *Server) disconnectUnauthorized(users acl.Users) {
 	}
 }
 
-// aclLog lists the refusals, newest first.
+// aclLog lists the denied requests, newest first, or clears the list.
 func (s *Server) aclLog(_ context.Context, _ *conn, args []string) reply {
 	count := int64(10)
 	switch {
@@ -258,10 +262,11 @@ func (s *Server) aclLog(_ context.Context, _ *conn, args []string) reply {
 	return out
 }
 
-// denial is a refusal, or several of the same kind.
+// denial is an entry of ACL LOG. It stands for one or more denied requests of the same kind.
 type denial struct {
 	id int64
-	// reason is auth, command or channel; object the command or channel, user who tried, client the line of the connection that tried last.
+	// reason is "auth", "command" or "channel", and object is the command or channel. client is the
+	// CLIENT LIST line of the connection that made the latest attempt.
 	reason, object, user, client string
 	count                        int64
 	created, updated             time.Time
@@ -277,19 +282,20 @@ func (d denial) entry(now time.Time) reply {
 }
 
 const (
-	// maxDenials bounds the log, as Redis's acllog-max-len does.
+	// maxDenials limits the length of the log, like Redis's acllog-max-len.
 	maxDenials = 128
-	// denialMergeWindow is how long refusals of the same kind count as one entry.
+	// denialMergeWindow is how long denials of the same kind are merged into one entry.
 	denialMergeWindow = time.Minute
 )
 
-// denialLog are the refusals, newest first.
+// denialLog is the list that ACL LOG returns, newest first.
 type denialLog struct {
 	mu      sync.Mutex
 	entries []denial
 	nextID  int64
 }
 
+// add records a denial at the head of the log, merging it with a recent one of the same kind.
 func (l *denialLog) add(d denial) {
 	now := time.Now()
 	l.mu.Lock()

@@ -20,7 +20,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// apiErrorReply turns an error of the API into one of this protocol.
+// apiErrorReply converts an API error into a Sentinel protocol error.
 func apiErrorReply(err error) reply {
 	text := api.MessageWithoutHint(err)
 	switch api.ReasonOf(err) {
@@ -49,7 +49,8 @@ func apiErrorReply(err error) reply {
 	}
 }
 
-// rejectControlChars finds an argument that could break a line.
+// rejectControlChars returns an error reply if an argument contains a control character, which
+// could break a line. first is the index of args[0] within the whole command.
 func rejectControlChars(command string, first int, args []string) reply {
 	for i, a := range args {
 		if strings.ContainsFunc(a, func(r rune) bool { return r < ' ' || r == 0x7f }) {
@@ -60,7 +61,8 @@ func rejectControlChars(command string, first int, args []string) reply {
 	return nil
 }
 
-// monitor checks in Redis's order (sentinel.c, sentinelCommand and createSentinelRedisInstance).
+// monitor handles SENTINEL MONITOR. It validates the arguments in the same order as Redis
+// (sentinel.c, sentinelCommand and createSentinelRedisInstance).
 func (s *Server) monitor(ctx context.Context, _ *conn, args []string) reply {
 	if bad := rejectControlChars("MONITOR", 2, args); bad != nil {
 		return bad
@@ -106,7 +108,8 @@ func (s *Server) monitor(ctx context.Context, _ *conn, args []string) reply {
 	return simple("OK")
 }
 
-// duplicateMasterReply refuses a master that exists, and says how to move it to another address.
+// duplicateMasterReply returns the error for a name that is already monitored. If the requested
+// address differs from the current one, the error explains how to move the master there.
 func (s *Server) duplicateMasterReply(name string, to raftfsm.Addr) reply {
 	const refusal = "ERR Duplicate master name."
 	m, ok := s.o.Node.State().Master(name)
@@ -121,10 +124,11 @@ func (s *Server) duplicateMasterReply(name string, to raftfsm.Addr) reply {
 
 const errHost = errorReply("ERR Invalid IP address or hostname specified")
 
-// dnsTimeout leaves most of a change's time to the change.
+// dnsTimeout limits a host name lookup, so that most of changeTimeout is left for the change.
 const dnsTimeout = 500 * time.Millisecond
 
-// isUnknownHost reports whether a host name certainly does not resolve. A resolver that does not answer proves nothing.
+// isUnknownHost reports whether DNS says that a host name does not exist. It returns false for an
+// IP address, and if the resolver fails or times out.
 func (s *Server) isUnknownHost(ctx context.Context, host string) bool {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return false
@@ -149,7 +153,7 @@ func (s *Server) remove(ctx context.Context, _ *conn, args []string) reply {
 	return simple("OK")
 }
 
-// set changes all options or none, unlike Redis.
+// set handles SENTINEL SET. Unlike Redis, it changes either all options or none.
 func (s *Server) set(ctx context.Context, c *conn, args []string) reply {
 	if bad := rejectControlChars("SET", 2, args); bad != nil {
 		return bad
@@ -220,7 +224,8 @@ func updateRequest(m *raftfsm.Master, wanted raftfsm.Options, given, renamed []s
 const errScripts = errorReply("ERR Reconfiguration of scripts path is denied for security reasons. Check the " +
 	"deny-scripts-reconfig configuration directive in your Sentinel configuration")
 
-// ckquorum asks the leader, who knows which voters it hears. Without one, this node answers what it knows.
+// ckquorum handles SENTINEL CKQUORUM. It asks the leader, which knows which voters are reachable.
+// If there is no leader, this node responds from its own knowledge.
 func (s *Server) ckquorum(ctx context.Context, c *conn, args []string) reply {
 	if _, _, no := s.lookupMaster(c, args[0]); no != nil {
 		return no

@@ -30,10 +30,11 @@ var clientCommands = map[string]command{
 
 const errClientName = errorReply("ERR Client names cannot contain spaces, newlines or special characters.")
 
-// maxClientTextLen bounds the name and the library that a client may set, in bytes.
+// maxClientTextLen limits client names, library names and versions, and tracking prefixes, in
+// bytes.
 const maxClientTextLen = 256
 
-// isValidClientText reports whether a text may stand in a line of CLIENT LIST.
+// isValidClientText reports whether text is short enough and can appear in a line of CLIENT LIST.
 func isValidClientText(text string) bool {
 	return len(text) <= maxClientTextLen && !strings.ContainsFunc(text, func(r rune) bool { return r < '!' || r > '~' })
 }
@@ -90,7 +91,7 @@ func (s *Server) clientReply(_ context.Context, c *conn, args []string) reply {
 	return nil
 }
 
-// clientNoEvict is accepted: nobody is evicted here.
+// clientNoEvict accepts CLIENT NO-EVICT, which has no effect because clients are never evicted.
 func (s *Server) clientNoEvict(_ context.Context, _ *conn, args []string) reply {
 	if !strings.EqualFold(args[0], "on") && !strings.EqualFold(args[0], "off") {
 		return errSyntax
@@ -98,7 +99,7 @@ func (s *Server) clientNoEvict(_ context.Context, _ *conn, args []string) reply 
 	return simple("OK")
 }
 
-// clientUnblock finds nobody blocked: no command waits for a key.
+// clientUnblock validates CLIENT UNBLOCK and returns 0, because no command blocks on a key.
 func (s *Server) clientUnblock(_ context.Context, _ *conn, args []string) reply {
 	if len(args) > 2 {
 		return subcommandUsageError("CLIENT", "UNBLOCK")
@@ -112,7 +113,8 @@ func (s *Server) clientUnblock(_ context.Context, _ *conn, args []string) reply 
 	return integer(0)
 }
 
-// clientPause holds every command back for a while. In the mode WRITE there is none to hold back.
+// clientPause delays all commands for the given time. WRITE mode has no effect, because there are
+// no write commands.
 func (s *Server) clientPause(_ context.Context, _ *conn, args []string) reply {
 	all := true
 	switch {

@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// clientSnapshot is one connection as CLIENT LIST shows it.
+// clientSnapshot is the state of one connection, as CLIENT LIST shows it.
 type clientSnapshot struct {
 	*conn
 	info                      clientInfo
-	queuedBytes, queuedWrites int // bytes and pieces that wait for it
+	queuedBytes, queuedWrites int // The size of the output queue.
 	ended                     bool
 }
 
-// snapshotOf returns what CLIENT LIST shows of a connection, all of one moment.
+// snapshotOf returns a consistent snapshot of a connection.
 func snapshotOf(c *conn) clientSnapshot {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -26,7 +26,8 @@ func snapshotOf(c *conn) clientSnapshot {
 
 func (c clientSnapshot) isSubscriber() bool { return c.info.channels+c.info.patterns > 0 }
 
-// listLine describes the connection as Redis does (networking.c, catClientInfoString). What does not exist here is 0.
+// listLine formats the connection as Redis does (networking.c, catClientInfoString). Fields that do
+// not apply here are 0.
 func (c clientSnapshot) listLine(now time.Time) string {
 	flags := ""
 	if c.isSubscriber() {
@@ -46,7 +47,8 @@ func (c clientSnapshot) listLine(now time.Time) string {
 		choose(c.queuedWrites > 0, "rw", "r"), c.info.command, c.info.user, c.info.proto, c.info.libName, c.info.libVersion)
 }
 
-// describeClient is the line of the connection that runs a command now.
+// describeClient updates the last command and activity time of the connection that is running a
+// command, and returns its CLIENT LIST line.
 func (s *Server) describeClient(c *conn) string {
 	c.updateInfo(func(t *clientInfo) { t.command, t.lastActive = c.lastCommand, time.Now() })
 	return snapshotOf(c).listLine(time.Now())
@@ -56,7 +58,8 @@ func (s *Server) clientInfo(_ context.Context, c *conn, _ []string) reply {
 	return verbatim(s.describeClient(c) + "\n")
 }
 
-// clientTypes are the types of connections. There are no replication links.
+// clientTypes lists the valid connection types. Only normal and pubsub ever match, because there
+// are no replication links.
 var clientTypes = []string{"normal", "master", "replica", "slave", "pubsub"}
 
 func (c clientSnapshot) hasType(kind string) bool {
@@ -67,7 +70,7 @@ func unknownClientType(word string) reply {
 	return errorReply("ERR Unknown client type '" + truncateArg(word) + "'")
 }
 
-// clientList lists all, or those of one type, or those with the ids given.
+// clientList handles CLIENT LIST. It lists all connections, or those of the given type or IDs.
 func (s *Server) clientList(_ context.Context, c *conn, args []string) reply {
 	wanted := func(clientSnapshot) bool { return true }
 	switch {
@@ -103,7 +106,8 @@ func (s *Server) clientList(_ context.Context, c *conn, args []string) reply {
 	return verbatim(b.String())
 }
 
-// clientKill ends connections: the one from an address, in the old form, or all that meet every filter.
+// clientKill handles CLIENT KILL. The old form closes the connection from one address, and the new
+// form closes all connections that match every filter.
 func (s *Server) clientKill(_ context.Context, c *conn, args []string) reply {
 	if len(args) == 1 {
 		if s.killMatching(c, func(v clientSnapshot) bool { return v.addr == args[0] }) == 0 {
@@ -120,7 +124,8 @@ func (s *Server) clientKill(_ context.Context, c *conn, args []string) reply {
 	}))
 }
 
-// killFilters reads pairs of an option and its value. The asking connection is spared unless SKIPME says no.
+// killFilters parses the option and value pairs of CLIENT KILL. The filters exclude the calling
+// connection, unless SKIPME is no.
 func killFilters(self *conn, args []string) (filters []func(clientSnapshot) bool, bad reply) {
 	spare := true
 	for ; len(args) > 0; args = args[2:] {
@@ -168,7 +173,8 @@ func killFilters(self *conn, args []string) (filters []func(clientSnapshot) bool
 	return filters, nil
 }
 
-// killMatching ends connections and counts them. The asking one gets the reply before it ends.
+// killMatching closes the matching connections and returns their number. If the calling connection
+// matches, it is closed after the reply is sent.
 func (s *Server) killMatching(self *conn, meets func(clientSnapshot) bool) int {
 	n := 0
 	for _, other := range s.clients() {

@@ -8,25 +8,28 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/text"
 )
 
-// command is an entry of a table of commands.
+// command is an entry in a command table.
 type command struct {
-	// name in full, such as client|list; the table gives it.
+	// name is the full name, such as client|list. withFullNames sets it.
 	name string
-	// arity counts the command's words; negative means at least that many.
+	// arity is the number of words, including the name. A negative value means at least that many.
 	arity int
-	// handler gets the words behind the command, or behind the subcommand, which are valid until it returns. nil is no answer.
+	// handler runs the command. args are the words after the command or subcommand, and are valid
+	// only until handler returns. If it returns nil, no reply is sent.
 	handler func(s *Server, ctx context.Context, c *conn, args []string) reply
-	// subcommands are chosen by the second word. Without one, answer is called.
+	// subcommands are selected by the second word. If there is no second word, handler is called.
 	subcommands map[string]command
-	// allowedWhileSubscribed: a RESP2 connection with subscriptions may send it too. It could not tell the replies to others from messages.
+	// allowedWhileSubscribed allows the command on a RESP2 connection with subscriptions. Such a
+	// client could not distinguish the replies to other commands from messages.
 	allowedWhileSubscribed bool
-	// readsLocally: it changes nothing and waits for nobody, so that several that came together can be answered from one state.
+	// readsLocally marks a command that changes nothing and never waits, so that consecutive
+	// commands from one read can be answered from the same state.
 	readsLocally bool
-	// unlisted: COMMAND does not list it, because a Sentinel does not have it.
+	// unlisted hides the command from COMMAND, because Redis Sentinel does not have it.
 	unlisted bool
 }
 
-// commands are all known commands.
+// commands is the table of all top-level commands.
 var commands = withFullNames("", map[string]command{
 	"acl":          {arity: -2, subcommands: withFullNames("acl|", aclCommands)},
 	"auth":         {arity: -2, handler: (*Server).auth},
@@ -77,7 +80,7 @@ var sentinelCommands = map[string]command{
 	"slaves":                   {arity: 3, handler: (*Server).replicas, readsLocally: true},
 }
 
-// withFullNames sets the names of a table's commands.
+// withFullNames returns a copy of table in which each command's name is prefix plus its key.
 func withFullNames(prefix string, table map[string]command) map[string]command {
 	out := make(map[string]command, len(table))
 	for name, cmd := range table {
@@ -87,7 +90,7 @@ func withFullNames(prefix string, table map[string]command) map[string]command {
 	return out
 }
 
-// execute runs one command.
+// execute resolves, authorizes and runs one command. It returns the reply, or nil if there is none.
 func (s *Server) execute(ctx context.Context, c *conn, args []string) reply {
 	cmd, rest, bad := resolveCommand(args)
 	if bad != nil {
@@ -105,7 +108,7 @@ func (s *Server) execute(ctx context.Context, c *conn, args []string) reply {
 	if cmd.readsLocally && !paused {
 		return cmd.handler(s, ctx, c, rest)
 	}
-	// Earlier replies do not wait for a command that may take a while.
+	// Send the earlier replies first, because this command may take a while.
 	if !c.flush() || paused && !s.pause.wait(ctx) {
 		c.quit = true
 		return nil
@@ -116,15 +119,17 @@ func (s *Server) execute(ctx context.Context, c *conn, args []string) reply {
 	return r
 }
 
-// rejectHTTP closes the connection without a reply, because it speaks HTTP. A page in a browser on this machine could have it
-// send commands in a request's body, and loopback is served to everybody (Redis: server.c, securityWarningCommand).
+// rejectHTTP closes a connection that speaks HTTP, without a reply. A web page in a browser on this
+// machine could otherwise send commands in a request body, and loopback clients are served even in
+// protected mode (Redis: server.c, securityWarningCommand).
 func (s *Server) rejectHTTP(_ context.Context, c *conn, _ []string) reply {
 	s.o.Log.Warn("closed a connection that sent a request in another protocol", "client", c.addr)
 	c.quit = true
 	return nil
 }
 
-// resolveCommand finds the command that the words name, and the words behind its name. It checks in Redis's order.
+// resolveCommand returns the command or subcommand that args name, and its arguments. If the name
+// is unknown or the arity is wrong, it returns an error reply. The checks are in Redis's order.
 func resolveCommand(args []string) (cmd command, rest []string, bad reply) {
 	cmd, ok := findCommand(commands, args[0])
 	rest = args[1:]
@@ -147,10 +152,10 @@ func resolveCommand(args []string) (cmd command, rest []string, bad reply) {
 	return cmd, rest[1:], nil
 }
 
-// maxCommandNameLen bounds the length of command names.
+// maxCommandNameLen is an upper limit on the length of command names.
 const maxCommandNameLen = 32
 
-// findCommand looks a command up by its name in any case.
+// findCommand looks up a command by name, ignoring case, without allocating.
 func findCommand(table map[string]command, word string) (command, bool) {
 	var name [maxCommandNameLen]byte
 	if len(word) > maxCommandNameLen {
@@ -172,12 +177,13 @@ func arityError(name string) errorReply {
 	return errorReply(fmt.Sprintf("ERR wrong number of arguments for '%s' command", name))
 }
 
-// subcommandUsageError is for a subcommand with more words than it takes.
+// subcommandUsageError returns the error for a subcommand with too many arguments.
 func subcommandUsageError(container, name string) reply {
 	return errorReply("ERR unknown subcommand or wrong number of arguments for '" + name + "'. Try " + container + " HELP.")
 }
 
-// unknownCommand is Redis's text (server.c, commandCheckExistence), with its space at the end.
+// unknownCommand returns Redis's error, including its trailing space (server.c,
+// commandCheckExistence).
 func unknownCommand(args []string) reply {
 	var b strings.Builder
 	for _, a := range args[1:] {
@@ -189,10 +195,10 @@ func unknownCommand(args []string) reply {
 	return errorReply(fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s", truncateArg(args[0]), b.String()))
 }
 
-// maxEcho is how many bytes of a client's word Redis repeats.
+// maxEcho is how many bytes of an argument Redis quotes in an error.
 const maxEcho = 128
 
-// truncateArg returns a client's word as Redis repeats it.
+// truncateArg shortens a client's argument for use in an error, as Redis does.
 func truncateArg(word string) string { return text.CutBytes(word, maxEcho) }
 
 const (

@@ -21,28 +21,33 @@ var commandCommands = map[string]command{
 	"list":            {arity: -2, handler: (*Server).commandList},
 }
 
-// maxCommandNames bounds the commands of one reply: each takes some kilobytes, however short its name is.
+// maxCommandNames limits the names in one COMMAND INFO or COMMAND DOCS request, because even a
+// short name adds kilobytes to the reply.
 const maxCommandNames = 1024
 
 const errTooManyNames = errorReply("ERR too many command names: the limit is 1024")
 
-// doc is what COMMAND returns about a command, beside its name and arity. Flags and tips are in Redis's words.
+// doc is what COMMAND returns about a command, besides its name and arity. Flags and tips use
+// Redis's terms.
 type doc struct {
 	flags, tips              string
 	since, group, complexity string
 	summary                  string
 	args                     []arg
-	// instead is what to use in its place since the version deprecated.
+	// deprecatedSince is the version that deprecated the command, and replacedBy is what to use
+	// instead.
 	deprecatedSince, replacedBy string
 }
 
-// arg is an argument of a command: of a kind, or, with parts, a choice of them or all of them in order.
+// arg describes an argument of a command. If it has parts, its kind determines whether they are
+// alternatives or a sequence.
 type arg struct {
 	name, kind string
-	// token comes before the value. A pure-token has no value.
+	// token is the keyword before the value. A pure-token argument has no value.
 	token    string
 	optional bool
-	// multiple: it may be repeated, with its token where repeatToken.
+	// multiple means that the argument may be repeated. With repeatToken, the token is repeated
+	// too.
 	multiple, repeatToken bool
 	parts                 []arg
 }
@@ -57,18 +62,18 @@ const (
 	kindBlock   = "block"
 )
 
-// catalogueEntry is a command that COMMAND lists.
+// catalogueEntry is a command that COMMAND lists, with its documentation and ACL categories.
 type catalogueEntry struct {
 	command
 	doc
 	categories []string
 }
 
-// catalogue is the list of commands that COMMAND and ACL know: those that a Sentinel has.
+// catalogue holds the commands that COMMAND and ACL know, which are those of Redis Sentinel.
 type catalogue struct {
-	// all are commands and subcommands, in the order of their names.
+	// all holds the commands and subcommands, sorted by full name.
 	all []catalogueEntry
-	// commands are the tables without what is unlisted.
+	// commands is the command table without the unlisted commands.
 	commands map[string]command
 	count    int
 }
@@ -103,7 +108,7 @@ func withoutUnlisted(table map[string]command) map[string]command {
 	return out
 }
 
-// lookup finds a command by its full name, such as client|list.
+// lookup finds a command by its full name, such as client|list, ignoring case.
 func (t catalogue) lookup(name string) (catalogueEntry, bool) {
 	i, known := slices.BinarySearchFunc(t.all, strings.ToLower(name), func(e catalogueEntry, name string) int { return cmp.Compare(e.name, name) })
 	if !known {
@@ -112,7 +117,7 @@ func (t catalogue) lookup(name string) (catalogueEntry, bool) {
 	return t.all[i], true
 }
 
-// subcommandsOf are the subcommands of a command.
+// subcommandsOf returns the subcommands of parent, sorted by name.
 func (t catalogue) subcommandsOf(parent catalogueEntry) []catalogueEntry {
 	var out []catalogueEntry
 	for _, name := range slices.Sorted(maps.Keys(parent.subcommands)) {
@@ -122,7 +127,7 @@ func (t catalogue) subcommandsOf(parent catalogueEntry) []catalogueEntry {
 	return out
 }
 
-// topLevel are the commands that are no subcommands.
+// topLevel returns all commands that are not subcommands.
 func (t catalogue) topLevel() []catalogueEntry {
 	return slices.DeleteFunc(slices.Clone(t.all), func(e catalogueEntry) bool { return strings.Contains(e.name, "|") })
 }
@@ -157,9 +162,9 @@ func (s *Server) commandInfo(ctx context.Context, c *conn, args []string) reply 
 	return out
 }
 
-// infoReply is a command as COMMAND INFO returns it. None has keys.
+// infoReply returns the COMMAND INFO entry of a command. No command has keys.
 func (t catalogue) infoReply(e catalogueEntry) reply {
-	// In RESP3 none are a set, and some are an array.
+	// In RESP3, the subcommands are an array, but an empty set if there are none.
 	var below reply = set{}
 	if subs := t.subcommandsOf(e); len(subs) > 0 {
 		all := array{}
@@ -180,7 +185,7 @@ func (t catalogue) infoReply(e catalogueEntry) reply {
 	}
 }
 
-// flagSet are flags: a set of simple strings.
+// flagSet converts a space-separated list of flags into a set of simple strings.
 func flagSet(list string) set {
 	out := set{}
 	for w := range strings.FieldsSeq(list) {
@@ -213,7 +218,7 @@ func (s *Server) commandList(_ context.Context, _ *conn, args []string) reply {
 	return out
 }
 
-// commandGetKeys finds none: no command has a key.
+// commandGetKeys always returns an error, because no command has key arguments.
 func (s *Server) commandGetKeys(_ context.Context, _ *conn, args []string) reply {
 	if _, known := findCommand(s.catalogue.commands, args[0]); !known {
 		return errorReply("ERR Invalid command specified")
@@ -290,7 +295,8 @@ func argumentsReply(args []arg) reply {
 	return out
 }
 
-// helpHandler lists the subcommands of a command, each with its arguments and what it does.
+// helpHandler returns the handler for the HELP subcommand of the named command. It lists the
+// subcommands with their arguments and summaries.
 func helpHandler(name string) func(*Server, context.Context, *conn, []string) reply {
 	return func(s *Server, _ context.Context, _ *conn, _ []string) reply {
 		parent, _ := s.catalogue.lookup(name)
@@ -310,7 +316,7 @@ func helpHandler(name string) func(*Server, context.Context, *conn, []string) re
 	}
 }
 
-// usage is the syntax of arguments, as HELP prints it.
+// usage returns the syntax of the arguments, as HELP prints it.
 func usage(args []arg) string {
 	var out []string
 	for _, a := range args {

@@ -12,14 +12,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Local is what SENTINEL CONFIG SET changes on this node alone, until it restarts.
+// Local holds the settings that SENTINEL CONFIG SET changes only on this node, until it restarts.
 type Local interface {
-	// Announce is what is configured or was set: "" and 0 for what the node found out by itself.
+	// Announce returns the configured address. An empty ip or a port of 0 means that the node
+	// determines the value automatically.
 	Announce() (ip string, port int)
 	// SetAnnounce changes the address of the Sentinel port that this node announces to clients and nodes.
 	// A nil argument keeps the current value.
 	SetAnnounce(ctx context.Context, ip *string, port *int) error
-	// LogLevel is one of Redis's words.
+	// LogLevel returns the log level by its Redis name.
 	LogLevel() string
 	SetLogLevel(level string) error
 }
@@ -33,17 +34,18 @@ const (
 	paramUser          = "sentinel-user"
 	paramPass          = "sentinel-pass"
 	paramLogLevel      = "loglevel"
-	// These are ours; a Sentinel does not have them.
+	// Redis Sentinel does not have the following parameters.
 	paramBrake      = "failover-brake"
 	paramRemoveDead = "remove-dead-nodes-after"
 )
 
-// parameters are in Sentinel's order. Ours are only returned when they are asked for by name.
+// parameters lists the parameters in Redis Sentinel's order. Those that only sentineld has are
+// returned only if they are requested by their exact name.
 var parameters = []string{
 	paramResolve, paramAnnounceNames, paramAnnounceIP, paramAnnouncePort, paramUser, paramPass, paramLogLevel, paramBrake, paramRemoveDead,
 }
 
-// clusterParameters are the parameters of the whole cluster.
+// clusterParameters lists the parameters that apply to the whole cluster.
 var clusterParameters = []string{paramResolve, paramAnnounceNames, paramBrake, paramRemoveDead}
 
 func (s *Server) config(ctx context.Context, _ *conn, args []string) reply {
@@ -56,7 +58,8 @@ func (s *Server) config(ctx context.Context, _ *conn, args []string) reply {
 	return errorReply("ERR Only SENTINEL CONFIG GET <param> [<param> <param> ...] / SET <param> <value> [<param> <value> ...] are supported.")
 }
 
-// configGet returns the parameters that match any of the patterns: each once, pattern by pattern.
+// configGet returns the parameters that match any of the patterns. Each appears once, in the order
+// of the patterns.
 func (s *Server) configGet(ctx context.Context, patterns []string) reply {
 	var names []string
 	for _, pattern := range patterns {
@@ -90,15 +93,15 @@ func (s *Server) configGet(ctx context.Context, patterns []string) reply {
 			out.addInt(name, int64(announced))
 		case paramLogLevel:
 			out.add(name, s.o.Local.LogLevel())
-		default: // nodes need no user and password among themselves
+		default: // Nodes do not use a user name and password with each other.
 			out.add(name, "")
 		}
 	}
 	return out
 }
 
-// configSet checks everything before it changes anything. What concerns the cluster, and can fail without a majority, is
-// changed first.
+// configSet validates all parameters before it changes any. It changes the cluster-wide parameters
+// first, because that step fails without a majority.
 func (s *Server) configSet(ctx context.Context, args []string) reply {
 	if bad := rejectControlChars("CONFIG SET", 3, args); bad != nil {
 		return bad
@@ -130,7 +133,7 @@ func (s *Server) configSet(ctx context.Context, args []string) reply {
 	return simple("OK")
 }
 
-// withAppliedParameters adds to an error what had been changed before it.
+// withAppliedParameters extends an error reply with the parameters that were set before the error.
 func withAppliedParameters(r reply, done []string) reply {
 	if f, failed := r.(errorReply); failed && len(done) > 0 {
 		return f + errorReply("; "+strings.Join(done, " and ")+" had already been set")
@@ -150,13 +153,14 @@ func (s *Server) setAnnounce(ctx context.Context, values map[string]string) erro
 		ip = &v
 	}
 	if v, set := values[paramAnnouncePort]; set {
-		n, _ := strconv.Atoi(v) // it was checked
+		n, _ := strconv.Atoi(v) // parseParameter has validated v.
 		announced = &n
 	}
 	return s.o.Local.SetAnnounce(ctx, ip, announced)
 }
 
-// parseParameters reads pairs in Redis's order of checks: known, not twice, with a value, and a good one.
+// parseParameters parses name and value pairs. It checks in Redis's order that each name is known,
+// is not repeated, has a value, and that the value is valid.
 func parseParameters(args []string) (map[string]string, reply) {
 	values := map[string]string{}
 	for ; len(args) > 0; args = args[2:] {
@@ -179,10 +183,11 @@ func parseParameters(args []string) (map[string]string, reply) {
 	return values, nil
 }
 
-// logLevels are the words of loglevel.
+// logLevels lists the valid values of loglevel.
 var logLevels = []string{"debug", "verbose", "notice", "warning", "nothing"}
 
-// parseParameter returns a value in its normal form; asked is how the client spelt the name.
+// parseParameter validates a value and returns its normal form. asked is the name as the client
+// spelled it.
 func parseParameter(name, asked, value string) (string, reply) {
 	good := false
 	switch name {
@@ -194,7 +199,7 @@ func parseParameter(name, asked, value string) (string, reply) {
 	case paramAnnouncePort:
 		n, err := strconv.ParseInt(value, 10, 64)
 		good = err == nil && n >= 0 && n <= 65535
-	case paramAnnounceIP: // empty: what the node finds out by itself
+	case paramAnnounceIP: // An empty value selects the automatically detected address.
 		_, err := raftfsm.NewAddr(value, 1)
 		good = value == "" || err == nil && raftfsm.CheckHost(value) == nil
 	case paramLogLevel:

@@ -17,82 +17,89 @@ import (
 )
 
 const (
-	// writeTimeout bounds how long a client may leave its replies unread.
+	// writeTimeout is how long a client may leave its replies unread.
 	writeTimeout = 10 * time.Second
-	// loginTimeout is how long a client may take to log in, where it has to.
+	// loginTimeout is how long a client may take to authenticate, if it has to.
 	loginTimeout = time.Minute
-	// maxQueuedMessageBytes bounds the messages that wait for one subscriber, in bytes. All subscribers share the memory of a message.
+	// maxQueuedMessageBytes limits the messages that are queued for one subscriber. All subscribers
+	// share the memory of a message.
 	maxQueuedMessageBytes = 1 << 20
-	// bufferSize is what a connection reads into, and answers from, while it has something to do.
+	// bufferSize is the initial size of a connection's input and output buffers.
 	bufferSize = 16 << 10
 )
 
-// bufferPool are lent to connections that have something to do. One that waits for its client holds none.
+// bufferPool lends buffers to busy connections, so that an idle connection need not hold any.
 var bufferPool = sync.Pool{New: func() any { return new([bufferSize]byte) }}
 
 func getBuffer() []byte { return bufferPool.Get().(*[bufferSize]byte)[:0] }
 
-// putBuffer takes a buffer back; one that has grown is let go.
+// putBuffer returns a buffer to the pool, unless the buffer has grown.
 func putBuffer(b []byte) {
 	if cap(b) == bufferSize {
 		bufferPool.Put((*[bufferSize]byte)(b[:bufferSize]))
 	}
 }
 
-// conn is one connection. Its own goroutine reads, runs commands and answers; the messages that it subscribed to come from
-// others. A goroutine that waits for its socket waits in [syscall.RawConn.Read], and reads and writes the socket itself, so
-// that a request costs two system calls and one that finds nothing more to read.
+// conn is a client connection. Its own goroutine reads commands, runs them and replies. Other
+// goroutines send it Pub/Sub messages.
+//
+// On a plain socket, the goroutine waits in [syscall.RawConn.Read] and makes the system calls
+// itself. A request therefore costs one read, one write, and one more read that finds no data.
 type conn struct {
 	s   *Server
 	nc  net.Conn
-	ctx context.Context // carries the actor, and ends with the connection
-	// raw and fd are those of a socket; raw is nil where nc is none. Only the connection's own goroutine closes nc, after ended
-	// was set under mu: who holds mu and finds it not set may use them.
+	ctx context.Context // ctx carries the actor, and is canceled when the connection ends.
+	// raw and fd refer to the socket. raw is nil if nc is not a plain socket. Only the connection's
+	// own goroutine closes nc, and only after ended was set under mu. Another goroutine may
+	// therefore use raw and fd if it holds mu and ended is false.
 	raw syscall.RawConn
 	fd  uintptr
 
 	cancel context.CancelFunc
 
-	baseCtx context.Context // ctx before anybody has logged in
-	// provisionalLogin: it was let in as the default user before all users were known.
+	baseCtx context.Context // baseCtx is ctx without the actor.
+	// provisionalLogin is true if the connection was set to the default user before the cluster's
+	// users were loaded.
 	provisionalLogin bool
 
 	id            int64
 	addr, laddr   string
 	connectedAt   time.Time
 	parser        parser
-	in, out       []byte // what has come and is not used yet; answers not sent yet
-	proto         int    // 2 or 3
-	quit          bool   // to be closed once what is answered so far has left
-	mute          bool   // CLIENT REPLY OFF
-	skip          bool   // CLIENT REPLY SKIP was before: this reply is not sent
+	in, out       []byte // Unparsed input and unsent replies.
+	proto         int    // The RESP version, 2 or 3.
+	quit          bool   // Close after sending the pending replies.
+	mute          bool   // CLIENT REPLY OFF is in effect.
+	skip          bool   // Suppress this reply, after CLIENT REPLY SKIP.
 	skipNext      bool
 	subscriptions subscriptions
 	tracking      tracking
-	lastCommand   string // the command that was run last
-	user          string // who has logged in; "" for nobody
-	// pinnedState is the state that look-ups that came together are answered from; nil where the next one takes the latest.
+	lastCommand   string // The name of the last command.
+	user          string // Empty if the client is not authenticated.
+	// pinnedState is the state that answers consecutive lookups from one read. If it is nil, the
+	// next lookup uses the latest state.
 	pinnedState *raftfsm.State
 	traffic     traffic
 
 	mu   sync.Mutex
 	info clientInfo
-	// queue is what the socket would not take at once, in order, queued its size, and messages the size of what no command
-	// asked for. drained is there while a goroutine writes the queue, and closed when it is empty.
+	// queue holds, in order, the output that the socket did not accept immediately. queuedBytes is
+	// its size, and queuedMessageBytes is the share of Pub/Sub messages. drained is non-nil while a
+	// goroutine writes the queue, and is closed when that goroutine is done.
 	queue                           []queuedWrite
 	queuedBytes, queuedMessageBytes int
 	drained                         chan struct{}
-	// ended is set under mu.
+	// ended is true once the connection is being closed. It is set under mu.
 	ended atomic.Bool
 }
 
-// queuedWrite is a piece of the queue for the socket.
+// queuedWrite is an element of the output queue.
 type queuedWrite struct {
 	bytes     []byte
 	isMessage bool
 }
 
-// clientInfo is what CLIENT LIST shows of a connection; guarded by mu.
+// clientInfo is what CLIENT LIST shows about a connection. It is guarded by the connection's mu.
 type clientInfo struct {
 	name, libName, libVersion string
 	user                      string
@@ -100,7 +107,7 @@ type clientInfo struct {
 	lastActive                time.Time
 	proto                     int
 	channels, patterns        int
-	unread                    int // bytes of a command whose rest is still to come
+	unread                    int // Buffered bytes of an incomplete command.
 	tracking                  bool
 }
 
@@ -120,7 +127,8 @@ func newConn(ctx context.Context, s *Server, id int64, nc net.Conn) *conn {
 	return c
 }
 
-// serve runs until the connection ends, and closes it. A client that has not logged in in time gets an error first.
+// serve handles the connection until it ends, and then closes it. A client that did not
+// authenticate in time gets an error first.
 func (c *conn) serve() {
 	defer c.close()
 	late, ok := errors.AsType[net.Error](c.readLoop())
@@ -130,6 +138,7 @@ func (c *conn) serve() {
 	}
 }
 
+// readLoop reads and runs commands until the connection fails or must be closed.
 func (c *conn) readLoop() error {
 	if c.raw != nil {
 		return c.raw.Read(c.onReadable)
@@ -146,7 +155,8 @@ func (c *conn) readLoop() error {
 	}
 }
 
-// onReadable reads and answers until nothing more has come. done means that the connection is to be closed.
+// onReadable reads and runs commands until the socket has no more data. It returns true if the
+// connection must be closed.
 func (c *conn) onReadable(fd uintptr) (done bool) {
 	for {
 		n, errno := socket.Read(fd, c.readSpace())
@@ -161,7 +171,7 @@ func (c *conn) onReadable(fd uintptr) (done bool) {
 	}
 }
 
-// readSpace is the free part of the read buffer.
+// readSpace returns the unused part of the input buffer, which it allocates or grows as needed.
 func (c *conn) readSpace() []byte {
 	if c.in == nil {
 		c.in = getBuffer()
@@ -172,7 +182,8 @@ func (c *conn) readSpace() []byte {
 	return c.in[len(c.in):cap(c.in)]
 }
 
-// releaseBuffers gives the buffers back until something comes.
+// releaseBuffers frees the buffers until more input arrives. It keeps an input buffer that holds an
+// incomplete command.
 func (c *conn) releaseBuffers() {
 	if len(c.in) == 0 && c.in != nil {
 		putBuffer(c.in)
@@ -185,8 +196,9 @@ func (c *conn) releaseBuffers() {
 	c.parser.releaseLargeArgs()
 }
 
-// processInput runs the commands that are complete with the n bytes that were read. Replies to commands that came together are sent together,
-// without waiting for the rest of an incomplete one. false: the connection is to be closed.
+// processInput runs all commands that are complete after n more bytes were read. Their replies are
+// sent together, without waiting for the rest of an incomplete command. It returns false if the
+// connection must be closed.
 func (c *conn) processInput(n int) bool {
 	c.in = c.in[:len(c.in)+n]
 	if c.out == nil {
@@ -205,7 +217,7 @@ func (c *conn) processInput(n int) bool {
 		}
 		used += width
 		if c.ended.Load() {
-			return false // killed: what is left unread or unanswered does not matter
+			return false // The connection was killed, so pending input and replies do not matter.
 		}
 		if len(args) == 0 {
 			continue
@@ -213,7 +225,7 @@ func (c *conn) processInput(n int) bool {
 		commands++
 		c.appendReply(c.s.execute(c.ctx, c, args))
 		if len(c.out) > maxCommandBytes {
-			c.pinnedState = nil // it may take a while
+			c.pinnedState = nil // The flush may take a while.
 			if !c.flush() {
 				return false
 			}
@@ -228,7 +240,8 @@ func (c *conn) processInput(n int) bool {
 	return c.flush() && !c.quit
 }
 
-// keepUnparsed keeps the beginning of an incomplete command. A buffer that has grown for a large command is released after it.
+// keepUnparsed moves the start of an incomplete command to the front of the input buffer. A buffer
+// that grew for a large command is replaced once that command is done.
 func (c *conn) keepUnparsed(rest []byte) {
 	if cap(c.in) > bufferSize && len(rest) < bufferSize {
 		c.in = append(getBuffer(), rest...)
@@ -237,7 +250,7 @@ func (c *conn) keepUnparsed(rest []byte) {
 	c.in = c.in[:copy(c.in, rest)]
 }
 
-// appendReply adds a reply to what is sent next; nil is no reply. A muted connection gets none.
+// appendReply adds a reply to the output buffer, unless it is nil or CLIENT REPLY suppresses it.
 func (c *conn) appendReply(r reply) {
 	muted := c.mute || c.skip
 	c.skip, c.skipNext = c.skipNext, false
@@ -249,7 +262,8 @@ func (c *conn) appendReply(r reply) {
 	}
 }
 
-// flush sends the replies. While the client does not read them, it waits, and no further command is read.
+// flush sends the buffered replies and reports whether the connection is still open. It blocks
+// while the client does not read, so that no further commands are read either.
 func (c *conn) flush() bool {
 	if len(c.out) == 0 {
 		return !c.ended.Load()
@@ -268,8 +282,9 @@ func (c *conn) flush() bool {
 	return !c.ended.Load()
 }
 
-// sendMessage sends a message, which must not change any more, after everything that was sent before. It never waits: a client with more than
-// messageLimit of waiting messages is disconnected.
+// sendMessage sends a Pub/Sub message after all output that was already written or queued. The
+// caller must not modify b afterwards. sendMessage never blocks: it disconnects a client whose
+// queued messages would exceed maxQueuedMessageBytes.
 func (c *conn) sendMessage(b []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -284,7 +299,9 @@ func (c *conn) sendMessage(b []byte) {
 	}
 }
 
-// tryWrite gives the socket as much as it takes at once, or nothing where something waits already. The caller holds mu.
+// tryWrite writes as much of b as the socket accepts without blocking, and returns the number of
+// bytes. It writes nothing if output is already queued or nc is not a plain socket. The caller must
+// hold mu.
 func (c *conn) tryWrite(b []byte) int {
 	if c.raw == nil || c.drained != nil || c.ended.Load() {
 		return 0
@@ -308,7 +325,8 @@ func (c *conn) tryWrite(b []byte) int {
 	return sent
 }
 
-// enqueue keeps b until the socket takes more. The caller holds mu.
+// enqueue queues b and starts a goroutine to write the queue, if none is running. The caller must
+// hold mu.
 func (c *conn) enqueue(b []byte, message bool) {
 	if c.ended.Load() {
 		return
@@ -324,7 +342,7 @@ func (c *conn) enqueue(b []byte, message bool) {
 	}
 }
 
-// drainQueue writes the queue, and ends when it is empty or the connection is.
+// drainQueue writes the queue until it is empty or the connection ends.
 func (c *conn) drainQueue() {
 	for {
 		c.mu.Lock()
@@ -336,7 +354,7 @@ func (c *conn) drainQueue() {
 			return
 		}
 		next := c.queue[0]
-		// Under mu, so that it does not overrule the deadline of an end.
+		// Set the deadline under mu, so that it cannot override the one that killLocked sets.
 		_ = c.nc.SetWriteDeadline(time.Now().Add(writeTimeout))
 		c.mu.Unlock()
 		n, err := c.nc.Write(next.bytes)
@@ -355,21 +373,22 @@ func (c *conn) drainQueue() {
 	}
 }
 
-// killLocked makes the connection's goroutines return. The caller holds mu.
+// killLocked makes the connection's goroutines return. The caller must hold mu.
 func (c *conn) killLocked() {
 	c.ended.Store(true)
-	c.cancel() // also for the command under way
+	c.cancel() // This also cancels the running command.
 	_ = c.nc.SetDeadline(time.Unix(1, 0))
 }
 
-// kill ends a connection from another goroutine than its own.
+// kill ends the connection from another goroutine.
 func (c *conn) kill() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.killLocked()
 }
 
-// close is the end of the connection's own goroutine.
+// close unsubscribes the connection, waits for its writer and closes the socket. Only the
+// connection's own goroutine may call it.
 func (c *conn) close() {
 	c.s.subscribers.unsubscribeAll(c)
 	c.mu.Lock()
@@ -382,7 +401,7 @@ func (c *conn) close() {
 	_ = c.nc.Close()
 }
 
-// updateInfo changes what CLIENT LIST shows.
+// updateInfo changes, under mu, what CLIENT LIST shows about the connection.
 func (c *conn) updateInfo(change func(*clientInfo)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -1,15 +1,16 @@
 package resp
 
-// Counts are the numbers of a server's clients: now, and since it was made.
+// Counts holds client statistics. Connections and Subscribers are current values, and the others
+// are totals since the server was created.
 type Counts struct {
 	Connections, Subscribers int
 	Accepted, Rejected       int64
 	Commands, Errors         int64
-	// Messages were sent to subscribers; each subscriber's count.
+	// Messages counts Pub/Sub messages, once for each subscriber that was sent one.
 	Messages int64
 }
 
-// Counts counts the clients.
+// Counts returns the client statistics.
 func (s *Server) Counts() Counts {
 	t, accepted, rejected := s.totalTraffic()
 	out := Counts{Accepted: accepted, Rejected: rejected, Commands: t.commands.Load(), Errors: t.errors.Load()}

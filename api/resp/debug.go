@@ -11,16 +11,17 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Periods are times of this node that SENTINEL DEBUG shows.
+// Periods holds the intervals of this node that SENTINEL DEBUG shows.
 type Periods struct {
-	// Info is how often INFO is read, Ping the longest time between two probes, Election Raft's election timeout.
+	// Info is the interval between INFO requests, Ping is the longest interval between probes, and
+	// Election is the Raft election timeout.
 	Info, Ping, Election time.Duration
 }
 
-// Scripts are this node's scripts, as SENTINEL PENDING-SCRIPTS, SENTINEL DEBUG and INFO need them.
+// Scripts gives SENTINEL PENDING-SCRIPTS, SENTINEL DEBUG and INFO access to this node's scripts.
 type Scripts interface {
 	Pending() []Script
-	// Counts: queued ones include those that run.
+	// Counts returns the numbers of running and queued scripts. queued includes the running ones.
 	Counts() (running, queued int)
 	ScriptMaxRuntime() time.Duration
 	SetScriptMaxRuntime(d time.Duration)
@@ -28,15 +29,16 @@ type Scripts interface {
 	SetScriptRetryDelay(d time.Duration)
 }
 
-// Script is a script that runs or will.
+// Script is a running or queued script.
 type Script struct {
 	Argv    []string
 	Running bool
-	// PID of a running one.
+	// PID is set if the script is running.
 	PID int
-	// RunTime is how long a running one has run, RunDelay after how long another will.
+	// RunTime is how long a running script has run. RunDelay is the time until a queued script is
+	// due.
 	RunTime, RunDelay time.Duration
-	// Runs counts those that were begun.
+	// Runs is how often the script has been started.
 	Runs int
 }
 
@@ -60,18 +62,19 @@ func (s *Server) pendingScripts(context.Context, *conn, []string) reply {
 
 func decimal(n int64) bulk { return bulk(strconv.FormatInt(n, 10)) }
 
-// debugSetting is a time that SENTINEL DEBUG shows.
+// debugSetting is a duration that SENTINEL DEBUG shows.
 type debugSetting struct {
 	name string
 	get  func(*Server) time.Duration
-	// set changes it; nil where it cannot be changed, and why says the reason.
+	// set changes the value. If it is nil, the setting is read-only, and readOnlyReason explains
+	// why.
 	set            func(Scripts, time.Duration)
 	readOnlyReason string
 }
 
 func zeroDuration(*Server) time.Duration { return 0 }
 
-// debugSettings are in Sentinel's order. What has no counterpart here is 0.
+// debugSettings lists the settings in Redis Sentinel's order. Those without an equivalent are 0.
 var debugSettings = []debugSetting{
 	{name: "INFO-PERIOD", get: func(s *Server) time.Duration { return s.o.Periods.Info }, readOnlyReason: "the interval is fixed, and INFO is also read immediately when needed"},
 	{
@@ -104,7 +107,8 @@ var debugSettings = []debugSetting{
 	},
 }
 
-// debug shows times, or changes those that can be changed, all or none, until the node restarts.
+// debug handles SENTINEL DEBUG. Without arguments, it lists the settings. Otherwise it changes all
+// the given settings or none. A change lasts until the node restarts.
 func (s *Server) debug(_ context.Context, _ *conn, args []string) reply {
 	if len(args) == 0 {
 		var out fields
@@ -155,7 +159,8 @@ const (
 	crashAfterPromotion = 2
 )
 
-// simulateFailure makes this node crash in the next failover that it carries out. HELP disarms it, as in a Sentinel.
+// simulateFailure handles SENTINEL SIMULATE-FAILURE, which makes this node crash in the next
+// failover that it performs. HELP cancels the simulation, as in Redis Sentinel.
 func (s *Server) simulateFailure(_ context.Context, _ *conn, args []string) reply {
 	flags := 0
 	for _, a := range args {
@@ -185,5 +190,5 @@ func (s *Server) setSimulatedFailures(flags int) {
 	s.o.Simulate(flags&crashAfterElection != 0, flags&crashAfterPromotion != 0)
 }
 
-// flushConfig has nothing to do: the state is on disk with each change.
+// flushConfig does nothing, because every change is already written to disk.
 func (s *Server) flushConfig(context.Context, *conn, []string) reply { return simple("OK") }

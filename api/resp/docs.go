@@ -2,7 +2,7 @@ package resp
 
 import "strings"
 
-// docs describes every listed command, by its full name.
+// docs maps the full name of every listed command to its documentation.
 var docs = map[string]doc{
 	"acl":                     {since: "6.0.0", group: "server", complexity: subcommandComplexity, summary: "Manages users and their ACL permissions."},
 	"acl|cat":                 aclDoc("6.0.0", "Lists the ACL categories, or the commands in a category.", optional(str("categoryname"))),
@@ -168,7 +168,7 @@ func num(name string) arg { return arg{name: name, kind: kindInteger} }
 
 func pattern() arg { return arg{name: "pattern", kind: kindPattern} }
 
-// token is a word that stands for itself.
+// token returns an argument that is a literal keyword.
 func token(word string) arg { return arg{name: strings.ToLower(word), kind: kindToken, token: word} }
 
 func oneOf(name string, parts ...arg) arg { return arg{name: name, kind: kindOneOf, parts: parts} }
@@ -179,7 +179,7 @@ func optional(a arg) arg { a.optional = true; return a }
 
 func multiple(a arg) arg { a.multiple = true; return a }
 
-// withToken puts a token before an argument.
+// withToken returns the argument with a keyword before its value.
 func withToken(token string, a arg) arg { a.token = token; return a }
 
 var (

@@ -16,8 +16,9 @@ import (
 
 const errInProgress = errorReply("INPROG Failover already in progress")
 
-// failover moves a master that is up by a switchover, which loses nothing, and forces a failover of one that is down, which
-// COORDINATED never does. It answers once the failover is committed.
+// failover handles SENTINEL FAILOVER. If the master is up, it starts a switchover, which loses no
+// writes. If the master is down, it forces a failover, unless COORDINATED is given. It replies once
+// the failover is committed.
 func (s *Server) failover(ctx context.Context, c *conn, args []string) reply {
 	switch {
 	case len(args) > 2:
@@ -42,19 +43,21 @@ func (s *Server) failover(ctx context.Context, c *conn, args []string) reply {
 		}
 	}
 	if m.Failover != nil {
-		// The replicas do not all follow the new master yet: as in a Sentinel, the failover is not over. A playbook may ask every node, and
-		// the next one must not move the master back.
+		// Some replicas do not replicate from the new master yet, so the failover is still in
+		// progress, as in Redis Sentinel. A playbook may send the command to every node, and a
+		// later request must not move the master back.
 		return errInProgress
 	}
 	resp, err := s.o.Switchover(ctx, &sentinelv1.SwitchoverMasterRequest{Name: m.Name, RequestId: id})
 	if reason := api.ReasonOf(err); len(args) == 2 && (reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_DOWN || reason == sentinelv1.ErrorReason_ERROR_REASON_MASTER_UNSETTLED) {
-		// Programs that know Valkey 9 then ask for a failover without the word.
+		// Clients written for Valkey 9 react to this code by retrying without COORDINATED.
 		return errorReply("NOGOODPRIMARY " + status.Convert(err).Message() + "; nothing was changed")
 	}
 	return failoverReply(resp, err)
 }
 
-// failoverReply is the reply to an order for a failover, which another node, or the same client, may have given before.
+// failoverReply converts the result of a failover request into a reply. The same request may have
+// been made before, by this client or through another node.
 func failoverReply(resp interface {
 	GetChanged() bool
 	GetFailover() *sentinelv1.Failover
@@ -72,8 +75,9 @@ func failoverReply(resp interface {
 	return errInProgress
 }
 
-// failoverRequestID names the next failover of a master in this state. The protocol has no ids of its own. So every order that is given before
-// that failover shows in the state, on whatever node, means the same one and begins no second.
+// failoverRequestID derives an ID for the master's next failover from the state, because the
+// protocol has no request IDs. Until that failover appears in the state, every node derives the
+// same ID, so repeated requests cannot start a second failover.
 func failoverRequestID(st *raftfsm.State, m *raftfsm.Master) string {
 	last := uint64(0)
 	if n := len(m.History); n > 0 {
@@ -86,7 +90,8 @@ func failoverRequestID(st *raftfsm.State, m *raftfsm.Master) string {
 	return "sentinel-" + hex.EncodeToString(sum[:12])
 }
 
-// failoverErrorReply has Sentinel's codes.
+// failoverErrorReply converts the error of a failover request into a reply with Redis Sentinel's
+// error codes.
 func failoverErrorReply(err error) reply {
 	switch api.ReasonOf(err) {
 	case sentinelv1.ErrorReason_ERROR_REASON_FAILOVER_IN_PROGRESS:
@@ -103,9 +108,10 @@ func failoverErrorReply(err error) reply {
 	}
 }
 
-// reset resets the masters whose names match, and counts them. Nodes are members and are not forgotten.
+// reset handles SENTINEL RESET, and returns the number of masters that matched the pattern. Other
+// nodes are Raft members, so a reset does not forget them.
 func (s *Server) reset(ctx context.Context, _ *conn, args []string) reply {
-	if args[0] == "" { // matches no name
+	if args[0] == "" { // An empty pattern matches no name.
 		return integer(0)
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)

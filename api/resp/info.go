@@ -15,10 +15,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// redisVersion is the version of Redis whose Sentinel protocol is served. Clients choose features by it.
+// redisVersion is the Redis version whose Sentinel protocol is served. Clients select features by
+// it.
 const redisVersion = "7.2.0"
 
-// infoSections are in INFO's order.
+// infoSections lists the sections in the order in which INFO returns them.
 var infoSections = []struct {
 	name string
 	text func(s *Server, c *conn) string
@@ -31,8 +32,8 @@ var infoSections = []struct {
 	{"raft", (*Server).infoRaft},
 }
 
-// info returns the sections that are asked for; unknown ones are left out, as in Redis. It works on every node,
-// loading and removed ones too, but shows masters only where look-ups are answered.
+// info returns the requested sections, and ignores unknown ones as Redis does. It also works on a
+// node that is loading or was removed, but such a node omits the Sentinel section.
 func (s *Server) info(_ context.Context, c *conn, args []string) reply {
 	wanted := func(section string) bool {
 		return len(args) == 0 || slices.ContainsFunc(args, func(a string) bool {
@@ -56,10 +57,11 @@ func infoSection(title string, lines ...string) string {
 	return "# " + title + "\r\n" + strings.Join(lines, "\r\n") + "\r\n"
 }
 
-// infoLine is a line of INFO.
+// infoLine formats one field of INFO.
 func infoLine(name string, value any) string { return fmt.Sprintf("%s:%v", name, value) }
 
-// infoServer has a Sentinel's fields. There is no timer that could have a frequency.
+// infoServer returns the same fields as Redis Sentinel. hz is 0, because there is no periodic
+// timer.
 func (s *Server) infoServer(*conn) string {
 	now, up := time.Now(), time.Since(s.started)
 	program, _ := os.Executable()
@@ -120,7 +122,7 @@ func (s *Server) infoClients(*conn) string {
 	)
 }
 
-// Fields of a Redis with data, or with a replication link, which are 0 on every Sentinel.
+// These fields concern data or replication links, and are 0 on every Sentinel.
 var (
 	noReplication = zeroFields("total_net_repl_input_bytes", "total_net_repl_output_bytes")
 	noReplicas    = zeroFields("instantaneous_input_repl_kbps", "instantaneous_output_repl_kbps")
@@ -133,7 +135,7 @@ var (
 	noThreads = zeroFields("io_threaded_reads_processed", "io_threaded_writes_processed", "reply_buffer_shrinks", "reply_buffer_expands")
 )
 
-// zeroFields are fields that are always 0; times and rates as Redis writes them.
+// zeroFields returns INFO lines with the value 0. Rates and percentages are 0.00, as in Redis.
 func zeroFields(names ...string) []string {
 	out := make([]string, 0, len(names))
 	for _, n := range names {
@@ -175,7 +177,7 @@ func (s *Server) infoStats(*conn) string {
 	)...)
 }
 
-// infoCPU has no times of a main thread, because there is none.
+// infoCPU returns the CPU section. It has no fields for the main thread, because there is none.
 func (s *Server) infoCPU(*conn) string {
 	var self, children syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &self) != nil || syscall.Getrusage(syscall.RUSAGE_CHILDREN, &children) != nil {

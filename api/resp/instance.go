@@ -12,13 +12,14 @@ import (
 
 func portString(a raftfsm.Addr) string { return strconv.Itoa(int(a.Port)) }
 
-// instanceView is what the reply about one instance is made from: the replicated state, and what this node sees.
+// instanceView combines the replicated state and this node's observation of one instance. Replies
+// about the instance are built from it.
 type instanceView struct {
 	st    *raftfsm.State
 	m     *raftfsm.Master
 	addr  raftfsm.Addr
 	runID string
-	// observed is the zero Observation where this node does not probe it.
+	// observed is the zero value if this node does not probe the instance.
 	observed api.Observation
 	now      time.Time
 }
@@ -57,7 +58,8 @@ func (s *Server) masters(_ context.Context, c *conn, _ []string) reply {
 	return out
 }
 
-// replicas leaves out those that ask not to be announced, as Redis does.
+// replicas handles SENTINEL REPLICAS. Like Redis, it omits replicas that have replica-announced set
+// to no.
 func (s *Server) replicas(_ context.Context, c *conn, args []string) reply {
 	st, m, refusal := s.lookupMaster(c, args[0])
 	if refusal != nil {
@@ -90,7 +92,8 @@ func (s *Server) masterReply(st *raftfsm.State, m *raftfsm.Master, others int) r
 	return f
 }
 
-// commonFields are the fields of masters and replicas, in Sentinel's order (sentinel.c, addReplySentinelRedisInstance).
+// commonFields returns the fields that masters and replicas share, in Redis Sentinel's order
+// (sentinel.c, addReplySentinelRedisInstance).
 func (l instanceView) commonFields(name string) fields {
 	var f fields
 	f.add("name", name)
@@ -122,11 +125,11 @@ func (l instanceView) commonFields(name string) fields {
 
 func (l instanceView) replicaReply() reply {
 	f := l.commonFields(l.st.Announced(l.addr).String())
-	// Before the first INFO a replica has Redis's defaults, and follows nobody that is known.
+	// Until the first INFO, a replica has Redis's defaults and an unknown master.
 	host, masterPort, priority, offset, up, down := "?", 0, 100, int64(0), false, time.Duration(0)
 	if in := l.observed.Info; in != nil {
 		offset, up = in.Offset, in.MasterLinkUp
-		if in.Role == raftfsm.RoleReplica { // a master does not report its own
+		if in.Role == raftfsm.RoleReplica { // A master does not report its priority.
 			priority = in.Priority
 		}
 		if in.MasterHost != "" {
@@ -148,7 +151,9 @@ func (l instanceView) replicaReply() reply {
 
 func (l instanceView) isMaster() bool { return l.addr == l.m.Address }
 
-// sdown is this node's own verdict, which needs no quorum. An instance that is out of service counts as down, so that clients do not use it.
+// sdown reports whether this node considers the instance down, which needs no quorum. An instance
+// that is out of service or is a misconfigured master also counts as down, so that clients avoid
+// it.
 func (l instanceView) sdown() bool {
 	return l.observed.Down && raftfsm.Counts(l.observed.Cause) || l.outOfService() || l.isMisconfiguredMaster()
 }
@@ -157,11 +162,13 @@ func (l instanceView) outOfService() bool {
 	return l.m.InMaintenance(l.addr) || l.m.Quarantined(l.addr)
 }
 
-// isMisconfiguredMaster reports whether a configuration file calls an instance a master that says that it is a replica.
+// isMisconfiguredMaster reports whether the instance is the unverified master from a configuration
+// file, but reports that it is a replica.
 func (l instanceView) isMisconfiguredMaster() bool {
 	return l.isMaster() && l.m.Unverified && l.observed.Info != nil && l.observed.Info.Role == raftfsm.RoleReplica
 }
 
+// downSince returns when the condition that makes sdown true began.
 func (l instanceView) downSince() time.Time {
 	switch in, _ := l.m.Instance(l.addr); {
 	case in.Maintenance != nil:
@@ -177,11 +184,12 @@ func (l instanceView) downSince() time.Time {
 
 func (l instanceView) odown() bool { return l.isMaster() && l.m.IsODown() }
 
-// awaitsSwitch holds until the switch: from then on the master is the new one.
+// awaitsSwitch reports whether the group has a failover that has not switched the master yet.
 func (l instanceView) awaitsSwitch() bool { return l.m.Failover != nil && !l.m.Failover.Switched }
 
-// isFailingOver reports whether a master is being replaced. As in a Sentinel, the new master is not, though its replicas may not follow yet: node-redis uses no
-// master of which that is said.
+// isFailingOver reports whether the instance is a master that is being replaced. As in Redis
+// Sentinel, this is false for the new master even while its replicas are being reconfigured.
+// node-redis does not use a master with the failover_in_progress flag.
 func (l instanceView) isFailingOver() bool { return l.isMaster() && l.awaitsSwitch() }
 
 func (l instanceView) hasFailoverKind(k raftfsm.FailoverKind) bool {
@@ -192,7 +200,7 @@ func (l instanceView) isAnnounced() bool {
 	return l.observed.Info == nil || !l.observed.Info.Unannounced
 }
 
-// flags are in Sentinel's order. A healthy master has "master" alone.
+// flags returns the instance's flags in Redis Sentinel's order. A healthy master has only "master".
 func (l instanceView) flags() string {
 	var out []string
 	set := func(on bool, name string) {
@@ -204,8 +212,8 @@ func (l instanceView) flags() string {
 	set(l.odown(), "o_down")
 	set(l.isMaster(), "master")
 	set(!l.isMaster(), "slave")
-	// Clients skip a disconnected instance. They must not use one that is out of service, nor read from a second master beside the committed one,
-	// whether it answers or not.
+	// Clients skip a disconnected instance. They must not use an instance that is out of service,
+	// or read from a second master besides the recorded one, even if it responds.
 	set(!l.observed.Connected || l.observed.AuthRejected || l.outOfService() || l.isStaleMaster(), "disconnected")
 	set(l.isFailingOver(), "failover_in_progress")
 	set(!l.isMaster() && l.awaitsSwitch() && l.m.Failover.To == l.addr, "promoted")
@@ -217,8 +225,8 @@ func (l instanceView) flags() string {
 	return strings.Join(out, ",")
 }
 
-// reconfFlag is how far a replica is in following the new master; "" where there is no switch to follow, or where this node does not see
-// that the replica has begun.
+// reconfFlag returns the flag for a replica's progress in replicating from the new master. It
+// returns "" if no failover is past its switch, or if this node has not seen the replica start.
 func (l instanceView) reconfFlag() string {
 	if l.isMaster() || l.m.Failover == nil || !l.m.Failover.Switched {
 		return ""
@@ -239,13 +247,14 @@ func (l instanceView) reconfFlag() string {
 	return choose(in.MasterLinkUp, "reconf_done", "reconf_inprog")
 }
 
-// isStaleMaster reports whether the instance says that it is a master and is not the committed one: an old master that is back and not
-// demoted yet. Its data is not that of the committed master.
+// isStaleMaster reports whether the instance claims the master role but is not the recorded master,
+// such as an old master that is back and not yet demoted. Its data is not that of the recorded
+// master.
 func (l instanceView) isStaleMaster() bool {
 	return !l.isMaster() && l.observed.Info != nil && l.observed.Info.Role == raftfsm.RoleMaster
 }
 
-// role is the role that the instance reports, or the expected one before it has reported any.
+// role returns the role that the instance reports, or the expected role if it has not reported one.
 func (l instanceView) role() string {
 	role := raftfsm.RoleUnknown
 	if l.observed.Info != nil {
@@ -264,7 +273,7 @@ func (l instanceView) pendingPings() int64 {
 	return 1
 }
 
-// msSince is an age in milliseconds; 0 for never, as in Redis.
+// msSince returns the milliseconds since t, or 0 if t is zero, as in Redis.
 func (l instanceView) msSince(t time.Time) int64 { return ageMs(l.now, t) }
 
 func ageMs(now, t time.Time) int64 {

@@ -8,8 +8,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// localState returns the state that look-ups are answered from, or the error where there is none. Consecutive look-ups that came together get
-// the same one, so that their replies agree with each other.
+// localState returns the state to answer a lookup from, or an error reply if this node cannot serve
+// lookups. Consecutive lookups from one read get the same state, so that their replies agree.
 func (s *Server) localState(c *conn) (*raftfsm.State, reply) {
 	if c.pinnedState != nil {
 		return c.pinnedState, nil
@@ -29,7 +29,7 @@ func (s *Server) localState(c *conn) (*raftfsm.State, reply) {
 	return nil, errorReply("ERR " + err.Error())
 }
 
-// lookupMaster returns the state and a master of it, or the error to reply.
+// lookupMaster returns the local state and the named master, or an error reply.
 func (s *Server) lookupMaster(c *conn, name string) (*raftfsm.State, *raftfsm.Master, reply) {
 	st, refusal := s.localState(c)
 	if refusal != nil {
@@ -59,7 +59,7 @@ func (s *Server) masterAddr(_ context.Context, c *conn, args []string) reply {
 	return addrReply(st.Announced(m.Address))
 }
 
-// addrReply is an address as a pair of host and port.
+// addrReply encodes an address as an array of host and port.
 type addrReply raftfsm.Addr
 
 func (r addrReply) append(b []byte, _ int) []byte {
@@ -83,8 +83,9 @@ func (s *Server) role(_ context.Context, c *conn, _ []string) reply {
 	return array{bulk("sentinel"), names}
 }
 
-// isMasterDown is this node's own verdict on the master at an address. An old Sentinel that asks for a vote gets none: here
-// the log decides, and nobody is elected for one master.
+// isMasterDown handles SENTINEL IS-MASTER-DOWN-BY-ADDR by reporting this node's own SDOWN state for
+// the master. It never grants a vote to a Redis Sentinel, because the Raft log decides failovers
+// and there is no election per master.
 func (s *Server) isMasterDown(_ context.Context, c *conn, args []string) reply {
 	n, err := strconv.ParseInt(args[1], 10, 64)
 	if err != nil {
@@ -106,7 +107,7 @@ func (s *Server) isMasterDown(_ context.Context, c *conn, args []string) reply {
 	return array{down, bulk("*"), integer(0)}
 }
 
-// masterAt finds the master at an address, either the one that the cluster knows or the one that clients are given; nil for none.
+// masterAt returns the master whose recorded or announced address is a, or nil if there is none.
 func masterAt(st *raftfsm.State, a raftfsm.Addr) *raftfsm.Master {
 	if m, owned := st.Owner(a); owned {
 		return choose(m.Address == a, m, nil)
@@ -119,7 +120,7 @@ func masterAt(st *raftfsm.State, a raftfsm.Addr) *raftfsm.Master {
 	return nil
 }
 
-// infoCache returns the last INFO of the named masters and their replicas, and its age.
+// infoCache returns the last INFO of the named masters and their replicas, each with its age.
 func (s *Server) infoCache(_ context.Context, c *conn, args []string) reply {
 	st, refusal := s.localState(c)
 	if refusal != nil {

@@ -5,42 +5,44 @@ import (
 	"math"
 )
 
-// Bounds of one command. Redis allows more, which no command of a Sentinel needs.
+// Limits for one command. Redis allows larger commands, but no Sentinel command needs that.
 const (
-	// maxLine bounds an inline command, and the line of a count or length, as Redis does.
+	// maxLine limits an inline command, and the line that holds a count or length, as in Redis.
 	maxLine = 64 << 10
-	// maxCommandBytes bounds what a command takes in memory: its words, and wordCost for each.
+	// maxCommandBytes limits a command's memory: its arguments, plus argOverhead for each.
 	maxCommandBytes = 1 << 20
 	argOverhead     = 16
-	// maxBulk is the length of a word from which on Redis calls it invalid.
+	// maxBulk is the largest bulk length that Redis considers valid.
 	maxBulk = 512 << 20
-	// maxUnauthenticatedArgs and guestBulk bound what a client sends before it has logged in, as Redis does.
+	// These limits apply before a client has authenticated, as in Redis.
 	maxUnauthenticatedArgs = 10
 	maxUnauthenticatedBulk = 16 << 10
 )
 
-// protocolError is a malformed frame. The text is Redis's.
+// protocolError reports a malformed frame, with the same text as Redis.
 type protocolError string
 
 func (e protocolError) Error() string { return "Protocol error: " + string(e) }
 
-// parser reads commands, arrays of bulk strings or inline, from what has arrived of a stream. Of an array that is not whole yet
-// it keeps how far it came, so that each byte is looked at once however it comes.
+// parser incrementally parses commands, which are either arrays of bulk strings or inline. It
+// remembers its progress within an incomplete array, so that it never parses an argument twice.
 type parser struct {
-	// unauthenticated is a client that has to log in first.
+	// unauthenticated enables the stricter limits for a client that must still authenticate.
 	unauthenticated bool
-	// need is how many bytes the command in hand takes at least: with fewer it is not looked at again.
+	// need is the minimum length of the current command. Parsing resumes once that many bytes have
+	// arrived.
 	need int
-	// count are the words of the array in hand, 0 for none, read those that were read, pos the bytes that they took, and size
-	// what they take in memory.
+	// count is the number of elements in the current array, or 0 if there is none. read is how many
+	// of them have been parsed, pos is the input consumed so far, and size is their memory use.
 	count, read, pos, size int
-	// args are those of the last command. They are used again, so that a client that repeats a command costs no memory.
+	// args holds the arguments of the last command. They are reused, so that a repeated command
+	// causes no allocation.
 	args []string
 }
 
-// next reads the command that b begins with. used is how many bytes it takes, or 0 where the rest of it is still to come:
-// the next call's b then begins with the same bytes. An empty command has no words. The words are valid until the next
-// call. After an error the stream is useless.
+// next parses the command at the start of b. used is its length in bytes, or 0 if it is incomplete;
+// in that case, the next call's b must start with the same bytes. An empty command has no args. The
+// args are valid until the next call. After an error, the stream cannot be parsed any further.
 func (p *parser) next(b []byte) (args []string, used int, err error) {
 	if len(b) == 0 || len(b) < p.need {
 		return nil, 0, nil
@@ -57,7 +59,8 @@ func (p *parser) next(b []byte) (args []string, used int, err error) {
 	return args, used, err
 }
 
-// parseArray reads the bulk strings of a command; none for a count of 0 or less.
+// parseArray parses a command that is an array of bulk strings. A count of 0 or less is an empty
+// command.
 func (p *parser) parseArray(b []byte) (args []string, used int, err error) {
 	if p.count == 0 {
 		digits, width, err := cutCount(b, "too big mbulk count string")
@@ -100,13 +103,14 @@ func (p *parser) parseArray(b []byte) (args []string, used int, err error) {
 		}
 		p.setArg(p.read, b[from:end])
 		p.size += n + argOverhead
-		p.pos = end + 2 // Redis does not look at the line's end either
+		p.pos = end + 2 // Like Redis, skip the CRLF without checking it.
 	}
 	args, p.count = p.args[:p.count], 0
 	return args, p.pos, nil
 }
 
-// setArg sets the i-th word. It is copied only where it differs from the last command's.
+// setArg sets argument i. It copies b only if it differs from that argument of the previous
+// command.
 func (p *parser) setArg(i int, b []byte) {
 	switch {
 	case i == len(p.args):
@@ -116,7 +120,7 @@ func (p *parser) setArg(i int, b []byte) {
 	}
 }
 
-// releaseLargeArgs releases the words of a large command.
+// releaseLargeArgs frees the cached arguments if they are large, unless a command is being parsed.
 func (p *parser) releaseLargeArgs() {
 	if p.count > 0 {
 		return
@@ -130,7 +134,8 @@ func (p *parser) releaseLargeArgs() {
 	}
 }
 
-// cutLine returns the line that b begins with, without its LF and a CR before it, and its width; 0 where it has not ended yet.
+// cutLine returns the first line of b without its LF or CRLF. width includes the line ending, and
+// is 0 if the line is incomplete.
 func cutLine(b []byte) (text []byte, width int, err error) {
 	i := bytes.IndexByte(b[:min(len(b), maxLine+2)], '\n')
 	if i < 0 && len(b) <= maxLine+1 {
@@ -146,8 +151,8 @@ func cutLine(b []byte) (text []byte, width int, err error) {
 	return text, i + 1, nil
 }
 
-// cutCount returns what follows the sign that b begins with, up to a CR, and its width with the CR and the byte after it; 0 where that
-// has not come yet.
+// cutCount returns the bytes between the type marker at the start of b and the next CR. width
+// includes the CR and the byte after it, and is 0 if these have not arrived yet.
 func cutCount(b []byte, tooLong protocolError) (digits []byte, width int, err error) {
 	i := bytes.IndexByte(b[:min(len(b), maxLine+1)], '\r')
 	switch {
@@ -159,8 +164,8 @@ func cutCount(b []byte, tooLong protocolError) (digits []byte, width int, err er
 	return b[min(1, i):i], i + 2, nil
 }
 
-// parseInt reads a decimal number as Redis does (util.c, string2ll): no sign but -, no spaces, no leading zeros. One with more digits than
-// any bound of this protocol is refused.
+// parseInt parses a decimal number as Redis does (util.c, string2ll), allowing no plus sign, spaces
+// or leading zeros. It rejects more than 18 digits, which exceeds every limit of this protocol.
 func parseInt(b []byte) (int, bool) {
 	negative := len(b) > 0 && b[0] == '-'
 	if negative {

@@ -7,20 +7,21 @@ import (
 	"time"
 )
 
-// pause is CLIENT PAUSE: while it is on, every command waits.
+// pause implements CLIENT PAUSE. While it is active, commands wait.
 type pause struct {
 	active  atomic.Bool
 	waiting atomic.Int64
 
 	mu      sync.Mutex
 	until   time.Time
-	changed chan struct{} // closed when until is another moment
+	changed chan struct{} // Closed whenever until is set.
 }
 
-// maxPause bounds a pause: waiting clients hold connections, and a node that answers nobody for long is of no use.
+// maxPause limits a pause, because waiting clients hold connections and a paused node serves no
+// lookups.
 const maxPause = 5 * time.Minute
 
-// begin pauses for at least d, up to longestPause: a longer pause that is on stays.
+// begin pauses commands for d, but at most for maxPause. It never shortens an active pause.
 func (p *pause) begin(d time.Duration) {
 	d = min(d, maxPause)
 	p.mu.Lock()
@@ -30,14 +31,14 @@ func (p *pause) begin(d time.Duration) {
 	}
 }
 
-// end ends the pause.
+// end releases all waiting commands.
 func (p *pause) end() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.setDeadline(time.Time{})
 }
 
-// setDeadline changes the end of the pause. The caller holds mu.
+// setDeadline changes when the pause expires, and wakes the waiters. The caller must hold mu.
 func (p *pause) setDeadline(until time.Time) {
 	if p.changed != nil {
 		close(p.changed)
@@ -46,7 +47,7 @@ func (p *pause) setDeadline(until time.Time) {
 	p.active.Store(until.After(time.Now()))
 }
 
-// wait waits for the end of the pause; false where the connection, and ctx with it, ends earlier.
+// wait blocks until the pause is over. It returns false if ctx is done first.
 func (p *pause) wait(ctx context.Context) bool {
 	p.waiting.Add(1)
 	defer p.waiting.Add(-1)

@@ -12,10 +12,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// maxSubscriptionBytes bounds what the subscriptions of one connection take in memory, in bytes: about a thousand.
+// maxSubscriptionBytes limits the memory for one connection's subscriptions. It allows about a
+// thousand.
 const maxSubscriptionBytes = 256 << 10
 
-// subscriptionKind is one of the two ways to subscribe, with the commands that begin and end it and that its answers begin with.
+// subscriptionKind distinguishes subscriptions to channels from subscriptions to patterns.
 type subscriptionKind int
 
 const (
@@ -25,7 +26,9 @@ const (
 
 var subscriptionCommands = [2]struct{ on, off string }{{"subscribe", "unsubscribe"}, {"psubscribe", "punsubscribe"}}
 
-// subscriptions are those of one connection. Its own goroutine changes names, and does so under the mutex of subscribers; others read them under it.
+// subscriptions holds one connection's channels and patterns. Only the connection's own goroutine
+// changes names, under the mutex of subscribers. Other goroutines must hold that mutex to read
+// them.
 type subscriptions struct {
 	names [2]map[string]struct{}
 	bytes int
@@ -33,14 +36,14 @@ type subscriptions struct {
 
 func (s *subscriptions) count() int { return len(s.names[byChannel]) + len(s.names[byPattern]) }
 
-// subscribers finds who listens to a channel.
+// subscribers tracks the connections that are subscribed to each channel and pattern.
 type subscribers struct {
 	mu       sync.Mutex
 	indexes  [2]subscriberIndex
-	messages int64 // that were sent
+	messages int64 // The number of messages sent.
 }
 
-// subscriberIndex are the connections that subscribed to each name.
+// subscriberIndex maps a channel or pattern to the connections that are subscribed to it.
 type subscriberIndex map[string]map[*conn]struct{}
 
 func (a subscriberIndex) add(name string, c *conn) {
@@ -57,7 +60,7 @@ func (a subscriberIndex) remove(name string, c *conn) {
 	}
 }
 
-// unsubscribeAll ends all subscriptions of a connection.
+// unsubscribeAll removes all subscriptions of a connection, without sending confirmations.
 func (s *subscribers) unsubscribeAll(c *conn) {
 	if c.subscriptions.count() == 0 {
 		return
@@ -72,7 +75,8 @@ func (s *subscribers) unsubscribeAll(c *conn) {
 	c.subscriptions = subscriptions{}
 }
 
-// allPermitted reports whether a user has the right to everything that the connection has subscribed to.
+// allPermitted reports whether the user may use every channel and pattern that the connection is
+// subscribed to.
 func (s *subscribers) allPermitted(c *conn, user acl.User) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,8 +106,9 @@ func (s *Server) punsubscribe(_ context.Context, c *conn, names []string) reply 
 	return byPattern.unsubscribe(s, c, names)
 }
 
-// subscribe answers (P)SUBSCRIBE, once for each name. The reply is sent under the same lock as messages: none of the channel comes
-// before it, and none after it is missed.
+// subscribe handles SUBSCRIBE and PSUBSCRIBE, with one confirmation per name. Confirmations are
+// sent under the same lock as messages, so no message precedes its confirmation and none is missed
+// after it.
 func (k subscriptionKind) subscribe(s *Server, c *conn, names []string) reply {
 	defer c.updateSubscriptionCounts()
 	own := &c.subscriptions.names[k]
@@ -126,11 +131,12 @@ func (k subscriptionKind) subscribe(s *Server, c *conn, names []string) reply {
 	return nil
 }
 
-// subscriptionCost is about what a subscription takes in memory, in bytes.
+// subscriptionCost estimates the memory that a subscription uses, in bytes.
 func subscriptionCost(name string) int { return len(name) + 256 }
 
-// unsubscribe answers (P)UNSUBSCRIBE, once for each name; without names it ends all of the kind. As in Redis, the confirmation is not a
-// reply that CLIENT REPLY could suppress.
+// unsubscribe handles UNSUBSCRIBE and PUNSUBSCRIBE, with one confirmation per name. Without names,
+// it removes all subscriptions of this kind. As in Redis, CLIENT REPLY does not suppress the
+// confirmations.
 func (k subscriptionKind) unsubscribe(s *Server, c *conn, names []string) reply {
 	own := c.subscriptions.names[k]
 	if len(names) == 0 {
@@ -154,7 +160,7 @@ func (k subscriptionKind) unsubscribe(s *Server, c *conn, names []string) reply 
 	return nil
 }
 
-// setProtocol sets the protocol version; the publisher reads it under the same lock.
+// setProtocol sets the RESP version, under the lock that publishers hold when they read it.
 func (c *conn) setProtocol(proto int) {
 	c.s.subscribers.mu.Lock()
 	c.proto = proto
@@ -171,7 +177,7 @@ func (c *conn) updateSubscriptionCounts() {
 // message is a published message, encoded once for all subscribers who get the same bytes.
 type message struct {
 	content push
-	frames  [4][]byte // by protocol version
+	frames  [4][]byte // Indexed by RESP version.
 }
 
 func (m *message) frame(proto int) []byte {
@@ -181,8 +187,8 @@ func (m *message) frame(proto int) []byte {
 	return m.frames[proto]
 }
 
-// publish sends a message to all subscribers: first to those of the channel, then to those of patterns, as Redis does. It waits for
-// none of them.
+// publish sends a message to the subscribers of the channel, and then to those of matching
+// patterns, as Redis does. It never waits for a subscriber.
 func (s *subscribers) publish(channel, payload string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -214,11 +220,12 @@ func (s *subscribers) isEmpty() bool {
 	return channels == 0 && patterns == 0
 }
 
-// Publish sends subscribers a message about something that only this node knows, such as that a script failed.
+// Publish sends subscribers a message that is local to this node, such as a script failure.
 func (s *Server) Publish(channel, payload string) { s.subscribers.publish(channel, payload) }
 
-// publishEvents publishes the events of the replicated state as they are applied here, in their order, until ctx ends. Events from
-// before the node could answer look-ups are not published. It calls started once it has read the state that the first events follow.
+// publishEvents publishes the events of the replicated state in order, as this node applies them,
+// until ctx is done. It skips events from before the node could serve lookups. It calls started
+// after its first attempt to read the state.
 func (s *Server) publishEvents(ctx context.Context, started func()) {
 	started = sync.OnceFunc(started)
 	var cluster, self string
@@ -242,7 +249,8 @@ func (s *Server) publishEvents(ctx context.Context, started func()) {
 	}
 }
 
-// publishBetween publishes what has happened between two states. self is this node's Raft id, which is the same for as long as it is in one cluster.
+// publishBetween publishes the events that occurred after last, up to st. self is this node's Raft
+// ID, which does not change while the node stays in one cluster.
 func (s *Server) publishBetween(last, st *raftfsm.State, self string) {
 	if last.Index() == st.Index() || s.subscribers.isEmpty() {
 		return

@@ -2,32 +2,32 @@ package resp
 
 import "strconv"
 
-// reply is what a command answers. It is written in the protocol version, 2 or 3, that its connection speaks.
+// reply is the result of a command. Its append method encodes it in the given RESP version, 2 or 3.
 type reply interface {
 	append(b []byte, proto int) []byte
 }
 
 type (
 	simple string
-	// errorReply is an error: its first word is the code.
+	// errorReply is an error. Its first word is the error code.
 	errorReply string
 	bulk       string
-	// verbatim is a text for people, such as CLIENT LIST's, which RESP3 marks as such.
+	// verbatim is human-readable text, such as the output of CLIENT LIST. RESP3 has a type for it.
 	verbatim string
 	integer  int64
-	// double is a number with a fraction: a bulk string in RESP2.
+	// double is a floating-point number. In RESP2, it is a bulk string.
 	double float64
 	null   struct{}
-	// nullArray is null where RESP2 has an array.
+	// nullArray is a null that RESP2 encodes as an array.
 	nullArray struct{}
 	array     []reply
-	// set is an array without order or repetition.
+	// set is an unordered collection of distinct elements.
 	set []reply
-	// fields is a map of strings: names and values, in order.
+	// fields is a map of strings, stored as alternating names and values.
 	fields []string
-	// mapping is a map: keys and values, in order.
+	// mapping is a map of replies, stored as alternating keys and values.
 	mapping []reply
-	// push is a message that no command asked for: an array in RESP2.
+	// push is an out-of-band message. In RESP2, it is an array.
 	push []reply
 )
 
@@ -96,9 +96,10 @@ func (r fields) append(b []byte, proto int) []byte {
 	return b
 }
 
-// add appends a field. Numbers inside maps are bulk strings too.
+// add appends a field.
 func (r *fields) add(name, value string) { *r = append(*r, name, value) }
 
+// addInt appends a numeric field. Like all values of fields, it is encoded as a bulk string.
 func (r *fields) addInt(name string, value int64) { r.add(name, strconv.FormatInt(value, 10)) }
 
 func appendAll(b []byte, replies []reply, proto int) []byte {
@@ -125,7 +126,8 @@ func appendBulk(b []byte, s string) []byte {
 	return append(b, "\r\n"...)
 }
 
-// appendLine writes a text that must not break the protocol: control characters become spaces.
+// appendLine appends a single-line reply. It replaces CR and LF with spaces, because they would
+// break the framing.
 func appendLine(b []byte, sign byte, s string) []byte {
 	b = append(b, sign)
 	for i := range len(s) {

@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// contactQueryTimeout bounds how long the leader may take to report which members it hears.
+	// contactQueryTimeout is how long the leader may take to report which members are reachable.
 	contactQueryTimeout = 200 * time.Millisecond
-	// contactCacheTTL is how long its answer, or the lack of one, is used.
+	// contactCacheTTL is how long the result of that query is used, even if the query failed.
 	contactCacheTTL = time.Second
 )
 
-// countOtherNodes counts the members other than this node: clients know them as other Sentinels.
+// countOtherNodes counts the members other than this node. Clients see them as other Sentinels.
 func (s *Server) countOtherNodes(st *raftfsm.State) int {
 	self, n := s.o.Node.Status().RaftID, 0
 	for _, v := range st.Servers() {
@@ -28,7 +28,8 @@ func (s *Server) countOtherNodes(st *raftfsm.State) int {
 	return n
 }
 
-// sentinels lists the other members that clients can reach: those that have registered an address for this protocol.
+// sentinels handles SENTINEL SENTINELS. It lists the other members that have registered a Sentinel
+// protocol address.
 func (s *Server) sentinels(ctx context.Context, c *conn, args []string) reply {
 	st, m, refusal := s.lookupMaster(c, args[0])
 	if refusal != nil {
@@ -44,8 +45,9 @@ func (s *Server) sentinels(ctx context.Context, c *conn, args []string) reply {
 	return out
 }
 
-// sentinelReply is a member in Sentinel's words (sentinel.c, addReplySentinelRedisInstance). Its link is Raft's, on which every
-// message is a hello and an answer.
+// sentinelReply describes a member with Redis Sentinel's fields (sentinel.c,
+// addReplySentinelRedisInstance). The link fields describe the Raft connection, on which every
+// message counts as both a hello and a ping reply.
 func sentinelReply(st *raftfsm.State, m *raftfsm.Master, n *raftfsm.Node, h memberContact, now time.Time) reply {
 	var f fields
 	ago, since := ageMs(now, h.lastContact), ageMs(now, h.downSince)
@@ -71,32 +73,34 @@ func sentinelReply(st *raftfsm.State, m *raftfsm.Master, n *raftfsm.Node, h memb
 	return f
 }
 
-// contactCache is the latest report about which members are heard.
+// contactCache holds the latest report of which members are reachable.
 type contactCache struct {
 	mu sync.Mutex
-	// queriedAt is when the leader was asked last.
+	// queriedAt is when the last query of the leader finished.
 	queriedAt time.Time
 	members   map[string]memberContact
-	// queryDone is closed when the question under way is answered; nil for none.
+	// queryDone is closed when the running query finishes. It is nil if no query is running.
 	queryDone chan struct{}
 }
 
-// memberContact is what is known of one member; the zero value where there is no report yet.
+// memberContact is what is known about one member. It is the zero value until there is a report.
 type memberContact struct {
 	unreachable bool
-	// lastContact is its last sign of life, or the first report about it; since is from when a lost member counts as lost.
+	// lastContact is the time of the last contact, or of the first report if there was none.
+	// downSince is when the member became unreachable.
 	lastContact, downSince time.Time
 }
 
-// get is what is known of the members now: from this node's own contact with them, or else from the leader's, which is asked again after
-// hearingAge, and once for all callers. Where the leader does not answer, its last report holds, and the ages in it grow.
+// get returns the contact state of the members, by Raft ID. It uses this node's own contacts if it
+// has them. Otherwise it queries the leader, at most once per contactCacheTTL for all callers. If
+// the leader does not respond, its last report stays in use.
 func (h *contactCache) get(ctx context.Context, s *Server) map[string]memberContact {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for h.queryDone != nil {
 		asking := h.queryDone
 		h.mu.Unlock()
-		<-asking // bounded by hearingLimit
+		<-asking // The wait is limited by contactQueryTimeout.
 		h.mu.Lock()
 	}
 	contacts := s.o.Node.Contacts()
@@ -115,7 +119,8 @@ func (h *contactCache) get(ctx context.Context, s *Server) map[string]memberCont
 	return h.members
 }
 
-// store stores a report. The map that it replaces may still be read. The caller holds mu.
+// store records a report. It builds a new map, because callers may still be reading the old one.
+// The caller must hold mu.
 func (h *contactCache) store(now time.Time, contacts map[string]api.Contact, within time.Duration) {
 	members := map[string]memberContact{}
 	for id, c := range contacts {
@@ -125,7 +130,7 @@ func (h *contactCache) store(now time.Time, contacts map[string]api.Contact, wit
 		case m.lastContact.IsZero() && !known:
 			m.lastContact = now
 		case m.lastContact.Before(was.lastContact):
-			m.lastContact = was.lastContact // a new leader has not heard it for as long
+			m.lastContact = was.lastContact // A new leader may know only an older contact, or none.
 		}
 		if m.unreachable && !was.unreachable {
 			if m.downSince = m.lastContact.Add(within); m.downSince.After(now) {
@@ -137,7 +142,7 @@ func (h *contactCache) store(now time.Time, contacts map[string]api.Contact, wit
 	h.members = members
 }
 
-// queryLeaderContacts asks the leader; nil where none answers.
+// queryLeaderContacts returns the leader's contacts with the members, or nil if no leader responds.
 func (s *Server) queryLeaderContacts(ctx context.Context) map[string]api.Contact {
 	ctx, cancel := context.WithTimeout(ctx, contactQueryTimeout)
 	defer cancel()

@@ -24,13 +24,13 @@ import (
 )
 
 const (
-	// changeTimeout bounds a change, so that clients hear of a lost quorum within 1.5 s.
+	// changeTimeout limits a change, so that clients learn of a lost quorum within 1.5 s.
 	changeTimeout = 1500 * time.Millisecond
-	// rejectTimeout is how long a client by TLS that is turned away may take to hear why.
+	// rejectTimeout is how long a rejected TLS client may take to receive the reason.
 	rejectTimeout = time.Second
 )
 
-// Node is this member of the cluster, as look-ups need it: a part of [api.Node].
+// Node is the part of [api.Node] that lookups need.
 type Node interface {
 	State() *raftfsm.State
 	Changed() <-chan struct{}
@@ -39,72 +39,77 @@ type Node interface {
 	Contacts() map[string]api.Contact
 }
 
-// Options of a server. Listener, Node, API, Switchover, Classify, Local, Scripts and Log are required.
+// Options configures a server. Listener, Node, API, Switchover, Classify, Local, Scripts and Log
+// are required.
 type Options struct {
-	// Listener is the Server's once New has returned without error. An error of its Accept ends the server.
+	// Listener belongs to the Server once New has succeeded. An error from Accept stops the server.
 	Listener net.Listener
 	Node     Node
 	// API takes the changes: [api.Server.Direct].
 	API grpc.ClientConnInterface
 	// Switchover begins one: [api.Server.Switchover].
 	Switchover func(ctx context.Context, req *sentinelv1.SwitchoverMasterRequest) (*sentinelv1.SwitchoverMasterResponse, error)
-	// Fleet is what this node sees; nil on a node that probes nothing.
+	// Fleet provides this node's observations. It is nil on a node that probes nothing.
 	Fleet    api.Fleet
 	Classify func(error) api.Failure
-	// Access knows the users; nil = there is only the default user, without a password. While that is so, Protected serves loopback alone.
+	// Access authenticates users. If it is nil, there is only the default user, without a password.
+	// Protected rejects non-loopback clients while the default user has no password.
 	Access    *access.Gate
 	Protected bool
-	// Certified are the users whom the certificate of a client names, which has sent something; nil: none names any.
+	// Certified returns the user names in a client's certificate. It is called once the client has
+	// sent data. If it is nil, certificates do not authenticate users.
 	Certified func(net.Conn) []string
-	// Places bound the connections; nil does not.
+	// Places caps client connections. Nil means unlimited.
 	Places *access.Places
-	// HasUsersFile reports whether there is an ACL file now, which a reload may change; nil = there never is. ReadUsers reads it anew.
+	// HasUsersFile reports whether an ACL file is configured, which a reload can change. Nil means
+	// that there never is one. ReadUsers reloads the file.
 	HasUsersFile func() bool
 	ReadUsers    func() error
-	// LookupHost resolves host names; nil is the system's resolver.
+	// LookupHost resolves host names. Nil means the system resolver.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
-	// Local is what concerns this node alone.
+	// Local holds the settings that apply only to this node.
 	Local Local
-	// Scripts are this node's.
+	// Scripts gives access to this node's script queue.
 	Scripts Scripts
-	// Simulate makes the node crash at two points of the next failover that it carries out, or no more. It is called again for
-	// each change; nil cannot.
+	// Simulate sets the points at which the node crashes in the next failover that it performs. It
+	// is called for every change. If it is nil, failures cannot be simulated.
 	Simulate func(afterElection, afterPromotion bool)
-	// Shutdown begins what SIGTERM does, and returns; nil cannot.
+	// Shutdown starts the same shutdown as SIGTERM, without waiting for it. If it is nil, SHUTDOWN
+	// is rejected.
 	Shutdown func()
-	// HeardWithin is for how long a member counts as heard after its last sign of life.
+	// HeardWithin is how long a member counts as reachable after the last contact.
 	HeardWithin time.Duration
-	// Periods are shown by SENTINEL DEBUG, ConfigFile by INFO: "" for none.
+	// Periods is shown by SENTINEL DEBUG. ConfigFile, which may be empty, is shown by INFO.
 	Periods    Periods
 	ConfigFile string
 	Version    string
 	Log        *slog.Logger
 }
 
-// Server answers the Sentinel protocol.
+// Server serves the Sentinel protocol.
 type Server struct {
 	o                 Options
 	admin             sentinelv1.AdminServiceClient
 	cluster           sentinelv1.ClusterServiceClient
 	catalogue         catalogue
 	started           time.Time
-	runID             string // of this process
+	runID             string // Identifies this process.
 	subscribers       subscribers
 	contacts          contactCache
 	denials           denialLog
 	pause             pause
 	rates             rateMeter
-	simulatedFailures atomic.Int64 // flags of SENTINEL SIMULATE-FAILURE
-	// writers are the goroutines that write what a socket would not take at once.
+	simulatedFailures atomic.Int64 // The flags of SENTINEL SIMULATE-FAILURE.
+	// writers tracks the goroutines that write output queues and rejections.
 	writers sync.WaitGroup
-	// pendingRejections counts the clients by TLS that are being told why they are turned away.
+	// pendingRejections counts the rejected TLS clients that are being sent the reason.
 	pendingRejections atomic.Int64
 
 	mu            sync.Mutex
 	conns         map[int64]*conn
 	lastID        int64
 	rejected      int64
-	closedTraffic traffic // of connections that have ended
+	closedTraffic traffic // The traffic of closed connections.
 }
 
 // New validates the options and starts nothing.
@@ -120,7 +125,7 @@ func New(o Options) (*Server, error) {
 		o.LookupHost = net.DefaultResolver.LookupHost
 	}
 	var id [20]byte
-	_, _ = rand.Read(id[:]) // it never fails
+	_, _ = rand.Read(id[:]) // Read never fails.
 	return &Server{
 		o: o, admin: sentinelv1.NewAdminServiceClient(o.API), cluster: sentinelv1.NewClusterServiceClient(o.API),
 		catalogue: newCatalogue(), runID: hex.EncodeToString(id[:]), conns: map[int64]*conn{},
@@ -128,7 +133,8 @@ func New(o Options) (*Server, error) {
 	}, nil
 }
 
-// Run serves until ctx ends, then closes the listener and every connection, and returns after the last goroutine.
+// Run serves until ctx is done. It then closes the listener and every connection, and returns after
+// all its goroutines have exited.
 func (s *Server) Run(ctx context.Context) error {
 	s.started = time.Now()
 	defer s.o.Access.Follow(s.disconnectUnauthorized, func(port, from, name string) {
@@ -146,7 +152,7 @@ func (s *Server) Run(ctx context.Context) error {
 	})
 	publishing := make(chan struct{})
 	wg.Go(func() { s.publishEvents(ctx, func() { close(publishing) }) })
-	<-publishing // a client that subscribed earlier could miss events
+	<-publishing // A client that subscribed before this point could miss events.
 	for {
 		nc, err := s.o.Listener.Accept()
 		switch {
@@ -167,7 +173,8 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 }
 
-// accept accepts a connection, or refuses it.
+// accept registers a new connection. It rejects the connection and returns nil if protected mode or
+// the connection limit forbids it, or if the server is stopping.
 func (s *Server) accept(ctx context.Context, nc net.Conn) *conn {
 	refuse := ""
 	switch {
@@ -177,7 +184,7 @@ func (s *Server) accept(ctx context.Context, nc net.Conn) *conn {
 		refuse = "ERR max number of clients reached"
 	}
 	s.mu.Lock()
-	if refuse == "" && ctx.Err() == nil { // else nobody would end it
+	if refuse == "" && ctx.Err() == nil { // After ctx is done, killAll could miss the connection.
 		s.lastID++
 		c := newConn(ctx, s, s.lastID, nc)
 		s.conns[c.id] = c
@@ -190,7 +197,9 @@ func (s *Server) accept(ctx context.Context, nc net.Conn) *conn {
 	return nil
 }
 
-// reject tells a client why it is not served, and closes the connection. It waits for nobody, but TLS does: for the client's part of the handshake.
+// reject sends the client the reason, if there is one, and closes the connection. It does not
+// block: a TLS client, whose handshake must complete first, is handled in a goroutine, or is closed
+// without a reason if too many are pending.
 func (s *Server) reject(nc net.Conn, why string) {
 	if why == "" {
 		_ = nc.Close()
@@ -216,13 +225,14 @@ func (s *Server) reject(nc net.Conn, why string) {
 	})
 }
 
-// Connections counts those that are open.
+// Connections returns the number of open connections.
 func (s *Server) Connections() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.conns)
 }
 
+// unregister removes a closed connection and adds its traffic to the totals.
 func (s *Server) unregister(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -236,7 +246,7 @@ func (s *Server) killAll() {
 	}
 }
 
-// clients are the connections in the order in which they came.
+// clients returns the open connections in the order in which they were accepted.
 func (s *Server) clients() []*conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -252,7 +262,7 @@ func isLoopback(a net.Addr) bool {
 	return !ok || tcp.IP.IsLoopback()
 }
 
-// protectedModeError is as Redis's (networking.c), for what is configured here.
+// protectedModeError follows Redis's text (networking.c), adapted to sentineld's configuration.
 const protectedModeError = "DENIED sentineld is running in protected mode because protected mode is enabled and no password is set for " +
 	"the default user. In this mode connections are only accepted from the loopback interface. To connect from other " +
 	"computers give the default user a password (requirepass), or set 'protected-mode no' if every host that can reach this port may change the cluster."

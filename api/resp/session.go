@@ -24,13 +24,13 @@ func (s *Server) ping(_ context.Context, c *conn, args []string) reply {
 	return arityError("ping")
 }
 
-// quit is answered although Redis 7's Sentinel does not know it, because old health checks send it.
+// quit handles QUIT. Redis 7's Sentinel does not know the command, but old health checks send it.
 func (s *Server) quit(_ context.Context, c *conn, _ []string) reply {
 	c.quit = true
 	return simple("OK")
 }
 
-// resetConn makes a connection like a new one.
+// resetConn handles RESET, which returns a connection to its initial state.
 func (s *Server) resetConn(_ context.Context, c *conn, _ []string) reply {
 	s.subscribers.unsubscribeAll(c)
 	c.setProtocol(2)
@@ -42,7 +42,7 @@ func (s *Server) resetConn(_ context.Context, c *conn, _ []string) reply {
 
 const errWrongPass = errorReply("WRONGPASS invalid username-password pair or user is disabled.")
 
-// setUser logs a user in.
+// setUser marks the connection as authenticated as user.
 func (c *conn) setUser(user string) {
 	c.setAuthenticated(true)
 	c.provisionalLogin = false
@@ -50,7 +50,8 @@ func (c *conn) setUser(user string) {
 	c.updateInfo(func(t *clientInfo) { t.user = user })
 }
 
-// loginByCertificate logs a client in as the user whom its certificate names, if that one may log in.
+// loginByCertificate authenticates the client as the first enabled user that its certificate names,
+// if there is one.
 func (c *conn) loginByCertificate() {
 	if c.s.o.Certified == nil {
 		return
@@ -67,7 +68,8 @@ func (c *conn) loginByCertificate() {
 	}
 }
 
-// logout makes the connection that of the default user again, if that one needs no password.
+// logout returns the connection to the default user if that user needs no password, and otherwise
+// leaves it unauthenticated.
 func (c *conn) logout() {
 	c.setUser(acl.DefaultUser)
 	if !c.s.o.Access.Users().Default().Open() {
@@ -77,7 +79,8 @@ func (c *conn) logout() {
 	c.provisionalLogin = !c.s.o.Access.Known()
 }
 
-// setAuthenticated ends the bounds of a client that has not logged in, or begins them.
+// setAuthenticated lifts or imposes the restrictions on an unauthenticated client: the parser's
+// stricter limits and the login timeout.
 func (c *conn) setAuthenticated(in bool) {
 	if c.parser.unauthenticated != in {
 		return
@@ -89,7 +92,7 @@ func (c *conn) setAuthenticated(in bool) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.ended.Load() { // whose deadline is over
+	if !c.ended.Load() { // Keep the expired deadline of a killed connection.
 		_ = c.nc.SetReadDeadline(until)
 	}
 }
@@ -113,7 +116,8 @@ func (s *Server) auth(ctx context.Context, c *conn, args []string) reply {
 	return simple("OK")
 }
 
-// login lets a user in, or notes that it did not and says why.
+// login authenticates the connection and returns nil, or returns an error reply. Wrong credentials
+// are recorded in the ACL log.
 func (s *Server) login(ctx context.Context, c *conn, command, user, password string) reply {
 	if _, in := s.o.Access.Login(ctx, "", c.addr, user, password); in {
 		c.setUser(user)
@@ -126,7 +130,7 @@ func (s *Server) login(ctx context.Context, c *conn, command, user, password str
 	return errWrongPass
 }
 
-// hello checks everything before it changes anything.
+// hello handles HELLO. It validates all arguments before it changes the connection.
 func (s *Server) hello(ctx context.Context, c *conn, args []string) reply {
 	proto := c.proto
 	if len(args) > 0 {
@@ -176,11 +180,11 @@ func (s *Server) hello(ctx context.Context, c *conn, args []string) reply {
 	}
 }
 
-// helloChannel is where Sentinels find each other.
+// helloChannel is the channel on which Redis Sentinels discover each other.
 const helloChannel = "__sentinel__:hello"
 
-// publish accepts the hello message of a Redis Sentinel and ignores it: members find each other by Raft, and anybody could send such a
-// message.
+// publish accepts the hello message of a Redis Sentinel and ignores it. Members discover each other
+// through Raft, and any client could forge such a message.
 func (s *Server) publish(_ context.Context, _ *conn, args []string) reply {
 	if args[0] != helloChannel {
 		return errorReply("ERR Only HELLO messages are accepted by Sentinel instances.")
@@ -188,7 +192,8 @@ func (s *Server) publish(_ context.Context, _ *conn, args []string) reply {
 	return integer(1)
 }
 
-// shutdown stops the node as SIGTERM does. It is not answered: the connection ends when the node does.
+// shutdown stops the node as SIGTERM does. On success it sends no reply, and the connection closes
+// when the node stops.
 func (s *Server) shutdown(_ context.Context, c *conn, args []string) reply {
 	words := map[string]bool{}
 	for _, a := range args {

@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// tracking is what a client set by CLIENT TRACKING. There is no key here that could become invalid, so that nothing is ever sent. It is
-// remembered for libraries that read it back.
+// tracking holds the options of CLIENT TRACKING. There are no keys, so no invalidation is ever
+// sent. The options are stored only for libraries that read them back.
 type tracking struct {
 	on, bcast, optIn, optOut, noLoop bool
-	caching                          string // what CLIENT CACHING said of the next command: "" or its flag
+	caching                          string // The flag that CLIENT CACHING set, or "".
 	redirect                         int64
 	prefixes                         []string
 }
 
-// maxPrefixes bounds what one connection has remembered.
+// maxPrefixes limits the prefixes that are stored for one connection.
 const maxPrefixes = 16
 
 func (s *Server) clientTracking(_ context.Context, c *conn, args []string) reply {
@@ -58,7 +58,7 @@ func (s *Server) clientTracking(_ context.Context, c *conn, args []string) reply
 	return simple("OK")
 }
 
-// parseTrackingOptions reads the options.
+// parseTrackingOptions parses the arguments that follow CLIENT TRACKING ON or OFF.
 func (s *Server) parseTrackingOptions(args []string) (t tracking, bad reply) {
 	for len(args) > 0 {
 		used := 1
@@ -97,7 +97,8 @@ func (s *Server) parseTrackingOptions(args []string) (t tracking, bad reply) {
 	return t, nil
 }
 
-// checkPrefixOverlap refuses a prefix that another one begins with, or that begins with another one.
+// checkPrefixOverlap returns an error reply if an added prefix starts with another added or old
+// prefix, or the reverse.
 func checkPrefixOverlap(old, added []string) reply {
 	for i, p := range added {
 		for j, other := range slices.Concat(added[i+1:], old) {
@@ -131,7 +132,8 @@ func (s *Server) clientGetRedir(_ context.Context, c *conn, _ []string) reply {
 	return c.tracking.redirectID()
 }
 
-// redirectID is where invalidations would go: -1 without tracking, 0 to the client itself.
+// redirectID returns the client that invalidations would go to. It is -1 if tracking is off, and 0
+// for the client itself.
 func (t tracking) redirectID() integer {
 	if !t.on {
 		return -1

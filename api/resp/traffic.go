@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// traffic counts what went over a connection, or over several.
+// traffic holds the counters of one connection, or the sums of several.
 type traffic struct{ commands, errors, reads, writes, in, out atomic.Int64 }
 
 func (t *traffic) add(o *traffic) {
@@ -18,7 +18,8 @@ func (t *traffic) add(o *traffic) {
 	t.out.Add(o.out.Load())
 }
 
-// totalTraffic is the traffic of all connections that ever were, and how many were accepted and rejected.
+// totalTraffic sums the traffic of all open and closed connections. accepted counts all connections
+// that were received, including the rejected ones.
 func (s *Server) totalTraffic() (t *traffic, accepted, rejected int64) {
 	t = new(traffic)
 	s.mu.Lock()
@@ -30,10 +31,10 @@ func (s *Server) totalTraffic() (t *traffic, accepted, rejected int64) {
 	return t, s.lastID + s.rejected, s.rejected
 }
 
-// rate is per second.
+// rate is traffic per second.
 type rate struct{ commands, in, out float64 }
 
-// rateMeter is the present traffic: that since the previous INFO, at least rateSpan ago.
+// rateMeter computes the instantaneous rates that INFO reports.
 type rateMeter struct {
 	mu   sync.Mutex
 	at   time.Time
@@ -43,6 +44,8 @@ type rateMeter struct {
 
 const minRateInterval = time.Second
 
+// measure returns the average rates since the previous measurement. If that was less than
+// minRateInterval ago, it returns the previous result.
 func (r *rateMeter) measure(now time.Time, t *traffic) rate {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -1,2 +1,2 @@
-// Package web serves HTTP: the dashboard, metrics, health, and the checks of load balancers.
+// Package web serves HTTP: the dashboard, metrics, health checks and load balancer checks.
 package web

@@ -13,10 +13,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/access"
 )
 
-// roles are the roles of a node, as [api.NodeStatus] has them.
+// roles lists the node roles that [api.NodeStatus] can report.
 var roles = []string{"candidate", "follower", "joining", "leader", "none", "observer", "removed"}
 
-// families are the metrics. None is ever renamed or changes its meaning. docs/reference/metrics.md describes them.
+// families lists all metrics, which docs/reference/metrics.md describes. A metric must never be
+// renamed or change its meaning.
 var families = slices.Concat(nodeFamilies, findingFamilies, proxyFamilies)
 
 var nodeFamilies = []*family{
@@ -203,7 +204,8 @@ var nodeFamilies = []*family{
 		(*masterView).lossBytes),
 }
 
-// nodeMetric has any values of the node. A name that ends with _total is a counter's.
+// nodeMetric defines a metric with any number of samples per node. It is a counter if its name ends
+// in _total, and a gauge otherwise.
 func nodeMetric(name, help string, values func(*scrape, addSample)) *family {
 	kind := dto.MetricType_GAUGE
 	if strings.HasSuffix(name, "_total") {
@@ -212,21 +214,22 @@ func nodeMetric(name, help string, values func(*scrape, addSample)) *family {
 	return &family{name: name, kind: kind, help: help, node: values}
 }
 
-// masterMetric has one value of each master.
+// masterMetric defines a metric with one sample per master. A NaN value omits the sample.
 func masterMetric(name, help string, value func(r *masterView) float64) *family {
 	f := nodeMetric(name, help, nil)
 	f.master = value
 	return f
 }
 
-// labelledMasterMetric has any values of each master.
+// labelledMasterMetric defines a metric with any number of samples per master.
 func labelledMasterMetric(name, help string, values func(r *masterView, add addSample)) *family {
 	f := nodeMetric(name, help, nil)
 	f.masters = values
 	return f
 }
 
-// stateMetric has one value of the replicated state, which is absent while the node may not answer from it.
+// stateMetric defines a metric with one sample from the replicated state. It is absent while the
+// node cannot serve from its state.
 func stateMetric(name, help string, value func(s *scrape) float64) *family {
 	return nodeMetric(name, help, func(s *scrape, add addSample) {
 		if s.st != nil {
@@ -235,7 +238,7 @@ func stateMetric(name, help string, value func(s *scrape) float64) *family {
 	})
 }
 
-// portMetric has a value of each port.
+// portMetric defines a metric with one sample for each port's connection limiter.
 func portMetric(name, help string, value func(*access.Places) float64) *family {
 	return nodeMetric(name, help, func(s *scrape, add addSample) {
 		for _, p := range s.o.AllPlaces {
@@ -244,6 +247,7 @@ func portMetric(name, help string, value func(*access.Places) float64) *family {
 	})
 }
 
+// respClientMetric defines a metric about the Sentinel port. It is absent if that port is disabled.
 func respClientMetric(name, help string, value func(Clients) float64) *family {
 	return nodeMetric(name, help, func(s *scrape, add addSample) {
 		if s.hasClients {
@@ -260,7 +264,8 @@ func scriptMetric(name, help string, value func(Scripts) float64) *family {
 	})
 }
 
-// lastFailoverMetric has a value of the last failover that switched the master.
+// lastFailoverMetric defines a metric about the last failover that switched each master. It is
+// absent for a master that has had none.
 func lastFailoverMetric(name, help string, value func(r *masterView) float64) *family {
 	return masterMetric(name, help, func(r *masterView) float64 {
 		if r.lastFailover == nil {
@@ -274,7 +279,8 @@ func failoverBlockers(o *Outlook) []string { return o.FailoverBlockers }
 
 func switchoverBlockers(o *Outlook) []string { return o.SwitchoverBlockers }
 
-// readyValue is not known on a node that probes nothing.
+// readyValue returns 1 if there are no blockers and 0 if there are. It returns NaN on a node that
+// probes nothing.
 func readyValue(r *masterView, blockers func(*Outlook) []string) float64 {
 	if r.outlook == nil {
 		return math.NaN()

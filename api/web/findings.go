@@ -10,7 +10,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// statusTimeout is how long a scrape waits for other nodes. Prometheus waits 10 s for a scrape by default.
+// statusTimeout is how long a scrape waits for other nodes. By default, Prometheus waits 10 s for a
+// scrape.
 const statusTimeout = 3 * time.Second
 
 var findingFamilies = []*family{
@@ -23,7 +24,8 @@ var findingFamilies = []*family{
 	}),
 }
 
-// fetchVerdict is that of a status; nil where there is none in time, and then its metrics are absent.
+// fetchVerdict returns the verdict of GetStatus. It returns nil if the call fails or times out, and
+// the finding metrics are then absent.
 func (m *metrics) fetchVerdict() *sentinelv1.Verdict {
 	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
@@ -31,7 +33,8 @@ func (m *metrics) fetchVerdict() *sentinelv1.Verdict {
 	return s.GetVerdict()
 }
 
-// addFindingCounts counts findings by their labels. An instance is no label, so that no series breaks off at a failover.
+// addFindingCounts adds the number of findings for each set of labels. The instance is not a label,
+// so that a failover does not interrupt a series.
 func addFindingCounts(s *scrape, add addSample) {
 	counts := map[[5]string]uint32{}
 	for _, f := range s.verdict.GetFindings() {

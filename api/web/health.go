@@ -11,14 +11,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/proxy"
 )
 
-// Check finds out whether a part of the node still works.
+// Check is a liveness check for one component of the node.
 type Check struct {
 	Name string
-	// Ask returns what is wrong. It may hang where the part does.
+	// Ask returns an error if the component is unhealthy. It may hang if the component does.
 	Ask func() error
 }
 
-// runCheck asks a part, or waits for the answer to a question under way: a part that hangs costs one goroutine however often it is asked.
+// runCheck runs a check and waits up to checkTimeout for the result. Concurrent callers share one
+// run, so a hung component costs only one goroutine.
 func (s *Server) runCheck(c Check) error {
 	limit := time.NewTimer(checkTimeout)
 	defer limit.Stop()
@@ -30,20 +31,20 @@ func (s *Server) runCheck(c Check) error {
 	}
 }
 
-// checkResult is what a check found; nil err: nothing wrong.
+// checkResult is the result of a named check. A nil err means that it passed.
 type checkResult struct {
 	name string
 	err  error
 }
 
-// checkNodeLocks hangs where the node's own locks hang.
+// checkNodeLocks hangs if the node's own locks are stuck, and otherwise returns nil.
 func (s *Server) checkNodeLocks() error {
 	s.o.Node.Status()
 	_, _, _ = s.o.Node.Local()
 	return nil
 }
 
-// runLivenessChecks asks every part.
+// runLivenessChecks runs all liveness checks in order. The first result is that of checkNodeLocks.
 func (s *Server) runLivenessChecks() []checkResult {
 	out := make([]checkResult, 0, len(s.livenessChecks)+2)
 	for _, c := range s.livenessChecks {
@@ -52,7 +53,8 @@ func (s *Server) runLivenessChecks() []checkResult {
 	return out
 }
 
-// Alive returns which parts do not answer; nil where all do. It takes a second at most.
+// Alive returns an error that lists the failed liveness checks, or nil if all pass. Each check
+// takes at most a second.
 func (s *Server) Alive() error {
 	var errs []error
 	for _, f := range s.runLivenessChecks() {
@@ -63,17 +65,20 @@ func (s *Server) Alive() error {
 	return errors.Join(errs...)
 }
 
-// livez reports whether the process works. It does not depend on the cluster, which a restart of this process would not help.
+// livez reports whether the process works. It does not depend on the cluster, because restarting
+// this process would not fix the cluster.
 func (s *Server) livez(w http.ResponseWriter, r *http.Request) {
 	writeCheckResults(w, r, s.runLivenessChecks())
 }
 
-// readyz reports whether this node can serve as a member: it works, it may answer from its state, which is not far behind, it hears a
-// leader, and it votes and has begun to probe unless it is an observer. The results of its probes do not count: one dead Redis would
-// take every node out of its balancers.
+// readyz reports whether this node can serve as a member. The node must be alive, have a state that
+// it can serve and that is not far behind, and be in contact with a leader. Unless it is an
+// observer, it must also be a voter and have tried to probe every instance. Its proxies must be
+// listening. Probe results do not count, because one dead Redis would then remove every node from
+// its load balancers.
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	found := s.runLivenessChecks()
-	if found[0].err == nil { // otherwise the node would hang
+	if found[0].err == nil { // Otherwise these calls would hang.
 		st, _, err := s.o.Node.Local()
 		status := s.o.Node.Status()
 		found = append(found, checkResult{"state", err}, checkResult{"leader", HearsLeader(status)}, checkResult{"member", checkMember(status)})
@@ -87,8 +92,9 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	writeCheckResults(w, r, found)
 }
 
-// proxyz reports whether balancers can send clients to this node's proxies: they lead rightly as far as the node knows. Without a majority the last known
-// master may be healthy, so that no leader is wanted while any proxy leads somewhere.
+// proxyz reports whether load balancers can send clients to this node's proxies. It requires a
+// leader only if no proxy has a target, because the last known master may be healthy even when the
+// cluster has no majority.
 func (s *Server) proxyz(w http.ResponseWriter, r *http.Request) {
 	found := s.runLivenessChecks()
 	var all []proxy.Status
@@ -100,7 +106,7 @@ func (s *Server) proxyz(w http.ResponseWriter, r *http.Request) {
 	} else {
 		found = append(found, checkResult{"proxies", checkProxiesListening(all)})
 	}
-	if found[0].err == nil { // otherwise the node would hang
+	if found[0].err == nil { // Otherwise these calls would hang.
 		_, _, err := s.o.Node.Local()
 		found = append(found, checkResult{"state", err})
 		if !slices.ContainsFunc(all, func(p proxy.Status) bool { return p.Leads }) {
@@ -110,7 +116,7 @@ func (s *Server) proxyz(w http.ResponseWriter, r *http.Request) {
 	writeCheckResults(w, r, found)
 }
 
-// checkProxiesListening returns which proxies have no port.
+// checkProxiesListening returns an error that lists the proxies whose port is not open.
 func checkProxiesListening(all []proxy.Status) error {
 	var errs []error
 	for _, p := range all {
@@ -121,7 +127,8 @@ func checkProxiesListening(all []proxy.Status) error {
 	return errors.Join(errs...)
 }
 
-// HearsLeader returns why a node is cut off; nil where it leads or hears a leader.
+// HearsLeader returns nil if the node is the leader or is in contact with one, and otherwise an
+// error with the reason.
 func HearsLeader(status api.NodeStatus) error {
 	switch {
 	case status.Role == api.RoleLeader:
@@ -136,9 +143,11 @@ func HearsLeader(status api.NodeStatus) error {
 	return nil
 }
 
-// maxApplyLag is how many committed entries a node that takes part may have yet to apply.
+// maxApplyLag is how many committed entries a ready node may have left to apply.
 const maxApplyLag = 64
 
+// checkMember returns an error if the node is still joining, is far behind in applying entries, or
+// cannot append to its log.
 func checkMember(status api.NodeStatus) error {
 	switch {
 	case status.Role == "joining":
@@ -158,7 +167,8 @@ func checkAllProbed(left int) error {
 	return nil
 }
 
-// writeCheckResults answers ok, or what is wrong; with ?verbose every finding.
+// writeCheckResults responds with 200 and "ok", or with 503 and the failed checks. With ?verbose,
+// it also lists the checks that passed.
 func writeCheckResults(w http.ResponseWriter, r *http.Request, found []checkResult) {
 	_, verbose := r.URL.Query()["verbose"]
 	code, text := http.StatusOK, ""

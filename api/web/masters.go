@@ -17,14 +17,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// httpStatusByCode are the HTTP statuses for the gRPC codes of a read; any other code is an internal error.
+// httpStatusByCode maps the gRPC codes of a read to HTTP statuses. Any other code is an internal
+// error.
 var httpStatusByCode = map[codes.Code]int{
 	codes.NotFound: http.StatusNotFound, codes.InvalidArgument: http.StatusBadRequest, codes.Unavailable: http.StatusServiceUnavailable,
 	codes.FailedPrecondition: http.StatusServiceUnavailable, codes.DeadlineExceeded: http.StatusServiceUnavailable,
 	codes.Canceled: http.StatusServiceUnavailable,
 }
 
-// getMaster answers what GetMaster does, from local state.
+// getMaster returns the result of GetMaster, read from the local state, as JSON.
 func (s *Server) getMaster(r *http.Request) response {
 	if _, err := parseQuery(r); err != nil {
 		return badRequest(err)
@@ -43,17 +44,17 @@ func (s *Server) getMaster(r *http.Request) response {
 	return response{status: http.StatusOK, ageMs: new(got.GetAgeMs()), json: sentinelv1.JSON(got)}
 }
 
-// balancerCheck is what a load balancer asks about one of its servers.
+// balancerCheck is a load balancer's request about one of its servers.
 type balancerCheck struct {
 	st   *raftfsm.State
 	m    *raftfsm.Master
 	addr raftfsm.Addr
-	// maxLag is -1 for any.
+	// maxLag is in bytes. -1 means no limit.
 	maxLag int64
 	ageMs  int64
 }
 
-// isMaster says yes for the committed master, under the address that the cluster knows or the one that clients are given.
+// isMaster responds with 200 if the address is the recorded or the announced address of the master.
 func (s *Server) isMaster(r *http.Request) response {
 	q, refused := s.parseBalancerCheck(r, "addr")
 	if refused != nil {
@@ -65,7 +66,8 @@ func (s *Server) isMaster(r *http.Request) response {
 	return q.response(fmt.Errorf("the master is %s", q.st.Announced(q.m.Address)), "the master")
 }
 
-// isReplica says yes for a replica that this node sees following, and near enough.
+// isReplica responds with 200 if this node sees the address as a working replica within the lag
+// limit.
 func (s *Server) isReplica(r *http.Request) response {
 	q, refused := s.parseBalancerCheck(r, "addr", "max-lag-bytes")
 	if refused != nil {
@@ -74,7 +76,7 @@ func (s *Server) isReplica(r *http.Request) response {
 	return q.response(s.checkReplica(q), "a replica")
 }
 
-// response is the answer: yes where whyNot is nil.
+// response returns 200 if whyNot is nil, and otherwise 503 with the reason.
 func (q balancerCheck) response(whyNot error, what string) response {
 	if whyNot != nil {
 		return response{status: http.StatusServiceUnavailable, ageMs: &q.ageMs, text: fmt.Sprintf("no: %s: %v", q.addr, whyNot)}
@@ -82,7 +84,8 @@ func (q balancerCheck) response(whyNot error, what string) response {
 	return response{status: http.StatusOK, ageMs: &q.ageMs, text: fmt.Sprintf("yes: %s is %s of %s", q.addr, what, q.m.Name)}
 }
 
-// checkReplica returns why an address is not a replica that readers can use; nil where it is.
+// checkReplica returns nil if the address is a replica that clients can read from, and otherwise
+// the reason.
 func (s *Server) checkReplica(q balancerCheck) error {
 	i := slices.IndexFunc(q.m.Instances, func(in raftfsm.Instance) bool {
 		return q.addr == in.Addr || q.addr == q.st.Announced(in.Addr)
@@ -93,7 +96,8 @@ func (s *Server) checkReplica(q balancerCheck) error {
 	return api.Readable(s.o.Fleet, q.st, q.m, q.m.Instances[i], q.maxLag, time.Now())
 }
 
-// parseBalancerCheck reads a check, or refuses it.
+// parseBalancerCheck parses a request and looks up its master. On failure, it returns the error
+// response.
 func (s *Server) parseBalancerCheck(r *http.Request, parameters ...string) (balancerCheck, *response) {
 	refuse := func(a response) (balancerCheck, *response) { return balancerCheck{}, &a }
 	values, err := parseQuery(r, parameters...)
@@ -128,7 +132,8 @@ func (s *Server) parseBalancerCheck(r *http.Request, parameters ...string) (bala
 	return q, nil
 }
 
-// parseQuery reads the parameters of a request. Unknown ones are refused, because a misspelt bound would not apply.
+// parseQuery parses the query parameters of a request. It rejects unknown and repeated ones,
+// because a misspelled limit would silently not apply.
 func parseQuery(r *http.Request, known ...string) (url.Values, error) {
 	values, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {

@@ -12,26 +12,28 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// masterView is what the metrics of one master are made from.
+// masterView holds the data for the metrics of one master.
 type masterView struct {
 	m         *raftfsm.Master
 	announced raftfsm.Addr
 	labels    []*dto.LabelPair
-	// observed is the master as this node sees it; zero where it does not.
+	// observed is this node's observation of the master, or zero if it does not probe it.
 	observed  api.Observation
 	downVotes int
-	// replicas are the known ones, then those of them that this node reaches, and those that follow with the master's history.
+	// replicas counts the known replicas, connected those that this node reaches, and inSync those
+	// that also share the master's replication history and have their link up.
 	replicas, connected, inSync int
 	maintenance                 int
-	// maxLag is the greatest lag of the replicas in bytes; NaN where none is known.
+	// maxLag is the largest replication lag in bytes, or NaN if none is known.
 	maxLag float64
-	// lastFailover is the latest failover that switched the master; nil for none.
+	// lastFailover is the latest failover that switched the master, or nil.
 	lastFailover *raftfsm.Failover
-	// outlook is nil where it cannot be known.
+	// outlook is nil if this node cannot determine it.
 	outlook *Outlook
 	counts  *failoverCounts
 }
 
+// viewOf collects the data for the metrics of m, and adds its instances to the scrape's totals.
 func (s *scrape) viewOf(m *raftfsm.Master) masterView {
 	name := "master"
 	r := masterView{
@@ -62,7 +64,7 @@ func (s *scrape) viewOf(m *raftfsm.Master) masterView {
 	return r
 }
 
-// observe is what this node sees of an instance; zero where it does not probe it.
+// observe returns this node's observation of an instance, and false if it does not probe it.
 func (s *scrape) observe(a raftfsm.Addr) (api.Observation, bool) {
 	if s.o.Fleet == nil {
 		return api.Observation{}, false
@@ -70,7 +72,7 @@ func (s *scrape) observe(a raftfsm.Addr) (api.Observation, bool) {
 	return s.o.Fleet.Observe(a)
 }
 
-// countReplica adds a replica to the counts.
+// countReplica adds a replica to the counts and the maximum lag.
 func (s *scrape) countReplica(r *masterView, a raftfsm.Addr, o api.Observation) {
 	s.instances.replicas++
 	r.replicas++
@@ -90,7 +92,8 @@ func (s *scrape) countReplica(r *masterView, a raftfsm.Addr, o api.Observation) 
 	}
 }
 
-// lastSwitch is the latest failover that switched the master, the open one included.
+// lastSwitch returns the latest failover that switched the master, which may still be in progress,
+// or nil.
 func lastSwitch(m *raftfsm.Master) *raftfsm.Failover {
 	if f := m.Failover; f != nil && f.Switched {
 		return f
@@ -103,14 +106,15 @@ func lastSwitch(m *raftfsm.Master) *raftfsm.Failover {
 	return nil
 }
 
-// up reports whether the master was reached, and neither the cluster nor this node holds it down.
+// up reports whether the master has been reached, and neither the cluster nor this node considers
+// it down.
 func (r *masterView) up() bool {
 	in, _ := r.m.Instance(r.m.Address)
 	reached := in.Role != raftfsm.RoleUnknown || r.observed.Info != nil
 	return reached && !r.m.IsODown() && !r.sdown()
 }
 
-// sdown is this node's own verdict.
+// sdown reports whether this node considers the master down.
 func (r *masterView) sdown() bool { return r.observed.Down && raftfsm.Counts(r.observed.Cause) }
 
 func (r *masterView) authRejected() bool {
@@ -125,7 +129,8 @@ func (r *masterView) authRejected() bool {
 	return false
 }
 
-// The labels of failovers. The outcome removed is not among them, because a removed master has no metrics.
+// The label values for failovers. The outcome "removed" is missing, because a removed master has no
+// metrics.
 var (
 	kinds    = [...]raftfsm.FailoverKind{raftfsm.KindAutomatic, raftfsm.KindForced, raftfsm.KindPlanned}
 	outcomes = [...]raftfsm.FailoverOutcome{
@@ -135,7 +140,7 @@ var (
 	outcomeNames = enumLabels("FAILOVER_OUTCOME_", outcomes[:])
 )
 
-// enumLabels are those of the public enums, without their prefix, in lower case.
+// enumLabels returns the names of enum values in lower case and without their prefix.
 func enumLabels[T interface{ String() string }](prefix string, values []T) []string {
 	out := make([]string, len(values))
 	for i, v := range values {
@@ -144,22 +149,25 @@ func enumLabels[T interface{ String() string }](prefix string, values []T) []str
 	return out
 }
 
-// failoverCounts are a master's failovers that ended since this process began, by kind and outcome.
+// failoverCounts counts a master's failovers that ended since this process started, by kind and
+// outcome.
 type failoverCounts struct {
-	lastEpoch uint64 // the epoch of the last of them, which a restore does not change
+	lastEpoch uint64 // The epoch of the last failover seen. A restore does not change it.
 	n         [len(kinds)][len(outcomes)]uint64
 }
 
-// failoverCounter counts failovers. The state keeps no count of them: its history forgets the oldest, and a counter that falls would read as many
-// new ones. Failovers that ended before this process began are not counted.
+// failoverCounter counts failovers across scrapes. The state has no such count: its history drops
+// the oldest entries, and Prometheus would read a falling counter as many new failovers. Failovers
+// that ended before this process started are not counted.
 type failoverCounter struct {
-	startedAtMs int64 // Unix milliseconds
+	startedAtMs int64 // Unix time in milliseconds.
 
 	mu      sync.Mutex
 	masters map[string]*failoverCounts
 }
 
-// update adds the failovers that have ended since the last scrape, and forgets removed masters.
+// update counts the failovers that ended since the last scrape, stores the counts in the views, and
+// forgets removed masters.
 func (t *failoverCounter) update(masters []masterView) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -168,7 +176,7 @@ func (t *failoverCounter) update(masters []masterView) {
 		r := &masters[i]
 		c := new(failoverCounts)
 		if known := t.masters[r.m.Name]; known != nil {
-			*c = *known // another scrape may be reading that one
+			*c = *known // Copy it, because another scrape may be reading it.
 		}
 		for _, f := range r.m.History {
 			c.add(f, t.startedAtMs)
@@ -178,6 +186,7 @@ func (t *failoverCounter) update(masters []masterView) {
 	t.masters = now
 }
 
+// add counts a failover, unless it was already seen or ended before began (Unix milliseconds).
 func (c *failoverCounts) add(f *raftfsm.Failover, began int64) {
 	if f.Epoch <= c.lastEpoch {
 		return
@@ -195,9 +204,10 @@ func (c *failoverCounts) add(f *raftfsm.Failover, began int64) {
 	}
 }
 
-// lossKnown and loss are of the last failover.
+// lossKnown reports whether the data loss of the last failover is known exactly.
 func (r *masterView) lossKnown() bool { return r.lastFailover.Loss.Kind == raftfsm.LossExact }
 
+// lossBytes returns the exact or minimum data loss of the last failover, or NaN if it is unknown.
 func (r *masterView) lossBytes() float64 {
 	if r.lossKnown() || r.lastFailover.Loss.Kind == raftfsm.LossLowerBound {
 		return float64(r.lastFailover.Loss.Bytes)

@@ -21,33 +21,38 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Clients are the clients of the Sentinel port. Connections and Subscribers are of now, the others count since the port was opened.
+// Clients holds the statistics of the Sentinel port. Connections and Subscribers are current
+// values, and the others are totals since the port was opened.
 type Clients struct {
 	Connections, Subscribers   int
 	Accepted, Rejected         int64
 	Commands, Errors, Messages int64
 }
 
-// Scripts are the scripts of this node. Running and Waiting are of now, Runs and Failures count since it started.
+// Scripts holds the script statistics of this node. Running and Waiting are current values, and
+// Runs and Failures are totals since startup.
 type Scripts struct {
 	Running, Waiting int
 	Runs, Failures   uint64
 }
 
-// Outlook is what stands in the way of an automatic failover, if the master were down now, and of a switchover.
+// Outlook describes what would block a switchover, or an automatic failover if the master were down
+// now.
 type Outlook struct {
-	// FailoverBlockers and SwitchoverBlockers are the codes of the blockers, each once; none where it could happen.
+	// FailoverBlockers and SwitchoverBlockers hold the distinct blocker codes. They are empty if
+	// the operation is possible.
 	FailoverBlockers, SwitchoverBlockers []string
-	// LossBytes is how far the replica that a failover would promote is behind; negative for unknown.
+	// LossBytes is the replication lag of the replica that a failover would promote. It is negative
+	// if unknown.
 	LossBytes int64
 }
 
-// metrics gathers all metrics at each scrape, from the state and from what this node sees. Nothing is kept between scrapes but the
-// counts of failovers.
+// metrics computes all metrics at each scrape, from the state and this node's observations. Only
+// the failover counts are kept between scrapes.
 type metrics struct {
 	o     Options
 	began time.Time
-	// process has the usual metrics of Go and of the process.
+	// process holds the standard Go and process metrics.
 	process   *prometheus.Registry
 	failovers failoverCounter
 }
@@ -58,20 +63,21 @@ func newMetrics(o Options, began time.Time) *metrics {
 	return m
 }
 
-// handler answers scrapes. One that is cut off ends with its first metric that cannot be sent, and is not logged: Prometheus reports it.
+// handler returns the handler for /metrics. If the client disconnects, the scrape stops at the
+// first failed write. That is not logged, because Prometheus reports it.
 func (m *metrics) handler() http.Handler {
 	return promhttp.HandlerFor(m, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes, EnableOpenMetrics: true})
 }
 
-// Gather implements [prometheus.Gatherer]. It makes the families itself: a registry would check every sample of every master
-// against every other one, at each scrape.
+// Gather implements [prometheus.Gatherer]. It builds the families itself, because a registry would
+// check all samples of all masters for duplicates at each scrape.
 func (m *metrics) Gather() ([]*dto.MetricFamily, error) {
 	out, err := m.process.Gather()
 	s := m.scrape()
 	return appendFamilies(out, s, families), err
 }
 
-// appendFamilies adds families in the order of their names.
+// appendFamilies appends the families that have samples to out, and sorts the result by name.
 func appendFamilies(out []*dto.MetricFamily, s *scrape, families []*family) []*dto.MetricFamily {
 	for _, f := range families {
 		if made := f.build(s); made != nil {
@@ -82,7 +88,7 @@ func appendFamilies(out []*dto.MetricFamily, s *scrape, families []*family) []*d
 	return out
 }
 
-// WriteMetrics writes what /metrics answers, in Prometheus's text format.
+// WriteMetrics writes the contents of /metrics in the Prometheus text format.
 func (s *Server) WriteMetrics(w io.Writer) error {
 	families, err := s.metrics.Gather()
 	if err != nil {
@@ -97,12 +103,13 @@ func (s *Server) WriteMetrics(w io.Writer) error {
 	return nil
 }
 
-// scrape is what one scrape is made from, all of one state.
+// scrape holds the data for one scrape, all taken from the same state.
 type scrape struct {
 	now    time.Time
 	o      Options
 	status api.NodeStatus
-	// st is nil while the node may not answer from it. Then there are only metrics of the node itself.
+	// st is nil while the node cannot serve from its state. Only the node's own metrics are then
+	// exported.
 	st         *raftfsm.State
 	masters    []masterView
 	instances  struct{ masters, replicas, probed, connected, unseen int }
@@ -114,7 +121,7 @@ type scrape struct {
 }
 
 func (m *metrics) scrape() *scrape {
-	verdict := m.fetchVerdict() // first, because it may wait
+	verdict := m.fetchVerdict() // Fetch it first, because the call may block.
 	s := &scrape{now: time.Now(), o: m.o, status: m.o.Node.Status(), verdict: verdict}
 	if m.o.Clients != nil {
 		s.clients, s.hasClients = m.o.Clients()
@@ -138,19 +145,20 @@ func (m *metrics) scrape() *scrape {
 	return s
 }
 
-// family is a metric. It has either values of the node, one value of each master, or several of each master.
+// family defines a metric. Exactly one of node, master and masters is set: they yield the samples
+// of the node, one sample per master, or several samples per master.
 type family struct {
 	name, help string
 	kind       dto.MetricType
 	node       func(s *scrape, add addSample)
-	master     func(r *masterView) float64 // NaN: not known, and left out
+	master     func(r *masterView) float64 // NaN means unknown, and omits the sample.
 	masters    func(r *masterView, add addSample)
 }
 
-// addSample takes a value, and names and values of its labels in turn, in the order of the names.
+// addSample adds a sample. labels alternates names and values, sorted by name.
 type addSample func(v float64, labels ...string)
 
-// newSample returns one value of a metric.
+// newSample returns one counter or gauge sample.
 func newSample(kind dto.MetricType, v float64, labels []*dto.LabelPair) *dto.Metric {
 	if kind == dto.MetricType_COUNTER {
 		return &dto.Metric{Label: labels, Counter: &dto.Counter{Value: &v}}
@@ -158,7 +166,7 @@ func newSample(kind dto.MetricType, v float64, labels []*dto.LabelPair) *dto.Met
 	return &dto.Metric{Label: labels, Gauge: &dto.Gauge{Value: &v}}
 }
 
-// build returns the family with its samples; nil where there is none.
+// build returns the family with its samples, or nil if it has none.
 func (f *family) build(s *scrape) *dto.MetricFamily {
 	var out []*dto.Metric
 	add := func(base []*dto.LabelPair) addSample {
@@ -187,7 +195,8 @@ func (f *family) build(s *scrape) *dto.MetricFamily {
 	return &dto.MetricFamily{Name: &f.name, Help: &f.help, Type: &f.kind, Metric: out}
 }
 
-// labelPairs are labels in the order of their names.
+// labelPairs merges base with labels, which alternates names and values, and sorts the result by
+// name.
 func labelPairs(base []*dto.LabelPair, labels ...string) []*dto.LabelPair {
 	if len(labels) == 0 {
 		return base

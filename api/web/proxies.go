@@ -13,7 +13,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/proxy"
 )
 
-// proxyFamilies are the metrics of proxies, of a node's and of one that runs alone.
+// proxyFamilies lists the proxy metrics, which both nodes and standalone proxies export.
 var proxyFamilies = []*family{
 	proxyMetric("sentineld_proxy_up", "1 while the proxy's port is open.",
 		func(p proxy.Status) float64 { return boolValue(p.Fault == "") }),
@@ -43,10 +43,10 @@ func proxyMetric(name, help string, value func(proxy.Status) float64) *family {
 	})
 }
 
-// AloneOptions are those of a proxy that runs without a node. All are required.
+// AloneOptions configures the HTTP server of a standalone proxy. All fields are required.
 type AloneOptions struct {
 	Proxies func() []proxy.Status
-	// Ready returns why the masters are not known; nil where they are.
+	// Ready returns nil if the masters are known, and otherwise the reason.
 	Ready     func() error
 	Access    *access.Gate
 	Protected bool
@@ -55,7 +55,8 @@ type AloneOptions struct {
 	Log       *slog.Logger
 }
 
-// NewAlone answers for a proxy that runs without a node: metrics, and health as a node's.
+// NewAlone returns the HTTP server of a standalone proxy. It serves metrics and health checks at
+// the same paths as a node.
 func NewAlone(o AloneOptions) *Server {
 	process := prometheus.NewRegistry()
 	process.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -72,7 +73,7 @@ func NewAlone(o AloneOptions) *Server {
 		"/metrics": promhttp.HandlerFor(metrics, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes}),
 		"/livez":   http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { writeCheckResults(w, r, nil) }),
 		"/readyz":  ready,
-		"/proxyz":  ready, // it goes on without the nodes, too
+		"/proxyz":  ready, // The proxy keeps working without the nodes.
 	} {
 		mux.Handle(path, allowMethods(h, http.MethodGet, http.MethodHead))
 	}

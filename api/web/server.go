@@ -26,77 +26,87 @@ import (
 )
 
 const (
-	// readHeaderTimeout is how long a request's header may take, readLimit the request, writeLimit the answer: a scrape of very many
-	// masters over a slow line.
+	// These are the timeouts of the HTTP server. writeTimeout allows for a scrape of very many
+	// masters over a slow link.
 	readHeaderTimeout = 5 * time.Second
 	readTimeout       = 10 * time.Second
 	writeTimeout      = 30 * time.Second
 	idleTimeout       = 2 * time.Minute
-	// maxHeaderBytes bounds a request's header, in bytes. The dashboard alone reads bodies, and bounds them.
+	// maxHeaderBytes limits a request's header. Only the dashboard reads bodies, and it limits them
+	// itself.
 	maxHeaderBytes = 16 << 10
-	// shutdownGracePeriod is how long answers under way may take once the node stops.
+	// shutdownGracePeriod is how long requests in progress may take after the node starts to stop.
 	shutdownGracePeriod = 500 * time.Millisecond
-	// checkTimeout is how long a part of the node has to show that it lives.
+	// checkTimeout is how long a liveness check may take.
 	checkTimeout = time.Second
-	// maxLeaderContactAge is how long a node may hear no leader and still be ready, as the API has it for reads.
+	// maxLeaderContactAge is how long a node stays ready without contact with a leader. The API
+	// uses the same limit for reads.
 	maxLeaderContactAge = 2 * time.Second
-	// maxScrapes bounds how many are made at once.
+	// maxScrapes limits concurrent scrapes.
 	maxScrapes = 4
 )
 
-// Node is this member of the cluster: a part of [api.Node].
+// Node is the part of [api.Node] that this package needs.
 type Node interface {
 	Local() (*raftfsm.State, time.Duration, error)
 	Status() api.NodeStatus
 }
 
-// Options of a server. Node, API and Log are required.
+// Options configures a server. Node, API and Log are required.
 type Options struct {
 	Node Node
 	// API answers calls: [api.Server.Direct].
 	API grpc.ClientConnInterface
-	// Fleet is what this node sees; nil on a node that probes nothing.
+	// Fleet provides this node's observations. It is nil on a node that probes nothing.
 	Fleet api.Fleet
-	// Untried counts the instances that this node has not tried to reach since it started; nil on a node that probes nothing.
+	// Untried counts the instances that this node has not tried to reach since it started. It is
+	// nil on a node that probes nothing.
 	Untried func(*raftfsm.State) int
-	// Outlook says what stands in the way of a failover and a switchover now; nil on a node that cannot know.
+	// Outlook returns the current blockers of a failover and a switchover. It is nil on a node that
+	// cannot determine them.
 	Outlook func(*raftfsm.State, *raftfsm.Master) Outlook
-	// Live are the parts that must answer for the process to count as alive.
+	// Live lists the checks that must pass for the process to count as alive.
 	Live []Check
-	// Clients counts the clients of the Sentinel port; false where it is off. Scripts counts this node's scripts. nil: no such metrics.
+	// Clients returns the statistics of the Sentinel port, and false if the port is disabled.
+	// Scripts returns the script statistics. If either is nil, its metrics are absent.
 	Clients func() (Clients, bool)
 	Scripts func() Scripts
-	// Proxies are those of this node; nil: no such metrics, and nothing that must be open for the node to be ready.
+	// Proxies returns the status of this node's proxies. If it is nil, there are no proxy metrics,
+	// and readiness does not depend on proxies.
 	Proxies func() []proxy.Status
-	// Access knows the users; nil = there is only the default user, without a password. While that is so, Protected serves loopback alone.
-	// MetricsLogin wants a login for /metrics. The dashboard wants what the API does; no other path wants one.
+	// Access authenticates users. If it is nil, there is only the default user, without a password.
+	// Protected rejects non-loopback clients while the default user has no password. MetricsLogin
+	// makes /metrics require authentication. The dashboard has the same requirements as the API,
+	// and no other path requires authentication.
 	Access       *access.Gate
 	Protected    bool
 	MetricsLogin bool
-	// Places bound the connections of this port; nil does not. AllPlaces are those of all ports, for metrics.
+	// Places caps the connections to this port. Nil means unlimited. The next field lists the
+	// limiters of all ports, for metrics.
 	Places    *access.Places
 	AllPlaces []*access.Places
-	// CertificateEnds is when the first of the node's certificates does, zero without TLS; nil: it has none.
+	// CertificateEnds returns the earliest expiry of the node's certificates, or zero without TLS.
+	// It may be nil.
 	CertificateEnds func() time.Time
 	Version         string
 	Log             *slog.Logger
 }
 
-// Server answers HTTP requests; it is an [http.Handler].
+// Server serves the HTTP port. It implements [http.Handler].
 type Server struct {
 	o              Options
 	app            sentinelv1.SentinelServiceClient
 	metrics        *metrics
 	livenessChecks []Check
-	runningChecks  singleflight.Group // by the names of live
+	runningChecks  singleflight.Group // Keyed by the name of the check.
 	began          time.Time
 	handler        http.Handler
-	// requests are those under way.
+	// requests tracks the requests in progress.
 	requests  sync.WaitGroup
-	openConns atomic.Int64 // connections
+	openConns atomic.Int64
 }
 
-// overLimitKey marks the requests of a connection beyond the bound.
+// overLimitKey is the context key that marks a connection beyond the connection limit.
 type overLimitKey struct{}
 
 // New validates the options and starts nothing.
@@ -119,13 +129,13 @@ func New(o Options) (*Server, error) {
 	return s, nil
 }
 
-// route is what answers a path, and by which methods.
+// route is the handler for a path, and the methods that it allows.
 type route struct {
 	handler http.Handler
 	methods []string
 }
 
-// routes are all routes, by their patterns.
+// routes returns all routes by pattern.
 func (s *Server) routes() map[string]route {
 	read := []string{http.MethodGet, http.MethodHead}
 	check := []string{http.MethodGet, http.MethodHead, http.MethodOptions}
@@ -162,7 +172,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.handler.ServeHTTP(w, r)
 }
 
-// requireMetricsLogin wants a user who may run INFO, where metrics want one.
+// requireMetricsLogin wraps h so that it requires a user who may run INFO, if metrics-login is on.
 func (s *Server) requireMetricsLogin(h http.Handler) http.Handler {
 	if !s.o.MetricsLogin {
 		return h
@@ -193,7 +203,8 @@ func isLoopback(remote string) bool {
 	return err == nil && a.Addr().Unmap().IsLoopback()
 }
 
-// Run serves on l until ctx ends, gives answers under way a moment, and returns after the last of them. It closes l.
+// Run serves on l until ctx is done, and closes l. Requests in progress then get
+// shutdownGracePeriod to finish. Run returns after the last handler has returned.
 func (s *Server) Run(ctx context.Context, l net.Listener) error {
 	server := &http.Server{
 		Handler: s, ReadHeaderTimeout: readHeaderTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
@@ -234,7 +245,7 @@ func (s *Server) Run(ctx context.Context, l net.Listener) error {
 	return err
 }
 
-// allowMethods answers these methods, and refuses others with a list of them.
+// allowMethods wraps h so that it rejects other methods with 405 and a list of the allowed ones.
 func allowMethods(h http.Handler, methods ...string) http.Handler {
 	allowed := strings.Join(methods, ", ")
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -249,20 +260,22 @@ func allowMethods(h http.Handler, methods ...string) http.Handler {
 	})
 }
 
-// response is what a request is answered.
+// response is the result of a request about a master.
 type response struct {
 	status int
-	// ageMs is how long ago this node heard a leader, in milliseconds, -1 for never; nil where the answer is not from the state.
+	// ageMs is the time since this node's last contact with a leader, or -1 if there was none. It
+	// is nil if the response does not come from the state.
 	ageMs *int64
-	// json, or else text: one line.
+	// json is the body. If it is nil, the body is text, which is a single line.
 	json []byte
 	text string
 }
 
-// ageHeader is the header that says how old an answer from local state may be.
+// ageHeader is the header that reports how old a response from the local state may be.
 const ageHeader = "Sentineld-Age-Ms"
 
-// respond writes answers. OPTIONS, the method of HAProxy's plain httpchk, is answered like GET, but without the body.
+// respond returns a handler that writes the response of ask. OPTIONS, which HAProxy's plain httpchk
+// sends, is handled like GET but gets no body.
 func respond(ask func(*http.Request) response) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		a := ask(r)

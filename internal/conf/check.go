@@ -10,11 +10,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// unsafeDirs are emptied at a reboot, or are no place for anybody's state.
+// unsafeDirs must not hold a node's state, because they are shared or are emptied at a reboot.
 var unsafeDirs = []string{"/", "/tmp", "/var/tmp", "/run", "/dev/shm"}
 
-// check compares settings with each other. It runs on what could be read, so that one start shows all faults; a setting
-// that was refused is compared with nothing.
+// check validates the settings against each other. It runs even after faults, so that a single
+// start reports all of them. A check is skipped if a directive that it depends on was rejected.
 func (p *parser) check(in Input) {
 	for _, c := range []struct {
 		check func()
@@ -36,8 +36,10 @@ func (p *parser) check(in Input) {
 	}
 }
 
+// locationOf returns where a directive was set, or the zero value if it was not set.
 func (p *parser) locationOf(name string) Place { return p.applied[name].location }
 
+// checkDefaultNodeID checks that the host name is a valid node name, unless node-id is set.
 func (p *parser) checkDefaultNodeID() {
 	if _, given := p.applied["node-id"]; given {
 		return
@@ -47,7 +49,7 @@ func (p *parser) checkDefaultNodeID() {
 	}
 }
 
-// nodePort is a port of the node itself; n is 0 where it is off.
+// nodePort is one of the node's own ports. Its number is 0 if the port is disabled.
 type nodePort struct {
 	name   string
 	number int
@@ -81,6 +83,8 @@ func (p *parser) checkDir() {
 	}
 }
 
+// checkCluster checks that cluster-peers, bootstrap-expect, node-role and the quorums of the seeds
+// are consistent with each other.
 func (p *parser) checkCluster() {
 	c := &p.config
 	expect, given := p.applied["bootstrap-expect"]
@@ -110,20 +114,23 @@ func (p *parser) checkCluster() {
 			c.BootstrapExpect, len(c.Peers))
 	}
 	for _, s := range c.Seeds {
-		if s.Options.Quorum > max(len(c.Peers), c.BootstrapExpect) { // one name may stand for all nodes
+		// One host name may resolve to all nodes.
+		if s.Options.Quorum > max(len(c.Peers), c.BootstrapExpect) {
 			p.warn(s.Place, "sentinel monitor %s: quorum %d is more than the %d cluster-peers, so automatic failover is impossible",
 				s.Name, s.Options.Quorum, len(c.Peers))
 		}
 	}
 }
 
-// isHostName reports whether the host of a peer is a name, which may stand for several addresses.
+// isHostName reports whether a peer is given by a host name, which may resolve to several
+// addresses.
 func isHostName(peer string) bool {
 	_, err := netip.ParseAddrPort(peer)
 	return err != nil
 }
 
-// checkReachability finds settings that other machines could not use.
+// checkReachability reports settings that would not work across machines, such as loopback
+// addresses or a missing cluster secret.
 func (p *parser) checkReachability() {
 	c := &p.config
 	remote := p.firstRemotePeer()
@@ -161,7 +168,7 @@ func (p *parser) checkWebhooks() {
 	}
 }
 
-// checkScripts tries the scripts of the seeds, as Sentinel does before it starts.
+// checkScripts checks that the scripts of the seeds can run, as Redis Sentinel does at startup.
 func (p *parser) checkScripts(in Input) {
 	for _, s := range p.config.Seeds {
 		for _, named := range s.Named {
@@ -183,7 +190,8 @@ func (p *parser) checkScripts(in Input) {
 	}
 }
 
-// InDir refuses a script that does not lie in the directory of scripts-dir, both being absolute paths; "" allows every one.
+// InDir returns an error if script is not inside dir, the value of scripts-dir. Both paths must be
+// absolute. An empty dir allows every script.
 func InDir(dir, script string) error {
 	if dir == "" || strings.HasPrefix(path.Clean(script), strings.TrimSuffix(dir, "/")+"/") {
 		return nil
@@ -191,7 +199,7 @@ func InDir(dir, script string) error {
 	return fmt.Errorf("%s is not inside scripts-dir %s", script, dir)
 }
 
-// firstRemotePeer is the first peer on another machine, "" for none.
+// firstRemotePeer returns the first peer with a non-loopback address, or "" if there is none.
 func (p *parser) firstRemotePeer() string {
 	for _, peer := range p.config.Peers {
 		if addr, err := raftfsm.ParseAddr(peer); err == nil && !addr.IsLoopback() {

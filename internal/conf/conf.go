@@ -11,7 +11,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Roles of a node, formats of its log, and Raft timings, as the file spells them.
+// Node roles, log formats and Raft timing profiles, as they are spelled in the configuration.
 const (
 	RoleVoter     = "voter"
 	RoleObserver  = "observer"
@@ -22,69 +22,80 @@ const (
 	TimingWAN     = "wan"
 )
 
-// Config is a whole and checked configuration of a node.
+// Config is the complete, validated configuration of a node.
 type Config struct {
-	// ClusterName: nodes of another name are refused.
+	// ClusterName names the cluster. Nodes with a different cluster name are rejected.
 	ClusterName string
-	// NodeID is the name operators see.
+	// NodeID is the node's name as shown to operators.
 	NodeID string
-	// Bind are the local addresses of all ports; never empty.
+	// Bind lists the local addresses that all ports listen on. It is never empty.
 	Bind []Bind
-	// AnnounceIP is the address that nodes and clients get; "" for the address from which peers are reached.
+	// AnnounceIP is the address that is announced to nodes and clients. If it is empty, the node
+	// announces the local address from which it reaches its peers.
 	AnnounceIP string
-	// AnnouncePort is the announced port of the Sentinel protocol; Port unless set.
+	// AnnouncePort is the announced port of the Sentinel protocol. It defaults to Port, or to the
+	// TLS port if Port is 0 or tls-replication is on.
 	AnnouncePort int
-	// Port of the Sentinel protocol and HTTPPort may be 0 for off; GRPCPort and RaftPort are 1 to 65535.
+	// Port (the Sentinel protocol) and HTTPPort are 0 if disabled. GRPCPort and RaftPort are always
+	// between 1 and 65535.
 	Port, GRPCPort, RaftPort, HTTPPort int
-	// Dir is an absolute path; "" with Dev.
+	// Dir is the absolute path of the data directory. It is empty if Dev is set.
 	Dir string
-	// Peers are HOST:GRPCPORT.
+	// Peers lists the nodes of the cluster as HOST:GRPCPORT.
 	Peers []string
-	// BootstrapExpect is how many nodes form a cluster; 0 to join one only.
+	// BootstrapExpect is the number of nodes needed to form a cluster. If it is 0, the node only
+	// joins an existing cluster.
 	BootstrapExpect int
 	// NodeRole is RoleVoter or RoleObserver.
 	NodeRole string
-	// LogLevel is debug, verbose, notice, warning or nothing; LogFile "" is stderr; LogFormat is FormatText or FormatJSON.
+	// LogLevel is debug, verbose, notice, warning or nothing. An empty LogFile means stderr.
+	// LogFormat is FormatText or FormatJSON.
 	LogLevel, LogFile, LogFormat string
-	// Users are those who may log in at this node: of requirepass and user lines, and of ACLFile, which is "" for none.
+	// Users are the users that requirepass, the user lines and ACLFile define on this node. ACLFile
+	// is empty if there is no such file.
 	Users   acl.Users
 	ACLFile string
-	// MetricsLogin wants a user for /metrics.
+	// MetricsLogin makes /metrics require authentication.
 	MetricsLogin bool
-	// Proxy is what leads clients to masters and replicas.
+	// Proxy configures the ports that forward clients to masters and replicas.
 	Proxy Proxying
-	// TLS is what the ports and the links speak.
+	// TLS configures encryption for incoming and outgoing connections.
 	TLS TLS
-	// ProtectedMode serves only loopback as long as the default user needs no password.
+	// ProtectedMode restricts the node to loopback clients while the default user has no password.
 	ProtectedMode bool
-	// RaftTiming is TimingDefault, TimingLAN or TimingWAN; Dev has a timing of its own.
+	// RaftTiming is TimingDefault, TimingLAN or TimingWAN. Dev mode has its own timing.
 	RaftTiming string
-	// ClusterSecretFile holds the secret that nodes know each other by; "" for none.
+	// ClusterSecretFile holds the secret with which nodes authenticate each other. It may be empty.
 	ClusterSecretFile string
-	// ScriptsReconfig lets the paths of scripts be changed at run time (deny-scripts-reconfig no).
+	// ScriptsReconfig allows script paths to be changed at runtime (deny-scripts-reconfig no).
 	ScriptsReconfig bool
-	// ScriptsDir is the directory, an absolute path, that scripts must lie in; "" for anywhere.
+	// ScriptsDir is the absolute path of the directory that scripts must be in. If it is empty,
+	// they may be anywhere.
 	ScriptsDir string
-	// Webhooks are http or https URLs, which may hold tokens; with them, WebhookSecretFile is never empty.
+	// Webhooks lists HTTP or HTTPS URLs, which may contain tokens. If there are any,
+	// WebhookSecretFile is set.
 	Webhooks          []string
 	WebhookSecretFile string
-	// WebhookTemplates are the files of templates, one for each of Webhooks, "" for none; or there are none at all.
+	// WebhookTemplates is either empty or has one template file per webhook. An empty name means
+	// that the webhook has no template.
 	WebhookTemplates []string
-	// Dev is one node with nothing on disk.
+	// Dev runs a single node that stores nothing on disk.
 	Dev bool
-	// Seeds are the masters of the file, in name order.
+	// Seeds are the masters that the configuration defines, sorted by name.
 	Seeds []Seed
-	// Settings of the whole cluster that the file gives a first value: resolve-hostnames and announce-hostnames, yes or no,
-	// failover-brake, in percent, and remove-dead-nodes-after, in seconds.
+	// Settings holds the initial values of cluster-wide settings: resolve-hostnames and
+	// announce-hostnames (yes or no), failover-brake (percent), and remove-dead-nodes-after
+	// (seconds).
 	Settings map[string]string
 
 	locations map[string]Place
 }
 
-// Place is where a directive was given; zero for one that has its default.
+// Place returns where a directive was set, or the zero value if it has its default.
 func (c *Config) Place(directive string) Place { return c.locations[directive] }
 
-// Path gives a path that counts from dir, as Redis takes those of logfile, aclfile and of scripts.
+// Path resolves a relative path against Dir, as Redis does for logfile, aclfile and scripts. If Dir
+// is empty, it returns name unchanged.
 func (c *Config) Path(name string) string {
 	if c.Dir == "" {
 		return name
@@ -94,13 +105,13 @@ func (c *Config) Path(name string) string {
 
 // Bind is one local address to listen on.
 type Bind struct {
-	// Host is an address or a name; "*" is every address.
+	// Host is an IP address or a host name, or "*" for all addresses.
 	Host string
-	// Optional: not being able to listen there is no failure.
+	// Optional means that a failure to listen on this address is not an error.
 	Optional bool
 }
 
-// Loopback reports whether only processes of the same machine reach it.
+// Loopback reports whether the address is reachable only from the same machine.
 func (b Bind) Loopback() bool { return raftfsm.Addr{Host: b.Host, Port: 1}.IsLoopback() }
 
 // BindsBeyondLoopback reports whether other machines can reach the node's ports.
@@ -108,25 +119,28 @@ func (c *Config) BindsBeyondLoopback() bool {
 	return slices.ContainsFunc(c.Bind, func(b Bind) bool { return !b.Loopback() })
 }
 
-// Seed is a master that is proposed once in a cluster's life.
+// Seed is a master from the configuration. It is proposed only once in the life of a cluster.
 type Seed struct {
 	Name    string
 	Address raftfsm.Addr
-	// Replicas are those that the file names. They help to find the first master, and count no more once that one lists others.
+	// Replicas lists the replicas that the configuration names. They help to find the initial
+	// master, and no longer count once that master reports other replicas.
 	Replicas []raftfsm.Addr
 	Options  raftfsm.Options
-	// Named are the options that lines give a value, the quorum of the monitor line among them, in the option table's order.
+	// Named lists the options that the configuration sets explicitly, including the quorum of the
+	// monitor line, in the order of the option table.
 	Named []Named
 	Place Place
 }
 
-// Named is an option that is given a value. Place is that of the last such line.
+// Named is an option that is set explicitly, with the location of the last line that sets it.
 type Named struct {
 	Name  string
 	Place Place
 }
 
-// Parse reads and checks a configuration. The error is a [Faults] with everything that is wrong; warnings come either way.
+// Parse reads and validates a configuration. The error is a [Faults] that lists every fault.
+// Warnings are returned even if there is an error.
 func Parse(in Input) (*Config, []Warning, error) {
 	p := newParser(in)
 	p.read(in)
@@ -139,8 +153,8 @@ func Parse(in Input) (*Config, []Warning, error) {
 	return p.result()
 }
 
-// ParseProxy reads and checks what a proxy without a node needs: whom it serves, and in Peers the nodes that it asks, as HOST[:GRPCPORT]. Other lines
-// are passed over, if they are known.
+// ParseProxy reads and validates the configuration of a standalone proxy: its proxy ports, and in
+// Peers the nodes that it queries, as HOST[:GRPCPORT]. Other known directives have no effect.
 func ParseProxy(in Input) (*Config, []Warning, error) {
 	p := newParser(in)
 	p.config.Port = 0
@@ -153,6 +167,7 @@ func ParseProxy(in Input) (*Config, []Warning, error) {
 	return p.result()
 }
 
+// result returns the configuration, or all faults if there are any.
 func (p *parser) result() (*Config, []Warning, error) {
 	if len(p.faults) > 0 {
 		return nil, p.warnings, p.faults
@@ -166,16 +181,17 @@ func (p *parser) result() (*Config, []Warning, error) {
 	return &p.config, p.warnings, nil
 }
 
-// Wanted is what a configuration says of the cluster, and of no node.
+// Wanted is the part of a configuration that describes the cluster rather than one node.
 type Wanted struct {
-	// Seeds are the masters, in name order. One without a monitor line has the zero Address and Place.
+	// Seeds are the masters, sorted by name. A master without a monitor line has a zero address and
+	// location.
 	Seeds []Seed
-	// Settings are as in Config.
+	// Settings has the same meaning as in Config.
 	Settings map[string]string
 }
 
-// ParseWanted reads what a configuration says of masters and of the cluster's settings. Lines about a node are passed over,
-// if they are known. The masters that are known need no monitor line.
+// ParseWanted reads the masters and the cluster-wide settings of a configuration. It skips known
+// directives that concern only a node. The masters named in known need no monitor line.
 func ParseWanted(in Input, known ...string) (*Wanted, []Warning, error) {
 	p := newParser(in)
 	p.mastersOnly = true
@@ -193,16 +209,17 @@ func ParseWanted(in Input, known ...string) (*Wanted, []Warning, error) {
 type parser struct {
 	reader
 	config Config
-	// applied holds the line that gave a directive its value; bad are those among them that were refused.
+	// applied maps each directive to the line that set it. rejected marks the directives whose
+	// value was invalid.
 	applied  map[string]line
 	rejected map[string]bool
-	// listedKinds are the kinds of names that a fault has listed.
+	// listedKinds records the kinds of directives whose valid names a fault has already listed.
 	listedKinds map[string]bool
-	// firstClusterLine is the first line that only a member of several would have.
+	// firstClusterLine is the first line that makes sense only in a cluster of several nodes.
 	firstClusterLine *line
-	// users are those that lines define, or the ACL file.
+	// users holds the users that user lines or the ACL file define.
 	users acl.Users
-	// mastersOnly passes over what concerns a node.
+	// mastersOnly skips the directives that concern only a node.
 	mastersOnly bool
 }
 
@@ -230,7 +247,7 @@ func newParser(in Input) *parser {
 	}
 }
 
-// stateDirectory is the first of what systemd names, else the working directory.
+// stateDirectory returns the first directory in systemd's STATE_DIRECTORY, or "." if there is none.
 func stateDirectory(env []string) string {
 	for _, pair := range env {
 		if v, ok := strings.CutPrefix(pair, "STATE_DIRECTORY="); ok {
@@ -241,7 +258,7 @@ func stateDirectory(env []string) string {
 	return "."
 }
 
-// applyDirectives applies all lines that are not about one master.
+// applyDirectives applies all lines that are not about a single master.
 func (p *parser) applyDirectives() {
 	for _, l := range p.lines {
 		l, own := asGlobalDirective(l)
@@ -269,16 +286,18 @@ func (p *parser) applyDirectives() {
 	}
 }
 
-// clusterSettings are the directives about the whole cluster.
+// clusterSettings lists the directives that apply to the whole cluster.
 var clusterSettings = []string{"announce-hostnames", "resolve-hostnames", "failover-brake", "remove-dead-nodes-after"}
 
-// SettingNames are the directives about the whole cluster.
+// SettingNames returns the directives that apply to the whole cluster.
 func SettingNames() []string { return slices.Clone(clusterSettings) }
 
-// globalSentinelDirectives are the directives that may stand behind "sentinel" without being about a master.
+// globalSentinelDirectives may follow the word "sentinel", although they are not about a master.
 var globalSentinelDirectives = append([]string{"announce-ip", "announce-port", "deny-scripts-reconfig"}, clusterSettings...)
 
-// asGlobalDirective gives a line as a directive of the node: "sentinel announce-ip X" is announce-ip X. Lines about masters are not.
+// asGlobalDirective reports whether a line is a global directive rather than one about a master. If
+// so, it returns the line without a "sentinel" prefix: "sentinel announce-ip X" becomes
+// "announce-ip X".
 func asGlobalDirective(l line) (line, bool) {
 	if l.words[0] != "sentinel" {
 		return l, true
@@ -292,6 +311,8 @@ func asGlobalDirective(l line) (line, bool) {
 	return l, false
 }
 
+// apply sets a directive from a line, unless a source of higher precedence has already set it. An
+// invalid value is recorded as a fault.
 func (p *parser) apply(d directive, l line) {
 	before, again := p.applied[d.name]
 	if again && before.location.precedence > l.location.precedence {
@@ -322,7 +343,7 @@ func (p *parser) apply(d directive, l line) {
 	p.rejected[d.name] = false
 }
 
-// addUser takes a line that defines a user. There may be many; requirepass counts where none defines the default user.
+// addUser applies a user line. There may be many such lines.
 func (p *parser) addUser(l line) {
 	if _, again := p.applied["user"]; !again {
 		p.applied["user"] = l
@@ -335,7 +356,8 @@ func (p *parser) addUser(l line) {
 	p.users = users
 }
 
-// loadUsers puts the users together: those of user lines or of the ACL file, and the default user with the password of requirepass.
+// loadUsers merges the users from user lines or the ACL file into the configuration. The password
+// from requirepass applies unless these sources define the default user.
 func (p *parser) loadUsers(in Input) {
 	if place := p.locationOf("aclfile"); p.config.ACLFile != "" {
 		if _, both := p.applied["user"]; both {
@@ -372,7 +394,7 @@ func (p *parser) readUsers(in Input, name string) (acl.Users, error) {
 	return acl.Parse(text)
 }
 
-// commentHint helps who wrote a comment behind a value.
+// commentHint returns a hint to append to a fault if the values seem to include a trailing comment.
 func commentHint(values []string) string {
 	if slices.ContainsFunc(values, func(v string) bool { return strings.HasPrefix(v, "#") }) {
 		return "; comments must be on their own line"
@@ -380,7 +402,7 @@ func commentHint(values []string) string {
 	return ""
 }
 
-// applyDefaults fills in what depends on other settings.
+// applyDefaults fills in the defaults that depend on other settings.
 func (p *parser) applyDefaults(in Input) {
 	c := &p.config
 	base := cmp.Or(c.Port, 26379)
@@ -399,7 +421,7 @@ func (p *parser) applyDefaults(in Input) {
 	}
 	if c.AnnouncePort == 0 {
 		c.AnnouncePort = cmp.Or(c.Port, c.TLS.Port)
-		if c.TLS.Replication && c.TLS.Port != 0 { // as a Sentinel
+		if c.TLS.Replication && c.TLS.Port != 0 { // Redis Sentinel does the same.
 			c.AnnouncePort = c.TLS.Port
 		}
 	}
@@ -420,7 +442,7 @@ func (p *parser) applyDefaults(in Input) {
 	p.resolvePaths(in)
 }
 
-// resolvePaths completes the paths of files.
+// resolvePaths resolves the relative paths of the log file, the TLS files and scripts-dir.
 func (p *parser) resolvePaths(in Input) {
 	c := &p.config
 	if c.LogFile != "" {
@@ -436,7 +458,8 @@ func (p *parser) resolvePaths(in Input) {
 	}
 }
 
-// replaceUnsafeDir passes over a dir line of a file that stands in every stock sentinel.conf, where the service manager names a better place.
+// replaceUnsafeDir replaces an unsafe dir from a configuration file with the service manager's
+// state directory, if there is one. Every stock sentinel.conf has such a dir line.
 func (p *parser) replaceUnsafeDir(in Input) {
 	given := p.applied["dir"]
 	other := stateDirectory(in.Env)
@@ -447,6 +470,7 @@ func (p *parser) replaceUnsafeDir(in Input) {
 	p.config.Dir = other
 }
 
+// absolutePath returns name as a clean absolute path. A relative name is resolved against from.
 func absolutePath(from, name string) string {
 	if path.IsAbs(name) {
 		return path.Clean(name)

@@ -12,33 +12,37 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// errInvalidValue refuses a value for no other reason than that it is not what the directive's words allow.
+// errInvalidValue rejects a value without a specific reason. The fault then shows the directive's
+// expected text.
 var errInvalidValue = errors.New("bad value")
 
-// directive is a row of the table of directives.
+// directive is a row of directiveTable.
 type directive struct {
 	name string
-	// minArgs and most values; most 0 is no bound.
+	// minArgs and maxArgs limit the number of values. A maxArgs of 0 means no limit.
 	minArgs, maxArgs int
-	// expected say what is allowed, for faults.
+	// expected describes the valid values, for use in faults.
 	expected string
-	// ignoreReason says why a directive of redis-sentinel has no meaning here; such a row has nothing else.
+	// ignoreReason explains why a directive of redis-sentinel is ignored. Such a row has no other
+	// fields except its name.
 	ignoreReason string
-	// flagOnly rows stand on the command line alone.
+	// flagOnly restricts the directive to the command line.
 	flagOnly bool
-	// secret values are not shown.
+	// secret keeps the values out of faults.
 	secret bool
-	// set takes the values; an error other than errValue says better than words what is wrong.
+	// set parses and stores the values. An error other than errInvalidValue is shown instead of
+	// expected.
 	set func(*Config, []string) error
-	// field is the place of the value, for a directive that is shown as it is.
+	// field returns a pointer to the stored value, for a directive that is displayed verbatim.
 	field func(*Config) any
-	// show gives the values, without a secret, of one that is not; nil where other lines show it.
+	// show formats the values without secrets, and takes precedence over field. If both are nil,
+	// the directive has no line of its own in [Config.Show].
 	show func(*Config) []string
 }
 
 const wantName = "1 to 64 letters, digits, dots, dashes and underscores"
 
-// directiveTable holds every directive that is known.
+// directiveTable holds every known directive.
 var directiveTable = slices.Concat([]directive{
 	nameDirective("cluster-name", func(c *Config) *string { return &c.ClusterName }),
 	nameDirective("node-id", func(c *Config) *string { return &c.NodeID }),
@@ -90,7 +94,8 @@ const (
 	wantDir   = "the path of a directory"
 )
 
-// singleValue is a directive with one value.
+// singleValue returns a directive that takes one value, which set stores in the field that at
+// selects.
 func singleValue[T any](name, words string, at func(*Config) *T, set func(to *T, v string) error) directive {
 	return directive{
 		name: name, minArgs: 1, maxArgs: 1, expected: words, field: func(c *Config) any { return at(c) },
@@ -121,7 +126,7 @@ func enumDirective(name string, at func(*Config) *string, allowed ...string) dir
 	})
 }
 
-// logFormatDirective takes Valkey's two formats of plain lines for text.
+// logFormatDirective returns log-format, which treats Valkey's legacy and logfmt formats as text.
 func logFormatDirective() directive {
 	d := enumDirective("log-format", func(c *Config) *string { return &c.LogFormat }, FormatText, FormatJSON)
 	set := d.set
@@ -134,7 +139,7 @@ func logFormatDirective() directive {
 	return d
 }
 
-// intSetter sets whole numbers.
+// intSetter returns a setter for a whole number from 0 to most.
 func intSetter(most uint64) func(*int, string) error {
 	return func(to *int, v string) error {
 		n, err := strconv.ParseUint(v, 10, 16)
@@ -146,7 +151,7 @@ func intSetter(most uint64) func(*int, string) error {
 	}
 }
 
-// settingDirective is a setting of the whole cluster, which a file gives its first value.
+// settingDirective returns the directive that sets the initial value of a cluster-wide setting.
 func settingDirective(name string) directive {
 	return directive{
 		name: name, minArgs: 1, maxArgs: 1, expected: raftfsm.SettingWant(name), show: func(c *Config) []string { return nonEmpty(c.Settings[name]) },
@@ -161,7 +166,7 @@ func settingDirective(name string) directive {
 	}
 }
 
-// setClusterSetting is the first value of a setting of the whole cluster.
+// setClusterSetting records the initial value of a cluster-wide setting.
 func (c *Config) setClusterSetting(name, value string) {
 	if c.Settings == nil {
 		c.Settings = map[string]string{}
@@ -192,7 +197,8 @@ func (p *parser) reportUnknown(l line) {
 	p.addFault(l.location, "unknown directive %q%s", name, p.suggest("directives", name, names))
 }
 
-// suggest names what is near to a misspelt word, or else, once, everything of its kind that there is.
+// suggest returns a hint for a misspelled word: the closest known name, or else all known names.
+// The full list is shown only once for each kind.
 func (p *parser) suggest(kind, word string, known []string) string {
 	best, least := "", 3
 	for _, k := range known {
@@ -213,7 +219,8 @@ func (p *parser) suggest(kind, word string, known []string) string {
 	return "; valid directives are " + strings.Join(known, ", ")
 }
 
-// editDistance is Levenshtein's, bytewise; words too long to be typing errors are simply far.
+// editDistance returns the bytewise Levenshtein distance. If a is too long to be a typo, it returns
+// the length of a without comparing.
 func editDistance(a, b string) int {
 	if len(a) > 40 {
 		return len(a)
@@ -277,10 +284,10 @@ func setYesNo(to *bool, v string) error {
 	return nil
 }
 
-// setRequirePass gives the default user a password, as Redis does.
+// setRequirePass sets the password of the default user, as Redis does.
 func setRequirePass(c *Config, v []string) error {
 	if v[0] == "" {
-		c.Users = acl.Users{} // one that was given before counts no more
+		c.Users = acl.Users{} // An empty value cancels an earlier password.
 		return nil
 	}
 	u, err := c.Users.Default().With("resetpass", ">"+v[0])
@@ -295,7 +302,8 @@ func setDenyScripts(c *Config, v []string) error {
 	return err
 }
 
-// setWebhooks never repeats a URL in a fault: it may hold a token.
+// setWebhooks validates and stores the URLs. Its errors never include a URL, which may contain a
+// token.
 func setWebhooks(c *Config, values []string) error {
 	for i, v := range values {
 		u, err := url.Parse(v)
@@ -339,7 +347,8 @@ func setBind(c *Config, values []string) error {
 	return nil
 }
 
-// mergeWildcards makes one of all addresses of IPv4 and all of IPv6: "*" stands for both, and a port can be taken once.
+// mergeWildcards replaces an IPv4 wildcard and an IPv6 wildcard with a single "*" if both are
+// present. "*" covers both families, and a port can be bound only once.
 func mergeWildcards(binds []Bind) []Bind {
 	v4 := slices.IndexFunc(binds, func(b Bind) bool { return b.Host == "*" || b.Host == "0.0.0.0" })
 	v6 := func(b Bind) bool { return b.Host == "::" }
@@ -350,7 +359,7 @@ func mergeWildcards(binds []Bind) []Bind {
 	return slices.DeleteFunc(binds, v6)
 }
 
-// checkHost refuses a host that cannot be meant.
+// checkHost returns an error if host is not a usable IP address or host name.
 func checkHost(host string) error {
 	if _, err := raftfsm.NewAddr(host, 1); err != nil {
 		return err
@@ -368,7 +377,8 @@ func setAnnounceIP(to *string, v string) error {
 	return nil
 }
 
-// setPeers keeps a peer without a port as it is: the port is known when all lines are read.
+// setPeers validates and stores the peers. A peer without a port is stored as given, because the
+// default port is known only after all lines are read.
 func setPeers(c *Config, values []string) error {
 	peers := make([]string, len(values))
 	for i, v := range values {

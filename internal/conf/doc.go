@@ -1,3 +1,4 @@
-// Package conf reads the configuration language: redis.conf syntax from files, flags and environment variables, with every
-// fault named by its place. It is pure: reading files is the caller's business.
+// Package conf parses the configuration, which uses redis.conf syntax and comes from files, flags
+// and environment variables. Every fault is reported with its location. The package is pure: the
+// caller supplies the function that reads files.
 package conf

@@ -7,18 +7,18 @@ import (
 	"strings"
 )
 
-// Place is where a setting was read.
+// Place identifies where a setting was read.
 type Place struct {
 	// File is a path, "--NAME" for a flag, or the name of an environment variable.
 	File string
-	// Line from 1; 0 where there are no lines.
+	// Line starts at 1. It is 0 if the source has no lines.
 	Line int
 
-	precedence precedence // which kind of source
-	order      int        // position among all lines read
+	precedence precedence // The kind of source.
+	order      int        // The position among all lines that were read.
 }
 
-// precedence is what beats what: a greater one beats a lesser.
+// precedence ranks the sources of a setting. A higher value overrides a lower one.
 type precedence int
 
 const (
@@ -27,7 +27,7 @@ const (
 	fromFlag
 )
 
-// String is FILE:LINE, --NAME or the variable's name.
+// String returns FILE:LINE, --NAME or the name of the environment variable.
 func (p Place) String() string {
 	if p.Line == 0 {
 		return p.File
@@ -35,15 +35,16 @@ func (p Place) String() string {
 	return fmt.Sprintf("%s:%d", p.File, p.Line)
 }
 
-// Fault is one thing that keeps the daemon from starting. It never holds a password.
+// Fault is a configuration error that prevents the daemon from starting. It never contains a
+// password.
 type Fault struct {
-	// Place is zero where a setting is missing altogether.
+	// Place is zero if the fault is about a missing setting.
 	Place Place
-	// Text says what was read and what is allowed.
+	// Text describes what was read and what is allowed.
 	Text string
 }
 
-// Error is PLACE: TEXT.
+// Error returns the location and the text, separated by a colon.
 func (f Fault) Error() string {
 	if f.Place.File == "" {
 		return "configuration: " + f.Text
@@ -51,10 +52,10 @@ func (f Fault) Error() string {
 	return f.Place.String() + ": " + f.Text
 }
 
-// Faults are all faults of a configuration, in the order of their lines.
+// Faults lists all faults of a configuration, in the order of their lines.
 type Faults []Fault
 
-// Error has one line for each fault.
+// Error returns one line for each fault.
 func (f Faults) Error() string {
 	lines := make([]string, len(f))
 	for i, fault := range f {
@@ -63,15 +64,15 @@ func (f Faults) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Warning is something odd that does not keep the daemon from starting.
+// Warning is a questionable setting that does not prevent the daemon from starting.
 type Warning struct {
 	Place Place
 	Text  string
-	// PassedOver: it is about lines that have no meaning here, and asks for nothing.
+	// PassedOver is true if the warning only reports ignored directives, and needs no action.
 	PassedOver bool
 }
 
-// String is PLACE: TEXT.
+// String returns the location and the text, separated by a colon.
 func (w Warning) String() string { return Fault{w.Place, w.Text}.Error() }
 
 // diagnostics collects faults and warnings while a configuration is read.
@@ -81,14 +82,14 @@ type diagnostics struct {
 	ignored  []ignoredLines
 }
 
-// ignoredLines are lines without a meaning here, for one reason.
+// ignoredLines groups the directives that are ignored for the same reason.
 type ignoredLines struct {
 	first  Place
 	names  []string
 	reason string
 }
 
-// noteIgnored notes a line without a meaning here.
+// noteIgnored records an ignored directive, which finish later reports in a warning.
 func (f *diagnostics) noteIgnored(at Place, name, why string) {
 	i := slices.IndexFunc(f.ignored, func(p ignoredLines) bool { return p.reason == why })
 	if i < 0 {
@@ -108,7 +109,8 @@ func (f *diagnostics) warn(p Place, format string, args ...any) {
 	f.warnings = append(f.warnings, Warning{Place: p, Text: fmt.Sprintf(format, args...)})
 }
 
-// finish warns once of each kind of line without a meaning, and puts all in the order in which lines were read.
+// finish adds one warning for each group of ignored directives. It then sorts faults and warnings
+// in the order in which their lines were read.
 func (f *diagnostics) finish() {
 	for _, p := range f.ignored {
 		text := p.names[0] + " does not apply to sentineld and is ignored: "

@@ -8,8 +8,9 @@ import (
 
 var errStateKey = errors.New("this version does not encrypt its state; remove the line and keep dir on an encrypted disk")
 
-// ignoredByReason are the directives that redis-sentinel and valkey-sentinel take, because a Redis server does, and that change
-// nothing here: all of Redis 8.8 and Valkey 9.1. The reasons are those of the warning.
+// ignoredByReason lists the directives that redis-sentinel and valkey-sentinel accept only because
+// a Redis server does, and that have no effect here. It covers Redis 8.8 and Valkey 9.1. Each key
+// is the reason that the warning shows.
 var ignoredByReason = map[string]string{
 	"run sentineld in the foreground, under a service manager": `
 		daemonize pidfile supervised shutdown-on-sigint shutdown-on-sigterm shutdown-timeout`,
@@ -73,7 +74,7 @@ var ignoredByReason = map[string]string{
 		cluster-compatibility-sample-ratio cluster-slot-migration-handoff-max-lag-bytes cluster-slot-migration-write-pause-timeout`,
 }
 
-// ignoredDirectives are the entries of those directives, in name order.
+// ignoredDirectives returns the table rows for ignoredByReason, sorted by name.
 func ignoredDirectives() []directive {
 	var all []directive
 	for reason, names := range ignoredByReason {
@@ -85,7 +86,9 @@ func ignoredDirectives() []directive {
 	return all
 }
 
-// ignoredSentinelLines are lines that redis-sentinel writes for itself, and settings of it that have no meaning here, with the reason.
+// ignoredSentinelLines maps "sentinel" directives to the reason why they are ignored. Most are
+// lines that redis-sentinel writes for itself. known-replica and known-slave are ignored only if
+// addKnownReplica does not accept them.
 var ignoredSentinelLines = map[string]string{
 	"myid":              "the ID is derived from node-id",
 	"current-epoch":     "epochs are stored in the replicated state",

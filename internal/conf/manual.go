@@ -9,10 +9,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Chapter is a group of directives, as the manual and the sample file have them.
+// Chapter is a group of directives in the manual and the sample file.
 type Chapter struct {
 	Title string
-	// Intro is said before the directives; "" for nothing.
+	// Intro is the text before the directives. It may be empty.
 	Intro   string
 	Entries []Entry
 }
@@ -20,27 +20,31 @@ type Chapter struct {
 // Entry explains a directive.
 type Entry struct {
 	Name string
-	// Value is what stands behind the name: the default, or an example where there is none.
+	// Value is the text after the name: the default, or an example if there is no default.
 	Value string
-	// Default: Value is the default.
+	// Default is true if Value is the default.
 	Default bool
 	Text    string
-	// On: the sample gives the directive this value, and not only a comment.
+	// On is true if the sample file enables the directive instead of commenting it out.
 	On bool
 }
 
-// Manual explains every directive that has a meaning here.
+// Manual returns the documentation of every supported directive.
 func Manual() []Chapter { return slices.Clone(manual) }
 
-// entryWithDefault explains a directive with its default; example one that has none, or whose default depends on something.
+// entryWithDefault documents a directive that has a fixed default.
 func entryWithDefault(name, value, text string) Entry {
 	return Entry{Name: name, Value: value, Default: true, Text: text}
 }
+
+// entryWithExample documents a directive that has no default, or whose default depends on other
+// settings.
 func entryWithExample(name, value, text string) Entry {
 	return Entry{Name: name, Value: value, Text: text}
 }
 
-// masterOptionEntries explains the options of a master, as the option table does. What concerns its host comes last.
+// masterOptionEntries documents the per-master options from the option table. The options that
+// concern the master's host come last.
 func masterOptionEntries() (out []Entry) {
 	for _, o := range raftfsm.OptionTable() {
 		if o.Name == raftfsm.CrashAfterOption {
@@ -191,10 +195,11 @@ var manual = []Chapter{
 	}},
 }
 
-// sampleWidth is that of the sample's lines, in bytes.
+// sampleWidth is the column at which the comments of the sample file wrap, in bytes.
 const sampleWidth = 100
 
-// Sample is a configuration file with everything in it, as a comment but for what is On.
+// Sample returns a configuration file that documents every directive. All directives are commented
+// out, except those marked On.
 func Sample() string {
 	var b strings.Builder
 	comment := func(text string) {

@@ -12,14 +12,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// Proxying is what the proxy lines say.
+// Proxying holds the proxy directives.
 type Proxying struct {
 	Services []raftfsm.Proxy
-	// Wait is how long a client is held while there is nobody to hand it to, and Grace how long connections go on once their proxy has ended. Seconds.
+	// Wait is how long a client waits if no instance is available. Grace is how long connections
+	// stay open after their proxy has stopped. Both are in seconds.
 	Wait, Grace int
-	// MaxLag is how many bytes a replica may be behind; 0 for any number.
+	// MaxLag is the maximum replication lag of a replica, in bytes. 0 means no limit.
 	MaxLag int64
-	// Allow are the networks that are served; none is all.
+	// Allow lists the networks that may connect. If it is empty, all may.
 	Allow []netip.Prefix
 }
 
@@ -64,7 +65,7 @@ func setProxyAllow(c *Config, values []string) error {
 	return nil
 }
 
-// addProxy takes a line that opens a port. There may be many.
+// addProxy applies a proxy line, which opens a port. There may be many such lines.
 func (p *parser) addProxy(l line) {
 	if _, again := p.applied["proxy"]; !again {
 		p.applied["proxy"] = l
@@ -87,7 +88,7 @@ func (p *parser) addProxy(l line) {
 	p.config.Proxy.Services = append(p.config.Proxy.Services, v)
 }
 
-// ParseProxyLine reads what follows the word proxy.
+// ParseProxyLine parses the arguments of a proxy directive.
 func ParseProxyLine(words []string) (raftfsm.Proxy, error) {
 	p, err := parseProxyArgs(words)
 	if errors.Is(err, errInvalidValue) {
@@ -111,7 +112,7 @@ func parseProxyArgs(words []string) (raftfsm.Proxy, error) {
 	return p, err
 }
 
-// ProxyAt is a proxy at [ADDRESS:]PORT, of no master yet.
+// ProxyAt parses [ADDRESS:]PORT into a proxy that has no master name yet.
 func ProxyAt(at string) (p raftfsm.Proxy, err error) {
 	if !strings.Contains(at, ":") {
 		if setPort(&p.Port, at, 1) != nil {
@@ -130,7 +131,7 @@ func ProxyAt(at string) (p raftfsm.Proxy, err error) {
 	return p, err
 }
 
-// checkProxyPorts finds ports that the node needs itself.
+// checkProxyPorts reports proxies on the bind addresses that use one of the node's own ports.
 func (p *parser) checkProxyPorts() {
 	c := &p.config
 	for _, v := range c.Proxy.Services {
@@ -142,7 +143,7 @@ func (p *parser) checkProxyPorts() {
 	}
 }
 
-// checkStandaloneProxy checks a proxy without a node.
+// checkStandaloneProxy validates the configuration of a proxy that runs without a node.
 func (p *parser) checkStandaloneProxy(in Input) {
 	c := &p.config
 	if len(c.Peers) == 0 {
@@ -154,7 +155,8 @@ func (p *parser) checkStandaloneProxy(in Input) {
 	c.Port, c.GRPCPort, c.RaftPort = 0, 0, 0
 	p.checkProxyPorts()
 	cluster := c.TLS.Cluster
-	c.TLS.Cluster = ClusterNo // it serves nobody by it: nodes may want no certificate of clients
+	// A standalone proxy only dials the nodes, which may not require a client certificate.
+	c.TLS.Cluster = ClusterNo
 	p.checkTLS(in)
 	c.TLS.Cluster = cluster
 }

@@ -10,15 +10,17 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// seedDraft is a seed while its lines are read.
+// seedDraft is a seed whose lines are still being read.
 type seedDraft struct {
 	Seed
-	// optionLocations holds the place that gave an option its value; a repeated option has many.
+	// optionLocations records where each option was set. A repeated option has one key per first
+	// value, of the form "NAME VALUE".
 	optionLocations map[string]Place
 }
 
-// parseSeeds reads the lines about masters: all monitor lines first, so that their order does not matter, as in Redis since 6.2.
-// The masters that are known need none.
+// parseSeeds parses the lines about masters. It reads all monitor lines first, so that the order of
+// lines does not matter, as in Redis 6.2 and later. The masters named in known need no monitor
+// line.
 func (p *parser) parseSeeds(known ...string) {
 	drafts := map[string]*seedDraft{}
 	for _, l := range p.lines {
@@ -49,6 +51,7 @@ func (p *parser) parseSeeds(known ...string) {
 	p.checkSharedAddresses()
 }
 
+// parseMonitor adds a draft for a "sentinel monitor" line.
 func (p *parser) parseMonitor(drafts map[string]*seedDraft, l line) {
 	if len(l.words) != 6 {
 		p.addFault(l.location, "sentinel monitor: wrong number of arguments (%d); expected NAME HOST PORT QUORUM%s", len(l.words)-2, commentHint(l.words))
@@ -87,9 +90,11 @@ func (p *parser) parseMonitor(drafts map[string]*seedDraft, l line) {
 	}
 }
 
-// finish is the seed with its options' names and places, in the order of the option table.
+// finish returns the seed with its explicit options and their locations, in the order of the option
+// table.
 func (d *seedDraft) finish() Seed {
-	if _, named := d.optionLocations[raftfsm.CrashAfterOption]; !named { // a seed needs a higher feature level than this option
+	// Any cluster that accepts a seed has the feature level for this option.
+	if _, named := d.optionLocations[raftfsm.CrashAfterOption]; !named {
 		d.Options.CrashAfter = d.Options.CrashAfterOfNew()
 	}
 	for _, opt := range raftfsm.OptionTable() {
@@ -114,13 +119,15 @@ func laterLocation(a, b Place) Place {
 	return b
 }
 
-// markClustered notes a line that only a member of several nodes would have.
+// markClustered records a line that makes sense only in a cluster of several nodes.
 func (p *parser) markClustered(l line) {
 	if p.firstClusterLine == nil {
 		p.firstClusterLine = &l
 	}
 }
 
+// parseMasterLine handles a "sentinel" line other than monitor. It skips global directives, notes
+// ignored ones, and applies a per-master option to the draft of its master.
 func (p *parser) parseMasterLine(drafts map[string]*seedDraft, l line) {
 	name := strings.ToLower(l.words[1])
 	if _, own := asGlobalDirective(l); own {
@@ -158,10 +165,12 @@ func (p *parser) parseMasterLine(drafts map[string]*seedDraft, l line) {
 	p.setOption(d, opt, l)
 }
 
-// maxReplicas is how many replicas of a master are taken from a file. Redis Sentinel forgets none that is gone.
+// maxReplicas limits the replicas per master that are taken from a file. Redis Sentinel never
+// forgets a replica that is gone, so its files can list many.
 const maxReplicas = 200
 
-// addKnownReplica takes a line that names a replica, as Redis Sentinel writes them, and reports whether it was one that counts.
+// addKnownReplica adds the replica from a known-replica or known-slave line, as written by Redis
+// Sentinel, to its master's draft. It reports whether it accepted the line.
 func addKnownReplica(drafts map[string]*seedDraft, name string, words []string) bool {
 	if name != "known-replica" && name != "known-slave" || len(words) != 3 || drafts[words[0]] == nil {
 		return false
@@ -181,6 +190,7 @@ func addKnownReplica(drafts map[string]*seedDraft, name string, words []string) 
 	return true
 }
 
+// setOption sets a per-master option, unless a source of higher precedence has already set it.
 func (p *parser) setOption(d *seedDraft, opt raftfsm.Option, l line) {
 	key := opt.Name
 	if opt.Repeated {
@@ -212,7 +222,7 @@ func sentinelDirectiveNames() []string {
 	return names
 }
 
-// checkSharedAddresses refuses an instance that two masters claim.
+// checkSharedAddresses reports each address that is monitored under more than one name.
 func (p *parser) checkSharedAddresses() {
 	seeds := slices.Clone(p.config.Seeds)
 	slices.SortStableFunc(seeds, func(a, b Seed) int { return cmp.Compare(a.Place.order, b.Place.order) })

@@ -10,10 +10,12 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// withheld stands for a secret that is there.
+// withheld is displayed in place of a secret.
 const withheld = "(withheld)"
 
-// Show is what holds, defaults included, as the lines of a file, in the order of the table of directives. Of a webhook only the server is shown, of a password only that there is one. Files are named.
+// Show returns the effective configuration, including defaults, as the lines of a file in the order
+// of the directive table. It shows only the scheme and host of a webhook, a placeholder for a
+// password, and the names of files rather than their contents.
 func (c *Config) Show() []string {
 	var out []string
 	line := func(words ...string) {
@@ -56,7 +58,7 @@ func (c *Config) Show() []string {
 				continue
 			case !known || option.Secret:
 				values = []string{withheld}
-			case option.Repeated: // a pair of words
+			case option.Repeated: // The value is a pair of words.
 				values = strings.Fields(v.GetValue())
 			}
 			line(append([]string{"sentinel", v.GetName(), s.Name}, values...)...)
@@ -65,7 +67,8 @@ func (c *Config) Show() []string {
 	return out
 }
 
-// displayValues are the values of a directive, without a secret; none where nothing is given.
+// displayValues returns the values of a directive without secrets, or nil if there is nothing to
+// show.
 func (d directive) displayValues(c *Config) []string {
 	switch {
 	case d.show != nil:
@@ -87,6 +90,7 @@ func (d directive) displayValues(c *Config) []string {
 	}
 }
 
+// nonEmpty returns a list that holds v, or nil if v is empty.
 func nonEmpty(v string) []string {
 	if v == "" {
 		return nil
@@ -115,7 +119,7 @@ func formatBinds(list []Bind) []string {
 	return out
 }
 
-// redactURLs are where URLs lead, without user, path and query, which may be secrets.
+// redactURLs reduces URLs to their scheme and host, because the user, path and query may be secret.
 func redactURLs(urls []string) []string {
 	var out []string
 	for _, text := range urls {

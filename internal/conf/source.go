@@ -8,7 +8,7 @@ import (
 const (
 	envPrefix       = "SENTINELD_CONF_"
 	maxIncludeDepth = 8
-	// maxIncludeFiles bounds files that include each other in breadth.
+	// maxIncludeFiles limits the total number of files, which the depth limit alone does not.
 	maxIncludeFiles = 256
 )
 
@@ -18,25 +18,27 @@ type File struct {
 	Text string
 }
 
-// Input is everything a configuration is made from.
+// Input holds all sources of a configuration.
 type Input struct {
-	// Args are the words of the command line: [CONFIG-FILE] [--directive value ...].
+	// Args are the command-line arguments: [CONFIG-FILE] [--directive value ...].
 	Args []string
-	// Env is the environment as NAME=VALUE; only SENTINELD_CONF_* and STATE_DIRECTORY are looked at.
+	// Env is the environment as NAME=VALUE. Only SENTINELD_CONF_* and STATE_DIRECTORY are used.
 	Env []string
-	// HostName is the machine's; the default of node-id is what stands before its first dot.
+	// HostName is the machine's host name. The part before the first dot is the default node-id.
 	HostName string
-	// WorkDir is the absolute path that a relative dir counts from.
+	// WorkDir is the absolute path against which a relative dir is resolved.
 	WorkDir string
-	// Open reads the configuration file, and the files of an include line, where the name may be a glob pattern.
+	// Open reads the configuration file and included files. The name may be a glob pattern.
 	Open func(name string) ([]File, error)
-	// Script returns why a path is not that of a script that can be run here; nil: nobody looks.
+	// Script returns an error if the script at path cannot run on this machine. If it is nil, the
+	// check is skipped.
 	Script func(path string) error
-	// Certificates returns why the certificates cannot be used; nil: nobody looks.
+	// Certificates returns an error if the certificates cannot be used. If it is nil, the check is
+	// skipped.
 	Certificates func(TLS) error
 }
 
-// line is a directive with its words, the directive's name in lower case as the first.
+// line is one directive with its arguments. The first word is the directive's name in lower case.
 type line struct {
 	location Place
 	words    []string
@@ -54,7 +56,7 @@ func (r *reader) newLocation(file string, n int, l precedence) Place {
 	return Place{File: file, Line: n, precedence: l, order: len(r.lines) + 1}
 }
 
-// read reads files, then the environment, then flags.
+// read collects the lines of the configuration file, then of the environment, then of the flags.
 func (r *reader) read(in Input) {
 	args := in.Args
 	if len(args) > 0 && !isFlag(args[0]) {
@@ -65,7 +67,8 @@ func (r *reader) read(in Input) {
 	r.readFlags(args)
 }
 
-// readFile reads a file or the files of a pattern. The trail are the files that led here.
+// readFile reads a file, or all files that match a pattern. trail is the chain of including files,
+// which is used to detect cycles.
 func (r *reader) readFile(from Place, name string, trail []string) {
 	files, err := r.open(name)
 	if err != nil {
@@ -85,6 +88,7 @@ func (r *reader) readFile(from Place, name string, trail []string) {
 	}
 }
 
+// readText collects the lines of a file and expands its include directives.
 func (r *reader) readText(f File, trail []string) {
 	whole, err := Text(f.Text)
 	if err != nil {
@@ -107,7 +111,8 @@ func (r *reader) readText(f File, trail []string) {
 	}
 }
 
-// split gives the words of a line of text, none for a comment or a fault. A faulty line is not shown: it may hold a password.
+// split returns the words of a line, with the first in lower case. It returns nil for a comment or
+// a malformed line. The fault does not quote the line, which may contain a password.
 func (r *reader) split(p Place, text string) []string {
 	text = strings.Trim(text, " \t\r\n")
 	if text == "" || text[0] == '#' {
@@ -124,7 +129,7 @@ func (r *reader) split(p Place, text string) []string {
 	return words
 }
 
-// readEnv reads variables in name order. An empty value is as if the variable were not set.
+// readEnv reads the SENTINELD_CONF_* variables in name order. An empty variable counts as unset.
 func (r *reader) readEnv(env []string) {
 	for _, pair := range slices.Sorted(slices.Values(env)) {
 		name, value, _ := strings.Cut(pair, "=")
@@ -147,8 +152,9 @@ func (r *reader) readEnv(env []string) {
 	}
 }
 
-// readFlags reads --directive value ... as redis-server does: every word up to the next flag is a word of the value, and a
-// value given as one word may hold several.
+// readFlags reads "--directive value ..." as redis-server does: all arguments up to the next flag
+// are values. If a directive takes several values and gets a single argument, that argument is
+// split.
 func (r *reader) readFlags(args []string) {
 	for i := 0; i < len(args); {
 		p := r.newLocation(args[i], 0, fromFlag)

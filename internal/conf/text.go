@@ -13,8 +13,8 @@ var (
 	errNUL   = errors.New("contains NUL bytes, so it is either UTF-16 or corrupt; save it as UTF-8")
 )
 
-// Text is what a file says that people have saved: without the mark that some programs put before UTF-8, and with each line's
-// end written as "\n". What is not written in bytes that a line can be read from is refused by name.
+// Text normalizes the contents of a file saved by an editor. It removes a UTF-8 byte order mark and
+// converts all line endings to "\n". It returns an error for UTF-16 and for NUL bytes.
 func Text(raw string) (string, error) {
 	if strings.HasPrefix(raw, "\xff\xfe") || strings.HasPrefix(raw, "\xfe\xff") {
 		return "", errUTF16
@@ -27,8 +27,9 @@ func Text(raw string) (string, error) {
 
 var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
-// checkLookalikes refuses a word without quotes that holds what looks like a space or a quote and is none, as text that was copied from a
-// web page or a document has it. It would be a part of the word.
+// checkLookalikes rejects an unquoted word that contains an invisible character, or a character
+// that only looks like a space or a quote. Text copied from a web page or a document often has such
+// characters, and they would silently become part of the word.
 func checkLookalikes(word string) error {
 	for i, r := range word {
 		switch {

@@ -6,31 +6,36 @@ import (
 	"strings"
 )
 
-// TLS is what the tls lines say. The files are read by the daemon.
+// TLS holds the TLS directives. The daemon reads the files that they name.
 type TLS struct {
-	// Port serves the Sentinel protocol by TLS; 0 is off.
+	// Port serves the Sentinel protocol over TLS. 0 disables it.
 	Port int
-	// Cert and Key are files in PEM, KeyPass opens the key; the same of what is presented to others, if that is another certificate.
+	// Cert and Key are PEM files, and KeyPass decrypts the key. ClientCert, ClientKey and
+	// ClientKeyPass are the equivalents for outgoing connections, if those use another certificate.
 	Cert, Key, KeyPass                   string
 	ClientCert, ClientKey, ClientKeyPass string
 	CAFile, CADir                        string
-	// Clients have to present a certificate: AuthYes, AuthNo or AuthOptional.
+	// Clients determines whether clients must present a certificate: AuthYes, AuthNo or
+	// AuthOptional.
 	Clients string
-	// ClientUser is what of its certificate names the user that a client of the Sentinel protocol is logged in as: UserOff, UserCN or UserURI.
+	// ClientUser selects the certificate field that names the user of a Sentinel protocol client:
+	// UserOff, UserCN or UserURI.
 	ClientUser string
-	// Versions are those that are allowed, "1.2" and "1.3"; none is all.
+	// Versions lists the allowed versions, "1.2" and "1.3". If it is empty, both are allowed.
 	Versions []string
-	// Ciphers are for TLS 1.2, by OpenSSL's names; none is Go's choice.
+	// Ciphers lists the TLS 1.2 cipher suites by their Go names. If it is empty, Go's defaults
+	// apply.
 	Ciphers []string
-	// Names: a server's certificate must be for the host that was dialled.
+	// Names requires a server's certificate to match the host that was dialed.
 	Names bool
-	// Replication dials the instances by TLS, unless a master's option says otherwise; HTTP serves http-port by it, and Proxy the proxies' ports.
+	// Replication enables TLS for connections to Redis, unless a master's tls option overrides it.
+	// HTTP enables TLS on http-port, and Proxy on the proxy ports.
 	Replication, HTTP, Proxy bool
-	// Cluster is of gRPC and of the replicated log: ClusterNo, ClusterOptional or ClusterYes.
+	// Cluster determines whether gRPC and Raft use TLS: ClusterNo, ClusterOptional or ClusterYes.
 	Cluster string
 }
 
-// Who has to present a certificate, and what nodes speak among themselves.
+// The values of tls-auth-clients, tls-auth-clients-user and tls-cluster.
 const (
 	AuthYes         = "yes"
 	AuthNo          = "no"
@@ -43,7 +48,7 @@ const (
 	ClusterYes      = "yes"
 )
 
-// tlsDirectives are those of Redis, tls-cluster, http-tls and tls-proxy.
+// tlsDirectives returns the TLS directives: those of Redis, and sentineld's own additions.
 func tlsDirectives() []directive {
 	file := func(name string, at func(*Config) *string) directive { return singleValue(name, wantFile, at, setText) }
 	password := func(name string, at func(*Config) *string) directive {
@@ -78,7 +83,8 @@ func tlsDirectives() []directive {
 	}
 }
 
-// setProtocols passes over versions that are not safe any more where a safe one is beside them, as the lists of old examples have it.
+// setProtocols stores the allowed TLS versions. It ignores insecure versions if the list also has a
+// secure one, because old sample configurations list both.
 func setProtocols(to *[]string, v string) error {
 	*to = nil
 	for word := range strings.FieldsFuncSeq(v, func(r rune) bool { return r == ' ' || r == ',' }) {
@@ -96,7 +102,7 @@ func setProtocols(to *[]string, v string) error {
 	return nil
 }
 
-// goCipherNames are the safe suites of TLS 1.2 by OpenSSL's names, and as Go has them.
+// goCipherNames maps the OpenSSL names of the secure TLS 1.2 cipher suites to their Go names.
 var goCipherNames = map[string]string{
 	"ECDHE-ECDSA-AES128-GCM-SHA256": "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
 	"ECDHE-RSA-AES128-GCM-SHA256":   "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
@@ -106,7 +112,8 @@ var goCipherNames = map[string]string{
 	"ECDHE-RSA-CHACHA20-POLY1305":   "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256",
 }
 
-// setCiphers takes names. An expression such as HIGH:!aNULL is for OpenSSL to understand: Go's own choice holds then.
+// setCiphers stores the supported ciphers from a list of OpenSSL names. If the list contains an
+// expression such as HIGH:!aNULL, which only OpenSSL can evaluate, Go's defaults apply instead.
 func setCiphers(to *[]string, v string) error {
 	*to = nil
 	names := strings.FieldsFunc(v, func(r rune) bool { return r == ':' || r == ',' || r == ' ' })
@@ -124,7 +131,7 @@ func setCiphers(to *[]string, v string) error {
 	return nil
 }
 
-// isCipherExpression reports whether a word is a rule of OpenSSL's and not the name of a cipher.
+// isCipherExpression reports whether a word is an OpenSSL rule rather than the name of a cipher.
 func isCipherExpression(word string) bool {
 	return !strings.Contains(word, "-") || strings.ContainsAny(word[:1], "!+-@") || strings.Contains(word, "+")
 }
@@ -132,10 +139,10 @@ func isCipherExpression(word string) bool {
 // Serves reports whether any port of the node needs a certificate.
 func (t TLS) Serves() bool { return t.Port != 0 || t.HTTP || t.Proxy || t.Cluster != ClusterNo }
 
-// Used reports whether the certificates are of any use.
+// Used reports whether the configuration enables TLS on any port or for connections to Redis.
 func (t TLS) Used() bool { return t.Serves() || t.Replication }
 
-// checkTLS finds certificates that are missing.
+// checkTLS reports certificates, keys and CAs that are missing or unusable.
 func (p *parser) checkTLS(in Input) {
 	t, before := &p.config.TLS, len(p.faults)
 	for _, pair := range []struct{ cert, key, directive string }{{t.Cert, t.Key, "tls-"}, {t.ClientCert, t.ClientKey, "tls-client-"}} {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// conn is a connection to the master that the follower can drop.
+// conn is a connection to the master that the tracker can drop.
 type conn struct {
 	net.Conn
 	tracker *masterTracker
@@ -18,7 +18,7 @@ type conn struct {
 	answered atomic.Bool
 	// used is true once anything other than the go-redis handshake has been sent.
 	used atomic.Bool
-	// dropped is the reason why the follower dropped the connection, or nil if it has not.
+	// dropped is the reason why the tracker dropped the connection, or nil if it has not.
 	dropped atomic.Pointer[error]
 }
 
@@ -54,8 +54,9 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// wrapError adds the cause to the error of a dropped connection. Other errors make the follower check the master, except
-// timeouts, which are normal for a subscriber.
+// wrapError adds the cause to the error of a dropped connection. Other errors make the tracker
+// check the master, except timeouts, which are normal for a subscriber. An error during the
+// handshake becomes a handshakeError.
 func (c *conn) wrapError(err error) error {
 	if err == nil {
 		return nil
@@ -71,7 +72,7 @@ func (c *conn) wrapError(err error) error {
 	return err
 }
 
-// Close closes the connection. If the server never responded on it, the follower checks the master.
+// Close closes the connection. If the server never responded on it, the tracker checks the master.
 func (c *conn) Close() error {
 	c.tracker.forget(c)
 	if !c.answered.Load() && c.dropped.Load() == nil {

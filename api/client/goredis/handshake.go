@@ -10,10 +10,11 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// handshakeError wraps an error that broke a connection during the go-redis handshake. go-redis retries a handshake
-// command on the same broken connection, with the usual backoff, before it opens a new one. This can add up to a second
-// of outage for connections that are opened during a switch. unusedError hides the properties that make go-redis treat
-// an error as retryable, so the handshake fails immediately.
+// handshakeError wraps an error that broke a connection during the go-redis handshake. go-redis
+// retries a handshake command on the same broken connection, with the usual backoff, before it
+// opens a new one. This can add up to a second of outage for connections that are opened during a
+// switch. handshakeError hides the properties that make go-redis treat an error as retryable, so
+// the handshake fails immediately.
 type handshakeError struct{ err error }
 
 func (e *handshakeError) Error() string { return e.err.Error() }

@@ -40,8 +40,8 @@ type masterTracker struct {
 	recheckRequests chan struct{}
 
 	mu sync.Mutex
-	// master is the latest reported master. here is canceled when its address changes. why is the reason if no master
-	// is known.
+	// master is the latest reported master. addrCtx is canceled when its address changes.
+	// unknownReason is the reason if no master is known.
 	master        client.Master
 	addrCtx       context.Context
 	cancelAddr    context.CancelFunc
@@ -143,6 +143,7 @@ func (f *masterTracker) setMaster(m client.Master) {
 	}
 }
 
+// setUnknownReason records the error to report while no master is known.
 func (f *masterTracker) setUnknownReason(why error) {
 	if status.Code(why) == codes.Unauthenticated {
 		why = fmt.Errorf("%w: to authenticate to the nodes, pass client.WithLogin to client.Dial", why)

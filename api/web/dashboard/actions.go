@@ -17,13 +17,13 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// action is a call of the API that changes something.
+// action is an API call that changes something.
 type action struct {
 	method string
 	call   func(ctx context.Context, request []byte) (proto.Message, error)
 }
 
-// allActions are those that the page can give, by their names in its requests.
+// allActions returns the actions that the page can perform, keyed by their names in its requests.
 func (d *Dashboard) allActions() map[string]action {
 	return map[string]action{
 		"switchover":        {sentinelv1.AdminService_SwitchoverMaster_FullMethodName, withJSONRequest(d.switchOver)},
@@ -35,7 +35,7 @@ func (d *Dashboard) allActions() map[string]action {
 	}
 }
 
-// withJSONRequest reads the request of a call from JSON.
+// withJSONRequest adapts an API method so that it takes its request as JSON.
 func withJSONRequest[Q any, P interface {
 	*Q
 	proto.Message
@@ -50,7 +50,8 @@ func withJSONRequest[Q any, P interface {
 	}
 }
 
-// switchOver returns once a switchover is committed. The watch shows its steps.
+// switchOver returns once a switchover is committed. The page learns of its steps through the
+// watch.
 func (d *Dashboard) switchOver(ctx context.Context, q *sentinelv1.SwitchoverMasterRequest, _ ...grpc.CallOption) (*sentinelv1.SwitchoverMasterResponse, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -61,7 +62,8 @@ func (d *Dashboard) switchOver(ctx context.Context, q *sentinelv1.SwitchoverMast
 	return stream.Recv()
 }
 
-// performAction gives an order for somebody who has logged in. Without users this port only reads, whatever the default user may do by gRPC.
+// performAction runs an action for a logged-in user. Without a login, this port is read-only,
+// whatever the default user may do over gRPC.
 func (d *Dashboard) performAction(w http.ResponseWriter, r *http.Request) {
 	o, known := d.actions[r.PathValue("order")]
 	if !known {
@@ -89,7 +91,7 @@ func (d *Dashboard) performAction(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(sentinelv1.JSON(answer))
 }
 
-// permittedActions are the names of the orders that the user of a session may give.
+// permittedActions returns the sorted names of the actions that the session's user may perform.
 func (d *Dashboard) permittedActions(s session) []string {
 	out := []string{}
 	user, known := d.access.Users().Get(s.user)

@@ -1,5 +1,5 @@
-// Package dashboard serves the page at / of the HTTP port, and what it shows, as it happens. It asks the API as a client does, with the login of
-// whoever looks.
+// Package dashboard serves the page at / of the HTTP port, and streams live data to it. It calls
+// the API like any client, with the credentials of the page's user.
 package dashboard
 
 import (
@@ -29,10 +29,10 @@ import (
 //go:embed page
 var page embed.FS
 
-// contentSecurityPolicy lets the page load its own files, talk to its own node, and nothing else.
+// contentSecurityPolicy allows the page only to load its own files and connect to its own node.
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-// maxBody bounds an order and a login, in bytes.
+// maxBody limits the body of an action or login request, in bytes.
 const maxBody = 16 << 10
 
 // Dashboard is an [http.Handler] for / and everything under /dashboard/.
@@ -43,8 +43,8 @@ type Dashboard struct {
 	cluster       sentinelv1.ClusterServiceClient
 	actions       map[string]action
 	sessions      sessionStore
-	watchSlots    chan struct{}      // one element for each page that is open
-	sharedQueries singleflight.Group // to questions of open pages
+	watchSlots    chan struct{}      // Holds one element for each open page.
+	sharedQueries singleflight.Group // Merges identical queries of open pages.
 	mux           *http.ServeMux
 }
 
@@ -82,7 +82,8 @@ func (d *Dashboard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	d.mux.ServeHTTP(w, r)
 }
 
-// isRebindingSafe reports whether no other site can have this name.
+// isRebindingSafe reports whether host is an IP address or a name without a dot. Another site
+// cannot own such a name, so it cannot use it for DNS rebinding.
 func isRebindingSafe(host string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
@@ -91,7 +92,8 @@ func isRebindingSafe(host string) bool {
 	return err == nil || !strings.Contains(host, ".")
 }
 
-// sameOriginOnly answers only what the page itself sends, and not what another site has a browser send.
+// sameOriginOnly wraps h so that it rejects requests that another site makes a browser send. It
+// also limits the size of the body.
 func sameOriginOnly(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		from, err := url.Parse(r.Header.Get("Origin"))
@@ -104,10 +106,13 @@ func sameOriginOnly(h http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// callerContext is the context of calls on behalf of whoever sent r: the API checks the login, the right and protected-mode, as it does by gRPC.
+// callerContext returns the request's session, and a context for API calls that carries the
+// client's address and credentials. The API then checks authentication, permissions and protected
+// mode as it does for gRPC.
 func (d *Dashboard) callerContext(r *http.Request) (context.Context, session) {
 	ctx := r.Context()
-	from, _ := netip.ParseAddrPort(r.RemoteAddr) // the zero address is no loopback one
+	// On error, the zero address does not count as loopback.
+	from, _ := netip.ParseAddrPort(r.RemoteAddr)
 	ctx = peer.NewContext(ctx, &peer.Peer{Addr: net.TCPAddrFromAddrPort(from)})
 	s, in := d.sessions.lookup(r)
 	if in {
@@ -116,7 +121,8 @@ func (d *Dashboard) callerContext(r *http.Request) (context.Context, session) {
 	return ctx, s
 }
 
-// httpStatusByCode are the HTTP statuses for the codes of refused calls; any other code is an internal error.
+// httpStatusByCode maps the gRPC codes of failed calls to HTTP statuses. Any other code is an
+// internal error.
 var httpStatusByCode = map[codes.Code]int{
 	codes.InvalidArgument: http.StatusBadRequest, codes.Unauthenticated: http.StatusUnauthorized, codes.PermissionDenied: http.StatusForbidden,
 	codes.NotFound: http.StatusNotFound, codes.FailedPrecondition: http.StatusConflict, codes.Aborted: http.StatusConflict,
@@ -133,7 +139,7 @@ func writeError(w http.ResponseWriter, err error) {
 	_, _ = w.Write(errorJSON(err))
 }
 
-// errorJSON is an error as the page gets it.
+// errorJSON encodes an error for the page.
 func errorJSON(err error) []byte {
 	reason := strings.TrimPrefix(api.ReasonOf(err).String(), "ERROR_REASON_")
 	b, _ := json.Marshal(map[string]string{"reason": reason, "error": status.Convert(err).Message()})

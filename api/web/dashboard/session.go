@@ -15,31 +15,35 @@ import (
 )
 
 const (
-	// sessionLifetime is how long a login holds.
+	// sessionLifetime is how long a login is valid.
 	sessionLifetime = 12 * time.Hour
-	// maxSessions bounds how many hold; one more ends the oldest.
+	// maxSessions limits the number of sessions. A login beyond the limit evicts the oldest
+	// session.
 	maxSessions = 1000
 )
 
-// session is somebody's login. Each call brings it to the API, so that it ends when the password or the rights do.
+// session is a user's login. Its credentials are passed with every API call, so a change of the
+// password or the permissions takes effect on it.
 type session struct {
 	user          string
-	authorization string // of HTTP's Basic scheme
+	authorization string // The value of a Basic Authorization header.
 	began         time.Time
 }
 
-// sessionStore are those of this node, by the values of their cookies.
+// sessionStore holds this node's sessions, keyed by cookie value.
 type sessionStore struct {
 	mu    sync.Mutex
 	byKey map[string]session
 }
 
-// cookieName has the port in it: a browser sends cookies to all ports of a host.
+// cookieName returns the name of the session cookie. It includes the port, because a browser sends
+// cookies to all ports of a host.
 func cookieName(r *http.Request) string {
 	_, port, _ := net.SplitHostPort(r.Host)
 	return "sentineld" + port
 }
 
+// lookup returns the session that the request's cookie names, unless it has expired.
 func (s *sessionStore) lookup(r *http.Request) (session, bool) {
 	cookie, err := r.Cookie(cookieName(r))
 	if err != nil {
@@ -55,11 +59,13 @@ func (s *sessionStore) lookup(r *http.Request) (session, bool) {
 	return found, known
 }
 
+// create starts a session and returns the value for its cookie.
 func (s *sessionStore) create(user, password string) (key string) {
 	key = rand.Text()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.byKey, func(_ string, old session) bool { return time.Since(old.began) > sessionLifetime }) // each has a password
+	// Remove expired sessions promptly, because each holds a password.
+	maps.DeleteFunc(s.byKey, func(_ string, old session) bool { return time.Since(old.began) > sessionLifetime })
 	if len(s.byKey) >= maxSessions {
 		var oldest string
 		for k, other := range s.byKey {

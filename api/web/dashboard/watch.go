@@ -22,38 +22,40 @@ import (
 )
 
 const (
-	// maxWatches bounds the open pages: each has its node ask the leader every second.
+	// maxWatches limits the open pages, because each makes its node query the leader every second.
 	maxWatches = 200
-	// pollInterval is how often that is shown which no change of the state tells: lag, links, nodes that are not heard. A change has it asked at once,
-	// and no sooner than askPause after the last time.
+	// pollInterval is how often a page gets the data that changes without a state change, such as
+	// lag, links and unreachable nodes. A state change triggers a poll immediately, but no sooner
+	// than minPollPause after the previous one.
 	pollInterval = time.Second
 	minPollPause = 100 * time.Millisecond
-	// leaderTimeout is how long the leader may take for an answer that this node can give, too.
+	// leaderTimeout is how long to wait for the leader before falling back to this node's own data.
 	leaderTimeout = 1500 * time.Millisecond
-	// sendTimeout is how long a browser may take for a message.
+	// sendTimeout is how long a browser may take to receive a message.
 	sendTimeout = 10 * time.Second
-	// initialBatchSize masters are sent in one message at first.
+	// initialBatchSize is the number of masters per message until the page is synced.
 	initialBatchSize = 500
-	// maxMasterFailovers are the last of a master, failoversTold the last of all.
+	// These limit the recent failovers that are shown for one master and in the overview.
 	maxMasterFailovers   = 20
 	maxOverviewFailovers = 5
-	// maxFindings are the first of all.
+	// maxFindings limits the findings in the overview.
 	maxFindings = 100
 )
 
-// masterRow is a master in the list of all masters.
+// masterRow is one entry in the list of all masters.
 type masterRow struct {
 	Name    string `json:"name"`
 	Address string `json:"address"`
-	// Status is that of [sentinelv1.MasterStatus], in lower case.
+	// Status is the name of the [sentinelv1.MasterStatus], in lower case.
 	Status   string `json:"status"`
 	Votes    uint32 `json:"votes"`
 	Quorum   int32  `json:"quorum"`
 	Replicas uint32 `json:"replicas"`
-	// Down are the replicas that a node holds down.
+	// Down counts the replicas that at least one node considers down.
 	Down  int    `json:"down"`
 	Epoch uint64 `json:"epoch"`
-	// Paused is by whom, since when and why, Held is why, Moving the address that an open failover promotes; null for none.
+	// Paused describes who paused the master, when and why. Held is the reason for a hold. Moving
+	// is the address that a failover in progress promotes. Each is null if it does not apply.
 	Paused json.RawMessage `json:"paused"`
 	Held   *string         `json:"held"`
 	Moving *string         `json:"moving"`
@@ -85,22 +87,24 @@ func hostPort(a *sentinelv1.Address) string {
 	return net.JoinHostPort(a.GetHost(), strconv.FormatUint(uint64(a.GetPort()), 10))
 }
 
-// pageStream is one open page.
+// pageStream is the event stream of one open page.
 type pageStream struct {
 	*Dashboard
 	session  session
 	request  *http.Request
-	master   string        // that is shown with all its instances; "" for none
-	revision atomic.Uint64 // up to which the masters were sent
-	// These wake who asks for the overview, for the master, and for who would win its failover.
+	master   string        // The master that is shown in detail, or "".
+	revision atomic.Uint64 // The revision up to which masters were sent.
+	// These channels wake the goroutines that poll overview, detail and explain.
 	wakeOverview, wakeDetail, wakeExplain chan struct{}
 
 	mu  sync.Mutex
 	out http.ResponseWriter
 }
 
-// watch sends server-sent events until the browser leaves or a call is refused. With after and cluster, which the last message had, masters that
-// have not changed since are left out. A refusal is an event too: a browser does not tell a page what else a request for events was answered.
+// watch sends server-sent events until the browser disconnects or an API call fails. If the request
+// has the after and cluster values of an earlier message, masters that have not changed since are
+// omitted. An error is sent as an event too, because a browser does not show a page the error
+// response to an event stream request.
 func (d *Dashboard) watch(out http.ResponseWriter, r *http.Request) {
 	ctx, s := d.callerContext(r)
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -109,11 +113,12 @@ func (d *Dashboard) watch(out http.ResponseWriter, r *http.Request) {
 		Dashboard: d, session: s, request: r, master: r.FormValue("master"), out: out, wakeOverview: make(chan struct{}, 1), wakeDetail: make(chan struct{}, 1), wakeExplain: make(chan struct{}, 1),
 	}
 	out.Header().Set("Content-Type", "text/event-stream")
-	out.Header().Set("X-Accel-Buffering", "no") // nginx would keep events back
+	out.Header().Set("X-Accel-Buffering", "no") // Otherwise nginx would buffer the events.
 	if r.Method == http.MethodHead {
 		return
 	}
-	_ = http.NewResponseController(out).SetReadDeadline(time.Time{}) // nothing more is read, and the connection has to outlive the bound on a request
+	// The stream must outlive the server's read timeout, and nothing more is read.
+	_ = http.NewResponseController(out).SetReadDeadline(time.Time{})
 	select {
 	case d.watchSlots <- struct{}{}:
 		defer func() { <-d.watchSlots }()
@@ -127,7 +132,7 @@ func (d *Dashboard) watch(out http.ResponseWriter, r *http.Request) {
 	var parts sync.WaitGroup
 	part := func(run func() error) {
 		if ctx.Err() == nil {
-			parts.Go(func() { cancel(run()) }) // the first that ends has all end
+			parts.Go(func() { cancel(run()) }) // The first part that returns stops the others.
 		}
 	}
 	part(func() error {
@@ -136,7 +141,8 @@ func (d *Dashboard) watch(out http.ResponseWriter, r *http.Request) {
 	part(func() error { return w.poll(ctx, "overview", w.wakeOverview, w.overview) })
 	if w.master != "" {
 		part(func() error { return w.poll(ctx, "master", w.wakeDetail, w.detail) })
-		part(func() error { return w.poll(ctx, "explain", w.wakeExplain, w.explain) }) // alone, because it waits for instances that do not answer
+		// This is a separate part, because it waits for unresponsive instances.
+		part(func() error { return w.poll(ctx, "explain", w.wakeExplain, w.explain) })
 	}
 	parts.Wait()
 	if r.Context().Err() == nil {
@@ -144,7 +150,7 @@ func (d *Dashboard) watch(out http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// send writes an event. data has no line break.
+// send writes one event. data must not contain a line break.
 func (w *pageStream) send(event string, data []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -156,7 +162,8 @@ func (w *pageStream) send(event string, data []byte) error {
 	return c.Flush()
 }
 
-// streamMasters follows the state.
+// streamMasters forwards a watch of the masters to the page, and wakes the pollers after each
+// message.
 func (w *pageStream) streamMasters(ctx context.Context, q *sentinelv1.WatchMastersRequest) error {
 	stream, err := w.app.WatchMasters(ctx, q)
 	if err != nil {
@@ -165,7 +172,7 @@ func (w *pageStream) streamMasters(ctx context.Context, q *sentinelv1.WatchMaste
 	message := struct {
 		Cluster  string      `json:"cluster"`
 		Revision uint64      `json:"revision"`
-		Reset    bool        `json:"reset"` // all that was sent before is void
+		Reset    bool        `json:"reset"` // The page must discard what it was sent before.
 		Synced   bool        `json:"synced"`
 		Masters  []masterRow `json:"masters"`
 		Removed  []string    `json:"removed"`
@@ -210,7 +217,9 @@ func (w *pageStream) streamMasters(ctx context.Context, q *sentinelv1.WatchMaste
 	}
 }
 
-// poll sends an event at once, after each change, and every [pollInterval], at the same moments as other pages. It rests as long as the last time took.
+// poll sends the result of ask immediately, after each change, and every [pollInterval], at the
+// same moments as other pages. After each query, it pauses for at least as long as the query took.
+// It returns if the session has expired.
 func (w *pageStream) poll(ctx context.Context, event string, changed <-chan struct{}, ask func(context.Context) ([]byte, error)) error {
 	for {
 		if s, _ := w.sessions.lookup(w.request); s != w.session {
@@ -242,7 +251,8 @@ func (w *pageStream) poll(ctx context.Context, event string, changed <-chan stru
 	}
 }
 
-// sharedQuery asks, or waits for the answer to another page that asks the same: with 10,000 masters each answer costs the leader tens of milliseconds.
+// sharedQuery calls ask, or waits for the result of an identical query from another page. With
+// 10,000 masters, each query costs the leader tens of milliseconds.
 func (w *pageStream) sharedQuery(ctx context.Context, event string, ask func(context.Context) ([]byte, error)) ([]byte, error) {
 	question := fmt.Sprintf("%s\n%s\n%s\n%d", event, w.master, w.session.authorization, w.revision.Load())
 	asked := w.sharedQueries.DoChan(question, func() (any, error) { return ask(context.WithoutCancel(ctx)) })
@@ -255,7 +265,8 @@ func (w *pageStream) sharedQuery(ctx context.Context, event string, ask func(con
 	}
 }
 
-// overview is how the cluster and its nodes are, the last failovers, and what the user may do.
+// overview returns JSON with the status of the cluster and its nodes, the recent failovers, and the
+// user's permitted actions.
 func (w *pageStream) overview(ctx context.Context) ([]byte, error) {
 	s, err := sentinelv1.StatusWithAllProblems(ctx, w.cluster, &sentinelv1.GetStatusRequest{})
 	if err != nil {
@@ -272,7 +283,7 @@ func (w *pageStream) overview(ctx context.Context) ([]byte, error) {
 		return nil, err
 	}
 	for _, f := range last.GetFailovers() {
-		f.Votes, f.Candidates, f.Steps = nil, nil, nil // which the master's own page has
+		f.Votes, f.Candidates, f.Steps = nil, nil, nil // Only the master's own page shows these.
 	}
 	users := w.access.Users()
 	login := false
@@ -292,13 +303,14 @@ func (w *pageStream) overview(ctx context.Context) ([]byte, error) {
 		sentinelv1.JSON(last)), nil
 }
 
-// problem is what the list of all masters needs of a finding.
+// problem is the part of a finding that the list of all masters needs.
 type problem struct {
 	Code     string `json:"code"`
 	Settling bool   `json:"settling"`
 }
 
-// trimFindings leaves a verdict its first findings and those of the master that is shown. It returns the worst problem of every master.
+// trimFindings reduces v to its first maxFindings findings and those about the given master. It
+// returns the worst problem of every master, determined before trimming.
 func trimFindings(v *sentinelv1.Verdict, master string) map[string]problem {
 	worst := map[string]problem{}
 	for name, f := range v.WorstProblems() {
@@ -314,13 +326,13 @@ func trimFindings(v *sentinelv1.Verdict, master string) map[string]problem {
 	return worst
 }
 
-// detail is one master and its last failovers.
+// detail returns JSON with the page's master, its options and its recent failovers.
 func (w *pageStream) detail(ctx context.Context) ([]byte, error) {
 	m, err := w.app.GetMaster(ctx, &sentinelv1.GetMasterRequest{Name: w.master, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL})
 	if err != nil {
 		return nil, err
 	}
-	now := time.Now().UnixMilli() // for the ages in it
+	now := time.Now().UnixMilli() // The page computes ages from it.
 	f, err := w.admin.ListFailovers(ctx, &sentinelv1.ListFailoversRequest{
 		Name: w.master, Consistency: sentinelv1.Consistency_CONSISTENCY_LOCAL, PageSize: maxMasterFailovers,
 	})
@@ -334,7 +346,8 @@ func (w *pageStream) detail(ctx context.Context) ([]byte, error) {
 	return fmt.Appendf(nil, `{"now_ms":%d,"master":%s,"options":%s,"failovers":%s}`, now, sentinelv1.JSON(m.GetMaster()), words, sentinelv1.JSON(f)), nil
 }
 
-// explain is who would win a failover of the master, and why each other would not.
+// explain returns JSON that tells which replica a failover would promote, and why the others would
+// lose.
 func (w *pageStream) explain(ctx context.Context) ([]byte, error) {
 	x, err := leaderOrLocal(ctx, func(ctx context.Context, c sentinelv1.Consistency) (*sentinelv1.ExplainMasterResponse, error) {
 		return w.admin.ExplainMaster(ctx, &sentinelv1.ExplainMasterRequest{Name: w.master, Consistency: c})
@@ -345,12 +358,14 @@ func (w *pageStream) explain(ctx context.Context) ([]byte, error) {
 	return sentinelv1.JSON(x), nil
 }
 
-// isMissingMaster reports that there is no such master, which the page says and goes on to wait for it.
+// isMissingMaster reports whether err means that the master does not exist. The page then shows
+// that, and keeps waiting for the master.
 func isMissingMaster(err error) bool {
 	return status.Code(err) == codes.NotFound || status.Code(err) == codes.InvalidArgument
 }
 
-// leaderOrLocal asks the leader, and this node where none answers soon.
+// leaderOrLocal queries the leader, and falls back to this node if no leader responds within
+// leaderTimeout.
 func leaderOrLocal[A any](ctx context.Context, ask func(context.Context, sentinelv1.Consistency) (A, error)) (A, error) {
 	soon, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()

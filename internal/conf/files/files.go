@@ -1,4 +1,4 @@
-// Package files reads the files that hold a configuration, or a single value, within bounds.
+// Package files reads files that hold a configuration or a single value, with size limits.
 package files
 
 import (
@@ -18,7 +18,7 @@ const (
 	maxFile = 64 << 20
 )
 
-// Open reads a file, or the files of a pattern.
+// Open reads a file, or all files that match a glob pattern.
 func Open(name string) ([]conf.File, error) {
 	names, err := filepath.Glob(name)
 	if err != nil || len(names) == 0 {
@@ -39,7 +39,8 @@ func Open(name string) ([]conf.File, error) {
 	return out, nil
 }
 
-// Read reads all there is, and no further than to what is too long for a file that people write.
+// Read reads r to the end. It fails if a line or the whole input is too long for a handwritten
+// file.
 func Read(r io.Reader) (string, error) {
 	in := bufio.NewReaderSize(r, maxLine)
 	var text strings.Builder
