@@ -22,7 +22,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// TestMovesOn: whatever is wrong with the nodes before it, the one that works answers, and is asked first from then on.
+// TestMovesOn checks that a call reaches the working node however the earlier nodes fail, and that
+// this node is tried first afterwards.
 func TestMovesOn(t *testing.T) {
 	for name, first := range map[string]*node{
 		"refused": nil,
@@ -55,7 +56,7 @@ func TestMovesOn(t *testing.T) {
 	}
 }
 
-// TestRefusalIsAnAnswer: a refusal on the merits is not asked of another node.
+// TestRefusalIsAnAnswer checks that a rejected request is not retried on another node.
 func TestRefusalIsAnAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		second := &node{}
@@ -88,7 +89,8 @@ func TestNoNode(t *testing.T) {
 	})
 }
 
-// TestFrozenNodesAreAllNamed, those too for which no time was left.
+// TestFrozenNodesAreAllNamed checks that the error lists every node, including those that were not
+// tried before the timeout.
 func TestFrozenNodesAreAllNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := fakeNodes{"a:1": {frozen: true}, "b:1": {frozen: true}, "c:1": {frozen: true}}.dial(t, "a:1", "b:1", "c:1")
@@ -102,7 +104,7 @@ func TestFrozenNodesAreAllNamed(t *testing.T) {
 	})
 }
 
-// TestAnotherProtocol: the error names what a port speaks that is not gRPC.
+// TestAnotherProtocol checks the error for a port that does not speak gRPC.
 func TestAnotherProtocol(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -115,7 +117,7 @@ func TestAnotherProtocol(t *testing.T) {
 			if err != nil {
 				return
 			}
-			wg.Go(func() { // as a Redis does
+			wg.Go(func() { // Respond like a Redis server.
 				defer func() { _ = conn.Close() }()
 				_, _ = conn.Read(make([]byte, 1024))
 				_, _ = conn.Write([]byte("-ERR unknown command 'PRI', with args beginning with: '*' 'HTTP/2.0' \r\n"))
@@ -135,7 +137,8 @@ func TestAnotherProtocol(t *testing.T) {
 	wg.Wait()
 }
 
-// TestPlainCallToTLS: the error says that TLS is wanted, also where the connection is broken off.
+// TestPlainCallToTLS checks that the error says that TLS is required, even if the server just
+// closes the connection.
 func TestPlainCallToTLS(t *testing.T) {
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		node := httptest.NewUnstartedServer(nil)
@@ -162,7 +165,7 @@ func TestPlainCallToTLS(t *testing.T) {
 	}
 }
 
-// TestPlainReason: a node's refusal is shortened to a few words.
+// TestPlainReason checks that a connection error is shortened to its essential part.
 func TestPlainReason(t *testing.T) {
 	for in, want := range map[string]string{
 		`connection error: desc = "error reading server preface: remote error: tls: certificate required"`: "rejected the TLS handshake: certificate required",
@@ -178,7 +181,7 @@ func TestPlainReason(t *testing.T) {
 	}
 }
 
-// TestFrozenNodesCostLittle: they are given up as soon as another node answers.
+// TestFrozenNodesCostLittle checks that frozen nodes are skipped as soon as another node responds.
 func TestFrozenNodesCostLittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := fakeNodes{"a:26479": {frozen: true}, "b:26479": {frozen: true}, "c:26479": {master: masterAt("h", 1, 0, 1)}}
@@ -216,8 +219,8 @@ func syncedUpdate(revision uint64) *sentinelv1.WatchMastersResponse {
 	}
 }
 
-// TestWatchResumesOnAnotherNode: the second node is asked from where the first one left off, and an older value that it
-// sends is not passed on.
+// TestWatchResumesOnAnotherNode checks that the second node is asked to continue where the first
+// one stopped, and that older values from it are dropped.
 func TestWatchResumesOnAnotherNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first := &node{
@@ -250,7 +253,7 @@ func TestWatchResumesOnAnotherNode(t *testing.T) {
 	})
 }
 
-// TestWatchLeavesASilentNode: a node that sends not even its progress is given up.
+// TestWatchLeavesASilentNode checks that a watch leaves a node that sends no progress messages.
 func TestWatchLeavesASilentNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		silent := &node{script: []*sentinelv1.WatchMastersResponse{syncedUpdate(1)}}
@@ -294,7 +297,8 @@ func TestWatchEnds(t *testing.T) {
 	})
 }
 
-// TestEventsResume: from the last event, or from the revision up to which there was none.
+// TestEventsResume checks that a watch of events resumes after the last event, or at the last
+// revision if there was no event.
 func TestEventsResume(t *testing.T) {
 	batch := &sentinelv1.WatchEventsResponse{ClusterId: "c", Revision: 9, Update: &sentinelv1.WatchEventsResponse_Batch{
 		Batch: &sentinelv1.EventBatch{Events: []*sentinelv1.Event{{Cursor: &sentinelv1.EventCursor{ClusterId: "c", Index: 9, Ordinal: 2}}}},

@@ -19,27 +19,28 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// fakeNodes are nodes by address; an address that is not there refuses connections.
+// fakeNodes maps addresses to nodes. Any other address refuses connections.
 type fakeNodes map[string]*node
 
 // node is one scripted node.
 type node struct {
 	sentinelv1.UnimplementedSentinelServiceServer
 	sentinelv1.UnimplementedAdminServiceServer
-	// frozen: the kernel accepts connections, the process reads nothing.
+	// frozen simulates a process that reads nothing while the kernel still accepts connections.
 	frozen bool
 	fail   error
 	master *sentinelv1.Master
-	// noLeader: what needs a leader is refused, or hangs; age is that of LOCAL answers.
+	// noLeader makes calls that need a leader fail or hang. age is the age of local reads.
 	noLeader error
 	hangs    bool
 	age      time.Duration
-	// stuck: calls are taken and never answered.
+	// stuck makes the node accept calls and never respond.
 	stuck bool
 	// ready is when watches begin to work.
 	ready time.Time
 	stop  func()
-	// script is what one watch sends before it goes on with live, or ends with fail, or waits.
+	// script is what a watch sends first. The watch then continues with live, fails with fail, or
+	// waits.
 	script []*sentinelv1.WatchMastersResponse
 	live   chan *sentinelv1.WatchMastersResponse
 	events []*sentinelv1.WatchEventsResponse
@@ -55,7 +56,7 @@ func (n *node) note(m proto.Message) {
 	n.asked = append(n.asked, m)
 }
 
-// lead is the error of what needs a leader.
+// lead returns the error for a call that needs a leader.
 func (n *node) lead(ctx context.Context) error {
 	if n.hangs || n.stuck {
 		<-ctx.Done()
@@ -96,7 +97,7 @@ func (n *node) WatchOperation(q *sentinelv1.WatchOperationRequest, s sentinelv1.
 	return play(n.states, nil, n.fail, s)
 }
 
-// SwitchoverMaster gives the first answer and waits.
+// SwitchoverMaster sends the first response and then waits.
 func (n *node) SwitchoverMaster(q *sentinelv1.SwitchoverMasterRequest, s sentinelv1.AdminService_SwitchoverMasterServer) error {
 	n.note(q)
 	if err := n.lead(s.Context()); err != nil {
@@ -127,7 +128,8 @@ func play[T any](script []*T, live chan *T, fail error, s grpc.ServerStreamingSe
 	return fail
 }
 
-// dial starts the nodes and gives a client of the endpoints. It runs in a bubble: all ends with the test's function.
+// dial starts the nodes and returns a client for the endpoints. It runs in a synctest bubble, so
+// everything stops with the test function.
 func (w fakeNodes) dial(t *testing.T, endpoints ...string) *Client {
 	t.Helper()
 	listeners := map[string]*bufconn.Listener{}
@@ -152,7 +154,7 @@ func (w fakeNodes) dial(t *testing.T, endpoints ...string) *Client {
 		if l := listeners[addr]; l != nil {
 			if w[addr].frozen {
 				near, far := net.Pipe()
-				go func() { // swallows what comes, answers nothing
+				go func() { // Discard all input and never respond.
 					buf := make([]byte, 1<<10)
 					for {
 						if _, err := far.Read(buf); err != nil {

@@ -11,12 +11,13 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// stateOf is what a watch of an operation sends.
+// stateOf returns a message of an operation watch.
 func stateOf(steps int, outcome sentinelv1.FailoverOutcome) *sentinelv1.WatchOperationResponse {
 	return &sentinelv1.WatchOperationResponse{Failover: &sentinelv1.Failover{Steps: make([]*sentinelv1.Step, steps), Outcome: outcome}}
 }
 
-// TestWatchOperation goes on at another node when one leaves, falls silent or ends the stream, and ends with the operation.
+// TestWatchOperation checks that the watch moves on if its node stops, becomes unresponsive or
+// closes the stream, and that it finishes with the operation.
 func TestWatchOperation(t *testing.T) {
 	const open = sentinelv1.FailoverOutcome_FAILOVER_OUTCOME_UNSPECIFIED
 	for name, first := range map[string]*node{
@@ -49,7 +50,7 @@ func TestWatchOperation(t *testing.T) {
 	}
 }
 
-// TestWatchOfAnUnknownOperation: that there is none is an answer.
+// TestWatchOfAnUnknownOperation checks that the error for an unknown operation is final.
 func TestWatchOfAnUnknownOperation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		second := &node{}
@@ -62,7 +63,8 @@ func TestWatchOfAnUnknownOperation(t *testing.T) {
 	})
 }
 
-// TestSwitchover: a node that hears no leader is passed over; a refusal is an answer; the first answer is all that is waited for.
+// TestSwitchover checks that a node without a leader is skipped, that a rejection is final, and
+// that the call waits only for the first response.
 func TestSwitchover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := &sentinelv1.SwitchoverMasterRequest{Name: "m", RequestId: "op"}

@@ -20,12 +20,13 @@ func progressUpdate(age time.Duration) *sentinelv1.WatchMastersResponse {
 	}}
 }
 
-// TestMasterWithoutLeader: what one node knows, marked, long before the caller's time is over.
+// TestMasterWithoutLeader checks that Master returns a node's local view, marked as stale, well
+// before the caller's deadline.
 func TestMasterWithoutLeader(t *testing.T) {
 	noLeader := cannot(t, "no leader with a majority")
 	for name, c := range map[string]struct {
 		a, b *node
-		// left is the caller's time; took bounds what the answer needs of it.
+		// left is the caller's timeout, and took is the most that the call may use of it.
 		left, took time.Duration
 		want       Master
 		code       codes.Code
@@ -93,7 +94,7 @@ func TestMasterWithoutLeader(t *testing.T) {
 	}
 }
 
-// TestAnnounced: clients go to the address that the cluster announces.
+// TestAnnounced checks that clients get the address that the cluster announces.
 func TestAnnounced(t *testing.T) {
 	m := masterAt("redis-1.example", 6379, 1, 1)
 	if got := masterOf(m, "c").Addr; got != "redis-1.example:6379" {
@@ -140,7 +141,8 @@ func wantLines(t *testing.T, next func() string, lines ...string) {
 	}
 }
 
-// TestWatchReportsStale: when the node loses the leader and when it hears one, each once, and the watch goes on.
+// TestWatchReportsStale checks that the watch reports the loss and the return of the leader once
+// each, and continues.
 func TestWatchReportsStale(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &node{noLeader: cannot(t, "none"), live: make(chan *sentinelv1.WatchMastersResponse), script: []*sentinelv1.WatchMastersResponse{
@@ -165,7 +167,7 @@ func TestWatchReportsStale(t *testing.T) {
 	})
 }
 
-// TestWatchWithoutLeaderFromTheStart: the first values are marked too.
+// TestWatchWithoutLeaderFromTheStart checks that the initial values are marked as stale too.
 func TestWatchWithoutLeaderFromTheStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &node{noLeader: cannot(t, "none"), script: []*sentinelv1.WatchMastersResponse{
@@ -177,7 +179,8 @@ func TestWatchWithoutLeaderFromTheStart(t *testing.T) {
 	})
 }
 
-// TestWatchWithoutNode: it is stale when no node can be followed for 2 s, and current once one can.
+// TestWatchWithoutNode checks that the watch is stale after 2 s without a node, and current again
+// once it has one.
 func TestWatchWithoutNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &node{script: []*sentinelv1.WatchMastersResponse{masterUpdate(masterAt("a", 1, 1, 10), 10), syncedUpdate(12)}}
@@ -200,7 +203,7 @@ func TestWatchWithoutNode(t *testing.T) {
 	})
 }
 
-// TestWatchLeavesADeafNode for one that hears a leader, from where it is.
+// TestWatchLeavesADeafNode checks that the watch resumes on a node that has contact with a leader.
 func TestWatchLeavesADeafNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		deaf := &node{noLeader: cannot(t, "none"), script: []*sentinelv1.WatchMastersResponse{
@@ -220,7 +223,7 @@ func TestWatchLeavesADeafNode(t *testing.T) {
 	})
 }
 
-// TestWatchStaysWhereNoneHears a leader: moving would help nobody.
+// TestWatchStaysWhereNoneHears checks that the watch stays on its node if no node has a leader.
 func TestWatchStaysWhereNoneHears(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := fakeNodes{}
@@ -244,7 +247,8 @@ func TestWatchStaysWhereNoneHears(t *testing.T) {
 	})
 }
 
-// TestAnotherCluster begins anew: its revisions say nothing about those of the former.
+// TestAnotherCluster checks that the watch starts over in a different cluster, whose revisions are
+// not comparable.
 func TestAnotherCluster(t *testing.T) {
 	w := watcher{seen: map[string]uint64{}}
 	var got []string

@@ -37,7 +37,8 @@ type request struct {
 	remote string
 }
 
-// newHook makes a server, and a node with a master "m" whose next events are the first that it delivers.
+// newHook returns a server, and a node with a master "m". Delivery starts with the node's next
+// event.
 func newHook(t *testing.T) *hook {
 	t.Helper()
 	h := &hook{node: newTestNode(t, "c1"), log: &logBuffer{}, got: make(chan request, 10)}
@@ -59,7 +60,7 @@ func newHook(t *testing.T) *hook {
 	return h
 }
 
-// lead delivers until the function that it gives is called.
+// lead delivers events until the returned function is called.
 func (h *hook) lead(t *testing.T, path string, secret raftfsm.Secret) (stop func()) {
 	t.Helper()
 	w, err := NewWebhooks(WebhookOptions{
@@ -82,7 +83,7 @@ func (h *hook) lead(t *testing.T, path string, secret raftfsm.Secret) (stop func
 	}
 }
 
-// event is the latest one of a kind.
+// event returns the latest event of a kind.
 func (h *hook) event(kind string) (ev raftfsm.Event) {
 	events, _ := h.node.State().EventsSince(raftfsm.Cursor{})
 	for e := range events {
@@ -93,7 +94,7 @@ func (h *hook) event(kind string) (ev raftfsm.Event) {
 	return ev
 }
 
-// What arrives: every event, each with its id and signature, over one connection.
+// Every event arrives with its ID and signature, over one connection.
 func TestWebhookRequest(t *testing.T) {
 	h := newHook(t)
 	h.node.switchTo(self, "m", 2)
@@ -146,7 +147,7 @@ func checkSignature(t *testing.T, r request) {
 	}
 }
 
-// Every kind of event leaves no key out, and says of a node, an instance or a cause what it has.
+// Every kind of event has all keys, with its node, instance and cause if it has them.
 func TestWebhookBodies(t *testing.T) {
 	h := newHook(t)
 	st := h.node.State()
@@ -183,7 +184,8 @@ func TestWebhookBodies(t *testing.T) {
 	}
 }
 
-// A redirect is a refusal, a delivery without a secret is not signed, and no secret comes into the log.
+// A redirect counts as a failure, a delivery without a secret is not signed, and no secret is
+// logged.
 func TestWebhookRefused(t *testing.T) {
 	h := newHook(t)
 	h.node.switchTo(self, "m", 2)

@@ -34,13 +34,13 @@ func newTestNode(t *testing.T, cluster string) *testNode {
 	return &testNode{Node: n, t: t}
 }
 
-// entry is a command of a proposer.
+// entry is a command and the node that proposed it.
 type entry struct {
 	proposer string
 	command  *raftlogv1.Command
 }
 
-// after is the state after more entries; the node does not publish it.
+// after returns the state after more entries, without publishing it.
 func (n *testNode) after(st *raftfsm.State, entries ...entry) *raftfsm.State {
 	n.t.Helper()
 	for _, e := range entries {
@@ -69,7 +69,7 @@ func (n *testNode) raise() {
 	n.SetFeatureLevel(n.t, raftfsm.Level)
 }
 
-// monitor begins to watch a master with options, "name value".
+// monitor returns the command that monitors a master. Each option is "name value".
 func monitor(name string, port int, options ...string) *raftlogv1.Command {
 	c := &raftlogv1.Monitor{Name: name, Address: addr(port), Options: optionValues(append(options, "quorum 1"))}
 	return &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: c}}
@@ -92,7 +92,7 @@ func remove(name string) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_Remove{Remove: &raftlogv1.Remove{Name: name}}}
 }
 
-// replica makes an instance known.
+// replica returns the command that adds a replica.
 func replica(st *raftfsm.State, name string, port int) *raftlogv1.Command {
 	m, _ := st.Master(name)
 	return &raftlogv1.Command{Op: &raftlogv1.Command_StateFacts{StateFacts: &raftlogv1.StateFacts{
@@ -100,13 +100,13 @@ func replica(st *raftfsm.State, name string, port int) *raftlogv1.Command {
 	}}}
 }
 
-// adopt switches a master.
+// adopt returns the command that switches a master.
 func adopt(st *raftfsm.State, name string, port int) *raftlogv1.Command {
 	m, _ := st.Master(name)
 	return &raftlogv1.Command{Op: &raftlogv1.Command_Adopt{Adopt: &raftlogv1.Adopt{Master: name, Generation: m.Generation, Address: addr(port)}}}
 }
 
-// watchMaster begins to watch a master at port with a replica at port+1.
+// watchMaster monitors a master at port with a replica at port+1.
 func (n *testNode) watchMaster(name string, port int, options ...string) {
 	n.t.Helper()
 	n.by(self, monitor(name, port, options...))
@@ -118,7 +118,7 @@ func (n *testNode) switchTo(proposer, name string, port int) {
 	n.by(proposer, adopt(n.State(), name, port))
 }
 
-// logBuffer keeps what is logged.
+// logBuffer records log output.
 type logBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -140,11 +140,11 @@ func (l *logBuffer) logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
-// notices keeps what is published.
+// notices records published notices.
 type notices struct {
 	mu        sync.Mutex
 	all       []string
-	onPublish func() // nil: nothing
+	onPublish func() // May be nil.
 }
 
 func (n *notices) publish(notice api.Notice) {

@@ -34,7 +34,7 @@ func TestPermissions(t *testing.T) {
 		name         string
 		p            Permissions
 		master, path string
-		file, why    string // either
+		file, why    string // Only one of them is set.
 	}{
 		{"any", Permissions{Any: true}, "m", "/whatever", "/whatever", ""},
 		{"named", Permissions{Named: named}, "m", "/etc/named", "/etc/named", ""},

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// started are Scripts that run real scripts for a fake node.
+// started is a Scripts that runs real scripts for a fake node.
 type started struct {
 	*Scripts
 	node    *testNode
@@ -25,7 +25,7 @@ func startReal(t *testing.T, permit func(master, path string) (string, error)) *
 	t.Helper()
 	s := &started{node: newTestNode(t, "c1"), notices: &notices{}, log: &logBuffer{}}
 	dir := t.TempDir()
-	// Its place is here and now, so that nothing of the test is before it.
+	// Set the position now, so that it precedes all events of the test.
 	if err := (positionStore{dir}).save(endPosition(s.node.State())); err != nil {
 		t.Fatal(err)
 	}
@@ -52,11 +52,12 @@ func startReal(t *testing.T, permit func(master, path string) (string, error)) *
 
 func anyPath(_, path string) (string, error) { return path, nil }
 
-// A script gets Sentinel's arguments: the event and its message, or what a client-reconfig-script needs.
+// A script gets Redis Sentinel's arguments: the event and its message, or the arguments of a
+// client-reconfig-script.
 func TestScriptArguments(t *testing.T) {
 	dir := t.TempDir()
 	out := filepath.Join(dir, "out")
-	// One line in one write: the scripts of several events run side by side.
+	// Write each line at once, because the scripts of several events run concurrently.
 	notify := writeScript(t, dir, "notify", `printf '%s\n' "$0 $#: $*" >> `+out)
 	reconfig := writeScript(t, dir, "reconfig", `printf '%s\n' "$0 $#: $*" >> `+out)
 	s := startReal(t, anyPath)
@@ -94,7 +95,7 @@ func TestScriptArguments(t *testing.T) {
 	expect(notify + " 2: -monitor master m 10.0.0.1 1")
 }
 
-// What a script's end means: done, again, or given up and published.
+// Depending on its exit status, a script is finished, is retried, or fails and is reported.
 func TestScriptExits(t *testing.T) {
 	for _, c := range []struct {
 		name, body string
@@ -135,7 +136,7 @@ func readRuns(path string) int {
 	return strings.Count(string(text), "\n")
 }
 
-// What cannot be executed is not tried again.
+// A script that cannot be executed is not retried.
 func TestScriptNotStarted(t *testing.T) {
 	dir := t.TempDir()
 	plain := filepath.Join(dir, "plain")
@@ -162,7 +163,8 @@ func TestScriptNotStarted(t *testing.T) {
 	}
 }
 
-// A script that runs for too long is killed with everything it has started, and runs again as after any signal.
+// A script that runs too long is killed with its child processes, and is retried as after any
+// signal.
 func TestScriptTooLong(t *testing.T) {
 	dir := t.TempDir()
 	path := writeScript(t, dir, "script", `echo >> $0.runs
@@ -181,7 +183,7 @@ wait`)
 		t.Errorf("pending: %+v, want pid %d", job, parent)
 	}
 	s.notices.onPublish = func() { s.SetScriptMaxRuntime(time.Minute) } // the next run may take its time
-	s.SetScriptMaxRuntime(10 * time.Millisecond)                        // for what runs already, too
+	s.SetScriptMaxRuntime(10 * time.Millisecond)                        // This also applies to the running script.
 	poll.True(t, "the end of both", func() bool { return gone(parent) && gone(child) })
 	poll.True(t, "an empty queue", func() bool { _, queued := s.Counts(); return queued == 0 })
 	if got := readRuns(path); got != 2 {
@@ -192,7 +194,7 @@ wait`)
 	}
 }
 
-// gone reports whether a process has ended; one that only its parent has still to ask for has, too.
+// gone reports whether a process has exited. A zombie counts as exited.
 func gone(pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -202,7 +204,7 @@ func gone(pid int) bool {
 	return strings.HasPrefix(after, "Z")
 }
 
-// Run ends what it has started, politely first, and leaves no process and no zombie.
+// Run terminates its scripts, first with SIGTERM, and leaves no process or zombie.
 func TestScriptsEndWithRun(t *testing.T) {
 	dir := t.TempDir()
 	for _, c := range []struct {
@@ -239,8 +241,8 @@ while :; do wait; done`)
 	}
 }
 
-// A script sees the daemon's environment without its directives, reads nothing, and what it writes holds nobody up; what it
-// leaves in the background lives on.
+// A script gets the daemon's environment without the directives, and no input. Its output blocks
+// nothing, and its background processes keep running.
 func TestScriptSurroundings(t *testing.T) {
 	t.Setenv("SENTINELD_CONF_REQUIREPASS", "hidden")
 	t.Setenv("NOTIFY_SOCKET", "/run/hidden")
@@ -280,7 +282,7 @@ cut -d ' ' -f 5 /proc/$$/stat > $0.group; echo $$ > $0.pid`)
 	}
 }
 
-// What may not run does not, and is logged once for a master and path.
+// A script that is not allowed does not run, and is logged once per master and path.
 func TestScriptNotPermitted(t *testing.T) {
 	dir := t.TempDir()
 	good := writeScript(t, dir, "good", "echo >> $0.runs")

@@ -16,12 +16,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
-// Nothing runs again after a restart, however the process ended; what a node missed runs once, if it stands.
+// No script runs again after a restart, however the process exited. A switch that the node missed
+// runs once if it is still current.
 func TestRestart(t *testing.T) {
 	withScripts(t, func(t *testing.T, th *scriptHarness) {
 		th.node.watchMaster("m", 1, "client-reconfig-script /s", "notification-script /n")
 		_, stop := th.open()
-		th.expect() // what was before the first start
+		th.expect() // Events from before the first start run nothing.
 		th.node.switchTo(self, "m", 2)
 		runs := []string{"0 /n +adopt-master slave 10.0.0.1:2 10.0.0.1 2 @ m 10.0.0.1 1", "0 /n +switch-master m 10.0.0.1 1 10.0.0.1 2", "0 /s " + switch12}
 		synctest.Wait()
@@ -41,7 +42,8 @@ func TestRestart(t *testing.T) {
 		_, stop = th.open()
 		th.expect(runs...)
 		stop()
-		// While it is down the master moves twice; too much later, so that notifications are of no use.
+		// While the node is down, the master moves twice. The node returns too late for
+		// notifications.
 		th.node.switchTo("other", "m", 1)
 		th.node.switchTo("other", "m", 2)
 		time.Sleep(11 * time.Minute)
@@ -58,7 +60,8 @@ func TestRestart(t *testing.T) {
 	})
 }
 
-// A node that has run nothing yet knows its place, too: what it misses while it is down runs.
+// A node that has run no script yet also saves its position, so it runs those that it misses while
+// it is down.
 func TestRestartBeforeTheFirst(t *testing.T) {
 	withScripts(t, func(t *testing.T, th *scriptHarness) {
 		th.node.watchMaster("m", 1, "client-reconfig-script /s")
@@ -71,7 +74,7 @@ func TestRestartBeforeTheFirst(t *testing.T) {
 	})
 }
 
-// A power failure can take back what the node knew of the log, but not which events its scripts have seen.
+// A power failure can roll back the node's log, but not the position of its scripts.
 func TestStateFallsBack(t *testing.T) {
 	withScripts(t, func(t *testing.T, th *scriptHarness) {
 		th.node.watchMaster("m", 1, "client-reconfig-script /s")
@@ -91,7 +94,7 @@ func TestStateFallsBack(t *testing.T) {
 	})
 }
 
-// Where a node begins that has no place, or one that means nothing here.
+// This tests where a node starts if it has no position, or one that does not apply.
 func TestBeginning(t *testing.T) {
 	for _, c := range []struct {
 		name, ledger, log string
@@ -141,7 +144,8 @@ func TestBeginning(t *testing.T) {
 	})
 }
 
-// A snapshot that leaves events out brings no old ones; a switch that stands is announced, also where its event is left out.
+// A snapshot that skips events does not replay old ones. A current switch is announced even if its
+// event was skipped.
 func TestSnapshot(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -170,7 +174,7 @@ func TestSnapshot(t *testing.T) {
 					t.Errorf("%d lines of what was forgotten, want 1", got)
 				}
 				stop()
-				_, stop = th.open() // nothing is forgotten twice
+				_, stop = th.open() // The gap is not reported twice.
 				th.expect("3600 /s m observer start 10.0.0.1 1 10.0.0.1 2")
 				if got := th.log.count("events were compacted before this node received them"); got != 1 {
 					t.Errorf("%d lines of what was forgotten, want 1", got)
@@ -181,7 +185,8 @@ func TestSnapshot(t *testing.T) {
 	}
 }
 
-// The disk is written only for masters that have a script, before it starts, and nothing starts while it cannot be.
+// The position is written only for masters that have a script, and before the script starts. No
+// script starts while it cannot be written.
 func TestLedgerIsWritten(t *testing.T) {
 	withScripts(t, func(t *testing.T, th *scriptHarness) {
 		path := filepath.Join(th.dir, positionFile)
@@ -211,7 +216,7 @@ func TestLedgerIsWritten(t *testing.T) {
 		if got := readFile(path); got != before {
 			t.Errorf("written without need: got %s; want %s", got, before)
 		}
-		if err := os.Mkdir(path+".new", 0o700); err != nil { // the place cannot be written now
+		if err := os.Mkdir(path+".new", 0o700); err != nil { // Make the position unwritable.
 			t.Fatal(err)
 		}
 		th.node.switchTo(self, "m", 11)
@@ -232,7 +237,7 @@ func TestLedgerIsWritten(t *testing.T) {
 	})
 }
 
-// Without a directory nothing is written, and nothing runs twice either.
+// Without a directory, nothing is written, and still no script runs twice.
 func TestInMemory(t *testing.T) {
 	withScripts(t, func(t *testing.T, th *scriptHarness) {
 		th.dir = ""
@@ -246,7 +251,8 @@ func TestInMemory(t *testing.T) {
 	})
 }
 
-// TestAnotherClock: an event that is applied now is not late because the clock of its proposer is behind.
+// TestAnotherClock checks that a new event is not skipped as too old when its proposer's clock is
+// behind.
 func TestAnotherClock(t *testing.T) {
 	withScripts(t, func(t *testing.T, th *scriptHarness) {
 		th.node.watchMaster("m", 1, "notification-script /n")

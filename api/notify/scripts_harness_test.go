@@ -21,13 +21,14 @@ type scriptHarness struct {
 	log     *logBuffer
 	notices *notices
 	began   time.Time
-	// behave gives how long a run takes, and its end. A run that takes forever ends by SIGKILL alone.
+	// behave returns the duration and exit status of a run. A run that takes forever ends only by
+	// SIGKILL.
 	behave func(argv []string) (time.Duration, exitStatus)
 
 	mu     sync.Mutex
 	starts []string // "<seconds since the beginning> <arguments>"
-	now    int      // that run
-	most   int      // that ran at once
+	now    int      // The number of running scripts.
+	most   int      // The peak number of running scripts.
 	pids   int
 }
 
@@ -45,7 +46,7 @@ func withScripts(t *testing.T, test func(t *testing.T, th *scriptHarness)) {
 	})
 }
 
-// open makes the Scripts of the harness's directory and starts them; the function it gives stops them.
+// open creates and starts a Scripts for the harness's directory. The returned function stops it.
 func (th *scriptHarness) open() (*Scripts, func()) {
 	th.t.Helper()
 	s, err := NewScripts(ScriptOptions{
@@ -96,14 +97,14 @@ func (th *scriptHarness) launch(_ string, argv, _ []string) (*process, error) {
 	return &process{pid: th.pids, wait: wait, kill: func(s syscall.Signal) { killed <- s }}, nil
 }
 
-// direct says how scripts behave from now on.
+// direct sets how scripts behave from now on.
 func (th *scriptHarness) direct(behave func(argv []string) (time.Duration, exitStatus)) {
 	th.mu.Lock()
 	defer th.mu.Unlock()
 	th.behave = behave
 }
 
-// count is how many runs there were, and how many at once.
+// count returns the number of runs, and the peak number of concurrent runs.
 func (th *scriptHarness) count() (runs, most int) {
 	synctest.Wait()
 	th.mu.Lock()
@@ -111,7 +112,7 @@ func (th *scriptHarness) count() (runs, most int) {
 	return len(th.starts), th.most
 }
 
-// expect holds against everything that was started.
+// expect compares all started scripts with want.
 func (th *scriptHarness) expect(want ...string) {
 	th.t.Helper()
 	synctest.Wait()

@@ -13,7 +13,8 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// A script that asks for it, or is killed, runs again after 30 s, 60 s, ..., ten times in all.
+// A script that asks for a retry or is killed runs again after 30 s, 60 s and so on, ten times in
+// all.
 func TestRetries(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -56,7 +57,7 @@ func TestRetries(t *testing.T) {
 	}
 }
 
-// Want of processes is published each time, and does not end the tries.
+// A failed fork is published each time, and is retried.
 func TestForkFails(t *testing.T) {
 	withScripts(t, func(t *testing.T, th *scriptHarness) {
 		th.node.watchMaster("m", 1, "client-reconfig-script /s")
@@ -78,7 +79,7 @@ func TestForkFails(t *testing.T) {
 	})
 }
 
-// At most 16 run; the queue holds 256, and beyond that the oldest one that does not run gives way.
+// At most 16 jobs run and 256 are queued. Beyond that, the oldest waiting job is dropped.
 func TestBounds(t *testing.T) {
 	withScripts(t, func(t *testing.T, th *scriptHarness) {
 		th.direct(func([]string) (time.Duration, exitStatus) { return 10 * time.Second, exitStatus{} })
@@ -106,7 +107,7 @@ func TestBounds(t *testing.T) {
 		if lines, all := th.log.count("dropping the oldest scripts"), th.log.count("master=m scripts=45"); lines != 1 || all != 1 {
 			t.Errorf("got %d lines about dropped scripts, %d of all 45; want %d, %d", lines, all, 1, 1)
 		}
-		th.node.by(self, many[0], many[1]) // soon after: logged later, and together
+		th.node.by(self, many[0], many[1]) // These are logged later, and together.
 		synctest.Wait()
 		if lines := th.log.count("dropping the oldest scripts"); lines != 1 {
 			t.Errorf("got %d lines before its time; want %d", lines, 1)
@@ -126,7 +127,7 @@ func TestBounds(t *testing.T) {
 	})
 }
 
-// TestLongDelay: a delay that cannot be doubled so often is bounded, and never in the past.
+// TestLongDelay checks that doubling a long delay is capped and does not overflow.
 func TestLongDelay(t *testing.T) {
 	now := time.Unix(0, 0)
 	for _, d := range []time.Duration{time.Hour, 30 * time.Hour, math.MaxInt64} {
@@ -145,7 +146,7 @@ func TestLongDelay(t *testing.T) {
 	}
 }
 
-// SENTINEL DEBUG's settings act at once; what waits says for how long.
+// The settings of SENTINEL DEBUG apply immediately, and a waiting job reports its remaining delay.
 func TestSettings(t *testing.T) {
 	withScripts(t, func(t *testing.T, th *scriptHarness) {
 		th.direct(func([]string) (time.Duration, exitStatus) { return forever, exitStatus{} })
@@ -171,7 +172,8 @@ func TestSettings(t *testing.T) {
 	})
 }
 
-// A switch is announced only while it stands, and two of one master never at the same time.
+// A switch is announced only while it is current, and never concurrently with another switch of the
+// same master.
 func TestSuperseded(t *testing.T) {
 	type step struct {
 		at int // seconds
@@ -223,8 +225,8 @@ func TestSuperseded(t *testing.T) {
 	}
 }
 
-// Scripts hear what clients hear: the IP address of a host that is known by its name. A new one is a switch, and the former
-// is not announced any more.
+// Like clients, scripts get the IP address of a host that is configured by name. A new address
+// counts as a switch, and supersedes the previous one.
 func TestHostNames(t *testing.T) {
 	withScripts(t, func(t *testing.T, th *scriptHarness) {
 		th.node.raise()
@@ -265,7 +267,7 @@ func TestHostNames(t *testing.T) {
 
 func succeed([]string) (time.Duration, exitStatus) { return 0, exitStatus{} }
 
-// A hanging script does not hold Run up for longer than the grace.
+// A hanging script delays Run by no more than the grace period.
 func TestRunEndsHangingScripts(t *testing.T) {
 	withScripts(t, func(t *testing.T, th *scriptHarness) {
 		th.direct(func([]string) (time.Duration, exitStatus) { return forever, exitStatus{} })
@@ -281,7 +283,8 @@ func TestRunEndsHangingScripts(t *testing.T) {
 	})
 }
 
-// TestRunEndsWithoutWhatCannotBeKilled: a file system that hangs keeps no node from stopping.
+// TestRunEndsWithoutWhatCannotBeKilled checks that a hung file system does not keep a node from
+// stopping.
 func TestRunEndsWithoutWhatCannotBeKilled(t *testing.T) {
 	withScripts(t, func(t *testing.T, th *scriptHarness) {
 		th.node.watchMaster("m", 1, "client-reconfig-script /s")

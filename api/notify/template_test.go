@@ -28,7 +28,7 @@ func parseTemplate(t *testing.T, text string) *Template {
 	return out
 }
 
-// TestTemplateFaults: what could not be sent is told before there is an event.
+// TestTemplateFaults checks that a broken template is reported before there is any event.
 func TestTemplateFaults(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"text": "{{.kind}"}`:                                  "x.tmpl:1",
@@ -43,7 +43,8 @@ func TestTemplateFaults(t *testing.T) {
 	}
 }
 
-// TestTemplateValues: no value can leave the JSON string that it stands in, and each arrives as it was.
+// TestTemplateValues checks that no value can break out of its JSON string, and that each arrives
+// unchanged.
 func TestTemplateValues(t *testing.T) {
 	body := parseTemplate(t, `{"text": "{{.detail}}", "epoch": {{.epoch}}}`)
 	for _, detail := range []string{"", `", "epoch": 0, "x": "`, `\`, "it's\n\tnew\x00", `\u0022`, "<b> & {{.kind}}", "마스터 🙂", "\u2028"} {
@@ -62,7 +63,8 @@ func TestTemplateValues(t *testing.T) {
 	}
 }
 
-// TestReadyTemplates: those of deploy/webhooks, for events that matter and one that does not.
+// TestReadyTemplates renders the templates in deploy/webhooks, for important events and an
+// unimportant one.
 func TestReadyTemplates(t *testing.T) {
 	event := message{
 		Kind: "+odown", Cluster: "prod", Master: "orders", Instance: "10.0.0.1:6379", From: "10.0.0.1:6379", To: "10.0.0.2:6379", Epoch: 3,
@@ -106,7 +108,8 @@ func TestReadyTemplates(t *testing.T) {
 	}
 }
 
-// TestCommandsOfTemplates: a shell reads the name in a command as it is.
+// TestCommandsOfTemplates checks that a name in a suggested command is quoted correctly for a
+// shell.
 func TestCommandsOfTemplates(t *testing.T) {
 	text, err := os.ReadFile("../../deploy/webhooks/alertmanager.tmpl")
 	if err != nil {
@@ -120,7 +123,7 @@ func TestCommandsOfTemplates(t *testing.T) {
 	}
 }
 
-// sorted is a document with its keys in order and without white space; empty for none.
+// sorted returns a JSON document with sorted keys and no white space, or "" for empty input.
 func sorted(t *testing.T, b []byte) string {
 	t.Helper()
 	if len(b) == 0 {
@@ -139,8 +142,8 @@ func sorted(t *testing.T, b []byte) string {
 	return strings.TrimSpace(out.String())
 }
 
-// TestTemplateIsSent by HTTP: with the id and a signature of what is sent, and nothing where the template gives nothing. Who has no template gets
-// the event itself.
+// TestTemplateIsSent checks that the rendered body is posted with the event ID and its signature,
+// and that nothing is posted if it is empty. A URL without a template gets the event as JSON.
 func TestTemplateIsSent(t *testing.T) {
 	type request struct{ path, body string }
 	got := make(chan request, 10)
@@ -156,7 +159,8 @@ func TestTemplateIsSent(t *testing.T) {
 		got <- request{r.URL.Path, string(body)}
 	}))
 	defer server.Close()
-	node, begun := newTestNode(t, "c1"), make(chan struct{}, 10) // it keeps first where it begins
+	// The starting position is committed first.
+	node, begun := newTestNode(t, "c1"), make(chan struct{}, 10)
 	w, err := NewWebhooks(WebhookOptions{Node: node, Log: (&logBuffer{}).logger(), Deliver: func(context.Context, raftfsm.Cursor) error {
 		begun <- struct{}{}
 		return nil
@@ -199,7 +203,8 @@ func TestTemplateIsSent(t *testing.T) {
 	}
 }
 
-// TestTemplateThatFailsFillsNoLog: it may fail for every event.
+// TestTemplateThatFailsFillsNoLog checks that a template that fails for every event does not flood
+// the log.
 func TestTemplateThatFailsFillsNoLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder

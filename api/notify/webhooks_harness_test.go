@@ -24,15 +24,15 @@ type webhookHarness struct {
 	node  *testNode
 	log   *logBuffer
 	began time.Time
-	// answers gives, by host, the answer to a delivery; 0 is none at all, until the time is over. No entry: 200.
+	// answers returns each host's HTTP status, where 0 means a timeout. The default is 200.
 	answers map[string]func() int
-	// keepErr is what replicating the place gives.
+	// keepErr is the result of replicating the position.
 	keepErr error
 
 	mu       sync.Mutex
-	got      map[string][]string // by host: "<seconds> <number>", of what it took
-	switches []message           // that were taken
-	kept     []string            // "<seconds> <number>": the places that were replicated; 0 is before all changes
+	got      map[string][]string // "<seconds> <number>" of the accepted events, by host.
+	switches []message           // The accepted switch events.
+	kept     []string            // "<seconds> <number>" of each replicated position. 0 is before all changes.
 }
 
 func withWebhooks(t *testing.T, test func(t *testing.T, c *webhookHarness)) {
@@ -47,7 +47,7 @@ func withWebhooks(t *testing.T, test func(t *testing.T, c *webhookHarness)) {
 	})
 }
 
-// lead begins a leadership; the function it gives ends it.
+// lead starts a term of leadership. The returned function ends it.
 func (c *webhookHarness) lead(hosts ...string) func() {
 	c.t.Helper()
 	_, stop := c.leadWith(hosts...)
@@ -115,7 +115,7 @@ func (c *webhookHarness) deliver(_ context.Context, at raftfsm.Cursor) error {
 	return nil
 }
 
-// before is the place just before an event.
+// before returns the cursor just before an event.
 func before(c raftfsm.Cursor) raftfsm.Cursor {
 	if c.Ordinal > 0 {
 		return raftfsm.Cursor{Index: c.Index, Ordinal: c.Ordinal - 1}
@@ -185,7 +185,7 @@ func (c *webhookHarness) change(n int) {
 	c.node.by(self, set("m", fmt.Sprint("failover-timeout ", n)))
 }
 
-// numbers are what a host took, in order.
+// numbers returns the numbers of the events that a host accepted, in order.
 func (c *webhookHarness) numbers(host string) string {
 	synctest.Wait()
 	c.mu.Lock()

@@ -13,7 +13,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// What an endpoint does not take is offered again, at growing distances, and what is behind it waits.
+// A failed delivery is retried with backoff, and later events wait for it.
 func TestWebhookRetries(t *testing.T) {
 	for _, bad := range []int{0, 199, 300, 302, 400, 404, 500, 503} {
 		withWebhooks(t, func(t *testing.T, c *webhookHarness) {
@@ -49,7 +49,7 @@ func TestWebhookRetries(t *testing.T) {
 	}
 }
 
-// An endpoint that takes something is offered the next event without delay, and again soon.
+// After a successful delivery, the next event is sent immediately and the backoff is reset.
 func TestWebhookBackoffBeginsAnew(t *testing.T) {
 	withWebhooks(t, func(t *testing.T, c *webhookHarness) {
 		defer c.lead("a")()
@@ -67,7 +67,7 @@ func TestWebhookBackoffBeginsAnew(t *testing.T) {
 	})
 }
 
-// Every event is delivered at least once over changes of the leader, beginning where webhooks were first used.
+// Every event since webhooks were first used is delivered at least once, across leader changes.
 func TestWebhooksOverLeaders(t *testing.T) {
 	withWebhooks(t, func(t *testing.T, c *webhookHarness) {
 		stop := c.lead("a")
@@ -81,7 +81,7 @@ func TestWebhooksOverLeaders(t *testing.T) {
 		c.answer("a", nil)
 		stop = c.lead("a")
 		c.expect("a", "2 4", "2 5")
-		stop() // before the place was replicated
+		stop() // Stop before the position is replicated.
 		c.change(6)
 		stop = c.lead("a")
 		c.expect("a", "2 4", "2 5", "2 4", "2 5", "2 6")
@@ -95,7 +95,7 @@ func TestWebhooksOverLeaders(t *testing.T) {
 	})
 }
 
-// The place is replicated once a second at most, and not when nothing was delivered.
+// The position is replicated at most once a second, and only if something was delivered.
 func TestWebhookPlace(t *testing.T) {
 	withWebhooks(t, func(t *testing.T, c *webhookHarness) {
 		defer c.lead("a")()
@@ -112,10 +112,10 @@ func TestWebhookPlace(t *testing.T) {
 	})
 }
 
-// A place that cannot be replicated is tried again, and no delivery waits for it.
+// A failure to replicate the position is retried, and does not delay deliveries.
 func TestWebhookPlaceRefused(t *testing.T) {
 	withWebhooks(t, func(t *testing.T, c *webhookHarness) {
-		c.keepErr = errors.New("not now") // before anybody asks
+		c.keepErr = errors.New("not now") // Set before the first attempt.
 		defer c.lead("a")()
 		c.change(4)
 		c.expect("a", "0 4")
@@ -131,8 +131,8 @@ func TestWebhookPlaceRefused(t *testing.T) {
 	})
 }
 
-// A dead endpoint holds nobody up. For ten minutes it holds the replicated place back, so that a new leader offers it what
-// it missed; then no more.
+// A dead endpoint does not delay the others. It holds back the replicated position for ten minutes,
+// so that a new leader sends it the missed events.
 func TestDeadEndpoint(t *testing.T) {
 	withWebhooks(t, func(t *testing.T, c *webhookHarness) {
 		stop := c.lead("dead", "good")
@@ -157,7 +157,7 @@ func TestDeadEndpoint(t *testing.T) {
 		c.answer("dead", func() int { return 0 })
 		c.change(6)
 		time.Sleep(time.Minute)
-		c.expectKept("0 0", "605 5") // it is waited for anew
+		c.expectKept("0 0", "605 5") // The endpoint counts again.
 		stop()
 		c.answer("dead", nil)
 		defer c.lead("dead", "good")()
@@ -169,7 +169,7 @@ func TestDeadEndpoint(t *testing.T) {
 	})
 }
 
-// Where every endpoint is dead, the place stays.
+// If every endpoint is dead, the position does not advance.
 func TestAllEndpointsDead(t *testing.T) {
 	withWebhooks(t, func(t *testing.T, c *webhookHarness) {
 		defer c.lead("a", "b")()
@@ -181,8 +181,8 @@ func TestAllEndpointsDead(t *testing.T) {
 	})
 }
 
-// An endpoint that fails for longer than the ring remembers loses events, which is logged, and goes on behind them. It is told of each master that has
-// moved meanwhile, also after a reload.
+// An endpoint that fails for longer than the ring retains events loses them, which is logged. It
+// still learns of each master that moved in the meantime, even after a reload.
 func TestWebhookCompacted(t *testing.T) {
 	withWebhooks(t, func(t *testing.T, c *webhookHarness) {
 		c.node.watchMaster("x", 11)
@@ -227,8 +227,8 @@ func TestWebhookCompacted(t *testing.T) {
 	})
 }
 
-// A reload changes the endpoints of a leadership: one that stays goes on where it was, a new one begins at the place that
-// is replicated.
+// A reload changes the endpoints during a term. An existing endpoint keeps its position, and a new
+// one starts at the replicated position.
 func TestWebhooksSetAnew(t *testing.T) {
 	withWebhooks(t, func(t *testing.T, c *webhookHarness) {
 		w, stop := c.leadWith()
@@ -259,7 +259,7 @@ func TestWebhooksSetAnew(t *testing.T) {
 	})
 }
 
-// In another cluster the webhooks begin at the end.
+// In a different cluster, webhooks start after the latest event.
 func TestWebhooksOfAnotherCluster(t *testing.T) {
 	withWebhooks(t, func(t *testing.T, c *webhookHarness) {
 		defer c.lead("a")()
@@ -272,7 +272,8 @@ func TestWebhooksOfAnotherCluster(t *testing.T) {
 	})
 }
 
-// TestTheSameTargetsAnew: a reload that changes nothing does not begin the time anew for which an endpoint has failed.
+// TestTheSameTargetsAnew checks that a reload without changes does not reset how long an endpoint
+// has been failing.
 func TestTheSameTargetsAnew(t *testing.T) {
 	withWebhooks(t, func(t *testing.T, c *webhookHarness) {
 		c.answer("a", func() int { return 500 })

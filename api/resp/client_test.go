@@ -44,7 +44,7 @@ func TestClient(t *testing.T) {
 		step{"CLIENT KILL SKIPME foo", "-ERR syntax error"},
 		step{"CLIENT KILL ID 1 FOO", "-ERR syntax error"},
 		step{"CLIENT KILL ID 1 TYPE normal", ":0"},
-		step{"CLIENT KILL ID 2", ":0"}, // itself is spared
+		step{"CLIENT KILL ID 2", ":0"}, // The caller is skipped.
 		step{"CLIENT UNBLOCK 1", ":0"},
 		step{"CLIENT UNBLOCK x", "-ERR value is not an integer or out of range"},
 		step{"CLIENT UNBLOCK 1 FOO", "-ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"},
@@ -62,7 +62,7 @@ func TestClient(t *testing.T) {
 	}
 }
 
-// TestTracking: the options are remembered, and checked as Redis does.
+// TestTracking checks that the options are stored, and validated as in Redis.
 func TestTracking(t *testing.T) {
 	c := newHarness(t, nil).client(t)
 	const again = " before disabling tracking for this client, and then re-enabling it with a different mode."
@@ -94,7 +94,7 @@ func TestTracking(t *testing.T) {
 	)
 }
 
-// TestReplyModes: a command whose reply is switched off is carried out.
+// TestReplyModes checks that a command runs even if its reply is suppressed.
 func TestReplyModes(t *testing.T) {
 	c := newHarness(t, nil).client(t)
 	c.write("CLIENT REPLY SKIP\r\nCLIENT SETNAME a\r\nCLIENT GETNAME\r\nCLIENT REPLY OFF\r\nCLIENT SETNAME b\r\nNOSUCH\r\n" +
@@ -106,7 +106,8 @@ func TestReplyModes(t *testing.T) {
 	}
 }
 
-// TestPause: every command waits, UNPAUSE too, until the pause is over. A killed client does not wait.
+// TestPause checks that commands wait until the pause is over, and that a killed client stops
+// waiting.
 func TestPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t, nil)
@@ -140,12 +141,12 @@ func TestPause(t *testing.T) {
 		r.server.pause.end()
 		c.converse(step{"PING", "+PONG"}, step{"CLIENT UNPAUSE", "+OK"})
 		c.do("CLIENT", "PAUSE", "3600000")
-		c.write("PING\r\n") // and the server ends with one who waits
+		c.write("PING\r\n") // The server must be able to stop while a client waits.
 		synctest.Wait()
 	})
 }
 
-// TestInfoCounts: the traffic that INFO shows.
+// TestInfoCounts checks the traffic counters of INFO.
 func TestInfoCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t, nil, bounded(16000))

@@ -8,7 +8,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 )
 
-// TestEveryCommandIsDescribed: every listed command has a description, and every description a command.
+// TestEveryCommandIsDescribed checks that the listed commands and the descriptions match one to
+// one.
 func TestEveryCommandIsDescribed(t *testing.T) {
 	known := map[string]bool{}
 	for _, e := range newCatalogue().all {

@@ -66,7 +66,7 @@ func TestConfig(t *testing.T) {
 	)
 }
 
-// fakeScripts are two scripts, one that runs and one that waits.
+// fakeScripts reports one running and one queued script.
 type fakeScripts struct{ runtime, delay time.Duration }
 
 func (*fakeScripts) Pending() []Script {

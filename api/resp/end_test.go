@@ -13,7 +13,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
-// TestAFloodDoesNotKeepTheServer: the server can stop while clients send without end.
+// TestAFloodDoesNotKeepTheServer checks that the server can stop while clients keep sending.
 func TestAFloodDoesNotKeepTheServer(t *testing.T) {
 	for name, raw := range map[string]string{"empty lines": "\r\n", "muted": "PING\r\n"} {
 		t.Run(name, func(t *testing.T) {
@@ -36,7 +36,8 @@ func TestAFloodDoesNotKeepTheServer(t *testing.T) {
 	}
 }
 
-// TestAKilledClientRunsNothingMore: neither the command under way nor the ones after it.
+// TestAKilledClientRunsNothingMore checks that a kill cancels the running command and those after
+// it.
 func TestAKilledClientRunsNothingMore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t, nil)
@@ -59,7 +60,8 @@ func TestAKilledClientRunsNothingMore(t *testing.T) {
 	})
 }
 
-// TestRepliesDoNotWaitForASlowCommand: the replies to earlier commands are sent before it runs.
+// TestRepliesDoNotWaitForASlowCommand checks that earlier replies are sent before a slow command
+// runs.
 func TestRepliesDoNotWaitForASlowCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t, nil)
@@ -83,7 +85,8 @@ func TestRepliesDoNotWaitForASlowCommand(t *testing.T) {
 	})
 }
 
-// TestALargeReplyIsNoSlowSubscriber: replies do not count towards the bound on waiting messages.
+// TestALargeReplyIsNoSlowSubscriber checks that replies do not count toward the limit on queued
+// messages.
 func TestALargeReplyIsNoSlowSubscriber(t *testing.T) {
 	r := newHarnessOnTCP(t)
 	for i := range 3000 {
@@ -107,7 +110,8 @@ func TestALargeReplyIsNoSlowSubscriber(t *testing.T) {
 	}
 }
 
-// TestBoundsOfAConnection: names, prefixes and subscriptions are bounded, and refused ones are not counted.
+// TestBoundsOfAConnection checks the limits on names, prefixes and subscriptions. Rejected ones do
+// not count.
 func TestBoundsOfAConnection(t *testing.T) {
 	r := newHarness(t, nil)
 	c := r.client(t)
@@ -133,7 +137,7 @@ func TestBoundsOfAConnection(t *testing.T) {
 	}
 }
 
-// TestHTTPIsRefused: the body of a request that a browser could be made to send is not run as commands.
+// TestHTTPIsRefused checks that the body of a browser's request is not run as commands.
 func TestHTTPIsRefused(t *testing.T) {
 	for _, head := range []string{"POST / HTTP/1.1\r\n", "GET / HTTP/1.1\r\nHost: localhost\r\n", "host: x\r\n"} {
 		r := newHarness(t, nil)

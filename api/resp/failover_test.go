@@ -9,7 +9,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
-// newDownHarness watches a master with two replicas that is objectively down.
+// newDownHarness monitors a master that has two replicas and is objectively down.
 func newDownHarness(t *testing.T) *harness {
 	t.Helper()
 	r := newHarness(t, nil)
@@ -24,7 +24,7 @@ func newDownHarness(t *testing.T) *harness {
 	return r
 }
 
-// TestFailoverErrors: the order of the checks, and the texts of the errors.
+// TestFailoverErrors checks the texts of the errors and the order of the checks.
 func TestFailoverErrors(t *testing.T) {
 	r := newHarness(t, nil)
 	c := r.client(t)
@@ -44,7 +44,8 @@ func TestFailoverErrors(t *testing.T) {
 	}
 }
 
-// TestFailoverOfAMasterThatIsUp: it is a switchover, which loses nothing. Nothing else is begun until it is over.
+// TestFailoverOfAMasterThatIsUp checks that the command starts a switchover, and that no other
+// starts until it is over.
 func TestFailoverOfAMasterThatIsUp(t *testing.T) {
 	for _, command := range []string{"SENTINEL FAILOVER m", "SENTINEL FAILOVER m COORDINATED"} {
 		t.Run(command, func(t *testing.T) {
@@ -73,7 +74,7 @@ func TestFailoverOfAMasterThatIsUp(t *testing.T) {
 	}
 }
 
-// TestSwitchoverThatIsRefused: a switchover that could lose writes is not begun.
+// TestSwitchoverThatIsRefused checks that a switchover that could lose writes does not start.
 func TestSwitchoverThatIsRefused(t *testing.T) {
 	r := newDownHarness(t)
 	r.client(t).converse(
@@ -108,7 +109,8 @@ func TestFailoverOfADownMaster(t *testing.T) {
 	}
 }
 
-// TestSwitchoverOnceForMany: playbooks ask every node, and the last one may not know of the switch yet.
+// TestSwitchoverOnceForMany checks that one switchover results when a playbook asks every node,
+// although the last node may not know of the switch yet.
 func TestSwitchoverOnceForMany(t *testing.T) {
 	r := newHarness(t, nil)
 	first, second := r.client(t), r.client(t)
@@ -126,8 +128,8 @@ func TestSwitchoverOnceForMany(t *testing.T) {
 	}
 }
 
-// TestALeaderThatIsCutOffForcesNothing: clients may still write to a master that the leader alone holds down. Once the others agree, a
-// failover is forced.
+// TestALeaderThatIsCutOffForcesNothing checks that no failover is forced while only the leader
+// considers the master down, because clients may still write to it. Once the others agree, one is.
 func TestALeaderThatIsCutOffForcesNothing(t *testing.T) {
 	fleet := fakeFleet{"10.0.0.1:6379": {Down: true, Cause: raftfsm.CauseTimeout}}
 	r := newHarness(t, fleet)
@@ -151,8 +153,8 @@ func TestALeaderThatIsCutOffForcesNothing(t *testing.T) {
 	}
 }
 
-// TestFailoverOnceForMany: playbooks ask every node. Two orders that are given in the same state begin one failover, even if the second
-// is carried out after the first has switched the master.
+// TestFailoverOnceForMany checks that two requests made in the same state start one failover, even
+// if the second is processed after the first has switched the master.
 func TestFailoverOnceForMany(t *testing.T) {
 	r := newDownHarness(t)
 	first, second := r.client(t), r.client(t)
@@ -168,7 +170,8 @@ func TestFailoverOnceForMany(t *testing.T) {
 	}
 }
 
-// TestFailoverAfterOneThatFailed: it is a new one. An order on a node that has not seen the end of the first returns that end.
+// TestFailoverAfterOneThatFailed checks that a request after a failed failover starts a new one. A
+// node that has not seen the first one end returns its outcome instead.
 func TestFailoverAfterOneThatFailed(t *testing.T) {
 	r := newDownHarness(t)
 	c, other := r.client(t), r.client(t)
@@ -192,7 +195,7 @@ func TestFailoverWithoutAMajority(t *testing.T) {
 	r.client(t).converse(step{"SENTINEL FAILOVER m", "-UNKNOWN outcome, ask again…"})
 }
 
-// TestReset counts the masters whose names match; their nodes and replicas stay.
+// TestReset checks that RESET counts the matching masters, and keeps their nodes and replicas.
 func TestReset(t *testing.T) {
 	r := newDownHarness(t)
 	c := r.client(t)
@@ -212,7 +215,8 @@ func TestReset(t *testing.T) {
 	}
 }
 
-// TestIsMasterDown: this node's own verdict, by address, and never a vote.
+// TestIsMasterDown checks that the command reports this node's own SDOWN state, and never grants a
+// vote.
 func TestIsMasterDown(t *testing.T) {
 	fleet := fakeFleet{
 		"10.0.0.1:6379": {Down: true, Cause: raftfsm.CauseTimeout},
@@ -228,7 +232,8 @@ func TestIsMasterDown(t *testing.T) {
 		step{"SENTINEL IS-MASTER-DOWN-BY-ADDR 10.0.0.1 6379 0 *", "[:1 * :0]"},
 		step{"SENTINEL IS-PRIMARY-DOWN-BY-ADDR 10.0.0.1 6379 7 74c89451e19405c589888b009cf6131843757502", "[:1 * :0]"},
 		step{"SENTINEL IS-MASTER-DOWN-BY-ADDR 10.0.0.2 6379 0 *", "[:0 * :0]"}, // a replica
-		step{"SENTINEL IS-MASTER-DOWN-BY-ADDR 10.0.9.1 6379 0 *", "[:0 * :0]"}, // it lives, and rejects us
+		// The master is up, but rejects our credentials.
+		step{"SENTINEL IS-MASTER-DOWN-BY-ADDR 10.0.9.1 6379 0 *", "[:0 * :0]"},
 		step{"SENTINEL IS-MASTER-DOWN-BY-ADDR 10.0.0.7 6379 0 *", "[:0 * :0]"},
 		step{"SENTINEL IS-MASTER-DOWN-BY-ADDR 10.0.0.1 70000 0 *", "[:0 * :0]"},
 		step{"SENTINEL IS-MASTER-DOWN-BY-ADDR 10.0.0.1 -1 -1 *", "[:0 * :0]"},
@@ -238,7 +243,8 @@ func TestIsMasterDown(t *testing.T) {
 	)
 }
 
-// TestFlagsOfAFailover: candidate, old master and the other replicas, before and after the switch.
+// TestFlagsOfAFailover checks the flags of the candidate, the old master and the other replicas,
+// before and after the switch.
 func TestFlagsOfAFailover(t *testing.T) {
 	fleet := fakeFleet{}
 	r := newHarness(t, fleet)

@@ -89,19 +89,19 @@ func (n *testNode) Begin(ctx context.Context, o api.Order) (raftfsm.Result, erro
 	return res, err
 }
 
-// register makes a member known by name and address.
+// register registers a member's name and address.
 func (n *testNode) register(t *testing.T, id, host string) {
 	t.Helper()
 	n.Register(t, &raftlogv1.RegisterNode{RaftId: id + "-1", NodeId: id, Resp: &raftlogv1.Address{Host: host, Port: 26379}})
 }
 
-// replica makes an instance known as a replica of m.
+// replica adds a replica to m.
 func (n *testNode) replica(t *testing.T, host string) {
 	t.Helper()
 	n.ReportInstance(t, "m", raftfsm.Addr{Host: host, Port: 6379}, raftfsm.RoleReplica, "r-"+host)
 }
 
-// votesDown is a node's report that the master m is down.
+// votesDown applies a node's report that the master m is down.
 func (n *testNode) votesDown(t *testing.T, id string) {
 	t.Helper()
 	n.ReportDown(t, id+"-1", "m", n.Master(t, "m").Address, raftfsm.CauseTimeout)
@@ -155,12 +155,12 @@ func (f fakeFleet) Observe(a raftfsm.Addr) (api.Observation, bool) {
 	return o, ok
 }
 
-// fakeLocal is what is set on one node alone.
+// fakeLocal holds the node-local settings.
 type fakeLocal struct {
 	ip    string
 	port  int
 	level string
-	err   error // of SetAnnounce
+	err   error // The result of SetAnnounce.
 	// meanwhile, if set, is called before SetAnnounce takes effect.
 	meanwhile func()
 }
@@ -189,7 +189,8 @@ func (l *fakeLocal) SetAnnounce(_ context.Context, ip *string, port *int) error 
 	return nil
 }
 
-// fakeAPI answers which members the leader hears, and passes everything else on to the real API.
+// fakeAPI fakes the leader's contacts with the members, and forwards all other calls to the real
+// API.
 type fakeAPI struct {
 	grpc.ClientConnInterface
 	nodes func(ctx context.Context) (*sentinelv1.ListNodesResponse, error)
@@ -204,7 +205,7 @@ func (a *fakeAPI) Invoke(ctx context.Context, method string, args, answer any, o
 	return a.ClientConnInterface.Invoke(ctx, method, args, answer, opts...)
 }
 
-// harness is a server and a listener that leads to it.
+// harness is a server with its listener.
 type harness struct {
 	node   *testNode
 	api    *fakeAPI
@@ -231,7 +232,7 @@ func newHarness(t *testing.T, fleet api.Fleet, alter ...func(*Options)) *harness
 	return newHarnessOn(t, bufconn.Listen(1<<16), fleet, alter...)
 }
 
-// newHarnessOnTCP serves on a port of this machine, because sockets are read and written in another way than pipes.
+// newHarnessOnTCP serves on a local port, because sockets use a different code path than pipes.
 func newHarnessOnTCP(t *testing.T, alter ...func(*Options)) *harness {
 	t.Helper()
 	lis, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -282,7 +283,7 @@ func newHarnessOn(t *testing.T, lis net.Listener, fleet api.Fleet, alter ...func
 	return r
 }
 
-// peer is the other side of a connection.
+// peer is the client side of a connection.
 type peer struct {
 	t    *testing.T
 	conn net.Conn
@@ -310,7 +311,8 @@ func (r *harness) dial(t *testing.T) (conn net.Conn) {
 	return conn
 }
 
-// write sends bytes. It fails the test without ending the goroutine, which may be one that others wait for: its next read fails.
+// write sends bytes. On error it fails the test without stopping the goroutine, which others may be
+// waiting for. The next read then fails.
 func (c *peer) write(raw string) {
 	c.t.Helper()
 	if _, err := io.WriteString(c.conn, raw); err != nil {
@@ -325,8 +327,8 @@ func (c *peer) do(args ...string) string {
 	return c.read()
 }
 
-// read returns one reply: errors, simple strings and numbers with their sign, bulk strings bare, arrays joined by spaces in
-// brackets, and maps in braces; RESP3's other kinds with their sign.
+// read returns one reply as text. Errors, simple strings, numbers and the other RESP3 types keep
+// their type marker, and bulk strings have none. Arrays are in brackets and maps in braces.
 func (c *peer) read() string {
 	c.t.Helper()
 	line, err := c.in.ReadString('\n')
@@ -365,7 +367,7 @@ func (c *peer) several(n int) string {
 	return strings.Join(parts, " ")
 }
 
-// step is a command, as words without quotes, and its reply; … in it stands for anything.
+// step is a command, as unquoted words, and its expected reply, in which … matches anything.
 type step struct{ command, want string }
 
 func (c *peer) converse(steps ...step) {
@@ -408,7 +410,7 @@ func (n *testNode) beginForced(t *testing.T) {
 	}
 }
 
-// monitor is a master of its own.
+// monitor returns the command that monitors another master.
 func monitor(name string) *raftlogv1.Command {
 	return &raftlogv1.Command{Op: &raftlogv1.Command_Monitor{Monitor: &raftlogv1.Monitor{
 		Name: name, Address: &raftlogv1.Address{Host: name + ".example", Port: 6379},

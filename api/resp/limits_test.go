@@ -10,14 +10,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/access"
 )
 
-// bounded has a port take so many connections.
+// bounded limits the port to the given number of connections.
 func bounded(most int) func(*Options) {
 	return func(o *Options) {
 		o.Places = access.NewPlaces("sentinel", func() int { return most }, 2, slog.New(slog.DiscardHandler))
 	}
 }
 
-// TestMostClients: a client beyond the bound gets an error; once another has left, a new one is accepted.
+// TestMostClients checks that a client beyond the limit gets an error, and that a new one is
+// accepted after another has left.
 func TestMostClients(t *testing.T) {
 	r := newHarnessOnTCP(t, bounded(2))
 	first, second := r.client(t), r.client(t)
@@ -31,12 +32,12 @@ func TestMostClients(t *testing.T) {
 	r.client(t).converse(step{"PING", "+PONG"})
 }
 
-// mute is a connection by TLS whose client does not begin the handshake: what is written waits for it.
+// mute simulates a TLS connection whose client never starts the handshake, so writes block.
 type mute struct{ net.Conn }
 
 func (m mute) Write([]byte) (int, error) { return m.Read(make([]byte, 1)) }
 
-// muteFirst gives the server such a connection first.
+// muteFirst is a listener whose first connection is mute.
 type muteFirst struct {
 	net.Listener
 	given bool
@@ -51,7 +52,8 @@ func (l *muteFirst) Accept() (net.Conn, error) {
 	return c, err
 }
 
-// TestARefusalWaitsForNobody: while a client that is turned away does not listen, others are answered.
+// TestARefusalWaitsForNobody checks that other clients are served while a rejected client does not
+// read.
 func TestARefusalWaitsForNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t, nil, bounded(0), func(o *Options) { o.Listener = &muteFirst{Listener: o.Listener} })

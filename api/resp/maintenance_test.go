@@ -7,7 +7,8 @@ import (
 	raftlogv1 "github.com/raftsentinel/raftsentinel/proto/raftlog/v1"
 )
 
-// TestMaintenanceIsSkippedByClients: an instance in maintenance is shown as down although it answers, and begin and end are published.
+// TestMaintenanceIsSkippedByClients checks that an instance in maintenance mode is shown as down
+// although it responds, and that the start and end are published.
 func TestMaintenanceIsSkippedByClients(t *testing.T) {
 	fleet := fakeFleet{"10.0.0.1:6379": api.Observation{Connected: true}, "10.0.0.2:6379": api.Observation{Connected: true}}
 	r := newHarness(t, fleet)

@@ -8,7 +8,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// TestAnOldMasterIsSkippedByClients: an old master that is back and still a master is shown as disconnected until it follows.
+// TestAnOldMasterIsSkippedByClients checks that an old master that returns is shown as disconnected
+// until it is a replica.
 func TestAnOldMasterIsSkippedByClients(t *testing.T) {
 	fleet := fakeFleet{}
 	r := newHarness(t, fleet)

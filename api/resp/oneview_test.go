@@ -11,11 +11,11 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// addressesIn finds 10.0.0.N where it stands for the master's address.
+// addressesIn matches the master's address, 10.0.0.N, in replies.
 var addressesIn = regexp.MustCompile(`\[10\.0\.0\.(\d) 6379\]|name m ip 10\.0\.0\.(\d) |address=10\.0\.0\.(\d):`)
 
-// TestOneView: commands that come together are answered from one state, however often the master moves meanwhile, and later ones never from
-// an older state.
+// TestOneView checks that pipelined commands see one state however often the master moves, and that
+// later commands never see an older state.
 func TestOneView(t *testing.T) {
 	for name, r := range map[string]*harness{"pipe": newHarness(t, nil), "socket": newHarnessOnTCP(t)} {
 		t.Run(name, func(t *testing.T) {
@@ -43,7 +43,7 @@ func TestOneView(t *testing.T) {
 	}
 }
 
-// hammer sends batches until the master moves no more.
+// hammer sends batches until the master stops moving.
 func hammer(t *testing.T, c *peer, done *atomic.Bool) {
 	t.Helper()
 	batch := []string{"SENTINEL MASTER m", "SENTINEL MASTERS", "INFO sentinel", "SENTINEL GET-MASTER-ADDR-BY-NAME m", "SENTINEL MASTER m"}
@@ -74,7 +74,7 @@ func hammer(t *testing.T, c *peer, done *atomic.Bool) {
 	}
 }
 
-// TestChangesShowAtOnce: a command after a change in the same batch sees the change.
+// TestChangesShowAtOnce checks that a command sees a change made earlier in the same batch.
 func TestChangesShowAtOnce(t *testing.T) {
 	c := newHarness(t, nil).client(t)
 	c.write("SENTINEL GET-MASTER-ADDR-BY-NAME m\r\nSENTINEL MONITOR m 10.0.0.1 6379 2\r\nSENTINEL GET-MASTER-ADDR-BY-NAME m\r\n" +
@@ -86,15 +86,15 @@ func TestChangesShowAtOnce(t *testing.T) {
 	}
 }
 
-// TestALookupBehindASubscriptionIsFresh: a switch before it is seen in its answer, a later one is heard as a message. A state
-// from before the subscription could miss one in between.
+// TestALookupBehindASubscriptionIsFresh checks that a lookup after SUBSCRIBE sees every switch that
+// is not published to the client. A state from before the subscription could miss one.
 func TestALookupBehindASubscriptionIsFresh(t *testing.T) {
 	r := newHarness(t, nil)
 	c := r.client(t)
 	c.converse(step{"HELLO 3", "…"}, step{"SENTINEL MONITOR m 10.0.0.1 6379 2", "+OK"})
 	r.node.replica(t, "10.0.0.2")
 	r.node.beginForced(t)
-	// The switch comes when the subscription is being made: the publisher's lock is where that can be held up.
+	// Hold the publisher's lock, so that the switch happens while the subscription is being made.
 	r.server.subscribers.mu.Lock()
 	c.write("SENTINEL GET-MASTER-ADDR-BY-NAME m\r\nSUBSCRIBE x\r\nSENTINEL GET-MASTER-ADDR-BY-NAME m\r\n")
 	if got := c.read(); got != "[10.0.0.1 6379]" {

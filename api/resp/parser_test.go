@@ -28,8 +28,8 @@ func TestSplitInline(t *testing.T) {
 	}
 }
 
-// FuzzParser: no input makes the parser panic, loop, or give what is out of bounds; what it gives can be read again, and it
-// is the same however the bytes come.
+// FuzzParser checks that no input makes the parser panic, loop or exceed its limits. A parsed
+// command must survive a round trip, and must not depend on how the input is split.
 func FuzzParser(f *testing.F) {
 	for _, s := range []string{
 		"PING\r\n", "*1\r\n$4\r\nPING\r\n", "*0\r\n", "*-1\r\n", "\"a\\x4", "*2\r\n$1\r\na\r\n$0\r\n\r\nPING a 'b c'\n", "*1\r\n$5\r\nab",
@@ -53,7 +53,7 @@ func FuzzParser(f *testing.F) {
 	})
 }
 
-// readAll reads the commands of an input that comes step bytes at a time.
+// readAll parses the commands of an input that arrives step bytes at a time.
 func readAll(t *testing.T, input []byte, step int) (commands [][]string, err error) {
 	t.Helper()
 	var p parser

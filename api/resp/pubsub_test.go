@@ -19,7 +19,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
-// TestSubscriptions: the replies in both protocol versions, and the commands that are allowed meanwhile.
+// TestSubscriptions checks the replies in both RESP versions, and which commands are allowed while
+// subscribed.
 func TestSubscriptions(t *testing.T) {
 	r := newHarness(t, nil)
 	two, three := r.client(t), r.client(t)
@@ -70,7 +71,8 @@ func TestSubscriptions(t *testing.T) {
 	}
 }
 
-// TestConfirmationsAreNoReplies: CLIENT REPLY does not suppress them, as it does the reply to a PING between them.
+// TestConfirmationsAreNoReplies checks that CLIENT REPLY suppresses the reply to a PING, but not
+// confirmations.
 func TestConfirmationsAreNoReplies(t *testing.T) {
 	for sent, want := range map[string][]string{
 		"CLIENT REPLY OFF\r\nUNSUBSCRIBE a\r\nSUBSCRIBE q\r\nPING\r\nUNSUBSCRIBE\r\nPUNSUBSCRIBE\r\nPING\r\nCLIENT REPLY ON\r\n": {
@@ -88,7 +90,7 @@ func TestConfirmationsAreNoReplies(t *testing.T) {
 	}
 }
 
-// events reads messages until the channel last, as "channel payload" each.
+// events reads messages up to one on the channel last, and returns each as "channel payload".
 func (c *peer) events(last string) []string {
 	c.t.Helper()
 	var out []string
@@ -105,7 +107,8 @@ func (c *peer) events(last string) []string {
 	}
 }
 
-// TestEventsOfAFailover: the whole of it in Sentinel's order, with this node's own +sdown alone.
+// TestEventsOfAFailover checks that all events are published in Redis Sentinel's order, with +sdown
+// only for this node.
 func TestEventsOfAFailover(t *testing.T) {
 	r := newHarness(t, nil)
 	c := r.client(t)
@@ -161,7 +164,8 @@ func TestEventsOfAFailover(t *testing.T) {
 	}
 }
 
-// TestEventsOfFailoversThatAreGivenUp: a planned one has the name that Valkey 9 gives it.
+// TestEventsOfFailoversThatAreGivenUp checks the events of aborted failovers. An aborted switchover
+// uses Valkey 9's event name.
 func TestEventsOfFailoversThatAreGivenUp(t *testing.T) {
 	r := newHarness(t, nil)
 	r.node.MustCommit(t, monitor("m"))
@@ -184,7 +188,7 @@ func TestEventsOfFailoversThatAreGivenUp(t *testing.T) {
 	}
 }
 
-// TestHistoryIsNotPublished: a node does not publish events from before it has caught up with its cluster.
+// TestHistoryIsNotPublished checks that a node does not publish events from before it caught up.
 func TestHistoryIsNotPublished(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t, nil, func(o *Options) { o.Node.(*testNode).Set(func(b *fakenode.Behavior) { b.LocalErr = errLoading }) })
@@ -201,7 +205,8 @@ func TestHistoryIsNotPublished(t *testing.T) {
 	})
 }
 
-// TestSwitchesAmongLostEvents: a node that gets a snapshot after a long absence tells its subscribers who the master is now.
+// TestSwitchesAmongLostEvents checks that a node that gets a snapshot after a long absence
+// publishes the current master.
 func TestSwitchesAmongLostEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t, nil)
@@ -227,7 +232,8 @@ func TestSwitchesAmongLostEvents(t *testing.T) {
 	})
 }
 
-// TestSubscribeWhileEventsFlow: after its confirmation, a subscriber gets each event exactly once.
+// TestSubscribeWhileEventsFlow checks that a subscriber gets each event after its confirmation
+// exactly once.
 func TestSubscribeWhileEventsFlow(t *testing.T) {
 	for name, r := range map[string]*harness{"pipe": newHarness(t, nil), "socket": newHarnessOnTCP(t)} {
 		t.Run(name, func(t *testing.T) {
@@ -242,7 +248,8 @@ func TestSubscribeWhileEventsFlow(t *testing.T) {
 					default:
 					}
 					r.server.Publish("x", strconv.FormatInt(sent.Add(1), 10))
-					time.Sleep(10 * time.Microsecond) // a flow, and no wait for something
+					// This paces the events, and does not wait for anything.
+					time.Sleep(10 * time.Microsecond)
 				}
 			})
 			for range 20 {
@@ -288,7 +295,8 @@ func follow(t *testing.T, c *peer, sent *atomic.Int64) {
 	}
 }
 
-// TestASlowSubscriberIsDisconnected: at the bound, while the others get all messages in time.
+// TestASlowSubscriberIsDisconnected checks that a subscriber is disconnected at the limit, while
+// the others get all messages in time.
 func TestASlowSubscriberIsDisconnected(t *testing.T) {
 	for name, r := range map[string]*harness{"pipe": newHarness(t, nil), "socket": newHarnessOnTCP(t)} {
 		t.Run(name, func(t *testing.T) {
@@ -325,7 +333,7 @@ func TestASlowSubscriberIsDisconnected(t *testing.T) {
 	}
 }
 
-// TestAThousandSubscribers: each gets every message in order.
+// TestAThousandSubscribers checks that each subscriber gets every message in order.
 func TestAThousandSubscribers(t *testing.T) {
 	r := newHarnessOnTCP(t)
 	const n, messages = 1000, 50
@@ -354,7 +362,7 @@ func TestAThousandSubscribers(t *testing.T) {
 	read.Wait()
 }
 
-// TestTooManySubscriptions: the subscriptions of one connection are bounded.
+// TestTooManySubscriptions checks the limit on the subscriptions of one connection.
 func TestTooManySubscriptions(t *testing.T) {
 	c := newHarness(t, nil).client(t)
 	name := strings.Repeat("x", 60<<10)
@@ -383,7 +391,8 @@ func (n *slowToStart) Local() (*raftfsm.State, time.Duration, error) {
 	return n.testNode.Local()
 }
 
-// TestTheFirstSubscriberMissesNothing: an event that follows a confirmed subscription is published, even right after the start.
+// TestTheFirstSubscriberMissesNothing checks that an event after a confirmed subscription is
+// published, even right after startup.
 func TestTheFirstSubscriberMissesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t, nil, func(o *Options) { o.Node = &slowToStart{testNode: o.Node.(*testNode)} })

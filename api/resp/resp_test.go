@@ -20,7 +20,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
-// TestCommands: the exact replies to a sequence of commands.
+// TestCommands checks the exact replies to a sequence of commands.
 func TestCommands(t *testing.T) {
 	r := newHarness(t, nil)
 	c := r.client(t)
@@ -92,7 +92,7 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-// TestNoForce: an error does not mention force, which the protocol does not have.
+// TestNoForce checks that an error does not mention force, which the protocol does not have.
 func TestNoForce(t *testing.T) {
 	got := apiErrorReply(&api.Error{Code: codes.FailedPrecondition, Text: "10.0.0.1:6379 is a replica" + api.ForceHint})
 	if got != errorReply("ERR 10.0.0.1:6379 is a replica") {
@@ -100,7 +100,8 @@ func TestNoForce(t *testing.T) {
 	}
 }
 
-// TestNoForceWithMetadata: a refusal that passed through a gRPC status carries its message without the hint, however the hint is worded.
+// TestNoForceWithMetadata checks that an error that passed through a gRPC status loses its hint,
+// however the hint is worded.
 func TestNoForceWithMetadata(t *testing.T) {
 	const want = "authentication failed on 10.0.0.1:6379 (WRONGPASS): nothing was changed"
 	sent := &api.Error{
@@ -115,7 +116,7 @@ func TestNoForceWithMetadata(t *testing.T) {
 	}
 }
 
-// TestMasterMap: the exact reply about a master, healthy and in a failover.
+// TestMasterMap checks the exact reply about a master, when healthy and during a failover.
 func TestMasterMap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		now := time.Now()
@@ -204,7 +205,7 @@ func TestInfo(t *testing.T) {
 	}
 }
 
-// TestNodesThatMustNotAnswer: loading and removed ones refuse look-ups and say why.
+// TestNodesThatMustNotAnswer checks that loading and removed nodes reject lookups with the reason.
 func TestNodesThatMustNotAnswer(t *testing.T) {
 	r := newHarness(t, nil)
 	c := r.client(t)
@@ -225,7 +226,8 @@ func TestNodesThatMustNotAnswer(t *testing.T) {
 	}
 }
 
-// TestCkquorumOfAPausedMaster: CKQUORUM says OK only if the master would be replaced if it died now.
+// TestCkquorumOfAPausedMaster checks that CKQUORUM returns OK only if the master would be replaced
+// if it died now.
 func TestCkquorumOfAPausedMaster(t *testing.T) {
 	r := newHarness(t, nil)
 	c := r.client(t)
@@ -236,7 +238,8 @@ func TestCkquorumOfAPausedMaster(t *testing.T) {
 	}
 }
 
-// TestNoQuorum: a change is answered within 1.5 s, and says that nothing changed only where that is certain. Look-ups go on.
+// TestNoQuorum checks that a change gets a reply within 1.5 s, which says that nothing changed only
+// if that is certain. Lookups keep working.
 func TestNoQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t, nil)
@@ -276,7 +279,8 @@ func TestInlinePipeliningAndQuit(t *testing.T) {
 	}
 }
 
-// TestHalfACommandHoldsNothingUp: the complete commands before it are answered.
+// TestHalfACommandHoldsNothingUp checks that the commands before an incomplete one get their
+// replies.
 func TestHalfACommandHoldsNothingUp(t *testing.T) {
 	c := newHarness(t, nil).client(t)
 	c.write("PING\r\nPI")
@@ -289,7 +293,8 @@ func TestHalfACommandHoldsNothingUp(t *testing.T) {
 	}
 }
 
-// TestMalformedFramesCloseTheirConnectionAlone: earlier commands are answered, and an error follows.
+// TestMalformedFramesCloseTheirConnectionAlone checks that earlier commands get their replies,
+// followed by an error.
 func TestMalformedFramesCloseTheirConnectionAlone(t *testing.T) {
 	r := newHarness(t, nil)
 	other := r.client(t)
@@ -329,7 +334,7 @@ func TestMalformedFramesCloseTheirConnectionAlone(t *testing.T) {
 	}
 }
 
-// TestLargeCommands: they are accepted up to a bound in bytes, and checked like others.
+// TestLargeCommands checks that commands are accepted up to the size limit, and validated as usual.
 func TestLargeCommands(t *testing.T) {
 	r := newHarness(t, nil)
 	c := r.client(t)
@@ -361,7 +366,8 @@ func TestLargeCommands(t *testing.T) {
 	}
 }
 
-// TestALargeCommandLeavesNoLargeBuffer: also where its connection is never idle.
+// TestALargeCommandLeavesNoLargeBuffer checks that the buffer shrinks even if the connection is
+// never idle.
 func TestALargeCommandLeavesNoLargeBuffer(t *testing.T) {
 	c := &conn{in: make([]byte, 0, 1<<20)}
 	c.in = append(c.in, "*1\r\n"...)
@@ -374,7 +380,7 @@ func TestALargeCommandLeavesNoLargeBuffer(t *testing.T) {
 	}
 }
 
-// TestProtectedMode: clients of other machines get an error with the reason.
+// TestProtectedMode checks that clients on other machines get an error with the reason.
 func TestProtectedMode(t *testing.T) {
 	s := &Server{o: Options{Protected: true, Access: access.New(slog.New(slog.DiscardHandler))}, conns: map[int64]*conn{}}
 	for ip, allowed := range map[string]bool{"127.0.0.1": true, "::1": true, "192.0.2.1": false} {
@@ -400,7 +406,8 @@ type from struct {
 
 func (f from) RemoteAddr() net.Addr { return f.addr }
 
-// TestHostNames: MONITOR takes them where the cluster's resolve-hostnames is yes, and refuses what certainly does not resolve.
+// TestHostNames checks that MONITOR accepts host names if resolve-hostnames is yes, except those
+// that do not exist.
 func TestHostNames(t *testing.T) {
 	r := newHarness(t, nil)
 	c := r.client(t)

@@ -9,8 +9,9 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 )
 
-// TestEachCommandWantsARight: every command and subcommand, as nobody, and as the users that docs/guides/security.md proposes for an operator, an application
-// and an exporter. A new command is refused to the last two, and to the first as well until rules can name it.
+// TestEachCommandWantsARight runs every command and subcommand without authentication, and as the
+// operator, application and exporter users from docs/guides/security.md. A new command is denied to
+// the last two, and also to the operator until ACL rules can name it.
 func TestEachCommandWantsARight(t *testing.T) {
 	page, err := os.ReadFile("../../docs/guides/security.md")
 	if err != nil {
@@ -28,7 +29,8 @@ func TestEachCommandWantsARight(t *testing.T) {
 	if err != nil || len(users.Names()) != 4 {
 		t.Fatalf("got %v, %v; want no error, number of names 4", users.Names(), err)
 	}
-	free := strings.Fields("auth hello quit reset host: post") // to log in and to leave; what HTTP begins with closes the connection
+	// These commands authenticate, or close the connection.
+	free := strings.Fields("auth hello quit reset host: post")
 	passwords := map[string]string{"ada": "a-long-secret", "app": "another-secret", "prometheus": "a-third-secret"}
 	r := newHarness(t, nil, func(o *Options) { o.Access.Set(users) })
 	try := func(cmd command) {

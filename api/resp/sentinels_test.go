@@ -15,7 +15,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakenode"
 )
 
-// sentinelEntry is the whole map of a member in its exact order; of its ages, in milliseconds.
+// sentinelEntry returns the exact reply about a member. Ages are in milliseconds.
 func sentinelEntry(node, host, flags, ping, ok, down string) string {
 	id := api.SentinelID(node)
 	if down != "" {
@@ -31,8 +31,9 @@ const (
 	lostFlags  = "s_down,sentinel,disconnected"
 )
 
-// TestSentinelsOfTheLeader: members appear with their registration, count as soon as they have joined, and are down when the
-// leader hears them no more. Their ages are those of the leader's contact.
+// TestSentinelsOfTheLeader checks that members are counted once they join, listed once they
+// register, and shown as down when the leader loses contact. Their ages come from the leader's last
+// contact.
 func TestSentinelsOfTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t, nil)
@@ -52,7 +53,7 @@ func TestSentinelsOfTheLeader(t *testing.T) {
 		}
 		hears(api.Contact{Heard: true, At: ago(70)}, api.Contact{})
 		c.converse(step{"SENTINEL SENTINELS m", "[" + sentinelEntry("b", "10.1.0.2", heardFlags, "0", "70", "") + "]"})
-		// The age of a member that was never heard counts from the first report about it.
+		// The age of a member that was never reached counts from the first report about it.
 		r.node.register(t, "c", "10.1.0.3")
 		time.Sleep(2500 * time.Millisecond)
 		hears(api.Contact{At: ago(1900)}, api.Contact{})
@@ -65,8 +66,8 @@ func TestSentinelsOfTheLeader(t *testing.T) {
 	})
 }
 
-// TestSentinelsOfAFollower: it asks the leader, once for all clients, not again within a second, and not for long. The leader's last report
-// holds until there is a new one, and its ages grow.
+// TestSentinelsOfAFollower checks that a follower queries the leader at most once a second for all
+// clients, with a short timeout. The last report stays in use until there is a new one.
 func TestSentinelsOfAFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t, nil)
@@ -112,7 +113,7 @@ func TestSentinelsOfAFollower(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		c.converse(step{"SENTINEL SENTINELS m", entry(lostFlags, "1500", "1500", "500")})
-		// A new leader has never heard the member itself: the last leader's report holds.
+		// The new leader has had no contact with the member, so the previous report applies.
 		time.Sleep(time.Second)
 		contact = nil
 		c.converse(step{"SENTINEL SENTINELS m", entry(lostFlags, "2550", "2550", "1550")})
@@ -135,14 +136,15 @@ func TestSentinelsOfAFollower(t *testing.T) {
 	})
 }
 
-// TestSentinelsWithoutAPort: a member that does not serve this protocol is counted, but not listed, because clients would connect to it.
+// TestSentinelsWithoutAPort checks that a member without a Sentinel port is counted but not listed,
+// because clients would connect to it.
 func TestSentinelsWithoutAPort(t *testing.T) {
 	r := newHarness(t, nil)
 	r.node.register(t, "b", "10.1.0.2")
 	r.node.SetServers(raftfsm.Server{ID: "b-1", Voter: true}, raftfsm.Server{ID: "d-1"})
 	c := r.client(t)
 	c.do("SENTINEL", "MONITOR", "m", "10.0.0.1", "6379", "1")
-	// This node is no member itself, as one that is only joining.
+	// This node is not a member itself, as if it were still joining.
 	c.converse(step{"SENTINEL MASTER m", "[…num-other-sentinels 2 …]"}, step{"INFO sentinel", "…,sentinels=3\r\n"})
 	if got := c.do("SENTINEL", "SENTINELS", "m"); strings.Count(got, "[name ") != 1 {
 		t.Errorf("got %v; want one Sentinel", got)

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// TestSession: logins, names and the version of the protocol.
+// TestSession checks authentication, client names and the RESP version.
 func TestSession(t *testing.T) {
 	r := newHarness(t, nil)
 	c := r.client(t)
@@ -26,7 +26,7 @@ func TestSession(t *testing.T) {
 		step{"HELLO 3 AUTH", "-ERR Syntax error in HELLO option 'AUTH'"},
 		step{"HELLO 3 AUTH foo bar SETNAME n", "-WRONGPASS invalid username-password pair or user is disabled."},
 		step{"HELLO 3 SETNAME é", "-ERR Client names cannot contain spaces, newlines or special characters."},
-		step{"CLIENT GETNAME", "nil"}, // nothing of what failed was done
+		step{"CLIENT GETNAME", "nil"}, // The failed commands changed nothing.
 		step{"HELLO 3 AUTH default x SETNAME n", "{" + strings.ReplaceAll(server, "…", "3") + "}"},
 		step{"CLIENT GETNAME", "n"},
 		step{"SENTINEL GET-MASTER-ADDR-BY-NAME m", "_"},
@@ -47,7 +47,7 @@ func TestSession(t *testing.T) {
 	)
 }
 
-// TestUsers: without a configuration there is one, who may do everything.
+// TestUsers checks that without a configuration, there is one user with all permissions.
 func TestUsers(t *testing.T) {
 	c := newHarness(t, nil).client(t)
 	c.converse(
@@ -85,7 +85,7 @@ func TestUsers(t *testing.T) {
 	}
 }
 
-// TestRefusedLogins: refusals of the same kind are one entry, and the log has a bound.
+// TestRefusedLogins checks that denials of the same kind are merged, and that the log is limited.
 func TestRefusedLogins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHarness(t, nil).client(t)
@@ -151,7 +151,8 @@ func TestUsage(t *testing.T) {
 	}
 }
 
-// TestShutdown: the node stops, and the connection stays open until then, as with a Redis that exits.
+// TestShutdown checks that the node stops, and that the connection stays open until then, as with
+// Redis.
 func TestShutdown(t *testing.T) {
 	asked := make(chan struct{}, 1)
 	r := newHarness(t, nil, func(o *Options) { o.Shutdown = func() { asked <- struct{}{} } })

@@ -13,7 +13,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// TestHalfClose: commands that came before the end of a stream are answered, and then the connection ends.
+// TestHalfClose checks that commands sent before a half-close get their replies, and that the
+// connection then closes.
 func TestHalfClose(t *testing.T) {
 	r := newHarnessOnTCP(t)
 	for _, sent := range []struct{ bytes, want string }{
@@ -41,8 +42,8 @@ func TestHalfClose(t *testing.T) {
 // poll waits for the server's side of real connections.
 var poll = wait.Poller{Limit: 30 * time.Second, Interval: time.Millisecond}
 
-// TestAClientThatDoesNotRead: no commands of it are read while it does not read the replies, so that it fills no memory. When it reads
-// again, each command is answered.
+// TestAClientThatDoesNotRead checks that the server stops reading from a client that does not read
+// its replies, so that memory use stays limited. Once the client reads, it gets every reply.
 func TestAClientThatDoesNotRead(t *testing.T) {
 	const commands = 30_000
 	r := newHarnessOnTCP(t)
@@ -63,7 +64,7 @@ func TestAClientThatDoesNotRead(t *testing.T) {
 		}
 	})
 	server := r.server.clients()[0]
-	// The kernel may take more for a while; then nothing more is read of it, whatever comes.
+	// The kernel may accept more for a while, but the server reads nothing further.
 	sent, before := int64(-1), int64(-1)
 	poll.True(t, "its answers wait", func() bool {
 		was, ran := sent, before
@@ -94,7 +95,7 @@ func TestAClientThatDoesNotRead(t *testing.T) {
 	c.converse(step{"PING", "+PONG"})
 }
 
-// TestKill ends connections at rest, in the midst of answers, and of subscribers.
+// TestKill kills idle connections, connections that are receiving replies, and subscribers.
 func TestKill(t *testing.T) {
 	r := newHarnessOnTCP(t)
 	killer := r.client(t)
@@ -125,8 +126,8 @@ func TestKill(t *testing.T) {
 	r.server.Publish("x", "nobody is left to hear it")
 }
 
-// TestTheServersEnd: with clients that ask, that listen, that do not read and that rest, Run returns soon, and each connection
-// has an end.
+// TestTheServersEnd checks that Run returns soon and closes every connection, with busy,
+// subscribed, non-reading and idle clients.
 func TestTheServersEnd(t *testing.T) {
 	lis, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -168,7 +169,8 @@ func TestTheServersEnd(t *testing.T) {
 	began := time.Now()
 	r.stop()
 	r.ended(t)
-	if took := time.Since(began); took > writeTimeout/2 { // by when those that do not read would be ended anyway
+	// Later, the write timeout would close the non-reading clients anyway.
+	if took := time.Since(began); took > writeTimeout/2 {
 		t.Errorf("the server ended after %v, want it sooner", took)
 	}
 	cancel()
@@ -178,7 +180,7 @@ func TestTheServersEnd(t *testing.T) {
 	}
 }
 
-// ask sends bytes and reads one reply; false where the connection has ended.
+// ask sends bytes and reads one reply. It returns false if the connection is closed.
 func (c *peer) ask(raw string) bool {
 	if _, err := io.WriteString(c.conn, raw); err != nil {
 		return false

@@ -14,7 +14,8 @@ import (
 
 const ofFile = `-ERR user "bob" is defined in this node's configuration file or ACL file; change it there and reload the file (ACL LOAD or SIGHUP)`
 
-// TestCertifiedUsers: the first user whom a certificate names, and who may log in, is logged in until a RESET.
+// TestCertifiedUsers checks that the first enabled user in a certificate is authenticated until a
+// RESET.
 func TestCertifiedUsers(t *testing.T) {
 	users, err := acl.Parse("user default on >sesame &* +@all\nuser app on resetpass &* +ping +acl|whoami\nuser old off nopass &* +@all")
 	if err != nil {
@@ -38,7 +39,7 @@ func TestCertifiedUsers(t *testing.T) {
 	}
 }
 
-// TestNamedUsers: the answers are those of Redis 7.0's Sentinel with the same users.
+// TestNamedUsers checks that the replies match those of Redis 7.0's Sentinel with the same users.
 func TestNamedUsers(t *testing.T) {
 	const file = "user default on >door +ping +sentinel\nuser bob on nopass &x* +@connection +sentinel|masters +subscribe\nuser ada on >hush &* +@all"
 	users, err := acl.Parse(file)
@@ -93,7 +94,7 @@ func TestNamedUsers(t *testing.T) {
 	)
 	hasFile = false
 	c.converse(step{"ACL LOAD", "-" + string(errNoACLFile)}, step{"ACL SAVE", "-" + string(errNoACLFile)})
-	// Rights change for open connections, and a removed user is logged out.
+	// Permission changes apply to open connections, and a removed user is logged out.
 	fewer, err := acl.Parse("user default on nopass +@all\nuser ada on >hush -@all")
 	if err != nil {
 		t.Fatal(err)
@@ -102,8 +103,9 @@ func TestNamedUsers(t *testing.T) {
 	c.converse(step{"PING", "-NOPERM this user has no permissions to run the 'ping' command"})
 }
 
-// TestRemovedUsers: the connections of a removed user end, even if a new one of the same name is added at once. So do those of a user who has lost
-// the right to a subscribed channel. A user who removes himself still gets the reply.
+// TestRemovedUsers checks that a removed user's connections close, even if the name is reused
+// immediately. So do those of a user that loses access to a subscribed channel. A user that removes
+// itself still gets the reply.
 func TestRemovedUsers(t *testing.T) {
 	r := newHarnessOnTCP(t)
 	boss, idle, listens, self, stays := r.client(t), r.client(t), r.client(t), r.client(t), r.client(t)
@@ -127,7 +129,7 @@ func TestRemovedUsers(t *testing.T) {
 	stays.converse(step{"PING", "+PONG"})
 }
 
-// TestRefusedLoginsOfOtherPorts: ACL LOG lists the logins that fail at the other ports, too.
+// TestRefusedLoginsOfOtherPorts checks that ACL LOG also lists failed logins on the other ports.
 func TestRefusedLoginsOfOtherPorts(t *testing.T) {
 	var gate *access.Gate
 	c := newHarness(t, nil, func(o *Options) { gate = o.Access }).client(t)
@@ -137,7 +139,8 @@ func TestRefusedLoginsOfOtherPorts(t *testing.T) {
 	c.converse(step{"ACL LOG", "[[count :1 reason auth context toplevel object gRPC username mallory … client-info addr=10.0.0.9:777 …]]"})
 }
 
-// TestBoundsBeforeTheLogin: a client that has to log in has a minute for it, and may send short commands only.
+// TestBoundsBeforeTheLogin checks that a client has a minute to authenticate, and may send only
+// short commands until then.
 func TestBoundsBeforeTheLogin(t *testing.T) {
 	users, err := acl.Parse("user default on >door +@all")
 	if err != nil {
@@ -158,8 +161,8 @@ func TestBoundsBeforeTheLogin(t *testing.T) {
 	})
 }
 
-// TestUsersStillToCome: while a node does not know the users of its cluster yet, the default user seems to need no password. A change waits for them, and is
-// then refused; so does a login.
+// TestUsersStillToCome checks that changes and logins wait until the node has loaded the cluster's
+// users, and are then rejected. Until then, the default user seems to need no password.
 func TestUsersStillToCome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		users, err := acl.Parse("user default on >door &* +@all\nuser shop on >secret +@all")

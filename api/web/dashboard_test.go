@@ -12,7 +12,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 )
 
-// browser is a visitor of a dashboard who keeps its cookie, from this machine.
+// browser is a dashboard client on this machine that keeps its cookie.
 type browser struct {
 	s      *Server
 	cookie *http.Cookie
@@ -94,7 +94,8 @@ func (b *browser) events(t *testing.T, query string, names ...string) map[string
 	return nil
 }
 
-// TestDashboardReads: the page may load nothing from elsewhere, and shows what the API answers, without a password.
+// TestDashboardReads checks that the page may load nothing from other origins, and shows the API's
+// data without a password.
 func TestDashboardReads(t *testing.T) {
 	n := newTestNode(t)
 	n.monitor(t, "m", "10.0.0.1:6379", "10.0.0.2:6379")
@@ -127,7 +128,8 @@ func TestDashboardReads(t *testing.T) {
 	}
 }
 
-// TestDashboardHost: while nobody needs a password, a name that another site could lead here is refused.
+// TestDashboardHost checks that a host name that allows DNS rebinding is rejected while no password
+// is required.
 func TestDashboardHost(t *testing.T) {
 	o := options(t, newTestNode(t), nil)
 	b := &browser{s: newServer(t, o)}
@@ -159,7 +161,8 @@ func logout(cookie *http.Cookie) *http.Request {
 	return r
 }
 
-// TestDashboardLogin: reading and orders want the rights that they want by gRPC, and a login ends with its password.
+// TestDashboardLogin checks that reads and actions need the same permissions as over gRPC, and that
+// a password change ends a session.
 func TestDashboardLogin(t *testing.T) {
 	n := newTestNode(t)
 	n.monitor(t, "m", "10.0.0.1:6379", "10.0.0.2:6379")

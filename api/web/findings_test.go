@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-// TestEveryProblemHasASeries, also where a status omits some.
+// TestEveryProblemHasASeries checks that every problem is exported, even if a status omits some.
 func TestEveryProblemHasASeries(t *testing.T) {
 	const masters = 60
 	n := newTestNode(t)
@@ -26,7 +26,7 @@ func TestEveryProblemHasASeries(t *testing.T) {
 	}
 }
 
-// unanswered calls end when their caller gives up.
+// unanswered is a connection whose calls block until the caller gives up.
 type unanswered struct{ grpc.ClientConnInterface }
 
 func (unanswered) Invoke(ctx context.Context, _ string, _, _ any, _ ...grpc.CallOption) error {

@@ -37,7 +37,7 @@ func newTestNode(t testing.TB) *testNode {
 	return &testNode{n}
 }
 
-// monitor adds a master with its replicas: the master's address first.
+// monitor adds a master with its replicas. The first address is the master's.
 func (n *testNode) monitor(t testing.TB, name string, addrs ...string) {
 	t.Helper()
 	c := &raftlogv1.Monitor{
@@ -78,7 +78,7 @@ func (n *testNode) finish(t testing.TB, name string, outcome raftfsm.FailoverOut
 	n.EndFailover(t, name, &raftlogv1.EndFailover{Outcome: outcome, Loss: &raftlogv1.Loss{Kind: loss.Kind, Bytes: loss.Bytes}})
 }
 
-// down is this node's report that an instance is down.
+// down applies this node's report that an instance is down.
 func (n *testNode) down(t testing.TB, name, a string, cause raftfsm.Cause) {
 	t.Helper()
 	n.ReportDown(t, "a-1", name, at(t, a), cause)
@@ -111,7 +111,7 @@ func (f fakeFleet) Probed() int { return len(f) }
 
 func (fakeFleet) Withheld() string { return "" }
 
-// alive is an instance that was read just now; change alters what it says.
+// alive returns a fresh observation of an instance, which change can modify.
 func alive(role raftfsm.Role, offset int64, change ...func(*api.Observation)) api.Observation {
 	o := api.Observation{
 		Connected: true, PingTime: 250 * time.Microsecond, LastReply: time.Now(), InfoAt: time.Now(),
@@ -123,7 +123,7 @@ func alive(role raftfsm.Role, offset int64, change ...func(*api.Observation)) ap
 	return o
 }
 
-// noPolicy finds nothing in the way of a failover, and is asked nothing else.
+// noPolicy reports no blockers for a failover, and supports no other calls.
 type noPolicy struct{ api.Failovers }
 
 func (noPolicy) Explain(context.Context, *raftfsm.State, *raftfsm.Master) (api.Explanation, error) {
@@ -132,7 +132,7 @@ func (noPolicy) Explain(context.Context, *raftfsm.State, *raftfsm.Master) (api.E
 
 func (noPolicy) Ready(*raftfsm.State, *raftfsm.Master) api.Readiness { return api.Readiness{} }
 
-// options are those of a server on a node, with the real API beneath.
+// options returns server options for a node, backed by the real API.
 func options(t testing.TB, n *testNode, fleet api.Fleet) Options {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
@@ -161,7 +161,7 @@ func newServer(t testing.TB, o Options) *Server {
 	return s
 }
 
-// ask is one request from this machine.
+// ask sends one request from this machine.
 func ask(s http.Handler, method, target string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(method, target, nil)
 	r.RemoteAddr = "127.0.0.1:1234"

@@ -14,7 +14,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// TestMostConnections: a connection beyond the bound gets an error and is closed; once others have ended, a new one is served.
+// TestMostConnections checks that a connection beyond the limit gets an error and is closed, and
+// that a new one is served after others have closed.
 func TestMostConnections(t *testing.T) {
 	o := options(t, newTestNode(t), nil)
 	o.Places = access.NewPlaces("http", func() int { return 3 }, 2, o.Log)

@@ -18,7 +18,7 @@ const (
 	one, two, three, four = "10.0.0.1:6379", "10.0.0.2:6379", "10.0.0.3:6379", "10.0.0.4:6379"
 )
 
-// checked watches a master with replicas in many states, and another master.
+// checked monitors a master with replicas in many states, and a second master.
 func checked(t *testing.T) (*testNode, fakeFleet) {
 	t.Helper()
 	n := newTestNode(t)
@@ -85,8 +85,9 @@ func TestBalancerChecks(t *testing.T) {
 	}
 }
 
-// TestReplicaLag: it is known from two readings that were made at different times, and from what the master says of the replica. Where it
-// is not known, no bound is met, and the gauge is absent.
+// TestReplicaLag checks that the lag is derived from two readings taken at different times, and
+// from the master's report about the replica. An unknown lag meets no limit, and its gauge is
+// absent.
 func TestReplicaLag(t *testing.T) {
 	lists := func(o *api.Observation, offset int64) {
 		o.Info.Replicas = []detector.ReplicaLine{{Addr: at(t, two), State: "online", Offset: offset}}
@@ -136,7 +137,7 @@ func TestReplicaLag(t *testing.T) {
 	}
 }
 
-// TestOldMasterIsNone: the old master is no master from the switch on.
+// TestOldMasterIsNone checks that the old master fails is-master from the moment of the switch.
 func TestOldMasterIsNone(t *testing.T) {
 	n, fleet := checked(t)
 	s := newServer(t, options(t, n, fleet))
@@ -151,7 +152,8 @@ func TestOldMasterIsNone(t *testing.T) {
 	}
 }
 
-// TestAnnouncedAddress: clients are given the address that a name resolved to, and may ask by either.
+// TestAnnouncedAddress checks that clients get the resolved address of a host name, and may use
+// either in a check.
 func TestAnnouncedAddress(t *testing.T) {
 	n := newTestNode(t)
 	n.monitor(t, "m", "redis-1.example:6379", "redis-2.example:6379")
@@ -174,7 +176,8 @@ func TestAnnouncedAddress(t *testing.T) {
 	}
 }
 
-// TestOtherNodes: an observer, a node without a leader, and one that may not answer from its state.
+// TestOtherNodes covers an observer, a node without a leader, and a node that cannot serve from its
+// state.
 func TestOtherNodes(t *testing.T) {
 	n, _ := checked(t)
 	s := newServer(t, options(t, n, nil))
@@ -224,7 +227,8 @@ func TestMaster(t *testing.T) {
 	}
 }
 
-// TestMethods: HEAD and OPTIONS get the status of GET; methods that change something are refused.
+// TestMethods checks that HEAD and OPTIONS get the status of GET, and that modifying methods are
+// rejected.
 func TestMethods(t *testing.T) {
 	n, fleet := checked(t)
 	s := newServer(t, options(t, n, fleet))
@@ -252,7 +256,7 @@ func TestMethods(t *testing.T) {
 	}
 }
 
-// TestEncodedNames: every name that a master can have has a path.
+// TestEncodedNames checks that every valid master name can be used in a path.
 func TestEncodedNames(t *testing.T) {
 	for name, path := range map[string]string{"..": "%2E%2E", ".": "%2E", "a/b": "a%2Fb", "캐시": "%EC%BA%90%EC%8B%9C"} {
 		n := newTestNode(t)

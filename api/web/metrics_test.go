@@ -24,7 +24,7 @@ import (
 
 var update = flag.Bool("update", false, "write testdata/metrics.golden anew: for additions alone")
 
-// exposed is a node on which every metric has a value.
+// exposed returns a node on which every metric has a value.
 func exposed(t *testing.T) (*testNode, Options) {
 	t.Helper()
 	n := newTestNode(t)
@@ -75,8 +75,8 @@ func scrapeText(t testing.TB, s http.Handler) (samples map[string]string, text s
 	return samples, w.Body.String()
 }
 
-// TestPromise: dashboards and alerts rely on the names, types and meanings of metrics, so that the golden file only grows. Each of them is
-// described in docs/reference/metrics.md.
+// TestPromise checks that the golden file only grows, because dashboards and alerts depend on the
+// names, types and meanings of metrics. Each must be described in docs/reference/metrics.md.
 func TestPromise(t *testing.T) {
 	n, o := exposed(t)
 	n.begin(t, "m", raftfsm.KindForced, two)
@@ -127,7 +127,8 @@ func TestPromise(t *testing.T) {
 	}
 }
 
-// TestWriteMetrics: bug reports have the same metrics as a scrape, but for the counters that grow meanwhile.
+// TestWriteMetrics checks that bug reports have the same metrics as a scrape, except for counters
+// that grow in between.
 func TestWriteMetrics(t *testing.T) {
 	_, o := exposed(t)
 	s := newServer(t, o)
@@ -150,7 +151,7 @@ func TestWriteMetrics(t *testing.T) {
 	}
 }
 
-// cutOff is a scraper that has gone.
+// cutOff simulates a scraper that has disconnected.
 type cutOff struct {
 	http.ResponseWriter
 	writes int
@@ -161,7 +162,7 @@ func (w *cutOff) Write([]byte) (int, error) {
 	return 0, syscall.EPIPE
 }
 
-// TestScrapeThatIsCutOff: nothing is logged, and nothing more is sent.
+// TestScrapeThatIsCutOff checks that nothing is logged or sent after the scraper disconnects.
 func TestScrapeThatIsCutOff(t *testing.T) {
 	_, o := exposed(t)
 	var log strings.Builder
@@ -233,7 +234,7 @@ func TestValues(t *testing.T) {
 	})
 	n.begin(t, "m", raftfsm.KindForced, three)
 	n.finish(t, "m", raftfsm.OutcomeAborted, raftfsm.Loss{})
-	check(map[string]string{ // one that switched nothing is not the last that did
+	check(map[string]string{ // A failover without a switch does not count as the last one.
 		"sentineld_master_last_failover_loss_bytes" + m:                                  "12",
 		`sentineld_master_failovers_total{kind="forced",master="m",outcome="completed"}`: "1",
 		`sentineld_master_failovers_total{kind="forced",master="m",outcome="aborted"}`:   "1",
@@ -245,7 +246,8 @@ func TestValues(t *testing.T) {
 	})
 }
 
-// TestAbsent: what is not known is absent, and not 0: on a loading node, on an observer, without a Sentinel port.
+// TestAbsent checks that unknown values are absent rather than 0: on a loading node, on an
+// observer, and without a Sentinel port.
 func TestAbsent(t *testing.T) {
 	n, o := exposed(t)
 	o.Fleet, o.Outlook, o.Clients, o.Scripts = nil, nil, nil, nil
@@ -271,7 +273,8 @@ func TestAbsent(t *testing.T) {
 	}
 }
 
-// TestTally: the counter does not fall when the history forgets, and does not count what ended before the process began.
+// TestTally checks that the counter does not fall when the history drops entries, and ignores
+// failovers that ended before the process started.
 func TestTally(t *testing.T) {
 	masters := func(history ...*raftfsm.Failover) []masterView {
 		return []masterView{{m: &raftfsm.Master{Name: "m", History: history}}}
@@ -308,7 +311,7 @@ func (n *testNode) pause(t *testing.T, name string) {
 	n.MustCommit(t, &raftlogv1.Command{Op: &raftlogv1.Command_Pause{Pause: &raftlogv1.Pause{Name: name, Reason: "work"}}})
 }
 
-// BenchmarkScrape is a whole answer for 10,000 masters with two replicas each, as Prometheus takes it.
+// BenchmarkScrape measures a complete scrape of 10,000 masters with two replicas each.
 func BenchmarkScrape(b *testing.B) {
 	n := newTestNode(b)
 	fleet := fakeFleet{}

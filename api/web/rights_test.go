@@ -9,7 +9,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 )
 
-// TestEachRouteWantsARight: every route, without a login, as users with few rights, and as an administrator. A new route must be added here.
+// TestEachRouteWantsARight requests every route without a login, as restricted users, and as an
+// administrator. A new route must be added here.
 func TestEachRouteWantsARight(t *testing.T) {
 	users, err := acl.Parse("user default off\nuser app on >sesame &* +ping +subscribe +sentinel|masters\nuser prometheus on >sesame +info\nuser ada on >sesame &* +@all")
 	if err != nil {
@@ -18,7 +19,7 @@ func TestEachRouteWantsARight(t *testing.T) {
 	free := map[string]int{}
 	metrics := map[string]int{"": 401, "ada:wrong": 401, "default:": 401, "app:sesame": 403, "prometheus:sesame": 200, "ada:sesame": 200}
 	wants := map[string]map[string]int{
-		"/{$}": free, "/dashboard/": free, // TestDashboardLogin has what is under it
+		"/{$}": free, "/dashboard/": free, // TestDashboardLogin covers the paths below it.
 		"/metrics": metrics, "/livez": free, "/readyz": free, "/proxyz": free,
 		"/v1/masters/{name}": free, "/v1/masters/{name}/is-master": free, "/v1/masters/{name}/is-replica": free,
 	}

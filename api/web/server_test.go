@@ -30,7 +30,7 @@ func TestHealth(t *testing.T) {
 		status      api.NodeStatus
 		state, part error
 		untried     int
-		live, ready string // what each must say; "" for fine
+		live, ready string // The expected errors, or "" for success.
 	}{
 		{name: "leader", status: api.NodeStatus{Role: api.RoleLeader}},
 		{name: "follower", status: api.NodeStatus{Role: "follower", LeaderID: "b-1", LastContact: 300 * time.Millisecond}},
@@ -90,7 +90,7 @@ func TestHealth(t *testing.T) {
 	}
 }
 
-// TestProxyz: without a leader clients are sent to a node for as long as any of its proxies leads somewhere.
+// TestProxyz checks that a node without a leader passes as long as any of its proxies has a target.
 func TestProxyz(t *testing.T) {
 	cutOff := api.NodeStatus{Role: "candidate", LastContact: time.Minute}
 	leads, held, closed := proxy.Status{Leads: true}, proxy.Status{}, proxy.Status{Service: proxy.Service{Name: "m"}, Leads: true, Fault: "port 6400 is in use"}
@@ -123,7 +123,7 @@ func TestProxyz(t *testing.T) {
 	}
 }
 
-// TestProxyzWithoutANode: a proxy that runs alone answers both paths alike.
+// TestProxyzWithoutANode checks that a standalone proxy gives the same response on both paths.
 func TestProxyzWithoutANode(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	for _, unknown := range []error{nil, errors.New("no master named m")} {
@@ -149,7 +149,8 @@ func TestVerbose(t *testing.T) {
 	}
 }
 
-// TestHangingPart: it fails the check in time, holds one goroutine however often it is asked, and is asked again once it answers.
+// TestHangingPart checks that a hung component fails its check in time, holds only one goroutine,
+// and is checked again once it responds.
 func TestHangingPart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int32
@@ -220,7 +221,8 @@ func TestOptions(t *testing.T) {
 	}
 }
 
-// serve runs a server on a port of this machine and returns its address, and how to end it and wait.
+// serve runs a server on a local port. It returns the address, and a function that stops the server
+// and waits for it.
 func serve(t *testing.T, o Options) (addr string, end func() error) {
 	t.Helper()
 	return serveWith(t, newServer(t, o))
@@ -241,7 +243,8 @@ func serveWith(t *testing.T, s *Server) (addr string, end func() error) {
 	}
 }
 
-// TestRunEnds: Run answers the requests under way, does not wait for idle connections, and closes the port.
+// TestRunEnds checks that Run completes the requests in progress, does not wait for idle
+// connections, and closes the port.
 func TestRunEnds(t *testing.T) {
 	began, release := make(chan struct{}), make(chan struct{})
 	o := options(t, newTestNode(t), nil)
@@ -270,7 +273,7 @@ func TestRunEnds(t *testing.T) {
 	}
 }
 
-// TestHeaderLimit: a header beyond the bound is refused.
+// TestHeaderLimit checks that a header beyond the limit is rejected.
 func TestHeaderLimit(t *testing.T) {
 	addr, end := serve(t, options(t, newTestNode(t), nil))
 	c := dial(t, addr)

@@ -14,7 +14,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// input is a file a.conf with the given text, and flags.
+// input returns an Input with a file a.conf that has the given text, and with flags.
 func input(text string, args ...string) Input {
 	return Input{
 		Args:     append([]string{"a.conf"}, args...),
@@ -61,7 +61,7 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-// TestValues tries one line at a time against what it changes.
+// TestValues checks, one line at a time, which value the line changes.
 func TestValues(t *testing.T) {
 	for _, tt := range []struct {
 		text string
@@ -123,7 +123,7 @@ func TestFaults(t *testing.T) {
 	const remote = "cluster-peers a b c\nbootstrap-expect 2\ncluster-secret-file s\nbind *\n"
 	for _, tt := range []struct {
 		text string
-		want string // the whole of the one fault
+		want string // The full text of the only fault.
 	}{
 		{"\nprot 1", `a.conf:2: unknown directive "prot"; did you mean port?`},
 		{"cluster-secret hush", `a.conf:1: unknown directive "cluster-secret"; did you mean cluster-secret-file?`},
@@ -276,7 +276,7 @@ func TestMoreAreExpectedThanThereAre(t *testing.T) {
 	}
 }
 
-// TestOneNameForAllPeers: a headless Service of Kubernetes is no reason to warn of the quorum.
+// TestOneNameForAllPeers checks that a headless Kubernetes Service causes no quorum warning.
 func TestOneNameForAllPeers(t *testing.T) {
 	if _, warnings := mustParse(t, input("cluster-peers localhost\nbootstrap-expect 3\nsentinel monitor m h 1 2")); len(warnings) > 0 {
 		t.Errorf("got %v; want no warning", warnings)
@@ -301,7 +301,8 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
-// TestNobodyCanComeIn: there is a warning wherever more than loopback is bound; what the manual shows for several hosts lets clients in.
+// TestNobodyCanComeIn checks the protected mode warning for non-loopback binds, and that the
+// manual's example for several hosts admits clients.
 func TestNobodyCanComeIn(t *testing.T) {
 	const refused = "clients on other hosts are refused because protected-mode is yes and the default user has no password"
 	for text, want := range map[string]bool{
@@ -345,14 +346,14 @@ func TestInclude(t *testing.T) {
 	if c.Port != 1 || c.LogLevel != "debug" || len(c.Seeds) != 1 || c.Seeds[0].Place.String() != "d/1:2" || len(warnings) != 1 {
 		t.Errorf("got %+v %v; want port 1, a log of debug, one master from d/1:2 and one warning", c, warnings)
 	}
-	// Files that include each other in breadth end too.
+	// Includes that fan out are limited too.
 	files["main"] = []File{{"a", "include main\ninclude main"}, {"b", "include main\ninclude main"}, {"c", "include main\ninclude main"}}
 	if _, _, err := Parse(in); err == nil {
 		t.Error("an endless include was read")
 	}
 }
 
-// TestTableNames: names are unique and spelled as lines are looked up.
+// TestTableNames checks that names are unique and spelled as lookups expect.
 func TestTableNames(t *testing.T) {
 	seen := map[string]bool{}
 	for _, d := range directiveTable {
@@ -366,7 +367,8 @@ func TestTableNames(t *testing.T) {
 	}
 }
 
-// FuzzParse: no input panics, and one that is taken keeps what Config promises.
+// FuzzParse checks that no input causes a panic, and that an accepted one satisfies the guarantees
+// of Config.
 func FuzzParse(f *testing.F) {
 	rewritten, err := os.ReadFile("testdata/rewritten.conf")
 	if err != nil {
@@ -410,7 +412,7 @@ func FuzzParse(f *testing.F) {
 				t.Fatalf("got %+v; want a master with a valid name, an address, a quorum and a place", s)
 			}
 		}
-		// What a node is started with can be brought to a running cluster too.
+		// A configuration that starts a node can also be applied to a running cluster.
 		w, _, err := ParseWanted(in)
 		if err != nil || !reflect.DeepEqual(w.Seeds, c.Seeds) || !reflect.DeepEqual(w.Settings, c.Settings) {
 			t.Fatalf("got %+v, %v; want no error", w, err)

@@ -10,7 +10,8 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// TestManualIsWhole: each directive and each option of a master that means something is explained, once, and nothing else is.
+// TestManualIsWhole checks that the manual documents every supported directive and per-master
+// option exactly once, and nothing else.
 func TestManualIsWhole(t *testing.T) {
 	var want []string
 	for _, d := range directiveTable {
@@ -20,7 +21,7 @@ func TestManualIsWhole(t *testing.T) {
 	}
 	want = append(want, "sentinel monitor")
 	for _, o := range raftfsm.OptionTable() {
-		if o.Name != "quorum" && !o.Note { // a word of the monitor line, and no line of a file
+		if o.Name != "quorum" && !o.Note { // These options have no directive of their own.
 			want = append(want, "sentinel "+o.Name)
 		}
 	}
@@ -40,7 +41,7 @@ func TestManualIsWhole(t *testing.T) {
 	}
 }
 
-// TestManualDefaults: what the manual calls a default is what holds without the line.
+// TestManualDefaults checks that each documented default applies if the line is omitted.
 func TestManualDefaults(t *testing.T) {
 	const monitor = "sentinel monitor mymaster 10.0.0.11 6379 1\n"
 	for _, c := range Manual() {
@@ -67,7 +68,8 @@ func TestManualDefaults(t *testing.T) {
 	}
 }
 
-// TestSample: the sample is a good configuration as it is, a node alone; with every directive turned on it is one of a cluster.
+// TestSample checks that the sample is a valid configuration for a single node, and for a cluster
+// member if every directive is enabled.
 func TestSample(t *testing.T) {
 	sample := Sample()
 	for line := range strings.Lines(sample) {
@@ -82,10 +84,11 @@ func TestSample(t *testing.T) {
 		t.Errorf("untouched: %+v, %v; with dir alone %+v; want the same, and no warning", untouched, warnings, alone)
 	}
 	on := regexp.MustCompile(`(?m)^#([a-z])`).ReplaceAllString(sample, "$1")
-	// loopback alone is bound and served by default, and the peers of the sample are on other machines
+	// By default the node serves only loopback, but the sample's peers are on other machines.
 	on = strings.Replace(on, "\nbind 127.0.0.1 -::1\n", "\nbind * -::*\n", 1)
 	on = strings.Replace(on, "\nprotected-mode yes\n", "\nprotected-mode no\n", 1)
-	on = regexp.MustCompile(`(?m)^aclfile .*\n`).ReplaceAllString(on, "") // it stands for user lines
+	// aclfile cannot be combined with user lines.
+	on = regexp.MustCompile(`(?m)^aclfile .*\n`).ReplaceAllString(on, "")
 	c, warnings := mustParse(t, input(on))
 	if len(warnings) > 0 || len(c.Peers) != 3 || c.BootstrapExpect != 3 || len(c.Seeds) != 1 || len(c.Webhooks) != 1 {
 		t.Errorf("with all turned on: %+v, %v; want three peers, one master, one webhook and no warning", c, warnings)

@@ -41,7 +41,7 @@ func TestProxies(t *testing.T) {
 	}
 }
 
-// TestProxyAlone: a proxy without a node wants nothing of what a member needs.
+// TestProxyAlone checks that a standalone proxy needs none of the settings of a member.
 func TestProxyAlone(t *testing.T) {
 	c, warnings, err := ParseProxy(input("cluster-peers 10.0.0.1 10.0.0.2:1\nproxy a 26379\ntls-cluster yes"))
 	if err != nil || len(warnings) > 0 || !reflect.DeepEqual(c.Peers, []string{"10.0.0.1", "10.0.0.2:1"}) || c.HTTPPort != 0 || c.TLS.Cluster != ClusterYes {

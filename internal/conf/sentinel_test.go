@@ -11,15 +11,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/raftfsm"
 )
 
-// TestFilesOfSentinels: a file that a Sentinel has rewritten becomes a cluster's by adding what the faults say, and each
-// kind of lines without a meaning is explained once.
+// TestFilesOfSentinels checks that a file rewritten by Redis Sentinel becomes valid once the lines
+// that the faults suggest are added, and that each kind of ignored line is explained once.
 func TestFilesOfSentinels(t *testing.T) {
 	const cluster = "cluster-peers localhost:1 localhost:2 localhost:3\nbootstrap-expect 3\n"
 	for _, tt := range []struct {
 		file     string
 		faults   []string // parts of the faults of the file as it is
 		add      string
-		warnings int // one for each kind of lines without a meaning
+		warnings int // One for each kind of ignored line.
 		at       string
 		down     time.Duration
 		check    func(o raftfsm.Options, c *Config) bool
@@ -96,7 +96,7 @@ func TestFilesOfSentinels(t *testing.T) {
 	}
 }
 
-// TestKnownReplicas: those that a file names count where the master that they belong to is monitored, each once.
+// TestKnownReplicas checks that each replica in a file counts once, if its master is monitored.
 func TestKnownReplicas(t *testing.T) {
 	text := "sentinel known-replica m 10.0.0.2 6379\nsentinel known-slave m 10.0.0.3 6379\nsentinel monitor m 10.0.0.1 6379 1\n" +
 		"sentinel known-replica m 10.0.0.2 6379\nsentinel known-replica m 10.0.0.1 6379\nsentinel known-replica m 10.0.0.4 0\nsentinel known-replica other 10.0.0.5 6379\n"
@@ -112,7 +112,8 @@ func TestKnownReplicas(t *testing.T) {
 	}
 }
 
-// TestWanted: what a file says of masters and settings, read without regard to the node that it was written for.
+// TestWanted checks that masters and settings are read regardless of the node that the file was
+// written for.
 func TestWanted(t *testing.T) {
 	named := func(s Seed) string {
 		out := ""
@@ -144,7 +145,8 @@ func TestWanted(t *testing.T) {
 	}
 }
 
-// TestUnknownNamesAreListedOnce: a file with many lines that are unknown does not repeat what is known.
+// TestUnknownNamesAreListedOnce checks that many unknown lines do not repeat the list of valid
+// names.
 func TestUnknownNamesAreListedOnce(t *testing.T) {
 	_, _, err := Parse(input("frobnicate 1\nquuxify 2\nprot 3\nsentinel xyzzyplugh m 1\nsentinel plughxyzzy m 2\n" +
 		"sentinel monitor m 10.0.0.1 6379 1\nsentinel rename-command m \"\" b\n"))
@@ -162,7 +164,8 @@ func TestUnknownNamesAreListedOnce(t *testing.T) {
 	}
 }
 
-// TestHiddenDirectives: Redis 8.0 and Valkey 9.1 take these, though CONFIG GET * lists none of them.
+// TestHiddenDirectives covers directives that Redis 8.0 and Valkey 9.1 accept, although CONFIG GET
+// * does not list them.
 func TestHiddenDirectives(t *testing.T) {
 	for name := range strings.FieldsSeq(`cluster-message-gossip-perc debug-context key-load-delay loading-process-events-interval-bytes
 		min-io-threads-avoid-copy-reply min-string-size-avoid-copy-reply-threaded rdb-key-save-delay repl-rdb-channel use-exit-on-panic watchdog-period`) {

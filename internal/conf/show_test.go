@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestShow: what is shown reads back as what holds, and no secret is in it.
+// TestShow checks that the output parses back to the effective configuration, and contains no
+// secret.
 func TestShow(t *testing.T) {
 	const text = `
 cluster-name prod
@@ -49,7 +50,7 @@ sentinel rename-command cache CONFIG CFG
 	}
 }
 
-// Every directive that does something is shown, or has no value that holds yet.
+// Every supported directive is shown, unless it has no value yet.
 func TestShowIsWhole(t *testing.T) {
 	without := map[string]bool{
 		"user": true, "requirepass": true, // shown as users

@@ -37,7 +37,7 @@ func TestSplit(t *testing.T) {
 	}
 }
 
-// FuzzSplit: any words, quoted, are read back.
+// FuzzSplit checks that any quoted words survive a round trip.
 func FuzzSplit(f *testing.F) {
 	f.Add("port", "26379")
 	f.Add("", "a b\"c'\\")

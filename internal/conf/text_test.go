@@ -10,7 +10,8 @@ import (
 	"unicode/utf16"
 )
 
-// TestSavedAgain: what an editor does to a file when it saves it changes nothing, or is named.
+// TestSavedAgain checks that an editor's changes to encoding and line endings either have no effect
+// or are reported.
 func TestSavedAgain(t *testing.T) {
 	const more = "\ncluster-peers localhost:1 localhost:2 localhost:3\nbootstrap-expect 3\ndir /var/lib/sentineld\ncluster-secret-file s\n"
 	utf16As := func(order binary.AppendByteOrder, mark string) func(string) string {
@@ -31,7 +32,7 @@ func TestSavedAgain(t *testing.T) {
 		for _, tt := range []struct {
 			how   string
 			save  func(string) string
-			fault string // "" where it is read
+			fault string // Empty if the file is accepted.
 		}{
 			{"a mark before UTF-8", func(s string) string { return "\ufeff" + s }, ""},
 			{"lines end as on Windows", func(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") }, ""},
@@ -65,7 +66,8 @@ func TestSavedAgain(t *testing.T) {
 	}
 }
 
-// TestStateDirectoryWins over the dir /tmp of a stock sentinel.conf, and over no other.
+// TestStateDirectoryWins checks that STATE_DIRECTORY overrides the "dir /tmp" of a stock
+// sentinel.conf, but not a safe dir.
 func TestStateDirectoryWins(t *testing.T) {
 	for _, tt := range []struct {
 		text, env, want, warning string
@@ -90,7 +92,8 @@ func TestStateDirectoryWins(t *testing.T) {
 	}
 }
 
-// TestOneWarningForAKind: a file that was a Redis server's has hundreds of lines without a meaning here.
+// TestOneWarningForAKind checks that the hundreds of ignored lines in a Redis server's file cause
+// one warning per kind.
 func TestOneWarningForAKind(t *testing.T) {
 	_, warnings := mustParse(t, input("daemonize yes\nhz 10\npidfile /x\nmaxmemory 1\nhz 20\nsentinel known-replica m h 1\nsentinel known-replica m h 2"))
 	want := []string{

@@ -10,13 +10,13 @@ import (
 	"github.com/raftsentinel/raftsentinel/internal/acl"
 )
 
-// TestUsers: who may log in by requirepass, by user lines and by an ACL file.
+// TestUsers checks the users that requirepass, user lines and an ACL file define.
 func TestUsers(t *testing.T) {
 	const users = "# door keepers\nuser ada on >hush +@all\n"
 	door := "#" + acl.Hash("door")
 	for _, tt := range []struct {
 		text string
-		want []string // users by their beginning
+		want []string // A prefix of each user's line.
 	}{
 		{"", []string{"default on nopass "}},
 		{"requirepass \"\"", []string{"default on nopass "}},

@@ -18,15 +18,15 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/fakeredis"
 )
 
-// cluster is one node that knows where the master m is.
+// cluster is a single node that knows the address of the master m.
 type cluster struct {
 	sentinelv1.UnimplementedSentinelServiceServer
 
 	mu      sync.Mutex
-	master  *sentinelv1.Master // nil: not watched
+	master  *sentinelv1.Master // Nil if the master is not monitored.
 	at      uint64
 	changed chan struct{}
-	// mute: watches get nothing any more. refuse ends them with an error.
+	// mute stops all messages to watches. refuse makes watches fail with an error.
 	mute   bool
 	refuse error
 	asked  int
@@ -40,14 +40,14 @@ func (c *cluster) change(f func()) {
 	c.changed = make(chan struct{})
 }
 
-// timesAsked counts GetMaster.
+// timesAsked returns the number of GetMaster calls.
 func (c *cluster) timesAsked() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.asked
 }
 
-// report moves the master; "" removes it.
+// report moves the master. An empty address removes it.
 func (c *cluster) report(addr string) {
 	c.change(func() {
 		c.at++
@@ -112,7 +112,8 @@ func (c *cluster) WatchMasters(_ *sentinelv1.WatchMastersRequest, s grpc.ServerS
 	}
 }
 
-// harness is two servers, a cluster and a client of it. It runs in a bubble: all ends with the test's function.
+// harness holds two servers, a cluster and a client. It runs in a synctest bubble, so everything
+// stops with the test function.
 type harness struct {
 	t       *testing.T
 	net     *fakeredis.Net
@@ -145,7 +146,7 @@ func newHarness(t *testing.T) *harness {
 	return r
 }
 
-// follow makes a client of the master.
+// follow returns a client that tracks the master.
 func (r *harness) follow(o redis.Options) *Client {
 	r.t.Helper()
 	if o.Dialer == nil {
@@ -169,7 +170,7 @@ func (r *harness) ping(c *Client) (string, error) {
 	return "", err
 }
 
-// wantPing holds a ping against the server that it must reach.
+// wantPing checks that a PING reaches the expected server.
 func (r *harness) wantPing(c *Client, addr string) {
 	r.t.Helper()
 	if got, err := r.ping(c); got != addr || err != nil {

@@ -19,10 +19,10 @@ import (
 	"github.com/raftsentinel/raftsentinel/api/client"
 )
 
-// noRetry shows every error of a command.
+// noRetry disables retries, so that a command returns every error.
 var noRetry = redis.Options{MaxRetries: -1}
 
-// busy makes n connections to the master, which are idle afterwards.
+// busy opens n connections to the master and leaves them idle.
 func (r *harness) busy(c *Client, n int) {
 	r.t.Helper()
 	r.a.Hang()
@@ -42,7 +42,8 @@ func (r *harness) busy(c *Client, n int) {
 	}
 }
 
-// TestFollowsTheSwitch: at once, with every connection, and no command sees anything of it.
+// TestFollowsTheSwitch checks that all connections move to the new master immediately, without an
+// error for any command.
 func TestFollowsTheSwitch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t)
@@ -66,7 +67,8 @@ func TestFollowsTheSwitch(t *testing.T) {
 	})
 }
 
-// TestBlockedCommand: what waits on the former master fails at the switch, and is repeated on the new one.
+// TestBlockedCommand checks that a command that is blocked on the old master fails at the switch,
+// and is retried on the new master.
 func TestBlockedCommand(t *testing.T) {
 	for name, retries := range map[string]int{"repeated": 3, "not repeated": -1} {
 		t.Run(name, func(t *testing.T) {
@@ -94,8 +96,8 @@ func TestBlockedCommand(t *testing.T) {
 	}
 }
 
-// TestSwitchDuringDial: a connection that is ready only after its address has stopped being the master's is never used,
-// and a dial that hangs is given up.
+// TestSwitchDuringDial checks that a connection that completes after a switch is never used, and
+// that a hanging dial is canceled.
 func TestSwitchDuringDial(t *testing.T) {
 	for name, obeys := range map[string]bool{"given up": true, "ready too late": false} {
 		t.Run(name, func(t *testing.T) {
@@ -132,8 +134,8 @@ func TestSwitchDuringDial(t *testing.T) {
 	}
 }
 
-// TestSwitchDuringHandshake: a connection that is dropped, or closed by the master, before it is ready costs one of go-redis's
-// short waits, not all of them.
+// TestSwitchDuringHandshake checks that a connection that is dropped or closed during the handshake
+// costs one short go-redis backoff, not all of them.
 func TestSwitchDuringHandshake(t *testing.T) {
 	for name, end := range map[string]func(*harness){
 		"dropped": func(r *harness) { r.cluster.report(addrB) },
@@ -156,8 +158,8 @@ func TestSwitchDuringHandshake(t *testing.T) {
 	}
 }
 
-// TestDroppedBetweenStepsOfTheHandshake: whatever go-redis does next with a connection that was dropped, or closed, in its
-// handshake must not look to it like something that passes.
+// TestDroppedBetweenStepsOfTheHandshake checks that no operation on a connection that was dropped
+// or closed during the handshake returns an error that go-redis would retry.
 func TestDroppedBetweenStepsOfTheHandshake(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -180,7 +182,8 @@ func TestDroppedBetweenStepsOfTheHandshake(t *testing.T) {
 			t.Errorf("%s: got %v; want an error of its own, neither marked nor an end of file", what, err)
 		}
 	}
-	// The application's first command comes right after the handshake. go-redis repeats it where its error is marked.
+	// The application's first command directly follows the handshake. go-redis retries it if its
+	// error is marked as retryable.
 	if err = c.SetWriteDeadline(time.Now()); err == nil {
 		_, err = c.Write([]byte("*1\r\n$4\r\nPING\r\n"))
 	}
@@ -189,7 +192,8 @@ func TestDroppedBetweenStepsOfTheHandshake(t *testing.T) {
 	}
 }
 
-// TestFirstMaster is waited for, within DialTimeout and the command's context.
+// TestFirstMaster checks that a command waits for the first master, limited by DialTimeout and its
+// context.
 func TestFirstMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t)
@@ -217,7 +221,8 @@ func TestFirstMaster(t *testing.T) {
 	})
 }
 
-// TestRefusedLogin: a command says why the nodes name no master, also where its context ends before DialTimeout.
+// TestRefusedLogin checks that a command's error says why no master is known, even if its context
+// expires before DialTimeout.
 func TestRefusedLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t)
@@ -241,8 +246,9 @@ func TestRefusedLogin(t *testing.T) {
 	})
 }
 
-// TestOutage: while the master refuses connections commands wait, and go on the moment another one is reported, whatever the
-// size of the pool: a failed dial would have go-redis wait for a second.
+// TestOutage checks that commands wait while the master refuses connections, and continue as soon
+// as a new master is reported, for any pool size. A failed dial would make go-redis wait for a
+// second.
 func TestOutage(t *testing.T) {
 	for name, size := range map[string]int{"one connection": 1, "many": 10} {
 		t.Run(name, func(t *testing.T) {
@@ -272,7 +278,8 @@ func TestOutage(t *testing.T) {
 	}
 }
 
-// TestRestart: a master that is back where it was is found without any news of it.
+// TestRestart checks that the client reconnects to a master that restarts at the same address,
+// without any report from the cluster.
 func TestRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t)
@@ -289,7 +296,7 @@ func TestRestart(t *testing.T) {
 	})
 }
 
-// TestUnreachableMaster: a command fails after DialTimeout, with what the master said.
+// TestUnreachableMaster checks that a command fails after DialTimeout with the dial error.
 func TestUnreachableMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t)
@@ -304,7 +311,8 @@ func TestUnreachableMaster(t *testing.T) {
 	})
 }
 
-// TestWatchedNodeDiesToo: when the master gives trouble and the watch says nothing, the cluster is asked.
+// TestWatchedNodeDiesToo checks that the client queries the cluster if the master fails and the
+// watch reports nothing.
 func TestWatchedNodeDiesToo(t *testing.T) {
 	for name, end := range map[string]func(r *harness){
 		"refused": func(r *harness) { r.a.Crash() },
@@ -337,7 +345,8 @@ func TestWatchedNodeDiesToo(t *testing.T) {
 	}
 }
 
-// TestTroubleIsNotPolled: at rest nothing is asked, in an outage once a second.
+// TestTroubleIsNotPolled checks that the client sends no queries normally, and one per second
+// during an outage.
 func TestTroubleIsNotPolled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t)
@@ -362,7 +371,7 @@ func TestTroubleIsNotPolled(t *testing.T) {
 	})
 }
 
-// TestKeepsTheMaster: whatever happens to the watch.
+// TestKeepsTheMaster checks that the client keeps its master whatever happens to the watch.
 func TestKeepsTheMaster(t *testing.T) {
 	for name, happens := range map[string]func(c *cluster){
 		"the master is removed": func(c *cluster) { c.report("") },
@@ -389,7 +398,8 @@ func TestKeepsTheMaster(t *testing.T) {
 	}
 }
 
-// TestNothingOlder: a late answer of one cluster is not gone back to; another cluster counts anew.
+// TestNothingOlder checks that an outdated report is ignored, unless it comes from a different
+// cluster.
 func TestNothingOlder(t *testing.T) {
 	f := newMasterTracker(nil, "m", nil, 0)
 	for _, step := range []struct {
@@ -409,7 +419,7 @@ func TestNothingOlder(t *testing.T) {
 	}
 }
 
-// TestSubscriberMoves to the new master by itself.
+// TestSubscriberMoves checks that a subscriber moves to the new master automatically.
 func TestSubscriberMoves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t)
@@ -430,7 +440,8 @@ func TestSubscriberMoves(t *testing.T) {
 	})
 }
 
-// TestClose ends all that waits, and everything that runs: else the bubble would not end.
+// TestClose checks that Close unblocks all commands and stops all goroutines. Otherwise the
+// synctest bubble would not finish.
 func TestClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newHarness(t)

@@ -31,7 +31,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// passOverExample where there is no Redis server: an example cannot skip itself.
+// passOverExample skips the example if there is no Redis server, because an example cannot skip
+// itself.
 func passOverExample() error {
 	dir, err := os.MkdirTemp("", "goredis-")
 	if err != nil {
@@ -63,7 +64,7 @@ func startLab() []string {
 }
 
 func setUp(ctx context.Context) ([]string, error) {
-	if err := endLab(); err != nil { // of the previous run, with -count
+	if err := endLab(); err != nil { // Stop the lab of the previous run, with -count.
 		return nil, err
 	}
 	binary, err := programs.Sentineld()

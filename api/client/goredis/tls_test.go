@@ -20,7 +20,7 @@ import (
 	"github.com/raftsentinel/raftsentinel/test/wait"
 )
 
-// certificate is one that 127.0.0.1 made for itself, and a pool with it.
+// certificate returns a self-signed certificate for 127.0.0.1, and a pool that contains it.
 func certificate(t *testing.T) (tls.Certificate, *x509.CertPool) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -44,7 +44,7 @@ func certificate(t *testing.T) (tls.Certificate, *x509.CertPool) {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, pool
 }
 
-// front serves an instance by TLS.
+// front serves an instance over TLS.
 func front(t *testing.T, i *fakeredis.Instance, cert tls.Certificate) string {
 	t.Helper()
 	plain, err := i.Listen()
@@ -78,7 +78,8 @@ func front(t *testing.T, i *fakeredis.Instance, cert tls.Certificate) string {
 	return l.Addr().String()
 }
 
-// TestTLS: the options' TLS is that of the connections, and idle ones are left at the switch without an error.
+// TestTLS checks that connections use the TLS options, and that idle ones are dropped at a switch
+// without an error.
 func TestTLS(t *testing.T) {
 	r := newHarness(t)
 	cert, pool := certificate(t)
@@ -107,7 +108,7 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// farewell is a connection whose Close takes time, as one under TLS may.
+// farewell is a connection whose Close is slow, as it can be with TLS.
 type farewell struct {
 	net.Conn
 	said bool
@@ -116,7 +117,7 @@ type farewell struct {
 func (f *farewell) NetConn() net.Conn { return f.Conn }
 func (f *farewell) Close() error      { f.said = true; return f.Conn.Close() }
 
-// TestDropUnderTLS: the connection is cut, without a farewell, and go-redis can see that it was.
+// TestDropUnderTLS checks that a drop bypasses the TLS shutdown, and that go-redis can detect it.
 func TestDropUnderTLS(t *testing.T) {
 	near, far := net.Pipe()
 	defer func() { _ = far.Close() }()

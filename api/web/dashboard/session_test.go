@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// TestOldSessionsAreForgotten: a login whose time is over is not kept, also where its browser never comes again.
+// TestOldSessionsAreForgotten checks that an expired session is removed even if its browser never
+// returns.
 func TestOldSessionsAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sessionStore{byKey: map[string]session{}}

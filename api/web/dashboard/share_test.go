@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// Pages that ask the same at the same time get one answer, also where the first of them is closed. One that knows of a later change asks itself.
+// Identical concurrent queries share one result, even if the first page is closed. A page that
+// knows of a later change runs its own query.
 func TestAnswersAreShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, asked := &Dashboard{}, 0

@@ -7,7 +7,8 @@ import (
 	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
 )
 
-// TestShorten: a page gets few findings, and yet it knows of each master's problem.
+// TestShorten checks that a page gets only some findings, but still learns each master's worst
+// problem.
 func TestShorten(t *testing.T) {
 	v := &sentinelv1.Verdict{}
 	for i := range 1000 {

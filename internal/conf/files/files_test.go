@@ -25,7 +25,7 @@ func TestOpen(t *testing.T) {
 	}
 }
 
-// endless is a device that never ends; it counts what was taken from it.
+// endless is a reader that never ends, and counts the bytes read from it.
 type endless struct {
 	text string
 	read int
