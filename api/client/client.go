@@ -119,7 +119,7 @@ func (c *Client) NewStream(ctx context.Context, desc *grpc.StreamDesc, method st
 // tryNodes runs call on one node after another, passing the node's index in endpoints.
 func (c *Client) tryNodes(ctx context.Context, call func(ctx context.Context, i int) error) error {
 	var failed NoNodeError
-	var said error
+	var nodeErr error
 	left := c.attemptOrder()
 	for len(left) > 0 {
 		var i int
@@ -132,7 +132,7 @@ func (c *Client) tryNodes(ctx context.Context, call func(ctx context.Context, i 
 		case codes.Unavailable:
 		case codes.Unimplemented:
 			// During an upgrade, older nodes may not implement a call that newer nodes do.
-			said = cmp.Or(said, err)
+			nodeErr = cmp.Or(nodeErr, err)
 			continue
 		case codes.DeadlineExceeded:
 			// A frozen node never responds, so start the next call at another node.
@@ -143,7 +143,7 @@ func (c *Client) tryNodes(ctx context.Context, call func(ctx context.Context, i 
 			return err
 		}
 		if len(status.Convert(err).Details()) > 0 {
-			said = err
+			nodeErr = err
 		}
 		failed.Sent = failed.Sent || reached
 		reason := status.Convert(err).Message()
@@ -158,9 +158,9 @@ func (c *Client) tryNodes(ctx context.Context, call func(ctx context.Context, i 
 	for _, i := range left {
 		failed.Attempts = append(failed.Attempts, Attempt{Endpoint: c.endpoints[i], Reason: "not tried before the timeout"})
 	}
-	if said != nil {
+	if nodeErr != nil {
 		// An error reported by a node is more informative than the connection failures of the others.
-		return said
+		return nodeErr
 	}
 	return &failed
 }
@@ -242,12 +242,12 @@ func awaitStateChange(ctx context.Context, conn *grpc.ClientConn, s connectivity
 
 // connectAny starts connecting to all nodes and reports whether any connection is ready.
 func (c *Client) connectAny() bool {
-	stands := false
+	ready := false
 	for _, conn := range c.conns {
 		conn.Connect()
-		stands = stands || conn.GetState() == connectivity.Ready
+		ready = ready || conn.GetState() == connectivity.Ready
 	}
-	return stands
+	return ready
 }
 
 // Attempt is a failed attempt to call a node.

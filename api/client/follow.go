@@ -137,8 +137,8 @@ func (f feed[T]) drain(ctx context.Context, o *opener, pass func(*T) bool) (got,
 	}
 	// If the node closed the stream or we abandoned it, resume on another node instead of returning an error.
 	cause := context.Cause(ctx)
-	given := errors.Is(err, io.EOF) || errors.Is(cause, errUnresponsive) || errors.Is(cause, errNoLeaderContact)
-	if status.Code(err) != codes.Unavailable && given {
+	abandoned := errors.Is(err, io.EOF) || errors.Is(cause, errUnresponsive) || errors.Is(cause, errNoLeaderContact)
+	if status.Code(err) != codes.Unavailable && abandoned {
 		err = status.Error(codes.Unavailable, err.Error())
 	}
 	return got, true, err
@@ -156,15 +156,15 @@ type searcher struct {
 
 // observe starts or stops the search, depending on the age of the watched state.
 func (s *searcher) observe(ctx context.Context, age time.Duration) {
-	switch deaf := isStale(age); {
-	case deaf && s.cancelSearch == nil:
+	switch stale := isStale(age); {
+	case stale && s.cancelSearch == nil:
 		ctx, s.cancelSearch = context.WithCancel(ctx)
 		s.running.Go(func() {
 			if s.search(ctx) {
 				s.cancelStream()
 			}
 		})
-	case !deaf && s.cancelSearch != nil:
+	case !stale && s.cancelSearch != nil:
 		s.cancelSearch()
 		s.cancelSearch = nil
 	}

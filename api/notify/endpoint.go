@@ -79,13 +79,13 @@ func newEndpoint(w *Webhooks, target string, body *Template, secret raftfsm.Secr
 func (e *endpoint) progress(now time.Time) (c raftfsm.Cursor, counts bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	over := !e.failingSince.IsZero() && now.Sub(e.failingSince) >= excludeFailingAfter
-	if over && !e.excluded {
+	excluded := !e.failingSince.IsZero() && now.Sub(e.failingSince) >= excludeFailingAfter
+	if excluded && !e.excluded {
 		e.log.Warn("webhook has been failing for too long; if the leader changes, it will miss the events already delivered to the other webhooks",
 			"limit", excludeFailingAfter, "after_index", e.position.after.Index)
 	}
-	e.excluded = over
-	return e.position.after, !over
+	e.excluded = excluded
+	return e.position.after, !excluded
 }
 
 // run delivers events until ctx is done, and retries failures with exponential backoff.
@@ -146,11 +146,11 @@ func (e *endpoint) deliver(ctx context.Context, st *raftfsm.State) (took bool, e
 }
 
 // advance sets the position. If delivered is true, it also ends a period of failures.
-func (e *endpoint) advance(p position, well bool) {
+func (e *endpoint) advance(p position, delivered bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.position = p
-	if well && !e.failingSince.IsZero() {
+	if delivered && !e.failingSince.IsZero() {
 		e.log.Info("webhook delivery recovered", "failed_for", time.Since(e.failingSince))
 		e.failingSince = time.Time{}
 	}

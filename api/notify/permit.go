@@ -40,7 +40,7 @@ func (p Permissions) Permit(master, path string) (file string, err error) {
 // resolveInside resolves the symbolic links in path. It returns an error unless the result is
 // inside dir.
 func resolveInside(dir, path string) (file string, err error) {
-	home, err := filepath.EvalSymlinks(dir)
+	realDir, err := filepath.EvalSymlinks(dir)
 	if err != nil {
 		return "", fmt.Errorf("scripts-dir: %w", err)
 	}
@@ -50,14 +50,14 @@ func resolveInside(dir, path string) (file string, err error) {
 	if file, err = filepath.EvalSymlinks(path); err != nil {
 		return "", err
 	}
-	if rel, err := filepath.Rel(home, file); err == nil && rel != "." && filepath.IsLocal(rel) {
+	if rel, err := filepath.Rel(realDir, file); err == nil && rel != "." && filepath.IsLocal(rel) {
 		return file, nil
 	}
-	leads := ""
+	targetNote := ""
 	if file != path {
-		leads = " (it resolves to " + file + ")"
+		targetNote = " (it resolves to " + file + ")"
 	}
-	return "", fmt.Errorf("the script is not configured for this master in this node's configuration file, and is not inside scripts-dir %s%s", dir, leads)
+	return "", fmt.Errorf("the script is not configured for this master in this node's configuration file, and is not inside scripts-dir %s%s", dir, targetNote)
 }
 
 // withoutPrefixes returns environ without the variables that start with any of the prefixes.

@@ -114,14 +114,14 @@ func (s *Server) aclDryRun(_ context.Context, _ *conn, args []string) reply {
 		return errorReply("ERR User '" + truncateArg(args[0]) + "' not found")
 	}
 	cmd, known := findCommand(s.catalogue.commands, args[1])
-	words := len(args) - 1
-	if known && cmd.subcommands != nil && words > 1 {
+	wordCount := len(args) - 1
+	if known && cmd.subcommands != nil && wordCount > 1 {
 		cmd, known = findCommand(cmd.subcommands, args[2])
 	}
 	switch {
 	case !known:
 		return errorReply("ERR Command '" + truncateArg(args[1]) + "' not found")
-	case !matchesArity(cmd.arity, words):
+	case !matchesArity(cmd.arity, wordCount):
 		return arityError(cmd.name)
 	case !user.May(cmd.name):
 		return bulk("This user has no permissions to run the '" + cmd.name + "' command")
@@ -130,7 +130,7 @@ func (s *Server) aclDryRun(_ context.Context, _ *conn, args []string) reply {
 }
 
 func (s *Server) aclGenPass(_ context.Context, _ *conn, args []string) reply {
-	const most = 4096
+	const maxBits = 4096
 	bits := 256
 	switch len(args) {
 	case 0:
@@ -139,7 +139,7 @@ func (s *Server) aclGenPass(_ context.Context, _ *conn, args []string) reply {
 		if err != nil {
 			return errNotInteger
 		}
-		if n < 1 || n > most {
+		if n < 1 || n > maxBits {
 			return errorReply("ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096")
 		}
 		bits = int(n)
@@ -301,10 +301,10 @@ func (l *denialLog) add(d denial) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	d.object, d.user, d.count, d.created, d.updated = truncateArg(d.object), truncateArg(d.user), 1, now, now
-	alike := func(o denial) bool {
+	sameKind := func(o denial) bool {
 		return o.reason == d.reason && o.object == d.object && o.user == d.user && now.Sub(o.created) <= denialMergeWindow
 	}
-	if i := slices.IndexFunc(l.entries, alike); i >= 0 {
+	if i := slices.IndexFunc(l.entries, sameKind); i >= 0 {
 		old := l.entries[i]
 		d.id, d.count, d.created = old.id, old.count+1, old.created
 		l.entries = slices.Delete(l.entries, i, i+1)

@@ -64,8 +64,8 @@ func rejectControlChars(command string, first int, args []string) reply {
 // monitor handles SENTINEL MONITOR. It validates the arguments in the same order as Redis
 // (sentinel.c, sentinelCommand and createSentinelRedisInstance).
 func (s *Server) monitor(ctx context.Context, _ *conn, args []string) reply {
-	if bad := rejectControlChars("MONITOR", 2, args); bad != nil {
-		return bad
+	if errReply := rejectControlChars("MONITOR", 2, args); errReply != nil {
+		return errReply
 	}
 	name, host := args[0], args[1]
 	quorum, err := strconv.ParseInt(args[3], 10, 64)
@@ -155,12 +155,12 @@ func (s *Server) remove(ctx context.Context, _ *conn, args []string) reply {
 
 // set handles SENTINEL SET. Unlike Redis, it changes either all options or none.
 func (s *Server) set(ctx context.Context, c *conn, args []string) reply {
-	if bad := rejectControlChars("SET", 2, args); bad != nil {
-		return bad
+	if errReply := rejectControlChars("SET", 2, args); errReply != nil {
+		return errReply
 	}
-	_, m, no := s.lookupMaster(c, args[0])
-	if no != nil {
-		return no
+	_, m, errReply := s.lookupMaster(c, args[0])
+	if errReply != nil {
+		return errReply
 	}
 	wanted := m.Options
 	var given, renamed []string
@@ -208,8 +208,9 @@ func updateRequest(m *raftfsm.Master, wanted raftfsm.Options, given, renamed []s
 	req := &sentinelv1.UpdateMasterRequest{Name: m.Name, Options: &sentinelv1.MasterOptions{}}
 	// SENTINEL MONITOR takes no options, so a long down-after is set when crash-after already has
 	// its default. Tools for Redis Sentinel do not know crash-after, so it is disabled for them.
-	if slices.Contains(given, "down-after-milliseconds") && !slices.Contains(given, raftfsm.CrashAfterOption) &&
-		!m.Options.Patient() && wanted.Patient() && m.Options.CrashAfter == raftfsm.UsualCrashAfter {
+	setsOnlyDownAfter := slices.Contains(given, "down-after-milliseconds") && !slices.Contains(given, raftfsm.CrashAfterOption)
+	becomesLong := !m.Options.Patient() && wanted.Patient()
+	if setsOnlyDownAfter && becomesLong && m.Options.CrashAfter == raftfsm.UsualCrashAfter {
 		wanted.CrashAfter, given = 0, append(slices.Clip(given), raftfsm.CrashAfterOption)
 		req.ExpectedRevision = m.Revision
 	}
@@ -227,8 +228,8 @@ const errScripts = errorReply("ERR Reconfiguration of scripts path is denied for
 // ckquorum handles SENTINEL CKQUORUM. It asks the leader, which knows which voters are reachable.
 // If there is no leader, this node responds from its own knowledge.
 func (s *Server) ckquorum(ctx context.Context, c *conn, args []string) reply {
-	if _, _, no := s.lookupMaster(c, args[0]); no != nil {
-		return no
+	if _, _, errReply := s.lookupMaster(c, args[0]); errReply != nil {
+		return errReply
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()

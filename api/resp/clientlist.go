@@ -115,59 +115,59 @@ func (s *Server) clientKill(_ context.Context, c *conn, args []string) reply {
 		}
 		return simple("OK")
 	}
-	filters, bad := killFilters(c, args)
-	if bad != nil {
-		return bad
+	filters, errReply := killFilters(c, args)
+	if errReply != nil {
+		return errReply
 	}
 	return integer(s.killMatching(c, func(v clientSnapshot) bool {
-		return !slices.ContainsFunc(filters, func(meets func(clientSnapshot) bool) bool { return !meets(v) })
+		return !slices.ContainsFunc(filters, func(matches func(clientSnapshot) bool) bool { return !matches(v) })
 	}))
 }
 
 // killFilters parses the option and value pairs of CLIENT KILL. The filters exclude the calling
 // connection, unless SKIPME is no.
-func killFilters(self *conn, args []string) (filters []func(clientSnapshot) bool, bad reply) {
-	spare := true
+func killFilters(self *conn, args []string) (filters []func(clientSnapshot) bool, errReply reply) {
+	skipSelf := true
 	for ; len(args) > 0; args = args[2:] {
 		if len(args) == 1 {
 			return nil, errSyntax
 		}
 		value := args[1]
-		var meets func(clientSnapshot) bool
+		var matches func(clientSnapshot) bool
 		switch strings.ToLower(args[0]) {
 		case "id":
 			id, err := strconv.ParseInt(value, 10, 64)
 			if err != nil || id < 1 {
 				return nil, errorReply("ERR client-id should be greater than 0")
 			}
-			meets = func(v clientSnapshot) bool { return v.id == id }
+			matches = func(v clientSnapshot) bool { return v.id == id }
 		case "type":
 			kind := strings.ToLower(value)
 			if !slices.Contains(clientTypes, kind) {
 				return nil, unknownClientType(value)
 			}
-			meets = func(v clientSnapshot) bool { return v.hasType(kind) }
+			matches = func(v clientSnapshot) bool { return v.hasType(kind) }
 		case "addr":
-			meets = func(v clientSnapshot) bool { return v.addr == value }
+			matches = func(v clientSnapshot) bool { return v.addr == value }
 		case "laddr":
-			meets = func(v clientSnapshot) bool { return v.laddr == value }
+			matches = func(v clientSnapshot) bool { return v.laddr == value }
 		case "user":
 			if _, known := self.s.o.Access.Users().Get(value); !known {
 				return nil, errorReply("ERR No such user '" + truncateArg(value) + "'")
 			}
-			meets = func(v clientSnapshot) bool { return v.info.user == value }
+			matches = func(v clientSnapshot) bool { return v.info.user == value }
 		case "skipme":
 			if !strings.EqualFold(value, "yes") && !strings.EqualFold(value, "no") {
 				return nil, errSyntax
 			}
-			spare = strings.EqualFold(value, "yes")
+			skipSelf = strings.EqualFold(value, "yes")
 			continue
 		default:
 			return nil, errSyntax
 		}
-		filters = append(filters, meets)
+		filters = append(filters, matches)
 	}
-	if spare {
+	if skipSelf {
 		filters = append(filters, func(v clientSnapshot) bool { return v.conn != self })
 	}
 	return filters, nil
@@ -175,12 +175,12 @@ func killFilters(self *conn, args []string) (filters []func(clientSnapshot) bool
 
 // killMatching closes the matching connections and returns their number. If the calling connection
 // matches, it is closed after the reply is sent.
-func (s *Server) killMatching(self *conn, meets func(clientSnapshot) bool) int {
+func (s *Server) killMatching(self *conn, matches func(clientSnapshot) bool) int {
 	n := 0
 	for _, other := range s.clients() {
 		v := snapshotOf(other)
 		switch {
-		case v.ended || !meets(v):
+		case v.ended || !matches(v):
 			continue
 		case other == self:
 			self.quit = true

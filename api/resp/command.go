@@ -92,12 +92,12 @@ func withFullNames(prefix string, table map[string]command) map[string]command {
 
 // execute resolves, authorizes and runs one command. It returns the reply, or nil if there is none.
 func (s *Server) execute(ctx context.Context, c *conn, args []string) reply {
-	cmd, rest, bad := resolveCommand(args)
-	if bad != nil {
-		return bad
+	cmd, rest, errReply := resolveCommand(args)
+	if errReply != nil {
+		return errReply
 	}
-	if no := s.checkAccess(c, cmd, rest); no != nil {
-		return no
+	if errReply := s.checkAccess(c, cmd, rest); errReply != nil {
+		return errReply
 	}
 	if c.proto < 3 && c.subscriptions.count() > 0 && !cmd.allowedWhileSubscribed {
 		return errorReply(fmt.Sprintf("ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
@@ -130,7 +130,7 @@ func (s *Server) rejectHTTP(_ context.Context, c *conn, _ []string) reply {
 
 // resolveCommand returns the command or subcommand that args name, and its arguments. If the name
 // is unknown or the arity is wrong, it returns an error reply. The checks are in Redis's order.
-func resolveCommand(args []string) (cmd command, rest []string, bad reply) {
+func resolveCommand(args []string) (cmd command, rest []string, errReply reply) {
 	cmd, ok := findCommand(commands, args[0])
 	rest = args[1:]
 	switch {

@@ -103,12 +103,12 @@ func (s *Server) configGet(ctx context.Context, patterns []string) reply {
 // configSet validates all parameters before it changes any. It changes the cluster-wide parameters
 // first, because that step fails without a majority.
 func (s *Server) configSet(ctx context.Context, args []string) reply {
-	if bad := rejectControlChars("CONFIG SET", 3, args); bad != nil {
-		return bad
+	if errReply := rejectControlChars("CONFIG SET", 3, args); errReply != nil {
+		return errReply
 	}
-	values, bad := parseParameters(args)
-	if bad != nil {
-		return bad
+	values, errReply := parseParameters(args)
+	if errReply != nil {
+		return errReply
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -174,9 +174,9 @@ func parseParameters(args []string) (map[string]string, reply) {
 		case len(args) == 1:
 			return nil, errorReply(fmt.Sprintf("ERR Missing argument '%s' value", args[0]))
 		}
-		value, bad := parseParameter(name, args[0], args[1])
-		if bad != nil {
-			return nil, bad
+		value, errReply := parseParameter(name, args[0], args[1])
+		if errReply != nil {
+			return nil, errReply
 		}
 		values[name] = value
 	}

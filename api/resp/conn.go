@@ -131,8 +131,8 @@ func newConn(ctx context.Context, s *Server, id int64, nc net.Conn) *conn {
 // authenticate in time gets an error first.
 func (c *conn) serve() {
 	defer c.close()
-	late, ok := errors.AsType[net.Error](c.readLoop())
-	if ok && late.Timeout() && c.user == "" && !c.ended.Load() {
+	netErr, ok := errors.AsType[net.Error](c.readLoop())
+	if ok && netErr.Timeout() && c.user == "" && !c.ended.Load() {
 		_ = c.nc.SetWriteDeadline(time.Now().Add(time.Second))
 		_, _ = io.WriteString(c.nc, "-"+string(errNoAuth)+"\r\n")
 	}
@@ -254,7 +254,7 @@ func (c *conn) keepUnparsed(rest []byte) {
 func (c *conn) appendReply(r reply) {
 	muted := c.mute || c.skip
 	c.skip, c.skipNext = c.skipNext, false
-	if _, bad := r.(errorReply); bad {
+	if _, isError := r.(errorReply); isError {
 		c.traffic.errors.Add(1)
 	}
 	if r != nil && !muted {

@@ -26,10 +26,10 @@ func (s *Server) failover(ctx context.Context, c *conn, args []string) reply {
 	case len(args) == 2 && !strings.EqualFold(args[1], "COORDINATED"):
 		return errorReply("ERR Unknown failover option specified")
 	}
-	st, m, no := s.lookupMaster(c, args[0])
+	st, m, errReply := s.lookupMaster(c, args[0])
 	switch {
-	case no != nil:
-		return no
+	case errReply != nil:
+		return errReply
 	case m.Failover != nil && !m.Failover.Switched:
 		return errInProgress
 	}

@@ -193,8 +193,8 @@ func (s *Server) infoCPU(*conn) string {
 }
 
 func (s *Server) infoSentinel(c *conn) string {
-	st, refusal := s.localState(c)
-	if refusal != nil {
+	st, errReply := s.localState(c)
+	if errReply != nil {
 		return ""
 	}
 	running, queued := s.o.Scripts.Counts()

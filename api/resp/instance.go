@@ -39,17 +39,17 @@ func (s *Server) viewMaster(st *raftfsm.State, m *raftfsm.Master) instanceView {
 }
 
 func (s *Server) master(_ context.Context, c *conn, args []string) reply {
-	st, m, refusal := s.lookupMaster(c, args[0])
-	if refusal != nil {
-		return refusal
+	st, m, errReply := s.lookupMaster(c, args[0])
+	if errReply != nil {
+		return errReply
 	}
 	return s.masterReply(st, m, s.countOtherNodes(st))
 }
 
 func (s *Server) masters(_ context.Context, c *conn, _ []string) reply {
-	st, refusal := s.localState(c)
-	if refusal != nil {
-		return refusal
+	st, errReply := s.localState(c)
+	if errReply != nil {
+		return errReply
 	}
 	out, others := array{}, s.countOtherNodes(st)
 	for m := range st.Masters() {
@@ -61,9 +61,9 @@ func (s *Server) masters(_ context.Context, c *conn, _ []string) reply {
 // replicas handles SENTINEL REPLICAS. Like Redis, it omits replicas that have replica-announced set
 // to no.
 func (s *Server) replicas(_ context.Context, c *conn, args []string) reply {
-	st, m, refusal := s.lookupMaster(c, args[0])
-	if refusal != nil {
-		return refusal
+	st, m, errReply := s.lookupMaster(c, args[0])
+	if errReply != nil {
+		return errReply
 	}
 	out := array{}
 	for _, in := range m.Replicas() {

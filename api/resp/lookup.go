@@ -31,9 +31,9 @@ func (s *Server) localState(c *conn) (*raftfsm.State, reply) {
 
 // lookupMaster returns the local state and the named master, or an error reply.
 func (s *Server) lookupMaster(c *conn, name string) (*raftfsm.State, *raftfsm.Master, reply) {
-	st, refusal := s.localState(c)
-	if refusal != nil {
-		return nil, nil, refusal
+	st, errReply := s.localState(c)
+	if errReply != nil {
+		return nil, nil, errReply
 	}
 	m, known := st.Master(name)
 	if !known {
@@ -49,12 +49,12 @@ func (s *Server) myid(context.Context, *conn, []string) reply {
 }
 
 func (s *Server) masterAddr(_ context.Context, c *conn, args []string) reply {
-	st, m, refusal := s.lookupMaster(c, args[0])
+	st, m, errReply := s.lookupMaster(c, args[0])
 	switch {
-	case refusal == errNoMaster:
+	case errReply == errNoMaster:
 		return nullArray{}
-	case refusal != nil:
-		return refusal
+	case errReply != nil:
+		return errReply
 	}
 	return addrReply(st.Announced(m.Address))
 }
@@ -72,9 +72,9 @@ func (r addrReply) append(b []byte, _ int) []byte {
 
 // role answers ROLE as a Sentinel does, with the names of the masters.
 func (s *Server) role(_ context.Context, c *conn, _ []string) reply {
-	st, refusal := s.localState(c)
-	if refusal != nil {
-		return refusal
+	st, errReply := s.localState(c)
+	if errReply != nil {
+		return errReply
 	}
 	names := make(array, 0, st.MasterCount())
 	for m := range st.Masters() {
@@ -94,9 +94,9 @@ func (s *Server) isMasterDown(_ context.Context, c *conn, args []string) reply {
 	if _, err := strconv.ParseInt(args[2], 10, 64); err != nil {
 		return errNotInteger
 	}
-	st, refusal := s.localState(c)
-	if refusal != nil {
-		return refusal
+	st, errReply := s.localState(c)
+	if errReply != nil {
+		return errReply
 	}
 	down := integer(0)
 	if n >= 1 && n <= 65535 {
@@ -122,9 +122,9 @@ func masterAt(st *raftfsm.State, a raftfsm.Addr) *raftfsm.Master {
 
 // infoCache returns the last INFO of the named masters and their replicas, each with its age.
 func (s *Server) infoCache(_ context.Context, c *conn, args []string) reply {
-	st, refusal := s.localState(c)
-	if refusal != nil {
-		return refusal
+	st, errReply := s.localState(c)
+	if errReply != nil {
+		return errReply
 	}
 	out, done := array{}, map[string]bool{}
 	for _, name := range args {

@@ -171,7 +171,9 @@ func parseInt(b []byte) (int, bool) {
 	if negative {
 		b = b[1:]
 	}
-	if len(b) == 0 || len(b) > 18 || b[0] == '0' && (len(b) > 1 || negative) {
+	badLength := len(b) == 0 || len(b) > 18
+	leadingZero := !badLength && b[0] == '0' && (len(b) > 1 || negative)
+	if badLength || leadingZero {
 		return 0, false
 	}
 	n := 0

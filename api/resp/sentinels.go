@@ -31,15 +31,15 @@ func (s *Server) countOtherNodes(st *raftfsm.State) int {
 // sentinels handles SENTINEL SENTINELS. It lists the other members that have registered a Sentinel
 // protocol address.
 func (s *Server) sentinels(ctx context.Context, c *conn, args []string) reply {
-	st, m, refusal := s.lookupMaster(c, args[0])
-	if refusal != nil {
-		return refusal
+	st, m, errReply := s.lookupMaster(c, args[0])
+	if errReply != nil {
+		return errReply
 	}
-	heard := s.contacts.get(ctx, s)
+	members := s.contacts.get(ctx, s)
 	self, now, out := s.o.Node.Status().RaftID, time.Now(), array{}
 	for _, v := range st.Servers() {
 		if n, registered := st.Node(v.ID); registered && v.ID != self && !n.RESP.IsZero() {
-			out = append(out, sentinelReply(st, m, n, heard[v.ID], now))
+			out = append(out, sentinelReply(st, m, n, members[v.ID], now))
 		}
 	}
 	return out

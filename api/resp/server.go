@@ -176,15 +176,15 @@ func (s *Server) Run(ctx context.Context) error {
 // accept registers a new connection. It rejects the connection and returns nil if protected mode or
 // the connection limit forbids it, or if the server is stopping.
 func (s *Server) accept(ctx context.Context, nc net.Conn) *conn {
-	refuse := ""
+	reason := ""
 	switch {
 	case s.o.Protected && !isLoopback(nc.RemoteAddr()) && s.o.Access.Users().Default().Open():
-		refuse = protectedModeError
+		reason = protectedModeError
 	case s.o.Places.Full(s.Connections()):
-		refuse = "ERR max number of clients reached"
+		reason = "ERR max number of clients reached"
 	}
 	s.mu.Lock()
-	if refuse == "" && ctx.Err() == nil { // After ctx is done, killAll could miss the connection.
+	if reason == "" && ctx.Err() == nil { // After ctx is done, killAll could miss the connection.
 		s.lastID++
 		c := newConn(ctx, s, s.lastID, nc)
 		s.conns[c.id] = c
@@ -193,7 +193,7 @@ func (s *Server) accept(ctx context.Context, nc net.Conn) *conn {
 	}
 	s.rejected++
 	s.mu.Unlock()
-	s.reject(nc, refuse)
+	s.reject(nc, reason)
 	return nil
 }
 
@@ -205,13 +205,13 @@ func (s *Server) reject(nc net.Conn, why string) {
 		_ = nc.Close()
 		return
 	}
-	tell := func() {
+	sendAndClose := func() {
 		_ = nc.SetDeadline(time.Now().Add(rejectTimeout))
 		_, _ = io.WriteString(nc, "-"+why+"\r\n")
 		_ = nc.Close()
 	}
 	if _, socket := nc.(syscall.Conn); socket {
-		tell()
+		sendAndClose()
 		return
 	}
 	if s.pendingRejections.Add(1) > int64(s.o.Places.Spare()) {
@@ -221,7 +221,7 @@ func (s *Server) reject(nc net.Conn, why string) {
 	}
 	s.writers.Go(func() {
 		defer s.pendingRejections.Add(-1)
-		tell()
+		sendAndClose()
 	})
 }
 

@@ -11,10 +11,10 @@ import (
 )
 
 func (s *Server) ping(_ context.Context, c *conn, args []string) reply {
-	listening := c.proto < 3 && c.subscriptions.count() > 0
+	subscribed := c.proto < 3 && c.subscriptions.count() > 0
 	switch {
 	case len(args) > 1:
-	case listening:
+	case subscribed:
 		return push{bulk("pong"), bulk(strings.Join(args, ""))}
 	case len(args) == 0:
 		return simple("PONG")
@@ -110,8 +110,8 @@ func (s *Server) auth(ctx context.Context, c *conn, args []string) reply {
 	default:
 		return errSyntax
 	}
-	if refused := s.login(ctx, c, "AUTH", user, password); refused != nil {
-		return refused
+	if errReply := s.login(ctx, c, "AUTH", user, password); errReply != nil {
+		return errReply
 	}
 	return simple("OK")
 }
@@ -159,8 +159,8 @@ func (s *Server) hello(ctx context.Context, c *conn, args []string) reply {
 		}
 	}
 	if user != nil {
-		if refused := s.login(ctx, c, "HELLO", *user, *password); refused != nil {
-			return refused
+		if errReply := s.login(ctx, c, "HELLO", *user, *password); errReply != nil {
+			return errReply
 		}
 	}
 	if c.user == "" {

@@ -20,9 +20,9 @@ type tracking struct {
 const maxPrefixes = 16
 
 func (s *Server) clientTracking(_ context.Context, c *conn, args []string) reply {
-	next, bad := s.parseTrackingOptions(args[1:])
-	if bad != nil {
-		return bad
+	next, errReply := s.parseTrackingOptions(args[1:])
+	if errReply != nil {
+		return errReply
 	}
 	now := c.tracking
 	switch {
@@ -41,8 +41,8 @@ func (s *Server) clientTracking(_ context.Context, c *conn, args []string) reply
 	case now.optIn && next.optOut, now.optOut && next.optIn:
 		return errorReply("ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode.")
 	default:
-		if bad := checkPrefixOverlap(now.prefixes, next.prefixes); bad != nil {
-			return bad
+		if errReply := checkPrefixOverlap(now.prefixes, next.prefixes); errReply != nil {
+			return errReply
 		}
 		if len(now.prefixes)+len(next.prefixes) > maxPrefixes {
 			return errorReply("ERR too many prefixes on one connection")
@@ -59,7 +59,7 @@ func (s *Server) clientTracking(_ context.Context, c *conn, args []string) reply
 }
 
 // parseTrackingOptions parses the arguments that follow CLIENT TRACKING ON or OFF.
-func (s *Server) parseTrackingOptions(args []string) (t tracking, bad reply) {
+func (s *Server) parseTrackingOptions(args []string) (t tracking, errReply reply) {
 	for len(args) > 0 {
 		used := 1
 		switch word := strings.ToLower(args[0]); {

@@ -261,8 +261,8 @@ func stateDirectory(env []string) string {
 // applyDirectives applies all lines that are not about a single master.
 func (p *parser) applyDirectives() {
 	for _, l := range p.lines {
-		l, own := asGlobalDirective(l)
-		if !own {
+		l, isGlobal := asGlobalDirective(l)
+		if !isGlobal {
 			continue
 		}
 		d, known := lookupDirective(l.words[0])

@@ -96,9 +96,9 @@ const (
 
 // singleValue returns a directive that takes one value, which set stores in the field that at
 // selects.
-func singleValue[T any](name, words string, at func(*Config) *T, set func(to *T, v string) error) directive {
+func singleValue[T any](name, expected string, at func(*Config) *T, set func(to *T, v string) error) directive {
 	return directive{
-		name: name, minArgs: 1, maxArgs: 1, expected: words, field: func(c *Config) any { return at(c) },
+		name: name, minArgs: 1, maxArgs: 1, expected: expected, field: func(c *Config) any { return at(c) },
 		set: func(c *Config, v []string) error { return set(at(c), v[0]) },
 	}
 }
@@ -107,8 +107,8 @@ func nameDirective(name string, at func(*Config) *string) directive {
 	return singleValue(name, wantName, at, setName)
 }
 
-func portDirective(name, words string, least int, at func(*Config) *int) directive {
-	return singleValue(name, words, at, func(to *int, v string) error { return setPort(to, v, least) })
+func portDirective(name, expected string, least int, at func(*Config) *int) directive {
+	return singleValue(name, expected, at, func(to *int, v string) error { return setPort(to, v, least) })
 }
 
 func boolDirective(name string, at func(*Config) *bool) directive {
@@ -252,7 +252,9 @@ func setName(to *string, v string) error {
 }
 
 func isInvalidNameRune(r rune) bool {
-	return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r))
+	isLetter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
+	isDigit := r >= '0' && r <= '9'
+	return !isLetter && !isDigit && !strings.ContainsRune("._-", r)
 }
 
 func setText(to *string, v string) error {

@@ -130,7 +130,7 @@ func (p *parser) markClustered(l line) {
 // ignored ones, and applies a per-master option to the draft of its master.
 func (p *parser) parseMasterLine(drafts map[string]*seedDraft, l line) {
 	name := strings.ToLower(l.words[1])
-	if _, own := asGlobalDirective(l); own {
+	if _, isGlobal := asGlobalDirective(l); isGlobal {
 		return
 	}
 	if why, ok := ignoredSentinelLines[name]; ok {

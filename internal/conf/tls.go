@@ -56,8 +56,8 @@ func tlsDirectives() []directive {
 		d.secret, d.field = true, nil
 		return d
 	}
-	list := func(name, words, sep string, at func(*Config) *[]string, set func(*[]string, string) error) directive {
-		d := singleValue(name, words, at, set)
+	list := func(name, expected, sep string, at func(*Config) *[]string, set func(*[]string, string) error) directive {
+		d := singleValue(name, expected, at, set)
 		d.show = func(c *Config) []string { return nonEmpty(strings.Join(*at(c), sep)) }
 		return d
 	}

@@ -99,9 +99,9 @@ func (f *masterTracker) recheckLoop() {
 			return
 		case <-f.recheckRequests:
 		}
-		_, here := f.currentAddr()
+		_, addrCtx := f.currentAddr()
 		select {
-		case <-here.Done():
+		case <-addrCtx.Done():
 			continue
 		case <-time.After(recheckDelay):
 		}
@@ -155,7 +155,7 @@ func (f *masterTracker) setUnknownReason(why error) {
 
 // currentAddr returns the master's address, or "" if it is unknown, and a context that is canceled when the address
 // changes.
-func (f *masterTracker) currentAddr() (addr string, here context.Context) {
+func (f *masterTracker) currentAddr() (addr string, addrCtx context.Context) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.master.Addr, f.addrCtx
@@ -170,10 +170,10 @@ func (f *masterTracker) dial(ctx context.Context, network, _ string) (net.Conn, 
 	defer time.AfterFunc(recheckDelay, f.requestRecheck).Stop()
 	var failed error
 	for ctx.Err() == nil {
-		addr, here := f.currentAddr()
+		addr, addrCtx := f.currentAddr()
 		var again <-chan time.Time
 		if addr != "" {
-			c, err := f.dialAt(ctx, here, network, addr)
+			c, err := f.dialAt(ctx, addrCtx, network, addr)
 			if c != nil {
 				return c, nil
 			}
@@ -184,7 +184,7 @@ func (f *masterTracker) dial(ctx context.Context, network, _ string) (net.Conn, 
 			again = time.After(redialInterval)
 		}
 		select {
-		case <-here.Done():
+		case <-addrCtx.Done():
 		case <-again:
 		case <-ctx.Done():
 		}
@@ -193,13 +193,13 @@ func (f *masterTracker) dial(ctx context.Context, network, _ string) (net.Conn, 
 }
 
 // dialAt returns a connection only if addr is still the master. Otherwise it returns nil without an error.
-func (f *masterTracker) dialAt(ctx, here context.Context, network, addr string) (net.Conn, error) {
+func (f *masterTracker) dialAt(ctx, addrCtx context.Context, network, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(here, cancel)()
+	defer context.AfterFunc(addrCtx, cancel)()
 	raw, err := f.connect(ctx, network, addr)
 	if err != nil {
-		if here.Err() != nil {
+		if addrCtx.Err() != nil {
 			return nil, nil
 		}
 		f.requestRecheck()
@@ -208,7 +208,7 @@ func (f *masterTracker) dialAt(ctx, here context.Context, network, addr string) 
 	c := &conn{Conn: raw, tracker: f}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if here.Err() != nil {
+	if addrCtx.Err() != nil {
 		c.drop(net.ErrClosed)
 		return nil, nil
 	}

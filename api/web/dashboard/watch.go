@@ -339,11 +339,11 @@ func (w *pageStream) detail(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	words, err := json.Marshal(options.Shown(m.GetMaster().GetOptions()))
+	shownOptions, err := json.Marshal(options.Shown(m.GetMaster().GetOptions()))
 	if err != nil {
 		return nil, err
 	}
-	return fmt.Appendf(nil, `{"now_ms":%d,"master":%s,"options":%s,"failovers":%s}`, now, sentinelv1.JSON(m.GetMaster()), words, sentinelv1.JSON(f)), nil
+	return fmt.Appendf(nil, `{"now_ms":%d,"master":%s,"options":%s,"failovers":%s}`, now, sentinelv1.JSON(m.GetMaster()), shownOptions, sentinelv1.JSON(f)), nil
 }
 
 // explain returns JSON that tells which replica a failover would promote, and why the others would
