@@ -27,8 +27,8 @@ const DefaultPort = 26479
 const (
 	// connectTimeout is how long to wait for an unresponsive node before trying the next one.
 	connectTimeout = time.Second
-	// slowConnectThreshold is how long a connection may take before the other nodes are dialed too. It is also the interval at
-	// which those connections are checked.
+	// slowConnectThreshold is how long a connection may take before the other nodes are dialed too.
+	// It is also the interval at which those connections are checked.
 	slowConnectThreshold = 100 * time.Millisecond
 )
 
@@ -159,13 +159,15 @@ func (c *Client) tryNodes(ctx context.Context, call func(ctx context.Context, i 
 		failed.Attempts = append(failed.Attempts, Attempt{Endpoint: c.endpoints[i], Reason: "not tried before the timeout"})
 	}
 	if nodeErr != nil {
-		// An error reported by a node is more informative than the connection failures of the others.
+		// An error reported by a node is more informative than the connection failures of the
+		// others.
 		return nodeErr
 	}
 	return &failed
 }
 
-// takeNext removes the next node to try from left. After the first attempt, it prefers a node that is already connected.
+// takeNext removes the next node to try from left. After the first attempt, it prefers a node that
+// is already connected.
 func (c *Client) takeNext(left []int) (int, []int) {
 	at := 0
 	if len(left) < len(c.conns) {
@@ -201,9 +203,9 @@ func (c *Client) attemptOrder() []int {
 	return order
 }
 
-// connect waits until the connection is ready or has failed. If that is slow, it also dials the other nodes and gives
-// up on this node as soon as one of them is ready. reached reports whether the connection is ready. If the connection
-// failed, the call that follows returns the reason.
+// connect waits until the connection is ready or has failed. If that is slow, it also dials the
+// other nodes and gives up on this node as soon as one of them is ready. reached reports whether
+// the connection is ready. If the connection failed, the call that follows returns the reason.
 func (c *Client) connect(ctx context.Context, conn *grpc.ClientConn) (reached bool, err error) {
 	end := time.Now().Add(connectTimeout)
 	for {
@@ -233,7 +235,7 @@ func (c *Client) connect(ctx context.Context, conn *grpc.ClientConn) (reached bo
 	}
 }
 
-// awaitStateChange waits up to slowAfter for the connection to leave state s.
+// awaitStateChange waits up to slowConnectThreshold for the connection to leave state s.
 func awaitStateChange(ctx context.Context, conn *grpc.ClientConn, s connectivity.State) bool {
 	ctx, cancel := context.WithTimeout(ctx, slowConnectThreshold)
 	defer cancel()
@@ -291,15 +293,16 @@ func plainReason(s string) string {
 	return strings.Trim(s, `"`)
 }
 
-// isProtocolMismatch reports whether the server closed the connection or responded in another protocol.
+// isProtocolMismatch reports whether the server closed the connection or responded in another
+// protocol.
 func isProtocolMismatch(reason string) bool {
 	reason = strings.Trim(reason, `"`)
 	return strings.Contains(reason, "error reading server preface") && !strings.Contains(reason, "remote error: tls: ") || strings.HasSuffix(reason, "write: broken pipe") ||
 		strings.HasSuffix(reason, "write: connection reset by peer")
 }
 
-// speaksTLS reports whether a node speaks TLS. It is called after a connection without TLS or without a client
-// certificate has failed.
+// speaksTLS reports whether a node speaks TLS. It is called after a connection without TLS or
+// without a client certificate has failed.
 func speaksTLS(ctx context.Context, endpoint string) bool {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()

@@ -17,15 +17,15 @@ import (
 )
 
 const (
-	// A node sends a progress message every 10 s, so a longer silence means that it is frozen or partitioned. A healthy
-	// node responds to a new watch immediately.
+	// A node sends a progress message every 10 s, so a longer silence means that it is frozen or
+	// partitioned. A healthy node responds to a new watch immediately.
 	streamIdleTimeout   = 12 * time.Second
 	firstMessageTimeout = 5 * time.Second
 	// Backoff between attempts to reopen a watch.
 	minReopenBackoff = 50 * time.Millisecond
 	maxReopenBackoff = time.Second
-	// Backoff between searches for a node that is in contact with a leader. Jitter is applied because all watchers
-	// start searching at the same moment.
+	// Backoff between searches for a node that is in contact with a leader. Jitter is applied
+	// because all watchers start searching at the same moment.
 	minSearchBackoff = 2 * time.Second
 	maxSearchBackoff = 30 * time.Second
 )
@@ -33,7 +33,8 @@ const (
 var (
 	// errUnresponsive cancels a stream that has stopped delivering messages.
 	errUnresponsive = errors.New("the node stopped responding")
-	// errNoLeaderContact cancels the stream of a node that has no contact with a leader when another node does.
+	// errNoLeaderContact cancels the stream of a node that has no contact with a leader when
+	// another node does.
 	errNoLeaderContact = errors.New("the node has no contact with a leader")
 )
 
@@ -62,8 +63,8 @@ type feed[T any] struct {
 	progress       func(*T) *sentinelv1.WatchProgress
 }
 
-// follow keeps reopening a stream, on one node after another. It yields nil whenever no stream is open, including
-// between attempts.
+// follow keeps reopening a stream, on one node after another. It yields nil whenever no stream is
+// open, including between attempts.
 func follow[T any](ctx context.Context, c *Client, f feed[T]) iter.Seq2[*T, error] {
 	return func(yield func(*T, error) bool) {
 		pause := minReopenBackoff
@@ -110,8 +111,8 @@ func skipDisconnects[T any](seq iter.Seq2[*T, error]) iter.Seq2[*T, error] {
 	}
 }
 
-// drain forwards the messages of one stream until the stream ends. got reports whether there was at least one message,
-// and goOn whether the caller wants more.
+// drain forwards the messages of one stream until the stream ends. got reports whether there was at
+// least one message, and goOn whether the caller wants more.
 func (f feed[T]) drain(ctx context.Context, o *opener, pass func(*T) bool) (got, goOn bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	s := searcher{opener: o, cancelStream: func() { cancel(errNoLeaderContact) }}
@@ -135,7 +136,8 @@ func (f feed[T]) drain(ctx context.Context, o *opener, pass func(*T) bool) (got,
 			return got, false, nil
 		}
 	}
-	// If the node closed the stream or we abandoned it, resume on another node instead of returning an error.
+	// If the node closed the stream or we abandoned it, resume on another node instead of returning
+	// an error.
 	cause := context.Cause(ctx)
 	abandoned := errors.Is(err, io.EOF) || errors.Is(cause, errUnresponsive) || errors.Is(cause, errNoLeaderContact)
 	if status.Code(err) != codes.Unavailable && abandoned {
@@ -170,8 +172,9 @@ func (s *searcher) observe(ctx context.Context, age time.Duration) {
 	}
 }
 
-// search waits until a different node serves a request that requires a leader, and so becomes the preferred node. It
-// returns false if ctx is done first. If no node is in contact with a leader, there is no reason to switch.
+// search waits until a different node serves a request that requires a leader, and so becomes the
+// preferred node. It returns false if ctx is done first. If no node is in contact with a leader,
+// there is no reason to switch.
 func (s *searcher) search(ctx context.Context) bool {
 	for pause := minSearchBackoff; ; pause = min(2*pause, maxSearchBackoff) {
 		select {
@@ -185,7 +188,8 @@ func (s *searcher) search(ctx context.Context) bool {
 	}
 }
 
-// tryLeaderRead sends a request that requires a leader. The node that serves it becomes the preferred node.
+// tryLeaderRead sends a request that requires a leader. The node that serves it becomes the
+// preferred node.
 func (s *searcher) tryLeaderRead(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()

@@ -19,11 +19,14 @@ import (
 )
 
 const (
-	// readTimeout is the timeout for a read confirmed by the leader, and then for each node's local read.
+	// readTimeout is the timeout for a read confirmed by the leader, and then for each node's local
+	// read.
 	readTimeout = time.Second
-	// retryReadTimeout is the timeout for retrying a confirmed read through a second node after the first node did not respond.
+	// retryReadTimeout is the timeout for retrying a confirmed read through a second node after the
+	// first node did not respond.
 	retryReadTimeout = 250 * time.Millisecond
-	// staleAfter is how long a watch may be without a leader before its values are stale. Nodes use the same threshold.
+	// staleAfter is how long a watch may be without a leader before its values are stale. Nodes use
+	// the same threshold.
 	staleAfter = 2 * time.Second
 )
 
@@ -78,7 +81,8 @@ func (c *Client) Master(ctx context.Context, name string) (Master, error) {
 	q := &sentinelv1.GetMasterRequest{Name: name}
 	m, err := c.queryMaster(ctx, q, readTimeout)
 	if status.Code(err) == codes.DeadlineExceeded && len(c.conns) > 1 {
-		// This node may be frozen while the others are in contact with the leader. If so, they respond quickly.
+		// This node may be frozen while the others are in contact with the leader. If so, they
+		// respond quickly.
 		next := c.preferred()
 		again, other := c.queryMaster(ctx, q, retryReadTimeout)
 		if !unanswered(other) {
@@ -102,7 +106,8 @@ func (c *Client) Master(ctx context.Context, name string) (Master, error) {
 	return Master{}, err
 }
 
-// queryMaster queries the first reachable node. It waits for the given timeout, but at most half of the time left in ctx.
+// queryMaster queries the first reachable node. It waits for the given timeout, but at most half of
+// the time left in ctx.
 func (c *Client) queryMaster(ctx context.Context, q *sentinelv1.GetMasterRequest, within time.Duration) (Master, error) {
 	var r sentinelv1.GetMasterResponse
 	err := c.tryNodes(ctx, func(ctx context.Context, i int) error {
@@ -176,14 +181,15 @@ type watcher struct {
 	seen    map[string]uint64
 	cluster string
 	stale   bool
-	// lastLeaderContact is the time of the last known contact with a leader, or zero if there has been none.
+	// lastLeaderContact is the time of the last known contact with a leader, or zero if there has
+	// been none.
 	lastLeaderContact time.Time
 	// disconnectedAt is when the stream was lost, or zero while a stream is open.
 	disconnectedAt time.Time
 }
 
-// update converts a message into an Update and reports whether to deliver it. A nil message means that no stream is
-// open.
+// update converts a message into an Update and reports whether to deliver it. A nil message means
+// that no stream is open.
 func (w *watcher) update(r *sentinelv1.WatchMastersResponse, now time.Time) (u Update, due bool) {
 	was := w.stale
 	w.updateStaleness(r, now)
@@ -198,7 +204,8 @@ func (w *watcher) update(r *sentinelv1.WatchMastersResponse, now time.Time) (u U
 	return u, due || w.stale != was
 }
 
-// updateStaleness determines whether the watch is stale. A node without a leader reports that in its first message.
+// updateStaleness determines whether the watch is stale. A node without a leader reports that in
+// its first message.
 func (w *watcher) updateStaleness(r *sentinelv1.WatchMastersResponse, now time.Time) {
 	p := r.GetProgress()
 	switch {
@@ -254,7 +261,8 @@ func mastersFeed(names []string) feed[sentinelv1.WatchMastersResponse] {
 		},
 		progress: (*sentinelv1.WatchMastersResponse).GetProgress,
 		recordPosition: func(r *sentinelv1.WatchMastersResponse) {
-			// The state is incomplete until the synced message. Only then can the watch be resumed on another node.
+			// The state is incomplete until the synced message. Only then can the watch be resumed
+			// on another node.
 			if r.GetSynced() != nil || q.GetAfterClusterId() != "" {
 				q.AfterClusterId, q.AfterRevision = r.GetClusterId(), r.GetRevision()
 			}
@@ -280,8 +288,8 @@ func (c *Client) WatchEvents(ctx context.Context, after *sentinelv1.EventCursor,
 				last := events[len(events)-1].GetCursor()
 				q.After = &sentinelv1.EventCursor{ClusterId: r.GetClusterId(), Index: last.GetIndex(), Ordinal: last.GetOrdinal()}
 			} else if q.GetAfter() == nil && r.GetClusterId() != "" {
-				// No event has arrived yet. Record the position, so that no event is missed while moving to another
-				// node.
+				// No event has arrived yet. Record the position, so that no event is missed while
+				// moving to another node.
 				q.After = &sentinelv1.EventCursor{ClusterId: r.GetClusterId(), Index: r.GetRevision(), Ordinal: math.MaxInt32}
 			}
 		},

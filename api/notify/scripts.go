@@ -51,7 +51,8 @@ type ScriptOptions struct {
 	Log     *slog.Logger
 }
 
-// Scripts runs the notification-script and client-reconfig-script of masters on this node, as Redis Sentinel does.
+// Scripts runs the notification-script and client-reconfig-script of masters on this node, as Redis
+// Sentinel does.
 type Scripts struct {
 	o       ScriptOptions
 	log     *slog.Logger

@@ -17,8 +17,8 @@ type Local interface {
 	// Announce returns the configured address. An empty ip or a port of 0 means that the node
 	// determines the value automatically.
 	Announce() (ip string, port int)
-	// SetAnnounce changes the address of the Sentinel port that this node announces to clients and nodes.
-	// A nil argument keeps the current value.
+	// SetAnnounce changes the address of the Sentinel port that this node announces to clients and
+	// nodes. A nil argument keeps the current value.
 	SetAnnounce(ctx context.Context, ip *string, port *int) error
 	// LogLevel returns the log level by its Redis name.
 	LogLevel() string

@@ -174,7 +174,7 @@ func (c *conn) updateSubscriptionCounts() {
 	})
 }
 
-// message is a published message, encoded once for all subscribers who get the same bytes.
+// message is a published message, encoded once for all subscribers that get the same bytes.
 type message struct {
 	content push
 	frames  [4][]byte // Indexed by RESP version.

@@ -15,8 +15,9 @@ import (
 // dialTimeout is go-redis's own default.
 const dialTimeout = 5 * time.Second
 
-// By default, go-redis retries a command three times and waits at least 8 ms before each retry. This client learns the
-// new master as soon as a switch is committed, so it retries sooner, and therefore needs more retries.
+// By default, go-redis retries a command three times and waits at least 8 ms before each retry.
+// This client learns the new master as soon as a switch is committed, so it retries sooner, and
+// therefore needs more retries.
 const (
 	minRetryBackoff = time.Millisecond
 	maxRetries      = 10

@@ -38,8 +38,8 @@ func (c *conn) Write(b []byte) (int, error) {
 	return n, c.wrapError(err)
 }
 
-// go-redis sets a deadline before each read or write, and treats a failure to set it as a failure of that read or
-// write.
+// go-redis sets a deadline before each read or write, and treats a failure to set it as a failure
+// of that read or write.
 
 func (c *conn) SetDeadline(t time.Time) error { return c.wrapError(c.Conn.SetDeadline(t)) }
 
@@ -81,8 +81,8 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// drop makes all pending operations on the connection fail immediately. It bypasses TLS, because a TLS Close could
-// block while sending close_notify to a master that is down.
+// drop makes all pending operations on the connection fail immediately. It bypasses TLS, because a
+// TLS Close could block while sending close_notify to a master that is down.
 func (c *conn) drop(why error) {
 	c.dropped.Store(&why)
 	raw := c.Conn
@@ -101,7 +101,8 @@ func (c *conn) SyscallConn() (syscall.RawConn, error) {
 	return opaqueRawConn{c}, nil
 }
 
-// opaqueRawConn stands in for a socket that carries TLS, on which pending bytes are not necessarily replies.
+// opaqueRawConn stands in for a socket that carries TLS, on which pending bytes are not necessarily
+// replies.
 type opaqueRawConn struct{ c *conn }
 
 func (o opaqueRawConn) err() error {

@@ -19,8 +19,8 @@ type handshakeError struct{ err error }
 
 func (e *handshakeError) Error() string { return e.err.Error() }
 
-// errorHook unwraps a handshake error for the application's command, so that the command is retried normally. It is the
-// client's first hook, and go-redis also calls it for handshake commands.
+// errorHook unwraps a handshake error for the application's command, so that the command is retried
+// normally. It is the client's first hook, and go-redis also calls it for handshake commands.
 type errorHook struct{ tracker *masterTracker }
 
 func (errorHook) DialHook(next redis.DialHook) redis.DialHook { return next }

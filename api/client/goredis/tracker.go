@@ -16,11 +16,12 @@ import (
 )
 
 const (
-	// redialInterval is the delay between attempts to connect to the master that the cluster reports.
+	// redialInterval is the delay between attempts to connect to the master that the cluster
+	// reports.
 	redialInterval = 100 * time.Millisecond
-	// recheckDelay is how long to wait after a connection problem before querying the cluster for the master. The query is
-	// needed because the watched node may have failed together with the master. A dial that takes this long also counts
-	// as a problem.
+	// recheckDelay is how long to wait after a connection problem before querying the cluster for
+	// the master. The query is needed because the watched node may have failed together with the
+	// master. A dial that takes this long also counts as a problem.
 	recheckDelay = time.Second
 	// watchRetryDelay is the delay before restarting a watch that failed.
 	watchRetryDelay = time.Second
@@ -91,7 +92,8 @@ func (f *masterTracker) watch() {
 	}
 }
 
-// recheckLoop queries any working node for the master if there is a connection problem and no switch has been reported.
+// recheckLoop queries any working node for the master if there is a connection problem and no
+// switch has been reported.
 func (f *masterTracker) recheckLoop() {
 	for {
 		select {
@@ -122,7 +124,8 @@ func (f *masterTracker) requestRecheck() {
 	}
 }
 
-// setMaster switches to the reported master, unless the report is outdated, and drops the connections to the old master.
+// setMaster switches to the reported master, unless the report is outdated, and drops the
+// connections to the old master.
 func (f *masterTracker) setMaster(m client.Master) {
 	f.mu.Lock()
 	if m.Cluster == f.master.Cluster && m.Revision <= f.master.Revision {
@@ -153,16 +156,17 @@ func (f *masterTracker) setUnknownReason(why error) {
 	f.unknownReason = why
 }
 
-// currentAddr returns the master's address, or "" if it is unknown, and a context that is canceled when the address
-// changes.
+// currentAddr returns the master's address, or "" if it is unknown, and a context that is canceled
+// when the address changes.
 func (f *masterTracker) currentAddr() (addr string, addrCtx context.Context) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.master.Addr, f.addrCtx
 }
 
-// dial is the dialer for go-redis. It returns a connection to the instance that is the master at that moment. It
-// retries until the timeout, because go-redis counts failed dials and then limits its pool to one attempt per second.
+// dial is the dialer for go-redis. It returns a connection to the instance that is the master at
+// that moment. It retries until the timeout, because go-redis counts failed dials and then limits
+// its pool to one attempt per second.
 func (f *masterTracker) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
@@ -192,7 +196,8 @@ func (f *masterTracker) dial(ctx context.Context, network, _ string) (net.Conn, 
 	return nil, f.dialError(failed)
 }
 
-// dialAt returns a connection only if addr is still the master. Otherwise it returns nil without an error.
+// dialAt returns a connection only if addr is still the master. Otherwise it returns nil without an
+// error.
 func (f *masterTracker) dialAt(ctx, addrCtx context.Context, network, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -231,8 +236,8 @@ func (f *masterTracker) dialError(failed error) error {
 	return fmt.Errorf("the master of %s at %s could not be reached before the timeout", f.name, f.master.Addr)
 }
 
-// explainTimeout adds the cause to the error of a command that timed out before any master was known. go-redis returns only the
-// context's error.
+// explainTimeout adds the cause to the error of a command that timed out before any master was
+// known. go-redis returns only the context's error.
 func (f *masterTracker) explainTimeout(err error) error {
 	if !errors.Is(err, context.DeadlineExceeded) {
 		return err
