@@ -74,7 +74,8 @@ var allowed = map[string][]string{
 		"internal/version", "proxy", "api/client",
 	},
 	"cmd/sentineld":   {"api/client", "cmd/sentineld/daemon", "internal/conf", "internal/conf/files", "internal/terminal", "internal/text", "internal/version"},
-	"cmd/sentinelctl": {"api/client", "doctor", "proto/sentinel/v1", "raftfsm", "internal/acl", "internal/certs", "internal/conf", "internal/conf/files", "internal/ctl/demo", "internal/lostwrites", "internal/ctl/replay", "internal/options", "internal/ctl/plan", "internal/ctl/render", "internal/ctl/roll", "internal/terminal", "internal/ctl/top", "internal/version", "internal/atomicfile", "internal/text"},
+	"cmd/sentinelctl": {"internal/ctl"},
+	"internal/ctl":    {"api/client", "doctor", "proto/sentinel/v1", "raftfsm", "internal/acl", "internal/certs", "internal/conf", "internal/conf/files", "internal/ctl/demo", "internal/lostwrites", "internal/ctl/replay", "internal/options", "internal/ctl/plan", "internal/ctl/render", "internal/ctl/roll", "internal/terminal", "internal/ctl/top", "internal/version", "internal/atomicfile", "internal/text"},
 
 	"internal/ctl/replay": {"internal/lostwrites"},
 

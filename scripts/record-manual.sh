@@ -10,7 +10,7 @@ fi
 
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
-out=cmd/sentinelctl/testdata/manual
+out=internal/ctl/testdata/manual
 ip link set lo up
 head -c 32 /dev/urandom | base64 >"$dir/secret"
 chmod 600 "$dir/secret"

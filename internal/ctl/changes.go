@@ -1,0 +1,236 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/plan"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// send makes a change by a request, or with validate only has the cluster say whether it could be made. Warnings become notes of c.
+func (a *app) send(ctx context.Context, c *plan.Change, request proto.Message, validate bool) (bool, error) {
+	answer, err := change(ctx, a, func(ctx context.Context, node *client.Client) (changed, error) {
+		admin := sentinelv1.NewAdminServiceClient(node)
+		switch q := proto.Clone(request).(type) {
+		case *sentinelv1.MonitorMasterRequest:
+			q.ValidateOnly = validate
+			return admin.MonitorMaster(ctx, q)
+		case *sentinelv1.UpdateMasterRequest:
+			q.ValidateOnly = validate
+			return admin.UpdateMaster(ctx, q)
+		case *sentinelv1.RemoveMasterRequest:
+			q.ValidateOnly = validate
+			return admin.RemoveMaster(ctx, q)
+		case *sentinelv1.UpdateSettingsRequest:
+			q.ValidateOnly = validate
+			return admin.UpdateSettings(ctx, q)
+		}
+		return nil, fmt.Errorf("unsupported request type %T", request)
+	})
+	if err != nil {
+		return false, err
+	}
+	if w, ok := answer.(interface{ GetWarnings() []string }); ok {
+		c.Notes = append(c.Notes, w.GetWarnings()...)
+	}
+	return answer.GetChanged(), nil
+}
+
+// try sends a change. Scripts that the cluster does not take are no reason not to import the rest.
+func (a *app) try(ctx context.Context, c *plan.Change, validate bool) (bool, error) {
+	changed, err := a.send(ctx, c, c.Request, validate)
+	if why, meta := reason(err); (why == "SCRIPTS_DENIED" || meta["script"] != "") && c.LeaveOutScripts(a.words(err)) {
+		if c.Request == nil {
+			return false, nil
+		}
+		return a.send(ctx, c, c.Request, validate)
+	}
+	return changed, err
+}
+
+// sender tries to make a change: [app.try], or a test's.
+type sender func(ctx context.Context, c *plan.Change, validate bool) (changed bool, err error)
+
+// attempt tries a change, and reports whether another may be tried after it: without a node that answers, none need be.
+func (a *app) attempt(ctx context.Context, try sender, c *plan.Change, dryRun bool) bool {
+	if c.Request == nil || c.Err != nil {
+		return true
+	}
+	changed, err := try(ctx, c, dryRun)
+	if !dryRun && exitStatus(err, true, ctx.Err() != nil) == exitUnknown {
+		// Nothing is changed twice: another try finds out what became of the first.
+		_, err = try(ctx, c, false)
+		changed = err == nil
+	}
+	switch {
+	case err != nil:
+		c.Err, c.Error = err, a.words(err)
+	case !changed:
+		c.Action = plan.None
+	default:
+		c.Done = !dryRun
+	}
+	s := exitStatus(err, true, ctx.Err() != nil)
+	return s != exitUnreachable && s != exitInterrupted
+}
+
+// atOnce bounds the changes that are tried side by side: so many that their changes share the writes to the nodes' disks, and
+// so few that each is answered well within the time of a request.
+const atOnce = 32
+
+// attemptAll tries changes: the first alone, which shows whether any node answers, and then the others side by side.
+func (a *app) attemptAll(ctx context.Context, try sender, changes []*plan.Change, dryRun bool) {
+	changes = slices.DeleteFunc(slices.Clone(changes), func(c *plan.Change) bool { return c.Request == nil || c.Err != nil })
+	var silent atomic.Pointer[plan.Change]
+	one := func(c *plan.Change) {
+		if !a.attempt(ctx, try, c, dryRun) {
+			silent.CompareAndSwap(nil, c)
+		}
+	}
+	var wg sync.WaitGroup
+	turn := make(chan struct{}, atOnce)
+	for i, c := range changes {
+		if i == 0 {
+			one(c)
+			continue
+		}
+		turn <- struct{}{}
+		if first := silent.Load(); first != nil {
+			c.Err, c.Error = first.Err, "skipped: "+first.Error
+			<-turn
+			continue
+		}
+		wg.Go(func() {
+			defer func() { <-turn }()
+			one(c)
+		})
+	}
+	wg.Wait()
+}
+
+// verdict is the outcome of all: an exit code for a difference that a dry run found, or for what could not be done.
+func verdict(changes []*plan.Change, dryRun bool) error {
+	var failed, differ, todo, unknown []string
+	var states []int
+	done := false
+	for _, c := range changes {
+		done = done || c.Done
+		switch {
+		case c.Err != nil:
+			s := exitStatus(c.Err, true, false)
+			failed, states = append(failed, c.Name), append(states, s)
+			if s == exitUnknown {
+				unknown = append(unknown, c.Name)
+			}
+		case c.Left:
+			differ = append(differ, c.Name)
+		case dryRun && c.Action != plan.None:
+			todo = append(todo, c.Name)
+		}
+	}
+	if dryRun {
+		return dryVerdict(todo, differ, failed, states)
+	}
+	others := "everything else is up to date"
+	if len(differ) > 0 {
+		others = "differences remain in: " + strings.Join(differ, ", ")
+	}
+	switch {
+	case len(unknown) > 0:
+		return &exitError{exitUnknown, fmt.Errorf("the changes to %s may or may not have been applied (definitely failed: %s)",
+			strings.Join(unknown, ", "), cmp.Or(strings.Join(without(failed, unknown), ", "), "none"))}
+	case len(failed) > 0 && !done && len(slices.Compact(states)) == 1:
+		return &exitError{states[0], fmt.Errorf("failed: %s; nothing was changed", strings.Join(failed, ", "))}
+	case len(failed) > 0:
+		return failedf("failed: %s; %s", strings.Join(failed, ", "), others)
+	case len(differ) > 0:
+		return checkf("differences remain in: %s", strings.Join(differ, ", "))
+	}
+	return nil
+}
+
+// dryVerdict names what there is to do, differences and refusals. Where the cluster could not be asked, nothing is known of them, and that is
+// the verdict.
+func dryVerdict(todo, differ, failed []string, states []int) error {
+	for _, s := range states {
+		if s == exitUnreachable || s == exitUnknown || s == exitForbidden || s == exitInterrupted {
+			return &exitError{s, fmt.Errorf("could not check: %s; nothing was changed", strings.Join(slices.Concat(todo, differ, failed), ", "))}
+		}
+	}
+	var parts []string
+	for _, p := range []struct {
+		what  string
+		names []string
+	}{{"pending changes", todo}, {"differences would remain in", differ}, {"would fail", failed}} {
+		if len(p.names) > 0 {
+			parts = append(parts, p.what+": "+strings.Join(p.names, ", "))
+		}
+	}
+	switch {
+	case len(parts) == 0:
+		return nil
+	case len(differ)+len(failed) == 0:
+		return checkf("the dry run found no errors, and nothing was changed; %s", parts[0])
+	}
+	return checkf("%s; nothing was changed", strings.Join(parts, "; "))
+}
+
+func without(names, some []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(some, n) })
+}
+
+// planTable has a row for each change.
+func planTable(changes []*plan.Change, dryRun bool) *render.Table {
+	t := render.NewTable("MASTER", "ADDRESS", "ACTION", "DETAIL")
+	for _, c := range changes {
+		t.Add(c.Name, c.Address, c.Result(dryRun), c.Detail())
+	}
+	return t
+}
+
+// finish prints an outcome, the document as JSON or a table with the notes on stderr, and returns the command's verdict.
+func (a *app) finish(document any, changed *bool, changes []*plan.Change, dryRun bool) error {
+	*changed = slices.ContainsFunc(changes, func(c *plan.Change) bool { return c.Done })
+	if a.set.json() {
+		b, err := json.Marshal(document)
+		if err == nil {
+			err = a.writeJSON(b)
+		}
+		if err != nil {
+			return fmt.Errorf("print the outcome: %w", err)
+		}
+		return verdict(changes, dryRun)
+	}
+	for _, c := range changes {
+		for _, n := range c.Notes {
+			a.say("%s: %s", render.Printable(c.Name), render.Printable(n))
+		}
+	}
+	if err := planTable(changes, dryRun).Write(a.stdout); err != nil {
+		return err
+	}
+	return verdict(changes, dryRun)
+}
+
+// reason is the reason of an error that a node gave, and what came with it.
+func reason(err error) (string, map[string]string) {
+	for _, detail := range status.Convert(err).Details() {
+		if info, ok := detail.(*errdetails.ErrorInfo); ok && info.GetDomain() == "sentineld" {
+			return info.GetReason(), info.GetMetadata()
+		}
+	}
+	return "", nil
+}

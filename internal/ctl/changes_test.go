@@ -1,0 +1,130 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/raftsentinel/raftsentinel/internal/ctl/plan"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// TestVerdict: what is said, and the exit code, claim no more than is known.
+func TestVerdict(t *testing.T) {
+	made := func(name string, code codes.Code) *plan.Change {
+		d := &plan.Change{Name: name, Action: "set"}
+		d.Err = status.Error(code, "why")
+		d.Done = d.Err == nil
+		return d
+	}
+	left := &plan.Change{Name: "left", Action: "differs"}
+	left.Left = true
+	for _, c := range []struct {
+		name    string
+		changes []*plan.Change
+		dry     bool
+		status  int
+		says    string
+		not     string
+	}{
+		{"unknown", []*plan.Change{made("m", codes.DeadlineExceeded)}, false, exitUnknown, "the changes to m may or may not have been applied", "nothing was changed"},
+		{
+			"unknown and refused",
+			[]*plan.Change{made("m", codes.DeadlineExceeded), made("n", codes.NotFound), made("o", codes.OK)},
+			false, exitUnknown, "definitely failed: n", "everything else",
+		},
+		{"one refused", []*plan.Change{made("m", codes.NotFound), made("o", codes.OK)}, false, exitFailed, "everything else is up to date", ""},
+		{
+			"one refused, one left",
+			[]*plan.Change{made("m", codes.NotFound), made("o", codes.OK), left},
+			false, exitFailed, "differences remain in: left", "everything else",
+		},
+		{"dry, refused", []*plan.Change{made("m", codes.NotFound)}, true, exitCheck, "would fail: m; nothing was changed", "the dry run found no errors"},
+		{"dry, differs", []*plan.Change{made("m", codes.OK)}, true, exitCheck, "the dry run found no errors, and nothing was changed; pending changes: m", ""},
+		{"dry, one of each", []*plan.Change{made("m", codes.OK), made("n", codes.NotFound), left}, true, exitCheck, "pending changes: m; differences would remain in: left; would fail: n; nothing was changed", "the dry run found no errors"},
+		{"dry, no leader", []*plan.Change{made("m", codes.Unavailable)}, true, exitUnreachable, "could not check: m", ""},
+		{"dry, forbidden", []*plan.Change{made("o", codes.OK), made("m", codes.PermissionDenied)}, true, exitForbidden, "could not check", ""},
+		{"dry, no answer", []*plan.Change{made("m", codes.DeadlineExceeded)}, true, exitUnknown, "could not check: m", ""},
+		{"dry, broken off", []*plan.Change{made("m", codes.Canceled)}, true, exitInterrupted, "could not check: m", ""},
+	} {
+		err := verdict(c.changes, c.dry)
+		if err == nil {
+			err = errors.New("no error")
+		}
+		if s := exitStatus(err, true, false); s != c.status || !strings.Contains(err.Error(), c.says) || c.not != "" && strings.Contains(err.Error(), c.not) {
+			t.Errorf("%s: got exit %d, %q; want %d, with %q and without %q", c.name, s, err, c.status, c.says, c.not)
+		}
+	}
+}
+
+// TestAttemptAll: after the first, changes are done side by side; none is begun any more once no node answers, and each keeps
+// its place.
+func TestAttemptAll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var met sync.WaitGroup
+		met.Add(atOnce)
+		var changes []*plan.Change
+		for i := range 3 * atOnce {
+			changes = append(changes, &plan.Change{Name: strconv.Itoa(i), Action: "set", Request: &sentinelv1.UpdateMasterRequest{}})
+		}
+		try := func(_ context.Context, c *plan.Change, _ bool) (bool, error) {
+			i := slices.Index(changes, c)
+			if i >= 1 && i <= atOnce {
+				met.Done()
+				met.Wait() // for ever, unless they run side by side
+			}
+			if i == atOnce {
+				return false, status.Error(codes.Unavailable, "no leader")
+			}
+			if i > atOnce {
+				time.Sleep(time.Second)
+			}
+			return true, nil
+		}
+		new(app).attemptAll(t.Context(), try, changes, false)
+		tried := slices.IndexFunc(changes, func(d *plan.Change) bool { return strings.HasPrefix(d.Error, "skipped: no leader") })
+		if tried <= atOnce || tried > 2*atOnce {
+			t.Errorf("got %d tried, want more than %d and at most %d", tried, atOnce, 2*atOnce)
+		}
+		for i, d := range changes {
+			if d.Done != (i != atOnce && i < tried) || (d.Err == nil) != d.Done {
+				t.Errorf("change %d: got done %t, error %v; want done %t", i, d.Done, d.Err, i != atOnce && i < tried)
+			}
+		}
+	})
+}
+
+// TestAttemptAgain: a change whose outcome is unknown, as where the leader changes in its midst, is tried once more.
+func TestAttemptAgain(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		answers []error
+		dry     bool
+		done    bool
+		tries   int
+	}{
+		{"known then", []error{status.Error(codes.DeadlineExceeded, "why"), nil}, false, true, 2},
+		{"unknown still", []error{status.Error(codes.DeadlineExceeded, "why"), status.Error(codes.DeadlineExceeded, "why")}, false, false, 2},
+		{"refused", []error{status.Error(codes.NotFound, "why")}, false, false, 1},
+		{"dry", []error{status.Error(codes.DeadlineExceeded, "why")}, true, false, 1},
+	} {
+		d, tries := &plan.Change{Name: "m", Action: "set", Request: &sentinelv1.UpdateMasterRequest{}}, 0
+		try := func(context.Context, *plan.Change, bool) (bool, error) {
+			tries++
+			return false, c.answers[tries-1] // no change: the first try has made it
+		}
+		new(app).attempt(t.Context(), try, d, c.dry)
+		if d.Done != c.done || (d.Err == nil) != c.done || tries != c.tries || d.Action != "set" {
+			t.Errorf("%s: got done %t, action %s, error %v, %d tries; want done %t, action set, %d tries", c.name, d.Done, d.Action, d.Err, tries, c.done, c.tries)
+		}
+	}
+}

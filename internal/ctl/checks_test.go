@@ -1,0 +1,47 @@
+package ctl
+
+import (
+	"strings"
+	"testing"
+
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// masters says ok only of a master that would be replaced if it died now, or that has no replica at all; and always why not.
+func TestMastersShowWhetherAFailoverWouldSucceed(t *testing.T) {
+	because := func(code, detail string) []*sentinelv1.Blocker {
+		return []*sentinelv1.Blocker{{Code: code, Detail: detail}}
+	}
+	for name, c := range map[string]struct {
+		check        *sentinelv1.FailoverCheck
+		status, note string
+	}{
+		"well":               {status: "ok", note: "-"},
+		"blocked":            {&sentinelv1.FailoverCheck{Blockers: because("replication", "no link for 25s")}, "no-failover", "no link for 25s"},
+		"one is broken":      {&sentinelv1.FailoverCheck{Warnings: because("replication", "no link for 25s")}, "ok", "no link for 25s"},
+		"a single one":       {&sentinelv1.FailoverCheck{Blockers: because("no_replica", "the master has no replica")}, "ok", "the master has no replica"},
+		"paused, named once": {&sentinelv1.FailoverCheck{Blockers: because("paused", "the master is paused: x")}, "no-failover", "-"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fake := sample()
+			fake.checks = []*sentinelv1.FailoverCheck{}
+			if c.check != nil {
+				c.check.Name = "cache"
+				fake.checks = append(fake.checks, c.check)
+			}
+			at := fake.serve(t)
+			r := ctl(t.Context(), t, at, nil, "masters")
+			row := strings.Fields(strings.Split(r.stdout, "\n")[1])
+			if r.status != exitDone || row[1] != c.status || !strings.HasSuffix(strings.Split(r.stdout, "\n")[1], "  "+c.note) {
+				t.Errorf("exit %d: %q, want %s and %s", r.status, row, c.status, c.note)
+			}
+			if r = ctl(t.Context(), t, at, nil, "master", "cache"); !strings.Contains(r.stdout, "\nstatus ") || !strings.Contains(r.stdout, " "+c.status+"\n") ||
+				!strings.Contains(r.stdout, " "+c.note+"\n") {
+				t.Errorf("master: got %s; want with %q, with %q, with %q", r.stdout, "\nstatus ", " "+c.status+"\n", " "+c.note+"\n")
+			}
+			if r = ctl(t.Context(), t, at, nil, "masters", "-o", "json"); strings.Contains(r.stdout, `"detail"`) != (c.check != nil) {
+				t.Errorf("JSON: %s; want a detail in it: %t", r.stdout, c.check != nil)
+			}
+		})
+	}
+}

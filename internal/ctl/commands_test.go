@@ -1,0 +1,119 @@
+package ctl
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// TestDryDrainShowsWhereMastersMove, though nothing has moved.
+func TestDryDrainShowsWhereMastersMove(t *testing.T) {
+	y := newDrainingNode()
+	y.drained[0].Switchover.Switched = false // as a rehearsal gives it
+	r := ctl(t.Context(), t, serveNode(t, y), nil, "host", "drain", "10.0.0.1", "--dry-run")
+	if want := "master moves to 10.0.0.2:6379"; !strings.Contains(r.stdout, want) {
+		t.Errorf("got %q, want %q in it", r.stdout, want)
+	}
+}
+
+// TestNobodyIsAskedAboutARefusedFailover: the refusal comes before the question, which wants a terminal.
+func TestNobodyIsAskedAboutARefusedFailover(t *testing.T) {
+	c := sample()
+	c.fail = refusal(t, codes.FailedPrecondition, "use a switchover to move it")
+	r := ctl(t.Context(), t, c.serve(t), nil, "failover", "cache")
+	if r.status != exitRefused || !strings.Contains(r.stderr, "use a switchover to move it") || strings.Contains(r.stderr, "--yes") {
+		t.Errorf("got exit %d, %q; want %d and the refusal alone", r.status, r.stderr, exitRefused)
+	}
+}
+
+// TestSetAsSentinelTakesIt: OPTION VALUE is OPTION=VALUE.
+func TestSetAsSentinelTakesIt(t *testing.T) {
+	for _, tt := range []struct{ given, want []string }{
+		{[]string{"quorum", "3", "Down-After-Milliseconds", "5000"}, []string{"quorum=3", "down-after-milliseconds=5000"}},
+		{[]string{"auth-pass", "a=b", "quorum=2"}, []string{"auth-pass=a=b", "quorum=2"}},
+		{[]string{"rename-command", "CONFIG", "hidden"}, []string{`rename-command="CONFIG" "hidden"`}},
+		{[]string{"quorum"}, []string{"quorum"}},
+		{[]string{"qourum", "3"}, []string{"qourum", "3"}},
+	} {
+		if got := pairsOf(tt.given); !slices.Equal(got, tt.want) {
+			t.Errorf("%q: got %q, want %q", tt.given, got, tt.want)
+		}
+	}
+	o := &sentinelv1.MasterOptions{}
+	if _, err := new(app).setOptions(o, []string{`rename-command=CONFIG ""`}); err == nil || len(o.GetRenameCommand()) > 0 {
+		t.Errorf("an empty new name gives %v, %v; want an error", o.GetRenameCommand(), err)
+	}
+}
+
+func TestClusterSettings(t *testing.T) {
+	k := newStatefulNode()
+	endpoint := serveNode(t, k)
+	if r := ctl(t.Context(), t, endpoint, nil, "settings", "failover-brake=30", "Resolve-Hostnames=YES"); r.status != exitDone {
+		t.Fatalf("got exit %d, %q; want %d", r.status, r.stderr, exitDone)
+	}
+	r := ctl(t.Context(), t, endpoint, nil, "settings")
+	for _, want := range []string{"failover-brake           30\n", "resolve-hostnames        yes\n", "announce-hostnames       no\n"} {
+		if !strings.Contains(r.stdout, want) {
+			t.Errorf("got\n%swant %q in it", r.stdout, want)
+		}
+	}
+	for _, wrong := range []string{"failover-brake=101", "failover-brake", "port=1", "resolve-hostnames=perhaps"} {
+		if r := ctl(t.Context(), t, endpoint, nil, "settings", wrong); r.status != exitUsage {
+			t.Errorf("%s: exit %d, %q; want %d", wrong, r.status, r.stderr, exitUsage)
+		}
+	}
+}
+
+// TestProxyCommands: what is listed says whose a proxy is and whether it serves; what cannot be a proxy is asked of nobody.
+func TestProxyCommands(t *testing.T) {
+	c := sample()
+	endpoint := c.serve(t)
+	r := ctl(t.Context(), t, endpoint, nil, "proxy", "list")
+	want := "" +
+		"MASTER  PORT           TO        SOURCE             CLIENTS  STATE\n" +
+		"cache   6379           master    cluster            12       open\n" +
+		"cache   10.0.0.1:6380  replicas  config file of n1  0        port 10.0.0.1:6380 is in use\n"
+	if r.status != exitDone || r.stdout != want {
+		t.Errorf("got exit %d,\n%swant\n%s", r.status, r.stdout, want)
+	}
+	asked := len(c.asked)
+	for _, wrong := range []string{"add cache", "add cache 0", "add cache 6379 slaves", "add cache x:6379:1", "remove 70000", "remove cache"} {
+		if r := ctl(t.Context(), t, endpoint, nil, append([]string{"proxy"}, strings.Fields(wrong)...)...); r.status != exitUsage || len(c.asked) > asked {
+			t.Errorf("%s: exit %d, %q, and %v was asked; want %d and nothing", wrong, r.status, r.stderr, c.asked[asked:], exitUsage)
+		}
+	}
+}
+
+// TestEventsAtATerminal begin with the last ten; in a pipe they begin now.
+func TestEventsAtATerminal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := sample()
+		c.events = nil
+		for i := range 12 {
+			c.events = append(c.events, &sentinelv1.Event{Cursor: &sentinelv1.EventCursor{Index: uint64(i + 1)}, Kind: fmt.Sprintf("+e%d", i)})
+		}
+		for terminal, want := range map[bool]int{true: eventsBefore, false: 0} {
+			a := memoryApp(t, c)
+			a.isTerminal = func(any) bool { return terminal }
+			out := execute(interruptAfter(t, time.Second), a, "events", "-f").stdout
+			if got := strings.Count(out, "+e"); got != want || want > 0 && strings.Contains(out, "+e1 ") {
+				t.Errorf("at a terminal %v: got %d events, want the last %d:\n%s", terminal, got, want, out)
+			}
+		}
+	})
+}
+
+// TestTopWantsATerminal: a pipe gets no screen full of control characters, and is told what to use.
+func TestTopWantsATerminal(t *testing.T) {
+	r := ctl(t.Context(), t, sample().serve(t), nil, "top")
+	if r.status != exitUsage || r.stdout != "" || !strings.Contains(r.stderr, "requires a terminal") || !strings.Contains(r.stderr, "status") {
+		t.Errorf("got exit %d, %q, %q; want %d and what to use instead", r.status, r.stdout, r.stderr, exitUsage)
+	}
+}

@@ -1,0 +1,46 @@
+package ctl
+
+import (
+	"context"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/demo"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/top"
+)
+
+func (a *app) demoCmd() *cobra.Command {
+	o := demo.Options{Out: a.stdout, Say: a.say}
+	if before, called := strings.CutSuffix(os.Args[0], "sentinelctl"); called {
+		o.Programs = before // such as bin/
+	}
+	cmd := &cobra.Command{
+		Use:   "demo",
+		Short: "Demonstrate a failover and a switchover with real processes on this machine",
+		Long: `Start three sentineld nodes and three Redis servers on free loopback ports. The demo kills the
+master, shows the failover, restarts the old master, and performs a switchover without losing
+writes. Then it cleans up. The exit code is 0 only if every step succeeded.
+
+In a terminal, the demo shows a live view of the cluster, like "sentinelctl top". A report of the
+steps is printed when the demo ends, or when you press q.`,
+		Example: `  sentinelctl demo
+
+  # Keep the cluster running afterwards, to try other commands on it
+  sentinelctl demo --keep`,
+		Args: args(0, 0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if a.isTerminal(a.stdin) && a.isTerminal(a.stdout) {
+				o.Show = func(ctx context.Context, c *client.Client, master string, captions <-chan string) error {
+					return top.Run(ctx, a.topOptions(c, master, captions))
+				}
+			}
+			return demo.Run(cmd.Context(), o)
+		},
+	}
+	cmd.Flags().StringVar(&o.Node, "sentineld", "", "path to the sentineld binary (default: next to sentinelctl, or in PATH)")
+	cmd.Flags().BoolVar(&o.Keep, "keep", false, "keep everything running after the demo, until interrupted")
+	return cmd
+}

@@ -1,0 +1,139 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+func (a *app) doctorCmd() *cobra.Command {
+	var all bool
+	var limit time.Duration
+	cmd := &cobra.Command{
+		Use:   "doctor [NAME...]",
+		Short: "Run health checks on the cluster, its nodes and the monitored masters",
+		Long: `Run health checks on the cluster, its nodes and the monitored masters. The command changes nothing,
+and works even if the cluster has no leader. It checks:
+
+  - The configuration, clock, disk, host names and certificates of every node.
+  - Whether every port is reachable from every node.
+  - Whether sentineld has the ACL permissions that it needs on every Redis instance.
+  - Redis settings that would make a replica unsuitable as a master.
+  - Whether the quorum of every master can be reached.
+
+If you specify master names, only those masters are checked. The sentineld nodes are always checked.
+
+Each finding is a problem or a warning. A problem means that something does not work, or will not
+work when it is needed. A warning means that something works now, but is degraded or could fail in
+some situations. The command exits with code 5 if it finds a problem, and with code 0 if it finds
+only warnings.`,
+		Example: `  sentinelctl doctor
+
+  # Check one master, and also list the checks that passed
+  sentinelctl doctor mymaster --all
+
+  # Print the findings as JSON for a monitoring system
+  sentinelctl doctor -o json`,
+		Args:              args(0, -1),
+		ValidArgsFunction: a.completeMasters,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if limit <= 0 {
+				return usagef("--max-wait %v: must be greater than 0", limit)
+			}
+			d, err := a.diagnose(cmd.Context(), &sentinelv1.DiagnoseRequest{
+				Consistency: a.reading().consistency, Names: args, IncludePassed: all,
+			}, limit)
+			if err != nil {
+				return err
+			}
+			if d.GetLocal() {
+				defer a.marking(d.GetAgeMs()).mark()
+			}
+			if a.set.json() {
+				err = a.print(d, nil)
+			} else {
+				err = a.printDiagnosis(d, args)
+			}
+			if n := d.GetSummary().GetProblems(); err == nil && n > 0 {
+				return checkf("found %s", text.Count(n, "problem"))
+			}
+			return err
+		},
+	}
+	cmd.Flags().BoolVar(&all, "all", false, "also show the checks that passed")
+	cmd.Flags().DurationVar(&limit, "max-wait", 5*time.Second, "maximum time for all checks")
+	return cmd
+}
+
+// errCutShort: the answer of a stream ended where more was to come.
+var errCutShort = failedf("the node sent an incomplete response; try again")
+
+// diagnose is a diagnosis as one message.
+func (a *app) diagnose(ctx context.Context, q *sentinelv1.DiagnoseRequest, limit time.Duration) (*sentinelv1.DiagnoseResponse, error) {
+	c, err := a.client()
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	stream, err := sentinelv1.NewDiagnoseServiceClient(c).Diagnose(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	out := &sentinelv1.DiagnoseResponse{}
+	for {
+		part, err := stream.Recv()
+		switch {
+		case errors.Is(err, io.EOF) && out.GetSummary() == nil:
+			return nil, errCutShort
+		case errors.Is(err, io.EOF):
+			return out, nil
+		case err != nil:
+			return nil, err
+		}
+		proto.Merge(out, part)
+	}
+}
+
+// printDiagnosis writes the findings, grouped by their subjects, and what they come to.
+func (a *app) printDiagnosis(d *sentinelv1.DiagnoseResponse, names []string) error {
+	screen, s := a.screen(), d.GetSummary()
+	screen.Redundant = func(f *sentinelv1.Finding, command string) bool { return repeatsDoctor(names, f, command) }
+	var lines []string
+	if s.GetHeadline() != "" {
+		lines = render.Wrap("", s.GetHeadline(), screen.Width)
+	}
+	totals := fmt.Sprintf("%s, %s, %s passed; %d of %s responded, %d of %s checked",
+		text.Count(s.GetProblems(), "problem"), text.Count(s.GetWarnings(), "warning"),
+		text.Count(s.GetPassed(), "check"), s.GetNodesAnswered(), text.Count(s.GetNodes(), "node"),
+		s.GetInstancesVisited(), text.Count(s.GetInstances(), "instance"))
+	lines = slices.Concat(lines, screen.Diagnosis(d.GetFindings()), render.Wrap("", totals, screen.Width))
+	_, err := fmt.Fprintln(a.stdout, strings.Join(lines, "\n"))
+	return err
+}
+
+// repeatsDoctor reports whether a command would only repeat the checks that doctor has just run for names.
+func repeatsDoctor(names []string, f *sentinelv1.Finding, command string) bool {
+	if command == "sentinelctl doctor "+text.Args(f.GetMaster()) {
+		// After a timeout, checking one master instead of several is a real fix.
+		return f.GetCode() != "instance_unvisited" || len(names) == 1
+	}
+	return command == "sentinelctl doctor" && len(names) == 0
+}
+
+// completeMasters offers the masters that are not named yet.
+func (a *app) completeMasters(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+	names, directive := a.completeMaster(cmd, nil, word)
+	return slices.DeleteFunc(names, func(n string) bool { return slices.Contains(args, n) }), directive
+}

@@ -1,0 +1,254 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+const (
+	// writeEvery is the pause between two writes of a client, writeLimit how long it waits for a connection or an answer.
+	writeEvery = 5 * time.Millisecond
+	writeLimit = time.Second
+	// keyLife is how long the keys of a drill that was killed stay.
+	keyLife = time.Hour
+)
+
+// route is one way of clients to the master.
+type route struct {
+	via  string
+	dial func() *redis.Client
+}
+
+// seen is what one client saw of a stage.
+type seen struct {
+	Via string `json:"via"`
+	// LongestWaitMs is the longest time without an acknowledged write.
+	LongestWaitMs int64 `json:"longest_wait_ms"`
+	Acknowledged  int   `json:"acknowledged"`
+	Failed        int   `json:"failed"`
+	// Lost are the acknowledged writes that the master lacks afterwards; nil where it could not be asked.
+	Lost *int `json:"lost"`
+
+	key string
+	mu  sync.Mutex
+	// numbers are those of the acknowledged writes. The last of them was sent and acknowledged at these times. err is the last write's.
+	numbers     []string
+	sent, acked time.Time
+	err         error
+}
+
+// findRoutes makes a Sentinel client's route, and one for each proxy that leads to the master.
+func (d *drill) findRoutes(ctx context.Context) error {
+	master, err := d.dialRedis(ctx, &d.login, d.m, d.m.GetAddress(), "master") // which asks for the password, where a person has to type it
+	if err != nil {
+		return err
+	}
+	master.Close()
+	o, err := d.redisOptions(&d.login, d.m, d.m.GetAddress())
+	if err != nil {
+		return err
+	}
+	nodes, err := call(ctx, d.app, calls.ListNodes, &sentinelv1.ListNodesRequest{})
+	if err != nil {
+		return err
+	}
+	sentinels, proxies := map[string]*tls.Config{}, d.proxies
+	f := redis.FailoverOptions{
+		MasterName: d.Master, SentinelAddrs: d.sentinels, SentinelUsername: d.set.user, Username: o.Username, Password: o.Password,
+		MaxRetries: -1, DialerRetries: 1, ReadTimeout: writeLimit, DisableIdentity: true,
+	}
+	if f.SentinelPassword, err = d.password(); err != nil {
+		return err
+	}
+	for _, n := range nodes.GetNodes() {
+		if d.sentinels == nil && n.GetResp() != nil {
+			f.SentinelAddrs = append(f.SentinelAddrs, client.HostPort(n.GetResp()))
+		}
+		if d.proxies == nil {
+			if proxies, err = d.appendProxies(ctx, proxies, n); err != nil {
+				return fmt.Errorf("cannot list the proxies of node %s: %s; specify them with --proxy", n.GetNodeId(), words(err))
+			}
+		}
+	}
+	for _, at := range f.SentinelAddrs {
+		node, err := parseAddress(at)
+		if err != nil {
+			return err
+		}
+		if sentinels[at], err = d.tlsConfig(node.GetHost()); err != nil {
+			return err
+		}
+	}
+	f.Dialer = func(ctx context.Context, network, at string) (net.Conn, error) {
+		config, isNode := sentinels[at]
+		if !isNode {
+			config = o.TLSConfig
+		}
+		plain := &net.Dialer{Timeout: writeLimit}
+		if config == nil {
+			return plain.DialContext(ctx, network, at)
+		}
+		return (&tls.Dialer{NetDialer: plain, Config: config}).DialContext(ctx, network, at)
+	}
+	if len(sentinels) > 0 {
+		d.routes = append(d.routes, route{"sentinel", func() *redis.Client { return redis.NewFailoverClient(new(f)) }})
+	}
+	for _, at := range proxies {
+		d.routes = append(d.routes, route{"proxy " + at, func() *redis.Client {
+			return redis.NewClient(&redis.Options{
+				Addr: at, Username: o.Username, Password: o.Password, Dialer: f.Dialer, MaxRetries: -1, DialerRetries: 1, ReadTimeout: writeLimit,
+				DisableIdentity: true, MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+			})
+		}})
+	}
+	if len(d.routes) == 0 {
+		return usagef("no node has a Sentinel port or a proxy for %s; specify the address that clients use with --proxy HOST:PORT", d.Master)
+	}
+	return nil
+}
+
+// appendProxies adds the proxies of a node that lead to the master. Each node is asked, for its file may have its own.
+func (d *drill) appendProxies(ctx context.Context, proxies []string, n *sentinelv1.Node) ([]string, error) {
+	node := &app{stdin: d.stdin, set: d.set}
+	node.set.endpoints = client.HostPort(n.GetGrpc())
+	defer node.close()
+	list, err := call(ctx, node, calls.ListProxies, &sentinelv1.ListProxiesRequest{})
+	for _, p := range list.GetProxies() {
+		host := p.GetHost()
+		if host == "" || net.ParseIP(host).IsUnspecified() {
+			host = n.GetGrpc().GetHost()
+		}
+		at := client.HostPort(&sentinelv1.Address{Host: host, Port: p.GetPort()})
+		if p.GetName() == d.Master && cmp.Or(p.GetTo(), "master") == "master" && !slices.Contains(proxies, at) {
+			proxies = append(proxies, at)
+		}
+	}
+	return proxies, err
+}
+
+// measure acts while a client writes by each route, and adds a stage to the report. It does not act unless the writes of all clients reach the master.
+func (d *drill) measure(ctx context.Context, name string, act func(context.Context, *stage) error) error {
+	s := stage{Name: name, Operations: []string{}}
+	writing, stop := context.WithCancel(ctx)
+	var clients sync.WaitGroup
+	end := func() { stop(); clients.Wait() }
+	for i, r := range d.routes {
+		c := &seen{Via: r.via, key: fmt.Sprintf("sentineld:drill:%s:%s:%d", d.ID[len("drill-"):], name, i)}
+		s.Clients = append(s.Clients, c)
+		clients.Go(func() { c.write(writing, r) })
+	}
+	if err := cmp.Or(awaitWrites(ctx, s.Clients, d.set.timeout), d.countLost(ctx, s.Clients, false)); err != nil {
+		end()
+		_ = d.countLost(ctx, s.Clients, true) // only to delete the keys, which expire otherwise
+		return &exitError{exitRefused, fmt.Errorf("drill stage %s was not started: %s. Check that the Redis user may write to sentineld:drill:*. To use other ports, set --sentinel or --proxy", name, words(err))}
+	}
+	err := act(ctx, &s)
+	if exitStatus(err, false, false) == exitRefused && len(d.Stages) == 0 {
+		end()
+		_ = d.countLost(ctx, s.Clients, true) // likewise
+		return err
+	}
+	err = cmp.Or(err, awaitWrites(ctx, s.Clients, drillWait))
+	end()
+	d.Stages = append(d.Stages, s)
+	lost := d.countLost(context.WithoutCancel(ctx), s.Clients, true)
+	if exitStatus(lost, false, false) == exitCheck {
+		return lost
+	}
+	return cmp.Or(err, lost) // that no master can be asked follows from err
+}
+
+// write adds one number after the other to a set. After an error it connects anew, and so asks anew where the master is.
+func (c *seen) write(ctx context.Context, r route) {
+	conn := r.dial()
+	for n := 0; ctx.Err() == nil; n++ {
+		number, sent := strconv.Itoa(n), time.Now()
+		_, err := conn.Pipelined(ctx, func(p redis.Pipeliner) error {
+			p.SAdd(ctx, c.key, number)
+			p.Expire(ctx, c.key, keyLife)
+			return nil
+		})
+		c.mu.Lock()
+		if !c.acked.IsZero() {
+			c.LongestWaitMs = max(c.LongestWaitMs, time.Since(c.acked).Milliseconds())
+		}
+		if c.err = err; err == nil {
+			c.Acknowledged, c.numbers, c.sent, c.acked = c.Acknowledged+1, append(c.numbers, number), sent, time.Now()
+		} else if ctx.Err() == nil {
+			c.Failed++
+		}
+		c.mu.Unlock()
+		if err != nil {
+			_ = conn.Close() // it is broken, or leads to a replica
+			conn = r.dial()
+		}
+		time.Sleep(writeEvery)
+	}
+	_ = conn.Close()
+}
+
+// awaitWrites waits until each client has had a write acknowledged that it sent from now on.
+func awaitWrites(ctx context.Context, clients []*seen, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	now := time.Now()
+	return await(ctx, func() error {
+		for _, c := range clients {
+			c.mu.Lock()
+			sent, err := c.sent, c.err
+			c.mu.Unlock()
+			if sent.Before(now) {
+				return notYet("the client that connects through %s cannot write: %v", c.Via, cmp.Or(err, errors.New("no response")))
+			}
+		}
+		return nil
+	})
+}
+
+// countLost holds what was acknowledged against what the present master has, and fails where something is missing. last deletes the keys.
+func (d *drill) countLost(ctx context.Context, clients []*seen, last bool) (lost error) {
+	answer, err := d.reading().master(ctx, d.Master)
+	if err != nil {
+		return err
+	}
+	master, err := d.dialRedis(ctx, &d.login, d.m, answer.GetMaster().GetAddress(), "master")
+	if err != nil {
+		return err
+	}
+	defer master.Close()
+	for _, c := range clients {
+		c.mu.Lock()
+		numbers := slices.Clone(c.numbers)
+		c.mu.Unlock()
+		has, err := master.Do(ctx, "SMEMBERS", c.key)
+		if err == nil && last {
+			_, err = master.Do(ctx, "DEL", c.key)
+		}
+		if err != nil {
+			return redisError(err)
+		}
+		slices.Sort(has)
+		missing := len(slices.DeleteFunc(numbers, func(n string) bool { _, found := slices.BinarySearch(has, n); return found }))
+		if missing > 0 {
+			lost = checkf("the master %s is missing %d writes that were acknowledged to the client that connects through %s", master.Addr, missing, c.Via)
+		}
+		if last {
+			c.Lost = &missing
+		}
+	}
+	return lost
+}

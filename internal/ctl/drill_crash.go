@@ -1,0 +1,254 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/doctor"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/replay"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/roll"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// crashMaster says what a crash costs, asks, and then has the master's process ended.
+func (d *drill) crashMaster(ctx context.Context) error {
+	o := d.m.GetOptions()
+	down := ms(min(cmp.Or(o.GetCrashAfterMs(), o.GetDownAfterMs()), o.GetDownAfterMs()))
+	what := fmt.Sprintf("kill the process of %s, the master of %s. Clients will be unable to write for about %v, and for up to %v longer if the replicas, the disk or the command are slow",
+		client.HostPort(d.m.GetAddress()), d.Master, down, 2*d.limit)
+	if err := d.checkHost(ctx); err != nil {
+		return err
+	}
+	if err := d.confirm(d.yes, "%s", what); err != nil {
+		return err
+	}
+	if d.yes {
+		d.say("this will %s", what)
+	}
+	now, err := call(ctx, d.app, calls.GetMaster, &sentinelv1.GetMasterRequest{Name: d.Master}) // the answer may have taken long
+	if err != nil {
+		return err
+	}
+	if !proto.Equal(now.GetMaster().GetAddress(), d.m.GetAddress()) {
+		return &exitError{exitRefused, fmt.Errorf("drill refused, nothing was changed: the master of %s has changed since the drill started", d.Master)}
+	}
+	d.m = now.GetMaster()
+	if _, err := d.successor(ctx); err != nil {
+		return err
+	}
+	if err := d.checkHost(ctx); err != nil {
+		return err
+	}
+	return d.measure(ctx, "crash", func(ctx context.Context, s *stage) error {
+		master, err := d.dialRedis(ctx, &d.login, d.m, d.m.GetAddress(), "master")
+		if err != nil {
+			return err
+		}
+		defer master.Close()
+		process, err := master.Info(ctx, "server")
+		if err != nil {
+			return err
+		}
+		// The name keeps the pause from being reported as a problem. The drill works without it.
+		_, _ = master.Do(ctx, "CLIENT", "SETNAME", doctor.DrillClientName)
+		// The pause ends by itself, should this program be killed.
+		lease := 2*d.limit + 2*time.Second
+		if _, err := master.Do(ctx, "CLIENT", "PAUSE", strconv.FormatInt(lease.Milliseconds(), 10), "WRITE"); err != nil {
+			return &exitError{exitRefused, fmt.Errorf("drill refused, nothing was changed: cannot pause writes (requires Redis 6.2 or later and the ACL permission client|pause): %w", err)}
+		}
+		lift := func() {
+			if _, err := master.Do(context.WithoutCancel(ctx), "CLIENT", "UNPAUSE"); err != nil {
+				d.say("warning: writes may stay paused for up to %v: %v", lease, err)
+			}
+		}
+		if err := d.awaitCopies(ctx, master); err != nil {
+			lift()
+			return err
+		}
+		// The command has its time again after the crash, for it may go on to start Redis.
+		running, stop := context.WithTimeout(ctx, 2*d.limit)
+		defer stop()
+		var command sync.WaitGroup
+		defer command.Wait()
+		failed := make(chan error, 1)
+		command.Go(func() { failed <- d.shell(running, d.crash, d.m.GetAddress().GetHost(), d.m.GetAddress().GetPort()) })
+		if err := d.awaitDeath(ctx, process["run_id"], failed); err != nil {
+			stop()
+			command.Wait()
+			lift()
+			return err
+		}
+		return d.awaitSuccessor(ctx, s, process["run_id"])
+	})
+}
+
+// checkHost refuses a crash command that may affect the whole host, unless that is safe.
+func (d *drill) checkHost(ctx context.Context) error {
+	if usesPort.MatchString(d.crash) {
+		return nil
+	}
+	all, err := d.reading().masters(ctx)
+	if err != nil {
+		return err
+	}
+	if risk := hostCrashRisk(d.m, all.GetMasters()); risk != "" {
+		return &exitError{exitRefused, fmt.Errorf("drill refused, nothing was changed: "+
+			"a command without $PORT may affect the whole host. %s, "+
+			"or use $PORT in the command to kill only one instance", risk)}
+	}
+	return nil
+}
+
+// hostCrashRisk explains why killing every instance on the host of m could lose data, and how to
+// avoid that. It returns "" if there is no such risk.
+func hostCrashRisk(m *sentinelv1.Master, all []*sentinelv1.Master) string {
+	host := roll.Host(render.InstanceAt(m, m.GetAddress()))
+	var others []string
+	for _, other := range all {
+		if other.GetName() != m.GetName() && roll.IsOn(render.InstanceAt(other, other.GetAddress()), host) {
+			others = append(others, other.GetName())
+		}
+	}
+	if len(others) > 0 {
+		return fmt.Sprintf("The master of %s is on the same host, and its writes would not be paused. "+
+			"Switch that master over first", text.Few(others, ", "))
+	}
+	survives := func(in *sentinelv1.Instance) bool {
+		return isCandidate(in) && in.GetQuarantine() == nil && !roll.IsOn(in, host)
+	}
+	if !slices.ContainsFunc(m.GetInstances(), survives) {
+		return fmt.Sprintf("Every replica of %s that could take over is also on %s, so all data could be lost. "+
+			"Add a replica on another host", m.GetName(), host)
+	}
+	return ""
+}
+
+// isCandidate reports whether an instance is a replica that its priority and maintenance mode allow
+// to be promoted. The priority is known only after the node has observed the instance as a replica.
+func isCandidate(in *sentinelv1.Instance) bool {
+	o := in.GetObservation()
+	return in.GetRole() != sentinelv1.Role_ROLE_MASTER && in.GetMaintenance() == nil &&
+		(o.GetFollows() == nil || o.GetPriority() > 0)
+}
+
+// runID is that of the master's process at the first master's address; "" where none answers as a master.
+func (d *drill) runID(ctx context.Context) string {
+	s, err := d.dialRedis(ctx, &d.login, d.m, d.m.GetAddress(), "master")
+	if err != nil {
+		return ""
+	}
+	defer s.Close()
+	info, _ := s.Info(ctx, "server")
+	return info["run_id"]
+}
+
+// awaitCopies waits until whoever may be the master after the crash has all writes. That is any replica, for the failover goes by priority first. It is
+// the master's own disk, too: a service manager may start Redis again before the failover, and the replicas then copy what it has loaded.
+func (d *drill) awaitCopies(ctx context.Context, master *replay.Server) error {
+	ctx, cancel := context.WithTimeout(ctx, d.limit)
+	defer cancel()
+	has, err := master.Info(ctx, "replication")
+	if err != nil {
+		return err
+	}
+	goal, _ := strconv.ParseInt(has["master_repl_offset"], 10, 64)
+	for _, in := range d.m.GetInstances() {
+		if !isCandidate(in) {
+			continue
+		}
+		replica, err := d.dialRedis(ctx, &d.login, d.m, in.GetAddress(), "slave")
+		if err != nil {
+			return err
+		}
+		err = await(ctx, func() error {
+			info, err := replica.Info(ctx, "replication")
+			if offset, _ := strconv.ParseInt(info["slave_repl_offset"], 10, 64); err == nil && (offset < goal || info["master_replid"] != has["master_replid"]) {
+				return notYet("replica %s did not catch up within %v (--max-wait)", replica.Addr, d.limit)
+			}
+			return err
+		})
+		replica.Close()
+		if err != nil {
+			return err
+		}
+	}
+	err = await(ctx, func() error {
+		disk, err := master.Info(ctx, "persistence")
+		switch {
+		case err != nil:
+			return err
+		case disk["aof_enabled"] == "1":
+			if disk["aof_buffer_length"] == "0" {
+				return nil
+			}
+		case d.noSave || disk["rdb_changes_since_last_save"] == "0":
+			return nil
+		case disk["rdb_bgsave_in_progress"] == "0" && !d.saved:
+			if _, err := master.Do(ctx, "BGSAVE"); err != nil {
+				return err
+			}
+			d.saved = true
+		}
+		return notYet("the master did not save its data within %v; check its log, then increase --max-wait or use --no-save", d.limit)
+	})
+	return cmp.Or(err, ctx.Err())
+}
+
+// awaitDeath waits until the master's process is gone. It gives up where the command has failed, and after --max-wait.
+func (d *drill) awaitDeath(ctx context.Context, process string, ended <-chan error) error {
+	within, cancel := context.WithTimeout(ctx, d.limit)
+	defer cancel()
+	return await(within, func() error {
+		var failed error
+		select {
+		case failed = <-ended:
+		default:
+		}
+		if d.runID(ctx) != process {
+			return ctx.Err()
+		}
+		return cmp.Or(failed, notYet("the master's process was still running %v after the command started; writes are no longer paused", d.limit))
+	})
+}
+
+// awaitSuccessor waits until the cluster has replaced the master, or another process at its address is the master and has its replicas again.
+func (d *drill) awaitSuccessor(ctx context.Context, s *stage, crashed string) error {
+	ctx, cancel := context.WithTimeout(ctx, ms(d.m.GetOptions().GetDownAfterMs())+drillWait)
+	defer cancel()
+	s.Happened = "the master's process stopped responding"
+	return await(ctx, func() error {
+		past, err := call(ctx, d.app, calls.ListFailovers, &sentinelv1.ListFailoversRequest{Name: d.Master})
+		if err != nil {
+			return err
+		}
+		since := slices.DeleteFunc(past.GetFailovers(), func(f *sentinelv1.Failover) bool { return f.GetBegunRevision() <= d.m.GetRevision() })
+		if slices.ContainsFunc(since, (*sentinelv1.Failover).GetSwitched) {
+			for _, f := range slices.Backward(since) {
+				d.mark(ctx, s, f)
+			}
+			return nil
+		}
+		// No failover comes once a replica is in sync with the new process.
+		e, err := call(ctx, d.app, calls.ExplainMaster, &sentinelv1.ExplainMasterRequest{Name: d.Master})
+		if err != nil {
+			return err
+		}
+		answer, err := call(ctx, d.app, calls.GetMaster, &sentinelv1.GetMasterRequest{Name: d.Master})
+		m := answer.GetMaster()
+		if err == nil && e.GetCanSwitchover() && m.GetEpoch() == d.m.GetEpoch() && m.GetFailover() == nil && render.InstanceAt(m, m.GetAddress()).GetRunId() != crashed {
+			s.Happened = "Redis restarted before the failover and is still the master"
+			return checkf("no failover was attempted, because the service manager restarted Redis first; use a command that keeps Redis stopped")
+		}
+		return cmp.Or(err, notYet("no replica has taken over; see sentinelctl status"))
+	})
+}

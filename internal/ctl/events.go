@@ -1,0 +1,158 @@
+package ctl
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// eventsBefore is how many past events somebody at a terminal sees before what happens from now on.
+const eventsBefore = 10
+
+func (a *app) eventsCmd() *cobra.Command {
+	var followOn bool
+	var since, master string
+	cmd := &cobra.Command{
+		Use:   "events",
+		Short: "Show or follow the event log",
+		Long: `Show all events that the cluster has retained. Any node can serve them, even if there is no leader.
+
+With --follow, the command prints new events until you interrupt it. On a terminal, it prints the
+last ten events first. With both --follow and --since, it prints the past events and then the new
+events. No event is lost between the past events and the new events.`,
+		Example: `  # Show the events of the last 10 minutes
+  sentinelctl events --since 10m
+
+  # Stream the new events of one master as JSON
+  sentinelctl events -f --master mymaster -o json`,
+		Args: args(0, 0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			from, err := parseSince(since, time.Now())
+			if err != nil {
+				return err
+			}
+			last := 0
+			if followOn && since == "" && !a.set.json() && a.isTerminal(a.stdout) {
+				last = eventsBefore
+			}
+			var after *sentinelv1.EventCursor
+			if !followOn || since != "" || last > 0 {
+				after = &sentinelv1.EventCursor{}
+			}
+			return a.events(cmd.Context(), after, master, from, last, followOn)
+		},
+	}
+	cmd.Flags().BoolVarP(&followOn, "follow", "f", false, "keep printing new events until interrupted")
+	cmd.Flags().StringVar(&since, "since", "", "show only events since `TIME`: a duration such as 10m, or a timestamp such as 2026-11-22T12:00:00Z")
+	cmd.Flags().StringVar(&master, "master", "", "show only the events of master `NAME`")
+	_ = cmd.RegisterFlagCompletionFunc("master", a.completeMaster)
+	return cmd
+}
+
+// parseSince reads a span before now or a time; empty is the beginning.
+func parseSince(s string, now time.Time) (time.Time, error) {
+	if s == "" {
+		return time.Time{}, nil
+	}
+	if d, err := time.ParseDuration(s); err == nil && d >= 0 {
+		return now.Add(-d), nil
+	}
+	t, err := time.Parse(time.RFC3339Nano, s)
+	if err != nil {
+		return time.Time{}, usagef("--since %q: expected a duration such as 10m, or a timestamp such as 2026-11-22T12:00:00Z", s)
+	}
+	return t, nil
+}
+
+// events prints what happened after a point, no earlier than from, and then goes on if it is to follow; of what happened before now only the
+// last so many, unless last is 0.
+func (a *app) events(ctx context.Context, after *sentinelv1.EventCursor, master string, from time.Time, last int, followOn bool) error {
+	c, err := a.client()
+	if err != nil {
+		return err
+	}
+	// A watch waits for a node to come; somebody at a terminal wants to know that there is none.
+	s, err := a.status(ctx)
+	if absent(err) {
+		return err
+	}
+	local := s.GetLocal()
+	if local {
+		a.marking(s.GetAgeMs()).mark()
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	timeout := time.AfterFunc(a.set.timeout, func() { cancel(context.DeadlineExceeded) })
+	defer timeout.Stop()
+	var past []*sentinelv1.Event
+	for r, err := range c.WatchEvents(ctx, after, master) {
+		if err != nil {
+			if cause := context.Cause(ctx); cause != nil {
+				err = cause
+			}
+			return err
+		}
+		if followOn {
+			// The time of a request bounds the first answer; from then on there is no hurry.
+			timeout.Stop()
+		}
+		switch u := r.GetUpdate().(type) {
+		case *sentinelv1.WatchEventsResponse_Batch:
+			if last > 0 {
+				past = append(past, u.Batch.GetEvents()...)
+				past = past[max(0, len(past)-last):]
+				continue
+			}
+			if err := a.printEvents(u.Batch.GetEvents(), from, local); err != nil {
+				return err
+			}
+		case *sentinelv1.WatchEventsResponse_Compacted:
+			if u.Compacted.GetAfter().GetIndex() > 0 {
+				a.say("earlier events are no longer retained: %s", render.Printable(u.Compacted.GetReason()))
+			}
+		case *sentinelv1.WatchEventsResponse_Reset_:
+			a.say("now connected to a different cluster: %s", render.Printable(u.Reset_.GetReason()))
+		case *sentinelv1.WatchEventsResponse_Synced:
+			if !followOn {
+				return nil
+			}
+			last = 0
+			if err := a.printEvents(past, from, local); err != nil {
+				return err
+			}
+			past = nil
+		}
+	}
+	return nil
+}
+
+func (a *app) printEvents(events []*sentinelv1.Event, from time.Time, local bool) error {
+	for _, e := range events {
+		if e.GetAt().AsTime().Before(from) {
+			continue
+		}
+		if err := a.printEvent(a.stdout, e, local); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// printEvent writes one event as one line: JSON, or columns that stay aligned from event to event.
+func (a *app) printEvent(w io.Writer, e *sentinelv1.Event, local bool) error {
+	if a.set.json() {
+		_, err := fmt.Fprintf(w, "%s,\"local\":%t}\n", bytes.TrimSuffix(sentinelv1.JSON(e), []byte("}")), local)
+		return err
+	}
+	line := fmt.Sprintf("%s  %-24s  %s", render.Time(e.GetAt()), render.Printable(e.GetKind()), render.Printable(render.Event(e)))
+	_, err := fmt.Fprintln(w, strings.TrimRight(line, " "))
+	return err
+}

@@ -1,0 +1,280 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+func (a *app) ckquorumCmd() *cobra.Command {
+	var all bool
+	cmd := &cobra.Command{
+		Use:   "ckquorum NAME | --all",
+		Short: "Check whether a failover would succeed if the master failed now",
+		Long: `Check whether a failover would succeed if the master failed now. The command checks that enough
+nodes are reachable to agree on the failover, and that nothing else, such as a pause, blocks the
+failover.
+
+Exits with code 5 if a failover would not succeed.`,
+		Example: `  sentinelctl ckquorum mymaster
+
+  # Check every master
+  sentinelctl ckquorum --all`,
+		Args:              args(0, 1),
+		ValidArgsFunction: a.completeMaster,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r := a.reading()
+			names, err := a.names(cmd.Context(), all, args, usage(cmd))
+			if err != nil {
+				return err
+			}
+			var answers []*sentinelv1.CheckQuorumResponse
+			for _, name := range names {
+				answer, err := r.ckquorum(cmd.Context(), name)
+				if err != nil {
+					return err
+				}
+				answers = append(answers, answer)
+			}
+			return a.printQuorum(r, names, answers, all)
+		},
+	}
+	cmd.Flags().BoolVar(&all, "all", false, "check all masters")
+	return cmd
+}
+
+func (r *reading) ckquorum(ctx context.Context, name string) (*sentinelv1.CheckQuorumResponse, error) {
+	return read(ctx, r, calls.CheckQuorum, &sentinelv1.CheckQuorumRequest{Name: name})
+}
+
+// printQuorum writes one answer as it is, several as a list with their names.
+func (a *app) printQuorum(r *reading, names []string, answers []*sentinelv1.CheckQuorumResponse, all bool) error {
+	defer r.mark()
+	bad := 0
+	t := render.NewTable("NAME", "OK", "USABLE", "VOTERS", "QUORUM", "MESSAGE")
+	var list []byte
+	for i, answer := range answers {
+		if !answer.GetOk() {
+			bad++
+		}
+		t.Add(names[i], yesNo(answer.GetOk()), answer.GetUsable(), answer.GetVoters(), answer.GetQuorum(), answer.GetMessage())
+		if i > 0 {
+			list = append(list, ',')
+		}
+		list = append(sentinelv1.AppendJSONString(append(list, `{"name":`...), names[i]), ',')
+		list = append(list, sentinelv1.JSON(answer)[1:]...)
+	}
+	var err error
+	switch {
+	case !a.set.json():
+		err = t.Write(a.stdout)
+	case all:
+		err = a.writeJSON(fmt.Appendf(nil, `{"masters":[%s],"local":%t}`, list, r.local()))
+	default:
+		err = a.print(answers[0], nil, key{"local", r.local()})
+	}
+	if err != nil || bad == 0 {
+		return err
+	}
+	return checkf("a failover would not succeed now for %d of %s", bad, text.Count(len(answers), "master"))
+}
+
+func yesNo(b bool) string {
+	if b {
+		return "yes"
+	}
+	return "no"
+}
+
+func (a *app) explainCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:   "explain NAME",
+		Short: "Show which replica would be promoted now, and why",
+		Long: `Show which replica would be promoted if the master failed now, and why each of the other replicas
+would not be chosen. The output also shows the predicted data loss and anything that blocks a
+failover or a switchover. Nothing is changed.
+
+LAG is the replication lag in bytes. LAST I/O is the time since the replica last received data from
+the master. An idle master sends data only every 10 seconds, so a LAST I/O of several seconds does
+not mean that the replica lags.
+
+Exits with code 5 if an automatic failover is not possible now.`,
+		Example:           "  sentinelctl explain mymaster",
+		Args:              args(1, 1),
+		ValidArgsFunction: a.completeMaster,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r := a.reading()
+			answer, err := read(cmd.Context(), r, calls.ExplainMaster, &sentinelv1.ExplainMasterRequest{Name: args[0]})
+			if err != nil {
+				return err
+			}
+			if v := r.verdict(cmd.Context(), args[0]); a.set.json() {
+				err = r.print(answer, nil, verdictKey(v))
+			} else {
+				err = r.printExplanation(args[0], answer, v)
+			}
+			if err != nil {
+				return err
+			}
+			if !answer.GetCanFailover() {
+				return checkf("an automatic failover of %s is not possible now", args[0])
+			}
+			return nil
+		},
+	}
+}
+
+func (r *reading) printExplanation(name string, e *sentinelv1.ExplainMasterResponse, v *sentinelv1.Verdict) error {
+	defer r.mark()
+	screen, self := r.a.screen(), "sentinelctl explain "+text.Args(name)
+	screen.Redundant = func(_ *sentinelv1.Finding, command string) bool { return command == self }
+	shown, err := r.a.printVerdict(v, screen)
+	if err != nil {
+		return err
+	}
+	given := reasonsOf(name, shown)
+	if err := explainTable(e, given).WrapAt(screen.Width).Write(r.a.stdout); err != nil {
+		return err
+	}
+	if len(e.GetCandidates()) == 0 {
+		return nil
+	}
+	if _, err := fmt.Fprintln(r.a.stdout); err != nil {
+		return err
+	}
+	return candidateTable(e.GetCandidates(), given).WrapAt(screen.Width).Write(r.a.stdout)
+}
+
+// seeAbove replaces a reason that the output has already given.
+const seeAbove = "see above"
+
+// reasons records what explain has printed about a master, so that it gives each reason once.
+type reasons struct {
+	texts []string
+	// states are the codes of the findings that report the same state as the blocker with that code.
+	states []string
+}
+
+func reasonsOf(master string, shown []*sentinelv1.Finding) *reasons {
+	r := &reasons{}
+	for _, f := range shown {
+		if f.GetMaster() != master {
+			continue
+		}
+		r.texts = append(r.texts, f.GetText())
+		if slices.Contains([]string{"held", "paused", "no_replica"}, f.GetCode()) {
+			r.states = append(r.states, f.GetCode())
+		}
+	}
+	return r
+}
+
+// has reports whether a reason has been printed.
+func (r *reasons) has(reason string) bool {
+	return slices.ContainsFunc(r.texts, func(t string) bool { return strings.Contains(t, reason) })
+}
+
+// add records the reason of a blocker, and reports whether it is new.
+func (r *reasons) add(b *sentinelv1.Blocker) bool {
+	if slices.Contains(r.states, b.GetCode()) || r.has(b.GetDetail()) {
+		return false
+	}
+	r.texts = append(r.texts, b.GetDetail())
+	return true
+}
+
+// explainTable shows whether a failover and a switchover are possible, and the reasons that have not been given yet.
+func explainTable(e *sentinelv1.ExplainMasterResponse, given *reasons) *render.Table {
+	t := render.NewTable()
+	winner := "none"
+	if e.GetWinner() != nil {
+		winner = client.HostPort(e.GetWinner())
+	}
+	t.Add("would promote", winner)
+	t.Add("predicted loss", render.Loss(e.GetPredictedLossKind(), e.GetPredictedLossBytes()))
+	addPlanned(t, e)
+	for _, kind := range []struct {
+		name     string
+		blockers []*sentinelv1.Blocker
+	}{{"failover", e.GetFailoverBlockers()}, {"switchover", e.GetSwitchoverBlockers()}} {
+		if len(kind.blockers) == 0 {
+			t.Add(kind.name, "possible")
+		}
+		for _, b := range kind.blockers {
+			detail := seeAbove
+			if given.add(b) {
+				detail = b.GetDetail()
+			}
+			t.Add(kind.name, fmt.Sprintf("blocked (%s): %s", b.GetCode(), detail))
+		}
+	}
+	seen := e.GetNodeId()
+	if e.GetFromLeader() {
+		seen += " (leader)"
+	}
+	for _, b := range e.GetWarnings() {
+		if given.add(b) {
+			t.Add("warning", b.GetDetail())
+		}
+	}
+	if need := e.GetWritesNeed(); len(need) > 0 {
+		at := make([]string, len(need))
+		for i, a := range need {
+			at[i] = client.HostPort(a)
+		}
+		t.Add("writes require", strings.Join(at, " and ")+" in sync")
+	}
+	t.Add("master last seen", render.Ago(e.GetMasterAgeMs()))
+	t.Add("reported by", seen)
+	return t
+}
+
+// addPlanned says whom a switchover would promote and whom not, where a failover would do otherwise.
+func addPlanned(t *render.Table, e *sentinelv1.ExplainMasterResponse) {
+	rejection := map[string]string{}
+	for _, c := range e.GetCandidates() {
+		rejection[client.HostPort(c.GetAddress())] = c.GetRejection()
+	}
+	if e.GetWinner() != nil && e.GetPlannedWinner() == nil && len(e.GetPlannedCandidates()) > 0 {
+		t.Add("switchover target", "none")
+	}
+	for _, c := range e.GetPlannedCandidates() {
+		at := client.HostPort(c.GetAddress())
+		switch {
+		case c.GetRejection() == rejection[at]:
+		case c.GetChosen():
+			t.Add("switchover target", at)
+		default:
+			t.Add("switchover target", "not "+at+": "+render.WhyNot(c))
+		}
+	}
+}
+
+func candidateTable(candidates []*sentinelv1.Candidate, given *reasons) *render.Table {
+	t := render.NewTable("REPLICA", "SELECTED", "LAG", "LAST I/O", "OFFSET", "PRIORITY", "MEASURED", "REASON")
+	for _, c := range candidates {
+		verdict := "no"
+		if c.GetChosen() {
+			verdict = "yes"
+		}
+		silent := "?"
+		if c.GetBehindMs() >= 0 {
+			silent = render.Age(ms(c.GetBehindMs()))
+		}
+		at, why := client.HostPort(c.GetAddress()), render.WhyNot(c)
+		if why != "" && given.has(" "+at+": "+why) {
+			why = seeAbove
+		}
+		t.Add(at, verdict, render.Bytes(c.GetBehindBytes()), silent, c.GetOffsetBytes(), c.GetPriority(),
+			render.Ago(c.GetAgeMs()), why)
+	}
+	return t
+}

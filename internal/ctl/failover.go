@@ -1,0 +1,137 @@
+package ctl
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+// lateBy is how long after its bound a failover may take to be closed.
+const lateBy = 5 * time.Second
+
+func (a *app) failoverCmd() *cobra.Command {
+	var to string
+	var force, yes bool
+	cmd := &cobra.Command{
+		Use:   "failover NAME",
+		Short: "Promote a replica to master; unreplicated writes are lost",
+		Long: `Promote a replica to master. Writes that have not reached the replica are lost, and the command
+reports the size of the loss. If the master is healthy, use switchover instead, which loses no
+writes.
+
+The master must be objectively down (ODOWN), unless you use --force. The command prints each step,
+and exits when every running replica replicates from the new master.
+
+A quarantined instance is promoted only if you select it with --to. The current master and the
+replicas then resync from that instance, which replaces their data.`,
+		Example: `  # Promote the best replica of a master that is down
+  sentinelctl failover mymaster
+
+  # Promote a specific replica, even if the master is up
+  sentinelctl failover mymaster --force --to 10.0.0.2:6379`,
+		Args:              args(1, 1),
+		Annotations:       orders,
+		ValidArgsFunction: a.completeMaster,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			q := &sentinelv1.FailoverMasterRequest{Name: args[0], Force: force, RequestId: newOperation()}
+			if to != "" {
+				var err error
+				if q.To, err = parseAddress(to); err != nil {
+					return err
+				}
+			}
+			return a.failover(cmd.Context(), q, yes)
+		},
+	}
+	cmd.Flags().StringVar(&to, "to", "", "promote the replica at `HOST:PORT` instead of the best one")
+	cmd.Flags().BoolVar(&force, "force", false, "fail over even if the master is not objectively down")
+	yesFlag(cmd, &yes)
+	_ = cmd.RegisterFlagCompletionFunc("to", a.completeReplica)
+	return cmd
+}
+
+// newOperation names an operation as the cluster names its own: 32 hexadecimal digits.
+func newOperation() string {
+	var b [16]byte
+	_, _ = rand.Read(b[:]) // it never fails
+	return hex.EncodeToString(b[:])
+}
+
+func (a *app) failover(ctx context.Context, q *sentinelv1.FailoverMasterRequest, yes bool) error {
+	r := a.reading()
+	before, err := r.master(ctx, q.GetName())
+	if err != nil {
+		return err
+	}
+	m := before.GetMaster()
+	if q.GetTo() != nil && proto.Equal(q.GetTo(), m.GetAddress()) && m.GetFailover() == nil && !r.local() {
+		return a.printSame(&sentinelv1.FailoverMasterResponse{
+			ClusterId: before.GetClusterId(), Revision: before.GetRevision(), Epoch: m.GetEpoch(),
+		}, q)
+	}
+	order := func(q *sentinelv1.FailoverMasterRequest) (*sentinelv1.FailoverMasterResponse, error) {
+		return call(ctx, a, calls.FailoverMaster, q)
+	}
+	if !yes {
+		// Nobody is asked about what would be refused.
+		trial := proto.CloneOf(q)
+		trial.ValidateOnly = true
+		if _, err := order(trial); err != nil {
+			return err
+		}
+	}
+	if err := a.confirm(yes, "%s", question(m, q)); err != nil {
+		return err
+	}
+	answer, err := order(q)
+	if err != nil {
+		return a.ordered(ctx, err, q.GetRequestId())
+	}
+	if answer.GetFailover() == nil {
+		return a.printSame(answer, q)
+	}
+	limit := time.Duration(m.GetOptions().GetFailoverTimeoutMs())*time.Millisecond + lateBy
+	f, err := a.awaitEnd(ctx, answer.GetFailover(), limit)
+	if err != nil {
+		return a.ordered(ctx, err, answer.GetOperationId())
+	}
+	answer.Failover = f
+	if err := a.print(answer, func() *render.Table { return render.Failover(f) }); err != nil {
+		return err
+	}
+	return howItEnded(f)
+}
+
+// printSame says that the replica that was named is the master already.
+func (a *app) printSame(answer *sentinelv1.FailoverMasterResponse, q *sentinelv1.FailoverMasterRequest) error {
+	return a.printChange(answer, "", fmt.Sprintf("%s is already the master of %s; nothing was changed", client.HostPort(q.GetTo()), q.GetName()))
+}
+
+// question is what the failover will do, for the confirmation.
+func question(m *sentinelv1.Master, q *sentinelv1.FailoverMasterRequest) string {
+	if render.InstanceAt(m, q.GetTo()).GetQuarantine() != nil {
+		return fmt.Sprintf("make the quarantined instance %s the master of %s. Its data replaces the data of the current master %s and of the replicas. "+
+			"All writes that the quarantined instance does not have are permanently lost", withKeys(m, q.GetTo()), m.GetName(), withKeys(m, m.GetAddress()))
+	}
+	to := "the best replica"
+	lag := ""
+	if q.GetTo() != nil {
+		to = client.HostPort(q.GetTo())
+		for _, in := range m.GetInstances() {
+			if client.HostPort(in.GetAddress()) == to && in.GetObservation() != nil {
+				lag = fmt.Sprintf(" (%s behind when last seen)", render.Bytes(in.GetObservation().GetLagBytes()))
+			}
+		}
+	}
+	return fmt.Sprintf("make %s%s the master of %s, replacing %s (status: %s). Unreplicated writes will be lost",
+		to, lag, m.GetName(), client.HostPort(m.GetAddress()), render.Enum(m.GetStatus()))
+}

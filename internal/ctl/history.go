@@ -1,0 +1,90 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+func (a *app) historyCmd() *cobra.Command {
+	var limit int
+	var steps bool
+	cmd := &cobra.Command{
+		Use:   "history [NAME]",
+		Short: "List past failovers and switchovers, newest first",
+		Long: `List the failovers and switchovers of one master or of all masters, newest first.
+
+The command also reports two kinds of events on stderr:
+
+  - A master restarted and was not failed over. Such a restart can lose writes.
+  - No replication offsets were available, so sentineld chose the master by comparing key counts.
+
+With --limit or -o json, the command omits these stderr messages.`,
+		Example: `  sentinelctl history
+
+  # Show the last failover of a master in detail
+  sentinelctl history mymaster --limit 1 --steps`,
+		Args:              args(0, 1),
+		ValidArgsFunction: a.completeMaster,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if limit < 0 {
+				return usagef("--limit %d: must be 0 or greater", limit)
+			}
+			q := &sentinelv1.ListFailoversRequest{}
+			if len(args) == 1 {
+				q.Name = args[0]
+			}
+			r := a.reading()
+			all, err := r.failovers(cmd.Context(), q, limit)
+			if err != nil {
+				return err
+			}
+			if !a.set.json() && limit == 0 {
+				defer a.sayRestarts(cmd.Context(), q.GetName(), all.GetFailovers())
+			}
+			if steps && !a.set.json() {
+				defer r.mark()
+				return a.printSteps(all.GetFailovers())
+			}
+			return r.print(all, func() *render.Table { return historyTable(all.GetFailovers()) })
+		},
+	}
+	cmd.Flags().IntVar(&limit, "limit", 0, "maximum number of failovers to show; 0 shows all")
+	cmd.Flags().BoolVar(&steps, "steps", false, "show the votes, candidates and steps of each failover")
+	cmd.Flags().BoolVar(&steps, "story", false, "alias for --steps (named --story up to v0.6.0)")
+	_ = cmd.Flags().MarkHidden("story")
+	return cmd
+}
+
+// failovers reads so many failovers; 0 is all.
+func (r *reading) failovers(ctx context.Context, q *sentinelv1.ListFailoversRequest, limit int) (*sentinelv1.ListFailoversResponse, error) {
+	return readAll(ctx, r, calls.ListFailovers, q, "failovers", limit)
+}
+
+func historyTable(failovers []*sentinelv1.Failover) *render.Table {
+	t := render.NewTable("STARTED", "MASTER", "EPOCH", "KIND", "FROM", "TO", "OUTCOME", "SWITCHED AFTER", "LOST")
+	for _, f := range failovers {
+		t.Add(render.Time(f.GetBegunAt()), f.GetMaster(), f.GetEpoch(), render.Kind(f),
+			client.HostPort(f.GetFrom()), client.HostPort(f.GetTo()), render.Outcome(f.GetOutcome()), render.Took(f), render.Loss(f.GetLossKind(), f.GetLossBytes()))
+	}
+	return t
+}
+
+func (a *app) printSteps(failovers []*sentinelv1.Failover) error {
+	for i, f := range failovers {
+		if i > 0 {
+			if _, err := fmt.Fprintln(a.stdout); err != nil {
+				return err
+			}
+		}
+		if err := render.Failover(f).Write(a.stdout); err != nil {
+			return err
+		}
+	}
+	return nil
+}

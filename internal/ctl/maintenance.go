@@ -1,0 +1,129 @@
+package ctl
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+func (a *app) maintenanceCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "maintenance",
+		Short: "Manage maintenance mode for an instance",
+		Long: `Manage maintenance mode. An instance in maintenance mode is not promoted, reconfigured or reported
+as down. Clients that ask for replicas are not directed to the instance. The nodes still probe the
+instance, and sentinelctl still lists it.
+
+Only replicas can enter maintenance mode. To do maintenance on a master, first make it a replica
+with "sentinelctl switchover".`,
+		Example: `  sentinelctl maintenance start 10.0.0.2:6379 --for 2h --reason 'memory upgrade'
+  sentinelctl maintenance end 10.0.0.2:6379`,
+		Args: args(0, -1),
+		RunE: group,
+	}
+	cmd.AddCommand(a.maintenanceStartCmd(), a.maintenanceEndCmd())
+	return cmd
+}
+
+// aside is what begins a maintenance.
+type aside struct {
+	span time.Duration
+	why  string
+}
+
+func (s *aside) flags(cmd *cobra.Command, ends string) {
+	cmd.Flags().DurationVar(&s.span, "for", 0, "end maintenance mode automatically after this duration; 0 = "+ends)
+	cmd.Flags().StringVar(&s.why, "reason", "", "reason for the maintenance, shown to other operators")
+}
+
+func (s *aside) check() error {
+	if s.span < 0 || s.span > 0 && s.span < time.Millisecond {
+		return usagef("--for %v: must be at least 1ms", s.span)
+	}
+	return nil
+}
+
+func (a *app) maintenanceStartCmd() *cobra.Command {
+	var s aside
+	var force bool
+	cmd := &cobra.Command{
+		Use:   "start HOST:PORT",
+		Short: "Put an instance into maintenance mode",
+		Long: `Put an instance into maintenance mode. If it is already in maintenance mode, the command updates the
+reason and the expiry time.
+
+To put the only promotable replica of a master into maintenance mode, you must use --force.`,
+		Example:           "  sentinelctl maintenance start 10.0.0.2:6379 --for 2h --reason 'memory upgrade'",
+		Args:              args(1, 1),
+		Annotations:       changes,
+		ValidArgsFunction: a.completeForget,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			at, err := parseAddress(args[0])
+			if err != nil {
+				return err
+			}
+			if err := s.check(); err != nil {
+				return err
+			}
+			return a.startMaintenance(cmd.Context(), &sentinelv1.StartMaintenanceRequest{
+				Instance: at, Reason: s.why, DurationMs: s.span.Milliseconds(), Force: force,
+			})
+		},
+	}
+	s.flags(cmd, "no expiry")
+	cmd.Flags().BoolVar(&force, "force", false, "proceed even if no other replica is eligible for promotion")
+	return cmd
+}
+
+func (a *app) startMaintenance(ctx context.Context, q *sentinelv1.StartMaintenanceRequest) error {
+	answer, err := call(ctx, a, calls.StartMaintenance, q)
+	if err != nil {
+		return err
+	}
+	until := "until you end it"
+	if t := render.InstanceAt(answer.GetMaster(), q.GetInstance()).GetMaintenance().GetUntil(); t != nil {
+		until = "until " + render.Time(t)
+	}
+	name := client.HostPort(q.GetInstance())
+	return a.printChange(answer, name+" is in maintenance mode "+until, name+" is already in maintenance mode; nothing was changed")
+}
+
+func (a *app) maintenanceEndCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:               "end HOST:PORT",
+		Short:             "Take an instance out of maintenance mode",
+		Example:           `  sentinelctl maintenance end 10.0.0.2:6379`,
+		Args:              args(1, 1),
+		Annotations:       changes,
+		ValidArgsFunction: a.completeMaintained,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			at, err := parseAddress(args[0])
+			if err != nil {
+				return err
+			}
+			answer, err := call(cmd.Context(), a, calls.EndMaintenance, &sentinelv1.EndMaintenanceRequest{Instance: at})
+			if err != nil {
+				return err
+			}
+			name := client.HostPort(at)
+			return a.printChange(answer, name+" is no longer in maintenance mode", name+" is not in maintenance mode; nothing was changed")
+		},
+	}
+}
+
+// completeMaintained offers the instances in maintenance.
+func (a *app) completeMaintained(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	return a.completeFirst(cmd, args, func(ctx context.Context, r *reading) ([]string, error) {
+		return r.instanceNames(ctx, func(_ *sentinelv1.Master, in *sentinelv1.Instance) string {
+			if in.GetMaintenance() != nil {
+				return client.HostPort(in.GetAddress())
+			}
+			return ""
+		})
+	})
+}

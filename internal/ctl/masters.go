@@ -1,0 +1,268 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/options"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+const pageSize = 500
+
+func (a *app) mastersCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:        "masters",
+		SuggestFor: []string{"list", "ls"},
+		Short:      "List the monitored masters",
+		Long: `List the monitored masters. If there are problems, the command first prints the number of problems
+to stderr. The NOTE column gives the reason for the STATUS. Common values of STATUS are:
+
+  ok           The master is up and has no problems. If it failed now, a replica could take over.
+  no-failover  The master is up, but if it failed now, no automatic failover would be possible.
+  silent       The master does not respond, but is not yet considered down.
+  sdown        At least one node considers the master down (subjectively down).
+  odown        A quorum of nodes considers the master down (objectively down).
+  problem      The master or one of its replicas has some other problem.
+
+A master without replicas cannot be failed over, but its STATUS is still ok. The NOTE column points
+out that it has no replica.`,
+		Example: `  sentinelctl masters
+
+  # Print the list as JSON for a script
+  sentinelctl masters -o json`,
+		Args: args(0, 0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r := a.reading()
+			all, err := r.masters(cmd.Context())
+			if err != nil {
+				return err
+			}
+			c, v := r.checks(cmd.Context(), all.GetMasters()), r.verdict(cmd.Context())
+			a.sayHeadline(v, "sentinelctl status")
+			return r.print(all, func() *render.Table { return mastersTable(all.GetMasters(), c, v) }, append(c.key(all.GetMasters()), verdictKey(v))...)
+		},
+	}
+}
+
+func (r *reading) masters(ctx context.Context) (*sentinelv1.ListMastersResponse, error) {
+	return readAll(ctx, r, calls.ListMasters, &sentinelv1.ListMastersRequest{PageSize: pageSize}, "masters", 0)
+}
+
+func mastersTable(masters []*sentinelv1.Master, c checks, v *sentinelv1.Verdict) *render.Table {
+	worst := v.WorstProblems()
+	t := render.NewTable("NAME", "STATUS", "ADDRESS", "EPOCH", "REPLICAS", "QUORUM", "NOTE")
+	for _, m := range masters {
+		t.Add(m.GetName(), render.MasterStatus(m, c[m.GetName()], worst[m.GetName()]), client.HostPort(m.GetAddress()), m.GetEpoch(), replicasWord(m),
+			fmt.Sprintf("%d/%d", m.GetOptions().GetQuorum(), m.GetVoters()), render.MasterNote(m, c[m.GetName()], worst[m.GetName()]))
+	}
+	return t
+}
+
+// replicasWord is the number of replicas, and how many of them are up and follow where the asked node sees that not all do.
+func replicasWord(m *sentinelv1.Master) string {
+	up, all := 0, 0
+	down := m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_SDOWN || m.GetStatus() == sentinelv1.MasterStatus_MASTER_STATUS_ODOWN // and gives no replica a link
+	for _, in := range m.GetInstances() {
+		if in.GetRole() != sentinelv1.Role_ROLE_REPLICA {
+			continue
+		}
+		all++
+		o := in.GetObservation()
+		if o == nil {
+			return strconv.FormatUint(uint64(m.GetReplicaCount()), 10) // the asked node does not probe
+		}
+		if o.GetConnected() && !o.GetDown() && !o.GetAuthRejected() && !o.GetLoading() && (o.GetLinkUp() || down) {
+			up++
+		}
+	}
+	if up == all {
+		return strconv.FormatUint(uint64(m.GetReplicaCount()), 10)
+	}
+	return fmt.Sprintf("%d/%d up", up, all)
+}
+
+// master reads one master.
+func (r *reading) master(ctx context.Context, name string) (*sentinelv1.GetMasterResponse, error) {
+	return read(ctx, r, calls.GetMaster, &sentinelv1.GetMasterRequest{Name: name})
+}
+
+func (a *app) masterCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:               "master NAME",
+		Short:             "Show the status and options of a master",
+		Example:           "  sentinelctl master mymaster",
+		Args:              args(1, 1),
+		ValidArgsFunction: a.completeMaster,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r := a.reading()
+			answer, err := r.master(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			one := []*sentinelv1.Master{answer.GetMaster()}
+			c, v := r.checks(cmd.Context(), one), r.verdict(cmd.Context(), args[0])
+			a.sayHeadline(v, "sentinelctl explain "+text.Args(args[0]))
+			return r.print(answer, func() *render.Table { return masterTable(answer.GetMaster(), c, v) }, append(c.key(one), verdictKey(v))...)
+		},
+	}
+}
+
+func masterTable(m *sentinelv1.Master, c checks, v *sentinelv1.Verdict) *render.Table {
+	worst := v.WorstProblems()
+	t := render.NewTable()
+	t.Add("name", m.GetName())
+	t.Add("address", client.HostPort(m.GetAddress()))
+	t.Add("status", render.MasterStatus(m, c[m.GetName()], worst[m.GetName()]))
+	t.Add("note", render.MasterNote(m, c[m.GetName()], worst[m.GetName()]))
+	t.Add("down votes", fmt.Sprintf("%d of %d", m.GetDownVotes(), m.GetVoters()))
+	t.Add("replicas", replicasWord(m))
+	t.Add("epoch", m.GetEpoch())
+	t.Add("revision", m.GetRevision())
+	t.Add("past failovers", m.GetHistoryCount())
+	for _, o := range options.Shown(m.GetOptions()) {
+		t.Add(o[0], o[1])
+	}
+	return t
+}
+
+func (a *app) replicasCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:   "replicas NAME",
+		Short: "List the replicas of a master",
+		Long: `List the replicas of a master, with their status, replication link, replication lag and priority.
+The values come from the sentineld node that handles the request.`,
+		Example:           "  sentinelctl replicas mymaster",
+		Args:              args(1, 1),
+		ValidArgsFunction: a.completeMaster,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r := a.reading()
+			all, err := r.replicas(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return r.print(all, func() *render.Table { return replicasTable(all.GetReplicas()) })
+		},
+	}
+}
+
+func (r *reading) replicas(ctx context.Context, name string) (*sentinelv1.ListReplicasResponse, error) {
+	return readAll(ctx, r, calls.ListReplicas, &sentinelv1.ListReplicasRequest{Name: name, PageSize: pageSize}, "replicas", 0)
+}
+
+func replicasTable(replicas []*sentinelv1.Instance) *render.Table {
+	head := []string{"ADDRESS", "STATUS", "LINK", "REPLICA OF", "LAG", "OFFSET", "PRIORITY", "PING", "SEEN AS DOWN BY"}
+	some := slices.ContainsFunc(replicas, func(in *sentinelv1.Instance) bool { return in.GetMaintenance() != nil })
+	if some {
+		head = append(head, "MAINTENANCE")
+	}
+	t := render.NewTable(head...)
+	for _, in := range replicas {
+		row := replicaRow(in)
+		if some {
+			row = append(row, render.Maintenance(in.GetMaintenance()))
+		}
+		t.Add(row...)
+	}
+	return t
+}
+
+func replicaRow(in *sentinelv1.Instance) []any {
+	var by []string
+	for _, v := range in.GetVotes() {
+		by = append(by, fmt.Sprintf("%s (%s)", v.GetNodeId(), render.Enum(v.GetCause())))
+	}
+	o := in.GetObservation()
+	if o == nil || o.GetInfoAgeMs() < 0 {
+		return []any{client.HostPort(in.GetAddress()), render.InstanceStatus(in), "?", "?", "?", "?", "?", "?", strings.Join(by, ", ")}
+	}
+	priority := "?" // a master has none
+	if o.GetFollows() != nil {
+		priority = strconv.Itoa(int(o.GetPriority()))
+	}
+	if o.GetDown() || !o.GetConnected() { // these are its last words
+		old := render.Age(time.Duration(o.GetInfoAgeMs())*time.Millisecond) + " ago"
+		return []any{
+			client.HostPort(in.GetAddress()), render.InstanceStatus(in), strings.TrimLeft(render.Link(o)+", "+old, ", "), client.HostPort(o.GetFollows()),
+			"?", fmt.Sprintf("%d, %s", o.GetOffsetBytes(), old), priority, "?", strings.Join(by, ", "),
+		}
+	}
+	return []any{
+		client.HostPort(in.GetAddress()), render.InstanceStatus(in), render.Link(o), client.HostPort(o.GetFollows()),
+		render.Bytes(o.GetLagBytes()), o.GetOffsetBytes(), priority, fmt.Sprintf("%.2f ms", o.GetPingMs()), strings.Join(by, ", "),
+	}
+}
+
+// addrAnswer is the JSON of get-master-addr.
+type addrAnswer struct {
+	Name      string `json:"name"`
+	Host      string `json:"host"`
+	Port      uint32 `json:"port"`
+	Epoch     uint64 `json:"epoch"`
+	ClusterID string `json:"cluster_id"`
+	Revision  uint64 `json:"revision"`
+	AgeMs     int64  `json:"age_ms"`
+	Local     bool   `json:"local"`
+}
+
+func (a *app) addrCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:   "get-master-addr NAME",
+		Short: "Print the current address of a master as HOST PORT",
+		Example: `  sentinelctl get-master-addr mymaster
+
+  # Connect to the current master
+  read -r host port <<<"$(sentinelctl get-master-addr mymaster)"
+  redis-cli -h "$host" -p "$port" ping`,
+		Args:              args(1, 1),
+		ValidArgsFunction: a.completeMaster,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r := a.reading()
+			answer, err := r.master(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			defer r.mark()
+			addr := answer.GetMaster().GetAddress()
+			if a.set.json() {
+				return a.writeValue(addrAnswer{
+					Name: answer.GetMaster().GetName(), Host: addr.GetHost(), Port: addr.GetPort(), Epoch: answer.GetMaster().GetEpoch(),
+					ClusterID: answer.GetClusterId(), Revision: answer.GetRevision(), AgeMs: answer.GetAgeMs(), Local: r.local(),
+				})
+			}
+			_, err = fmt.Fprintf(a.stdout, "%s %d\n", addr.GetHost(), addr.GetPort())
+			return err
+		},
+	}
+}
+
+// parseAddress reads HOST:PORT, IPv6 in brackets.
+func parseAddress(s string) (*sentinelv1.Address, error) {
+	host, port, err := net.SplitHostPort(s)
+	if err != nil {
+		return nil, usagef("address %q: expected HOST:PORT", s)
+	}
+	return newAddress(host, port)
+}
+
+// newAddress checks what needs no cluster; the cluster checks the rest.
+func newAddress(host, port string) (*sentinelv1.Address, error) {
+	n, err := strconv.ParseUint(port, 10, 16)
+	if err != nil || n == 0 {
+		return nil, usagef("port %q: must be between 1 and 65535", port)
+	}
+	if host == "" {
+		return nil, usagef("the host is empty")
+	}
+	return &sentinelv1.Address{Host: host, Port: uint32(n)}, nil
+}

@@ -1,0 +1,289 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/fieldmaskpb"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/options"
+	"github.com/raftsentinel/raftsentinel/internal/text"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+func (a *app) monitorCmd() *cobra.Command {
+	var pairs []string
+	var force bool
+	cmd := &cobra.Command{
+		Use:   "monitor NAME HOST PORT QUORUM",
+		Short: "Start monitoring a master",
+		Long: `Start monitoring a master on every node. Its replicas are discovered automatically. QUORUM is the
+number of nodes that must consider the master down before a failover starts.
+
+By default, a master is considered down if it is unresponsive for 30 seconds
+(down-after-milliseconds). If its process exits, the master is considered down after only 2 seconds
+(crash-after-milliseconds). If you set down-after-milliseconds above 30000, crash-after-milliseconds
+defaults to 0, which disables crash detection.`,
+		Example: `  sentinelctl monitor mymaster 10.0.0.5 6379 2
+
+  # Use a shorter timeout, and read the Redis password from a file
+  sentinelctl monitor mymaster 10.0.0.5 6379 2 \
+    --set down-after-milliseconds=5000 --set auth-pass=@/etc/sentineld/redis-password`,
+		Args:        args(4, 4),
+		Annotations: changes,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			q := &sentinelv1.MonitorMasterRequest{Name: args[0], Options: &sentinelv1.MasterOptions{}, Force: force}
+			var err error
+			if q.Address, err = newAddress(args[1], args[2]); err != nil {
+				return err
+			}
+			if _, err := a.setOptions(q.GetOptions(), append([]string{"quorum=" + args[3]}, pairs...)); err != nil {
+				return err
+			}
+			answer, err := call(cmd.Context(), a, calls.MonitorMaster, q)
+			if err != nil {
+				return err
+			}
+			m := answer.GetMaster()
+			if answer.GetChanged() {
+				a.awaitReplicas(cmd.Context(), m.GetName())
+			}
+			return a.printChange(answer, fmt.Sprintf("monitoring %s at %s%s", m.GetName(), client.HostPort(m.GetAddress()), downWords(m.GetOptions())),
+				fmt.Sprintf("%s is already monitored at %s; nothing was changed", m.GetName(), client.HostPort(m.GetAddress())))
+		},
+	}
+	cmd.Flags().StringArrayVar(&pairs, "set", nil, "set an option, as `OPTION=VALUE` (repeatable); OPTION=@FILE reads the value from a file, and OPTION=- from stdin")
+	cmd.Flags().BoolVar(&force, "force", false, "add the master even if a check fails: the instance is a replica, it rejects the password, or it has a loopback address although its replicas are on other hosts")
+	_ = cmd.RegisterFlagCompletionFunc("set", completeOption)
+	return cmd
+}
+
+// downWords says how long a failover of a new master would be waited for.
+func downWords(o *sentinelv1.MasterOptions) string {
+	crash, silence := o.GetCrashAfterMs(), o.GetDownAfterMs()
+	if crash == 0 || crash >= silence {
+		return fmt.Sprintf("; it is considered down after %d ms without a response (down-after-milliseconds)", silence)
+	}
+	return fmt.Sprintf("; it is considered down %d ms after a crash (crash-after-milliseconds), or after %d ms without a response (down-after-milliseconds)", crash, silence)
+}
+
+// replicasLimit is how long monitor waits for the replicas of a new master.
+const replicasLimit = 3 * time.Second
+
+// awaitReplicas waits until the nodes have found and read the replicas of a new master, so that whoever asks next does not see half of it. One whose
+// replicas need longer is monitored all the same.
+func (a *app) awaitReplicas(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(ctx, replicasLimit)
+	defer cancel()
+	for {
+		answer, err := call(ctx, a, calls.CheckFailovers, &sentinelv1.CheckFailoversRequest{Names: []string{name}})
+		if err != nil || !slices.ContainsFunc(answer.GetMasters(), func(m *sentinelv1.FailoverCheck) bool {
+			return slices.ContainsFunc(m.GetBlockers(), func(b *sentinelv1.Blocker) bool {
+				return slices.Contains([]string{"master_unseen", "not_probed", "no_good_replica", "syncing"}, b.GetCode())
+			})
+		}) {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(50 * time.Millisecond):
+		}
+	}
+}
+
+func (a *app) setCmd() *cobra.Command {
+	var force, yes bool
+	cmd := &cobra.Command{
+		Use:   "set NAME OPTION=VALUE ...",
+		Short: "Change the options of a master",
+		Long: `Change the options of a master. The change is atomic: either all options are set, or none.
+
+Use OPTION=@FILE to read a value from a file, or OPTION=- to read it from stdin. The "OPTION VALUE"
+syntax of SENTINEL SET also works.
+
+A change to auth-user, auth-pass or tls is first tested on every instance. If an instance rejects
+the new value, the change is refused unless you use --force. If Redis Sentinel still monitors the
+master, run "sentinelctl pause" before you change these three options.
+
+` + wrap("Options: "+strings.Join(options.Names(), ", ")),
+		Example: `  sentinelctl set mymaster down-after-milliseconds=5000 quorum=2
+
+  # Read the Redis password from a file, to keep it out of the process list
+  sentinelctl set mymaster auth-pass=@/etc/sentineld/redis-password`,
+		Args:        args(2, -1),
+		Annotations: changes,
+		ValidArgsFunction: func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+			if len(args) > 0 {
+				return completeOption(cmd, args, word)
+			}
+			return a.completeMaster(cmd, args, word)
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			q := &sentinelv1.UpdateMasterRequest{Name: args[0], Options: &sentinelv1.MasterOptions{}, Force: force}
+			pairs := pairsOf(args[1:])
+			if err := a.presentRenames(cmd.Context(), q, pairs); err != nil {
+				return err
+			}
+			paths, err := a.setOptions(q.GetOptions(), pairs)
+			if err != nil {
+				return err
+			}
+			q.UpdateMask = &fieldmaskpb.FieldMask{Paths: paths}
+			if disablesQuarantine(q) && !yes {
+				now, err := a.linearizable().master(cmd.Context(), q.GetName())
+				if err != nil {
+					return err
+				}
+				if err := a.confirmDisabling(yes, now.GetMaster()); err != nil {
+					return err
+				}
+			}
+			return do(cmd.Context(), a, calls.UpdateMaster, q, "updated the options of "+args[0], args[0]+" already has these options; nothing was changed")
+		},
+	}
+	cmd.Flags().BoolVar(&force, "force", false, "set a password even if instances reject it")
+	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation for quarantine=no, which discards the data of quarantined instances")
+	return cmd
+}
+
+// pairsOf gives OPTION=VALUE for each OPTION VALUE, as SENTINEL SET takes it. rename-command has two words.
+func pairsOf(args []string) []string {
+	var pairs []string
+	for len(args) > 0 {
+		option, values := strings.ToLower(args[0]), 1
+		if option == "rename-command" {
+			values = 2
+		}
+		if !slices.Contains(options.Names(), option) || len(args) <= values {
+			pairs, args = append(pairs, args[0]), args[1:]
+			continue
+		}
+		value := args[1]
+		if values == 2 {
+			value = fmt.Sprintf("%q %q", args[1], args[2])
+		}
+		pairs, args = append(pairs, option+"="+value), args[1+values:]
+	}
+	return pairs
+}
+
+// presentRenames starts from the renamed commands that a master has, because an update replaces them all. The revision keeps
+// an update that comes between from being lost.
+func (a *app) presentRenames(ctx context.Context, q *sentinelv1.UpdateMasterRequest, pairs []string) error {
+	if !slices.ContainsFunc(pairs, func(p string) bool { return strings.HasPrefix(strings.ToLower(p), "rename-command=") }) {
+		return nil
+	}
+	r := &reading{a: a, consistency: sentinelv1.Consistency_CONSISTENCY_LINEARIZABLE}
+	answer, err := r.master(ctx, q.GetName())
+	if err != nil {
+		return err
+	}
+	if r.local() {
+		return &exitError{exitUnreachable, status.Error(codes.Unavailable, "no leader is available; nothing was changed")}
+	}
+	q.Options.RenameCommand = answer.GetMaster().GetOptions().GetRenameCommand()
+	q.ExpectedRevision = answer.GetMaster().GetRevision()
+	return nil
+}
+
+func (a *app) removeCmd() *cobra.Command {
+	var ifExists, yes bool
+	cmd := &cobra.Command{
+		Use:   "remove NAME",
+		Short: "Stop monitoring a master",
+		Long:  `Stop monitoring a master on every node. The master will no longer be failed over.`,
+		Example: `  sentinelctl remove mymaster
+
+  # In a script: do not prompt, and succeed if the master is already removed
+  sentinelctl remove mymaster --if-exists --yes`,
+		Args:              args(1, 1),
+		Annotations:       changes,
+		ValidArgsFunction: a.completeMaster,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := a.confirm(yes, "stop monitoring %s on every node, so it will no longer be failed over", args[0]); err != nil {
+				return err
+			}
+			return do(cmd.Context(), a, calls.RemoveMaster, &sentinelv1.RemoveMasterRequest{Name: args[0], AllowMissing: ifExists}, args[0]+" is no longer monitored", args[0]+" is not monitored; nothing was changed")
+		},
+	}
+	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "succeed even if the master does not exist")
+	yesFlag(cmd, &yes)
+	return cmd
+}
+
+func yesFlag(cmd *cobra.Command, yes *bool) {
+	cmd.Flags().BoolVar(yes, "yes", false, "do not ask for confirmation")
+}
+
+func (a *app) resetCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:   "reset PATTERN",
+		Short: "Rediscover the replicas of masters",
+		Long: `Discover the replicas again for every master whose name matches the glob-style PATTERN. Replicas
+that the master no longer lists are removed, unless they are quarantined. If any node has reported
+the master as down (SDOWN), the command also clears that report.`,
+		Example: `  sentinelctl reset mymaster
+
+  # Reset every master whose name begins with cache-
+  sentinelctl reset 'cache-*'`,
+		Args:              args(1, 1),
+		Annotations:       changes,
+		ValidArgsFunction: a.completeMaster,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			answer, err := call(cmd.Context(), a, calls.ResetMasters, &sentinelv1.ResetMastersRequest{Pattern: args[0]})
+			if err != nil {
+				return err
+			}
+			return a.printChange(answer, fmt.Sprintf("reset %s: %s", text.Count(len(answer.GetNames()), "master"), strings.Join(answer.GetNames(), ", ")),
+				fmt.Sprintf("no master name matches %q; nothing was changed", args[0]))
+		},
+	}
+}
+
+func (a *app) forgetCmd() *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "forget HOST:PORT",
+		Short: "Stop monitoring a replica",
+		Long: `Remove a replica from the known replicas of its master, for example after you decommission it. If
+the master still lists the replica in INFO replication, sentineld discovers the replica again.`,
+		Example:     "  sentinelctl forget 10.0.0.7:6379",
+		Args:        args(1, 1),
+		Annotations: changes,
+
+		ValidArgsFunction: a.completeForget,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			addr, err := parseAddress(args[0])
+			if err != nil {
+				return err
+			}
+			if err := a.confirmForget(cmd.Context(), addr, yes); err != nil {
+				return err
+			}
+			return do(cmd.Context(), a, calls.ForgetReplica, &sentinelv1.ForgetReplicaRequest{Address: addr}, "removed replica "+args[0], args[0]+" is not a known replica; nothing was changed")
+		},
+	}
+	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt that is shown for a quarantined replica")
+	return cmd
+}
+
+// confirmForget asks before a quarantined instance is forgotten.
+func (a *app) confirmForget(ctx context.Context, at *sentinelv1.Address, yes bool) error {
+	if yes {
+		return nil
+	}
+	trial, err := call(ctx, a, calls.ForgetReplica, &sentinelv1.ForgetReplicaRequest{Address: at, ValidateOnly: true})
+	if err != nil || trial.GetQuarantine() == nil {
+		return err
+	}
+	return a.confirm(yes, "stop monitoring and protecting the quarantined instance %s. It keeps its data for now, but loses it if it replicates from the master again, "+
+		"which a restart can cause", client.HostPort(at))
+}

@@ -1,0 +1,183 @@
+package ctl
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+func (a *app) nodesCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:   "nodes",
+		Short: "List the nodes of the cluster",
+		Long: `List the nodes of the cluster, with their roles, Raft progress, versions and addresses.
+
+REACHABLE shows whether the leader has had recent contact with the node, and LAST CONTACT shows the
+time since that contact. LAG is the number of Raft log entries that the node is behind. PROBES is
+the number of Redis instances that the node probes, and SEES DOWN is the number of instances that
+the node considers down.`,
+		Example: "  sentinelctl nodes",
+		Args:    args(0, 0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r := a.reading()
+			answer, err := r.nodes(cmd.Context())
+			if err != nil {
+				return err
+			}
+			return r.print(answer, func() *render.Table { return nodesTable(answer.GetNodes()) })
+		},
+	}
+}
+
+func (r *reading) nodes(ctx context.Context) (*sentinelv1.ListNodesResponse, error) {
+	return read(ctx, r, calls.ListNodes, &sentinelv1.ListNodesRequest{})
+}
+
+func nodesTable(nodes []*sentinelv1.Node) *render.Table {
+	t := render.NewTable("NODE", "ROLE", "REACHABLE", "LAST CONTACT", "TERM", "INDEX", "LAG", "UPTIME", "PROBES", "SEES DOWN", "VERSION", "GRPC", "SENTINEL",
+		"RAFT", "RAFT ID")
+	for _, n := range nodes {
+		heard := "?"
+		if n.Heard != nil {
+			heard = yesNo(n.GetHeard())
+		}
+		contact := "?"
+		if n.LastContactMs != nil {
+			contact = render.Age(ms(n.GetLastContactMs()))
+		}
+		row := []any{n.GetNodeId(), render.Member(n), heard, contact}
+		if n.Role == nil { // it did not answer
+			row = append(row, "?", "?", "?", "?", "?")
+		} else {
+			row = append(row, n.GetTerm(), n.GetAppliedIndex(), n.GetLagEntries(), render.Age(ms(n.GetUptimeMs())), n.GetInstancesProbed())
+		}
+		t.Add(append(row, n.GetVotes(), n.GetVersion(), client.HostPort(n.GetGrpc()), client.HostPort(n.GetResp()),
+			client.HostPort(n.GetRaft()), n.GetRaftId())...)
+	}
+	return t
+}
+
+func (a *app) nodeCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "node",
+		Short: "Remove or drain a node, or transfer leadership",
+		Example: `  sentinelctl node drain n1 --reason 'slow disk'
+  sentinelctl node transfer-leadership n2
+  sentinelctl node remove n3`,
+		Args: cobra.ArbitraryArgs,
+		RunE: group,
+	}
+	cmd.AddCommand(a.nodeRemoveCmd(), a.nodeDrainCmd(), a.nodeUndrainCmd(), a.transferCmd())
+	return cmd
+}
+
+func (a *app) nodeRemoveCmd() *cobra.Command {
+	var ifExists, force, yes bool
+	cmd := &cobra.Command{
+		Use:   "remove NODE",
+		Short: "Remove a node from the cluster",
+		Long: `Remove a node from the cluster. The node cannot join again until you empty its data directory (the
+dir directive).
+
+A majority of the remaining voters must be reachable, or the command is refused. Enough voters must
+also remain to reach the quorum of every master. For example, a quorum of 3 needs three remaining
+voters. --force overrides only this quorum check.`,
+		Example:           "  sentinelctl node remove n3",
+		Args:              args(1, 1),
+		Annotations:       changes,
+		ValidArgsFunction: a.completeNode,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := a.confirm(yes, "remove node %s from the cluster. It cannot join again until you empty its data directory", args[0]); err != nil {
+				return err
+			}
+			return do(cmd.Context(), a, calls.RemoveNode, &sentinelv1.RemoveNodeRequest{Node: args[0], AllowMissing: ifExists, Force: force}, "removed node "+args[0], "node "+args[0]+" does not exist; nothing was changed")
+		},
+	}
+	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "succeed even if the node does not exist")
+	cmd.Flags().BoolVar(&force, "force", false, "remove the node even if too few voters remain to reach the quorum of a master")
+	yesFlag(cmd, &yes)
+	return cmd
+}
+
+func (a *app) nodeDrainCmd() *cobra.Command {
+	var why string
+	cmd := &cobra.Command{
+		Use:   "drain NODE",
+		Short: "Prevent a node from being the leader",
+		Long: `Make a node give up leadership, and prevent it from becoming the leader until you undrain it. The
+node stays drained across restarts. It continues to vote, probe instances and serve clients.
+
+The command is refused if no other reachable voter can become the leader.`,
+		Example:           "  sentinelctl node drain n1 --reason 'slow disk'",
+		Args:              args(1, 1),
+		Annotations:       changes,
+		ValidArgsFunction: a.completeNode,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			answer, err := call(cmd.Context(), a, calls.DrainNode, &sentinelv1.DrainNodeRequest{Node: args[0], Reason: why})
+			if err != nil {
+				return err
+			}
+			done := "node " + args[0] + " is drained"
+			switch leader := answer.GetLeaderNodeId(); leader {
+			case "":
+			case args[0]:
+				done += "; it remains the leader until another voter takes over"
+			default:
+				done += "; " + leader + " is the leader"
+			}
+			return a.printChange(answer, done, "node "+args[0]+" is already drained; nothing was changed")
+		},
+	}
+	cmd.Flags().StringVar(&why, "reason", "", "reason for the drain, shown to other operators")
+	return cmd
+}
+
+func (a *app) nodeUndrainCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:               "undrain NODE",
+		Short:             "Allow a drained node to become the leader again",
+		Example:           "  sentinelctl node undrain n1",
+		Args:              args(1, 1),
+		Annotations:       changes,
+		ValidArgsFunction: a.completeDrained,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return do(cmd.Context(), a, calls.UndrainNode, &sentinelv1.UndrainNodeRequest{Node: args[0]}, "node "+args[0]+" can become the leader again", "node "+args[0]+" is not drained; nothing was changed")
+		},
+	}
+}
+
+func (a *app) transferCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:   "transfer-leadership [NODE]",
+		Short: "Transfer leadership to another node",
+		Long: `Transfer Raft leadership to NODE, which must be a voter. If you omit NODE, another voter is chosen
+automatically.`,
+		Example: `  sentinelctl node transfer-leadership n2
+
+  # Let the cluster choose the new leader
+  sentinelctl node transfer-leadership`,
+		Args:              args(0, 1),
+		Annotations:       changes,
+		ValidArgsFunction: a.completeNode,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			q := &sentinelv1.TransferLeadershipRequest{}
+			if len(args) == 1 {
+				q.Node = args[0]
+			}
+			answer, err := call(cmd.Context(), a, calls.TransferLeadership, q)
+			if err != nil {
+				return err
+			}
+			// The new leader may not be known yet.
+			done := "leadership was transferred"
+			if leader := answer.GetLeaderNodeId(); leader != "" {
+				done = leader + " is the leader"
+			}
+			return a.printChange(answer, done, answer.GetLeaderNodeId()+" is already the leader; nothing was changed")
+		},
+	}
+}

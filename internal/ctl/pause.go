@@ -1,0 +1,91 @@
+package ctl
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+)
+
+func (a *app) pauseCmd() *cobra.Command {
+	var all bool
+	var span time.Duration
+	var why string
+	cmd := &cobra.Command{
+		Use:   "pause NAME | --all",
+		Short: "Pause failover and reconfiguration for a master",
+		Long: `Pause a master. The cluster continues to monitor the master, but does not fail it over or
+reconfigure its instances.
+
+If the master is already paused, the new pause replaces the old one. However, a timed pause (--for)
+cannot replace an indefinite pause. The reason is that a timed pause expires without running the
+safety checks of "sentinelctl resume".`,
+		Example: `  # Pause one master for 30 minutes
+  sentinelctl pause mymaster --for 30m --reason 'kernel update'
+
+  # Pause all masters until they are resumed
+  sentinelctl pause --all --reason 'network maintenance'`,
+		Args:              args(0, 1),
+		Annotations:       changes,
+		ValidArgsFunction: a.completeMaster,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if span < 0 || span > 0 && span < time.Millisecond {
+				return usagef("--for %v: must be at least 1ms", span)
+			}
+			names, err := a.names(cmd.Context(), all, args, usage(cmd))
+			if err != nil {
+				return err
+			}
+			for _, name := range names {
+				err := a.pause(cmd.Context(), &sentinelv1.PauseMasterRequest{Name: name, Reason: why, DurationMs: span.Milliseconds()})
+				if code, _ := reason(err); all && code == "MASTER_PAUSED" {
+					// Paused it is, and longer than was asked for.
+					a.say("skipped: %s", render.Printable(a.words(err)))
+					continue
+				}
+				if err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+	}
+	cmd.Flags().BoolVar(&all, "all", false, "pause all masters")
+	cmd.Flags().DurationVar(&span, "for", 0, "resume automatically after this duration; 0 = stay paused until resumed")
+	cmd.Flags().StringVar(&why, "reason", "", "reason for the pause, shown to other operators")
+	return cmd
+}
+
+func (a *app) pause(ctx context.Context, q *sentinelv1.PauseMasterRequest) error {
+	answer, err := call(ctx, a, calls.PauseMaster, q)
+	if err != nil {
+		return err
+	}
+	until := "until resumed"
+	if t := answer.GetMaster().GetPause().GetUntil(); t != nil {
+		until = "until " + render.Time(t)
+	}
+	return a.printChange(answer, q.GetName()+" is paused "+until, q.GetName()+" is already paused; nothing was changed")
+}
+
+// names are the masters that a command is about: the one named, or all.
+func (a *app) names(ctx context.Context, all bool, args []string, usage string) ([]string, error) {
+	if all == (len(args) == 1) {
+		return nil, usagef("usage: %s: specify either a master name or --all", usage)
+	}
+	if !all {
+		return args, nil
+	}
+	list, err := a.reading().masters(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, m := range list.GetMasters() {
+		names = append(names, m.GetName())
+	}
+	return names, nil
+}

@@ -1,0 +1,146 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/raftsentinel/raftsentinel/internal/conf"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+func (a *app) proxyCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "proxy",
+		Short: "Manage proxy ports that route Redis clients to a master or its replicas",
+		Example: `  sentinelctl proxy add mymaster 6400
+  sentinelctl proxy list`,
+		Args: cobra.ArbitraryArgs,
+		RunE: group,
+	}
+	cmd.AddCommand(a.proxyListCmd(), a.proxyAddCmd(), a.proxyRemoveCmd())
+	return cmd
+}
+
+func (a *app) proxyListCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:     "list",
+		Short:   "List the proxies on the node that sentinelctl connects to",
+		Example: `  sentinelctl proxy list`,
+		Args:    args(0, 0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			all, err := call(cmd.Context(), a, calls.ListProxies, &sentinelv1.ListProxiesRequest{})
+			if err != nil {
+				return err
+			}
+			return a.print(all, func() *render.Table {
+				t := render.NewTable("MASTER", "PORT", "TO", "SOURCE", "CLIENTS", "STATE")
+				for _, p := range all.GetProxies() {
+					of, state := "cluster", "open"
+					if p.GetFromFile() {
+						of = "config file of " + all.GetNodeId()
+					}
+					if p.GetError() != "" {
+						state = p.GetError()
+					}
+					t.Add(p.GetName(), proxyOf(p).At(), p.GetTo(), of, strconv.FormatInt(p.GetConnections(), 10), state)
+				}
+				return t
+			})
+		},
+	}
+}
+
+func (a *app) proxyAddCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:   "add NAME [ADDRESS:]PORT [master | replicas [master]]",
+		Short: "Open a proxy port for a master on every node",
+		Long: `Open a proxy port on every node. The port routes any Redis client to the current master of NAME.
+This has the same effect as a proxy directive in each node's configuration file.
+
+To route the port to the replicas instead of the master, add the argument "replicas". To also fall
+back to the master while no replica is healthy, add "replicas master".
+
+Every reachable node must be able to open the port, or the command is refused.`,
+		Example: `  # Route port 6400 to the master
+  sentinelctl proxy add mymaster 6400
+
+  # Route port 6401 to the replicas, or to the master if no replica is healthy
+  sentinelctl proxy add mymaster 6401 replicas master`,
+		Args:        args(2, 4),
+		Annotations: changes,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			p, err := conf.ParseProxyLine(args)
+			if err != nil {
+				return usagef("%w; usage: %s", err, usage(cmd))
+			}
+			answer, err := a.addProxy(cmd.Context(), p)
+			if err != nil {
+				return err
+			}
+			return a.printChange(answer, "port "+p.At()+" on every node routes to "+p.Name+" ("+p.To+")", "port "+p.At()+" already has this proxy; nothing was changed")
+		},
+	}
+}
+
+func (a *app) addProxy(ctx context.Context, p raftfsm.Proxy) (*sentinelv1.AddProxyResponse, error) {
+	return call(ctx, a, calls.AddProxy, &sentinelv1.AddProxyRequest{
+		Proxy: &sentinelv1.Proxy{Name: p.Name, Host: p.Host, Port: uint32(p.Port), To: p.To},
+	})
+}
+
+func (a *app) proxyRemoveCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:   "remove [ADDRESS:]PORT",
+		Short: "Close a proxy port on every node",
+		Long: `Close a proxy port on every node. Each node closes its open connections after the time set by its
+proxy-grace directive. To remove a proxy that is defined in a node's configuration file, edit that
+file.`,
+		Example:     `  sentinelctl proxy remove 6400`,
+		Args:        args(1, 1),
+		Annotations: changes,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			p, err := conf.ProxyAt(args[0])
+			if err != nil {
+				return usagef("%w; usage: %s", err, usage(cmd))
+			}
+			return do(cmd.Context(), a, calls.RemoveProxy, &sentinelv1.RemoveProxyRequest{Host: p.Host, Port: uint32(p.Port)}, "proxy at port "+p.At()+" removed", "there is no proxy at port "+p.At()+"; nothing was changed")
+		},
+	}
+}
+
+func proxyOf(p *sentinelv1.Proxy) raftfsm.Proxy {
+	return raftfsm.Proxy{Name: p.GetName(), Host: p.GetHost(), Port: int(p.GetPort()), To: p.GetTo()}
+}
+
+// restoreProxies makes the proxies of a backup that the cluster lacks, of those masters that the backup has. Where the cluster has another proxy at a port,
+// that one stays.
+func (a *app) restoreProxies(ctx context.Context, backup *raftfsm.State) error {
+	var errs []error
+	for _, p := range backup.Proxies() {
+		if _, known := backup.Master(p.Name); !known {
+			continue
+		}
+		answer, err := a.addProxy(ctx, p)
+		switch {
+		case status.Code(err) == codes.AlreadyExists:
+			a.say("proxy %s was not restored: %s", p, words(err))
+		case err != nil:
+			errs = append(errs, fmt.Errorf("proxy %s: %s", p, words(err)))
+		case answer.GetChanged():
+			a.say("restored proxy %s", strings.Join(append([]string{p.String()}, answer.GetWarnings()...), "; "))
+		}
+	}
+	if len(errs) == 0 {
+		return nil
+	}
+	return &exitError{exitFailed, fmt.Errorf("the masters were restored, but some proxies were not: %w; see sentinelctl proxy add", errors.Join(errs...))}
+}

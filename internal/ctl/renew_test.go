@@ -1,0 +1,77 @@
+package ctl
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestRenew(t *testing.T) {
+	t.Chdir(t.TempDir())
+	synctest.Test(t, func(t *testing.T) {
+		const day = 24 * time.Hour
+		tlsInit := func(status, renewed int, says string, args ...string) {
+			t.Helper()
+			var out strings.Builder
+			got := Run(t.Context(), append([]string{"tls", "init"}, args...), nil, &out, &out)
+			if got != status || strings.Count(out.String(), ", now valid until") != renewed || !strings.Contains(out.String(), says) {
+				t.Fatalf("%v: exit %d:\n%swant %d, %d renewed, and %q", args, got, &out, status, renewed, says)
+			}
+		}
+		files := func() (*x509.Certificate, *x509.CertPool) {
+			t.Helper()
+			pair, err := tls.LoadX509KeyPair("sentineld-tls/a/node.crt", "sentineld-tls/a/node.key")
+			ca, _ := os.ReadFile("sentineld-tls/a/ca.crt")
+			roots := x509.NewCertPool()
+			if err != nil || !roots.AppendCertsFromPEM(ca) {
+				t.Fatal(err)
+			}
+			return pair.Leaf, roots
+		}
+		accepted := func(cert *x509.Certificate, roots *x509.CertPool) {
+			t.Helper()
+			for _, name := range []string{"a", "10.0.0.1", "127.0.0.1", "::1", "localhost"} {
+				if _, err := cert.Verify(x509.VerifyOptions{Roots: roots, DNSName: name, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}); err != nil {
+					t.Error(err)
+				}
+			}
+		}
+		tlsInit(exitUsage, 0, "usage")
+		tlsInit(exitUsage, 0, "usage", "--renew", "a")
+		tlsInit(exitFailed, 0, "where you ran tls init", "--renew")
+		tlsInit(exitDone, 0, "run\n  chown -R sentineld: /etc/sentineld/tls", "a,10.0.0.1")
+		made, first := files()
+		accepted(made, first)
+		time.Sleep(794 * day)
+		tlsInit(exitDone, 0, "created sentineld-tls/b/node.crt", "b")
+		tlsInit(exitDone, 0, "No certificate in this directory expires", "--renew")
+		time.Sleep(2 * day)
+		tlsInit(exitDone, 2, `
+  Copy sentineld-tls/a/node.crt to host a.
+    Replace the file that the node's "tls-cert-file" setting points to.
+  Copy sentineld-tls/client/client.crt to each host that runs sentinelctl.
+    Replace the file that sentinelctl's "cert" setting (or --cert) points to.
+`, "--renew")
+		time.Sleep(2830 * day) // these have ended, and the authority is about to
+		tlsInit(exitDone, 4, `
+  Copy sentineld-tls/b/ca.crt to host b.
+    Replace the file that the node's "tls-ca-cert-file" setting points to.
+  Copy sentineld-tls/client/client.crt to each host that runs sentinelctl.
+`, "--renew")
+		cert, _ := files()
+		accepted(cert, first)
+		time.Sleep(100 * day)
+		accepted(files())
+		time.Sleep(4000 * day)
+		tlsInit(exitDone, 4, "Copy", "--renew")
+		accepted(files())
+		if err := os.Remove("sentineld-tls/ca.key"); err != nil {
+			t.Fatal(err)
+		}
+		tlsInit(exitFailed, 0, "restore the CA key", "--renew")
+	})
+}

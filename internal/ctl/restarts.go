@@ -1,0 +1,87 @@
+package ctl
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+const (
+	// replacedWithin is how soon restart-guard replaces a master after its restart.
+	replacedWithin = 15 * time.Second
+	// restartsShown bounds the restarts that history names.
+	restartsShown = 5
+)
+
+// sayRestarts names the masters that were restarted and stayed the master. That can lose writes, and no failover tells of it.
+// It also reports masters that were chosen by key count.
+func (a *app) sayRestarts(ctx context.Context, master string, failovers []*sentinelv1.Failover) {
+	events, err := a.keptEvents(ctx, master)
+	if err != nil {
+		a.say("master restarts are not shown because the events could not be read: %v", err)
+		return
+	}
+	for _, e := range slices.Backward(events) {
+		if e.GetKind() == raftfsm.EventGuess {
+			a.say("%s: %s was chosen as the master of %s by key count. This was a guess, because no replication offsets were left to compare",
+				render.Time(e.GetAt()), render.Printable(client.HostPort(e.GetInstance())), render.Printable(e.GetMaster()))
+		}
+	}
+	all := unreplaced(events, failovers)
+	for _, e := range slices.Backward(all[max(0, len(all)-restartsShown):]) {
+		a.say("%s: master %s at %s restarted and remained the master; any writes that it had not saved to disk were lost",
+			render.Time(e.GetAt()), render.Printable(e.GetMaster()), render.Printable(client.HostPort(e.GetInstance())))
+	}
+	if more := len(all) - restartsShown; more > 0 {
+		a.say("and %d more; sentinelctl events lists each restart as %s", more, raftfsm.EventReboot)
+	}
+}
+
+// keptEvents returns the events that the cluster keeps, of one master or of all.
+func (a *app) keptEvents(ctx context.Context, master string) ([]*sentinelv1.Event, error) {
+	c, err := a.client()
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := a.request(ctx)
+	defer cancel()
+	var events []*sentinelv1.Event
+	for r, err := range c.WatchEvents(ctx, &sentinelv1.EventCursor{}, master) {
+		if err != nil || r.GetSynced() != nil {
+			return events, err
+		}
+		events = append(events, r.GetBatch().GetEvents()...)
+	}
+	return events, ctx.Err()
+}
+
+// unreplaced returns the restarts of masters because of which no other instance took over, the oldest first.
+func unreplaced(events []*sentinelv1.Event, failovers []*sentinelv1.Failover) []*sentinelv1.Event {
+	restarts := slices.DeleteFunc(events, func(e *sentinelv1.Event) bool {
+		return e.GetKind() != raftfsm.EventReboot || e.GetRole() != sentinelv1.Role_ROLE_MASTER
+	})
+	replaced := map[*sentinelv1.Event]bool{}
+	for _, f := range failovers {
+		for _, e := range slices.Backward(restarts) {
+			if replaces(f, e) { // the loss of an earlier restart is not made good
+				replaced[e] = true
+				break
+			}
+		}
+	}
+	return slices.DeleteFunc(restarts, func(e *sentinelv1.Event) bool { return replaced[e] })
+}
+
+// replaces reports whether a failover came in time for a restart. Neither a switchover does, nor the failover of a master that went down again: by then the
+// replicas have copied the loss.
+func replaces(f *sentinelv1.Failover, restart *sentinelv1.Event) bool {
+	at := restart.GetAt().AsTime()
+	after := f.GetSwitchedAt().AsTime().Sub(at)
+	return f.GetMaster() == restart.GetMaster() && f.GetKind() == sentinelv1.FailoverKind_FAILOVER_KIND_AUTOMATIC &&
+		after >= 0 && after <= replacedWithin && !f.GetOdownAt().AsTime().After(at)
+}

@@ -1,0 +1,37 @@
+// Package ctl is the command line of sentinelctl: its commands, flags, help and generated reference
+// pages. The workflows behind the larger commands are in the packages below it.
+package ctl
+
+import (
+	"context"
+	"io"
+	"unicode/utf8"
+
+	"github.com/raftsentinel/raftsentinel/internal/terminal"
+)
+
+// checkText refuses what no message of the API could carry.
+func checkText(args []string) error {
+	for _, arg := range args {
+		if !utf8.ValidString(arg) {
+			return usagef("argument %q is not valid UTF-8", arg)
+		}
+	}
+	return nil
+}
+
+// Run executes one command line and returns its exit code. A cancelled ctx is an interrupt.
+func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	a := &app{stdin: stdin, stdout: stdout, stderr: stderr, isTerminal: terminal.Is}
+	root := a.root()                          //nolint:contextcheck // each command gets ctx from cobra
+	root.SetArgs(append([]string{}, args...)) // nil would be the process's own
+	root.SetIn(stdin)
+	root.SetOut(stdout)
+	root.SetErr(stderr)
+	cmd, err := root, checkText(args)
+	if err == nil {
+		cmd, err = root.ExecuteContextC(ctx)
+	}
+	a.close()
+	return a.report(ctx, cmd, err)
+}

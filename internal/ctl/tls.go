@@ -1,0 +1,156 @@
+package ctl
+
+import (
+	"crypto/tls"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/certs"
+)
+
+// secure is how the nodes are dialled; nil for plainly.
+func (a *app) secure() ([]grpc.DialOption, error) {
+	config, err := a.tlsConfig("")
+	if config == nil {
+		return nil, err
+	}
+	return []grpc.DialOption{client.WithTLS(config)}, nil
+}
+
+// tlsConfig is what the flags say of TLS with a host, "" for the one that is dialled; nil for none.
+func (a *app) tlsConfig(host string) (*tls.Config, error) {
+	s := a.set
+	if !s.tls && s.caFile == "" && s.certFile == "" && s.keyFile == "" {
+		return nil, nil
+	}
+	if (s.certFile == "") != (s.keyFile == "") {
+		return nil, usagef("--cert and --key must be used together")
+	}
+	store, err := certs.New(certs.Files{Server: certs.Pair{Cert: s.certFile, Key: s.keyFile}, CAFile: s.caFile, Names: true})
+	if err != nil {
+		return nil, usagef("%w", err)
+	}
+	return store.Client(host), nil
+}
+
+func (a *app) tlsCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "tls",
+		Short:   "Create and renew TLS certificates for a cluster",
+		Example: "  sentinelctl tls init 10.0.0.1 10.0.0.2 10.0.0.3",
+		Args:    cobra.ArbitraryArgs,
+		RunE:    group,
+	}
+	var dir string
+	var renew bool
+	begin := &cobra.Command{
+		Use:   "init HOST... | --renew",
+		Short: "Create a CA and a certificate for each node, or renew them",
+		Long: `Create a private CA, a certificate for each HOST, and a client certificate. The command only writes
+local files and does not contact the cluster. It creates these files in --dir:
+
+  ca.crt, ca.key   The CA. Keep ca.key on a host that does not run sentineld.
+  HOST/            node.crt, node.key and ca.crt. Copy them to /etc/sentineld/tls on that host.
+  client/          client.crt, client.key and ca.crt, for sentinelctl and applications.
+
+HOST is an IP address or a host name. If a host has several names or addresses, separate them with
+commas. Each host's certificate is written to a directory named after the host's first name or
+address. If you run the command again, it creates only the missing certificates and signs them with
+the same CA.
+
+With --renew, the command renews the certificates in --dir that have expired or will expire within
+30 days, including the CA certificate. It then lists the files to copy to each host. The renewed
+certificates keep their names and private keys.`,
+		Example: `  sentinelctl tls init 10.0.0.1 10.0.0.2 10.0.0.3
+
+  # Add a node that has both a host name and an IP address
+  sentinelctl tls init n4.example.com,10.0.0.4
+
+  # Renew the certificates that expire soon
+  sentinelctl tls init --renew`,
+		Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, hosts []string) error {
+			if renew == (len(hosts) > 0) {
+				return usagef("usage: %s", usage(cmd))
+			}
+			if renew {
+				return a.renewCertificates(dir)
+			}
+			return a.makeCertificates(dir, hosts)
+		},
+	}
+	begin.Flags().StringVar(&dir, "dir", "sentineld-tls", "write the CA and the certificates to `DIR`")
+	begin.Flags().BoolVar(&renew, "renew", false, "renew certificates that have expired or will expire within 30 days")
+	cmd.AddCommand(begin)
+	return cmd
+}
+
+// local are the names by which programs on a node's own host reach it.
+var local = []string{"localhost", "127.0.0.1", "::1"}
+
+func (a *app) makeCertificates(dir string, hosts []string) error {
+	for _, h := range hosts {
+		if h == "" || strings.ContainsAny(h, "/\\ ") || strings.HasPrefix(h, ".") || strings.HasPrefix(h, ",") {
+			return usagef("%q: expected an IP address or a host name", h)
+		}
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	authority, made, err := certs.OpenAuthority(dir, "sentineld")
+	if err != nil {
+		return err
+	}
+	if made {
+		a.line("created %s; this key signs certificates, so keep it on a host that does not run a node", filepath.Join(dir, "ca.key"))
+	}
+	issue := func(name, file string, hosts []string) error {
+		to := filepath.Join(dir, name)
+		if err := os.MkdirAll(to, 0o700); err != nil {
+			return err
+		}
+		certFile := filepath.Join(to, file+".crt")
+		if _, err := os.Lstat(certFile); err == nil {
+			a.line("%s already exists and was not changed", certFile)
+			return nil
+		}
+		if err := authority.Issue(certFile, filepath.Join(to, file+".key"), name, hosts...); err != nil {
+			return err
+		}
+		a.line("created %s", certFile)
+		return os.WriteFile(filepath.Join(to, "ca.crt"), authority.PEM, 0o644) //nolint:gosec // everybody may know it
+	}
+	for _, h := range hosts {
+		names := strings.Split(h, ",")
+		if err := issue(names[0], "node", append(names, local...)); err != nil {
+			return err
+		}
+	}
+	if err := issue("client", "client", nil); err != nil {
+		return err
+	}
+	a.line(`
+Copy each host's directory to /etc/sentineld/tls on that host, and run
+  chown -R sentineld: /etc/sentineld/tls
+Then add these lines to the node's configuration file:
+  tls-cert-file /etc/sentineld/tls/node.crt
+  tls-key-file /etc/sentineld/tls/node.key
+  tls-ca-cert-file /etc/sentineld/tls/ca.crt
+  tls-cluster optional
+Restart the nodes one at a time. Then set tls-cluster to yes, and restart them one at a time again.
+
+On each host that runs sentinelctl, copy client/ to /etc/sentineld/client.
+Then add these lines to /etc/sentineld/sentinelctl.conf:
+  cacert /etc/sentineld/client/ca.crt
+  cert /etc/sentineld/client/client.crt
+  key /etc/sentineld/client/client.key`)
+	return nil
+}
+
+func (a *app) line(format string, args ...any) { _, _ = fmt.Fprintf(a.stdout, format+"\n", args...) }

@@ -1,0 +1,52 @@
+package ctl
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/top"
+)
+
+func (a *app) topCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:   "top [NAME]",
+		Short: "Show a live view of masters, nodes and events",
+		Long: `Show a live view of problems, masters, nodes and events in the terminal. The view is read-only.
+
+Select a master, or pass its NAME, to see its instances and recent failovers. The master's page also
+shows which replica a failover would promote, and why the other replicas would not be chosen.
+
+The keyboard shortcuts are the same as in htop; press F1 or ? to list them. To turn off colors, set
+the environment variable NO_COLOR.`,
+		Example: `  sentinelctl top
+
+  # Open the page of one master
+  sentinelctl top mymaster`,
+		Args:              args(0, 1),
+		ValidArgsFunction: a.completeMaster,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !a.isTerminal(a.stdin) || !a.isTerminal(a.stdout) {
+				return usagef("top requires a terminal for input and output; in scripts, use status, masters, explain or events")
+			}
+			c, err := a.client()
+			if err != nil {
+				return err
+			}
+			// A watch waits for a node to come; somebody at a terminal wants to know that there is none.
+			if _, err := a.status(cmd.Context()); err != nil {
+				return err
+			}
+			return top.Run(cmd.Context(), a.topOptions(c, strings.Join(args, ""), nil))
+		},
+	}
+}
+
+func (a *app) topOptions(c *client.Client, master string, captions <-chan string) top.Options {
+	return top.Options{
+		Cluster: c, In: a.stdin, Out: a.stdout, Master: master, Local: a.set.local, Timeout: a.set.timeout, Captions: captions,
+		Words: func(err error) string { return render.Printable(a.words(err)) },
+	}
+}

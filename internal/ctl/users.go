@@ -1,0 +1,191 @@
+package ctl
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftsentinel/raftsentinel/api/client"
+	"github.com/raftsentinel/raftsentinel/internal/acl"
+	"github.com/raftsentinel/raftsentinel/internal/ctl/render"
+	sentinelv1 "github.com/raftsentinel/raftsentinel/proto/sentinel/v1"
+	"github.com/raftsentinel/raftsentinel/raftfsm"
+)
+
+func (a *app) userCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "user",
+		Short: "Manage the users that can authenticate to sentineld",
+		Example: `  sentinelctl user list
+  sentinelctl user set admin on '&*' +@all --generate`,
+		Args: cobra.ArbitraryArgs,
+		RunE: group,
+	}
+	cmd.AddCommand(a.userListCmd(), a.userSetCmd(), a.userRemoveCmd())
+	return cmd
+}
+
+func (a *app) userListCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:   "list",
+		Short: "List users and their ACL rules",
+		Long: `List the users that can authenticate to the node that handles the request, with their ACL rules.
+SOURCE shows whether a user is stored in the cluster or defined in that node's configuration file.`,
+		Example: "  sentinelctl user list",
+		Args:    args(0, 0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			all, err := call(cmd.Context(), a, calls.ListUsers, &sentinelv1.ListUsersRequest{})
+			if err != nil {
+				return err
+			}
+			return a.print(all, func() *render.Table {
+				t := render.NewTable("USER", "SOURCE", "RULES")
+				for _, u := range all.GetUsers() {
+					of := "cluster"
+					if u.GetFromFile() {
+						of = "config file"
+					}
+					t.Add(u.GetName(), of, u.GetRules())
+				}
+				return t
+			})
+		},
+	}
+}
+
+func (a *app) userSetCmd() *cobra.Command {
+	var generate bool
+	var file string
+	cmd := &cobra.Command{
+		Use:   "set NAME [RULE...]",
+		Short: "Create or update a cluster-wide user",
+		Long: `Create or update a user on every node. The rules use the Redis ACL syntax: on, off, +COMMAND,
++@CATEGORY, &CHANNEL, >PASSWORD and so on. The rules are applied on top of the user's existing
+rules. A new user starts disabled and without any permissions.
+
+A password on the command line is visible to other users of the host. To avoid this, use --generate
+to create and print a strong password, or --new-password-file to read one from a file. Both flags
+replace the user's existing passwords. --generate also prints the password after an error, if the
+change may have been applied.
+
+To change a user that is defined in a node's configuration file, edit that file.`,
+		Example: `  # Create a user that can look up masters and subscribe to events
+  sentinelctl user set app on '&*' +subscribe '+sentinel|get-master-addr-by-name' --generate
+
+  # Disable the user
+  sentinelctl user set app off`,
+		Args:        args(1, -1),
+		Annotations: changes,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			rules, password := args[1:], ""
+			switch {
+			case generate && file != "":
+				return usagef("--generate and --new-password-file cannot be used together")
+			case generate:
+				password = rand.Text()
+			case file != "":
+				var err error
+				if password, err = a.value("@" + file); err != nil {
+					return usagef("--new-password-file: %w", err)
+				}
+			}
+			if password != "" {
+				rules = append(rules, "resetpass", "#"+acl.Hash(password))
+			}
+			answer, err := call(cmd.Context(), a, calls.SetUser, &sentinelv1.SetUserRequest{Name: args[0], Rules: rules})
+			if generate && mayBeApplied(err) {
+				a.say("generated password for %s (it will not be shown again): %s", args[0], password)
+				if err != nil {
+					a.say("the password may have been set despite the following error; keep both the old and the new password")
+				}
+			}
+			if err != nil {
+				return err
+			}
+			return a.printChange(answer, "user "+args[0]+": "+strings.Join(rulesShown(answer.GetUser()), " "), "user "+args[0]+" already has these rules; nothing was changed")
+		},
+	}
+	cmd.Flags().BoolVar(&generate, "generate", false, "generate a password and print it")
+	cmd.Flags().StringVar(&file, "new-password-file", "", "read the user's new password from `FILE`")
+	return cmd
+}
+
+// mayBeApplied reports whether a change to a user may have taken effect. Even a refusal or an
+// authentication error does not rule that out: if one node commits the change and its response is
+// lost, the client repeats the request at another node, and returns only that node's error.
+func mayBeApplied(err error) bool {
+	if none, ok := errors.AsType[*client.NoNodeError](err); ok {
+		return none.Sent
+	}
+	return exitStatus(err, true, false) != exitUsage
+}
+
+// rulesShown are a user's rules without the hashes of passwords.
+func rulesShown(u *sentinelv1.User) []string {
+	var out []string
+	for word := range strings.FieldsSeq(u.GetRules()) {
+		if !strings.HasPrefix(word, "#") {
+			out = append(out, word)
+		}
+	}
+	return out
+}
+
+func (a *app) userRemoveCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:         "remove NAME",
+		Short:       "Remove a cluster-wide user",
+		Long:        "Remove a user from every node. The default user cannot be removed.",
+		Example:     "  sentinelctl user remove app",
+		Args:        args(1, 1),
+		Annotations: changes,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			// Nodes before v0.14.0 would remove the default user, so it is also checked here.
+			if args[0] == acl.DefaultUser {
+				return &exitError{exitRefused, errors.New(
+					"the default user cannot be removed, because the cluster would then accept clients without a password; " +
+						"nothing was changed. To disable the user, first create another administrator, " +
+						"then run: sentinelctl user set default off")}
+			}
+			return do(cmd.Context(), a, calls.RemoveUser, &sentinelv1.RemoveUserRequest{Name: args[0]}, "user "+args[0]+" removed", "user "+args[0]+" does not exist; nothing was changed")
+		},
+	}
+}
+
+// restoreUsers makes the users of a backup that the cluster lacks. A default user that needs no password counts as lacking, and comes last: from then on
+// whoever has no login is refused.
+func (a *app) restoreUsers(ctx context.Context, users []raftfsm.User) error {
+	if len(users) == 0 {
+		return nil
+	}
+	all, err := call(ctx, a, calls.ListUsers, &sentinelv1.ListUsersRequest{})
+	if err != nil {
+		return notRestored(err)
+	}
+	stays := map[string]bool{}
+	for _, u := range all.GetUsers() {
+		stays[u.GetName()] = u.GetName() != acl.DefaultUser || u.GetFromFile() || !slices.Contains(strings.Fields(u.GetRules()), "nopass")
+	}
+	users = slices.DeleteFunc(slices.Clone(users), func(u raftfsm.User) bool { return stays[u.Name] })
+	if i := slices.IndexFunc(users, func(u raftfsm.User) bool { return u.Name == acl.DefaultUser }); i >= 0 {
+		last := users[i]
+		users = append(slices.Delete(users, i, i+1), last)
+	}
+	for _, u := range users {
+		rules := append([]string{"reset"}, strings.Fields(strings.TrimPrefix(u.Line, "user "+u.Name+" "))...)
+		_, err := call(ctx, a, calls.SetUser, &sentinelv1.SetUserRequest{Name: u.Name, Rules: rules})
+		if err != nil {
+			return notRestored(err)
+		}
+		a.say("restored user %s", u.Name)
+	}
+	return nil
+}
+
+func notRestored(err error) error {
+	return &exitError{exitStatus(err, true, false), errors.New("the masters were restored, but some users were not: " + words(err) + "; repeat the command")}
+}

@@ -1,0 +1,43 @@
+package ctl
+
+import (
+	"encoding/json"
+	"fmt"
+	"runtime"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftsentinel/raftsentinel/internal/version"
+)
+
+func (a *app) versionCmd() *cobra.Command {
+	return &cobra.Command{
+		Use:     "version",
+		Short:   "Print the sentinelctl version",
+		Long:    `Print the version of sentinelctl. To see the versions that the nodes run, use "sentinelctl nodes".`,
+		Example: "  sentinelctl version",
+		Args:    args(0, 0),
+		RunE: func(*cobra.Command, []string) error {
+			v := struct {
+				Version string `json:"version"`
+				Go      string `json:"go"`
+				OS      string `json:"os"`
+				Arch    string `json:"arch"`
+			}{version.String(), runtime.Version(), runtime.GOOS, runtime.GOARCH}
+			if a.set.json() {
+				return a.writeValue(v)
+			}
+			_, err := fmt.Fprintf(a.stdout, "sentinelctl %s %s %s/%s\n", v.Version, v.Go, v.OS, v.Arch)
+			return err
+		},
+	}
+}
+
+// writeValue writes a value as a JSON document.
+func (a *app) writeValue(v any) error {
+	b, err := json.Marshal(v)
+	if err != nil {
+		return fmt.Errorf("encode the response: %w", err)
+	}
+	return a.writeJSON(b)
+}
